@@ -99,7 +99,9 @@ test.runIf(isLong)('a backup of a replicated role is restored into a new directo
   expect(await grp('raft', 'backup', backup, '--group', 'seats', '--node', first)).toMatchObject({ code: 0 });
   const restore = ['raft', 'restore', backup, '--data-dir', join(folder, 'second'), '--name', 'n1'];
   expect(await grp(...restore)).toMatchObject({ code: 0 });
-  expect(await (await fetch(`${await open('second')}/v1/seats/list`)).json()).toMatchObject({ guests: ['ann'] });
+  const second = await open('second');
+  // A leader whose disk stalls steps down for a moment, even if it is the only server.
+  await expect.poll(async () => (await fetch(`${second}/v1/seats/list`)).json()).toMatchObject({ guests: ['ann'] });
 });
 
 test.each(['node start', 'cluster up'])('the help of %s groups the flags by role', async (command) => {

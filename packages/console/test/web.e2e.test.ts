@@ -606,7 +606,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
       // Browsers send the cookie to all ports of a host: nobody has to log in again.
       const message = page.getByRole('article').filter({ hasText: 'sent while the node is gone' });
       await message.locator('time').waitFor();
-      expect(await message.count()).toBe(1);
+      await expect.poll(() => message.count()).toBe(1); // the stream can bring it before the confirmation does
       expect(await page.getByLabel('Message to general').inputValue()).toBe('half a sent');
       await page.context().close();
     },

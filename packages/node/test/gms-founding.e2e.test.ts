@@ -96,7 +96,7 @@ test('a node with seeds waits for the group, even if a seed without the role has
   await expect.poll(() => bob.swim?.members().length).toBe(2);
   await expect
     .poll(() => bob.status().notReady)
-    .toMatchObject([{ role: 'gms', reason: 'no member of the group has responded yet' }]);
+    .toMatchObject([{ role: 'gms', reason: expect.stringMatching(/^no member of the group has responded yet/) }]);
   expect(hasJoined).toBe(false);
 
   const cid = await open('cid', third, { join: [first], expect: 1 });

@@ -45,8 +45,11 @@ test('a get of content that no server has fails long before its timeout', async 
   await client.put('gone', randomBytes(100_000));
   await expect.poll(async () => (await client.stat('gone')).manifest.holders).toHaveLength(3);
   const { blob = '' } = (await client.stat('gone')).manifest;
-  await Promise.all(cluster.nodes.map(({ store }) => store.remove(blob)));
-  await expect(bytesOf(client.get('gone').stream)).rejects.toThrow('its content is gone');
+  const getAfterLoss = async (): Promise<string> => {
+    await Promise.all(cluster.nodes.map(({ store }) => store.remove(blob)));
+    return bytesOf(client.get('gone').stream).then(() => 'a repair that was under way has restored it', String);
+  };
+  await expect.poll(getAfterLoss).toContain('its content is gone');
 });
 
 test.each([4_096, 2_500_000])('%i bytes are read into memory of the caller', async (bytes) => {
