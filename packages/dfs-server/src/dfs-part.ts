@@ -376,10 +376,7 @@ export class DfsPart {
       replicas: own.replicas ?? own.service?.replicasDefault,
       config: own.client ?? {},
       transfer: own.transfer ?? {},
-      // Determined for each request, because nodes change.
-      get servers() {
-        return peers.others();
-      },
+      servers: peers.others(),
       streams: this.#streams,
       local: (request: MetaRequest) => this.server.answer(request),
       near: name,

@@ -1,7 +1,9 @@
 // What a node without a raft group of its own says about disks and dead nodes.
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { sleep } from '@grp/core';
 import type { GroupReports, ServerReport } from '@grp/core/judgement';
+import { ManualClock } from '@grp/testkit/manual-clock';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { asideFoldersMax, diskContents } from '../src/disk-contents.ts';
@@ -46,6 +48,21 @@ test('a disk is needed until the only copy that is set aside on it is gone', asy
   expect(await node.retire({})).toMatchObject({ state: 'retiring', waitsFor: [expect.stringContaining(folder)] });
   await rm(folder, { recursive: true });
   expect(await node.retire({})).toMatchObject({ state: 'retired' });
+});
+
+test('the steps of a retirement do not pile up while a role is slow', async () => {
+  const clock = new ManualClock();
+  const retire = () => sleep(clock, 10_000).then(() => ({ filesLeft: 1, bytesLeft: 0 }));
+  const roles = new Map([['dfs', { retire } as unknown as RunningRole]]);
+  const node = new Departure({ name: 'a', groups: () => [], roles, members: () => [], clock });
+  onTestFinished(() => node.close());
+  for (let count = 0; count < 5; count++) {
+    const answers: unknown[] = [];
+    void node.retire({}).then((answer) => answers.push(answer));
+    for (let second = 0; second < 20 && answers.length === 0; second++) await clock.advance(1_000);
+    expect(answers).toHaveLength(1);
+    await clock.advance(2_000);
+  }
 });
 
 test.each([

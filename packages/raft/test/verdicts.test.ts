@@ -64,7 +64,7 @@ test('a follower knows the voters of a leader that has started from a snapshot',
   expect(await operator.judgementOf('n1')).toMatchObject({ doubt: undefined });
 });
 
-test('a learner that retires may go although the leader has dropped it while it was cut off', async () => {
+test('a learner that retires is dropped while it is cut off, and then follows the leader again and may go', async () => {
   const operator = new Operator(1);
   await operator.found('expect');
   const name = operator.add();
@@ -78,7 +78,8 @@ test('a learner that retires may go although the leader has dropped it while it 
   expect(await obstacle()).toMatchObject({ isUnknown: true });
   operator.world.network.heal();
   await operator.world.run(3_000);
-  expect([operator.platform.host(name).status()?.leader, await obstacle()]).toEqual([undefined, undefined]);
+  expect(operator.configuration?.learners).toHaveLength(1);
+  expect([operator.platform.host(name).status()?.leader, await obstacle()]).toEqual([expect.any(String), undefined]);
 });
 
 test('no server relies on a replica that differs', async () => {

@@ -73,14 +73,16 @@ export class Retirement {
   }
 
   #next(): Promise<Remainder> {
+    this.#cancelTimer();
     const step = this.#steps.then(() => this.#step());
-    this.#steps = step.catch(() => {}).then(() => this.#plan());
+    // Only the last step plans another one. Otherwise, slow steps would pile up.
+    const last: Promise<unknown> = step.catch(() => {}).then(() => this.#steps === last && this.#plan());
+    this.#steps = last;
     return step;
   }
 
   /** Also a node that has retired keeps looking: if another one fails, its roles may be needed again. */
   #plan(): void {
-    this.#cancelTimer();
     if (!this.#isWanted || this.#isClosed) return;
     const step = (): void =>
       void this.#next().catch(

@@ -102,14 +102,16 @@ function voteSituation(state: GroupState, status: RaftStatus): VoteSituation | u
   return { configuration, isFirst: configurationIndex === 0, healthOf: healthIn(state, status), bounds };
 }
 
-/** Whether a server outside the configuration is new and asks to be added, or was dropped and has returned. */
+/**
+ * Whether a server outside the configuration is new and asks to be added, or was dropped and has returned. One that
+ * retires is added again, too: its node needs the leader to move its data.
+ */
 function asksToJoin(state: GroupState, status: RaftStatus, { facts, isInvited }: KnownPeer): boolean {
   const { groupId: own } = state.memory;
   const { view, wantsIn } = facts;
   if (view === undefined) return wantsIn ? isInvited : state.forgotten.includes(facts.id ?? '');
-  if (view.isLeaving) return false;
   const chosen = view.groupId?.state === 'final' ? view.groupId.value : undefined;
-  if (wantsIn) return isInvited && chosen === (own?.state === 'final' ? own.value : undefined);
+  if (wantsIn) return isInvited && !view.isLeaving && chosen === (own?.state === 'final' ? own.value : undefined);
   // This leader's directory may be a copy from before the group grew. It must not take the servers of the real group.
   const isAhead = status.configuration.voters.length === 1 && view.lastIndex > status.lastIndex;
   if (isAhead || (view.leader ?? status.id) !== status.id) return false;

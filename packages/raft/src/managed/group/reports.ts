@@ -21,7 +21,7 @@ function factsIn(view: GroupFacts) {
   return { state: stateIn(view), leader, serversIndex, isCaughtUp, isLeaving, isFull, isAside, votersMin };
 }
 
-/** The leader drops a server that wants to leave as soon as it is silent, and sends it no more entries. */
+/** The leader drops a server that wants to leave as soon as it is silent. One of an older release never adds it again. */
 function isDropped(state: GroupState): boolean {
   const { status, leavingSince, memory } = state;
   if (leavingSince === undefined || status?.leader !== undefined || memory.groupId === undefined) return false;
