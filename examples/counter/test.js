@@ -72,13 +72,20 @@ async function deploy() {
       running[name].kill('SIGTERM');
       await once(running[name], 'close');
       await start(name, '2');
-      if (at === 2) expectEqual(await ask(other, 'PUT', '?max=99'), await ask(other, 'GET')); // raises the version
+      if (at === 2) await raiseVersion(other);
       replacing.isDone = true;
     };
     await Promise.all([counting, replace()]);
   }
   for (const name of names) expectEqual(await ask(name, 'GET', '', 'milk'), `${count}`);
   expectEqual(await ask('b', 'POST', '?add=100'), '409');
+}
+
+/** The first new command raises the version. It is refused until the server that has just started responds. */
+async function raiseVersion(name) {
+  const deadline = Date.now() + 60_000;
+  while ((await ask(name, 'PUT', '?max=99')) === '501' && Date.now() < deadline) await sleep(50);
+  expectEqual(await ask(name, 'PUT', '?max=99'), await ask(name, 'GET'));
 }
 
 async function start(name, version = '1') {
