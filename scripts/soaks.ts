@@ -24,12 +24,12 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
     mistakes: {
       what: 'a test notices each planted mistake',
       judges: ['swim', 'gms', 'ordering', 'link', 'tracker', 'raft', 'storage', 'kv', 'chat', 'dfs'],
-      minutes: 20,
+      minutes: 10,
     },
     seeds: {
       what: 'thousands of simulated runs of each protocol',
       judges: ['swim', 'gms', 'ordering', 'raft', 'storage', 'kv', 'chat', 'dfs'],
-      minutes: 60,
+      minutes: 120,
     },
     'raft-explore': { what: 'every order of events in a small Raft group', judges: ['raft'], minutes: 5 },
   },
@@ -39,9 +39,9 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
       judges: [...stores, 'gms', 'console-server'],
       minutes: 15,
     },
-    damage: { what: 'each file corrupted or lost', judges: stores, minutes: 30 },
+    damage: { what: 'each file corrupted or lost', judges: stores, minutes: 10 },
     'dfs-kills': { what: 'file servers killed, emptied and corrupted', judges: ['dfs', 'dfs-server'], minutes: 5 },
-    jobs: { what: 'no run of a job is missed or repeated', judges: ['jobs', 'kv'], minutes: 10 },
+    jobs: { what: 'no run of a job is missed or repeated', judges: ['jobs', 'kv'], minutes: 20 },
     outages: { what: 'the console agrees with the clients', judges: ['console-server'], minutes: 10, readsPages: true },
   },
   'Operations and releases': {
@@ -56,7 +56,7 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
       judges: ['host', 'link', 'swim', 'messenger', 'transport-udp'],
       minutes: 12,
     },
-    deployments: { what: 'hosts replaced by empty ones, under writes', judges: stores, minutes: 15 },
+    deployments: { what: 'hosts replaced by empty ones, under writes', judges: stores, minutes: 40 },
     upgrades: { what: 'up and down between releases', judges: stores, minutes: 30 },
     release: {
       what: 'packing, installing, programs of the last release',

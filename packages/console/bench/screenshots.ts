@@ -134,13 +134,11 @@ async function labPictures(browser: Browser, url: string): Promise<void> {
   const beside = encodeURIComponent(JSON.stringify({ level: 'gms2', seed: 1 }));
   const lessons = [
     ['lab', '#/lab/gms2-crash?level=gms2&seed=1&t=285'],
-    ['lab-elections', '#/lab/priority?t=8000'],
-    ['lab-question', '#/lab/gms2-crash?level=gms2&seed=1'],
     ['lab-compare', `#/lab/gms2-crash?level=gms3&seed=1&t=285&beside=${beside}`],
   ] as const;
   for (const [name, hash] of lessons) {
     const page = await openPage(browser, `${url}/${hash}`, {
-      colorScheme: name === 'lab-elections' ? 'light' : 'dark',
+      colorScheme: 'dark',
       viewport: { width: 1360, height: name === 'lab-compare' ? 1300 : 900 },
     });
     await page.locator('canvas').first().waitFor();
