@@ -47,7 +47,7 @@ test('a get of content that no server has fails long before its timeout', async 
   const { blob = '' } = (await client.stat('gone')).manifest;
   const getAfterLoss = async (): Promise<string> => {
     await Promise.all(cluster.nodes.map(({ store }) => store.remove(blob)));
-    return bytesOf(client.get('gone').stream).then(() => 'a repair that was under way has restored it', String);
+    return bytesOf(client.get('gone').stream).then(() => 'a server still has it', String);
   };
   await expect.poll(getAfterLoss).toContain('its content is gone');
 });

@@ -21,7 +21,10 @@ function factsIn(view: GroupFacts) {
   return { state: stateIn(view), leader, serversIndex, isCaughtUp, isLeaving, isFull, isAside, votersMin };
 }
 
-/** The leader drops a server that wants to leave as soon as it is silent. One of an older release never adds it again. */
+/**
+ * Whether the leader has dropped this server, because it was silent while it wanted to leave. A leader older than 0.3.0
+ * does not add it again.
+ */
 function isDropped(state: GroupState): boolean {
   const { status, leavingSince, memory } = state;
   if (leavingSince === undefined || status?.leader !== undefined || memory.groupId === undefined) return false;
