@@ -1,7 +1,7 @@
 // The simulated operator acts on what grp says: a yes must be true, and advice must lead to one.
 import { assertSeeds, runSeeds } from '@grp/sim';
 import { isLong, scaled } from '@grp/testkit/long';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { Mistakes } from './support/group-hosts.ts';
 import { actOnVerdict, Operator, playOperator, troubles } from './support/operator.ts';
 
@@ -64,22 +64,27 @@ test('a follower knows the voters of a leader that has started from a snapshot',
   expect(await operator.judgementOf('n1')).toMatchObject({ doubt: undefined });
 });
 
-test('a learner that retires is dropped while it is cut off, and then follows the leader again and may go', async () => {
+test.each([
+  ['adds it again', { isOlder: false, learnerCount: 1, leader: expect.any(String) }],
+  ['never adds it again, as in 0.2.0', { isOlder: true, learnerCount: 0, leader: undefined }],
+])('a learner that retires and was dropped while cut off may go if the leader %s', async (_, expected) => {
   const operator = new Operator(1);
   await operator.found('expect');
+  const voters = operator.nodes.map((voter) => operator.platform.host(voter));
   const name = operator.add();
   await operator.untilReady();
   await troubles['interrupted retire'](operator, name);
   await operator.world.run(1_000);
   await troubles['cut off'](operator, name);
   await operator.until('it is dropped', () => operator.configuration?.learners.length === 0);
+  if (expected.isOlder) for (const { raft } of voters) vi.spyOn(raft!, 'change').mockRejectedValue(new Error('older'));
   await operator.world.run(3_000);
   const obstacle = async () => (await operator.judgementOf(name))?.obstacleTo(name);
   expect(await obstacle()).toMatchObject({ isUnknown: true });
   operator.world.network.heal();
   await operator.world.run(3_000);
-  expect(operator.configuration?.learners).toHaveLength(1);
-  expect([operator.platform.host(name).status()?.leader, await obstacle()]).toEqual([expect.any(String), undefined]);
+  expect(operator.configuration?.learners).toHaveLength(expected.learnerCount);
+  expect([operator.platform.host(name).status()?.leader, await obstacle()]).toEqual([expected.leader, undefined]);
 });
 
 test('no server relies on a replica that differs', async () => {
