@@ -5,6 +5,7 @@ import {
   mkdirSync,
   openSync,
   readdirSync,
+  readFileSync,
   readSync,
   statSync,
   truncateSync,
@@ -259,6 +260,30 @@ describe('removal', () => {
     const onDisk = logs(folder.path).reduce((sum, file) => sum + statSync(file).size, 0);
     const wanted = [...live.values()].reduce((sum, bytes) => sum + bytes, 0);
     expect(onDisk).toBeLessThan(3 * wanted + 20 * 65_536);
+  });
+
+  test.each([
+    ['a record before it', 0],
+    ['its own record', 1],
+  ])('survives the rewriting of its segment if the header of %s is corrupt', async (_, number) => {
+    const first = await open();
+    const filler = await store(first, 5_000);
+    await store(first, 900_000); // so that the segment of the victim is not rewritten
+    const victim = await store(first, 100_000);
+    await first.remove(victim);
+    const behind = await store(first, 100);
+    await first.close();
+    const segment = logs(folder.path).find((file) => statSync(file).size < 100_000) as string;
+    flip(segment, readFileSync(segment).indexOf('GDR1', number) + 20);
+    const second = await open();
+    await second.remove(filler);
+    await second.settled();
+    expect(await isIntact(second, behind, 100)).toBe(true);
+    await second.remove(behind);
+    await second.settled();
+    await second.close();
+    expect((await open()).has(victim)).toBe(false);
+    expect(logs(folder.path)).not.toContain(segment);
   });
 
   test('concerns blobs of old orders alone', async () => {

@@ -17,6 +17,8 @@ test.each([
   { seed: 106, what: 'its disk fills up while a segment is rewritten' },
   // The system took bytes for written that were only in its memory, and the next start believed it.
   { seed: 178, what: 'it starts again after a failed sync, and then the power fails' },
+  // The rewriting ended at the gap, and lost the removal behind it.
+  { seed: 888, what: 'it rewrites a segment in which a power failure has left a gap' },
 ])(
   'a store loses nothing when $what',
   async ({ seed }) => {

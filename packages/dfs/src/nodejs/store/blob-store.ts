@@ -31,23 +31,10 @@ import { BlobReader } from './blob-reader.ts';
 import { BlobWriter } from './blob-writer.ts';
 import { frameBytes, storeConfig, type StoreConfig } from './config.ts';
 import { codeOf, storeError } from './errors.ts';
-import { systemFolder, type StoreFile } from './files.ts';
+import { systemFolder } from './files.ts';
 import { KeptBlobs } from './kept-blobs.ts';
-import {
-  decodeHeader,
-  formatSegmentName,
-  headerBytesMax,
-  largeFolder,
-  largeName,
-  largeNumber,
-  parseSegmentName,
-  payloadOffset,
-  recordBytes,
-  recordHeaderBytes,
-  recordKinds,
-  type RecordHeader,
-} from './record.ts';
-import { recover } from './recovery.ts';
+import { formatSegmentName, largeFolder, largeName, largeNumber, parseSegmentName, recordKinds } from './record.ts';
+import { recordsOf, recover, type FoundRecord } from './recovery.ts';
 import { Lane, StoreState, type Segment } from './segments.ts';
 
 /** Options of `openBlobStore`. */
@@ -642,7 +629,7 @@ class Compaction {
     await folder.sync();
   }
 
-  async #move(segment: Segment, { header, offset, payload }: Found): Promise<void> {
+  async #move(segment: Segment, { header, offset, payload }: FoundRecord): Promise<void> {
     const state = this.#state;
     const { number } = segment.name;
     if (header.kind === recordKinds.removed) {
@@ -672,29 +659,5 @@ class Compaction {
     state.index.set(header.blob, { ...located, ...location });
     state.segments.account(location.segment, { live: location.recordBytes });
     state.segments.account(number, { live: -located.recordBytes });
-  }
-}
-
-interface Found {
-  readonly header: RecordHeader;
-  readonly offset: number;
-  readonly payload: () => Promise<Buffer>;
-}
-
-async function* recordsOf(file: StoreFile, salt: number): AsyncGenerator<Found> {
-  const head = Buffer.alloc(headerBytesMax);
-  const size = await file.size();
-  for (let offset = 0; offset + recordHeaderBytes <= size;) {
-    const got = await file.read(head, offset);
-    const header = decodeHeader(head.subarray(0, got), salt);
-    if (header === undefined || header.kind === recordKinds.seal) return;
-    const from = offset + payloadOffset(header.layout, header.table.length);
-    const payload = async (): Promise<Buffer> => {
-      const bytes = Buffer.alloc(header.payloadBytes);
-      await file.read(bytes, from);
-      return bytes;
-    };
-    yield { header, offset, payload };
-    offset += recordBytes(header.layout, header.table.length, header.payloadBytes);
   }
 }

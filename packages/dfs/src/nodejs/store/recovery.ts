@@ -1,4 +1,4 @@
-// Reads the directory at the start.
+// Reads the directory at the start, and the records of a segment that is rewritten.
 import { crc32 } from 'node:zlib';
 import { frameBytes } from './config.ts';
 import { storeError } from './errors.ts';
@@ -7,6 +7,7 @@ import { frameCrc, frameLength } from './frame-buffers.ts';
 import {
   decodeHeader,
   decodeTrailer,
+  emptyHeader,
   headerBytesMax,
   largeFolder,
   largeName,
@@ -23,6 +24,7 @@ import {
   SealTable,
   sealTrailerBytes,
   type FoundHeader,
+  type RecordHeader,
   type SealEntry,
   type SegmentName,
 } from './record.ts';
@@ -153,12 +155,7 @@ async function readSegment(state: StoreState, name: SegmentName, isDoubtful: boo
   const segment = state.segments.add(name);
   state.number = Math.max(state.number, name.number);
   const scanned = await state.segments.use(name.number, async (file) => {
-    const headerIn = (bytes: Buffer): FoundHeader | undefined =>
-      decodeHeader(bytes, name.salt, (version) => {
-        throw storeError('DFS_STORE_NEWER', { context: { file: file.path, version } });
-      });
-    const size = await file.size();
-    const found = (await fromSeal(file, size, headerIn)) ?? (await fromRecords(file, size, headerIn));
+    const found = await scan(file, name.salt);
     if (isDoubtful) await writeAgain(file);
     // If only the process was killed, records may be in the system's memory, but not on disk.
     if (isDoubtful || !found.isSealed) await file.sync();
@@ -215,7 +212,6 @@ async function looksFinished({ folder }: StoreState, name: string): Promise<bool
   }
 }
 
-// Reads the segments at the start.
 const windowBytes = 4 * frameBytes;
 
 interface ScannedSegment {
@@ -230,6 +226,44 @@ interface ScannedSegment {
 
 /** The header at the start of the bytes. Throws if a newer release has written it. */
 type HeaderIn = (bytes: Buffer) => FoundHeader | undefined;
+
+async function scan(file: StoreFile, salt: number): Promise<ScannedSegment> {
+  const headerIn: HeaderIn = (bytes) =>
+    decodeHeader(bytes, salt, (version) => {
+      throw storeError('DFS_STORE_NEWER', { context: { file: file.path, version } });
+    });
+  const size = await file.size();
+  return (await fromSeal(file, size, headerIn)) ?? fromRecords(file, size, headerIn);
+}
+
+export interface FoundRecord {
+  readonly header: RecordHeader;
+  readonly offset: number;
+  readonly payload: () => Promise<Buffer>;
+}
+
+/**
+ * The records that a start would find in a segment, also those behind a gap. A blob with a corrupt header is left out.
+ * A removal is not, because the seal says all about it.
+ */
+export async function* recordsOf(file: StoreFile, salt: number): AsyncGenerator<FoundRecord> {
+  const { entries } = await scan(file, salt);
+  const head = Buffer.alloc(headerBytesMax);
+  for (let at = 0; at + sealEntryBytes <= entries.length; at += sealEntryBytes) {
+    const entry = sealEntryAt(entries, at);
+    const { offset } = entry;
+    const header = decodeHeader(head.subarray(0, await file.read(head, offset)), salt);
+    if (header !== undefined) {
+      const payload = async (): Promise<Buffer> => {
+        const bytes = Buffer.alloc(header.payloadBytes);
+        await file.read(bytes, offset + payloadOffset(header.layout, header.table.length));
+        return bytes;
+      };
+      yield { header, offset, payload };
+    } else if (entry.kind === recordKinds.removed)
+      yield { header: { ...emptyHeader, ...entry }, offset, payload: async () => Buffer.alloc(0) };
+  }
+}
 
 async function fromSeal(file: StoreFile, size: number, headerIn: HeaderIn): Promise<ScannedSegment | undefined> {
   if (size < sealTrailerBytes + recordHeaderBytes) return undefined;
