@@ -54,6 +54,11 @@ test.each(raftScenarios)('the scenario %s, as the command line runs it', async (
   expect(report.seedCount).toBe(scaled(3));
 });
 
+test('a client that seldom asks opens its session at the leader that a follower names', () => {
+  const { violations } = runRaftScenario('lease', { seed: 5_379, nodeCount: 5, durationMs: 15_000 });
+  expect(violations).toEqual([]);
+});
+
 test.each(isLong ? [3, 5] : [3])(
   '%i servers, default timings: the next write after a leader’s death comes within 250 ms, at most 500',
   (n) => {

@@ -86,7 +86,7 @@ export class SimulatedClient {
       if (attempt !== this.#attempt) return;
       this.#attempt++;
       if (ended.type === 'done') this.#session = ended.index;
-      else this.#target = undefined;
+      else this.#target = ended.type === 'not-done' ? ended.leader : undefined;
       this.#sequence = 0;
       this.#pause();
     });
