@@ -202,6 +202,7 @@ export function rememberMembers(group: GroupState, table: ViewTable): void {
   for (const address of table.others) {
     meeting.met.delete(address);
     meeting.met.add(address);
+    noteHeard(group, address);
   }
   while (meeting.met.size > contactsMax) meeting.met.delete(meeting.met.keys().next().value as Address);
   meeting.offer = undefined;

@@ -448,7 +448,10 @@ function catchUp(group: GroupState, from: Address, message: Extract<ControlMessa
 function onDecided(group: GroupState, from: Address, message: Extract<ControlMessage, { kind: 'install' }>): void {
   const { lineage, proposal } = message;
   const { table, self } = group;
-  if (table === undefined) return becomeMember(group, lineage, proposal);
+  if (table === undefined) {
+    becomeMember(group, lineage, proposal);
+    return group.phase === 'joining' ? declineMembership(group, from, message) : undefined;
+  }
   if (lineage !== table.stamp.lineage) return receiveOther(group, from, message);
   if (proposal.epoch <= table.view.id) return confirmView(group, table, from); // the sender missed it
   const isNewcomer = proposal.members.some(({ id, isJoiner }) => isJoiner && id === self.id);

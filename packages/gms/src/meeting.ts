@@ -1,7 +1,7 @@
 import { defined, type Address, type Millis } from '@grp/core';
 import { noteHeard, noteSending } from './founding.ts';
 import { giveWay, goOnAlone } from './lifecycle.ts';
-import { isOut, isUpToMe, noteLater, speaker } from './membership.ts';
+import { askIfGone, isOut, isUpToMe, noteLater, speaker } from './membership.ts';
 import type { PresenceState, PresenceBody, Stamp } from './messages.ts';
 import type { ViewTable } from './log.ts';
 import { mayRepeat, send, type GroupState } from './state.ts';
@@ -58,6 +58,7 @@ export function onPresence(group: GroupState, from: Address, message: Presence):
   if (table === undefined || founding === undefined) return;
   if (message.group !== options.group || message.delivery !== options.delivery) return;
   noteLater(group, table, message.member);
+  askIfGone(group, table, message.member);
   if (!isUpToMe(group, table)) return tellOutsider(group, message.leader); // it then contacts our leader
   if (message.purpose === 'offer') takeOffer(group, table, from, message);
   else if (message.purpose === 'accept') acceptEnd(group, table, message);

@@ -4,7 +4,7 @@ import { noteHeard, noteSending } from './founding.ts';
 import type { ControlBody, ControlMessage, ProposedMember } from './messages.ts';
 import { slowest } from './multicast.ts';
 import type { ViewTable } from './log.ts';
-import { drop, emit, logEvent, send, type Applicant, type GroupState } from './state.ts';
+import { drop, emit, logEvent, mayRepeat, send, type Applicant, type GroupState } from './state.ts';
 
 type JoinMessage = Extract<ControlMessage, { kind: 'join' }>;
 
@@ -77,6 +77,10 @@ export function onApplication(group: GroupState, from: Address, message: JoinMes
   if (message.group !== options.group) return refuse(group, from, 'other-group');
   if (message.delivery !== options.delivery) return refuse(group, from, 'other-delivery');
   noteLater(group, table, message.member);
+  // A member that responds to a proposal of this view with a request is in no group, like one that has restarted.
+  if (namesView(table, message) && table.rankOf(message.member.id) !== undefined)
+    markReplaced(group, message.member.id);
+  else if (!message.isForwarded) askIfGone(group, table, message.member);
   if (isUpToMe(group, table)) addApplicant(group, table, message);
   else if (!message.isForwarded) forwardToSpeaker(group, table, { ...message, isForwarded: true });
 }
@@ -84,13 +88,25 @@ export function onApplication(group: GroupState, from: Address, message: JoinMes
 // Two processes never share an address, so a request from the address of a member proves that this member has ended. Every
 // member draws this conclusion itself, because the ended member may be the leader.
 export function noteLater(group: GroupState, table: ViewTable, { id, name, address }: GroupMember): void {
-  const { self, options, membership } = group;
+  const { self, options } = group;
   for (const earlier of table.view.members) {
     const isSameNode = earlier.address === address || (options.hasUniqueNames && earlier.name === name);
-    if (!isSameNode || earlier.id === id || earlier.id === self.id) continue;
-    membership.failed.add(earlier.id);
-    membership.replaced.add(earlier.id);
+    if (isSameNode && earlier.id !== id && earlier.id !== self.id) markReplaced(group, earlier.id);
   }
+}
+
+function markReplaced({ membership }: GroupState, id: NodeId): void {
+  membership.failed.add(id);
+  membership.replaced.add(id);
+}
+
+/**
+ * A member before this one has spoken as an outsider, so this one may have missed the end of the group, and would wait
+ * for it. The message may also be old. So this asks: a node that is no longer in the view declines it.
+ */
+export function askIfGone(group: GroupState, table: ViewTable, { id, address }: GroupMember): void {
+  if ((table.rankOf(id) ?? Infinity) >= table.selfRank || !mayRepeat(group, `ask ${address}`)) return;
+  send(group, address, { kind: 'install', proposal: table.proposal }, true);
 }
 
 /** The members of the next view. */

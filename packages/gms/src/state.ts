@@ -190,7 +190,7 @@ class MembershipState {
   readonly suspects = new Set<NodeId>();
   /** Members of this view that are gone although the detector does not say so: too slow, or their process was restarted. */
   readonly failed = new Set<NodeId>();
-  /** Members of this view whose node has restarted. */
+  /** Members of this view whose node has restarted, or looks for a group again. */
   readonly replaced = new Set<NodeId>();
   /** Applicants that this member has failed to reach, and when. They cause no view change until they respond to it. */
   readonly unreached = new Map<NodeId, Millis>();

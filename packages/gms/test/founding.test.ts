@@ -1,9 +1,10 @@
-import { GrpError } from '@grp/core';
+import { GrpError, type Address } from '@grp/core';
 import type { World } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
 import type { GroupHandle, JoinOptions } from '../src/index.ts';
 import { membersNeeded } from '../src/founding.ts';
 import { compareGroups, type GroupStrength } from '../src/meeting.ts';
+import { Ring } from './support/ring.ts';
 import { addressOf, groupWorld } from './support/world.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -176,6 +177,29 @@ describe('two groups of one name', () => {
       await world.runUntil(() => isOneGroup(world), { withinMs: 10_000 });
       expect(few === many || world.node('a').foundingId === larger).toBe(true);
     }
+  });
+
+  // No detector suspects the members that have gone, because their nodes run.
+  test.each([
+    ['c', 'runs'],
+    ['b', 'runs'],
+    ['bc', 'runs'],
+    ['c', 'crashes'],
+    ['bc', 'crashes'],
+  ])('of abc, %s can miss the end of the group, if the other group then %s', (missing, other) => {
+    const ring = new Ring({ seed: 1 });
+    const [weaker = [], stronger = []] = ['abc', 'wxyz'].map((side) => [...side].map((host) => `${host}:1` as Address));
+    for (const side of [weaker, stronger])
+      for (const name of side) {
+        ring.start(name, name === side[0] ? [] : side.slice(0, 1), { expect: 1, nodes: 7 });
+        ring.runFor(1_000);
+      }
+    ring.loses = (to, { kind }) => kind === 'excluded' && missing.includes(to.charAt(0));
+    ring.tell('a:1', { type: 'contacts', addresses: stronger });
+    expect(ring.runUntil(() => ring.peer('a:1').machine.status === 'excluded', 5_000)).toBe(true);
+    if (other === 'crashes') for (const name of stronger) ring.crash(name);
+    ring.runUntil(() => ring.isWhole(), 30_000);
+    expect(ring.isWhole(), ring.statuses()).toBe(true);
   });
 
   test('a survivor keeps the state when all others were restarted', async () => {

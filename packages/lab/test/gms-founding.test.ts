@@ -31,6 +31,11 @@ describe('founding a group under faults', () => {
     },
   );
 
+  test('a node that waits for the state of a group that ends finds the other group', () => {
+    const options = { seed: 9_157, nodeCount: 5, expect: 3, durationMs: 10_000, network: { loss: 0.1 } };
+    expect(gmsFoundingRun(options).violations).toEqual([]);
+  });
+
   test('the checker finds two groups when the nodes are given less than half', async () => {
     const options = { ...common, nodeCount: 5, expect: 3, givenExpect: 2, seeding: 'all' } as const;
     const { violations } = gmsFoundingRun({ ...options, seed: 7 });

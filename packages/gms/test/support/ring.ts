@@ -2,7 +2,7 @@ import { below, chance, pick, type Address, type NodeId, type Random, wake } fro
 import { seededRandom, type GroupEvent } from '@grp/sim';
 import type { DeliveryLevel, GroupMember, QuorumRule } from '../../src/api.ts';
 import { gmsConfig, type GmsConfig } from '../../src/config.ts';
-import type { Effect, Input } from '../../src/state.ts';
+import type { Effect, Founding, Input } from '../../src/state.ts';
 import { GroupMachine } from '../../src/machine.ts';
 import { decode, eachPayload, encode, type GroupMessage } from '../../src/messages.ts';
 import { digest, earliest } from './helpers.ts';
@@ -63,6 +63,8 @@ export class Ring {
   #serial = 0;
   /** Called before a frame of a fan-out goes to one of its peers; true: crash here. */
   crashAt: (name: string, effect: Effect) => boolean = () => false;
+  /** True: the message is lost, as in a reset of the link. */
+  loses: (to: string, message: GroupMessage) => boolean = () => false;
 
   constructor(options: RingOptions) {
     this.#options = options;
@@ -80,7 +82,7 @@ export class Ring {
     return peer;
   }
 
-  start(name: string, seeds: readonly string[]): void {
+  start(name: string, seeds: readonly string[], founding?: Founding): void {
     const run = (this.#runs.get(name) ?? 0) + 1;
     this.#runs.set(name, run);
     const member = { id: this.idOf(name), name, address: name as Address };
@@ -107,7 +109,7 @@ export class Ring {
       captures: new Map(),
     });
     this.events.push({ type: 'start', at: this.now, node: member.id });
-    this.push(name, { type: 'join', seeds: seeds as readonly Address[] });
+    this.push(name, { type: 'join', seeds: seeds as readonly Address[], ...(founding && { founding }) });
   }
 
   post(name: string): boolean {
@@ -321,6 +323,7 @@ export class Ring {
       this.crash(peer.name);
       return;
     }
+    if (this.loses(to, message)) return;
     const pair = `${peer.name}>${to}`;
     const flights = this.#flights.get(pair) ?? [];
     this.#flights.set(pair, flights);
