@@ -124,6 +124,13 @@ describe('one server', () => {
     });
     await expect.poll(() => others.length).toBe(4);
     expect(others[3]?.response).toMatchObject({ case: 'failure', value: { code: 'CHAT_TEXT_EMPTY', retry: false } });
+    for (const code of ['RAFT_NOT_LEADER', 'RAFT_TRANSFERRING', 'RAFT_OVERWRITTEN']) {
+      log.refuse(code, '10.0.0.2:7951');
+      const value = { requestId: new Uint8Array(16).fill(9), room: 'busy', text: 'later' };
+      stream.write({ request: { case: 'send', value } });
+      await expect.poll(() => others.at(-1)?.response).toMatchObject({ case: 'failure', value: { code, retry: true } });
+    }
+    log.accept();
     stream.cancel();
   });
 

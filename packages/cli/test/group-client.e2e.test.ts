@@ -23,19 +23,22 @@ function groupOf(...urls: readonly [string, ...string[]]): GroupClient {
 const notLeader = { error: { code: 'RAFT_NOT_LEADER', message: 'n1 does not lead.', hint: '' } };
 const change = { isRepeatable: false, timeoutMs: 5_000 };
 
-test('one node is enough: it names the leader, which gets the request', async () => {
-  const [follower, leader] = [await begin(), await begin()];
-  const servers = [
-    { leader: false, http: new URL(follower.url).host },
-    { leader: true, http: new URL(leader.url).host },
-    { leader: false, http: null },
-  ];
-  follower.answer('POST /v1/raft/add', { status: 409, body: notLeader });
-  follower.answer('GET /v1/raft/status', { status: 200, body: { servers } });
-  leader.answer('POST /v1/raft/add', { status: 200, body: { done: true } });
-  const answer = await groupOf(follower.url).ask((client) => client.post('/v1/raft/add', { id: 'n4' }), change);
-  expect(answer).toEqual({ done: true });
-});
+test.each(['RAFT_NOT_LEADER', 'RAFT_NO_LEADER', 'RAFT_TRANSFERRING', 'RAFT_OVERWRITTEN'])(
+  'after %s, the node names the leader, which gets the request',
+  async (code) => {
+    const [follower, leader] = [await begin(), await begin()];
+    const servers = [
+      { leader: false, http: new URL(follower.url).host },
+      { leader: true, http: new URL(leader.url).host },
+      { leader: false, http: null },
+    ];
+    follower.answer('POST /v1/raft/add', { status: 409, body: { error: { ...notLeader.error, code } } });
+    follower.answer('GET /v1/raft/status', { status: 200, body: { servers } });
+    leader.answer('POST /v1/raft/add', { status: 200, body: { done: true } });
+    const answer = await groupOf(follower.url).ask((client) => client.post('/v1/raft/add', { id: 'n4' }), change);
+    expect(answer).toEqual({ done: true });
+  },
+);
 
 test('a node that has just started is asked again until it has the address of the leader', async () => {
   const [follower, leader] = [await begin(), await begin()];

@@ -1,9 +1,34 @@
+import { systemClock } from '@grp/core';
 import { expect, test } from 'vitest';
-import { transferHere, type ChangingServer } from '../src/managed/changes.ts';
+import { raftError } from '../src/errors.ts';
+import { changeServers, transferHere, type ChangingServer } from '../src/managed/changes.ts';
 
 test('a transfer without a target says in a whole sentence that it has failed', async () => {
   const raft = { status: () => ({ role: 'leader', id: 'a', leader: 'a' }), transfer: async () => false };
   expect(await transferHere({ raft } as unknown as ChangingServer, undefined)).toMatchObject({
     error: { code: 'RAFT_TRANSFER_FAILED', message: 'The leader could not hand over to any other voter.' },
   });
+});
+
+test('a change that a new leader has overwritten is sent to that leader', async () => {
+  let status = { role: 'leader', id: 'a', leader: 'a' };
+  const asked: string[] = [];
+  const server = {
+    clock: systemClock(),
+    raft: { status: () => ({ ...status, configuration: { voters: [], learners: [] } }) },
+    manager: {
+      async changeByOperator() {
+        status = { role: 'follower', id: 'a', leader: 'b' };
+        throw raftError('RAFT_OVERWRITTEN');
+      },
+      peer: () => undefined,
+    },
+    addressOf: (id: string) => `${id}:1`,
+    async ask(address: string) {
+      asked.push(address);
+      return { status: {} };
+    },
+  };
+  await changeServers(server as unknown as ChangingServer, { steps: [] });
+  expect(asked).toEqual(['b:1']);
 });

@@ -8,6 +8,7 @@ import { ConverseResponse, type ConverseRequest } from '../messages.ts';
 import { grantsIn, type Account, type Room } from '../model.ts';
 import type { ReplicatedLog } from '../ports.ts';
 import type { Caller, ChatOperations } from './operations.ts';
+import { mayRetry } from './status.ts';
 
 export interface ConversationOptions {
   readonly operations: ChatOperations;
@@ -192,7 +193,7 @@ export class Conversation {
   /** Responds to a request with an error. The stream continues. */
   #refuse(requestId: Uint8Array, cause: unknown): void {
     if (!(cause instanceof GrpError)) return this.#options.fail(cause);
-    const retry = ['no-quorum', 'unreachable'].includes(cause.kind) || cause.code === 'RAFT_NOT_LEADER';
+    const retry = mayRetry(cause);
     return this.#write({ case: 'failure', value: { requestId, code: cause.code, message: cause.message, retry } });
   }
 

@@ -38,13 +38,22 @@ const statusOfCode: Readonly<Record<string, number>> = {
   RAFT_OVERLOADED: status.RESOURCE_EXHAUSTED,
 };
 
+function statusOf({ code, kind }: GrpError): number {
+  return statusOfCode[code] ?? statusOfKind[kind];
+}
+
+/** Whether the same request may succeed later, or at another server. */
+export function mayRetry(error: GrpError): boolean {
+  return error.kind === 'unreachable' || statusOf(error) === status.UNAVAILABLE;
+}
+
 /**
  * Converts an error for gRPC: the status, the code, and where or when to try again. Other errors are not sent to
  * clients.
  */
 export function grpcError(cause: unknown, leader: string | undefined): GrpcStatus {
   const known = cause instanceof GrpError ? cause : undefined;
-  const code = known === undefined ? status.INTERNAL : (statusOfCode[known.code] ?? statusOfKind[known.kind]);
+  const code = known === undefined ? status.INTERNAL : statusOf(known);
   const more: Record<string, string> = { [trailers.code]: known?.code ?? 'CHAT_INTERNAL' };
   if (code === status.UNAVAILABLE && leader !== undefined) more[trailers.leader] = leader;
   const retryAfterMs = known?.context['retryAfterMs'];

@@ -36,7 +36,14 @@ interface Server {
 const hedgeMs = 1_000;
 const statusMs = 1_000;
 /** Errors after which nothing was done. Another node, or the same one later, may succeed. */
-const notDone = ['RAFT_NOT_LEADER', 'RAFT_NO_LEADER', 'RAFT_TRANSFERRING', 'RAFT_STARTING', 'RAFT_STOPPED'];
+const notDone = [
+  'RAFT_NOT_LEADER',
+  'RAFT_NO_LEADER',
+  'RAFT_TRANSFERRING',
+  'RAFT_OVERWRITTEN',
+  'RAFT_STARTING',
+  'RAFT_STOPPED',
+];
 
 /**
  * Sends requests to the nodes of a group until one succeeds, like all clients of grp with failover. The address of one

@@ -87,7 +87,12 @@ async function repeated(
   }
 }
 
-const movingCodes: ReadonlySet<string> = new Set(['RAFT_NO_LEADER', 'RAFT_TRANSFERRING', 'RAFT_NOT_LEADER']);
+const movingCodes: ReadonlySet<string> = new Set([
+  'RAFT_NO_LEADER',
+  'RAFT_TRANSFERRING',
+  'RAFT_NOT_LEADER',
+  'RAFT_OVERWRITTEN',
+]);
 
 /** Whether nothing was done, and there may soon be a new leader. */
 function isLeaderMoving(cause: unknown): boolean {
