@@ -531,9 +531,17 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
   }
 }
 
+/** The copy of a blob that was removed or replaced while it was copied. */
+interface OutdatedCopy {
+  readonly blob: string;
+  readonly epoch: number;
+  readonly segment: number;
+}
+
 /** Rewrites segments that are lost or mostly deleted, one at a time. */
 class Compaction {
   readonly #state: StoreState;
+  readonly #outdated = new Set<OutdatedCopy>();
   #running: Promise<void> | undefined;
   isStopped = false;
   /** Why the last attempt has failed. */
@@ -625,6 +633,7 @@ class Compaction {
       segments.giveUp(segment);
       return;
     }
+    for (const copy of this.#outdated) await this.#disown(copy); // the disk was full at the first attempt
     await segments.remove(number);
     await folder.sync();
   }
@@ -650,14 +659,20 @@ class Compaction {
     state.segments.account(location.segment, { total: location.recordBytes });
     const located = state.index.get(header.blob);
     if (!isHere() || located === undefined) {
-      // The blob was removed or replaced while it was copied. So the copy needs a removal record, or it would return
-      // when the original segment is deleted.
-      if (located === undefined) await state.appendRemoval(header, location.segment);
-      else state.index.shadow(header.blob, location.segment);
-      return;
+      const copy = { blob: header.blob, epoch: header.epoch, segment: location.segment };
+      this.#outdated.add(copy);
+      return this.#disown(copy);
     }
     state.index.set(header.blob, { ...located, ...location });
     state.segments.account(location.segment, { live: location.recordBytes });
     state.segments.account(number, { live: -located.recordBytes });
+  }
+
+  /** Without a removal record, the copy would return when the original segment is deleted. */
+  async #disown(copy: OutdatedCopy): Promise<void> {
+    const state = this.#state;
+    if (state.index.has(copy.blob)) state.index.shadow(copy.blob, copy.segment);
+    else await state.appendRemoval(copy, copy.segment);
+    this.#outdated.delete(copy);
   }
 }
