@@ -188,7 +188,8 @@ describe('two groups of one name', () => {
     ['bc', 'crashes'],
   ])('of abc, %s can miss the end of the group, if the other group then %s', (missing, other) => {
     const ring = new Ring({ seed: 1 });
-    const [weaker = [], stronger = []] = ['abc', 'wxyz'].map((side) => [...side].map((host) => `${host}:1` as Address));
+    const weaker = ['a:1', 'b:1', 'c:1'];
+    const stronger = ['w:1', 'x:1', 'y:1', 'z:1'] as Address[];
     for (const side of [weaker, stronger])
       for (const name of side) {
         ring.start(name, name === side[0] ? [] : side.slice(0, 1), { expect: 1, nodes: 7 });
@@ -199,7 +200,7 @@ describe('two groups of one name', () => {
     expect(ring.runUntil(() => ring.peer('a:1').machine.status === 'excluded', 5_000)).toBe(true);
     if (other === 'crashes') for (const name of stronger) ring.crash(name);
     ring.runUntil(() => ring.isWhole(), 30_000);
-    expect(ring.isWhole(), ring.statuses()).toBe(true);
+    expect(ring.isWhole() ? 'one group' : ring.statuses()).toBe('one group');
   });
 
   test('a survivor keeps the state when all others were restarted', async () => {

@@ -39,7 +39,7 @@ test('a blob that is removed while it is copied stays away, even if the disk is 
     ...folder,
     async open(name, how) {
       const file = await folder.open(name, how);
-      const { write } = file;
+      const write = file.write.bind(file);
       file.write = async (parts, offset) => {
         if (Buffer.concat(parts).includes(blob, 0, 'hex')) await steps.shift()?.();
         return write(parts, offset);
