@@ -106,3 +106,13 @@ test('a change of the servers ends with the reason that the node gives when the 
   const { code, documents } = await runGrp('raft', 'demote', 'n2', '--node', node.url, '--timeout', '200ms');
   expect([code, documents]).toMatchObject([7, [{ error: { code: 'RAFT_NO_LEADER' } }]]);
 });
+
+test.each(['leader', 'follower'])('frozen nodes do not delay a request that a %s can take', async (role) => {
+  const [frozen, node] = [await begin(), await begin()];
+  for (const route of ['GET /v1/raft/status', 'GET /livez']) frozen.answer(route, () => {});
+  node.answer('GET /v1/raft/status', { status: 200, body: { role } });
+  node.answer('POST /v1/raft/transfer', { status: 200, body: { from: 'n2', leader: 'n3' } });
+  const named = `${frozen.url},${node.url}`;
+  const { code } = await runGrp('raft', 'transfer', '--group', 'kv', '--node', named, '--timeout', '1h');
+  expect(code).toBe(0);
+});

@@ -1,8 +1,10 @@
 import { sanitizeText } from '@grp/core';
+import { anySignal } from '@grp/core/compat';
 import { raftApi, type Fields, type Given, type RaftStatusDocument, type Route, type Field } from '@grp/node/api';
 import type { Command, Interfaces } from '@oclif/core';
 import { Args } from './oclif.ts';
 import { dirOf, GrpCommand, type GlobalFlags, command } from './base.ts';
+import { probeMs } from '../client/failure.ts';
 import { GroupClient } from '../client/group-client.ts';
 import { NodeClient, type NodeStatusDocument } from '../client/http-client.ts';
 import { hasRaft, isAlive, readState } from '../cluster/state.ts';
@@ -21,21 +23,28 @@ export interface RaftFlagValues extends GlobalFlags {
 
 /** The base of the raft commands. It selects the group and finds the leader. */
 export abstract class RaftCommand extends GrpCommand {
-  async status(client: NodeClient, group: string | undefined): Promise<RaftStatusDocument> {
+  async status(client: NodeClient, group: string | undefined, signal?: AbortSignal): Promise<RaftStatusDocument> {
     return client.get<RaftStatusDocument>(
       `/v1/raft/status${group === undefined ? '' : `?group=${encodeURIComponent(group)}`}`,
+      signal,
     );
   }
 
-  /** The leader among the nodes that the flags name, or in the local cluster. Without a leader, any of them. */
+  /** The leader among the nodes that the flags name, or in the local cluster. Without a leader, one that responds. */
   async leaderClient(flags: RaftFlagValues): Promise<NodeClient> {
     const node = flags.node ?? (await this.localNodes(flags)).map(({ http }) => http).join(',');
     const clients = node.includes(',') ? await this.namedClients({ ...flags, node }) : [];
-    for (const client of clients) {
-      const status = await this.status(client, flags.group).catch(() => undefined);
-      if (status?.role === 'leader') return client;
-    }
-    return this.client(flags);
+    const found = new AbortController();
+    const signal = anySignal([found.signal, AbortSignal.timeout(probeMs)]);
+    // Asks all at once, because a frozen node accepts the request and never responds.
+    const roles = await Promise.all(
+      clients.map(async (client) => {
+        const status = await this.status(client, flags.group, signal).catch(() => undefined);
+        if (status?.role === 'leader') found.abort();
+        return status?.role;
+      }),
+    );
+    return clients[roles.indexOf('leader')] ?? clients[roles.findIndex(Boolean)] ?? this.client(flags);
   }
 
   override async request<Args extends Fields, Flags extends Fields, Answer extends object>(
