@@ -203,8 +203,15 @@ function reachLines({ checking, notAsked = [], checked = [] }: Partial<CheckReac
   ];
 }
 
-function stateLines({ idle, lost, gone = [] }: RepairDocument): readonly string[] {
-  if (gone.length === 0) return [idle ? 'Idle: every replica that is wanted is there.' : 'At work.'];
+/** The counts leave out replicas for which no server runs, because the repair cannot make them. */
+function idleText({ servers }: RepairDocument): string {
+  const running = plural(servers.filter(({ up }) => up).length, 'running file server');
+  return `Idle: each version has its replicas, as far as ${running} can hold them.`;
+}
+
+function stateLines(status: RepairDocument): readonly string[] {
+  const { idle, lost, gone = [] } = status;
+  if (gone.length === 0) return [idle ? idleText(status) : 'At work.'];
   return [
     'All file servers run, and none has the content of these versions:',
     ...gone.map(({ name, version }) => `GONE ${sanitizeText(name, { lengthMax: 1_100 })}, version ${version}`),

@@ -82,3 +82,8 @@ test('a check of all servers names those that it could not ask', async () => {
     /^Now reading their replicas: n1, n2\.\nNOT checked: n3, .*\nNOT checked: n4, .*\nNOT checked: n5, because it is down/,
   );
 });
+
+test('an idle repair says how many servers can hold replicas', () => {
+  const state = { idle: true, copyBytesDone: 0, servers: [{ up: true }, { up: true }, { up: false }] };
+  expect(repairText(state as never, { table: () => '' } as never)).toContain('as far as 2 running file servers can');
+});

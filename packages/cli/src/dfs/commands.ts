@@ -591,7 +591,7 @@ export const dfsCommands = {
     summary: 'Check all stored files, or show the state of the repair',
     description: `The nodes read every replica and replace corrupt and missing ones. They also do this by themselves, when a node fails and in regular checks.
 The command waits for the end. It shows what each node has found, and names those that it could not ask. If the content of a file is gone, the exit code is 1.
-With --status, the command only shows the state. Idle means that no replica is missing.`,
+With --status, the command only shows the state. Idle means that there is nothing to copy or delete. If too few file servers run, a version can still lack replicas: "grp dfs stat" shows them.`,
     examples: {
       'Show the state': 'grp dfs repair --status',
       'Watch the state': 'grp dfs repair --status --watch --json',
