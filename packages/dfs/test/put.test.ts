@@ -88,14 +88,25 @@ describe('a put whose content was inside a commit before', () => {
     expect(put.give({ type: 'reply', call, reply })).toMatchObject([{ type: 'done', version: 7 }, {}, {}]);
   });
 
+  const done = { kind: 'done' } as const;
+  const committed = { kind: 'committed', version: 7, holders: [], serversChangedAt: 0 } as const;
+
   test.each([
-    ['fails for certain if the log has given it up', { kind: 'done' }, 'DFS_NO_QUORUM'],
-    ['leaves the outcome open if the log does not answer', undefined, 'DFS_META_UNREACHABLE'],
-  ] as const)('%s', (_, reply, code) => {
+    ['succeeds if that version is deleted by now', [done, committed], { type: 'done', version: 7 }],
+    [
+      'fails for certain if the log has given it up',
+      [done, { kind: 'tombstoned' }],
+      { failure: { code: 'DFS_NO_QUORUM' } },
+    ],
+    ['leaves the outcome open if the log does not answer', [undefined], { failure: { code: 'DFS_META_UNREACHABLE' } }],
+    ['leaves it open if the log answers only once', [done, undefined], { failure: { code: 'DFS_META_UNREACHABLE' } }],
+  ] as const)('%s', (_, replies, outcome) => {
     const put = unsure();
-    const { call } = asked(put) as Extract<PutEffect, { type: 'request' }>;
-    const effects = put.give(reply === undefined ? { type: 'unanswered', call } : { type: 'reply', call, reply });
-    expect(effects.find(({ type }) => type === 'failed')).toMatchObject({ failure: { code } });
+    for (const reply of replies) {
+      const { call } = asked(put) as Extract<PutEffect, { type: 'request' }>;
+      put.give(reply === undefined ? { type: 'unanswered', call } : { type: 'reply', call, reply });
+    }
+    expect(put.effects.filter(({ type }) => type === 'failed' || type === 'done')).toMatchObject([outcome]);
   });
 });
 

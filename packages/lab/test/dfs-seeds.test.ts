@@ -59,3 +59,7 @@ test('the classic counter of a master is not linearizable, and with its master i
   const failing = classicRun({ seed: 1, durationMs: 2_000, masterFails: true });
   expect(failing.map(({ checker }) => checker)).toContain('one digest per version');
 });
+
+test('a put does not report a failure if its first commit made a version that is deleted by now', () => {
+  expect(dfsChaosRun({ seed: 3_993, nodeCount: 5, durationMs: 15_000, network: { loss: 0 } }).violations).toEqual([]);
+});

@@ -381,9 +381,23 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
       this.#effects.push({ type: 'done', version, holders, serversChangedAt });
       return this.#abandon();
     }
+    if (reply?.kind === 'done') return this.#askForOutcome();
     const { putTimeoutMs: timeoutMs } = this.#options.config;
     const unknown = { code: 'DFS_META_UNREACHABLE', context: { timeoutMs, problem: this.#lastProblem } } as const;
-    this.#fail(reply?.kind === 'done' && this.#failure !== undefined ? this.#failure : unknown);
+    const isRefused = reply?.kind === 'tombstoned' || reply?.kind === 'stale-epoch' || reply?.kind === 'conflict';
+    this.#fail(isRefused && this.#failure !== undefined ? this.#failure : unknown);
+  }
+
+  /**
+   * The blob has no version, and will get none. But it may have had one that is deleted by now. A commit without
+   * acknowledgements stores nothing, and gets the outcome that the log remembers for the request id.
+   */
+  #askForOutcome(): void {
+    const { name, requestId, replicas, inline } = this.#options;
+    const put = { name, requestId, replicas, bytes: inline?.content.length ?? 0, sha256: inline?.sha256 ?? '' };
+    const request = { kind: 'commit-put', ...put, blob: this.#inlineBlob, epoch: this.#epoch, acks: [] } as const;
+    this.#awaited = ++this.#call;
+    this.#effects.push({ type: 'request', call: this.#awaited, request });
   }
 
   #fail(failure: Failure): void {
