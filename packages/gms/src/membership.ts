@@ -101,8 +101,8 @@ function markReplaced({ membership }: GroupState, id: NodeId): void {
 }
 
 /**
- * A member before this one has spoken as an outsider, so this one may have missed the end of the group, and would wait
- * for it. The message may also be old. So this asks: a node that is no longer in the view declines it.
+ * An older member has sent a message that only nodes outside the view send. Either this member has missed the end of the
+ * group, or the message is old. To find out, this sends the view: a node that is no longer in it responds with `leave`.
  */
 export function askIfGone(group: GroupState, table: ViewTable, { id, address }: GroupMember): void {
   if ((table.rankOf(id) ?? Infinity) >= table.selfRank || !mayRepeat(group, `ask ${address}`)) return;
