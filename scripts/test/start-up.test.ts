@@ -42,7 +42,7 @@ test.each([
 });
 
 test('a command does not load a host', async () => {
-  const running = /^(?:storage|transport-udp)\/|^host\/src\/create-host|^pino/;
+  const running = /^(?:storage|transport-udp)\/|^host\/src\/lifecycle\/create-host|^pino/;
   expect((await loadedBy('cli/src/commands.ts')).filter((path) => running.test(path))).toEqual([]);
 });
 

@@ -17,7 +17,7 @@ test.each(readdirSync(packages))('`pnpm --filter @grp/%s test` finds unit tests'
 const from = (target: string): string => `import type { A } from '${target}';`;
 
 test.each([
-  ['packages/dfs/bench/a.ts', from('../../cli/src/cluster/up.ts'), /cli/],
+  ['packages/dfs/bench/a.ts', from('../../cli/src/commands/cluster/up.ts'), /cli/],
   ['packages/testkit/lib/a.ts', from('@grp/cli'), /cli/],
   ['packages/kv/test/a.ts', "await import('@grp/cli');", /cli/],
   ['packages/kv/src/a.ts', from('@grp/testkit/free-ports'), /not published/],

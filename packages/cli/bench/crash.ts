@@ -5,7 +5,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { figureOf, inTurns, tableText, turnOptions } from '@grp/testkit/bench/turns';
-import { grpDriver, measureSize, planOf, serfDriver, serfVersion, type Driver } from '../src/bench-swim/measure.ts';
+import {
+  grpDriver,
+  measureSize,
+  planOf,
+  serfDriver,
+  serfVersion,
+  type Driver,
+} from '../src/commands/bench/swim-measure.ts';
 
 const { values } = parseArgs({ options: turnOptions });
 const members = 5;

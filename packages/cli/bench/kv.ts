@@ -25,7 +25,7 @@ import {
 } from '@grp/testkit/bench/measuring';
 import { hasNats, startNats } from '@grp/testkit/bench/nats';
 import { figureOf, ratioOf, steadinessOf, turnOptions, type Figure } from '@grp/testkit/bench/turns';
-import { freeBasePorts, portStep } from '../src/cluster/up.ts';
+import { freeBasePorts, portStep } from '../src/commands/cluster/up.ts';
 
 const { values } = parseArgs({
   options: {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { until } from '@grp/testkit/bench/measuring';
-import { newsOfLine } from '../src/bench-swim/measure.ts';
+import { newsOfLine } from '../src/commands/bench/swim-measure.ts';
 import { addressOf, hosts, startOn } from './network-hosts.ts';
 
 /** A line in the log of a host. */

@@ -16,7 +16,7 @@ import { openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
 import { cpuSecondsOf } from '@grp/testkit/bench/measuring';
 import { figureOf, inTurns, tableText, turnOptions, type Figure } from '@grp/testkit/bench/turns';
-import { readState, type ClusterNode } from '../src/cluster/state.ts';
+import { readState, type ClusterNode } from '../src/commands/cluster/state.ts';
 
 const { values } = parseArgs({
   options: {

@@ -1,52 +1,25 @@
-import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import type { Command } from '@oclif/core';
-import { Args } from './frame/oclif.ts';
-import { command, GrpCommand } from './frame/base.ts';
-import { document } from './frame/output.ts';
-import { BackUp, Restore } from './backup/commands.ts';
-import { Bench } from './bench.ts';
-import { Console } from './console/commands.ts';
-import { clusterCommands } from './cluster/commands.ts';
-import { chatCommands } from './chat.ts';
-import { dfsCommands } from './dfs/commands.ts';
-import { gmsCommands } from './gms.ts';
-import { jobCommands } from './job/commands.ts';
-import { kvCommands } from './kv/commands.ts';
-import { labCommands, simCommands } from './lab/commands.ts';
-import { nodeCommands } from './node.ts';
-import { swimCommands } from './swim.ts';
-import { raftCommands } from './raft.ts';
-import { Demo } from './demo/commands.ts';
-import { Doctor } from './doctor.ts';
-import { Messenger, trackerCommands } from './messenger/commands.ts';
-import { metricsCommands } from './metrics.ts';
-import { Top } from './top.ts';
-
-const files = { bash: ['bash', 'grp.bash'], zsh: ['zsh', '_grp'], powershell: ['powershell', 'grp.ps1'] } as const;
-
-const Completion = command(GrpCommand, {
-  summary: 'Print the completion script for your shell',
-  description: `bash: source <(grp completion bash)   in ~/.bashrc
-zsh: grp completion zsh > "\${fpath[1]}/_grp"   once, then start a new shell
-PowerShell: grp completion powershell >> $PROFILE`,
-  examples: { 'For bash': 'grp completion bash', 'For zsh': 'grp completion zsh' },
-  args: {
-    shell: Args.string({
-      description: 'the shell',
-      options: ['bash', 'zsh', 'powershell'] as const,
-      default: 'bash',
-      ignoreStdin: true,
-    }),
-  },
-  async run({ args }) {
-    const shell = args.shell as keyof typeof files;
-    // The plugin writes the scripts of all shells into the cache directory; its own command only explains where.
-    await this.config.runCommand('autocomplete:create', []);
-    const script = await readFile(join(this.config.cacheDir, 'autocomplete', 'functions', ...files[shell]), 'utf8');
-    return this.show(document('grp.completion.script/1', { shell, script }), () => script.trimEnd());
-  },
-});
+import { BackUp, Restore } from './commands/backup/index.ts';
+import { Bench } from './commands/bench/index.ts';
+import { chatCommands } from './commands/chat/index.ts';
+import { clusterCommands } from './commands/cluster/index.ts';
+import { Completion } from './commands/completion/index.ts';
+import { Console } from './commands/console/index.ts';
+import { Demo } from './commands/demo/index.ts';
+import { dfsCommands } from './commands/dfs/index.ts';
+import { Doctor } from './commands/doctor/index.ts';
+import { gmsCommands } from './commands/gms/index.ts';
+import { jobCommands } from './commands/job/index.ts';
+import { kvCommands } from './commands/kv/index.ts';
+import { labCommands } from './commands/lab/index.ts';
+import { Messenger } from './commands/messenger/index.ts';
+import { metricsCommands } from './commands/metrics/index.ts';
+import { nodeCommands } from './commands/node/index.ts';
+import { raftCommands } from './commands/raft/index.ts';
+import { simCommands } from './commands/sim/index.ts';
+import { swimCommands } from './commands/swim/index.ts';
+import { Top } from './commands/top/index.ts';
+import { trackerCommands } from './commands/tracker/index.ts';
 
 /** All commands, by noun and verb. Large modules are imported inside `run`, so that help and errors stay fast. */
 export const COMMANDS = {

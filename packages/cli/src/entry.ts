@@ -25,7 +25,7 @@ export function nodeEntry(): readonly string[] {
 
 /** The arguments with which Node runs one worker of `grp gms workers --level`. */
 export function workerEntry(): readonly string[] {
-  return entryOf(new URL('./wall/worker-main.ts', import.meta.url));
+  return entryOf(new URL('./commands/gms/wall/worker-main.ts', import.meta.url));
 }
 
 /** The arguments with which Node runs the command line itself. */

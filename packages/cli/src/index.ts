@@ -8,8 +8,8 @@
  */
 export { runCli, type CliOptions } from './main.ts';
 export { COMMANDS } from './commands.ts';
-export { bringUp, type UpOptions, type UpProgress } from './cluster/up.ts';
-export { bringDown, type DownOptions } from './cluster/control.ts';
+export { bringUp, type UpOptions, type UpProgress } from './commands/cluster/up.ts';
+export { bringDown, type DownOptions } from './commands/cluster/control.ts';
 export {
   heal,
   killNode,
@@ -19,7 +19,7 @@ export {
   resumeNode,
   type PartitionResult,
   type RestartOptions,
-} from './cluster/control.ts';
-export type { ClusterDocument, NodeState, ObservedNode } from './cluster/control.ts';
+} from './commands/cluster/control.ts';
+export type { ClusterDocument, NodeState, ObservedNode } from './commands/cluster/control.ts';
 export { NodeClient } from './client/http-client.ts';
 export type { NodeClientOptions, NodeEvent } from './client/http-client.ts';

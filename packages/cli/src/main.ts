@@ -140,21 +140,8 @@ function flushed(stream: NodeJS.WriteStream): Promise<void> {
   return new Promise((resolve) => stream.write('', () => resolve()));
 }
 
-/** Noun → the file with its commands. */
-const nouns: Readonly<Record<string, string>> = {
-  chat: 'chat',
-  cluster: 'cluster/commands',
-  dfs: 'dfs/commands',
-  gms: 'gms',
-  job: 'job/commands',
-  kv: 'kv/commands',
-  lab: 'lab/commands',
-  node: 'node',
-  raft: 'raft',
-  sim: 'lab/commands',
-  swim: 'swim',
-  tracker: 'messenger/commands',
-};
+/** The topics that can be loaded alone. */
+const nouns = ['chat', 'cluster', 'dfs', 'gms', 'job', 'kv', 'lab', 'node', 'raft', 'sim', 'swim', 'tracker'];
 
 /**
  * Loads the commands from sources, if grp was not built. For a command line with a noun, it loads only the commands of
@@ -170,8 +157,8 @@ export function sourceOptions(argv: readonly string[] = []): CliOptions {
     oclif: Record<string, unknown>;
   };
   const table =
-    Object.hasOwn(nouns, noun) && !verb.startsWith('-') && !needsAll
-      ? { target: `./src/${nouns[noun]}.ts`, identifier: `${noun}Commands` }
+    nouns.includes(noun) && !verb.startsWith('-') && !needsAll
+      ? { target: `./src/commands/${noun}/index.ts`, identifier: `${noun}Commands` }
       : { target: './src/commands.ts', identifier: 'COMMANDS' };
   const oclif = {
     ...pjson.oclif,

@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import module from 'node:module';
 import type { GrpError } from '@grp/core';
-import type { NodeSpec } from './run-node.ts';
+import type { NodeSpec } from './commands/node/run.ts';
 
 (module as { enableCompileCache?(): unknown }).enableCompileCache?.(); // since Node.js 22
 process.on('SIGHUP', () => {}); // until the node has its own listener
@@ -15,7 +15,7 @@ let ended: GrpError | undefined;
 process.on('exit', (code) => {
   writeFileSync(exitFile, `${JSON.stringify({ pid: process.pid, code, error: ended })}\n`);
 });
-const { runNode } = await import('./run-node.ts');
+const { runNode } = await import('./commands/node/run.ts');
 try {
   const readLogLevel = async () => (JSON.parse(readFileSync(optionsFile, 'utf8')) as NodeSpec).logLevel;
   await runNode(spec, { onReady: () => {}, readLogLevel });

@@ -6,9 +6,9 @@ import { connectKv } from '@grp/kv';
 import { createNode, type Node, type NodeOptions } from '@grp/node';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
-import { beginRun, findBackup, finishRun, replaces, runsWithMore } from '../src/backup/directory.ts';
+import { beginRun, findBackup, finishRun, replaces, runsWithMore } from '../src/commands/backup/directory.ts';
 import { NodeClient } from '../src/client/http-client.ts';
-import { filePath } from '../src/dfs/files.ts';
+import { filePath } from '../src/commands/dfs/files.ts';
 import { grp } from './support/run.ts';
 
 const roles = ['swim', 'gms', 'tracker', 'raft', 'kv', 'chat', 'dfs'] as const;

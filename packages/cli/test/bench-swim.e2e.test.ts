@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, expect, test } from 'vitest';
-import { serfVersion } from '../src/bench-swim/measure.ts';
-import { isAlive } from '../src/cluster/state.ts';
+import { serfVersion } from '../src/commands/bench/swim-measure.ts';
+import { isAlive } from '../src/commands/cluster/state.ts';
 import { startGrp, type GrpProcess } from './support/process.ts';
 
 const run = {

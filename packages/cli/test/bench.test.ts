@@ -8,8 +8,8 @@ import {
   summarize,
   type DetectionRun,
   type SizeResult,
-} from '../src/bench-swim/measure.ts';
-import { argumentsOf, sourceBenches } from '../src/bench.ts';
+} from '../src/commands/bench/swim-measure.ts';
+import { argumentsOf, sourceBenches } from '../src/commands/bench/index.ts';
 import { grp } from './support/run.ts';
 
 const run = (firstMs: number | null, lastMs: number | null): DetectionRun => ({

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import type { ChatClient } from '@grp/chat';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { killClusterNow, restartNode } from '../src/cluster/control.ts';
-import { untilLed } from '../src/cluster/up.ts';
-import { readState } from '../src/cluster/state.ts';
+import { killClusterNow, restartNode } from '../src/commands/cluster/control.ts';
+import { untilLed } from '../src/commands/cluster/up.ts';
+import { readState } from '../src/commands/cluster/state.ts';
 import { bringUp } from '../src/index.ts';
-import { chatClient, judge, write } from '../src/demo/story.ts';
+import { chatClient, judge, write } from '../src/commands/demo/story.ts';
 import { unequal } from './support/rot.ts';
 import { feltBy, makeSick, makeWell, preloadSickDisk, Pulse, untilBeats, whyNoSickDisk } from './support/sick-disk.ts';
 

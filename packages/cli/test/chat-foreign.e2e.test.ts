@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseClusterFile } from '@grp/chat';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { killClusterNow } from '../src/cluster/control.ts';
+import { killClusterNow } from '../src/commands/cluster/control.ts';
 import { bringUp } from '../src/index.ts';
 import { foreignExpectation, missingForForeignClient, runForeignClient } from './support/foreign-client.ts';
 

@@ -10,7 +10,7 @@ import {
   keepLogin,
   keepLogins,
   readLogin,
-} from '../src/chat-logins.ts';
+} from '../src/commands/chat/logins.ts';
 
 function folder(): string {
   const dir = mkdtempSync(join(tmpdir(), 'grp-logins-'));

@@ -5,11 +5,11 @@ import type { ChatClient } from '@grp/chat';
 import { isLong } from '@grp/testkit/long';
 import { afterEach, expect, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
-import { killNode, pauseNode, restartNode, resumeNode, killClusterNow } from '../src/cluster/control.ts';
-import { nodeFiles, readState } from '../src/cluster/state.ts';
+import { killNode, pauseNode, restartNode, resumeNode, killClusterNow } from '../src/commands/cluster/control.ts';
+import { nodeFiles, readState } from '../src/commands/cluster/state.ts';
 import type { RaftStatusDocument } from '@grp/node/api';
 import { bringUp } from '../src/index.ts';
-import { chatClient, judge, write } from '../src/demo/story.ts';
+import { chatClient, judge, write } from '../src/commands/demo/story.ts';
 import { drawFrom, flipText, rotRound, unequal } from './support/rot.ts';
 
 /** `npm run soak -- long-tests` damages files in many rounds. */

@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import type { ChatClient } from '@grp/chat';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
-import { bringDown, killClusterNow } from '../src/cluster/control.ts';
-import { readState } from '../src/cluster/state.ts';
+import { bringDown, killClusterNow } from '../src/commands/cluster/control.ts';
+import { readState } from '../src/commands/cluster/state.ts';
 import { bringUp } from '../src/index.ts';
-import { chatClient } from '../src/demo/story.ts';
+import { chatClient } from '../src/commands/demo/story.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-secrets-'));
 const words = { first: 'Zwetschgenkuchen-1', second: 'Zwetschgenkuchen-2', wrong: 'Zwetschgenkuchen-3' };

@@ -6,11 +6,11 @@ import type { ChatClient, ChatMessage } from '@grp/chat';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
-import { killNode, restartNode, killClusterNow } from '../src/cluster/control.ts';
-import { untilLed } from '../src/cluster/up.ts';
-import { readState } from '../src/cluster/state.ts';
+import { killNode, restartNode, killClusterNow } from '../src/commands/cluster/control.ts';
+import { untilLed } from '../src/commands/cluster/up.ts';
+import { readState } from '../src/commands/cluster/state.ts';
 import type { RaftStatusDocument } from '@grp/node/api';
-import { chatClient, judge, write } from '../src/demo/story.ts';
+import { chatClient, judge, write } from '../src/commands/demo/story.ts';
 import { grpWith } from './support/grp-with.ts';
 import { runGrp, startGrp } from './support/process.ts';
 

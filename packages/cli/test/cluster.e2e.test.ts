@@ -3,9 +3,9 @@ import { mkdtempSync, readdirSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { killClusterNow } from '../src/cluster/control.ts';
-import { isAlive, nodeFiles, readStateNow } from '../src/cluster/state.ts';
-import { bringUp } from '../src/cluster/up.ts';
+import { killClusterNow } from '../src/commands/cluster/control.ts';
+import { isAlive, nodeFiles, readStateNow } from '../src/commands/cluster/state.ts';
+import { bringUp } from '../src/commands/cluster/up.ts';
 import { runGrp, startGrp } from './support/process.ts';
 
 interface ClusterNode {

@@ -3,7 +3,7 @@ import { request } from 'node:http';
 import { join } from 'node:path';
 import { createNode } from '@grp/node';
 import { expect, onTestFinished, test } from 'vitest';
-import { consoleFolder } from '../src/console/page.ts';
+import { consoleFolder } from '../src/commands/console/page.ts';
 import { runGrp, startGrp } from './support/process.ts';
 import { grp } from './support/run.ts';
 

@@ -1,7 +1,7 @@
 import type { MembersDocument } from '@grp/node/api';
 import colours from 'picocolors';
 import { expect, test } from 'vitest';
-import { tellerOf } from '../src/demo/stage.ts';
+import { tellerOf } from '../src/commands/demo/stage.ts';
 import { terminalOf, textWidth } from '../src/frame/output.ts';
 
 const sentence = `Five nodes start, each with the roles ${'swim, gms, raft, chat, dfs, kv and tracker, '.repeat(3)}at once.`;

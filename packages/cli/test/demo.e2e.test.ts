@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
-import { killNode } from '../src/cluster/control.ts';
+import { killNode } from '../src/commands/cluster/control.ts';
 import { startGrp } from './support/process.ts';
 
 /** A demo with a temporary directory of its own, because other tests run demos, too. */

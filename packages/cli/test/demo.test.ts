@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { holds, none, spreadOf, within } from '../src/demo/stage.ts';
+import { holds, none, spreadOf, within } from '../src/commands/demo/stage.ts';
 
 test('a spread begins with the first list and ends with the last, if all have it', () => {
   expect(spreadOf([150, 120.4, 180], 100, 3)).toEqual({ firstMs: 20, lastMs: 80 });

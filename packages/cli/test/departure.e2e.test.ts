@@ -4,7 +4,7 @@ import { createNode, type Node, type NodeOptions } from '@grp/node';
 import { isLong } from '@grp/testkit/long';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
-import { freeBasePorts } from '../src/cluster/up.ts';
+import { freeBasePorts } from '../src/commands/cluster/up.ts';
 import { runGrp } from './support/process.ts';
 import { grp } from './support/run.ts';
 

@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { killNode, restartNode, killClusterNow } from '../src/cluster/control.ts';
-import { nodeFiles } from '../src/cluster/state.ts';
-import { getBytes, putBytes, untilRepaired } from '../src/dfs/files.ts';
+import { killNode, restartNode, killClusterNow } from '../src/commands/cluster/control.ts';
+import { nodeFiles } from '../src/commands/cluster/state.ts';
+import { getBytes, putBytes, untilRepaired } from '../src/commands/dfs/files.ts';
 import { clientsOf } from './support/files.ts';
 import { runGrp } from './support/process.ts';
 

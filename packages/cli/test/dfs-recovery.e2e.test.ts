@@ -4,9 +4,9 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { killNode, restartNode, killClusterNow } from '../src/cluster/control.ts';
-import { nodeFiles } from '../src/cluster/state.ts';
-import { getBytes, putBytes, untilRepaired } from '../src/dfs/files.ts';
+import { killNode, restartNode, killClusterNow } from '../src/commands/cluster/control.ts';
+import { nodeFiles } from '../src/commands/cluster/state.ts';
+import { getBytes, putBytes, untilRepaired } from '../src/commands/dfs/files.ts';
 import { clientsOf } from './support/files.ts';
 import { runGrp } from './support/process.ts';
 

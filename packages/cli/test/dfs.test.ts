@@ -18,9 +18,9 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { dfsError } from '@grp/dfs';
 import { expect, test } from 'vitest';
-import { fetchFile, checkName, filePath, openSource } from '../src/dfs/files.ts';
+import { fetchFile, checkName, filePath, openSource } from '../src/commands/dfs/files.ts';
 import { TransferProgress, openTarget } from '../src/frame/transfer.ts';
-import { parseRange } from '../src/dfs/commands.ts';
+import { parseRange } from '../src/commands/dfs/index.ts';
 
 const folder = (): string => mkdtempSync(join(tmpdir(), 'grp-dfs-unit-'));
 

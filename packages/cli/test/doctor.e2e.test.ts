@@ -9,7 +9,7 @@ import type { AddressInfo } from 'node:net';
 import { createNode } from '@grp/node';
 import { afterEach, expect, test } from 'vitest';
 import { cert, key } from '@grp/testkit/certificate';
-import { checkPeer, checkSkew } from '../src/doctor-peer.ts';
+import { checkPeer, checkSkew } from '../src/commands/doctor/peer.ts';
 
 const open: (Server | Socket)[] = [];
 afterEach(() => {

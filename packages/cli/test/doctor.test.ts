@@ -3,8 +3,8 @@ import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { isLoopback, isWildcard } from '@grp/transport-udp/internal';
-import { checkFileLimit, checkRuntime, checkDisk, checkS3, checkKeyFile } from '../src/doctor.ts';
-import { canonical, checkDatagrams, checkMtu, checkPorts } from '../src/doctor-network.ts';
+import { checkFileLimit, checkRuntime, checkDisk, checkS3, checkKeyFile } from '../src/commands/doctor/index.ts';
+import { canonical, checkDatagrams, checkMtu, checkPorts } from '../src/commands/doctor/network.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'grp-cli-'));
 

@@ -8,7 +8,7 @@ import { createNode, type Node, type NodeOptions } from '@grp/node';
 import { cert, key } from '@grp/testkit/certificate';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { freeBasePorts } from '../src/cluster/up.ts';
+import { freeBasePorts } from '../src/commands/cluster/up.ts';
 import { COMMANDS } from '../src/commands.ts';
 import { failureOf, grp } from './support/run.ts';
 

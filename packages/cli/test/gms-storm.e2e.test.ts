@@ -5,10 +5,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
-import { killNode, pauseNode, restartNode, resumeNode, killClusterNow } from '../src/cluster/control.ts';
-import { untilLed, bringUp } from '../src/cluster/up.ts';
+import { killNode, pauseNode, restartNode, resumeNode, killClusterNow } from '../src/commands/cluster/control.ts';
+import { untilLed, bringUp } from '../src/commands/cluster/up.ts';
 import type { ViewDocument } from '@grp/node/api';
-import { follow, GroupRecord, multicastAlways, settledMarks } from '../src/demo/story.ts';
+import { follow, GroupRecord, multicastAlways, settledMarks } from '../src/commands/demo/story.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-gms-storm-'));
 let nodes: readonly { readonly id: string; readonly http: string; readonly roles: readonly string[] }[] = [];

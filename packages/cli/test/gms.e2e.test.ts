@@ -2,7 +2,7 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { killClusterNow } from '../src/cluster/control.ts';
+import { killClusterNow } from '../src/commands/cluster/control.ts';
 import type { ViewDocument } from '@grp/node/api';
 import { runGrp, startGrp, type GrpProcess } from './support/process.ts';
 

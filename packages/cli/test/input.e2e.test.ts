@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { killNode, killClusterNow } from '../src/cluster/control.ts';
+import { killNode, killClusterNow } from '../src/commands/cluster/control.ts';
 import { grpBytes } from './support/files.ts';
 import { runGrp } from './support/process.ts';
 

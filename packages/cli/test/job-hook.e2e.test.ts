@@ -4,7 +4,7 @@ import { json } from 'node:stream/consumers';
 import type { JobNews } from '@grp/jobs';
 import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
-import { Hook } from '../src/job/hook.ts';
+import { Hook } from '../src/commands/job/hook.ts';
 
 const run = {
   at: 0,

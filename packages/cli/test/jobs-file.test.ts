@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { readJobsFile } from '../src/job/jobs-file.ts';
+import { readJobsFile } from '../src/commands/job/jobs-file.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-jobs-file-'));
 afterAll(() => rmSync(dir, { recursive: true, force: true }));

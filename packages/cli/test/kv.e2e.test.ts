@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { kvError, type KvLock } from '@grp/kv';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { killClusterNow } from '../src/cluster/control.ts';
-import { runHeld, transactionOf } from '../src/kv/commands.ts';
+import { killClusterNow } from '../src/commands/cluster/control.ts';
+import { runHeld, transactionOf } from '../src/commands/kv/index.ts';
 import { grpCommand, runGrp } from './support/process.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-kv-'));

@@ -3,8 +3,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { labScenarios, labStudies, runLevelSync, type LabScenario } from '@grp/lab';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { labCommands } from '../src/lab/commands.ts';
-import { lessonDocument, lessonError, lessonOf, runLesson, type LessonRun, lessonText } from '../src/lab/lessons.ts';
+import { labCommands } from '../src/commands/lab/index.ts';
+import {
+  lessonDocument,
+  lessonError,
+  lessonOf,
+  runLesson,
+  type LessonRun,
+  lessonText,
+} from '../src/commands/lab/lessons.ts';
 import { coloursFor } from '../src/frame/output.ts';
 import { grp } from './support/run.ts';
 

@@ -2,7 +2,7 @@ import { GrpError, silentLogger } from '@grp/core';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import { exitCodeOf } from '../src/frame/exit.ts';
-import { whenPresent } from '../src/late-start.ts';
+import { whenPresent } from '../src/commands/node/late-start.ts';
 
 const error = (code: string, system?: string): GrpError =>
   new GrpError({

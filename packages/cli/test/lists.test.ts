@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { isComplete, waitsToBeAdded } from '../src/cluster/up.ts';
+import { isComplete, waitsToBeAdded } from '../src/commands/cluster/up.ts';
 
 test('a list is complete when exactly these members are alive, and none is suspected', () => {
   const member = (name: string, status: 'alive' | 'suspect' | 'down' = 'alive') => ({ name, status });

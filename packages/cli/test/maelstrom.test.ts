@@ -1,6 +1,6 @@
 import { maelstromWorkloads } from '@grp/lab';
 import { expect, test } from 'vitest';
-import { labCommands } from '../src/lab/commands.ts';
+import { labCommands } from '../src/commands/lab/index.ts';
 
 test('the command offers every workload that a node can do', () => {
   expect(labCommands['lab:maelstrom'].flags['workload']).toMatchObject({ options: maelstromWorkloads });

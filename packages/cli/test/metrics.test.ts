@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { alerts, charts, histograms } from '@grp/node/api';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { chartQuery, grafanaDashboard, histogramQuery, prometheusRules } from '../src/metrics.ts';
+import { chartQuery, grafanaDashboard, histogramQuery, prometheusRules } from '../src/commands/metrics/index.ts';
 
 const run = promisify(execFile);
 const hasPromtool = await run('promtool', ['--version']).then(

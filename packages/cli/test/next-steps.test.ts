@@ -2,7 +2,7 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test } from 'vitest';
-import { nextStepsText } from '../src/raft.ts';
+import { nextStepsText } from '../src/commands/raft/index.ts';
 
 test('the commands after a recovery start the roles of all groups in the directory', async () => {
   const dataDir = await temporaryFolder();

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
-import { freeBasePorts } from '../src/cluster/up.ts';
+import { freeBasePorts } from '../src/commands/cluster/up.ts';
 import { runGrp, startGrp, type GrpProcess } from './support/process.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'grp-cli-'));

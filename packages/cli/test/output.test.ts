@@ -13,7 +13,7 @@ import {
   watchLive,
   eventText,
 } from '../src/frame/output.ts';
-import { clusterText } from '../src/cluster/commands.ts';
+import { clusterText } from '../src/commands/cluster/index.ts';
 
 const plain = { colours: picocolors.createColors(false), width: undefined };
 const unsafe = /\p{Cc}(?<!\n)|\u202E/u;

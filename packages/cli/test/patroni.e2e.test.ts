@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished, test } from 'vitest';
-import { killClusterNow } from '../src/cluster/control.ts';
+import { killClusterNow } from '../src/commands/cluster/control.ts';
 import { runGrp } from './support/process.ts';
 
 const python = '/usr/bin/python3';

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ChatClient } from '@grp/chat';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { killNode, restartNode, killClusterNow } from '../src/cluster/control.ts';
-import { nodeFiles, readState } from '../src/cluster/state.ts';
-import { chatClient, judge, write } from '../src/demo/story.ts';
+import { killNode, restartNode, killClusterNow } from '../src/commands/cluster/control.ts';
+import { nodeFiles, readState } from '../src/commands/cluster/state.ts';
+import { chatClient, judge, write } from '../src/commands/demo/story.ts';
 import { runGrp, startGrp, type GrpProcess } from './support/process.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-recovery-'));

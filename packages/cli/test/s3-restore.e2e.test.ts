@@ -7,8 +7,8 @@ import { s3Api } from '@grp/node/api';
 import { afterAll, expect, test } from 'vitest';
 import { TestClient, type Key } from '@grp/testkit/s3-client';
 import { NodeClient } from '../src/client/http-client.ts';
-import { backUpStore, restoreStore } from '../src/dfs/backup.ts';
-import { putBytes } from '../src/dfs/files.ts';
+import { backUpStore, restoreStore } from '../src/commands/dfs/backup.ts';
+import { putBytes } from '../src/commands/dfs/files.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-s3-restore-'));
 const nodes: Node[] = [];

@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { eventText, explainTrace, replayCommand, scenarioOf, simText } from '../src/lab/sim.ts';
+import { eventText, explainTrace, replayCommand, scenarioOf, simText } from '../src/commands/sim/runs.ts';
 import { coloursFor } from '../src/frame/output.ts';
 import { grp } from './support/run.ts';
 

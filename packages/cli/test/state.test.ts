@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { bringDown, clusterDocument } from '../src/cluster/control.ts';
+import { bringDown, clusterDocument } from '../src/commands/cluster/control.ts';
 import {
   isAlive,
   lookUp,
@@ -17,8 +17,8 @@ import {
   updateNode,
   updateState,
   type ClusterNode,
-} from '../src/cluster/state.ts';
-import { lastLines } from '../src/cluster/commands.ts';
+} from '../src/commands/cluster/state.ts';
+import { lastLines } from '../src/commands/cluster/index.ts';
 
 const folder = (): string => mkdtempSync(join(tmpdir(), 'grp-cli-'));
 // No process has this number: Linux stops at 4,194,304.

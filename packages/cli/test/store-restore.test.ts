@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { restoredCount } from '../src/dfs/backup.ts';
+import { restoredCount } from '../src/commands/dfs/backup.ts';
 
 const versions = ['a', 'b', 'c'].map((sha256) => ({ sha256 }));
 

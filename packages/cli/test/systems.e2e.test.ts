@@ -7,8 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ChatClient } from '@grp/chat';
 import { TestClient, type Key } from '@grp/testkit/s3-client';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { killClusterNow } from '../src/cluster/control.ts';
-import { readStateNow } from '../src/cluster/state.ts';
+import { killClusterNow } from '../src/commands/cluster/control.ts';
+import { readStateNow } from '../src/commands/cluster/state.ts';
 import { runGrp } from './support/process.ts';
 import { membersOf, startTalker, TrackerNode, until } from './support/talker.ts';
 

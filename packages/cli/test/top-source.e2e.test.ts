@@ -3,7 +3,7 @@ import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
 import { namedNodes } from '../src/client/locate.ts';
-import { clusterSource } from '../src/top.ts';
+import { clusterSource } from '../src/commands/top/index.ts';
 import { fakeNode } from './support/fake-node.ts';
 
 interface FakeNode {

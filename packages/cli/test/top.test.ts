@@ -1,6 +1,13 @@
 import { describe, expect, test } from 'vitest';
 import { coloursFor } from '../src/frame/output.ts';
-import { changesBetween, type TopNode, type TopSample, ratesOf, shortTime, topText } from '../src/top.ts';
+import {
+  changesBetween,
+  type TopNode,
+  type TopSample,
+  ratesOf,
+  shortTime,
+  topText,
+} from '../src/commands/top/index.ts';
 
 const colours = coloursFor({ isTTY: false }, true);
 

@@ -2,8 +2,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
-import { askingEach } from '../src/wall/nodes.ts';
-import { Wall } from '../src/wall/wall.ts';
+import { askingEach } from '../src/commands/gms/wall/nodes.ts';
+import { Wall } from '../src/commands/gms/wall/wall.ts';
 
 /** A node whose worker is as given. */
 async function nodeWith(worker: object): Promise<NodeClient> {

@@ -2,8 +2,8 @@
 import type { ClassicLevel } from '@grp/lab/levels';
 import { test, type TestContext } from 'vitest';
 import { repeat } from '../src/frame/wait.ts';
-import { startLevel } from '../src/wall/levels.ts';
-import { Wall } from '../src/wall/wall.ts';
+import { startLevel } from '../src/commands/gms/wall/levels.ts';
+import { Wall } from '../src/commands/gms/wall/wall.ts';
 import { runGrp } from './support/process.ts';
 
 /** Three workers that multicast all the time. */

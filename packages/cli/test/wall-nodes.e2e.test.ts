@@ -7,8 +7,8 @@ import { createNode, type Node } from '@grp/node';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
 import { repeat } from '../src/frame/wait.ts';
-import { askingEach, askingOne } from '../src/wall/nodes.ts';
-import { Wall, type WorkerSource } from '../src/wall/wall.ts';
+import { askingEach, askingOne } from '../src/commands/gms/wall/nodes.ts';
+import { Wall, type WorkerSource } from '../src/commands/gms/wall/wall.ts';
 import { grp } from './support/run.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'grp-wall-'));

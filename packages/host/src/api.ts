@@ -20,7 +20,7 @@ export {
 export { get, post, type Column, type Route, type Terminal } from './api/route.ts';
 export { bytesText, timeText } from './api/text.ts';
 export { certificatesIn, chainFor, privateKeyIn } from './clients/pem.ts';
-export { invalidOption } from './define-role.ts';
+export { invalidOption } from './roles/define-role.ts';
 export { httpError, nodeError } from './errors.ts';
 export { httpModule } from '@grp/core/edge';
 export { readWhole } from './http/client.ts';
@@ -35,7 +35,7 @@ export {
 } from './http/events.ts';
 export type { HttpReply, HttpRequest, Router } from './http/router.ts';
 export { bucketBounds, byLabel, Histogram, Registry, type Sample } from '@grp/core/metrics';
-export { notReadyCodes, portOfRole, warningCodes, type NotReadyCode } from './ports.ts';
+export { notReadyCodes, portOfRole, warningCodes, type NotReadyCode } from './network/ports.ts';
 export { raftApi, raftStatusText } from './raft/api.ts';
 export type { RetireDocument, StopCheckDocument, StopObstacle } from './raft/departure.ts';
 export type { RaftStatusDocument } from './raft/raft-requests.ts';

@@ -1,8 +1,8 @@
 import type { Cancel, Closable, GrpError, Listenable, WaitOptions } from '@grp/core';
 import type { NodeEventBody } from './http/events.ts';
-import type { CommonOptions } from './options.ts';
-import type { Role, ServiceOf } from './role.ts';
-import type { HostStatus } from './status.ts';
+import type { CommonOptions } from './options/options.ts';
+import type { Role, ServiceOf } from './roles/role.ts';
+import type { HostStatus } from './health/status.ts';
 
 /** The options of a host. Only `roles` is required. Each role has its own options. */
 export interface HostOptions extends CommonOptions {

@@ -5,10 +5,10 @@ import type { Address } from '@grp/core';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { describe, expect, test } from 'vitest';
-import { advertisedPort } from '../src/ports.ts';
-import type { DataDir } from '../src/data-dir.ts';
-import type { ResolvedOptions } from '../src/options.ts';
-import { checkBind, namedPeers, openAddressKeeper, warnOfAdvertised } from '../src/own-address.ts';
+import { advertisedPort } from '../src/network/ports.ts';
+import type { DataDir } from '../src/data/data-dir.ts';
+import type { ResolvedOptions } from '../src/options/options.ts';
+import { checkBind, namedPeers, openAddressKeeper, warnOfAdvertised } from '../src/network/own-address.ts';
 
 const names: Readonly<Record<string, string>> = { far: '192.0.2.1', six: '[2001:db8::1]', near: '127.0.1.1' };
 

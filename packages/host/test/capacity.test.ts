@@ -3,8 +3,8 @@ import { ManualClock } from '@grp/testkit/manual-clock';
 import { channel } from 'node:diagnostics_channel';
 import { EventEmitter } from 'node:events';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { CapacityLog, capacityWarning } from '../src/capacity.ts';
-import { ConnectionGuard } from '../src/connection-guard.ts';
+import { CapacityLog, capacityWarning } from '../src/health/capacity.ts';
+import { ConnectionGuard } from '../src/network/connection-guard.ts';
 
 test('a warning with the way out comes at 80 % of a limit', () => {
   const at = (used: number, max = 100) => capacityWarning({ name: 'files', used, max, wayOut: 'remove files' });

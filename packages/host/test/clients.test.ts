@@ -11,9 +11,9 @@ import { expect, test } from 'vitest';
 import { ClientPorts } from '../src/clients/client-ports.ts';
 import { Refusals } from '../src/clients/refusals.ts';
 import { checkRenewal, readTls, type TlsFiles } from '../src/clients/tls-files.ts';
-import { defineRole } from '../src/define-role.ts';
+import { defineRole } from '../src/roles/define-role.ts';
 import type { HostOptions } from '../src/host.ts';
-import { resolveOptions } from '../src/resolve-options.ts';
+import { resolveOptions } from '../src/options/resolve-options.ts';
 
 type Contents = Readonly<Partial<Record<'tlsCert' | 'tlsKey' | 'tlsClientCa', string | Buffer>>>;
 

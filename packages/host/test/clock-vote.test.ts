@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { clockDoubt } from '../src/clock-vote.ts';
+import { clockDoubt } from '../src/health/clock-vote.ts';
 
 const year = 31_536_000_000;
 

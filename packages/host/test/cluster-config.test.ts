@@ -2,7 +2,7 @@ import { createServer, type Server } from 'node:net';
 import type { Address } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
 import { expect, onTestFinished, test } from 'vitest';
-import { ownAddresses } from '../src/addresses.ts';
+import { ownAddresses } from '../src/network/addresses.ts';
 
 const server = (id: string, host: string, port: number): ClusterServer => ({
   id,

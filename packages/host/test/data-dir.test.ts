@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { chmod, chown, readdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { forbiddenIn, openDataDir } from '../src/data-dir.ts';
+import { forbiddenIn, openDataDir } from '../src/data/data-dir.ts';
 import { beginGroup } from '../src/raft/recovery.ts';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 

@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { hostConfig } from '../src/config.ts';
-import { DataDisk, openDataDir, type CheckDisk } from '../src/data-dir.ts';
+import { DataDisk, openDataDir, type CheckDisk } from '../src/data/data-dir.ts';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';

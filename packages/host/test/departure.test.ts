@@ -6,11 +6,11 @@ import type { GroupReports, ServerReport } from '@grp/core/judgement';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
-import { asideFoldersMax, diskContents } from '../src/disk-contents.ts';
+import { asideFoldersMax, diskContents } from '../src/data/disk-contents.ts';
 import { Departure } from '../src/raft/departure.ts';
 import { groupFolder, logFolder } from '../src/raft/identity.ts';
 import { forkGroups } from '../src/raft/recovery.ts';
-import type { RunningRole } from '../src/running-role.ts';
+import type { RunningRole } from '../src/roles/running-role.ts';
 
 const absent: ServerReport = { node: 'a', id: null, ageMs: 0, state: 'absent' };
 

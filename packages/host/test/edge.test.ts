@@ -4,8 +4,8 @@ import { ManualClock } from '@grp/testkit/manual-clock';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import * as host from '../src/index.ts';
 import { Registry } from '@grp/core/metrics';
-import { guardRole, onceEach } from '../src/role-guard.ts';
-import { optionsOfSection } from '../src/role-options.ts';
+import { guardRole, onceEach } from '../src/roles/role-guard.ts';
+import { optionsOfSection } from '../src/roles/role-options.ts';
 
 const { createHost, defineConfig, defineRole, setting, whole } = host;
 const parts = { name: 'seats', summary: '', open: () => ({}) };

@@ -1,7 +1,7 @@
 import { appendFile, readdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { figuresMs, History } from '../src/history.ts';
+import { figuresMs, History } from '../src/data/history.ts';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';

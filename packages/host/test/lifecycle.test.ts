@@ -1,6 +1,6 @@
 import { GrpError } from '@grp/core';
 import { expect, test } from 'vitest';
-import { Lifecycle, type Lifetime } from '../src/lifecycle.ts';
+import { Lifecycle, type Lifetime } from '../src/lifecycle/lifecycle.ts';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 

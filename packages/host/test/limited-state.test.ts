@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { defineConfig, setting } from '@grp/core';
 import { expect, test } from 'vitest';
-import { LimitedState } from '../src/limited-state.ts';
+import { LimitedState } from '../src/raft/limited-state.ts';
 
 const table = defineConfig({ itemsMax: setting(2, 'count', [1, 100]), slots: setting(8, 'count', [1, 100]) });
 const add = Uint8Array.of(1);

@@ -2,7 +2,7 @@ import { isIP } from 'node:net';
 import type { Address } from '@grp/core';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { expect, test } from 'vitest';
-import { reachableAddresses } from '../src/loopback-names.ts';
+import { reachableAddresses } from '../src/network/loopback-names.ts';
 
 /** The hosts file of server1, as the installer of Debian writes it. */
 const hosts: Readonly<Record<string, string>> = { localhost: '127.0.0.1', server1: '127.0.1.1', server2: '10.9.0.2' };

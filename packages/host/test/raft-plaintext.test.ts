@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Keyring, silentLogger, systemClock, systemRandom, type Streams } from '@grp/core';
 import { nodeAead } from '@grp/transport-udp';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import type { RaftPlaintext } from '../src/options.ts';
+import type { RaftPlaintext } from '../src/options/options.ts';
 import { beginSealed, raftStreams } from '../src/raft/sealing.ts';
 
 let folder = '';

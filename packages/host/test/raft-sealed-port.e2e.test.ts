@@ -3,7 +3,7 @@ import { Keyring, silentLogger, systemClock, systemRandom, type Streams } from '
 import { RaftNetwork } from '@grp/raft';
 import { nodeAead, openNetwork, sealStreams } from '@grp/transport-udp';
 import { afterEach, expect, test } from 'vitest';
-import type { RaftContext } from '../src/options.ts';
+import type { RaftContext } from '../src/options/options.ts';
 import { askNode } from '../src/raft/questions.ts';
 import { RaftHost } from '../src/raft/raft-host.ts';
 

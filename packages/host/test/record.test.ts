@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { silentLogger } from '@grp/core';
 import { describe, expect, test } from 'vitest';
 import { nodeError } from '../src/errors.ts';
-import { digestOf, noteEvent, Recorder, tapLogger, tapStateMachine } from '../src/record.ts';
+import { digestOf, noteEvent, Recorder, tapLogger, tapStateMachine } from '../src/data/record.ts';
 import { ManualClock } from '@grp/testkit/manual-clock';
 
 const folder = mkdtempSync(join(tmpdir(), 'grp-record-'));

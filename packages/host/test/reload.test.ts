@@ -4,10 +4,10 @@ import { systemClock, systemRandom, type Aead, type Keyring } from '@grp/core';
 import { expect, test } from 'vitest';
 import { ClientPorts } from '../src/clients/client-ports.ts';
 import type { TlsFiles } from '../src/clients/tls-files.ts';
-import { defineRole } from '../src/define-role.ts';
+import { defineRole } from '../src/roles/define-role.ts';
 import type { HostOptions } from '../src/host.ts';
-import { secretsReload } from '../src/reload.ts';
-import { resolveOptions } from '../src/resolve-options.ts';
+import { secretsReload } from '../src/options/reload.ts';
+import { resolveOptions } from '../src/options/resolve-options.ts';
 import { nextCert, nextKey, testCertificate, testKey } from '@grp/testkit/certificate';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 

@@ -1,11 +1,11 @@
 // Hosts with made-up roles, on real sockets.
 import { parseAddress } from '@grp/core';
 import { expect, onTestFinished, test } from 'vitest';
-import { createHost } from '../src/create-host.ts';
-import { defineRole } from '../src/define-role.ts';
+import { createHost } from '../src/lifecycle/create-host.ts';
+import { defineRole } from '../src/roles/define-role.ts';
 import type { Host, HostOptions } from '../src/host.ts';
-import type { Role, RoleContext, RoleDefinition } from '../src/role.ts';
-import type { RunningRole } from '../src/running-role.ts';
+import type { Role, RoleContext, RoleDefinition } from '../src/roles/role.ts';
+import type { RunningRole } from '../src/roles/running-role.ts';
 import { counter } from '@grp/testkit/counter';
 import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';

@@ -2,7 +2,7 @@ import { readFile, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Address } from '@grp/core';
 import { expect, test } from 'vitest';
-import type { ResolvedOptions } from '../src/options.ts';
+import type { ResolvedOptions } from '../src/options/options.ts';
 import { firstIdentity } from '../src/raft/founder.ts';
 import { groupFolder } from '../src/raft/identity.ts';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';

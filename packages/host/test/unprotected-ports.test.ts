@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { unprotectedPorts } from '../src/addresses.ts';
-import type { ResolvedOptions } from '../src/options.ts';
-import { raftPort, type RolePort } from '../src/ports.ts';
+import { unprotectedPorts } from '../src/network/addresses.ts';
+import type { ResolvedOptions } from '../src/options/options.ts';
+import { raftPort, type RolePort } from '../src/network/ports.ts';
 
 const ports = { swim: 7_946, raft: 7_950, chat: 7_951 };
 const definitions = new Map<string, RolePort>([

@@ -57,7 +57,7 @@ function container(host: string): readonly string[] {
 /** Resolves when a process of its own holds the directory. */
 async function holdElsewhere(folder: string, wrapper: readonly string[]): Promise<ChildProcess> {
   const program = `
-    import { openDataDir } from ${JSON.stringify(fileURLToPath(new URL('../../host/src/data-dir.ts', import.meta.url)))};
+    import { openDataDir } from ${JSON.stringify(fileURLToPath(new URL('../../host/src/data/data-dir.ts', import.meta.url)))};
     const end = setTimeout(() => {}, 600_000);
     // Nobody refers to the folder any more, but the process still holds it.
     const held = () => setTimeout(() => (gc(), setTimeout(() => console.log('held'), 50)), 50);

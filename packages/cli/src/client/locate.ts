@@ -1,7 +1,7 @@
 // From the text of `--node` to the port that a command needs.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatAddress, GrpError, systemErrorCode, tryParseAddress } from '@grp/core';
-import { resolveNode } from '../cluster/state.ts';
+import { resolveNode } from '../commands/cluster/state.ts';
 import { cliError } from '../frame/errors.ts';
 import { defaultBasePort, portOffsets } from '../frame/values.ts';
 import { listenerAt, placeOf, probeMs } from './failure.ts';

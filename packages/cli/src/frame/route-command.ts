@@ -7,7 +7,7 @@ import { dirOf, GrpCommand, type GlobalFlags, command } from './base.ts';
 import { probeMs } from '../client/failure.ts';
 import { GroupClient } from '../client/group-client.ts';
 import { NodeClient, type NodeStatusDocument } from '../client/http-client.ts';
-import { hasRaft, isAlive, readState } from '../cluster/state.ts';
+import { hasRaft, isAlive, readState } from '../commands/cluster/state.ts';
 import { flagOf, text, valueOf } from './flags.ts';
 
 const changeTimeoutMs = 10_000;

@@ -2,7 +2,7 @@
 // are read in the same way.
 import { roleFlags } from '@grp/node/api';
 import type { GrpCommand } from '../frame/base.ts';
-import type { NodeTemplate, OwnRoleSpec } from '../run-node.ts';
+import type { NodeTemplate, OwnRoleSpec } from '../commands/node/run.ts';
 import { checkOwnFlags, optionsOfFlags } from './flags.ts';
 
 type Options = Readonly<Record<string, unknown>>;

@@ -14,9 +14,9 @@ import { parseArgs } from 'node:util';
 import type { RaftStatusDocument, RepairDocument } from '@grp/node/api';
 import { Connection, sentOf, type Sent } from '@grp/testkit/s3-connection';
 import { NodeClient } from '../../src/client/http-client.ts';
-import { freeBasePorts, portsPerNode } from '../../src/cluster/up.ts';
+import { freeBasePorts, portsPerNode } from '../../src/commands/cluster/up.ts';
 import { nodeEntry } from '../../src/entry.ts';
-import type { NodeSpec } from '../../src/run-node.ts';
+import type { NodeSpec } from '../../src/commands/node/run.ts';
 
 const { values } = parseArgs({
   options: {

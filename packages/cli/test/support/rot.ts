@@ -2,9 +2,9 @@ import { open, readdir, readFile, stat, truncate } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ChatClient } from '@grp/chat';
-import { killNode, restartNode } from '../../src/cluster/control.ts';
-import { nodeFiles } from '../../src/cluster/state.ts';
-import { chatClient } from '../../src/demo/story.ts';
+import { killNode, restartNode } from '../../src/commands/cluster/control.ts';
+import { nodeFiles } from '../../src/commands/cluster/state.ts';
+import { chatClient } from '../../src/commands/demo/story.ts';
 
 /** Draws from 0 … bound-1. */
 export interface Draw {

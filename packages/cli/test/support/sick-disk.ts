@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ChatClient } from '@grp/chat';
-import { nodeFiles } from '../../src/cluster/state.ts';
+import { nodeFiles } from '../../src/commands/cluster/state.ts';
 
 const source = fileURLToPath(new URL('sick-disk.c', import.meta.url));
 

@@ -4,9 +4,9 @@ import { readFile } from 'node:fs/promises';
 import { duplexPair } from 'node:stream';
 import { connect, createServer, type SecureContextOptions } from 'node:tls';
 import { causeText, type GrpError } from '@grp/core';
-import { readSecret, unreadable } from '../data-dir.ts';
+import { readSecret, unreadable } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
-import type { Impaired } from '../ports.ts';
+import type { Impaired } from '../network/ports.ts';
 import { certificatesIn, chainFor, privateKeyIn, splitPem } from './pem.ts';
 
 /** The options that name TLS files. */

@@ -11,9 +11,9 @@ import {
   type Millis,
 } from '@grp/core';
 import { parseClusterFile, type ClusterServer } from '@grp/core/cluster-file';
-import { addressesOfRole, defaultPort, livingMembers } from '../membership.ts';
-import type { RaftContext } from '../options.ts';
-import { raftPort } from '../ports.ts';
+import { addressesOfRole, defaultPort, livingMembers } from '../roles/membership.ts';
+import type { RaftContext } from '../options/options.ts';
+import { raftPort } from '../network/ports.ts';
 
 /** A change of the file is noticed within this time. */
 const fileLookMs: Millis = 1_000;

@@ -2,8 +2,8 @@
 import { causeText, GrpError, systemClock, type Address, type Clock, type Streams } from '@grp/core';
 import { reportAgeMaxMs } from '@grp/core/judgement';
 import { PeerRequests, wasConnected } from '@grp/raft/protocol';
-import { addressesOfRole, livingMembers } from '../membership.ts';
-import type { Forgetting } from '../running-role.ts';
+import { addressesOfRole, livingMembers } from '../roles/membership.ts';
+import type { Forgetting } from '../roles/running-role.ts';
 import { askNode } from './questions.ts';
 import { RaftRequests } from './raft-requests.ts';
 import { groupsOf, serversOf, unseenRoles, type JudgedGroup, type Survey, type Witnesses } from './stop-check.ts';

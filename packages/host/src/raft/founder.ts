@@ -14,10 +14,10 @@ import {
   type GroupManager,
   type PeerRequests,
 } from '@grp/raft/protocol';
-import { readOwnText, writeAtomically } from '../data-dir.ts';
+import { readOwnText, writeAtomically } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
-import { addressesOfRole } from '../membership.ts';
-import type { RaftContext, ResolvedOptions } from '../options.ts';
+import { addressesOfRole } from '../roles/membership.ts';
+import type { RaftContext, ResolvedOptions } from '../options/options.ts';
 import { askNode } from './questions.ts';
 
 const schema = 'grp.raft.founding/1';

@@ -18,12 +18,12 @@ import {
 } from '@grp/raft/protocol';
 import type { SnapshotReader } from '@grp/storage';
 import { makeFolder } from '@grp/storage/node';
-import { clockDoubt } from '../clock-vote.ts';
-import type { DataDir } from '../data-dir.ts';
+import { clockDoubt } from '../health/clock-vote.ts';
+import type { DataDir } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
-import type { RaftContext } from '../options.ts';
-import { advertisedPort, type Impaired, type RoleStop, type Unready } from '../ports.ts';
-import { settlesWithin } from '../waiting.ts';
+import type { RaftContext } from '../options/options.ts';
+import { advertisedPort, type Impaired, type RoleStop, type Unready } from '../network/ports.ts';
+import { settlesWithin } from '../lifecycle/waiting.ts';
 import type { Contacts } from './contacts.ts';
 import { firstIdentity, openFounder, type Beginning, type GroupFounder } from './founder.ts';
 import {

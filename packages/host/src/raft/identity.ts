@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { parseRecord, shellWord } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
 import type { FolderFormat, Identity, ServerFolder } from '@grp/raft/internal';
-import { readOwnText, writeAtomically } from '../data-dir.ts';
+import { readOwnText, writeAtomically } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
 
 /**

@@ -18,7 +18,7 @@ import {
   type PeerRequests,
   type Verdict,
 } from '@grp/raft/protocol';
-import type { Forgetting } from '../running-role.ts';
+import type { Forgetting } from '../roles/running-role.ts';
 
 /** The questions between nodes on the port of raft. `group` is the name with the lineage. */
 export type NodeQuestion =

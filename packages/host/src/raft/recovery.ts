@@ -6,10 +6,10 @@ import { checkOptions, checkValue, is, required } from '@grp/core/edge';
 import type { SnapshotPieces, StateMachine } from '@grp/raft';
 import type { Identity, Remains, ServerFolder } from '@grp/raft/internal';
 import { contentOf, firstPart, type RaftBackupFacts } from '@grp/storage/internal';
-import { openDataDirAsOwner, type DataDir } from '../data-dir.ts';
-import { forgetPeers } from '../peers-file.ts';
-import type { OfflineState, ReplicatedFacts, Role } from '../role.ts';
-import { readKeyFile } from '../secrets.ts';
+import { openDataDirAsOwner, type DataDir } from '../data/data-dir.ts';
+import { forgetPeers } from '../data/peers-file.ts';
+import type { OfflineState, ReplicatedFacts, Role } from '../roles/role.ts';
+import { readKeyFile } from '../options/secrets.ts';
 import { raftFactsOf, readBackup, recoveryError } from './backup.ts';
 import { groupFolder, groupsIn, isFolderOfProgram, lineageOfFork, logFolder, saveLabelOfFork } from './identity.ts';
 
@@ -71,7 +71,7 @@ async function restoredContent(
   if (state?.rewrite === undefined) return saved;
   const { stateMachine, rewrite } = state;
   const { SessionedStateMachine } = await import('@grp/raft');
-  const { LimitedState } = await import('../limited-state.ts');
+  const { LimitedState } = await import('./limited-state.ts');
   const limited = firstLimits !== undefined && stateMachine instanceof LimitedState ? stateMachine : undefined;
   limited?.beginWith(firstLimits ?? {});
   const machine = new SessionedStateMachine(stateMachine);
@@ -200,9 +200,9 @@ const unknownMachine = (group: string): StateMachine => ({
 
 /** What the role of a group does when one server continues alone. This loads all modules, before the user changes. */
 async function stoppedRole(roles: RecoveredRoles, group: string) {
-  const { keepContent } = await import('../keep-content.ts');
-  const { readFirstLimits } = await import('../agreed-limits.ts');
-  const { LimitedState } = await import('../limited-state.ts');
+  const { keepContent } = await import('../data/keep-content.ts');
+  const { readFirstLimits } = await import('./agreed-limits.ts');
+  const { LimitedState } = await import('./limited-state.ts');
   const content = replicatedFacts(roles, group)?.contentFolder;
   const state = await replicatedFacts(roles, group)?.offline();
   return {

@@ -19,11 +19,11 @@ import {
   type StateFunctions,
   type Thrown,
 } from '@grp/raft/protocol';
-import { memoryCapacity } from '../capacity.ts';
+import { memoryCapacity } from '../health/capacity.ts';
 import { nodeError } from '../errors.ts';
-import { encrypted } from '../networks.ts';
-import type { RaftContext } from '../options.ts';
-import { isRoleReady, type RunningRole } from '../running-role.ts';
+import { encrypted } from '../network/networks.ts';
+import type { RaftContext } from '../options/options.ts';
+import { isRoleReady, type RunningRole } from '../roles/running-role.ts';
 import { differenceWarning } from './group-reports.ts';
 import type { HostedGroup } from './hosted-group.ts';
 

@@ -1,6 +1,6 @@
 import { GrpError, sleep, type Clock } from '@grp/core';
 import type { GroupLevel } from '@grp/raft/protocol';
-import type { Impaired, RoleStop, Unready } from '../ports.ts';
+import type { Impaired, RoleStop, Unready } from '../network/ports.ts';
 import { differenceWarning } from './group-reports.ts';
 import type { HostedGroup } from './hosted-group.ts';
 

@@ -5,7 +5,7 @@ import type { Clock, Keyring, Logger, Streams } from '@grp/core';
 import { groupOfWire } from '@grp/raft/internal';
 import type { PlaintextPhase } from '@grp/raft/protocol';
 import { sealStreams } from '@grp/transport-udp';
-import type { RaftPlaintext, ResolvedOptions } from '../options.ts';
+import type { RaftPlaintext, ResolvedOptions } from '../options/options.ts';
 import { logFolder } from './identity.ts';
 
 /** A file next to the log. It exists if the group refuses unencrypted streams. */

@@ -4,9 +4,9 @@ import type { ClusterServer } from '@grp/core/cluster-file';
 import type { RaftNetwork, RaftStatus } from '@grp/raft';
 import type { PeerFacts } from '@grp/raft/protocol';
 import { isLoopback } from '../http/sockets.ts';
-import { addressesOfRole, type Membership } from '../membership.ts';
-import type { RaftContext } from '../options.ts';
-import { advertisedPort } from '../ports.ts';
+import { addressesOfRole, type Membership } from '../roles/membership.ts';
+import type { RaftContext } from '../options/options.ts';
+import { advertisedPort } from '../network/ports.ts';
 import type { ServerFacts } from './questions.ts';
 
 /** The address of a role for clients: from the cluster file, otherwise the host that other servers use. */

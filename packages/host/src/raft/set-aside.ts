@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { openDataDirAsOwner } from '../data-dir.ts';
+import { openDataDirAsOwner } from '../data/data-dir.ts';
 import { recoveryError } from './backup.ts';
 import { groupsIn, logFolder } from './identity.ts';
 import { refuseFolderOfProgram, replicatedFacts, type RecoveredRoles } from './recovery.ts';

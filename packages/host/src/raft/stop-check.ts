@@ -8,9 +8,9 @@ import {
   type GroupReports,
   type StopObstacle,
 } from '@grp/core/judgement';
-import { diskContents, type DiskContents } from '../disk-contents.ts';
-import type { ClusterMember, Membership } from '../membership.ts';
-import type { RunningRole } from '../running-role.ts';
+import { diskContents, type DiskContents } from '../data/disk-contents.ts';
+import type { ClusterMember, Membership } from '../roles/membership.ts';
+import type { RunningRole } from '../roles/running-role.ts';
 import type { HostedGroup } from './hosted-group.ts';
 
 /** The parts of a node that know something about the other nodes. */

@@ -2,8 +2,8 @@
 import { fileURLToPath } from 'node:url';
 import { silentLogger } from '@grp/core';
 import { expect, test } from 'vitest';
-import type { HostContext } from '../../src/options.ts';
-import { loadPeers } from '../../src/peers-file.ts';
+import type { HostContext } from '../../src/options/options.ts';
+import { loadPeers } from '../../src/data/peers-file.ts';
 
 test('the peers of version 1 are found again', async () => {
   const dataDir = { file: (name: string) => fileURLToPath(new URL(name, import.meta.url)) };

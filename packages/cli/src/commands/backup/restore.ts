@@ -1,0 +1,73 @@
+// Checks a backup of a cluster, and fills a data directory from it.
+import { readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { unlessMissing } from '@grp/core';
+import { checkBackup, restoreGroup } from '@grp/node';
+import { renameFile, syncFolder } from '@grp/storage/node';
+import { checkStoreBackup } from '../dfs/backup.ts';
+import type { GrpCommand } from '../../frame/base.ts';
+import { cliError } from '../../frame/errors.ts';
+import { transfer } from '../../frame/transfer.ts';
+import { filesGroup, type Backup, type SavedPart } from './directory.ts';
+
+type OnProgress = (doneBytes: number) => void;
+
+/** Reads one file of a backup with progress. After Ctrl-C, the next progress report ends the work. */
+async function withProgress(
+  grp: GrpCommand,
+  { group, bytes }: SavedPart,
+  read: (onProgress: OnProgress) => Promise<unknown>,
+): Promise<void> {
+  const leftover = () => ['nothing was changed', 'Run the command again.'] as const;
+  const label = group === filesGroup ? 'files' : group;
+  await transfer(grp, { label, total: bytes, leftover }, async ({ signal, progress }) => {
+    let seen = 0;
+    await read((done) => {
+      signal.throwIfAborted();
+      progress.add(done - seen);
+      seen = done;
+    });
+    signal.throwIfAborted();
+  });
+}
+
+/** Reads every byte, and compares all checksums. @throws GrpError for the first corrupt file */
+export async function checkCluster(grp: GrpCommand, { path, parts }: Backup): Promise<void> {
+  for (const part of parts) {
+    const file = join(path, part.file);
+    let done = 0;
+    await withProgress(grp, part, (onProgress) =>
+      part.group === filesGroup
+        ? checkStoreBackup(file, (bytes) => onProgress((done += bytes)))
+        : checkBackup(file, onProgress),
+    );
+  }
+}
+
+/**
+ * Makes the Raft groups of a backup new groups of one node. The directory gets all of them at once, or none.
+ * @throws GrpError RESTORE_DIRECTORY_TAKEN, and as `restoreGroup`
+ */
+export async function restoreCluster(
+  grp: GrpCommand,
+  { path, parts }: Backup,
+  { dataDir, name }: { readonly dataDir: string; readonly name: string },
+): Promise<void> {
+  const logs = join(dataDir, 'raft');
+  const there = (await readdir(logs).catch(unlessMissing)) ?? [];
+  if (there.length > 0) throw cliError('RESTORE_DIRECTORY_TAKEN', { context: { dataDir, groups: there.join(', ') } });
+  const groups = parts.filter(({ group }) => group !== filesGroup);
+  if (groups.length === 0) return;
+  const draft = join(dataDir, 'restoring');
+  await rm(draft, { recursive: true, force: true });
+  try {
+    for (const part of groups) {
+      const file = join(path, part.file);
+      await withProgress(grp, part, (onProgress) => restoreGroup({ file, dataDir: draft, name, onProgress }));
+    }
+    await renameFile(join(draft, 'raft'), logs);
+    await syncFolder(dataDir);
+  } finally {
+    await rm(draft, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,172 @@
+import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { Args } from '../../frame/oclif.ts';
+import { command, GrpCommand } from '../../frame/base.ts';
+import { cliError } from '../../frame/errors.ts';
+import { duration, list, text, toggle, whole } from '../../frame/flags.ts';
+import { startGuarded } from '../../frame/guarded-command.ts';
+
+interface SourceBench {
+  /** Below `packages/`. */
+  readonly file: string;
+  readonly args?: readonly string[];
+  /** By peer, the arguments with which the benchmark also measures this peer. */
+  readonly peers: Readonly<Record<string, readonly string[]>>;
+  /** The flags that it supports in addition to `--against`. */
+  readonly takes?: readonly (keyof BenchFlags)[];
+  readonly sizeMax?: number;
+  /** It always prints JSON, and has no flag for it. */
+  readonly hasNoTables?: boolean;
+}
+
+/** The flags of `grp bench`. Not every benchmark supports all of them. */
+interface BenchFlags {
+  readonly sizes?: readonly string[] | undefined;
+  readonly runs?: number | undefined;
+  readonly steady?: number | undefined;
+  readonly quick?: boolean | undefined;
+  readonly logs?: string | undefined;
+}
+
+/** The benchmarks, which are in the packages that they measure. */
+export const sourceBenches: Readonly<Record<string, SourceBench>> = {
+  swim: {
+    file: 'cli/bench/swim.ts',
+    peers: { serf: ['--against', 'serf'], none: ['--against', 'none'] },
+    takes: ['sizes', 'runs', 'steady', 'quick', 'logs'],
+    sizeMax: 100,
+  },
+  gms: {
+    file: 'gms/bench/gms.ts',
+    peers: { corosync: ['--against', 'corosync'], none: ['--against', 'none'] },
+    takes: ['sizes', 'runs', 'quick'],
+  },
+  ordering: { file: 'ordering/bench/ordering.ts', peers: { none: [] }, hasNoTables: true },
+  isis: { file: 'ordering/bench/ordering.ts', args: ['--orders', 'total'], peers: { none: [] }, hasNoTables: true },
+  messenger: { file: 'messenger/bench/messenger.ts', peers: { ngircd: [] }, hasNoTables: true },
+  raft: { file: 'raft/bench/raft.ts', peers: { etcd: [], none: ['--over', 'native,grpc'] }, takes: ['sizes'] },
+  chat: { file: 'chat/bench/chat.ts', peers: { etcd: [] }, takes: ['sizes'] },
+  wal: { file: 'storage/bench/wal.ts', peers: { none: [] } },
+  dfs: { file: 'dfs/bench/dfs.ts', peers: { ceph: ['--ceph'], none: [] } },
+};
+
+/** The commands of the peers. Without them, the benchmarks would only measure grp. */
+const commandsOfPeers: Readonly<Record<string, string>> = {
+  serf: 'serf',
+  etcd: 'etcd',
+  ngircd: 'ngircd',
+  ceph: 'ceph-osd',
+};
+
+export const Bench = command(GrpCommand, {
+  hidden: true, // most benchmarks need a clone, which has `npm run bench`
+  summary: 'Measure grp on this machine, and compare it with other systems',
+  description: `Starts real processes, and ends them afterwards. Exit code 8: a guarantee was violated.
+
+swim: how long a crash, a join and a leave take to reach all lists; traffic, CPU time and memory of an idle cluster. Compares with Serf if it is installed. Half an hour; half a minute with --quick.
+gms: multicasts per second, latency, and the pause after the leader was killed. Compares with corosync if you ask for it with --against. Ten minutes; a minute with --quick.
+ordering, isis: multicasts per second and latency in each order.
+messenger: latency between two people and in a channel. Compares with ngircd.
+raft, chat: durable writes per second, latency, and the pause after a crash. Compares with etcd.
+wal: writes to the log. dfs: puts and gets. Compares with Ceph if you ask for it.
+
+All but swim need a clone of the repository, where npm run bench -- NAME has more options.`,
+  examples: {
+    'Everything, for 5, 10 and 30 members': 'grp bench swim',
+    'A short test': 'grp bench swim --quick',
+    'A hundred crashes with ten members, only grp': 'grp bench swim --sizes 10 --runs 100 --against none --json',
+    'Multicast groups, compared with corosync': 'grp bench gms --against corosync',
+    'Raft, compared with etcd': 'grp bench raft --against etcd --json',
+  },
+  args: {
+    name: Args.string({
+      description: 'what to measure',
+      required: true,
+      ignoreStdin: true,
+      options: Object.keys(sourceBenches),
+    }),
+  },
+  flags: {
+    against: text(
+      'compare with serf, corosync, ngircd, etcd or ceph; none: measure only grp (default: whichever is installed, except corosync and ceph)',
+      'PEER',
+    ),
+    sizes: list(
+      'swim, gms, raft, chat: sizes of the clusters, separated by commas (default: swim 5,10,30; gms 3,4,8; raft and chat 3)',
+      'N',
+    ),
+    runs: whole('swim, gms: number of crashes for each size (default: 20)', 1, 1_000),
+    steady: duration('swim: how long to measure an idle cluster (default: 60s; 0: do not)'),
+    quick: toggle('swim, gms: a short run with one size and 3 crashes'),
+    logs: text('swim: directory for the logs of all members', 'DIR'),
+  },
+  async run({ args: { name }, flags }) {
+    const { against, sizes, runs, steady, quick, logs } = flags;
+    const given = argumentsOf(name, against, { sizes, runs, steady, quick, logs });
+    if (name === 'swim') return benchSwim(this, flags);
+    const { file: path, hasNoTables = false } = sourceBenches[name] as SourceBench;
+    const file = join(this.config.root, '..', path);
+    if (!existsSync(file)) throw cliError('BENCH_NO_SOURCES', { context: { name, file } });
+    const isJson = this.jsonEnabled();
+    const node = [process.execPath, '--conditions=@grp/source', '--disable-warning=ExperimentalWarning', file];
+    const command = [...node, ...given, ...(isJson && !hasNoTables ? ['--json'] : [])];
+    const stdio = ['ignore', isJson ? 'pipe' : 'inherit', 'inherit'] as const;
+    const { signal } = this.armSignals();
+    const { child, exitCode } = startGuarded(command, { env: {}, keepsTerminal: true, stdio });
+    let output = '';
+    child.stdout?.setEncoding('utf8').on('data', (part: string) => (output += part));
+    // The benchmark itself ends all its processes, and may print the figures so far.
+    signal.addEventListener('abort', () => void child.kill('SIGTERM'), { once: true });
+    const code = await exitCode;
+    if (code !== 0 && code !== 8) throw cliError('BENCH_FAILED', { context: { code } });
+    process.exitCode = code;
+    return isJson ? { schema: `grp.bench.${name}/1`, ...(JSON.parse(output) as object) } : {};
+  },
+});
+
+/** The only benchmark that is part of the installed command. */
+async function benchSwim(grp: GrpCommand, flags: BenchFlags & { readonly against?: string | undefined }) {
+  const { runSwimBench, swimBenchText } = await import('./swim-run.ts');
+  const { signal, disarm } = grp.armSignals();
+  // A benchmark takes long, so a terminal shows its progress also with --json.
+  const isShown = !grp.jsonEnabled() || process.stderr.isTTY;
+  const report = await runSwimBench({
+    sizes: flags.sizes?.map(Number),
+    runs: flags.runs,
+    steadyMs: flags.steady,
+    quick: flags.quick,
+    against: flags.against,
+    logs: flags.logs,
+    version: grp.config.version,
+    signal,
+    onProgress: (line) => {
+      if (isShown) process.stderr.write(`${line}\n`);
+    },
+  }).finally(disarm);
+  if (report.promises.some(({ kept }) => !kept)) process.exitCode = 8;
+  return grp.show(report, () => swimBenchText(report, grp.terminal));
+}
+
+/** The arguments of a benchmark. @throws GrpError BENCH_PEER_UNKNOWN, BENCH_PEER_MISSING, BENCH_FLAG, BENCH_SIZE */
+export function argumentsOf(name: string, against: string | undefined, flags: BenchFlags): readonly string[] {
+  const { args = [], peers, takes = [], sizeMax = 32 } = sourceBenches[name] as SourceBench;
+  if (against !== undefined && !Object.hasOwn(peers, against))
+    throw cliError('BENCH_PEER_UNKNOWN', { context: { peer: against, name, peers: Object.keys(peers).join(', ') } });
+  const given = Object.entries(flags).filter(([, value]) => value !== undefined && value !== false);
+  const foreign = given.find(([flag]) => !takes.includes(flag as keyof BenchFlags));
+  if (foreign !== undefined) {
+    const known = takes.map((one) => `--${one}`).join(', ') || 'no flags but --against';
+    throw cliError('BENCH_FLAG', { context: { flag: foreign[0], name, takes: known } });
+  }
+  const size = flags.sizes?.find((one) => !/^\d+$/.test(one) || Number(one) < 3 || Number(one) > sizeMax);
+  if (size !== undefined) throw cliError('BENCH_SIZE', { context: { size, max: sizeMax } });
+  const peer = against === undefined ? undefined : commandsOfPeers[against];
+  if (peer !== undefined && spawnSync(peer, ['--version']).error !== undefined)
+    throw cliError('BENCH_PEER_MISSING', { context: { command: peer } });
+  const shown = given.flatMap(([flag, value]) => {
+    if (value === true) return [`--${flag}`];
+    return [`--${flag}`, flag === 'steady' ? `${String(value)}ms` : String(value)];
+  });
+  return [...args, ...(against === undefined ? [] : (peers[against] ?? [])), ...shown];
+}

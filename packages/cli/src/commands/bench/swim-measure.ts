@@ -1,0 +1,706 @@
+// What `run.ts` measures on clusters of grp and of serf, and how it judges the figures.
+import { spawn, spawnSync } from 'node:child_process';
+import { createWriteStream, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { loadavg } from 'node:os';
+import { dirname, resolve } from 'node:path';
+import { createInterface } from 'node:readline';
+import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fraction, pick, sample, systemRandom, type Random } from '@grp/core';
+import { cpuSecondsOf, percentile, round } from '@grp/host/internal';
+import { timeText, type BandwidthDocument, type MembersDocument } from '@grp/node/api';
+import { NodeClient } from '../../client/http-client.ts';
+import { untilReady } from '../cluster/control.ts';
+import { lookUp, nodeFiles } from '../cluster/state.ts';
+import { freeBasePorts } from '../cluster/up.ts';
+import { spreadOf, type Spread } from '../demo/stage.ts';
+import { waitFor } from '../../frame/wait.ts';
+import { nodeEntry } from '../../entry.ts';
+import { startGuarded } from '../../frame/guarded-command.ts';
+
+const host = '127.0.0.1';
+const readyMs = 60_000;
+
+/** A change of one member in one list. */
+export interface News {
+  /** When it arrived in this process, in ms of `performance.now()`. */
+  readonly at: number;
+  /** The member with this list. */
+  readonly observer: string;
+  readonly about: string;
+  readonly kind: 'join' | 'suspect' | 'down' | 'leave';
+}
+
+/** A member on loopback. `control` is its port for operators: HTTP for grp, RPC for serf. */
+export interface Slot {
+  readonly name: string;
+  readonly port: number;
+  readonly control: number;
+}
+
+/** The process of a member, which ends with this one. */
+export interface Started {
+  readonly pid: number;
+  readonly kill: (signal: NodeJS.Signals) => void;
+  readonly ended: Promise<unknown>;
+  /** Resolves when its news can arrive. */
+  readonly ready: Promise<unknown>;
+}
+
+/** Datagrams with their IP headers. */
+export interface Traffic {
+  readonly packets: number;
+  readonly ipBytes: number;
+}
+
+/** Starts the members of one system. Everything else is the same for all systems. */
+export interface Driver {
+  readonly system: 'grp' | 'serf';
+  readonly version: string;
+  /** @param seed the port of a member through which it joins; the first one has none */
+  start(slot: Slot, seed: number | undefined, onNews: (news: News) => void): Started;
+  /** The names that its list has as alive. */
+  alive(slot: Slot): Promise<readonly string[]>;
+  /** What it has sent by its own count, if it counts. */
+  readonly sent?: (slot: Slot) => Promise<Traffic>;
+}
+
+/** Node processes with the default preset, whose news come from the event stream. */
+export function grpDriver(dir: string, version: string): Driver {
+  const clientOf = ({ control }: Slot): NodeClient => NodeClient.local(`http://${host}:${control}`, 5_000);
+  const listen = async (slot: Slot, pid: number, onNews: (news: News) => void): Promise<void> => {
+    await untilReady(dir, slot.name, { pid, startTicks: lookUp(pid)?.startTicks ?? null }, { timeoutMs: readyMs });
+    const kinds = ['join', 'suspect', 'down', 'leave'];
+    const events = await clientOf(slot).events({ kinds, signal: new AbortController().signal });
+    const follow = async (): Promise<void> => {
+      for await (const { type, member } of events)
+        if (member !== undefined)
+          onNews({ at: performance.now(), observer: slot.name, about: member.name, kind: type as News['kind'] });
+    };
+    follow().catch(() => {}); // it was killed, so its list no longer matters
+  };
+  return {
+    system: 'grp',
+    version,
+    start(slot, seed, onNews) {
+      const { name, port, control } = slot;
+      const files = nodeFiles(resolve(dir), name);
+      for (const folder of [files.folder, dirname(files.log)]) mkdirSync(folder, { recursive: true });
+      rmSync(files.ready, { force: true });
+      const join = seed === undefined ? [] : [`${host}:${seed}`];
+      const options = { name, roles: ['swim'], bind: `${host}:${port}`, http: `${host}:${control}`, join };
+      const written = { logFormat: 'pretty', logFile: files.log, readyFile: files.ready };
+      writeFileSync(files.options, JSON.stringify({ options, joinTimeoutMs: readyMs, ...written }));
+      const command = [process.execPath, '--max-semi-space-size=2', ...nodeEntry(), files.options, files.exit];
+      const stdio = ['ignore', 'inherit', 'inherit'] as const;
+      const { child, kill, exitCode } = startGuarded(command, { env: {}, keepsTerminal: false, stdio });
+      const pid = child.pid ?? 0;
+      return { pid, kill, ended: exitCode, ready: listen(slot, pid, onNews) };
+    },
+    async alive(slot) {
+      const { members } = await clientOf(slot).get<MembersDocument>('/v1/swim/members');
+      return members.filter(({ status }) => status === 'alive').map(({ name }) => name);
+    },
+    async sent(slot) {
+      const { total } = await clientOf(slot).get<BandwidthDocument>('/v1/swim/bandwidth');
+      return { packets: total.packetsOut, ipBytes: total.bytesOut };
+    },
+  };
+}
+
+const linePatterns: readonly (readonly [News['kind'], RegExp])[] = [
+  ['join', /\bserf: EventMemberJoin: (\S+)/],
+  ['down', /\bserf: EventMemberFailed: (\S+)/],
+  ['leave', /\bserf: EventMemberLeave: (\S+)/],
+  ['suspect', /\bmemberlist: Suspect (\S+) has failed/],
+];
+
+/** The news in a line of an agent's log. Undefined: the line has none. */
+export function newsOfLine(observer: string, line: string, at: number): News | undefined {
+  for (const [kind, pattern] of linePatterns) {
+    const about = pattern.exec(line)?.[1];
+    if (about !== undefined) return { at, observer, about, kind };
+  }
+  return undefined;
+}
+
+/** The version of serf, from its package if there is one, because serf itself may report an older one. */
+export function serfVersion(): string | undefined {
+  const { status, stdout } = spawnSync('serf', ['version'], { encoding: 'utf8' });
+  if (status !== 0) return undefined;
+  const debian = spawnSync('dpkg-query', ['-W', '-f', '${Version}', 'serf'], { encoding: 'utf8' });
+  return (debian.stdout || stdout.split('\n', 1)[0]?.replace(/^Serf\s+/, ''))?.trim();
+}
+
+/** Serf agents with the LAN profile, whose news come from their logs. */
+export function serfDriver(dir: string, version: string): Driver {
+  mkdirSync(dir, { recursive: true });
+  return {
+    system: 'serf',
+    version,
+    start({ name, port, control }, seed, onNews) {
+      const places = [`-node=${name}`, `-bind=${host}:${port}`, `-rpc-addr=${host}:${control}`];
+      const join = seed === undefined ? [] : [`-join=${host}:${seed}`];
+      const command = ['serf', 'agent', ...places, '-profile=lan', '-log-level=info', ...join];
+      const stdio = ['ignore', 'pipe', 'pipe'] as const;
+      const { child, kill, exitCode } = startGuarded(command, { env: {}, keepsTerminal: false, stdio });
+      const log = createWriteStream(resolve(dir, `${name}.log`), { flags: 'a' });
+      const ready = new Promise<void>((done, reject) => {
+        exitCode.then(() => reject(new Error(`the serf agent ${name} ended by itself; its log is in ${dir}`)), reject);
+        for (const stream of [child.stdout, child.stderr])
+          createInterface({ input: stream as NodeJS.ReadableStream }).on('line', (line) => {
+            const news = newsOfLine(name, line, performance.now());
+            log.write(`${line}\n`);
+            if (news !== undefined) onNews(news);
+            // The last line of its banner; everything after it is log.
+            if (line.includes('Log data will now stream in')) done();
+          });
+      });
+      ready.catch(() => {}); // it may end long after it was ready
+      return { pid: child.pid ?? 0, kill, ended: exitCode, ready };
+    },
+    async alive({ control }) {
+      const { stdout } = spawnSync('serf', ['members', '-format=json', `-rpc-addr=${host}:${control}`]);
+      const { members } = JSON.parse(String(stdout)) as { members: readonly { name: string; status: string }[] };
+      return members.filter(({ status }) => status === 'alive').map(({ name }) => name);
+    },
+  };
+}
+
+/** The size of a measurement. */
+export type Plan = ReturnType<typeof planOf>;
+
+/** The size at which three are killed at once. */
+const tripleSize = 10;
+
+/** The full measurement, or with `quick` a short test. Single values can be set for both. */
+export function planOf(given: {
+  readonly sizes?: readonly number[] | undefined;
+  readonly runs?: number | undefined;
+  readonly steadyMs?: number | undefined;
+  readonly quick?: boolean | undefined;
+}) {
+  const { quick = false } = given;
+  const kills = given.runs ?? (quick ? 3 : 20);
+  return {
+    sizes: given.sizes ?? (quick ? [5] : [5, 10, 30]),
+    /** How many single members are killed, for each size. */
+    kills,
+    /** Rounds of three killed at once, in the clusters of ten. */
+    triples: Math.ceil(kills * 0.3),
+    /** Leaves, each followed by a join, for each size. */
+    moves: Math.ceil(kills * 0.4),
+    steadyMs: given.steadyMs ?? (quick ? 5_000 : 60_000),
+    /** The next round starts when all lists are complete and no news has arrived for this time. */
+    quietMs: quick ? 1_000 : 1_500,
+    settleMs: quick ? 1_000 : 5_000,
+    /** A list without the news after this time has missed it. */
+    missedMs: 30_000,
+    wholeTimeoutMs: 60_000,
+  };
+}
+
+/**
+ * One round, in which members are killed at the same time by SIGKILL. Times are ms since then. Null: some list has
+ * missed it. For several victims, the one that was noticed last counts.
+ */
+export interface DetectionRun extends Spread {
+  readonly victims: readonly string[];
+  /** Until the first member suspected one of them. */
+  readonly suspectedMs: number | null;
+  /** Lists that reported a running member as gone, as `observer: member`. */
+  readonly wronged: readonly string[];
+  /** All news of the round, to find the reason. Only after a failed round. */
+  readonly news?: readonly (Omit<News, 'at'> & { readonly ms: number })[];
+}
+
+/** One leave or join, in the lists of all others: ms from the signal, or from the start of the new process. */
+export interface MoveRun extends Spread {
+  readonly type: 'leave' | 'join';
+  readonly member: string;
+}
+
+/** Everything measured on clusters of one size of one system. */
+export type SizeResult = ReturnType<typeof emptyResult>;
+
+function emptyResult(members: number) {
+  return {
+    members,
+    /** The load of the machine at the start. */
+    load: round(loadavg()[0] ?? 0, 2),
+    /** For each started cluster, the time from the first process to complete lists. */
+    formedMs: [] as number[],
+    steady: null as Awaited<ReturnType<typeof steadyState>> | null,
+    kills: [] as DetectionRun[],
+    triples: [] as DetectionRun[],
+    moves: [] as MoveRun[],
+    /** Lists that reported a running member as gone, at any time, as `observer: member`. */
+    wronged: [] as string[],
+    /** Suspicions of running members; harmless when refuted. */
+    healthySuspected: 0,
+    /** The cases in which the lists did not become complete. The cluster was replaced then. */
+    notWhole: [] as string[],
+  };
+}
+
+export interface Member extends Slot {
+  isUp: boolean;
+  process?: Started;
+}
+
+class NotWhole extends Error {}
+
+/** The cluster that is measured. Its first member is the seed, and runs until the end. */
+class Cluster {
+  readonly news: News[] = [];
+  readonly wronged: string[] = [];
+  readonly members: Member[] = [];
+  readonly options: MeasureOptions;
+  healthySuspected = 0;
+
+  constructor(options: MeasureOptions) {
+    this.options = options;
+  }
+
+  get up(): readonly Member[] {
+    return this.members.filter(({ isUp }) => isUp);
+  }
+
+  /** Starts new members at the same time, through the seed. */
+  async add(count: number): Promise<void> {
+    const ports = await freeBasePorts(host, count);
+    const first = this.members.length + 1;
+    const added = ports.map((port, index) => ({ name: `n${first + index}`, port, control: port + 7, isUp: false }));
+    this.members.push(...added);
+    await this.start(added);
+  }
+
+  async start(members: readonly Member[]): Promise<void> {
+    const { driver, signal } = this.options;
+    const seed = this.up[0]?.port;
+    signal.throwIfAborted();
+    for (const member of members) {
+      member.isUp = true;
+      member.process = driver.start(member, seed, (news) => this.#hear(news));
+      member.process.ended.catch(() => {}); // then it is never ready either
+    }
+    await Promise.race([Promise.all(members.map(async ({ process }) => process?.ready)), once(signal, 'abort')]);
+    signal.throwIfAborted();
+  }
+
+  /** Ends members with a signal. Returns the time just before. */
+  end(members: readonly Member[], signal: NodeJS.Signals): number {
+    const at = performance.now();
+    for (const member of members) {
+      member.isUp = false;
+      member.process?.kill(signal);
+    }
+    return at;
+  }
+
+  /** Waits until each observer has told this of a member, and measures when the first and the last one did. */
+  async spread(kind: News['kind'], about: Member, observers: readonly Member[], since: number): Promise<Spread> {
+    const { plan, signal } = this.options;
+    const times = (): readonly number[] => {
+      const told = this.news.filter((news) => news.at >= since && news.kind === kind && news.about === about.name);
+      return observers.flatMap(({ name }) => told.find(({ observer }) => observer === name)?.at ?? []);
+    };
+    await waitFor(() => times().length === observers.length, { timeoutMs: plan.missedMs, signal });
+    return spreadOf(times(), since, observers.length);
+  }
+
+  /** Waits until every list has exactly the running members, and no news has arrived for a while. @throws NotWhole */
+  async untilQuiet(): Promise<void> {
+    const { plan, signal, driver } = this.options;
+    const began = performance.now();
+    const isQuiet = (): boolean => performance.now() - Math.max(began, this.news.at(-1)?.at ?? 0) >= plan.quietMs;
+    let reason = '';
+    const look = async (): Promise<boolean> => {
+      const wrong = isQuiet() ? await this.#incomplete() : undefined;
+      reason = wrong === undefined ? 'news kept coming' : `not the list of ${wrong.join(', ')}`;
+      return wrong?.length === 0 && isQuiet();
+    };
+    const everyMs = Math.min(250, plan.quietMs + 1);
+    if (!(await waitFor(look, { timeoutMs: plan.wholeTimeoutMs, everyMs, signal })))
+      throw new NotWhole(`${driver.system}: the lists were not complete and stable in time: ${reason}`);
+  }
+
+  async close(): Promise<void> {
+    this.end(this.members, 'SIGKILL');
+    await Promise.allSettled(this.members.map(async ({ process }) => process?.ended));
+  }
+
+  #hear(news: News): void {
+    const isUp = (name: string): boolean => this.up.some((member) => member.name === name);
+    if (!isUp(news.observer)) return;
+    this.news.push(news);
+    if (!isUp(news.about)) return;
+    if (news.kind === 'suspect') this.healthySuspected++;
+    if (news.kind === 'down' || news.kind === 'leave') this.wronged.push(`${news.observer}: ${news.about}`);
+  }
+
+  async #incomplete(): Promise<readonly string[]> {
+    const wanted = this.up.map(({ name }) => name).toSorted();
+    const lists = await Promise.all(this.up.map((member) => this.options.driver.alive(member).catch(() => [])));
+    return this.up.filter((_, index) => lists[index]?.toSorted().join() !== wanted.join()).map(({ name }) => name);
+  }
+}
+
+export interface MeasureOptions {
+  readonly driver: Driver;
+  readonly members: number;
+  readonly plan: Plan;
+  readonly signal: AbortSignal;
+  readonly onProgress: (text: string) => void;
+}
+
+/** A cluster whose lists do not become complete is replaced; after this many, the remaining rounds are left out. */
+const clustersMax = 5;
+
+/**
+ * Starts a cluster, then measures it without changes, with crashes, and with leaves and joins. Each round starts with
+ * complete lists, and stores its result itself.
+ */
+export async function measureSize(options: MeasureOptions): Promise<SizeResult> {
+  const { driver, members, plan, onProgress } = options;
+  const result = emptyResult(members);
+  const random = systemRandom();
+  const say = (what: string): void => onProgress(`${driver.system}, ${members} members: ${what}`);
+  const killing = (count: number, runs: DetectionRun[], planned: number) => async (cluster: Cluster) =>
+    killRound(cluster, count, random, (run) => {
+      runs.push(run);
+      const wrong = run.wronged.length === 0 ? '' : `, WRONGED ${run.wronged.join(', ')}`;
+      const times = `first list ${secondsText(run.firstMs)}, last ${secondsText(run.lastMs)}${wrong}`;
+      say(`kill ${runs.length}/${planned}${count === 1 ? '' : ` (${count} at once)`}: ${times}`);
+    });
+  const move = async (cluster: Cluster): Promise<void> =>
+    moveRound(cluster, random, (run) => {
+      result.moves.push(run);
+      say(`${run.type} ${Math.ceil(result.moves.length / 2)}/${plan.moves}: all ${secondsText(run.lastMs)}`);
+    });
+  const idling = async (cluster: Cluster): Promise<void> => {
+    result.steady = await steadyState(cluster);
+  };
+  const rounds = [
+    ...(plan.steadyMs > 0 ? [idling] : []),
+    ...Array.from({ length: plan.kills }, () => killing(1, result.kills, plan.kills)),
+    ...Array.from({ length: members === tripleSize ? plan.triples : 0 }, () =>
+      killing(3, result.triples, plan.triples),
+    ),
+    ...Array.from({ length: plan.moves }, () => move),
+  ];
+  for (let clusters = 0; rounds.length > 0 && clusters < clustersMax; clusters++) {
+    say('starting');
+    const cluster = new Cluster(options);
+    try {
+      const began = performance.now();
+      await cluster.add(1);
+      await cluster.add(members - 1);
+      await cluster.untilQuiet();
+      result.formedMs.push(Math.round(performance.now() - began));
+      for (let round = rounds.shift(); round !== undefined; round = rounds.shift()) await round(cluster);
+    } catch (cause) {
+      if (!(cause instanceof NotWhole)) throw cause;
+      result.notWhole.push(cause.message);
+    } finally {
+      result.wronged.push(...cluster.wronged);
+      result.healthySuspected += cluster.healthySuspected;
+      await cluster.close();
+    }
+  }
+  return result;
+}
+
+/** The guaranteed limits for the first and for the last list. */
+const limits = { firstMs: 5_000, lastMs: 6_000 } as const;
+
+/** Kills random members except the seed at a random time, waits for all lists, and starts the victims again. */
+async function killRound(
+  cluster: Cluster,
+  count: number,
+  random: Random,
+  onRun: (run: DetectionRun) => void,
+): Promise<void> {
+  await sleep(fraction(random) * 1_000, undefined, { signal: cluster.options.signal });
+  const victims = sample(random, cluster.up.slice(1), count);
+  const observers = cluster.up.filter((member) => !victims.includes(member));
+  const wrongedBefore = cluster.wronged.length;
+  const since = cluster.end(victims, 'SIGKILL');
+  const spreads = await Promise.all(victims.map((victim) => cluster.spread('down', victim, observers, since)));
+  const names = victims.map(({ name }) => name);
+  const heard = cluster.news.filter(({ at }) => at >= since - 5_000);
+  const suspicion = heard.find(({ at, kind, about }) => at >= since && kind === 'suspect' && names.includes(about));
+  const run = {
+    victims: names,
+    suspectedMs: suspicion === undefined ? null : Math.round(suspicion.at - since),
+    firstMs: latest(spreads.map(({ firstMs }) => firstMs)),
+    lastMs: latest(spreads.map(({ lastMs }) => lastMs)),
+    wronged: cluster.wronged.slice(wrongedBefore),
+  };
+  const isInTime = (run.firstMs ?? Infinity) <= limits.firstMs && (run.lastMs ?? Infinity) <= limits.lastMs;
+  const news = heard.slice(0, 500).map(({ at, ...rest }) => ({ ms: Math.round(at - since), ...rest }));
+  onRun(isInTime && run.wronged.length === 0 ? run : { ...run, news });
+  await Promise.all(victims.map(async ({ process }) => process?.ended));
+  await cluster.start(victims);
+  await cluster.untilQuiet();
+}
+
+/** Null if one of them is null, because it never happened. */
+function latest(times: readonly (number | null)[]): number | null {
+  return times.reduce((late, time) => (late === null || time === null ? null : Math.max(late, time)), 0);
+}
+
+/** A random member except the seed leaves on SIGINT. Then a new one with a new name joins through the seed. */
+async function moveRound(cluster: Cluster, random: Random, onRun: (run: MoveRun) => void): Promise<void> {
+  await sleep(fraction(random) * 1_000, undefined, { signal: cluster.options.signal });
+  const leaver = pick(random, cluster.up.slice(1)) as Member;
+  const others = cluster.up.filter((member) => member !== leaver);
+  const measure = async (type: MoveRun['type'], member: Member, since: number): Promise<void> =>
+    onRun({ type, member: member.name, ...(await cluster.spread(type, member, others, since)) });
+  await measure('leave', leaver, cluster.end([leaver], 'SIGINT'));
+  await Promise.race([leaver.process?.ended, sleep(15_000)]);
+  leaver.process?.kill('SIGKILL');
+  await cluster.untilQuiet();
+  const joined = performance.now();
+  await cluster.add(1);
+  await measure('join', cluster.members.at(-1) as Member, joined);
+  await cluster.untilQuiet();
+}
+
+/**
+ * The traffic of a cluster without changes, per member and second. `wire` has what was captured, `own` the datagrams that
+ * the members have counted, `cpuPercent` a share of one core, and `residentBytes` the memory of one process. Null: unknown.
+ */
+async function steadyState({ up, options: { driver, plan, signal } }: Cluster) {
+  await sleep(plan.settleMs, undefined, { signal });
+  const capture = await openCapture(up.map(({ port }) => port));
+  const look = async () => {
+    const pids = up.map(({ process }) => process?.pid ?? 0);
+    const own = await Promise.all(up.map(async (member) => driver.sent?.(member)));
+    const total = (field: keyof Traffic): number => own.reduce((sum, one) => sum + (one?.[field] ?? NaN), 0);
+    return {
+      at: performance.now(),
+      cpuSeconds: cpuSecondsOf(pids),
+      residentBytes: residentBytesOf(pids),
+      own: { packets: total('packets'), ipBytes: total('ipBytes') },
+      wire: typeof capture === 'string' ? undefined : await capture.read(),
+    };
+  };
+  try {
+    const before = await look();
+    await sleep(plan.steadyMs, undefined, { signal });
+    const after = await look();
+    const seconds = (after.at - before.at) / 1_000;
+    const share = (value: number, digits: number): number => round(value / up.length / seconds, digits);
+    const rate = (from: Traffic, to: Traffic): Traffic => ({
+      packets: share(to.packets - from.packets, 2),
+      ipBytes: share(to.ipBytes - from.ipBytes, 1),
+    });
+    const from = before.wire;
+    const to = after.wire;
+    return {
+      seconds: round(seconds, 2),
+      wire: from && to ? { udp: rate(from.udp, to.udp), tcp: rate(from.tcp, to.tcp) } : null,
+      ...(typeof capture === 'string' && { wireMissing: capture }),
+      own: driver.sent === undefined ? null : rate(before.own, after.own),
+      cpuPercent: Number.isNaN(after.residentBytes) ? null : share((after.cpuSeconds - before.cpuSeconds) * 100, 3),
+      residentBytes: Number.isNaN(after.residentBytes) ? null : Math.round(after.residentBytes / up.length),
+    };
+  } finally {
+    if (typeof capture !== 'string') capture.close();
+  }
+}
+
+// Node.js has no packet sockets, but Python has. The program counts packets from or to the ports of the members, and
+// responds to each line with the sums. On loopback, each packet is seen when sent and when it arrives, so only sent
+// ones count.
+const captureProgram = `
+import json, select, socket, struct, sys
+ports = set(map(int, sys.argv[1:]))
+tap = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(3))
+tap.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 23)
+tap.bind(("lo", 0))
+names = {17: "udp", 6: "tcp"}
+seen = {name: {"packets": 0, "ipBytes": 0} for name in names.values()}
+print(json.dumps(seen), flush=True)
+while True:
+    ready = select.select([tap, sys.stdin], [], [])[0]
+    if tap in ready:
+        packet, (_, protocol, direction, *_) = tap.recvfrom(96)
+        if protocol == 0x0800 and direction == 4 and len(packet) >= 24:
+            name = names.get(packet[9])
+            ends = struct.unpack_from("!HH", packet, (packet[0] & 15) * 4)
+            if name and (ends[0] in ports or ends[1] in ports):
+                seen[name]["packets"] += 1
+                seen[name]["ipBytes"] += struct.unpack_from("!H", packet, 2)[0]
+    elif not sys.stdin.readline():
+        break
+    else:
+        print(json.dumps(seen), flush=True)
+`;
+
+/** Starts a packet capture on loopback, the same for all systems. A text says why it is not possible. */
+async function openCapture(ports: readonly number[]) {
+  const child = spawn('python3', ['-I', '-c', captureProgram, ...ports.map(String)], {
+    stdio: ['pipe', 'pipe', 'ignore'],
+  });
+  child.on('error', () => {});
+  child.stdin.on('error', () => {}); // the program has ended, so its output ends, too
+  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+  if ((await lines.next()).done === true) return 'it needs Linux, root and python3';
+  return {
+    async read() {
+      child.stdin.write('\n');
+      return JSON.parse((await lines.next()).value as string) as { readonly udp: Traffic; readonly tcp: Traffic };
+    },
+    close: () => void child.kill('SIGKILL'),
+  };
+}
+
+/** The memory of processes. NaN: the system does not tell it, or one of them has ended. */
+function residentBytesOf(pids: readonly number[]): number {
+  try {
+    const statuses = pids.map((pid) => readFileSync(`/proc/${pid}/status`, 'latin1'));
+    return statuses.reduce((sum, status) => sum + Number(/^VmRSS:\s+(\d+)/m.exec(status)?.[1]) * 1_024, 0);
+  } catch {
+    return NaN;
+  }
+}
+
+/**
+ * Percentiles by nearest rank, so each one is a measured value. Null means that something never happened, and counts as
+ * Infinity. Undefined: there are no values.
+ */
+export function summarize(values: readonly (number | null)[]) {
+  if (values.length === 0) return undefined;
+  const rank = (share: number): number =>
+    percentile(
+      values.map((value) => value ?? Infinity),
+      share,
+    );
+  return { p50: rank(0.5), p90: rank(0.9), p99: rank(0.99), max: rank(1) };
+}
+
+function secondsText(ms: number | null): string {
+  return ms === null ? 'never' : `${(ms / 1_000).toFixed(2)} s`;
+}
+
+export interface Verdict {
+  readonly what: string;
+  readonly measured: string;
+  readonly wanted: string;
+  readonly kept: boolean;
+}
+
+/** UDP with IP headers per member and second, up to ten members. */
+const udpBytesMax = 170;
+/** A shorter quiet time says little about bytes per second. */
+const steadySecondsMin = 30;
+
+/** Compares the figures of grp with its guarantees, of which a violated one is a failure, and with further goals. */
+export function judge(sizes: readonly SizeResult[]) {
+  const first = ({ firstMs }: Spread) => firstMs;
+  const last = ({ lastMs }: Spread) => lastMs;
+  const promises = sizes.flatMap(({ members, kills, triples, wronged, notWhole, steady }): readonly Verdict[] => {
+    const udp = members <= 10 && (steady?.seconds ?? 0) >= steadySecondsMin ? (steady?.wire?.udp ?? steady?.own) : null;
+    const verdicts = [
+      ...within('one killed: first list, worst', kills.map(first), limits.firstMs),
+      ...within('one killed: last list, worst', kills.map(last), limits.lastMs),
+      ...within('three killed at once: first list, worst', triples.map(first), limits.firstMs),
+      ...within('three killed at once: last list, worst', triples.map(last), limits.lastMs),
+      none('running members taken for gone', wronged),
+      none('lists that did not become whole', notWhole),
+      ...(udp ? [atMost('UDP sent per member and second', udp.ipBytes, udpBytesMax)] : []),
+    ];
+    return verdicts.map((verdict) => ({ ...verdict, what: `${members} members: ${verdict.what}` }));
+  });
+  const targets = sizes.flatMap(({ members, kills }) => [
+    ...within(`${members} members, one killed: first list, p50`, kills.map(first), 1_500, 'p50'),
+    ...within(`${members} members, one killed: last list, worst`, kills.map(last), 5_000),
+  ]);
+  return { promises, targets };
+}
+
+function atMost(what: string, bytes: number, max: number): Verdict {
+  return { what, measured: `${bytes} B`, wanted: `≤ ${max} B`, kept: bytes <= max };
+}
+
+function within(
+  what: string,
+  times: readonly (number | null)[],
+  limitMs: number,
+  part: 'p50' | 'max' = 'max',
+): readonly Verdict[] {
+  const value = summarize(times)?.[part];
+  if (value === undefined) return [];
+  const missed = times.filter((time) => time === null).length;
+  const measured = Number.isFinite(value) ? timeText(value) : `never in ${missed} of ${times.length}`;
+  return [{ what, measured, wanted: `≤ ${limitMs / 1_000} s`, kept: value <= limitMs }];
+}
+
+function none(what: string, found: readonly string[]): Verdict {
+  const measured = found.length === 0 ? 'none' : found.slice(0, 5).join('; ');
+  return { what, measured, wanted: 'none', kept: found.length === 0 };
+}
+
+type Times = (size: SizeResult) => readonly (number | null)[];
+type Part = keyof NonNullable<ReturnType<typeof summarize>>;
+
+const all: readonly Part[] = ['p50', 'p90', 'p99', 'max'];
+const moved = (type: MoveRun['type'], end: keyof Spread): Times => {
+  return ({ moves }) => moves.filter((move) => move.type === type).map((move) => move[end]);
+};
+
+/** What is measured in seconds, and which percentiles are shown. */
+const times: readonly (readonly [what: string, of: Times, parts: readonly Part[]])[] = [
+  ['killed: first list', ({ kills }) => kills.map(({ firstMs }) => firstMs), all],
+  ['killed: last list', ({ kills }) => kills.map(({ lastMs }) => lastMs), all],
+  ['three killed: all in some list', ({ triples }) => triples.map(({ firstMs }) => firstMs), ['p50', 'max']],
+  ['three killed: last list', ({ triples }) => triples.map(({ lastMs }) => lastMs), ['p50', 'max']],
+  ['join: first list', moved('join', 'firstMs'), ['p50']],
+  ['join: last list', moved('join', 'lastMs'), ['p50', 'max']],
+  ['leave: first list', moved('leave', 'firstMs'), ['p50']],
+  ['leave: last list', moved('leave', 'lastMs'), ['p50', 'max']],
+];
+
+/** All figures of a cluster, also those that were not measured. */
+function figuresOf(size: SizeResult): readonly (readonly [what: string, unit: string, value: number | null])[] {
+  const { wronged, steady } = size;
+  const { wire, own, cpuPercent, residentBytes } = steady ?? {};
+  return [
+    ...times.flatMap(([what, of, parts]) => {
+      const summary = summarize(of(size));
+      return parts.map((part) => [`${what}, ${part}`, 's', summary ? summary[part] / 1_000 : null] as const);
+    }),
+    ['running members taken for gone', 'times', wronged.length],
+    ['idle: UDP sent, with headers', 'B/s', wire?.udp.ipBytes ?? null],
+    ['idle: UDP packets sent', '1/s', wire?.udp.packets ?? null],
+    ['idle: UDP sent, own count', 'B/s', own?.ipBytes ?? null],
+    ['idle: TCP sent, with headers', 'B/s', wire?.tcp.ipBytes ?? null],
+    ['idle: CPU per member', '%', cpuPercent ?? null],
+    ['idle: memory per member', 'MB', residentBytes ? round(residentBytes / 1e6, 1) : null],
+  ];
+}
+
+/** One figure of both systems; null: not measured. `ratio` is that of grp divided by that of the other system. */
+export type Comparison = ReturnType<typeof compare>[number];
+
+/** Compares all figures of both systems, by size. Figures that neither has are left out. */
+export function compare(ours: readonly SizeResult[], theirs: readonly SizeResult[]) {
+  return ours.flatMap((size) => {
+    const other = theirs.find(({ members }) => members === size.members);
+    const others = new Map(other && figuresOf(other).map(([what, , value]) => [what, value]));
+    return figuresOf(size).flatMap(([what, unit, a]) => {
+      const b = others.get(what) ?? null;
+      if (a === null && b === null) return [];
+      const ratio = a !== null && b ? a / b : NaN;
+      const isReal = Number.isFinite(ratio) && Number.isFinite(b);
+      const row = { members: size.members, what, unit, ours: said(a), theirs: said(b) };
+      return [{ ...row, ratio: isReal ? round(ratio, 2) : null }];
+    });
+  });
+}
+
+function said(value: number | null): number | 'never' | null {
+  return value === null || Number.isFinite(value) ? value : 'never';
+}

@@ -1,0 +1,178 @@
+// What the chat commands have in common: they find the servers and the login, and print messages.
+import type { ChatClient, ChatMessage } from '@grp/chat';
+import { GrpError, sanitizeText, formatAddress, parseAddress } from '@grp/core';
+import type { Interfaces } from '@oclif/core';
+import { findLogin, keepLearnt, type Login } from './logins.ts';
+import { withReason } from '../../client/failure.ts';
+import { namedNodes, serviceAddress } from '../../client/locate.ts';
+import { readTls } from '../../client/tls.ts';
+import { isAlive, readRunningState, type ClusterNode } from '../cluster/state.ts';
+import { dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
+import { cliError } from '../../frame/errors.ts';
+import { list, text } from '../../frame/flags.ts';
+import { readTextFile } from '../../frame/input.ts';
+import { type Colours, localTime } from '../../frame/output.ts';
+import { portOffsets, withDefaultPort } from '../../frame/values.ts';
+
+/** The flags for the servers. */
+export const chatFlags = {
+  servers: list('ports of chat servers, if --node does not find them; one running server is enough', 'HOST:PORT'),
+  'cluster-config': text('file that names the servers: cluster_config.json', 'FILE', { aliases: ['config-file'] }),
+};
+
+/** The flags for the servers and the account. */
+export const sessionFlags = {
+  ...chatFlags,
+  as: text('which account to use if several are logged in (default: the last one)', 'NAME'),
+};
+
+type ChatFlagValues = GlobalFlags & Partial<Interfaces.InferredFlags<typeof sessionFlags>>;
+
+/** A change of the leader takes less than one second. A longer wait means that there is no majority. */
+export const timeoutMsDefault = 10_000;
+
+const learnTimeoutMs = 1_000;
+
+/** Where a command finds the chat. */
+interface Servers {
+  readonly all: readonly string[];
+  /** Those that a login keeps. Undefined: the local cluster, whose directory has the addresses. */
+  readonly kept: readonly string[] | undefined;
+}
+
+/** The base of the chat commands. It finds the servers and the login. */
+export abstract class ChatCommand extends GrpCommand {
+  /** Runs `work` with a client and the name of the account that it is logged in as, and closes the client. */
+  async withChat<Value>(
+    flags: ChatFlagValues,
+    work: (client: ChatClient, name: string) => Promise<Value>,
+  ): Promise<Value> {
+    const dir = dirOf(flags);
+    const login = await findLogin(dir, flags.as);
+    try {
+      return await this.withServers(flags, async (client, { kept }) => {
+        const value = await work(client, login?.name ?? '');
+        // Other servers may be those of a copy of the chat, in which the session is valid, too.
+        if (login?.servers === undefined || String(kept) !== String(login.servers)) return value;
+        const learnt = await learntServers(client);
+        const cannotWrite = (): void => {}; // the command has succeeded, and the login keeps the servers that it has
+        if (learnt !== undefined) await keepLearnt(login.dir, login, learnt).catch(cannotWrite);
+        return value;
+      });
+    } catch (cause) {
+      if (login !== undefined || !(cause instanceof GrpError) || cause.kind === 'usage') throw cause;
+      const { code, kind, message, context } = cause;
+      const isNamed = (flags.node ?? flags.servers ?? flags['cluster-config']) !== undefined;
+      if (isNamed && code !== 'CHAT_NOT_LOGGED_IN') throw cause;
+      const first = `Nobody is logged in from ${dir}. Log in first: grp chat login NAME`;
+      const hint = code === 'CHAT_NOT_LOGGED_IN' ? first : `${first} --node HOST\n  ${cause.hint ?? ''}`.trim();
+      throw new GrpError({ code, kind, message, hint, context, cause });
+    }
+  }
+
+  /** The same for work that needs no login. */
+  async withServers<Value>(
+    flags: ChatFlagValues,
+    work: (client: ChatClient, servers: Servers) => Promise<Value>,
+  ): Promise<Value> {
+    const { ChatClient: Client } = await import('@grp/chat');
+    const login = await findLogin(dirOf(flags), flags.as);
+    const tls = await readTls(flags);
+    const isSecure = Object.keys(tls).length > 0;
+    const servers = await this.#servers(flags, login);
+    const timeoutMs = flags.timeout ?? timeoutMsDefault;
+    const client = new Client({
+      servers: servers.all,
+      token: login?.token,
+      config: { timeoutMs },
+      ...(isSecure && { tls }),
+    });
+    try {
+      return await work(client, servers);
+    } catch (cause) {
+      throw await withReason(cause, servers.all, { protocol: 'chat', tls: isSecure ? tls : undefined, timeoutMs });
+    } finally {
+      client.close();
+    }
+  }
+
+  /** The first of: those that flags name, the living nodes of the local cluster, those of the login, the default node. */
+  async #servers(flags: ChatFlagValues, login: Login | undefined): Promise<Servers> {
+    const named = await namedServers(flags);
+    if (named !== undefined) return { all: named, kept: named };
+    const dir = dirOf(flags);
+    const state = await readRunningState(dir);
+    const known = flags.node === undefined ? undefined : state?.nodes.find(({ id }) => id === flags.node);
+    if (known !== undefined) return { all: [chatAddress(known)], kept: undefined };
+    const nodes = state?.nodes.filter(({ roles }) => roles.includes('chat')) ?? [];
+    if (flags.node === undefined && nodes.length === 0 && login?.servers !== undefined) {
+      // With --local, the response depends on the server.
+      const learnt = 'local' in flags && flags.local === true ? [] : (login.learnt ?? []);
+      return { all: [...login.servers, ...learnt], kept: login.servers };
+    }
+    if (flags.node !== undefined || state === undefined) {
+      const asked = await this.#askForAddresses(flags);
+      return { all: asked, kept: asked };
+    }
+    if (nodes.length === 0) throw cliError('CHAT_NO_SERVERS', { context: { place: `The cluster in ${dir}` } });
+    const alive = nodes.filter((node) => isAlive(node));
+    return { all: (alive.length > 0 ? alive : nodes).map((node) => chatAddress(node)), kept: undefined };
+  }
+
+  /** Asks a node over HTTP for the address of its web page for people. @throws GrpError CHAT_NO_PAGE */
+  async webPage(flags: ChatFlagValues): Promise<string> {
+    const node = await this.client(flags);
+    const { web } = await node.get<{ readonly web?: string }>('/v1/node/status');
+    if (web === undefined) throw cliError('CHAT_NO_PAGE', { context: { url: node.url } });
+    return web;
+  }
+
+  /** The chat servers of the nodes in `--node`. It is enough if one is found. */
+  async #askForAddresses(flags: ChatFlagValues): Promise<readonly string[]> {
+    const names = namedNodes(flags.node);
+    const clients = await this.namedClients(flags);
+    const asked = await Promise.allSettled(
+      clients.map((client, index) => serviceAddress('chat', client, names[index])),
+    );
+    const found = asked.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
+    if (found.length > 0) return found;
+    throw (asked[0] as PromiseRejectedResult).reason;
+  }
+}
+
+/** The current servers of the chat. Undefined: it does not name them in time. */
+export async function learntServers(client: ChatClient): Promise<readonly string[] | undefined> {
+  const servers = await client.servers({ timeoutMs: learnTimeoutMs }).catch(() => []);
+  return servers.length === 0 ? undefined : servers;
+}
+
+/** The servers of `--servers` or of the cluster file. */
+async function namedServers(flags: ChatFlagValues): Promise<readonly string[] | undefined> {
+  if (flags.servers !== undefined) return flags.servers.map((server) => withDefaultPort(server, 'chat'));
+  const file = flags['cluster-config'];
+  if (file !== undefined) {
+    const { parseClusterFile } = await import('@grp/chat');
+    const named = parseClusterFile(await readTextFile(file));
+    const one = named.find(({ id }) => id === flags.node);
+    return one === undefined ? named.map(({ client }) => client) : [one.client];
+  }
+  return undefined;
+}
+
+function chatAddress({ bind, ports }: Pick<ClusterNode, 'bind' | 'ports'>): string {
+  const { host, port } = parseAddress(bind);
+  return formatAddress(host, ports['chat'] ?? port + portOffsets.chat);
+}
+
+/** A message in one line: time, sender and text. The text is made safe to print. */
+export function messageText({ from, text, at, deleted, sequence }: ChatMessage, colours: Colours): string {
+  const time = localTime(at);
+  const content = deleted ? colours.dim('(deleted)') : sanitizeText(text, { lengthMax: 4_096 });
+  return `${colours.dim(`${time} ${String(sequence).padStart(4)}`)}  ${colours.bold(sanitizeText(from))}: ${content}`;
+}
+
+/** The document of a message, for `grp chat history` and `watch`. */
+export function messageFields({ id, room, from, text: content, at, index, sequence, deleted }: ChatMessage) {
+  const position = { at: new Date(at).toISOString(), index, sequence };
+  return { id, room, from, text: content, ...position, ...(deleted && { deleted }) };
+}

@@ -1,0 +1,600 @@
+import { randomBytes } from 'node:crypto';
+import { sanitizeText } from '@grp/core';
+import type { ChatClient, ChatRoom } from '@grp/chat';
+import { anySignal } from '@grp/core/compat';
+import { Args } from '../../frame/oclif.ts';
+import type { Terminal } from '@grp/node/api';
+import { cliError, usageError } from '../../frame/errors.ts';
+import { openLineEditor, type LineEditor } from '../../frame/line-editor.ts';
+import { readStdin, pipedLines } from '../../frame/input.ts';
+import { document, jsonText } from '../../frame/output.ts';
+import { dirOf, GrpCommand, command } from '../../frame/base.ts';
+import { GroupClient } from '../../client/group-client.ts';
+import { text, argument, toggle, optionalArgument, whole } from '../../frame/flags.ts';
+import { RaftCommand } from '../../frame/route-command.ts';
+import { openBackupTarget, transfer } from '../../frame/transfer.ts';
+import {
+  ChatCommand,
+  chatFlags,
+  learntServers,
+  messageFields,
+  messageText,
+  sessionFlags,
+  timeoutMsDefault,
+} from './base.ts';
+import { findLogin, forgetLogins, keepLogins } from './logins.ts';
+import { roomCommands } from './rooms.ts';
+import { nextStepsText } from '../raft/index.ts';
+
+interface PasswordQuestion {
+  readonly message: string;
+  /** Asks twice, because nobody sees what is typed. */
+  readonly isNew?: boolean;
+}
+
+/**
+ * Passwords from the first lines of stdin, or typed at the terminal unseen.
+ * @throws GrpError CHAT_PASSWORD_NEEDED without either, CHAT_PASSWORDS_DIFFER, TEXT_ENCODING
+ */
+async function readPasswords(fromStdin: boolean, questions: readonly PasswordQuestion[]): Promise<readonly string[]> {
+  if (fromStdin) {
+    const lines = (await readStdin()).split('\n').slice(0, questions.length);
+    if (lines.length < questions.length || lines.includes('')) throw cliError('CHAT_PASSWORD_NEEDED');
+    return lines;
+  }
+  if (!process.stdin.isTTY) throw cliError('CHAT_PASSWORD_NEEDED');
+  const { default: prompt } = await import('@inquirer/password');
+  // The questions go to stderr, so that stdout has only data.
+  const ask = (message: string): Promise<string> => prompt({ message, mask: '•' }, { output: process.stderr });
+  const passwords: string[] = [];
+  for (const { message, isNew = false } of questions) {
+    const password = await ask(message);
+    if (isNew && (await ask(`${message}, again`)) !== password) throw cliError('CHAT_PASSWORDS_DIFFER');
+    passwords.push(password);
+  }
+  return passwords;
+}
+
+const pauseMs = 1_000;
+const timeoutMs = 1_000;
+
+/**
+ * Marks the messages that a person has seen as read, at most once a second, because each mark is a log entry. Failures
+ * are ignored, because people who have not joined the room have no mark.
+ */
+function readMark(client: ChatClient, room: string) {
+  let seen = 0;
+  let marked = 0;
+  let hasMark = true;
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  const flush = async (): Promise<void> => {
+    clearTimeout(timer);
+    timer = undefined;
+    if (!hasMark || seen <= marked) return;
+    marked = seen;
+    await client.markRead(room, seen, { timeoutMs }).catch(({ code }: { readonly code?: string }) => {
+      if (code === 'CHAT_ROOM_DENIED') hasMark = false;
+    });
+  };
+  const saw = (sequence: number): void => {
+    seen = sequence;
+    timer ??= setTimeout(() => void flush(), pauseMs);
+  };
+  return { saw, flush };
+}
+
+/** The limit of the servers. */
+const lineBytesMax = 4_096;
+
+interface Talk {
+  readonly client: ChatClient;
+  readonly room: string;
+  /** Ends the talk. */
+  readonly signal: AbortSignal;
+  /** Called for a line that was not sent. The next ones are still sent. */
+  readonly onRefused: (text: string) => void;
+}
+
+async function sendLine({ client, room, signal, onRefused }: Talk, text: string): Promise<void> {
+  if (text === '') return;
+  await client.send(room, text).catch((cause: Error) => {
+    if (!signal.aborted) onRefused(sanitizeText(cause.message));
+  });
+}
+
+/** Sends the lines of a pipe, in order. @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG */
+async function talkPiped(talk: Talk): Promise<void> {
+  talk.signal.addEventListener('abort', () => void process.stdin.destroy(), { once: true });
+  try {
+    for await (const text of pipedTexts()) await sendLine(talk, text);
+  } catch (cause) {
+    if (!talk.signal.aborted) throw cause;
+  }
+}
+
+/** Sends what a person types. The editor is on stderr if stdout is for a program. */
+function talkTyped(talk: Omit<Talk, 'onRefused'>, output: NodeJS.WriteStream, onEnd: () => void): LineEditor {
+  const onRefused = (text: string): void => editor.print(`Not sent: ${text}`);
+  const editor = openLineEditor({
+    input: process.stdin,
+    output,
+    prompt: () => `${sanitizeText(talk.room)}> `,
+    onLine: (text) => sendLine({ ...talk, onRefused }, text),
+    onEnd,
+  });
+  return editor;
+}
+
+/** The lines of a pipe that are messages. @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG */
+async function* pipedTexts(): AsyncGenerator<string, void> {
+  for await (const { text } of pipedLines(process.stdin, { lineBytesMax })) if (text !== '') yield text;
+}
+
+function roomsText(rooms: readonly ChatRoom[], { table }: Terminal): string {
+  if (rooms.length === 0) return 'None.';
+  return table(rooms, [
+    { title: 'ROOM', text: ({ name }) => name },
+    { title: 'MESSAGES', text: ({ lastSequence, forgotten = 0 }) => String(lastSequence - forgotten), align: 'right' },
+    { title: 'UNREAD', text: ({ unread }) => String(unread), align: 'right' },
+    { title: 'MEMBERS', text: ({ members }) => String(members), align: 'right' },
+    { title: 'JOINED', text: ({ joined }) => (joined ? 'yes' : '') },
+  ]);
+}
+
+const passwordFlag = { 'password-stdin': toggle('the password is the first line of stdin') };
+
+const exportTimeoutMs = 120_000;
+const writeBytes = 65_536;
+
+const ChatExport = command(RaftCommand, {
+  summary: 'Export accounts, rooms and messages as JSON Lines',
+  description: `The file contains everything that was acknowledged before the command started: one object per line. It also contains private messages and password hashes, so only you can read it. Messages of deleted accounts have "accountDeleted".
+
+To start a new chat with the file: grp chat import FILE
+For backups use "raft backup", which is faster and keeps people logged in.`,
+  examples: {
+    'Of the running chat': 'grp chat export chat.jsonl',
+    'Of a backup, to search in it': 'grp chat export - --backup chat.backup --without-hashes | grep invoice',
+  },
+  args: { file: argument('file to write, or - for stdout') },
+  flags: {
+    backup: text('a file of "raft backup" instead of the running chat', 'FILE'),
+    'without-hashes': toggle('leave out password hashes; nobody can log in after an import'),
+  },
+  async run({ args, flags }) {
+    if (args.file === '-' && this.jsonEnabled()) throw cliError('DFS_STDOUT_TAKEN');
+    const { backupParts, chatLines, readBackup } = await import('@grp/node');
+    const { backup, 'without-hashes': isBare } = flags;
+    const file = backup ?? 'of the chat';
+    const leftover = () => ['nothing was exported', 'The chat did not change. Run the command again.'] as const;
+    const { result, path } = await transfer(
+      this,
+      { label: args.file, open: () => openBackupTarget(args.file), leftover },
+      async ({ signal, write }) => {
+        const download = async (): Promise<AsyncIterable<Uint8Array>> =>
+          (await this.client(flags, exportTimeoutMs)).download('/v1/raft/backup?group=chat', { signal });
+        const parts = backup === undefined ? backupParts(await download(), file) : readBackup(backup);
+        let newest: object = {};
+        let held = '';
+        for await (const line of chatLines(parts, { file, passwords: !isBare })) {
+          signal.throwIfAborted();
+          newest = line;
+          held += `${jsonText(line)}\n`;
+          if (held.length < writeBytes) continue;
+          await write(Buffer.from(held));
+          held = '';
+        }
+        await write(Buffer.from(held));
+        return newest as { readonly accounts: number; readonly rooms: number; readonly messages: number };
+      },
+    );
+    if (args.file === '-') return undefined;
+    const { accounts, rooms, messages } = result;
+    return this.show(
+      document('grp.chat.export-done/1', { path, accounts, rooms, messages }),
+      () => `${path}: ${accounts} accounts, ${rooms} rooms, ${messages} messages.`,
+    );
+  },
+});
+
+const ChatImport = command(GrpCommand, {
+  summary: 'Start a new chat from a file of "chat export"',
+  description: `Writes rooms, authors, times and messages into the empty data directory of one server. Start this server afterwards; other servers join with empty directories.
+People log in with their old passwords. Accounts without a password hash are imported as deleted ones: their messages stay, and their names are free.`,
+  examples: {
+    'Restore; the output shows the next command': 'grp chat import chat.jsonl --data-dir /var/lib/grp --name server1',
+    'For a program': 'grp chat import chat.jsonl --data-dir data1 --name server1 --json',
+  },
+  args: { file: argument('a file that "chat export" wrote') },
+  flags: {
+    'data-dir': text('data directory of the first server of the new chat', 'DIR'),
+    name: text('name of this server', 'NAME'),
+  },
+  async run({ args, flags }) {
+    const { 'data-dir': dataDir, name } = flags;
+    if (dataDir === undefined || name === undefined) throw cliError('RECOVERY_FIRST_SERVER_NEEDED');
+    const { importChat } = await import('@grp/node');
+    const { accounts, rooms, messages, withoutPassword, lineage } = await importChat({
+      file: args.file,
+      dataDir,
+      name,
+    });
+    const imported = { dataDir, name, accounts, rooms, messages, withoutPassword, lineage };
+    const steps = await nextStepsText({ group: 'chat', name, dataDir });
+    return this.show(document('grp.chat.import/1', imported), () =>
+      [
+        `${dataDir} holds a chat with ${accounts - withoutPassword} accounts, ${rooms} rooms, ${messages} messages.`,
+        ...(withoutPassword === 0
+          ? []
+          : [`${withoutPassword} accounts had no hash of a password: their names are free.`]),
+        steps,
+      ].join('\n'),
+    );
+  },
+});
+
+export const chatCommands = {
+  ...roomCommands,
+  'chat:export': ChatExport,
+  'chat:import': ChatImport,
+  'chat:register': command(ChatCommand, {
+    summary: 'Create an account',
+    description: 'Asks for a password, or reads it from stdin. Exit code 6: somebody has this name.',
+    examples: {
+      'Asks for a password': 'grp chat register ann',
+      'In a script': 'grp chat register ann --password-stdin --json < password',
+    },
+    args: { name: argument('name of the account: letters, digits, dots, dashes, underscores') },
+    flags: {
+      ...chatFlags,
+      ...passwordFlag,
+      invitation: text('link from "chat invite", if the chat creates accounts only by invitation', 'LINK'),
+    },
+    async run({ args, flags }) {
+      const invitation = flags.invitation?.split('/').at(-1);
+      const question = { message: 'Password', isNew: true };
+      const [password = ''] = await readPasswords(flags['password-stdin'], [question]);
+      await this.withServers(flags, (client) => client.register(args.name, password, { invitation }));
+      const where = {
+        servers: flags.servers?.join(','),
+        'cluster-config': flags['cluster-config'],
+        node: flags.node,
+        dir: flags.dir,
+      };
+      const again = Object.entries(where).map(([flag, value]) => (value === undefined ? '' : ` --${flag} ${value}`));
+      return this.show(document('grp.chat.register/1', { name: args.name }), () =>
+        sanitizeText(`${args.name} is registered. Log in next: grp chat login ${args.name}${again.join('')}`, {
+          lengthMax: 4_096,
+        }),
+      );
+    },
+  }),
+  'chat:login': command(ChatCommand, {
+    summary: 'Log in for the next chat commands',
+    description:
+      'Keeps the session, which only you can read, until "chat logout" or for thirty days. It works in every directory; one in --dir or ./.grp comes first. Exit code 4: wrong name or password.',
+    examples: {
+      'Asks for the password': 'grp chat login ann',
+      'In a script': 'grp chat login ann --password-stdin --json < password',
+    },
+    args: { name: argument('name of the account') },
+    flags: { ...chatFlags, ...passwordFlag },
+    async run({ args, flags }) {
+      const [password = ''] = await readPasswords(flags['password-stdin'], [{ message: 'Password' }]);
+      await this.withServers(flags, async (client, { all, kept: servers }) => {
+        const token = await client.login(args.name, password);
+        const learnt = servers && (await learntServers(client));
+        const login = { name: args.name, token, servers, learnt };
+        await keepLogins(flags.dir, login, all);
+      });
+      return this.show(
+        document('grp.chat.login/1', { name: args.name }),
+        () => `Logged in as ${sanitizeText(args.name)}.`,
+      );
+    },
+  }),
+  'chat:logout': command(ChatCommand, {
+    summary: 'Log out of the chat',
+    description: 'Ends the session on all servers and deletes it from this host.',
+    examples: { 'From this directory': 'grp chat logout', 'In a script': 'grp chat logout --json' },
+    flags: sessionFlags,
+    async run({ flags }) {
+      const login = await findLogin(dirOf(flags), flags.as);
+      const name = await this.withChat(flags, (client, account) => client.logout().then(() => account));
+      await forgetLogins(dirOf(flags), login);
+      return this.show(document('grp.chat.logout/1', { name }), () => `${sanitizeText(name)} is logged out.`);
+    },
+  }),
+  'chat:passwd': command(ChatCommand, {
+    summary: 'Change your password',
+    description: 'Your other sessions end. Exit code 4: the old password is wrong.',
+    examples: {
+      'Asks for both passwords': 'grp chat passwd',
+      'Old and new one, a line each': 'grp chat passwd --password-stdin --json < passwords',
+    },
+    flags: {
+      ...sessionFlags,
+      'password-stdin': toggle('the old and the new password are the first two lines of stdin'),
+    },
+    async run({ flags }) {
+      const questions = [{ message: 'Password so far' }, { message: 'New password', isNew: true }];
+      const [old = '', fresh = ''] = await readPasswords(flags['password-stdin'], questions);
+      const name = await this.withChat(flags, (client, account) =>
+        client.changePassword(old, fresh).then(() => account),
+      );
+      return this.show(
+        document('grp.chat.passwd/1', { name }),
+        () => `The password of ${sanitizeText(name)} is changed.`,
+      );
+    },
+  }),
+  'chat:create-account': command(RaftCommand, {
+    summary: 'Create an account for somebody, without an invitation',
+    description:
+      'For the operator: asks a node over its HTTP API. Prints a new password. With --chat-invited-only, this creates the first account, which then invites the others.',
+    examples: {
+      'Of the chat on this host': 'grp chat create-account ann',
+      'Of a node elsewhere': 'grp chat create-account ann --node 10.0.0.1:7953 --token-file token --json',
+    },
+    args: { name: argument('name of the account: letters, digits, dots, dashes, underscores') },
+    async run({ args: { name }, flags }) {
+      const password = randomBytes(12).toString('base64url');
+      const servers = new GroupClient([await this.leaderClient({ ...flags, group: 'chat' })]);
+      const { timeout: timeoutMs = timeoutMsDefault } = flags;
+      const options = { isRepeatable: false, timeoutMs, group: 'chat' };
+      await servers.ask((client) => client.post('/v1/chat/create-account', { name, password }, timeoutMs), options);
+      return this.show(
+        document('grp.chat.create-account/1', { name, password }),
+        () => `The password of ${sanitizeText(name)}: ${password}`,
+      );
+    },
+  }),
+  'chat:reset-password': command(RaftCommand, {
+    summary: 'Give somebody who has forgotten the password a new one',
+    description:
+      'For the operator: asks a node over its HTTP API. Prints the new password, and ends all sessions of the account. Tell the person to change it, with a click on the name on the web page or with "chat passwd".',
+    examples: {
+      'Of the local cluster': 'grp chat reset-password ann',
+      'Of a node elsewhere': 'grp chat reset-password ann --node 10.0.0.1 --token-file token --json',
+    },
+    args: { name: argument('name of the account') },
+    async run({ args: { name }, flags }) {
+      const password = randomBytes(12).toString('base64url');
+      const servers = new GroupClient([await this.leaderClient({ ...flags, group: 'chat' })]);
+      const { timeout: timeoutMs = timeoutMsDefault } = flags;
+      await servers.ask((client) => client.post('/v1/chat/password', { name, password }, timeoutMs), {
+        isRepeatable: true,
+        timeoutMs,
+        group: 'chat',
+      });
+      return this.show(
+        document('grp.chat.reset-password/1', { name, password }),
+        () => `The new password of ${sanitizeText(name)}: ${password}`,
+      );
+    },
+  }),
+  'chat:close-account': command(RaftCommand, {
+    summary: "Close somebody's account, with its sessions, invitation links and S3 keys",
+    description:
+      'For the operator: asks a node over its HTTP API. The messages stay, and nobody can register the name again.',
+    examples: {
+      'Of the chat on this host': 'grp chat close-account cleo',
+      'Of a node elsewhere': 'grp chat close-account cleo --node 10.0.0.1:7953 --token-file token --json',
+    },
+    args: { name: argument('name of the account') },
+    async run({ args: { name }, flags }) {
+      const servers = new GroupClient([await this.leaderClient({ ...flags, group: 'chat' })]);
+      const { timeout: timeoutMs = timeoutMsDefault } = flags;
+      const options = { isRepeatable: false, timeoutMs, group: 'chat' };
+      const { keysEnded = false } = await servers.ask(
+        (client) => client.post<{ readonly keysEnded?: boolean }>('/v1/chat/close-account', { name }, timeoutMs),
+        options,
+      );
+      if (!keysEnded)
+        this.say(
+          `If @${sanitizeText(name)} has S3 keys, check with "grp dfs keys" that they have ended; "grp dfs revoke" ends one.`,
+        );
+      return this.show(
+        document('grp.chat.close-account/1', { name, keysEnded }),
+        () => `The account ${sanitizeText(name)} is closed.`,
+      );
+    },
+  }),
+  'chat:delete-account': command(ChatCommand, {
+    summary: 'Delete your account',
+    description: 'All your sessions end. Your messages keep your name, and nobody else can register it.',
+    examples: {
+      'Asks for the password': 'grp chat delete-account',
+      'In a script': 'grp chat delete-account --password-stdin --json < password',
+    },
+    flags: { ...sessionFlags, ...passwordFlag },
+    async run({ flags }) {
+      const [password = ''] = await readPasswords(flags['password-stdin'], [{ message: 'Password' }]);
+      const login = await findLogin(dirOf(flags), flags.as);
+      const name = await this.withChat(flags, (client, account) => client.deleteAccount(password).then(() => account));
+      await forgetLogins(dirOf(flags), login);
+      return this.show(
+        document('grp.chat.delete-account/1', { name }),
+        () => `The account ${sanitizeText(name)} is deleted.`,
+      );
+    },
+  }),
+  'chat:users': command(ChatCommand, {
+    summary: 'List the accounts of the chat',
+    description: 'In alphabetical order, whether the people are connected or not.',
+    examples: { Everyone: 'grp chat users', 'Names that begin with an a': "grp chat users 'a*' --json" },
+    args: { pattern: optionalArgument('* and ? as in file names') },
+    flags: sessionFlags,
+    async run({ args, flags }) {
+      const users = await this.withChat(flags, (client) => client.users(args.pattern ?? '*'));
+      return this.show(document('grp.chat.users/1', { users }), () =>
+        users.map((name) => sanitizeText(name)).join('\n'),
+      );
+    },
+  }),
+  'chat:rooms': command(ChatCommand, {
+    summary: 'List the rooms and your conversations',
+    description:
+      'A room appears with its first message. Only you and the other person see a conversation. UNREAD counts the messages that you have not read.',
+    examples: { 'Rooms, with what you have not read': 'grp chat rooms', 'For a script': 'grp chat rooms --json' },
+    flags: sessionFlags,
+    async run({ flags }) {
+      const rooms = await this.withChat(flags, (client) => client.rooms());
+      return this.show(document('grp.chat.rooms/1', { rooms }), () => roomsText(rooms, this.terminal));
+    },
+  }),
+  'chat:send': command(ChatCommand, {
+    summary: 'Send a message to a room or a person',
+    description: `Ends when the message is on the disks of a majority of the servers. With - as text, each line of stdin is a message.
+Exit code 7: no majority within --timeout (10s). Exit code 5: no server responded.`,
+    examples: {
+      'To a room; the first message creates it': "grp chat send general 'hello everybody'",
+      'As one of several accounts that are logged in': "grp chat send general 'hello' --as bob",
+      'Each line of a file, to one person': 'grp chat send @bob - --json < lines.txt',
+    },
+    args: {
+      room: argument('general, or @bob'),
+      text: Args.string({
+        description: 'up to 4,096 bytes; - reads lines from stdin',
+        required: true,
+        ignoreStdin: true,
+      }),
+    },
+    flags: sessionFlags,
+    async run({ args, flags }) {
+      const messages = await this.withChat(flags, async (client) => {
+        const sent = [];
+        for await (const text of args.text === '-' ? pipedTexts() : [args.text])
+          sent.push(await client.send(args.room, text));
+        return sent;
+      });
+      const last = messages.at(-1);
+      if (last === undefined) throw usageError('There was nothing on stdin.');
+      const from = sanitizeText(last.from);
+      return this.show(document('grp.chat.send/1', { ...messageFields(last), count: messages.length }), () =>
+        messages.length === 1
+          ? `Sent by ${from} as message ${last.sequence}.`
+          : `${messages.length} sent by ${from}, the last as message ${last.sequence}.`,
+      );
+    },
+  }),
+  'chat:history': command(ChatCommand, {
+    summary: 'Show the messages of a room',
+    description: `Shows everything that was acknowledged before the command started. "grp chat unread" then counts these messages as read.
+With --local, the server in --node responds from its own replica. This works without a majority, but the replica may be outdated.`,
+    examples: {
+      'The last twenty messages': 'grp chat history general --limit 20',
+      "The third server's own replica": 'grp chat history general --node n3 --local --json',
+    },
+    args: { room: argument('general, or @bob') },
+    flags: {
+      ...sessionFlags,
+      limit: whole('only this many of the latest messages (default: all)', 1, 1_000_000),
+      from: whole('from this message of the room on', 1, Number.MAX_SAFE_INTEGER),
+      local: toggle("read this server's own replica"),
+    },
+    async run({ args, flags }) {
+      const { limit = 0, from = 0, local } = flags;
+      const messages = await this.withChat(flags, (client) =>
+        client.history(args.room, { limit, from, local, markRead: !local }),
+      );
+      return this.show(
+        document('grp.chat.history/1', {
+          room: args.room,
+          messages: messages.map((message) => messageFields(message)),
+        }),
+        () =>
+          messages.length === 0
+            ? 'Nothing yet.'
+            : messages.map((message) => messageText(message, this.colours)).join('\n'),
+      );
+    },
+  }),
+  'chat:watch': command(ChatCommand, {
+    summary: 'Show new messages of a room until Ctrl-C',
+    description:
+      'Starts with the messages after --after (default: only new ones). Shows each message once and in order, even if servers fail. With --talk, sends what you type, or the lines of stdin; Ctrl-D ends. With --json, prints one document per line.',
+    examples: {
+      'Listen and talk': 'grp chat watch general --talk',
+      'The next hundred messages, from the first on': 'grp chat watch general --after 0 --count 100 --json',
+    },
+    args: { room: argument('general, or @bob') },
+    flags: {
+      ...sessionFlags,
+      after: whole('begin after this message of the room', 0, Number.MAX_SAFE_INTEGER),
+      count: whole('stop after this many messages', 1, 1_000_000_000),
+      talk: toggle('send the lines of stdin'),
+    },
+    async run({ args, flags }) {
+      const { signal } = this.armSignals();
+      await this.withChat(flags, async (client, name) => {
+        const after = flags.after ?? (await client.history(args.room, { limit: 1 })).at(-1)?.sequence ?? 0;
+        if (flags.talk) this.say(`You write as ${sanitizeText(name)}.`);
+        const mark = readMark(client, args.room);
+        const over = new AbortController();
+        const either = anySignal([signal, over.signal]);
+        const talk = { client, room: args.room, signal: either };
+        const screen = process.stdout.isTTY && !this.jsonEnabled() ? process.stdout : process.stderr;
+        const editor = flags.talk && process.stdin.isTTY ? talkTyped(talk, screen, () => over.abort()) : undefined;
+        let problem: unknown;
+        if (flags.talk && editor === undefined)
+          talkPiped({ ...talk, onRefused: (text) => this.say(text) }).catch((cause: unknown) => {
+            problem = cause;
+            over.abort();
+          });
+        let seen = 0;
+        try {
+          for await (const message of client.watch(args.room, { after, signal: either })) {
+            if (this.jsonEnabled()) this.emit({ schema: 'grp.chat.message/1', ...messageFields(message) });
+            else (screen === process.stdout ? (editor ?? this) : this).print(messageText(message, this.colours));
+            mark.saw(message.sequence);
+            if (++seen === flags.count) break;
+          }
+        } finally {
+          over.abort();
+          editor?.close();
+        }
+        await mark.flush();
+        if (problem !== undefined) throw problem;
+      });
+    },
+  }),
+  'chat:invite': command(ChatCommand, {
+    summary: 'Create a link with which people get an account and enter a room',
+    description:
+      'The link opens the web page of a node. Whoever has it can choose a name and a password there until it ends. "chat members" lists the links of a room, and "chat uninvite" takes one back.',
+    examples: {
+      'For a week': 'grp chat invite general',
+      'For a day, behind a proxy': 'grp chat invite general --days 1 --page https://chat.example.org --json',
+    },
+    args: { room: argument('general') },
+    flags: {
+      ...sessionFlags,
+      days: whole('the link ends after this many days (default: 7)', 1, 365),
+      page: text('address of the web page (default: that of the node)', 'URL'),
+    },
+    async run({ args: { room }, flags }) {
+      const page = new URL(flags.page ?? (await this.webPage(flags)));
+      const expiresAt = Date.now() + (flags.days ?? 7) * 86_400_000;
+      const token = await this.withChat(flags, async (client) => {
+        const invitation = await client.invite(room, expiresAt);
+        // Otherwise, the first guest would own a new room, and could delete it.
+        if ((await client.describeRoom(room)).members.length === 0) await client.join(room);
+        return invitation;
+      });
+      page.hash = `/invitation/${token}`;
+      const invitation = { room, link: page.href, expiresAt: new Date(expiresAt).toISOString() };
+      return this.show(document('grp.chat.invite/1', invitation), () => page.href);
+    },
+  }),
+  'chat:unread': command(ChatCommand, {
+    summary: 'List rooms with unread messages',
+    description: 'A message counts as read when "chat history" or "chat watch" has shown it, or a later one.',
+    examples: { 'Rooms with new messages': 'grp chat unread', 'For a script': 'grp chat unread --json' },
+    flags: sessionFlags,
+    async run({ flags }) {
+      const rooms = await this.withChat(flags, (client) => client.unread());
+      return this.show(document('grp.chat.unread/1', { rooms }), () => roomsText(rooms, this.terminal));
+    },
+  }),
+};

@@ -1,0 +1,226 @@
+// The chat commands for rooms, their members and their messages.
+import type { ChatClient } from '@grp/chat';
+import { defined, sanitizeText } from '@grp/core';
+import { ChatCommand, messageFields, messageText, sessionFlags, timeoutMsDefault } from './base.ts';
+import { GroupClient } from '../../client/group-client.ts';
+import { command } from '../../frame/base.ts';
+import { usageError } from '../../frame/errors.ts';
+import { argument, optionalArgument, toggle, whole } from '../../frame/flags.ts';
+import { document } from '../../frame/output.ts';
+import { RaftCommand } from '../../frame/route-command.ts';
+import { parseWhole } from '../../frame/values.ts';
+
+const roomArgument = argument('name of the room');
+
+interface RoomChange {
+  readonly summary: string;
+  readonly description: string;
+  /** Completes a sentence that begins with the room's name. */
+  readonly done: string;
+  readonly change: (client: ChatClient, room: string) => Promise<void>;
+}
+
+/** A command that changes one room. */
+function roomCommand(id: string, { summary, description, done, change }: RoomChange) {
+  return command(ChatCommand, {
+    summary,
+    description,
+    examples: { 'The room plans': `grp chat ${id} plans`, 'In a script': `grp chat ${id} plans --json` },
+    args: { room: roomArgument },
+    flags: sessionFlags,
+    async run({ args: { room }, flags }) {
+      await this.withChat(flags, (client) => change(client, room));
+      return this.show(document(`grp.chat.${id}/1`, { room }), () => `${sanitizeText(room)} ${done}.`);
+    },
+  });
+}
+
+/** A command with which an owner changes the members of a room. */
+function memberCommand(id: string, method: 'addMember' | 'removeMember', summary: string, description: string) {
+  return command(ChatCommand, {
+    summary,
+    description,
+    examples: {
+      'bob, in the room plans': `grp chat ${id} plans bob`,
+      'In a script': `grp chat ${id} plans bob --json`,
+    },
+    args: { room: roomArgument, name: argument('name of the account') },
+    flags: sessionFlags,
+    async run({ args: { room, name }, flags }) {
+      await this.withChat(flags, (client) => client[method](room, name));
+      return this.show(document(`grp.chat.${id}/1`, { room, name }), () =>
+        sanitizeText(`${name} is ${method === 'addMember' ? 'now' : 'no longer'} in ${room}.`),
+      );
+    },
+  });
+}
+
+interface Retention {
+  /** Of all rooms; 0: none. */
+  readonly days: number;
+  readonly rooms: readonly { readonly room: string; readonly days: number }[];
+}
+
+function retentionText({ days, rooms }: Retention): string {
+  const after = (count: number): string => `messages are forgotten after ${count} ${count === 1 ? 'day' : 'days'}`;
+  const all = days === 0 ? 'messages stay' : after(days);
+  const own = rooms.map((one) => `${sanitizeText(one.room)}: ${after(Math.min(one.days, days || Infinity))}.`);
+  return [...own, `All ${own.length === 0 ? '' : 'other '}rooms and conversations: ${all}.`].join('\n');
+}
+
+export const roomCommands = {
+  'chat:join': roomCommand('join', {
+    summary: 'Enter a room, so that it counts your unread messages',
+    description: 'If the room does not exist, this creates it for everybody.',
+    done: 'is one of your rooms',
+    change: (client, room) => client.join(room),
+  }),
+  'chat:leave': command(ChatCommand, {
+    summary: 'Leave a room of the chat',
+    description:
+      'A private room is deleted when it has no member and no invitation any more, so its last member needs --force.',
+    examples: { 'The room plans': 'grp chat leave plans', 'As its last member': 'grp chat leave plans --force --json' },
+    args: { room: roomArgument },
+    flags: { ...sessionFlags, force: toggle('also as the last member of a private room') },
+    async run({ args: { room }, flags }) {
+      await this.withChat(flags, async (client) => {
+        const { invitedOnly, members } = await client.describeRoom(room);
+        if (invitedOnly && members.length === 1 && !flags.force)
+          throw usageError(
+            `You are the last member of ${sanitizeText(room)}, so it would be deleted. Add --force to leave it.`,
+          );
+        await client.leave(room);
+      });
+      return this.show(document('grp.chat.leave/1', { room }), () => `You have left ${sanitizeText(room)}.`);
+    },
+  }),
+  'chat:create-room': roomCommand('create-room', {
+    summary: 'Create a private room',
+    description: 'You own it, and can add people with "chat add-member". Exit code 6: a room has this name.',
+    done: 'is created, and only you are in it',
+    change: (client, room) => client.createRoom(room),
+  }),
+  'chat:delete-room': roomCommand('delete-room', {
+    summary: 'Delete a room that you own, with its messages',
+    description: 'A room belongs to the member who has been there longest. Exit code 4: that is somebody else.',
+    done: 'is deleted',
+    change: (client, room) => client.deleteRoom(room),
+  }),
+  'chat:close-room': command(RaftCommand, {
+    summary: "Delete somebody's room, with its messages",
+    description: 'For the operator: asks a node over its HTTP API. The name is free afterwards.',
+    examples: {
+      'Of the chat on this host': 'grp chat close-room plans',
+      'Of a node elsewhere': 'grp chat close-room plans --node 10.0.0.1:7953 --token-file token --json',
+    },
+    args: { room: roomArgument },
+    async run({ args: { room }, flags }) {
+      const servers = new GroupClient([await this.leaderClient({ ...flags, group: 'chat' })]);
+      const { timeout: timeoutMs = timeoutMsDefault } = flags;
+      const options = { isRepeatable: false, timeoutMs, group: 'chat' };
+      await servers.ask((client) => client.post('/v1/chat/close-room', { room }, timeoutMs), options);
+      return this.show(document('grp.chat.close-room/1', { room }), () => `${sanitizeText(room)} is deleted.`);
+    },
+  }),
+  'chat:retention': command(RaftCommand, {
+    summary: 'Show or set after how many days messages are forgotten',
+    description:
+      'For the operator: asks a node over its HTTP API. By default, messages stay. With --days, older messages are removed at once and permanently. If a room has a retention of its own, the shorter one counts.',
+    examples: {
+      'For all rooms and conversations': 'grp chat retention --days 365',
+      'For one room': 'grp chat retention alerts --days 7',
+      'Show them': 'grp chat retention --json',
+    },
+    args: { room: optionalArgument('name of the room (default: all rooms and conversations)') },
+    flags: { days: whole('forget messages after this many days; 0: never', 0, 36_500) },
+    async run({ args: { room }, flags }) {
+      const servers = new GroupClient([await this.leaderClient({ ...flags, group: 'chat' })]);
+      const { timeout: timeoutMs = timeoutMsDefault } = flags;
+      const path = '/v1/chat/retention';
+      const body = flags.days === undefined ? undefined : { ...defined({ room }), days: flags.days };
+      const { days, rooms } = await servers.ask(
+        (client) => (body === undefined ? client.get<Retention>(path) : client.post<Retention>(path, body, timeoutMs)),
+        { isRepeatable: true, timeoutMs, group: 'chat' },
+      );
+      return this.show(document('grp.chat.retention/1', { days, rooms }), () => retentionText({ days, rooms }));
+    },
+  }),
+  'chat:members': command(ChatCommand, {
+    summary: 'List the people in a room, and its invitation links',
+    description: 'The first member owns the room.',
+    examples: { 'Of the room general': 'grp chat members general', 'For a script': 'grp chat members general --json' },
+    args: { room: roomArgument },
+    flags: sessionFlags,
+    async run({ args: { room }, flags }) {
+      const { invitedOnly, members, ...more } = await this.withChat(flags, (client) => client.describeRoom(room));
+      const invitations = more.invitations.map(({ id, from, expiresAt }) => {
+        return { id, from, expiresAt: new Date(Math.min(expiresAt, 8.64e15)).toISOString() };
+      });
+      const links = invitations.map(({ id, from, expiresAt }) => `invitation ${id} from ${from}, until ${expiresAt}`);
+      return this.show(
+        document('grp.chat.members/1', { room, invitedOnly, members, invitations }),
+        () => [...members, ...links].map((line) => sanitizeText(line)).join('\n') || 'None.',
+      );
+    },
+  }),
+  'chat:add-member': memberCommand(
+    'add-member',
+    'addMember',
+    'Add somebody to a private room',
+    'You must own the room. The new member can read all its messages.',
+  ),
+  'chat:remove-member': memberCommand(
+    'remove-member',
+    'removeMember',
+    'Remove somebody from a private room',
+    'You must own the room. Its invitation links end, too.',
+  ),
+  'chat:uninvite': command(ChatCommand, {
+    summary: 'Take back an invitation link',
+    description: 'You can take back your own links, and those to a private room that you own.',
+    examples: {
+      'With an id from "chat members"': 'grp chat uninvite ID',
+      'In a script': 'grp chat uninvite ID --json',
+    },
+    args: { id: argument('id of the invitation, from "chat members"') },
+    flags: sessionFlags,
+    async run({ args: { id }, flags }) {
+      await this.withChat(flags, (client) => client.uninvite(id));
+      return this.show(document('grp.chat.uninvite/1', { id }), () => 'The link has ended.');
+    },
+  }),
+  'chat:delete-message': command(ChatCommand, {
+    summary: 'Delete one of your messages',
+    description: 'Its text is removed for everybody. "chat history" shows the numbers of the messages.',
+    examples: {
+      'Message 12 of a room': 'grp chat delete-message general 12',
+      'In a script': 'grp chat delete-message @bob 3 --json',
+    },
+    args: { room: argument('general, or @bob'), sequence: argument('number of the message') },
+    flags: sessionFlags,
+    async run({ args, flags }) {
+      const [room, sequence] = [args.room, parseWhole(args.sequence, 1, Number.MAX_SAFE_INTEGER)];
+      await this.withChat(flags, (client) => client.deleteMessage(room, sequence));
+      return this.show(
+        document('grp.chat.delete-message/1', { room, sequence }),
+        () => `Message ${sequence} is deleted.`,
+      );
+    },
+  }),
+  'chat:search': command(ChatCommand, {
+    summary: 'Find messages in all rooms that you can read',
+    description: 'Shows the newest 100 messages that contain all the words.',
+    examples: { 'Two words': "grp chat search 'invoice march'", 'For a script': 'grp chat search invoice --json' },
+    args: { words: argument('the words to find') },
+    flags: sessionFlags,
+    async run({ args: { words }, flags }) {
+      const { messages, more } = await this.withChat(flags, (client) => client.search(words));
+      const lines = messages.map((message) => `${sanitizeText(message.room)}  ${messageText(message, this.colours)}`);
+      if (more) lines.push('There are more: add a word to find older messages.');
+      return this.show(
+        document('grp.chat.search/1', { messages: messages.map((message) => messageFields(message)), more }),
+        () => lines.join('\n') || 'No message has these words.',
+      );
+    },
+  }),
+};

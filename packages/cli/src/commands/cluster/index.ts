@@ -1,0 +1,392 @@
+import { open } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Column, timeText } from '@grp/node/api';
+import { shellWord, defined, parseRecord, sanitizeText } from '@grp/core';
+import {
+  bringDown,
+  clusterDocument,
+  heal,
+  killClusterNow,
+  killNode,
+  observe,
+  partition,
+  pauseNode,
+  restartNode,
+  resumeNode,
+  type ClusterDocument,
+  type ObservedNode,
+} from './control.ts';
+import { type TableOptions, table, statusText, openProgress, type Progress, document } from '../../frame/output.ts';
+import { cliError, invocation, unreadable } from '../../frame/errors.ts';
+import { command, dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
+import { isAlive, nodeFiles, requireState, lookUp, requireNode } from './state.ts';
+import { bringUp, type UpProgress, untilAllReady, untilComplete, untilLed } from './up.ts';
+import { consoleFolder, buildPage } from '../console/page.ts';
+import { choice, toggle, whole, argument, duration } from '../../frame/flags.ts';
+import { nodeFlags, sharedOptions } from '../node/index.ts';
+import { builtInRoleFlags } from '../../roles/flags.ts';
+import { ownRoleSpecs } from '../../roles/options.ts';
+import type { Interruption } from '../../frame/exit.ts';
+import { parseGroups } from '../../frame/values.ts';
+
+/** Nodes of a local cluster as a table. */
+export function clusterText({ nodes }: Pick<ClusterDocument, 'nodes'>, options: TableOptions): string {
+  const hasSwim = nodes.some(({ ports }) => ports['swim'] !== undefined);
+  const columns: readonly Column<ObservedNode>[] = [
+    { title: 'ID', text: ({ id }) => id },
+    {
+      title: 'STATE',
+      text: ({ state, exitCode }) => (state === 'exited' ? `exited (${exitCode ?? 'no code'})` : state),
+      paint: (cell, { state }) => statusText(state, options.colours).replace(state, cell),
+    },
+    { title: 'PID', text: ({ pid }) => String(pid), align: 'right' },
+    { title: 'SEES ALIVE', text: ({ alive }) => (alive === undefined ? '' : String(alive)), align: 'right' },
+    { title: 'ROLES', text: ({ roles }) => roles.join(',') },
+    { title: 'SWIM PORT', text: ({ ports }) => String(ports['swim'] ?? ''), align: 'right' },
+    { title: 'HTTP', text: ({ http }) => http },
+  ];
+  const shown = columns.filter(({ title }) => hasSwim || !['SEES ALIVE', 'SWIM PORT'].includes(title));
+  return table(nodes, shown, options);
+}
+
+const tailBytesMax = 16 * 1_024 * 1_024;
+const chunkBytes = 65_536;
+
+/**
+ * The last lines of a log, but at most the last 16 MiB, and the offset at which new ones begin.
+ * @throws GrpError CLI_FILE_UNREADABLE
+ */
+export async function lastLines(
+  file: string,
+  count: number,
+): Promise<{ readonly lines: readonly string[]; readonly end: number }> {
+  const handle = await open(file, 'r').catch(unreadable(file));
+  try {
+    const { size } = await handle.stat();
+    const from = Math.max(0, size - tailBytesMax);
+    const bytes = Buffer.alloc(size - from);
+    const { bytesRead } = await handle.read(bytes, 0, bytes.length, from);
+    const lines = bytes.toString('utf8', 0, bytesRead).split('\n');
+    const end = from + bytesRead - Buffer.byteLength(lines.pop() ?? '');
+    return { lines: count === 0 ? [] : lines.slice(-count), end };
+  } finally {
+    await handle.close();
+  }
+}
+
+/** Returns complete lines from an offset on as they are written, until `signal`. */
+async function followLog(
+  file: string,
+  from: number,
+  signal: AbortSignal,
+  onLine: (line: string) => void,
+): Promise<void> {
+  const handle = await open(file, 'r').catch(unreadable(file));
+  const chunk = Buffer.alloc(chunkBytes);
+  let offset = from;
+  let rest = Buffer.alloc(0);
+  try {
+    while (!signal.aborted) {
+      const { bytesRead } = await handle.read(chunk, 0, chunk.length, offset);
+      offset += bytesRead;
+      rest = Buffer.concat([rest, chunk.subarray(0, bytesRead)]);
+      for (let end = rest.indexOf(10); end !== -1; end = rest.indexOf(10)) {
+        onLine(rest.toString('utf8', 0, end));
+        rest = rest.subarray(end + 1);
+      }
+      if (rest.length > tailBytesMax) rest = Buffer.alloc(0); // drops a line that is too long
+      if (bytesRead === 0) await sleep(100, undefined, { signal }).catch(() => {});
+    }
+  } finally {
+    await handle.close();
+  }
+}
+
+const downTimeoutMs = 10_000;
+
+const ClusterUp = command(GrpCommand, {
+  summary: 'Run a cluster on this machine until Ctrl-C',
+  description: `Starts the processes n1, n2 and so on, and waits until all know each other. With --detach, the command then returns, and "cluster down" stops the nodes.
+Logs, data and recordings are in --dir. "lab replay" and "lab export" read the recordings (at most 64 MiB for each start of a node). Each node uses 8 ports, with the role kv 16: n1 starts at the base port.`,
+  usage: 'cluster up [-n N] [--role ROLE,...] [FLAGS]',
+  examples: {
+    'Five nodes in the foreground': 'grp cluster up',
+    'Three in the background, on free ports, recorded for "lab replay .grp"':
+      'grp cluster up -n 3 --base-port 0 --detach --record',
+    'With a role of your own': 'grp cluster up -n 3 --role swim,./my-role.js',
+    'With a bad network': 'grp cluster up -n 5 --loss 2% --delay 20ms --dir /tmp/lossy',
+  },
+  flags: {
+    nodes: whole('number of nodes (default: 5)', 1, 200, 'n'),
+    'base-port': whole('first port of the first node (default: 7946; 0: free ports)', 0, 65_000),
+    detach: toggle('return when the cluster works, and leave it running'),
+    record: toggle('record all nodes, for "lab replay" and "lab export"'),
+    ...nodeFlags,
+    // Each node gets its own addresses for these.
+    ...builtInRoleFlags(['web', 'web-files', 'web-behind-proxy', 's3', 's3-domain']),
+  },
+  async run({ flags }) {
+    const dir = dirOf(flags);
+    const interruption = this.armSignals(() => killClusterNow(dir));
+    if (flags['token-file'] !== undefined)
+      this.say('The nodes of a local cluster listen on loopback and ask for no token, so --token-file is not used.');
+    if (flags.role?.includes('chat') === true) await buildPage(this);
+    const progress = await openProgress(!this.jsonEnabled());
+    try {
+      const up = await bringUp({
+        dir,
+        count: flags.nodes ?? 5,
+        basePort: flags['base-port'] ?? 7_946,
+        template: await sharedOptions(this, flags),
+        ownRoles: await ownRoleSpecs(this, flags),
+        record: flags.record,
+        logFormat: flags['log-format'] ?? 'pretty',
+        timeoutMs: flags.timeout ?? 60_000,
+        signal: interruption.signal,
+        onProgress: progressWriter(progress),
+      });
+      progress.close();
+      if (this.jsonEnabled()) this.emit(up);
+      else {
+        this.print(clusterText(up, this.terminal));
+        this.print(`\n${await pagesText(up, dirHint(flags))}`);
+      }
+      if (flags.record) this.say(`Recording. See it at any time: ${invocation()} lab replay ${shellWord(dir)}`);
+      if (flags.detach)
+        this.say(`Running in the background. Stop it with: ${invocation()} cluster down${dirHint(flags)}`);
+      else await attend(this, dir, interruption, dirHint(flags));
+    } catch (cause) {
+      progress.close();
+      // After an interrupted start, everything has been stopped again.
+      if (!interruption.signal.aborted) throw cause;
+    }
+  },
+});
+
+/** The addresses of the console, of the web page, and for S3 clients. */
+async function pagesText({ nodes }: ClusterDocument, hint: string): Promise<string> {
+  const [first] = nodes;
+  if (first === undefined) return '';
+  const isBuilt = existsSync(join(consoleFolder(), 'index.html'));
+  const { web, s3 } = first.ports;
+  // From sources, the pages are built when somebody opens the console for the first time.
+  const lines = [isBuilt ? `Console: ${first.http}/` : `Open the console with: ${invocation()} console${hint}`];
+  const chat = first.roles.includes('dfs') ? 'Chat and files' : 'Chat';
+  if (web !== undefined && isBuilt)
+    lines.push(
+      `${chat}: http://127.0.0.1:${web}/`,
+      `  Make an account first: ${invocation()} chat register NAME${hint}`,
+    );
+  if (s3 !== undefined)
+    lines.push(`S3 clients: http://127.0.0.1:${s3}`, `  Make a key first: ${invocation()} dfs key NAME${hint}`);
+  return lines.join('\n');
+}
+
+/** Watches the cluster. Reports nodes that end by themselves, and stops all nodes when it is interrupted. */
+async function attend(grp: GrpCommand, dir: string, { signal }: Interruption, hint: string): Promise<void> {
+  grp.say(`Up. Ctrl-C stops it. In another terminal: ${invocation()} swim members --watch${hint}`);
+  const told = new Set<number>();
+  while (!signal.aborted) {
+    const { nodes } = await requireState(dir);
+    if (!nodes.some((node) => isAlive(node) || node.intended === 'killed')) return grp.say('No node is left.');
+    for (const node of nodes.filter((one) => !isAlive(one) && one.intended === 'up' && !told.has(one.pid))) {
+      told.add(node.pid);
+      const { exitCode } = await observe(dir, node);
+      if (exitCode !== undefined)
+        grp.say(`${node.id} ended by itself (${exitCode ?? 'no code'}); its log: ${nodeFiles(dir, node.id).log}`);
+    }
+    await sleep(500, undefined, { signal }).catch(() => {});
+  }
+  grp.say('Stopping …');
+  await bringDown({ dir, timeoutMs: downTimeoutMs });
+}
+
+function progressWriter(progress: Progress): (event: UpProgress) => void {
+  const states = new Map<string, string>();
+  return (event) => {
+    if (event.type === 'lists') return progress.show(`${event.complete} of ${event.count} lists complete`);
+    states.set(event.id, event.type === 'ready' ? 'ready' : 'starting');
+    progress.show([...states].map(([id, state]) => `${id} ${state}`).join(' · '));
+    if (event.type === 'ready') progress.note(`${event.id} is ready`);
+  };
+}
+
+/** The flag for a hint, so that its command finds the same cluster. */
+function dirHint({ dir }: GlobalFlags): string {
+  return dir === undefined ? '' : ` --dir ${shellWord(dir)}`;
+}
+
+const node = { id: argument('id of the node: n1, n2, …') };
+
+/** A command that changes the process of one node. */
+function changing(
+  schema: 'grp.cluster.kill/1' | 'grp.cluster.pause/1' | 'grp.cluster.resume/1',
+  change: (dir: string, id: string) => Promise<ObservedNode>,
+  texts: Pick<Parameters<typeof command>[1], 'summary' | 'description' | 'examples'>,
+) {
+  return command(GrpCommand, {
+    ...texts,
+    args: node,
+    async run({ args, flags }) {
+      const changed = await change(dirOf(flags), args.id);
+      return this.show(document(schema, changed), () => nodeText(changed));
+    },
+  });
+}
+
+export const clusterCommands = {
+  'cluster:up': ClusterUp,
+  'cluster:status': command(GrpCommand, {
+    summary: 'Show the nodes of the local cluster',
+    description: `States: starting, running, stopping, paused, killed (by "cluster kill"), stopped, exited (by itself, with its exit code).
+With --watch, the table is updated. Without a terminal or with --json, each change is one line of JSON.`,
+    examples: {
+      Once: 'grp cluster status',
+      'Updated until Ctrl-C': 'grp cluster status --watch',
+      'For a script': 'grp cluster status --json --dir /tmp/lossy',
+    },
+    flags: {
+      watch: toggle('update the output until Ctrl-C'),
+      interval: duration('how often --watch updates (default: 500ms)'),
+    },
+    async run({ flags }) {
+      const dir = dirOf(flags);
+      const fetch = async () => clusterDocument(dir, await requireState(dir));
+      const draw = (value: Awaited<ReturnType<typeof fetch>>): string => clusterText(value, this.terminal);
+      return this.showLive(flags, { fetch, draw, intervalMs: Math.max(250, flags.interval ?? 500) });
+    },
+  }),
+  'cluster:down': command(GrpCommand, {
+    summary: 'Stop the local cluster',
+    description:
+      'The nodes leave the cluster. After --timeout (10s), remaining processes are killed. Logs and data stay.',
+    examples: {
+      'The cluster in .grp': 'grp cluster down',
+      'Another cluster, with a shorter timeout': 'grp cluster down --dir /tmp/lossy --timeout 1s',
+    },
+    async run({ flags }) {
+      const down = await bringDown({ dir: dirOf(flags), timeoutMs: flags.timeout ?? 10_000 });
+      return this.show({ ...down, schema: 'grp.cluster.down/1' }, () =>
+        down.nodes.length === 1 ? '1 node is stopped.' : `${down.nodes.length} nodes are stopped.`,
+      );
+    },
+  }),
+  'cluster:kill': changing('grp.cluster.kill/1', killNode, {
+    summary: 'Crash a node (SIGKILL)',
+    description: 'Returns when the process has ended. "cluster restart" starts the node again.',
+    examples: { 'Crash the third node': 'grp cluster kill n3', 'In a script': 'grp cluster kill n3 --json' },
+  }),
+  'cluster:pause': changing('grp.cluster.pause/1', pauseNode, {
+    summary: 'Pause a node (SIGSTOP)',
+    description: 'The node does not respond, but keeps its memory. "cluster resume" continues it.',
+    examples: { 'Pause the second node': 'grp cluster pause n2', 'In a script': 'grp cluster pause n2 --json' },
+  }),
+  'cluster:resume': changing('grp.cluster.resume/1', resumeNode, {
+    summary: 'Continue a paused node (SIGCONT)',
+    description: 'If the others have declared the node down, it joins again by itself.',
+    examples: { 'Continue the second node': 'grp cluster resume n2', 'In a script': 'grp cluster resume n2 --json' },
+  }),
+  'cluster:restart': command(GrpCommand, {
+    summary: 'Restart a node with the same name and ports',
+    description: 'If the node is running, it leaves first. Returns when it works again, or after --timeout (30s).',
+    examples: {
+      'Bring a killed node back': 'grp cluster restart n3',
+      'With an empty data directory': 'grp cluster restart n3 --empty --json',
+    },
+    args: node,
+    flags: { empty: toggle('delete its data first') },
+    async run({ args, flags }) {
+      const timeoutMs = flags.timeout ?? 30_000;
+      const changed = await restartNode(dirOf(flags), args.id, { empty: flags.empty, timeoutMs });
+      return this.show(document('grp.cluster.restart/1', changed), () => nodeText(changed));
+    },
+  }),
+  'cluster:partition': command(GrpCommand, {
+    summary: 'Split the local cluster into parts that cannot reach each other',
+    description: `Nodes in no part reach all others. The command replaces an earlier partition, and "cluster heal" ends it. The nodes ignore each other's addresses; the system's network is not changed. A restarted node reaches all others again.`,
+    examples: {
+      'Two nodes and three nodes': 'grp cluster partition n1,n2/n3,n4,n5',
+      'One node alone': 'grp cluster partition n1/n2,n3 --json',
+    },
+    args: { sides: argument('the parts, separated by /; nodes separated by commas') },
+    async run({ args, flags }) {
+      const result = await partition(dirOf(flags), parseGroups(args.sides));
+      return this.show(document('grp.cluster.partition/1', result), () => {
+        const cut = `Cut: ${result.sides.map((side) => side.join(',')).join(' | ')}`;
+        return result.skipped.length === 0
+          ? cut
+          : `${cut}\nNot told, since they do not run: ${result.skipped.join(', ')}`;
+      });
+    },
+  }),
+  'cluster:heal': command(GrpCommand, {
+    summary: 'Connect all nodes again after "cluster partition"',
+    description: 'The member lists become complete by themselves. "cluster wait --for converged" waits for this.',
+    examples: { Heal: 'grp cluster heal', 'In a script': 'grp cluster heal --dir /tmp/lossy --json' },
+    async run({ flags }) {
+      const result = await heal(dirOf(flags));
+      return this.show(document('grp.cluster.heal/1', result), () => 'Healed.');
+    },
+  }),
+  'cluster:logs': command(GrpCommand, {
+    summary: 'Show the log of a local node',
+    description: 'With --json, each line is one document. Lines of a JSON log are in "entry".',
+    examples: {
+      'The last hundred lines': 'grp cluster logs n3',
+      'Follow it': 'grp cluster logs n3 --follow --lines 10',
+    },
+    args: node,
+    flags: {
+      follow: toggle('show new lines until Ctrl-C'),
+      lines: whole('number of lines (default: 100)', 0, 1_000_000),
+    },
+    async run({ args, flags }) {
+      const dir = dirOf(flags);
+      const { id } = requireNode(await requireState(dir), args.id);
+      const file = nodeFiles(dir, id).log;
+      const { lines, end } = await lastLines(file, flags.lines ?? 100);
+      const write = (line: string): void => {
+        const entry = parseRecord(line);
+        if (!this.jsonEnabled()) this.print(sanitizeText(line, { lengthMax: 10_000 }));
+        else this.emit(document('grp.cluster.log/1', entry === undefined ? { id, line } : { id, entry }));
+      };
+      const interruption = flags.follow ? this.armSignals() : undefined;
+      for (const line of lines) write(line);
+      if (interruption !== undefined) await followLog(file, end, interruption.signal, write);
+    },
+  }),
+  'cluster:wait': command(GrpCommand, {
+    summary: 'Wait until the local cluster is ready',
+    description: `ready: every running node works.
+converged: all member lists and group views contain exactly the running nodes, and all servers of a log know the leader.
+leader: all nodes name the same running leader, of the log (roles such as chat, dfs and kv) or of the multicast group (role gms).
+Exit code 5: not reached within --timeout (30s).`,
+    examples: {
+      'After a kill or a heal': 'grp cluster wait --for converged',
+      'At most ten seconds, in a script': 'grp cluster wait --for ready --timeout 10s --json',
+    },
+    flags: { for: choice('what to wait for (default: ready)', ['ready', 'converged', 'leader']) },
+    async run({ flags }) {
+      const dir = dirOf(flags);
+      const goal = flags.for ?? 'ready';
+      const state = await requireState(dir);
+      const targets = state.nodes.filter((one) => isAlive(one) && lookUp(one.pid)?.paused !== true);
+      if (targets.length === 0) throw cliError('CLUSTER_NONE', { context: { dir }, hint: 'None of its nodes runs.' });
+      const began = performance.now();
+      const wait = { ready: untilAllReady, converged: untilComplete, leader: untilLed }[goal];
+      const leader = await wait(targets, { timeoutMs: flags.timeout ?? 30_000 });
+      const elapsedMs = Math.round(performance.now() - began);
+      const nodes = targets.map(({ id }) => id);
+      return this.show(
+        document('grp.cluster.wait/1', { goal, nodes, elapsedMs, ...defined({ leader }) }),
+        () => `${goal}: ${leader ?? nodes.join(', ')} (after ${timeText(elapsedMs)})`,
+      );
+    },
+  }),
+};
+
+function nodeText({ id, pid, state }: { readonly id: string; readonly pid: number; readonly state: string }): string {
+  return `${id} (process ${pid}): ${state}.`;
+}

@@ -1,0 +1,30 @@
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { Args } from '../../frame/oclif.ts';
+import { command, GrpCommand } from '../../frame/base.ts';
+import { document } from '../../frame/output.ts';
+
+const files = { bash: ['bash', 'grp.bash'], zsh: ['zsh', '_grp'], powershell: ['powershell', 'grp.ps1'] } as const;
+
+export const Completion = command(GrpCommand, {
+  summary: 'Print the completion script for your shell',
+  description: `bash: source <(grp completion bash)   in ~/.bashrc
+zsh: grp completion zsh > "\${fpath[1]}/_grp"   once, then start a new shell
+PowerShell: grp completion powershell >> $PROFILE`,
+  examples: { 'For bash': 'grp completion bash', 'For zsh': 'grp completion zsh' },
+  args: {
+    shell: Args.string({
+      description: 'the shell',
+      options: ['bash', 'zsh', 'powershell'] as const,
+      default: 'bash',
+      ignoreStdin: true,
+    }),
+  },
+  async run({ args }) {
+    const shell = args.shell as keyof typeof files;
+    // The plugin writes the scripts of all shells into the cache directory; its own command only explains where.
+    await this.config.runCommand('autocomplete:create', []);
+    const script = await readFile(join(this.config.cacheDir, 'autocomplete', 'functions', ...files[shell]), 'utf8');
+    return this.show(document('grp.completion.script/1', { shell, script }), () => script.trimEnd());
+  },
+});

@@ -1,0 +1,680 @@
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { randomBytes } from 'node:crypto';
+import { spawn } from 'node:child_process';
+import { createInterface } from 'node:readline';
+import { type MembersDocument, bytesText, type RepairDocument, type ViewDocument } from '@grp/node/api';
+import { ChatClient, parseClusterFile } from '@grp/chat';
+import { connectKv, httpTransport, type Kv, type KvTransport } from '@grp/kv';
+import { formatAddress } from '@grp/core';
+import { anySignal } from '@grp/core/compat';
+import { NodeClient, type NodeEvent } from '../../client/http-client.ts';
+import { bringUp, untilLed } from '../cluster/up.ts';
+import { killNode, restartNode, type ObservedNode } from '../cluster/control.ts';
+import { getBytes, putBytes, statOf, untilRepaired } from '../dfs/files.ts';
+import { cliError } from '../../frame/errors.ts';
+import { repeat, waitFor } from '../../frame/wait.ts';
+import { cliEntry } from '../../entry.ts';
+import { type actNames, type Fact, holds, type Judgement, none, spreadOf, type Teller, within } from './stage.ts';
+
+/** All roles. Each node runs them in one process. */
+const roles = ['swim', 'gms', 'kv', 'chat', 'dfs', 'tracker'] as const;
+/** Enough for five processes that start on one busy core. */
+const upTimeoutMs = 240_000;
+/** For a step that waits for nodes. */
+const patienceMs = 120_000;
+
+/** The cluster in which the acts run. */
+interface Stage {
+  readonly dir: string;
+  readonly nodes: readonly ObservedNode[];
+  /** When each node has reported a member as down, by the monotonic clock of this process. */
+  readonly downs: readonly { readonly observer: string; readonly member: string; readonly at: number }[];
+  readonly signal: AbortSignal;
+  readonly tell: Teller;
+}
+
+/** The result of an act. */
+interface Act {
+  readonly facts: readonly Fact[];
+  readonly promises: readonly Judgement[];
+}
+
+interface StoryOptions {
+  readonly dir: string;
+  readonly count: number;
+  readonly signal: AbortSignal;
+  readonly tell: Teller;
+  /** The names of the acts to run. Empty: all. */
+  readonly only: readonly string[];
+}
+
+export interface Story extends Act {
+  /** The first node's HTTP API, and console. */
+  readonly http: string;
+}
+
+/** Runs the whole demo, act by act. @throws GrpError if the cluster cannot start, or a step takes too long */
+export async function tellStory(options: StoryOptions): Promise<Story> {
+  const { only, signal } = options;
+  const { stage, facts } = await form(options);
+  const acts: Readonly<Record<(typeof actNames)[number], (stage: Stage) => Promise<Act>>> = {
+    group: groupAct,
+    job: jobAct,
+    chat: chatAct,
+    files: filesAct,
+    talk: talkAct,
+  };
+  const shown: Act[] = [{ facts, promises: [] }];
+  for (const [name, act] of Object.entries(acts)) {
+    if (only.length > 0 && !only.includes(name)) continue;
+    signal.throwIfAborted();
+    shown.push(await act(stage));
+  }
+  return {
+    facts: shown.flatMap((act) => act.facts),
+    promises: shown.flatMap((act) => act.promises),
+    http: stage.nodes[0]?.http ?? '',
+  };
+}
+
+function secondsText(ms: number): string {
+  return `${(ms / 1_000).toFixed(2)} s`;
+}
+
+/** Act one: the nodes find each other. @throws GrpError if the cluster cannot start */
+async function form({ dir, count, signal, tell }: StoryOptions) {
+  tell.chapter(`Starting ${count} nodes on this machine, with the roles ${roles.join(', ')}.`);
+  const began = performance.now();
+  const { nodes } = await bringUp({
+    dir,
+    count,
+    basePort: 0,
+    template: { roles: [...roles] },
+    logFormat: 'pretty',
+    timeoutMs: upTimeoutMs,
+    signal,
+    onProgress: (event) =>
+      tell.progress(
+        event.type === 'lists' ? `${event.complete} of ${count} lists complete` : `${event.id} ${event.type}`,
+      ),
+  });
+  const formed = secondsText(performance.now() - began);
+  tell.line(`The cluster was ready after ${formed}, including the start of the processes.`);
+  tell.line(`Every node knows all ${count} nodes, and the groups have leaders. This is the list of n1:`);
+  const downs: { observer: string; member: string; at: number }[] = [];
+  const follow = async (observer: string, events: AsyncIterable<NodeEvent>): Promise<void> => {
+    for await (const { member } of events) downs.push({ observer, member: member?.name ?? '?', at: performance.now() });
+  };
+  for (const { id, http } of nodes) {
+    const events = await NodeClient.local(http, 30_000).events({ kinds: ['down'], signal });
+    follow(id, events).catch(() => {}); // the node has ended, so its list no longer matters
+  }
+  tell.members(await NodeClient.local(nodes[0]?.http ?? '', 30_000).get<MembersDocument>('/v1/swim/members'));
+  return {
+    stage: { dir, nodes, downs, signal, tell },
+    facts: [{ what: 'all lists complete after the start', measured: formed }],
+  };
+}
+
+const groupPhaseMs = 1_500;
+// The leader crashes when some members have received its message and others have not.
+const sendsBeforeCrash = 7;
+const coloursShown = 24;
+
+/** Act two: all nodes multicast, and the leader crashes while it sends a message. */
+async function groupAct(stage: Stage): Promise<Act> {
+  const { dir, nodes, downs, tell, signal } = stage;
+  tell.chapter(
+    'Every node sends messages to the multicast group. Each delivered message changes the colour of the node.',
+  );
+  const ids = nodes.map(({ id }) => id);
+  const leader = await leaderAt(nodes[0] as ObservedNode);
+  const record = new GroupRecord();
+  const listening = new AbortController();
+  const sending = new AbortController();
+  const followers = nodes.map((node) => follow(record, node, anySignal([signal, listening.signal])));
+  const senders = nodes.map((node) => multicastAlways(record, node, anySignal([signal, sending.signal]), 5));
+  try {
+    await sleep(groupPhaseMs, undefined, { signal });
+    tell.line(`The last ${coloursShown} colours of each node:`);
+    tell.colours(record.commonColours(ids, coloursShown));
+
+    const { crash, gapMs } = await crashLeader(stage, leader, record);
+    sending.abort();
+    const acknowledged = (await Promise.all(senders)).reduce((sum, count) => sum + count, 0);
+
+    tell.progress(`${leader} starts again`);
+    await restartNode(dir, leader, { empty: false, timeoutMs: patienceMs });
+    const marks = await settledMarks(nodes, 60_000);
+    const expected = marks.find(({ mark }) => mark !== '')?.mark;
+    listening.abort();
+    await Promise.all(followers);
+    tell.line(`All five nodes have delivered the same ${record.bySequence.size} messages in the same order.`);
+    tell.line(
+      `${acknowledged} messages were acknowledged, and none of them was lost. ${leader} is back with the same state.`,
+    );
+    return {
+      facts: [
+        { what: 'multicasts delivered by every node', measured: String(record.bySequence.size) },
+        { what: 'longest pause after the leader crashed', measured: secondsText(gapMs) },
+      ],
+      promises: [
+        none('group messages that were lost or repeated', record.problems()),
+        none(
+          'nodes with another order',
+          marks.filter(({ mark }) => mark !== expected).map(({ id, status }) => `${id} (${status})`),
+        ),
+        within('time until the group continues after the leader crashed', gapMs, 3_000),
+        within('crash noticed by the first list', crash.firstMs, 5_000),
+        within('crash noticed by the last list', crash.lastMs, 6_000),
+        none(
+          'healthy members declared down',
+          downs.filter(({ member }) => member !== leader).map(({ observer, member }) => `${observer}: ${member}`),
+        ),
+      ],
+    };
+  } finally {
+    sending.abort();
+    listening.abort();
+  }
+}
+
+/** Measures how long the group pauses, and how soon the other nodes know of the crash. */
+async function crashLeader({ nodes, downs, tell, signal }: Stage, leader: string, record: GroupRecord) {
+  const others = nodes.filter(({ id }) => id !== leader);
+  const dead = nodes.find(({ id }) => id === leader);
+  if (dead === undefined) throw cliError('DEMO_FAILED', { context: { reason: `${leader} is missing.` } });
+  tell.chapter(`The leader, ${leader}, crashes while it sends a message.`);
+  const killedAt = performance.now();
+  await NodeClient.local(dead.http, 30_000).post('/v1/gms/kill', { afterSends: sendsBeforeCrash });
+  const noticed = () => downs.filter(({ member, at }) => member === leader && at >= killedAt);
+  await waitFor(() => noticed().length === others.length, { timeoutMs: 15_000, everyMs: 10, signal });
+  const crash = spreadOf(
+    noticed().map(({ at }) => at),
+    killedAt,
+    others.length,
+  );
+  const next = async (): Promise<string | false> => {
+    const name = await leaderAt(others[0] as ObservedNode);
+    return name !== leader && name;
+  };
+  const heir = (await waitFor(next, { timeoutMs: 15_000, signal })) ?? 'nobody';
+  await sleep(groupPhaseMs, undefined, { signal });
+  const gapMs = record.longestGapMs(killedAt);
+  tell.line(
+    `After a pause of ${secondsText(gapMs)}, ${heir} is the new leader and sends the unfinished message to all.`,
+  );
+  tell.line(
+    crash.lastMs === null
+      ? `Not every node noticed that ${leader} is down.`
+      : `Every node knew after ${secondsText(crash.lastMs)} that ${leader} is down.`,
+  );
+  return { crash, gapMs };
+}
+
+/** The member that leads the group, according to a node. */
+async function leaderAt({ http }: { readonly http: string }): Promise<string> {
+  const { view } = await NodeClient.local(http, 30_000).get<ViewDocument>('/v1/gms/view');
+  return view?.members[0]?.name ?? '';
+}
+
+/** What the members of a group have delivered, and what senders were told. All messages differ. */
+export class GroupRecord {
+  /** By sequence, the first reported delivery. */
+  readonly bySequence = new Map<number, { readonly payload: string; readonly at: number }>();
+  /** By payload, the sequence that its sender got. */
+  readonly receipts = new Map<string, number>();
+  deliveries = 0;
+  readonly #sequences = new Map<string, number>();
+  /** By node, its colour after each message, as `#rrggbb`. */
+  readonly #colours = new Map<string, Map<number, string>>();
+  readonly #problems: string[] = [];
+
+  delivered(node: string, sequence: number, payload: string, colour?: string): void {
+    this.deliveries++;
+    if (colour !== undefined)
+      this.#colours.set(node, (this.#colours.get(node) ?? new Map<number, string>()).set(sequence, colour));
+    const known = this.bySequence.get(sequence);
+    const earlier = this.#sequences.get(payload);
+    if (known === undefined) this.bySequence.set(sequence, { payload, at: performance.now() });
+    else if (known.payload !== payload)
+      this.#problems.push(`${node} delivered ${payload} as ${sequence}, another node ${known.payload}`);
+    if (earlier === undefined) this.#sequences.set(payload, sequence);
+    else if (earlier !== sequence) this.#problems.push(`${payload} was delivered twice, as ${earlier} and ${sequence}`);
+  }
+
+  /** For each of these nodes, the colours after the last messages that all of them have delivered. */
+  commonColours(nodes: readonly string[], count: number) {
+    const rows = nodes.map((node) => this.#colours.get(node) ?? new Map<number, string>());
+    const common = [...this.bySequence.keys()].filter((sequence) => rows.every((row) => row.has(sequence)));
+    const last = common.toSorted((a, b) => a - b).slice(-count);
+    return nodes.map((node, index) => ({ node, colours: last.map((one) => rows[index]?.get(one) as string) }));
+  }
+
+  /** The longest time without a new delivery at any node, from `since` (of `performance.now()`) on. */
+  longestGapMs(since: number): number {
+    const delivered = Array.from(this.bySequence.values(), ({ at }) => at);
+    const times = [since, ...delivered.filter((at) => at >= since)];
+    return times.reduce((longest, at, index) => Math.max(longest, at - (times[index - 1] ?? since)), 0);
+  }
+
+  /** What is wrong, once all has been delivered. A delivery may be missing in the record: then only its number is known. */
+  problems(): readonly string[] {
+    const moved = [...this.receipts].filter(([payload, sequence]) => {
+      const delivery = this.bySequence.get(sequence);
+      return delivery === undefined ? this.#sequences.has(payload) : delivery.payload !== payload;
+    });
+    const texts = moved.map(([payload, sequence]) => `${payload} was acknowledged as ${sequence}, and is not there`);
+    return [...this.#problems, ...texts];
+  }
+}
+
+type GroupNode = Pick<ObservedNode, 'id' | 'http'>;
+
+/** Follows one node's deliveries into the record, through its restarts, until `signal`. */
+export async function follow(record: GroupRecord, { id, http }: GroupNode, signal: AbortSignal): Promise<void> {
+  const client = NodeClient.local(http, 5_000);
+  const read = async (): Promise<void> => {
+    for await (const { type, sequence, payload, colour } of await client.events({ kinds: ['message'], signal }))
+      if (type === 'message' && typeof sequence === 'number')
+        record.delivered(id, sequence, String(payload), typeof colour === 'string' ? colour : undefined);
+  };
+  await repeat(read, 50, signal); // the node may be killed or paused
+}
+
+/**
+ * Multicasts through one node, one message after the other, until `signal`. A message whose result is unknown is never
+ * sent again, because it may still be delivered. Returns how many were acknowledged.
+ */
+export async function multicastAlways(
+  record: GroupRecord,
+  { id, http }: GroupNode,
+  signal: AbortSignal,
+  pauseMs: number,
+): Promise<number> {
+  const client = NodeClient.local(http, 30_000);
+  let acknowledged = 0;
+  for (let number = 1; !signal.aborted; number++) {
+    const payload = `${id}-${number}`;
+    const sent = await client.post<{ sequence: number }>('/v1/gms/mcast', { payload }).catch(() => undefined);
+    if (sent !== undefined) {
+      record.receipts.set(payload, sent.sequence);
+      acknowledged++;
+    }
+    await sleep(sent === undefined ? 50 : pauseMs, undefined, { signal }).catch(() => {});
+  }
+  return acknowledged;
+}
+
+/** The last delivery of each node, when all of them are equal. If this never happens, returns the last responses. */
+export async function settledMarks(nodes: readonly GroupNode[], timeoutMs: number) {
+  let marks: Awaited<ReturnType<typeof markOf>>[] = [];
+  const markOf = async ({ id, http }: GroupNode) => {
+    const view = await NodeClient.local(http, 2_000)
+      .get<ViewDocument>('/v1/gms/view')
+      .catch(() => undefined);
+    if (view === undefined) return { id, status: 'silent', mark: '' };
+    return { id, status: view.status, mark: `${view.delivered.sequence} ${view.delivered.orderHash}` };
+  };
+  const areEqual = async (): Promise<boolean> => {
+    marks = await Promise.all(nodes.map(markOf));
+    return marks.every(({ status, mark }) => status === 'joined' && mark === marks[0]?.mark);
+  };
+  await waitFor(areEqual, { timeoutMs, everyMs: 100 });
+  return marks;
+}
+
+/** The job of a dead node is free after this time. */
+const leaseTtlMs = 2_000;
+const tickMs = 50;
+const jobPhaseMs = 1_000;
+
+/** One step of the job. */
+interface Tick {
+  readonly node: string;
+  readonly at: number;
+}
+
+/** Act three: three programs want to run a job, one of them does, and its node crashes. */
+async function jobAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
+  const hosts = nodes.slice(0, 3);
+  tell.chapter(
+    `Programs on ${hosts.map(({ id }) => id).join(', ')} want to run the same job. A lock allows only one of them to run it. Then its node crashes.`,
+  );
+  const ticks: Tick[] = [];
+  const over = new AbortController();
+  const stores = hosts.map(({ http }) => storeOn(http));
+  const running = hosts.map(({ id }, index) =>
+    runJob(stores[index] as Kv, id, ticks, anySignal([signal, over.signal])),
+  );
+  const tickOf = async (isWanted: (tick: Tick) => boolean): Promise<Tick> => {
+    const found = await waitFor(() => ticks.find(isWanted), { timeoutMs: patienceMs, signal });
+    if (found !== undefined) return found;
+    throw cliError('DEMO_FAILED', { context: { reason: `the job did not run for ${patienceMs / 1_000} s.` } });
+  };
+  try {
+    const first = await tickOf(() => true);
+    await sleep(jobPhaseMs, undefined, { signal });
+    tell.line(`${first.node} runs the job. Now ${first.node} crashes.`);
+    const killedAt = performance.now();
+    await killNode(dir, first.node);
+    const next = await tickOf(({ node }) => node !== first.node);
+    const takenOver = secondsText(next.at - killedAt);
+    tell.line(
+      `${next.node} continues the job ${takenOver} later. A lock that is not renewed ends after ${leaseTtlMs / 1_000} s.`,
+    );
+    await sleep(jobPhaseMs, undefined, { signal });
+    const late = ticks.filter(({ node, at }) => node === first.node && at > next.at).map(({ node }) => node);
+    await restartNode(dir, first.node, { empty: false, timeoutMs: patienceMs });
+    const afterLeaseMs = Math.max(0, next.at - killedAt - leaseTtlMs);
+    return {
+      facts: [{ what: 'job taken over after the kill', measured: takenOver }],
+      promises: [
+        within('time until the job continues after the lock has ended', afterLeaseMs, 2_000),
+        none('parts of the job that two programs did at the same time', late),
+      ],
+    };
+  } finally {
+    over.abort();
+    await Promise.allSettled(running);
+    for (const store of stores) await store.close();
+  }
+}
+
+/** The store for a program on a node's host. The program only uses this node, so it fails together with it. */
+function storeOn(http: string): Kv {
+  const own = new URL(http).host;
+  const all = httpTransport();
+  const checked = (server: string): string => {
+    if (server !== own) throw new Error(`this program uses ${own} only`);
+    return server;
+  };
+  const transport: KvTransport = {
+    post: async (server, ...rest) => all.post(checked(server), ...rest),
+    get: async (server, ...rest) => all.get(checked(server), ...rest),
+  };
+  return connectKv({ servers: [own], transport });
+}
+
+function runJob(store: Kv, node: string, ticks: Tick[], end: AbortSignal): Promise<void> {
+  const work = async ({ signal }: { readonly signal: AbortSignal }): Promise<void> => {
+    while (!signal.aborted) {
+      ticks.push({ node, at: performance.now() });
+      await sleep(tickMs);
+    }
+  };
+  return store.election('job').lead(node, work, { ttlMs: leaseTtlMs, signal: end });
+}
+
+/** A client of all servers of a local cluster, or of some. */
+export async function chatClient(dir: string, token?: string, ids?: readonly string[]): Promise<ChatClient> {
+  const all = parseClusterFile(await readFile(join(dir, 'cluster_config.json'), 'utf8'));
+  const servers = ids === undefined ? all : all.filter(({ id }) => ids.includes(id));
+  return new ChatClient({ servers: servers.map(({ client }) => client), token });
+}
+
+/** Sends one message after the other until `signal`. `gapMs` is the longest time without a response. */
+export async function write(client: Pick<ChatClient, 'send'>, room: string, name: string, signal: AbortSignal) {
+  const acknowledged: { text: string; sequence: number }[] = [];
+  const failed: string[] = [];
+  let gapMs = 0;
+  for (let number = 1; !signal.aborted; number++) {
+    const text = `${name} ${number}`;
+    const began = performance.now();
+    try {
+      const { sequence } = await client.send(room, text);
+      acknowledged.push({ text, sequence });
+    } catch (cause) {
+      failed.push(`${text}: ${String(cause)}`);
+    }
+    gapMs = Math.max(gapMs, performance.now() - began);
+    await sleep(10);
+  }
+  return { acknowledged, failed, gapMs };
+}
+
+/** The errors in a history: acknowledged messages that are missing, moved or doubled. */
+export function judge(
+  history: readonly { readonly text: string; readonly sequence: number }[],
+  writers: readonly Pick<Awaited<ReturnType<typeof write>>, 'acknowledged'>[],
+): readonly string[] {
+  const problems: string[] = [];
+  const places = new Map<string, number>();
+  for (const [index, { text, sequence }] of history.entries()) {
+    if (sequence !== index + 1) problems.push(`${text} has sequence ${sequence} at position ${index + 1}`);
+    if (places.has(text)) problems.push(`${text} is there twice`);
+    places.set(text, sequence);
+  }
+  for (const { text, sequence } of writers.flatMap(({ acknowledged }) => acknowledged))
+    if (places.get(text) !== sequence) problems.push(`${text} was acknowledged as ${sequence}: ${places.get(text)}`);
+  return problems;
+}
+
+const room = 'general';
+const writerCount = 4;
+const chatPhaseMs = 1_500;
+
+/** Act four: people talk while two of five servers crash, including the leader. */
+async function chatAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
+  const servers = nodes.map(({ id, http }) => ({ id, http, roles: ['chat'] }));
+  const leader = await untilLed(servers, { timeoutMs: 60_000, signal });
+  const dead = [leader, ...nodes.map(({ id }) => id).filter((id) => id !== leader)].slice(0, 2);
+  tell.chapter(
+    `${writerCount} people write in the chat. Two of the five servers crash: ${dead.join(', the leader, and ')}.`,
+  );
+  const ann = await chatClient(dir);
+  const clients = [ann];
+  const stop = new AbortController();
+  try {
+    await ann.register('ann', 'tea at five, please', { signal });
+    const token = await ann.login('ann', 'tea at five, please', { signal });
+    const writing = [];
+    for (let index = 0; index < writerCount; index++) {
+      const client = await chatClient(dir, token);
+      clients.push(client);
+      writing.push(write(client, room, `w${index}`, anySignal([signal, stop.signal])));
+    }
+    await sleep(chatPhaseMs, undefined, { signal });
+    await Promise.all(dead.map((id) => killNode(dir, id)));
+    await sleep(chatPhaseMs, undefined, { signal });
+    for (const id of dead) {
+      tell.progress(`${id} starts again`);
+      await restartNode(dir, id, { empty: false, timeoutMs: patienceMs });
+    }
+    stop.abort();
+    const writers = await Promise.all(writing);
+    const history = await ann.history(room, { signal });
+    let differing: readonly string[] = [];
+    const areEqual = async (): Promise<boolean> => {
+      const copies = await Promise.all(nodes.map(({ id }) => localCopy(dir, token, id)));
+      differing = nodes.map(({ id }) => id).filter((_, index) => copies[index] !== copies[0]);
+      return differing.length === 0;
+    };
+    await waitFor(areEqual, { timeoutMs: 60_000, everyMs: 100, signal });
+    const acknowledged = writers.reduce((sum, one) => sum + one.acknowledged.length, 0);
+    const waitMs = Math.max(...writers.map(({ gapMs }) => gapMs));
+    tell.line(`${acknowledged} messages were acknowledged. The longest wait was ${secondsText(waitMs)}.`);
+    tell.line(`Both servers are running again. All five servers have the same ${history.length} messages.`);
+    return {
+      facts: [{ what: 'chat messages acknowledged', measured: String(acknowledged) }],
+      promises: [
+        none('acknowledged chat messages that were lost or repeated', judge(history, writers)),
+        none(
+          'errors that a writer saw',
+          writers.flatMap(({ failed }) => failed),
+        ),
+        within('longest wait of a writer', waitMs, 5_000),
+        none('servers with another history', differing),
+      ],
+    };
+  } finally {
+    stop.abort();
+    for (const client of clients) client.close();
+  }
+}
+
+async function localCopy(dir: string, token: string, id: string): Promise<string> {
+  const client = await chatClient(dir, token, [id]);
+  try {
+    return JSON.stringify(await client.history(room, { local: true, timeoutMs: 2_000 }));
+  } catch (cause) {
+    return `${id}: ${String(cause)}`; // it does not respond yet
+  } finally {
+    client.close();
+  }
+}
+
+const fileName = 'demo/eight-mebibytes';
+const fileBytes = 8 * 1_048_576;
+const repairTimeoutMs = 180_000;
+
+/** Act five: a file survives the crash of one of its three holders, and gets a third replica again. */
+async function filesAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
+  const clients = new Map(nodes.map(({ id, http }) => [id, NodeClient.local(http, 40_000)]));
+  const all = [...clients.values()];
+  const content = randomBytes(fileBytes);
+  tell.chapter(`A file of ${bytesText(fileBytes)} is stored on three of the five nodes. One of them crashes.`);
+  const began = performance.now();
+  await putBytes(all, fileName, content, { signal });
+  const put = secondsText(performance.now() - began);
+  await untilRepaired(all, { timeoutMs: repairTimeoutMs, signal });
+  const { replicas } = await statOf(all, fileName);
+  const dead = replicas.at(-1)?.node ?? 'n1';
+  tell.line(`The file was stored in ${put}, on ${replicas.map(({ node }) => node).join(', ')}. Now ${dead} crashes.`);
+  const killedAt = performance.now();
+  await killNode(dir, dead);
+  const others = [...clients].filter(([id]) => id !== dead).map(([, client]) => client);
+  const read = await getBytes(others, fileName);
+  const readMs = performance.now() - killedAt;
+  tell.progress('the lost replica exists on another node');
+  const isUp = ({ servers }: RepairDocument): boolean => servers.some(({ node, up }) => node === dead && up);
+  // The replica only counts as missing after the log has declared its server lost.
+  await untilRepaired(others, { timeoutMs: repairTimeoutMs, signal, also: (status) => !isUp(status) });
+  const repairMs = performance.now() - killedAt;
+  const after = await statOf(others, fileName);
+  const live = after.replicas.filter(({ state }) => state === 'live').map(({ node }) => node);
+  tell.line(`The file can still be read. ${secondsText(repairMs)} after the crash, it has three replicas again:`);
+  tell.line(`${live.join(', ')}. Then ${dead} starts again.`);
+  await restartNode(dir, dead, { empty: false, timeoutMs: repairTimeoutMs });
+  await untilRepaired(all, { timeoutMs: repairTimeoutMs, signal, also: isUp });
+  const again = await getBytes(all, fileName);
+  return {
+    facts: [
+      { what: `put of ${bytesText(fileBytes)}, acknowledged`, measured: put },
+      { what: 'read after a node with a replica crashed', measured: secondsText(readMs) },
+    ],
+    promises: [
+      holds('the file is unchanged', read.content.equals(content) && again.content.equals(content)),
+      holds('three replicas again', live.length === 3 && !live.includes(dead)),
+      within('time until all replicas exist again', repairMs, 20_000),
+    ],
+  };
+}
+
+const group = 'tea';
+const rounds = 20;
+const linesPerRound = 20;
+const linesEach = rounds * linesPerRound;
+// In this round, some earlier lines have been read and others are still on their way.
+const lastRound = 10;
+
+/** Act six: three messengers in total order, of which one crashes. */
+async function talkAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
+  tell.chapter(
+    'Three messengers send messages to each other, in the same order for all. One of them is killed while it sends.',
+  );
+  const home = nodes.at(-1) as ObservedNode;
+  const tracker = formatAddress(new URL(home.http).hostname, home.ports['tracker'] as number);
+  const ann = talker('ann', tracker, dir);
+  const bob = talker('bob', tracker, dir);
+  const cid = talker('cid', tracker, dir);
+  const survivors = [ann, bob];
+  const all = [ann, bob, cid];
+  try {
+    for (const one of all) await untilTalker(one, 'three members', () => one.members === 3, signal);
+    let killedAt = 0;
+    for (let round = 0; round < rounds; round++) {
+      for (const { nick, say } of all)
+        say(Array.from({ length: linesPerRound }, (_, index) => `${nick} ${round * linesPerRound + index + 1}`));
+      await sleep(20, undefined, { signal });
+      if (round !== lastRound) continue;
+      killedAt = performance.now();
+      cid.kill();
+    }
+    const hasAll = ({ transcript, members }: Talker): boolean =>
+      members === 2 &&
+      survivors.every(({ nick }) => transcript.filter((line) => line.startsWith(`${nick}: `)).length === linesEach);
+    for (const one of survivors) await untilTalker(one, 'all lines', () => hasAll(one), signal);
+    const afterMs = performance.now() - killedAt;
+    for (const { say } of survivors) say(['!q']);
+    const exits = await Promise.all(survivors.map(({ ended }) => ended));
+    const ofCid = ann.transcript.length - survivors.length * linesEach;
+    tell.line(`ann and bob have received the same ${ann.transcript.length} messages in the same order:`);
+    tell.line(
+      ofCid === 0
+        ? 'all of their own. None of cid reached the group before the crash.'
+        : `all of their own, and the ${ofCid} that cid had sent to the group before the crash.`,
+    );
+    const length = Math.max(ann.transcript.length, bob.transcript.length);
+    const pairs = Array.from({ length }, (_, index) => [ann.transcript[index], bob.transcript[index]] as const);
+    return {
+      facts: [{ what: 'messages in the same order', measured: String(ann.transcript.length) }],
+      promises: [
+        none(
+          'differences between two transcripts',
+          pairs.flatMap(([one = 'nothing', other = 'nothing'], index) =>
+            one === other ? [] : [`line ${index + 1}: ${one} / ${other}`],
+          ),
+        ),
+        within('all messages sent, and the crashed member removed', afterMs, 10_000),
+        none(
+          'messengers that ended with an error',
+          exits.filter((code) => code !== 0).map((code) => `exit code ${code}`),
+        ),
+      ],
+    };
+  } finally {
+    for (const one of all) one.kill();
+  }
+}
+
+type Talker = ReturnType<typeof talker>;
+
+/** Starts a process with `grp messenger --json`, connected by pipes. */
+function talker(nick: string, tracker: string, dir: string) {
+  const argv = ['messenger', '--tracker', tracker, '--nick', nick, '--group', group, '--order', 'total', '--json'];
+  argv.push('--data-dir', join(dir, 'messenger')); // not the keys in the user's home directory
+  const child = spawn(process.execPath, [...cliEntry(), ...argv], { stdio: ['pipe', 'pipe', 'ignore'] });
+  child.stdin.on('error', () => {}); // it was killed during a write
+  const own = {
+    nick,
+    /** All lines that it has read, in order: `ann: hello`. */
+    transcript: [] as string[],
+    /** How many members its view has. */
+    members: 0,
+    exitCode: undefined as number | undefined,
+    ended: new Promise<number>((resolve) => {
+      child.once('error', () => resolve(1));
+      child.once('close', (code) => resolve(code ?? 1));
+    }),
+    say: (lines: readonly string[]) => void child.stdin.write(lines.map((line) => `${line}\n`).join('')),
+    kill: () => void child.kill('SIGKILL'),
+  };
+  void own.ended.then((code) => (own.exitCode = code));
+  createInterface({ input: child.stdout }).on('line', (text) => {
+    const { type, from, text: said, members } = JSON.parse(text) as Record<string, string | readonly string[]>;
+    if (type === 'message') own.transcript.push(`${String(from)}: ${String(said)}`);
+    if (type === 'view') own.members = members?.length ?? 0;
+  });
+  return own;
+}
+
+/** @throws GrpError DEMO_FAILED if the process ends before, or after the timeout */
+async function untilTalker(one: Talker, what: string, holds: () => boolean, signal: AbortSignal): Promise<void> {
+  await waitFor(() => holds() || one.exitCode !== undefined, { timeoutMs: patienceMs, everyMs: 10, signal });
+  if (holds()) return;
+  const how = one.exitCode === undefined ? `waited ${patienceMs / 1_000} s for ${what}` : `ended with ${one.exitCode}`;
+  throw cliError('DEMO_FAILED', { context: { reason: `the messenger ${one.nick} ${how}.` } });
+}

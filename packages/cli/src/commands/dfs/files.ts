@@ -1,0 +1,377 @@
+import { stat, open, type FileHandle } from 'node:fs/promises';
+import { basename, resolve } from 'node:path';
+import { createHash, randomUUID } from 'node:crypto';
+import { Readable } from 'node:stream';
+import type { IncomingMessage } from 'node:http';
+import { freeMemory, shellWord, systemErrorCode, GrpError, problemOf } from '@grp/core';
+import { type PutDocument, dfsApi, type RepairDocument, type StatDocument } from '@grp/node/api';
+import { withQuery, type NodeClient } from '../../client/http-client.ts';
+import { cliError, invocation } from '../../frame/errors.ts';
+import { waitFor, type WaitOptions } from '../../frame/wait.ts';
+import { GroupClient } from '../../client/group-client.ts';
+
+/**
+ * Checks a name from the command line.
+ * @throws GrpError DFS_NAME_INVALID, also for U+FFFD, with which Node.js replaces bytes that are not UTF-8
+ */
+export async function checkName(name: string): Promise<string> {
+  const { assertName, dfsError } = await import('@grp/dfs'); // no other command should load it
+  if (name.includes('\uFFFD')) throw dfsError('DFS_NAME_INVALID', { context: { problem: 'it is not valid UTF-8' } });
+  assertName(name);
+  return name;
+}
+
+/** Says that this client can handle all that S3 clients store: names that are no paths, and files without a SHA-256. */
+export const objectHeaders = { 'grp-objects': 'true' };
+
+/** The path of a file in the HTTP API, with the defined values as its query. */
+export function filePath(name: string, query: Readonly<Record<string, unknown>> = {}): string {
+  return withQuery(`/v1/dfs/files/${encodeURIComponent(name)}`, query);
+}
+
+/**
+ * The name for a put. A file that is put into a directory, such as `backup/`, keeps its own name there, as with `cp`.
+ * @throws GrpError DFS_SOURCE_NAMELESS for a pipe
+ */
+export async function nameOfPut(source: string, given: string): Promise<string> {
+  if (!given.endsWith('/')) return given;
+  const found = source === '-' ? undefined : await stat(source).catch(() => 'missing' as const);
+  const isNameless = found === undefined || (found !== 'missing' && !found.isFile() && !found.isDirectory());
+  if (isNameless) throw cliError('DFS_SOURCE_NAMELESS', { context: { folder: given } });
+  return given + basename(source);
+}
+
+/**
+ * The same name with its accents in the other forms: a letter and its accent are one character (Linux, Windows) or two
+ * (macOS). Both look the same, but the store compares bytes.
+ */
+export function lookAlikes(name: string): readonly string[] {
+  return [...new Set([name.normalize('NFC'), name.normalize('NFD')])].filter((form) => form !== name);
+}
+
+const pieceBytes = 1_048_576;
+
+/** The content of a put. */
+interface Source {
+  /** The length of a file. Undefined for a pipe, and for a file whose size is not known. */
+  readonly bytes: number | undefined;
+  /** Reads from the start, and calls `onBytes` for every piece. A pipe can be read only once. */
+  read(onBytes: (bytes: number) => void): { readonly stream: Readable; readonly sha256: () => string };
+  /** Whether it can be read again, to repeat the put at another node. */
+  readonly again: boolean;
+  close(): Promise<void>;
+}
+
+/** Opens a file, or stdin for `-`. @throws GrpError DFS_SOURCE_UNREADABLE */
+export async function openSource(path: string): Promise<Source> {
+  if (path === '-') return pipeSource(process.stdin, async () => {});
+  let handle: FileHandle | undefined;
+  try {
+    handle = await open(path, 'r');
+    const stat = await handle.stat();
+    if (stat.isDirectory()) throw Object.assign(new Error('EISDIR'), { code: 'EISDIR' });
+    if (!stat.isFile()) {
+      const pipe = handle.createReadStream({ autoClose: false, highWaterMark: pieceBytes });
+      return pipeSource(pipe, () => handle?.close() ?? Promise.resolve());
+    }
+    // The files of /proc and /sys have content, but no blocks, and their size is wrong.
+    return fileSource(path, handle, stat.blocks === 0 ? undefined : stat.size);
+  } catch (cause) {
+    await handle?.close();
+    const problem = problemOf(cause);
+    const folder = shellWord(basename(resolve(path)));
+    const archived = `To store it as one file: tar c ${shellWord(path)} | ${invocation()} dfs put - ${folder}.tar`;
+    const hint = systemErrorCode(cause) === 'EISDIR' ? archived : undefined;
+    throw cliError('DFS_SOURCE_UNREADABLE', { context: { file: path, problem }, hint, cause });
+  }
+}
+
+function pipeSource(pipe: Readable, close: () => Promise<void>): Source {
+  return { bytes: undefined, again: false, close, read: (onBytes) => hashed(pipe, onBytes) };
+}
+
+function fileSource(path: string, handle: FileHandle, bytes: number | undefined): Source {
+  const pieces = () => (bytes === undefined ? allOf(handle) : filePieces(path, handle, bytes));
+  return { bytes, again: true, close: () => handle.close(), read: (onBytes) => hashed(pieces(), onBytes) };
+}
+
+/** The pieces of a content as a stream, and their SHA-256 after its end. */
+export function hashed(
+  pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  onBytes: (bytes: number) => void,
+): ReturnType<Source['read']> {
+  const hash = createHash('sha256');
+  const read = async function* (): AsyncGenerator<Uint8Array> {
+    for await (const piece of pieces) {
+      hash.update(piece);
+      onBytes(piece.length);
+      yield piece;
+    }
+  };
+  const stream = Readable.from(read(), { objectMode: false, highWaterMark: 2 * pieceBytes });
+  return { stream, sha256: () => hash.digest('hex') };
+}
+
+/** Reads a file to its end, whatever its size is said to be. */
+async function* allOf(handle: FileHandle): AsyncGenerator<Buffer> {
+  for (let at = 0; ;) {
+    const { buffer, bytesRead } = await handle.read(Buffer.allocUnsafe(pieceBytes), 0, pieceBytes, at);
+    if (bytesRead === 0) return;
+    yield buffer.subarray(0, bytesRead);
+    at += bytesRead;
+  }
+}
+
+/** Returns the last piece only if the file has not changed meanwhile. Without it, the put fails. */
+async function* filePieces(path: string, handle: FileHandle, bytes: number): AsyncGenerator<Buffer> {
+  const changed = (problem: string): Error => cliError('DFS_SOURCE_CHANGED', { context: { file: path, problem } });
+  const before = await handle.stat();
+  if (before.size !== bytes) throw changed(`it had ${bytes} bytes and has ${before.size}`);
+  for (let at = 0; at < bytes;) {
+    const piece = Buffer.allocUnsafe(Math.min(pieceBytes, bytes - at));
+    let filled = 0;
+    while (filled < piece.length) {
+      const { bytesRead } = await handle.read(piece, filled, piece.length - filled, at + filled);
+      if (bytesRead === 0) throw changed(`it ended after ${at + filled} of ${bytes} bytes`);
+      filled += bytesRead;
+    }
+    at += piece.length;
+    if (at === bytes) {
+      const { size, mtimeMs, nlink } = await handle.stat();
+      if (nlink === 0) throw changed('it was removed');
+      if (size !== bytes) throw changed(`it had ${bytes} bytes and has ${size}`);
+      if (mtimeMs !== before.mtimeMs) throw changed('somebody wrote to it');
+    }
+    yield piece;
+  }
+}
+
+interface SendOptions {
+  /** The nodes. If one cannot be reached, the next one is asked, if the source can be read again. */
+  readonly clients: readonly NodeClient[];
+  readonly name: string;
+  readonly source: Source;
+  readonly ifVersion?: number | undefined;
+  readonly ifAbsent?: boolean | undefined;
+  readonly replicas?: number | undefined;
+  readonly keep?: number | undefined;
+  /** Further headers of the request. */
+  readonly headers?: Readonly<Record<string, string>> | undefined;
+  readonly signal?: AbortSignal | undefined;
+  readonly onBytes?: ((bytes: number) => void) | undefined;
+  readonly onRestart?: (() => void) | undefined;
+  /** Called when a node has the whole content. From now on, only the store knows whether there is a new version. */
+  readonly onSent?: (() => void) | undefined;
+}
+
+/**
+ * Stores a source as a file, and compares the response of the store with the sent content.
+ * @throws GrpError DFS_SOURCE_CHANGED, DFS_ALTERED, and errors of the node
+ */
+export async function sendFile(options: SendOptions): Promise<PutDocument> {
+  const { clients, name, source, signal, ifVersion, ifAbsent, replicas, keep } = options;
+  // The same id for every attempt. If an earlier one has succeeded, the response is its version.
+  const conditions = { 'if-version': ifVersion, 'if-absent': ifAbsent, 'request-id': randomUUID() };
+  const path = filePath(name, { ...conditions, replicas, keep });
+  const headers = {
+    'content-type': 'application/octet-stream',
+    ...(source.bytes !== undefined && { 'content-length': String(source.bytes) }),
+    ...options.headers,
+  };
+  for (const [index, client] of clients.entries()) {
+    const { stream, sha256 } = source.read((bytes) => options.onBytes?.(bytes));
+    stream.once('end', () => options.onSent?.());
+    try {
+      const put = await client.upload<PutDocument>(path, stream, { headers, ...(signal && { signal }) });
+      const expected = sha256();
+      if (put.sha256 !== expected) throw cliError('DFS_ALTERED', { context: { found: put.sha256, expected } });
+      return put;
+    } catch (cause) {
+      const isLast = index === clients.length - 1 || !source.again || signal?.aborted === true;
+      if (isLast || !(cause instanceof GrpError) || cause.kind !== 'unreachable') throw cause;
+      options.onRestart?.();
+    }
+  }
+  throw new Error('there is a node to ask');
+}
+
+export interface FetchOptions {
+  /** The nodes. If one fails during the transfer, the next one continues. */
+  readonly clients: readonly NodeClient[];
+  readonly name: string;
+  readonly version?: number | undefined;
+  /** Uses the node's own replica of the metadata, which works without a majority. */
+  readonly local?: boolean | undefined;
+  /** In the format of HTTP: `bytes=0-99`. */
+  readonly range?: string | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** Asks for the description of the version that the inventory has. */
+  readonly wantsFacts?: boolean | undefined;
+  /** Called once, before the content. Nodes of older releases send no `facts`. */
+  readonly onFound: (found: Found, facts: object | undefined) => Promise<void> | void;
+  /** Writes the next bytes. Later ones wait for its promise. */
+  readonly write: (bytes: Buffer) => Promise<void>;
+  /** `write` does not keep the bytes, so their memory is used again. */
+  readonly freesPieces?: boolean | undefined;
+}
+
+/** The description of the file, from the node. */
+export interface Found {
+  readonly version: number;
+  /** The hash of the whole version. Empty before it was read: the version was stored in parts. */
+  readonly sha256: string;
+  /** The length of the range or of the whole file. */
+  readonly bytes: number;
+}
+
+interface Begun extends Found {
+  /** The offset of the first byte in the file. */
+  readonly from: number;
+  readonly isWhole: boolean;
+}
+
+/**
+ * Reads a file, or a part of it, through a node. If the node fails, the next one continues at the same place. A whole
+ * file is compared with its SHA-256.
+ * @throws GrpError DFS_CUT_SHORT, DFS_ALTERED, errors of the node, and those of `write`
+ */
+export async function fetchFile(options: FetchOptions): Promise<Found> {
+  const { clients, onFound } = options;
+  const hash = createHash('sha256');
+  let begun: Begun | undefined;
+  let received = 0;
+  let problem: unknown;
+  for (const [index, client] of clients.entries()) {
+    try {
+      const query = { version: begun?.version ?? options.version, local: options.local || undefined };
+      const answer = await client.download(filePath(options.name, query), {
+        // The node need not compute the SHA-256, because it is compared here.
+        headers: {
+          'grp-verify': 'frames',
+          'grp-facts': String(options.wantsFacts === true),
+          ...objectHeaders,
+          ...rangeHeader(options, begun, received),
+        },
+        ...(options.signal && { signal: options.signal }),
+      });
+      if (begun === undefined) {
+        begun = begunOf(answer, options.range === undefined);
+        const facts = answer.headers['grp-facts'];
+        await onFound(begun, typeof facts === 'string' ? (JSON.parse(decodeURIComponent(facts)) as object) : undefined);
+      }
+      for await (const bytes of answer as AsyncIterable<Buffer>) {
+        received += bytes.length;
+        if (begun.isWhole) hash.update(bytes);
+        await options.write(bytes).catch((cause: unknown) => {
+          throw new WriteFailed('', { cause }); // the node has not failed, so another one would not help
+        });
+        if (options.freesPieces === true) freeMemory(bytes);
+      }
+    } catch (cause) {
+      if (cause instanceof WriteFailed) throw cause.cause;
+      problem = cause;
+      // Newer versions have replaced the one that is read, so no other node has the rest of it.
+      const isReplaced = begun !== undefined && cause instanceof GrpError && cause.kind === 'not-found';
+      if (isReplaced && options.version === undefined) break;
+      if (options.signal?.aborted === true || isFinal(cause) || (begun === undefined && index === clients.length - 1))
+        throw cause;
+    }
+    if (begun !== undefined && received >= begun.bytes) return checked(begun, hash.digest('hex'));
+  }
+  const context = { received, expected: begun?.bytes ?? 0 };
+  throw cliError('DFS_CUT_SHORT', { context, cause: problem });
+}
+
+class WriteFailed extends Error {}
+
+/** Whether other nodes would give the same response. This is not so if the node could not reach the store. */
+function isFinal(cause: unknown): boolean {
+  return cause instanceof GrpError && cause.kind !== 'unreachable' && cause.kind !== 'no-quorum';
+}
+
+function rangeHeader({ range }: FetchOptions, begun: Begun | undefined, received: number): Record<string, string> {
+  if (begun === undefined) return range === undefined ? {} : { range };
+  if (received === 0 && begun.isWhole) return {};
+  return { range: `bytes=${begun.from + received}-${begun.from + begun.bytes - 1}` };
+}
+
+function begunOf({ headers }: IncomingMessage, isWhole: boolean): Begun {
+  const from = Number(/^bytes (\d+)-/.exec(headers['content-range'] ?? '')?.[1] ?? 0);
+  return {
+    version: Number(headers['grp-version'] ?? 0),
+    sha256: /^"([0-9a-f]{64})"$/.exec(headers.etag ?? '')?.[1] ?? '',
+    bytes: Number(headers['content-length'] ?? 0),
+    from,
+    isWhole,
+  };
+}
+
+function checked({ version, sha256, bytes, isWhole }: Begun, found: string): Found {
+  // The node compares each part with its own SHA-256.
+  if (isWhole && sha256 !== '' && found !== sha256)
+    throw cliError('DFS_ALTERED', { context: { found, expected: sha256 } });
+  return { version, sha256: isWhole ? found : sha256, bytes };
+}
+
+// Files in memory, for the demo and for tests.
+
+const answerTimeoutMs = 10_000;
+
+/** Stores bytes as a file. @throws GrpError as `sendFile` */
+export async function putBytes(
+  clients: readonly NodeClient[],
+  name: string,
+  bytes: Buffer,
+  options: Pick<SendOptions, 'ifVersion' | 'ifAbsent' | 'keep' | 'signal'> = {},
+): Promise<PutDocument> {
+  const read: Source['read'] = (onBytes) => hashed([bytes], onBytes);
+  const source = { bytes: bytes.length, again: true, read, close: async () => {} };
+  return sendFile({ clients, name, source, ...options });
+}
+
+/** The bytes of a file. @throws GrpError as `fetchFile` */
+export async function getBytes(
+  clients: readonly NodeClient[],
+  name: string,
+  version?: number,
+): Promise<Found & { readonly content: Buffer }> {
+  const parts: Buffer[] = [];
+  const onFound = (): void => {};
+  const found = await fetchFile({ clients, name, version, onFound, write: async (bytes) => void parts.push(bytes) });
+  return { ...found, content: Buffer.concat(parts) };
+}
+
+/** A file and its replicas, from the first node that responds. */
+export async function statOf(clients: readonly NodeClient[], name: string): Promise<StatDocument> {
+  return anyAnswer(clients, (client) => client.ask(dfsApi.stat, { name }));
+}
+
+export async function repairOf(clients: readonly NodeClient[]): Promise<RepairDocument> {
+  return anyAnswer(clients, (client) => client.ask(dfsApi.repair, {}));
+}
+
+/**
+ * Waits until no replica is missing and no node is awaited, and `also` holds.
+ * @throws GrpError CLUSTER_WAIT_TIMEOUT
+ */
+export async function untilRepaired(
+  clients: readonly NodeClient[],
+  { also = () => true, ...options }: WaitOptions & { readonly also?: (status: RepairDocument) => boolean },
+): Promise<void> {
+  let status: RepairDocument | undefined;
+  const isDone = async (): Promise<boolean> => {
+    status = await repairOf(clients).catch(() => undefined);
+    return status?.idle === true && also(status);
+  };
+  if (await waitFor(isDone, { everyMs: 50, ...options })) return;
+  const reason = status === undefined ? 'no node responds' : `blocks still lack replicas (${status.underReplicated})`;
+  throw cliError('CLUSTER_WAIT_TIMEOUT', { context: { goal: 'repaired', timeoutMs: options.timeoutMs, reason } });
+}
+
+function anyAnswer<Document extends object>(
+  clients: readonly NodeClient[],
+  question: (client: NodeClient) => Promise<Document>,
+): Promise<Document> {
+  const group = new GroupClient(clients as readonly [NodeClient, ...NodeClient[]]);
+  return group.ask(question, { isRepeatable: true, timeoutMs: answerTimeoutMs });
+}

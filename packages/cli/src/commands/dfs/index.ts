@@ -1,0 +1,666 @@
+import { randomUUID } from 'node:crypto';
+import { join, posix } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { fromUtf8 } from '@grp/core/wire';
+import { defined, GrpError, plural, problemOf, sanitizeText, shellWord } from '@grp/core';
+import {
+  bytesText,
+  dfsApi,
+  fileQuery,
+  ordinal,
+  repairText,
+  s3Api,
+  type Fields,
+  type Given,
+  type PutDocument,
+  type RepairDocument,
+  type Route,
+} from '@grp/node/api';
+import { cliError, invocation } from '../../frame/errors.ts';
+import { GrpCommand, dirOf, type GlobalFlags, command } from '../../frame/base.ts';
+import { GroupClient } from '../../client/group-client.ts';
+import type { NodeClient } from '../../client/http-client.ts';
+import { isAlive, lookUp, readState, makeFolder } from '../cluster/state.ts';
+import { checkName, lookAlikes, fetchFile, sendFile, openSource, nameOfPut, filePath } from './files.ts';
+import { transfer, writeToStdout, openTarget } from '../../frame/transfer.ts';
+import { argument, optionalArgument, text, toggle, duration } from '../../frame/flags.ts';
+import { parseWhole } from '../../frame/values.ts';
+import { document } from '../../frame/output.ts';
+import type { ExportReport } from './backup.ts';
+import { flagsOf, routeCommands } from '../../frame/route-command.ts';
+
+/** Converts `0-99`, `100-` or `-100` to a range of HTTP: `bytes=…`. @throws GrpError DFS_RANGE */
+export function parseRange(text: string): string {
+  const match = /^(\d{0,15})-(\d{0,15})$/.exec(text.trim());
+  const [, first = '', last = ''] = match ?? [];
+  const isWrong = match === null || (first === '' && last === '') || (first !== '' && last !== '' && +last < +first);
+  if (isWrong) throw cliError('DFS_RANGE', { context: { text: text.slice(0, 60) } });
+  return `bytes=${first}-${last}`;
+}
+
+/** A little longer than the store waits without progress, so that its own error arrives. */
+const transferTimeoutMs = 40_000;
+
+/** `dfs repair` asks this often. After `patientCount` times, a wait counts as long. */
+const checkPollMs = 100;
+const patientCount = 20;
+
+interface CopyWait {
+  /** The master first has a reported replica read again, and is idle meanwhile. */
+  readonly isDamaged?: boolean;
+  /** The wait ends after so many equal responses. */
+  readonly stillMax?: number;
+  readonly onStatus?: (status: RepairDocument) => void;
+}
+
+/** The base of the file commands. It chooses the nodes and shows the progress. */
+abstract class DfsCommand extends GrpCommand {
+  /** The nodes that the flags name, otherwise all running nodes of the local cluster, so that one of them may fail. */
+  async clients(flags: GlobalFlags): Promise<readonly [NodeClient, ...NodeClient[]]> {
+    const named = await this.namedClients(flags, transferTimeoutMs);
+    if (flags.node !== undefined) return named;
+    const nodes = (await readState(dirOf(flags)))?.nodes ?? [];
+    const able = nodes.filter(
+      (node) => node.roles.includes('dfs') && isAlive(node) && lookUp(node.pid)?.paused !== true,
+    );
+    const clients = await Promise.all(able.map(({ id }) => this.client({ ...flags, node: id }, transferTimeoutMs)));
+    const [head = named[0], ...rest] = clients;
+    return [head, ...rest];
+  }
+
+  /** Sends a read request to the nodes until one responds. Names are replaced as in `storedName`. */
+  override async request<Args extends Fields, Flags extends Fields, Answer extends object>(
+    route: Route<never, Args, Flags, Answer>,
+    input: Given<Args, Flags>,
+    flags: GlobalFlags,
+  ): Promise<Answer> {
+    const { name, prefix = '', local }: { name?: string; prefix?: string; local?: boolean } = input;
+    this.sayIfLocal(local);
+    const stored = name === undefined ? input : { ...input, name: await this.storedName(flags, name, local) };
+    const ask = (given: Given<Args, Flags>) => this.ask(flags, (client) => client.ask(route, given));
+    let answer = await ask(stored);
+    for (const form of lookAlikes(prefix)) if (hasNoFiles(answer)) answer = await ask({ ...stored, prefix: form });
+    return answer;
+  }
+
+  /** Lets all file servers read their replicas. The result says which of them do, given the state of the store. */
+  async check(flags: GlobalFlags, waits: boolean) {
+    const input = { everywhere: true, ...(waits && { check: randomUUID() }) };
+    const ask = () => this.ask(flags, (client) => client.ask(dfsApi.checkAll, input));
+    let begun = await ask();
+    for (let count = 0; (begun.checked?.length ?? Infinity) < (begun.checking?.length ?? 0); count++) {
+      if (count === patientCount) this.say('The nodes read their replicas. After Ctrl-C, they continue.');
+      await pause(count < patientCount ? checkPollMs : 10 * checkPollMs);
+      begun = await ask();
+    }
+    const { checking, notAsked, checked } = begun;
+    if (checked !== undefined) await this.untilCopied(flags, { isDamaged: checked.some(({ damaged }) => damaged > 0) });
+    if (checking !== undefined && notAsked !== undefined)
+      return () => ({ checking, notAsked, ...(checked && { checked }) });
+    // A node of 0.1.0 checks only itself.
+    const clients = await this.clients(flags);
+    const more =
+      clients.length === 1 ? [] : await Promise.allSettled(clients.map((one) => one.ask(dfsApi.checkAll, {})));
+    const asked = new Set([begun.node, ...more.flatMap((one) => (one.status === 'fulfilled' ? [one.value.node] : []))]);
+    return ({ servers }: RepairDocument) => ({
+      checking: [...asked],
+      notAsked: servers
+        .filter(({ node }) => !asked.has(node))
+        .map(({ node, up }) => ({ node, problem: up ? ('older' as const) : ('down' as const) })),
+    });
+  }
+
+  /** Waits while replicas are replaced. Some can never be, so it also ends when nothing has happened for a while. */
+  async untilCopied(flags: GlobalFlags, { isDamaged = false, stillMax = patientCount, onStatus }: CopyWait) {
+    for (let [before, stillCount] = ['', 0]; ; await pause(checkPollMs)) {
+      const status = await this.request(dfsApi.repair, {}, flags);
+      const { idle, copying, copiesDone, underReplicated, rotReported } = status;
+      const now = [idle, copiesDone, underReplicated, rotReported].join(' ');
+      stillCount = copying === 0 && now === before ? stillCount + 1 : 0;
+      before = now;
+      if ((idle && !isDamaged) || stillCount >= stillMax) return status;
+      onStatus?.(status);
+    }
+  }
+
+  /** Tells people that a response comes from a single node. With --json, it has `local`. */
+  sayIfLocal(isLocal: boolean | undefined): void {
+    if (isLocal) this.say("Read from one node's own replica: the last changes may be missing.");
+  }
+
+  /** Asks the nodes until one responds. @param isRepeatable false for a request that changes something */
+  async ask<Document extends object>(
+    flags: GlobalFlags,
+    question: (client: NodeClient) => Promise<Document>,
+    isRepeatable = true,
+  ): Promise<Document> {
+    const group = new GroupClient(await this.clients(flags));
+    return group.ask(question, { isRepeatable, timeoutMs: flags.timeout ?? transferTimeoutMs });
+  }
+
+  /**
+   * The name of a file in the store: as typed, or if there is no such file, with its accents in the other form, which
+   * looks the same. An unknown name is not changed.
+   * @throws GrpError DFS_NAME_INVALID
+   */
+  async storedName(flags: GlobalFlags, typed: string, local?: boolean): Promise<string> {
+    const name = await checkName(typed);
+    const others = lookAlikes(name);
+    if (others.length === 0) return name;
+    for (const form of [name, ...others]) {
+      const question = { name: form, limit: 1, local };
+      const found = await this.ask(flags, (client) => client.ask(dfsApi.versions, question)).catch((cause: unknown) => {
+        if (cause instanceof GrpError && cause.kind === 'not-found') return undefined;
+        throw cause;
+      });
+      if (found === undefined) continue;
+      if (form !== name) this.say(`The store has ${sanitizeText(form)} with its accents in another form: it is taken.`);
+      return form;
+    }
+    return name;
+  }
+}
+
+function hasNoFiles(answer: { readonly files?: readonly unknown[] }): boolean {
+  return answer.files?.length === 0;
+}
+
+const DfsBackup = command(DfsCommand, {
+  summary: 'Back up all files of a running file store',
+  description: `Contains everything that was acknowledged before the command started. People can continue to work. If a version is deleted meanwhile, the backup has the newest one.
+To check the backup: grp dfs restore FILE --check
+Exit code 1: some files could not be read. The command lists them; all others are in the backup.`,
+  examples: {
+    'Into a file': 'grp dfs backup files.backup',
+    'To another host': 'grp dfs backup - | ssh backup "cat > files.backup"',
+  },
+  args: { file: argument('file to write, or - for stdout') },
+  async run({ args, flags }) {
+    if (args.file === '-' && this.jsonEnabled()) throw cliError('DFS_STDOUT_TAKEN');
+    const { saveFiles } = await import('../backup/save.ts');
+    const { kind: _kind, path, ...report } = await saveFiles(this, await this.clients(flags), args.file);
+    if (report.missing.length > 0) process.exitCode = 1;
+    const text = [
+      `${path}: ${plural(report.files, 'file')}, ${bytesText(report.bytes)}, complete and checked.`,
+      ...report.missing.map(({ name, problem }) => `MISSING ${sanitizeText(name, { lengthMax: 1_100 })}: ${problem}`),
+    ].join('\n');
+    if (args.file !== '-') return this.show(document('grp.dfs.backup/1', { path, ...report }), () => text);
+    this.say(text);
+    return undefined;
+  },
+});
+
+const DfsExport = command(DfsCommand, {
+  summary: 'Save all readable files into a directory, and list the others',
+  description: `Saves the newest version of each file. Works without a majority: the names then come from one node, and the latest changes may be missing. Use --node to try several nodes, and keep the best result.
+Exit code 1: some files are missing.`,
+  examples: {
+    Everything: 'grp dfs export rescued',
+    'Only a directory, from another node, as JSON':
+      'grp dfs export rescued --prefix reports/ --node http://10.0.0.1:7953 --json',
+  },
+  args: { dir: argument('directory to write to; created if it does not exist') },
+  flags: { prefix: text('only files whose names start with this', 'PREFIX') },
+  async run({ args, flags }) {
+    const { dir } = args;
+    const { exportFiles } = await import('./backup.ts');
+    const clients = await this.clients(flags);
+    const leftover = () =>
+      ['some files are not written', `Those in ${dir} are whole. Export again for the rest.`] as const;
+    const { result: report } = await transfer(this, { label: dir, leftover }, ({ signal, progress }) =>
+      exportFiles({ clients, dir, prefix: flags.prefix ?? '', signal, onBytes: (bytes) => progress.add(bytes) }),
+    );
+    this.sayIfLocal(report.local);
+    if (report.missing.length > 0) process.exitCode = 1;
+    return this.show(document('grp.dfs.export/1', { dir, ...report }), () => reportText(dir, report));
+  },
+});
+
+function reportText(dir: string, { files, bytes, missing, renamed }: ExportReport): string {
+  const shown = (name: string): string => sanitizeText(name, { lengthMax: 1_100 });
+  return [
+    `${dir}: ${plural(files, 'file')}, ${bytesText(bytes)}.`,
+    ...renamed.map(({ name, path }) => `${shown(name)} is not a valid path on all systems: written as ${path}`),
+    missing.length === 0 ? 'Nothing is missing.' : `MISSING: ${missing.length} files.`,
+    ...missing.map(({ name, version, problem }) => `  ${shown(name)} (version ${version}): ${shown(problem)}`),
+  ].join('\n');
+}
+
+const DfsGet = command(DfsCommand, {
+  summary: 'Save a file from the store',
+  description: `Gets the newest acknowledged version, or the one in --version. DST is replaced only when the content is complete and its SHA-256 is right. It keeps its permissions and its owner.
+To save all files of a directory: grp dfs export DIR --prefix logs/`,
+  examples: {
+    'The newest version': 'grp dfs get reports/2026/report.pdf report.pdf',
+    'An older one': 'grp dfs get config.json old.json --version 42',
+    'The first kilobyte': 'grp dfs get logs/a.txt head.txt --range 0-1023 --json',
+  },
+  args: { name: argument('name in the store'), dst: argument('file or directory to write, or - for stdout') },
+  flags: {
+    ...flagsOf(fileQuery.get),
+    range: text('only these bytes: 0-99, 100-, or -100 for the last hundred', 'FROM-TO'),
+  },
+  async run({ args, flags }) {
+    this.sayIfLocal(flags.local);
+    const name = await this.storedName(flags, args.name, flags.local);
+    const range = flags.range === undefined ? undefined : parseRange(flags.range);
+    const clients = await this.clients(flags);
+    const common = { clients, name, version: flags.version, local: flags.local, range, freesPieces: true };
+    if (args.dst === '-') {
+      if (this.jsonEnabled()) throw cliError('DFS_STDOUT_TAKEN');
+      await fetchFile({ ...common, onFound: () => {}, write: writeToStdout });
+      return undefined;
+    }
+    const leftover = () => ['nothing was saved', 'What was there before is unchanged. Get it again.'] as const;
+    const { result, path } = await transfer(
+      this,
+      { label: name, open: () => openTarget(args.dst, name), leftover },
+      ({ signal, progress, write }) =>
+        fetchFile({
+          ...common,
+          signal,
+          write,
+          onFound: (file) => {
+            progress.total = file.bytes;
+          },
+        }),
+    );
+    const { version, bytes, sha256 } = result;
+    const isLocal = flags.local && { local: true };
+    const saved = document('grp.dfs.get/1', { name, version, bytes, sha256, path, ...isLocal });
+    return this.show(saved, () => `${path}: version ${version}, ${bytesText(bytes)}`);
+  },
+});
+
+/** One response of a node lists no more. */
+const versionsMax = 1_000;
+
+const DfsGetVersions = command(DfsCommand, {
+  summary: 'Save the newest versions of a file into a directory',
+  description: `Each version becomes a file such as 2-v17-report.pdf: the 2nd of the versions that the store keeps, which has the number 17.
+If the store keeps fewer than N versions, the command saves all of them. It keeps 5, unless "dfs put --keep" says otherwise.`,
+  examples: {
+    'The last three': 'grp dfs get-versions reports/2026/report.pdf 3 old',
+    'For a program': 'grp dfs get-versions config.json 5 old --json',
+  },
+  args: {
+    name: argument('name in the store'),
+    n: argument(`how many versions: 1 to ${versionsMax}`),
+    folder: argument('directory to write to; created if it does not exist'),
+  },
+  flags: flagsOf({ local: fileQuery.get.local }),
+  async run({ args, flags }) {
+    const { folder } = args;
+    const { local } = flags;
+    const count = parseWhole(args.n, 1, versionsMax);
+    const { name, versions } = await this.request(dfsApi.versions, { name: args.name, local }, flags);
+    const kept = versions.filter(({ deleted }) => deleted !== true);
+    const clients = await this.clients(flags);
+    await makeFolder(folder, { isPlain: true }).catch((cause: unknown) => {
+      throw cliError('DFS_TARGET_UNWRITABLE', { context: { file: folder, problem: problemOf(cause) }, cause });
+    });
+    const leftover = () => ['some versions are not saved', `Those in ${folder} are whole. Get them again.`] as const;
+    const saved: { order: number; version: number; bytes: number; sha256: string; path: string }[] = [];
+    // The oldest one first, because a put deletes it first. Nodes of older releases do not say the order.
+    for (const [index, { version, order = kept.length - index }] of [...kept.slice(0, count).entries()].toReversed()) {
+      const file = `${order}-v${version}-${posix.basename(name)}`;
+      const { result, path } = await transfer(
+        this,
+        { label: file, open: () => openTarget(join(folder, file), name, { isNameGiven: false }), leftover },
+        ({ signal, progress, write }) =>
+          fetchFile({
+            clients,
+            name,
+            version,
+            local,
+            signal,
+            write,
+            freesPieces: true,
+            onFound: ({ bytes }) => {
+              progress.total = bytes;
+            },
+          }),
+      );
+      saved.push({ order, ...result, path });
+    }
+    const lines = saved.map(
+      ({ order, version, bytes, path }) =>
+        `${sanitizeText(path, { lengthMax: 4_096 })}: ${ordinal(order)} version (number ${version}), ${bytesText(bytes)}`,
+    );
+    if (saved.length < count) lines.push(`The store keeps only ${plural(saved.length, 'version')} of this file.`);
+    const answer = document('grp.dfs.get-versions/1', { name, folder, versions: saved, ...(local && { local }) });
+    return this.show(answer, () => lines.join('\n'));
+  },
+});
+
+const DfsPut = command(DfsCommand, {
+  summary: 'Store a file on several nodes',
+  description:
+    'Creates a new version. Returns when a majority of the replicas is on disk. If the command is interrupted, nothing is stored.',
+  examples: {
+    'A file': 'grp dfs put report.pdf reports/2026/report.pdf',
+    'Into a directory, under its own name': 'grp dfs put report.pdf reports/2026/',
+    'From a pipe': 'grp dfs put - backups/home.tar',
+    'Only if nobody has changed it since version 42': 'grp dfs put config.json config.json --if-version 42 --json',
+  },
+  args: {
+    src: argument('file to read, or - for stdin'),
+    name: argument('name in the store: up to 1,024 bytes, such as logs/a.txt; or a directory, such as logs/'),
+  },
+  flags: flagsOf(fileQuery.put),
+  async run({ args, flags }) {
+    const name = await this.storedName(flags, await nameOfPut(args.src, args.name));
+    const clients = await this.clients(flags);
+    const source = await openSource(args.src);
+    let isSent = false;
+    const leftover = () =>
+      isSent
+        ? ([
+            'all bytes were sent, and the store had not responded',
+            `See whether it is there: ${invocation()} dfs stat ${shellWord(name)}`,
+          ] as const)
+        : (['nothing was put', 'Nothing of it is visible. Put it again.'] as const);
+    const { result: put } = await transfer(
+      this,
+      { label: name, total: source.bytes, leftover },
+      ({ signal, progress }) =>
+        sendFile({
+          clients,
+          name,
+          source,
+          signal,
+          ifVersion: flags['if-version'],
+          ifAbsent: flags['if-absent'],
+          replicas: flags.replicas,
+          keep: flags.keep,
+          onBytes: (bytes) => progress.add(bytes),
+          onRestart: () => progress.restart(),
+          onSent: () => (isSent = true),
+        }),
+    ).finally(() => source.close());
+    // The file is stored, so it is no error if its order cannot be found.
+    const listing = this.jsonEnabled()
+      ? undefined
+      : clients[0].ask(dfsApi.versions, { name, limit: 1 }, { timeoutMs: orderTimeoutMs });
+    const [newest] = (await listing?.catch(() => undefined))?.versions ?? [];
+    return this.show(put, () => putText(put, newest?.version === put.version ? newest.order : undefined));
+  },
+});
+
+const orderTimeoutMs = 1_000;
+
+/** The new version, for people. */
+function putText({ name, version, bytes, sha256, replicas }: PutDocument, order: number | undefined): string {
+  const place =
+    order === undefined ? '' : `\nIt is the ${ordinal(order)} of the versions that the store keeps of this file.`;
+  const where = replicas.length === 0 ? '' : `, on ${replicas.join(', ')}`;
+  return `${sanitizeText(name)}: version ${version}, ${bytesText(bytes)}${sanitizeText(where)}\nsha256 ${sanitizeText(sha256)}${place}`;
+}
+
+const DfsRestore = command(DfsCommand, {
+  summary: 'Restore a backup into a running file store, or check it',
+  description: `Start a new store first: grp node start --role dfs …
+Every version is stored again, with its time and a new number. S3 clients see the same version ids and ETags as before. Other files of the store do not change. If the command is interrupted, repeat it: it continues.
+Exit code 1: the store has another file with the same name, or the backup lacks files. The command lists them.`,
+  examples: {
+    'Check the backup': 'grp dfs restore files.backup --check',
+    'Through a node on another host': 'grp dfs restore files.backup --node http://10.0.0.1:7953',
+  },
+  args: { file: argument('a file that "dfs backup" wrote') },
+  flags: { check: toggle('only check the file') },
+  async run({ args, flags }) {
+    const { file } = args;
+    const { checkStoreBackup, restoreStore } = await import('./backup.ts');
+    const leftover = () => ['some files are not restored', 'Run the same command again: it continues.'] as const;
+    if (flags.check) {
+      const { result } = await transfer(this, { label: file, leftover }, ({ progress }) =>
+        checkStoreBackup(file, (count) => progress.add(count)),
+      );
+      const { files, versions, bytes, at, missing } = result;
+      return this.show(
+        document('grp.dfs.backup-check/1', { file, files, versions, bytes, at, missing }),
+        () =>
+          `${file} is whole: ${plural(files, 'file')} in ${plural(versions, 'version')}, ${bytesText(bytes)}, taken at ${at}.`,
+      );
+    }
+    const clients = await this.clients(flags);
+    const { result: report } = await transfer(this, { label: file, leftover }, ({ signal, progress }) =>
+      restoreStore({
+        path: file,
+        clients,
+        signal,
+        onBytes: (bytes) => progress.add(bytes),
+        onHead: ({ bytes }) => (progress.total = bytes),
+      }),
+    );
+    const { put, present, conflicts, missing } = report;
+    if (conflicts.length + missing.length > 0) process.exitCode = 1;
+    const shown = (name: string): string => sanitizeText(name, { lengthMax: 1_100 });
+    return this.show(document('grp.dfs.restore/1', { file, ...report }), () =>
+      [
+        `${plural(put, 'version')} restored${present === 0 ? '' : `, ${present} were there already`}.`,
+        ...conflicts.map((name) => `UNCHANGED ${shown(name)}: the store has other versions of it, or has removed it.`),
+        ...(conflicts.length === 0 ? [] : [conflictHint()]),
+        ...missing.map(({ name }) => `MISSING ${shown(name)}: it was lost before the backup.`),
+      ].join('\n'),
+    );
+  },
+});
+
+function conflictHint(): string {
+  const grp = `${invocation()} dfs`;
+  return `To undo a removal or a put, use "${grp} versions NAME" and "${grp} restore-version NAME VERSION". To take the file from the backup, run "${grp} rm --erase NAME", which deletes its versions in the store, and restore again.`;
+}
+
+function removeCommand(verb: string, summary: string) {
+  return command(DfsCommand, {
+    summary,
+    hidden: verb === 'delete',
+    description:
+      'For an hour (default), you can read older versions with --version, and undo this with "dfs restore-version". Then they are deleted.',
+    examples: {
+      'A file': `grp dfs ${verb} reports/2026/report.pdf`,
+      'Only if nobody has changed it since version 42': `grp dfs ${verb} config.json --if-version 42 --json`,
+    },
+    args: { name: argument('name in the store') },
+    flags: flagsOf(fileQuery.delete),
+    async run({ args, flags }) {
+      const query = { 'if-version': flags['if-version'], erase: flags.erase || undefined };
+      const path = filePath(await this.storedName(flags, args.name), query);
+      const remove = (client: NodeClient) => client.delete<{ readonly name: string; readonly version: number }>(path);
+      const removed = await this.ask(flags, remove, false);
+      return this.show(removed, () =>
+        query.erase ? 'Erased, with all its versions.' : `Removed, as version ${removed.version}.`,
+      );
+    },
+  });
+}
+
+const DfsRestoreVersion = command(DfsCommand, {
+  summary: 'Make an earlier version of a file the newest one',
+  description: `Stores its content as a new version. This also brings back a removed file, while the store keeps its versions.
+To list them: grp dfs versions NAME`,
+  examples: {
+    'Back to version 42': 'grp dfs restore-version config.json 42',
+    'For a program': 'grp dfs restore-version config.json 42 --json',
+  },
+  args: { name: argument('name in the store'), version: argument('its number from "dfs versions"') },
+  async run({ args, flags }) {
+    const version = parseWhole(args.version, 1, Number.MAX_SAFE_INTEGER);
+    const name = await this.storedName(flags, args.name);
+    const put = await this.ask(flags, (client) => client.ask(dfsApi.restoreVersion, { name, version }), false);
+    return this.show(put, () => `Version ${version} is the newest one again, as version ${put.version}.`);
+  },
+});
+
+const progressMs = 1_000;
+
+const DfsSetrep = command(DfsCommand, {
+  summary: 'Raise the replication factor of stored files',
+  description: `Changes all versions of the files and S3 objects whose names start with PREFIX, and waits for their new replicas. If the command is interrupted, repeat it. New files follow --dfs-replicas of the nodes.
+At the first use, all file servers must run, and afterwards release 0.2.0 cannot open their data.
+Exit code 1: replicas are still missing, and the store makes no progress or has too few running servers.`,
+  examples: {
+    'After a single server has grown to three': 'grp dfs setrep 3',
+    'Fewer replicas for one directory': 'grp dfs setrep 2 logs/ --lower --json',
+  },
+  args: {
+    replicas: argument('replication factor: 1 to 16'),
+    prefix: optionalArgument('what the names begin with (default: all files)'),
+  },
+  flags: {
+    lower: toggle('also change versions with a higher factor, and delete their surplus replicas'),
+    'no-wait': toggle('do not wait for the new replicas'),
+  },
+  async run({ args, flags }) {
+    const { prefix = '' } = args;
+    const replicas = parseWhole(args.replicas, 1, 16);
+    let toldAt = performance.now();
+    const tell = (line: string): void => {
+      if (performance.now() - toldAt < progressMs) return;
+      toldAt = performance.now();
+      this.say(line);
+    };
+    const counts = { found: 0, changed: 0, higher: 0 };
+    for (const form of [prefix, ...lookAlikes(prefix)])
+      for (let place: object | undefined = {}; place !== undefined;) {
+        const input: { replicas: number; prefix: string; lower: boolean } = {
+          replicas,
+          prefix: form,
+          lower: flags.lower,
+          ...place,
+        };
+        const page = await this.ask(flags, (client) => client.ask(dfsApi.setrep, input));
+        for (const count of ['found', 'changed', 'higher'] as const) counts[count] += page[count];
+        place = page.next;
+        tell(`${plural(counts.changed, 'version')} changed so far.`);
+      }
+    const { found, changed, higher } = counts;
+    if (found === 0 && prefix !== '')
+      throw (await import('@grp/dfs')).dfsError('DFS_NOT_FOUND', {
+        context: { name: `${prefix}…` },
+        hint: `No name begins with this prefix. To list the files: ${invocation()} dfs ls`,
+      });
+    const onStatus = ({ underReplicated }: RepairDocument): void =>
+      tell(`Replicas are missing for ${plural(underReplicated, 'version')}.`);
+    const end = flags['no-wait'] ? undefined : await this.untilCopied(flags, { stillMax: 5 * patientCount, onStatus });
+    // The repair counts only the replicas that the running servers could store.
+    const running = end?.servers.filter(({ up }) => up).length ?? replicas;
+    const isShort = running < replicas && found > 0;
+    const underReplicated = isShort ? found : end?.underReplicated;
+    if (underReplicated) process.exitCode = 1;
+    const answer = document('grp.dfs.setrep/1', { replicas, prefix, ...counts, ...defined({ underReplicated }) });
+    const status = `${invocation()} dfs repair --status`;
+    const why = isShort
+      ? `The store has only ${plural(running, 'running file server')}, and makes them when more run.`
+      : `See why: ${status}`;
+    return this.show(answer, () =>
+      [
+        changed === 0
+          ? `No version needs a change.`
+          : `Set the replication factor of ${plural(changed, 'version')} to ${replicas}.`,
+        higher > 0 && `Left ${plural(higher, 'version')} at a higher factor. To change that, add --lower.`,
+        underReplicated === undefined && `The store makes the replicas now. To watch it: ${status}`,
+        underReplicated === 0 && changed > 0 && 'All replicas are stored.',
+        underReplicated && `Replicas are still missing for ${plural(underReplicated, 'version')}. ${why}`,
+      ]
+        .filter(Boolean)
+        .join('\n'),
+    );
+  },
+});
+
+const watchMsDefault = 500;
+
+const jsonBytesMax = 8_388_608;
+
+export const dfsCommands = {
+  ...routeCommands(dfsApi, DfsCommand),
+  ...routeCommands(s3Api),
+  'dfs:backup': DfsBackup,
+  'dfs:export': DfsExport,
+  'dfs:get': DfsGet,
+  'dfs:get-versions': DfsGetVersions,
+  'dfs:put': DfsPut,
+  'dfs:restore': DfsRestore,
+  'dfs:restore-version': DfsRestoreVersion,
+  'dfs:setrep': DfsSetrep,
+  'dfs:rm': removeCommand('rm', 'Remove a file from the store'),
+  'dfs:delete': removeCommand('delete', 'The same as "dfs rm"'),
+  'dfs:repair': command(DfsCommand, {
+    summary: 'Check all stored files, or show the state of the repair',
+    description: `The nodes read every replica and replace corrupt and missing ones. They also do this by themselves, when a node fails and in regular checks.
+The command waits for the end. It shows what each node has found, and names those that it could not ask. If the content of a file is gone, the exit code is 1.
+With --status, the command only shows the state. Idle means that there is nothing to copy or delete. If too few file servers run, a version can still lack replicas: "grp dfs stat" shows them.`,
+    examples: {
+      'Show the state': 'grp dfs repair --status',
+      'Watch the state': 'grp dfs repair --status --watch --json',
+      'Check everything now': 'grp dfs repair',
+    },
+    flags: {
+      status: toggle('only show'),
+      'no-wait': toggle('only begin the check'),
+      watch: toggle('update the output until Ctrl-C'),
+      interval: duration('how often --watch updates (default: 500ms)'),
+    },
+    async run({ flags }) {
+      const { terminal } = this;
+      const waits = !flags.status && !flags['no-wait'] && !flags.watch;
+      const reach = flags.status ? undefined : await this.check(flags, waits);
+      const fetch = async () => {
+        const status = await this.request(dfsApi.repair, {}, flags);
+        if (waits && status.gone !== undefined) process.exitCode = 1;
+        return { ...status, ...reach?.(status) };
+      };
+      const draw = (status: RepairDocument): string => repairText(status, terminal);
+      return this.showLive(flags, {
+        fetch,
+        draw,
+        intervalMs: flags.interval ?? watchMsDefault,
+        write: (status) => (this.jsonEnabled() ? this.emit(status) : this.print(draw(status))),
+        key: ({ servers, ...status }) => JSON.stringify([status, servers.map(({ node, up }) => [node, up])]),
+      });
+    },
+  }),
+  'dfs:cat': command(DfsCommand, {
+    summary: 'Print a file from the store',
+    description: `If the content is corrupt, the exit code says so, but the output may already be in use. "dfs get" avoids this.
+With --json, prints one document with text, or base64 if the content is not UTF-8.`,
+    examples: {
+      'A file': 'grp dfs cat logs/a.txt',
+      'Its last kilobyte': 'grp dfs cat logs/a.txt --range -1024',
+      'For a program': 'grp dfs cat config.json --json',
+    },
+    args: { name: argument('name in the store') },
+    flags: {
+      ...flagsOf(fileQuery.get),
+      range: text('only these bytes: 0-99, 100-, or -100 for the last hundred', 'FROM-TO'),
+    },
+    async run({ args, flags }) {
+      this.sayIfLocal(flags.local);
+      const name = await this.storedName(flags, args.name, flags.local);
+      const isJson = this.jsonEnabled();
+      const parts: Buffer[] = [];
+      const { version, sha256, bytes } = await fetchFile({
+        clients: await this.clients(flags),
+        name,
+        version: flags.version,
+        local: flags.local,
+        range: flags.range === undefined ? undefined : parseRange(flags.range),
+        onFound: (found) => {
+          if (isJson && found.bytes > jsonBytesMax)
+            throw cliError('DFS_JSON_TOO_LONG', { context: { max: jsonBytesMax, bytes: found.bytes } });
+        },
+        write: isJson ? async (piece) => void parts.push(piece) : writeToStdout,
+        freesPieces: !isJson,
+      });
+      if (!isJson) return undefined;
+      return document('grp.dfs.cat/1', { name, version, bytes, sha256, ...contentOf(Buffer.concat(parts)) });
+    },
+  }),
+};
+
+function contentOf(bytes: Buffer): { readonly text: string } | { readonly base64: string } {
+  const text = fromUtf8(bytes);
+  return text === undefined ? { base64: bytes.toString('base64') } : { text };
+}

@@ -1,0 +1,329 @@
+import { readFile, open, rm, stat, statfs } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isIPv6 } from 'node:net';
+import { randomUUID } from 'node:crypto';
+import { dirname, join, resolve } from 'node:path';
+import { GrpError, parseAddress, sanitizeText } from '@grp/core';
+import type { ClusterOverview } from '@grp/node/api';
+import { withTokenFile } from '../../client/failure.ts';
+import type { NodeStatusDocument } from '../../client/http-client.ts';
+import { ok, problem, warning, type Finding } from './finding.ts';
+import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
+import { list, text } from '../../frame/flags.ts';
+import { document, hanging, tableWidth } from '../../frame/output.ts';
+
+const filesWanted = 4_096;
+const clockSampleMs = 200;
+
+/** Checks the version of Node.js. The packages need 20.19, or 22.12 or later. */
+export function checkRuntime(version: string): Finding {
+  const [major = 0, minor = 0] = version.split('.').map(Number);
+  const text = `Node.js ${version} on ${process.platform}-${process.arch}`;
+  if (major > 22 || (major === 22 && minor >= 12) || (major === 20 && minor >= 19)) return ok('node', text);
+  return problem(
+    'node',
+    `${text}: grp needs 20.19, or 22.12 or later.`,
+    'Install Node.js 24. In a clone of the repository, "npm run grp --" installs it by itself.',
+  );
+}
+
+/** Checks how many files and sockets a process may open. */
+export async function checkFileLimit(readLimits = () => readFile('/proc/self/limits', 'utf8')): Promise<Finding> {
+  const limits = await readLimits().catch(() => '');
+  const match = /^Max open files\s+(\d+|unlimited)/m.exec(limits);
+  if (match === null) return ok('files', 'This system does not tell the limit of open files.');
+  const limit = match[1] === 'unlimited' ? Number.POSITIVE_INFINITY : Number(match[1]);
+  if (limit >= filesWanted) return ok('files', `${match[1]} open files are allowed.`);
+  return warning(
+    'files',
+    `Only ${limit} open files are allowed, which is too few for many connections.`,
+    `Run: ulimit -n ${filesWanted} (in a systemd unit: LimitNOFILE=${filesWanted}; for a container: --ulimit nofile=${filesWanted})`,
+  );
+}
+
+/** Checks the clock, which certificates, sessions and logs depend on. */
+async function checkClock(): Promise<Finding> {
+  const wall = Date.now();
+  const steady = performance.now();
+  const fix = 'Synchronize the clock (for a container, on its host): timedatectl set-ntp true';
+  if (wall < Date.UTC(2026, 0, 1) || wall > Date.UTC(2100, 0, 1)) {
+    return problem('clock', `The clock says ${new Date(wall).toISOString()}.`, fix);
+  }
+  // On a busy machine, time passes between the two readings. So the smallest of several differences is used.
+  let driftMs = Infinity;
+  for (let count = 0; count < 3 && driftMs > 20; count++) {
+    await sleep(clockSampleMs);
+    driftMs = Math.min(driftMs, Math.abs(Date.now() - wall - (performance.now() - steady)));
+  }
+  if (driftMs <= 20) return ok('clock', `The clock says ${new Date(wall).toISOString()} and does not jump.`);
+  return warning('clock', `The clock jumped by ${Math.round(driftMs)} ms within ${clockSampleMs} ms.`, fix);
+}
+
+const writes = 20;
+const writeBytes = 4_096;
+const slowMs = 20;
+const freeBytesWanted = 1_073_741_824;
+
+/**
+ * Measures how long an fsync takes on the disk of a directory. Every confirmed write of raft, chat and dfs waits for one.
+ */
+export async function checkDisk(given: string | undefined): Promise<readonly Finding[]> {
+  const wanted = resolve(given ?? '.');
+  const folder = await existing(wanted);
+  const file = join(folder, `.grp-doctor-${process.pid}-${randomUUID().slice(0, 8)}`);
+  try {
+    const tookMs = await timeWrites(file);
+    const median = tookMs.toSorted((a, b) => a - b)[writes >> 1] as number;
+    const text = `A write to ${folder} is durable after ${median.toFixed(1)} ms (fsync latency, median of ${writes}).`;
+    const speed =
+      median <= slowMs
+        ? ok('disk', text)
+        : warning('disk', text, 'Every acknowledged write takes at least this long. Use --data-dir on a local SSD.');
+    const missing =
+      folder === wanted
+        ? []
+        : [ok('data-dir', `${wanted} does not exist yet: a node that is started with it makes it.`)];
+    return [...missing, speed, await freeSpace(folder)];
+  } catch (cause) {
+    const { code, message } = cause as NodeJS.ErrnoException;
+    // Not every node stores data, and no directory was named.
+    if (given === undefined)
+      return [ok('disk', `${folder} is not writable (${code ?? message}). To check a disk, use --data-dir.`)];
+    return [
+      problem(
+        'disk',
+        folder === wanted
+          ? `${folder} cannot be written (${code ?? message}).`
+          : `${wanted} does not exist and cannot be created: ${folder} is not writable (${code ?? message}).`,
+        'Use --data-dir with a directory in which this user can write, on a disk with free space.',
+      ),
+    ];
+  } finally {
+    await rm(file, { force: true }).catch(() => {});
+  }
+}
+
+/** The directory itself, or the nearest one above it that exists. */
+async function existing(folder: string): Promise<string> {
+  const found = await stat(folder).catch((cause: NodeJS.ErrnoException) => cause);
+  const isMissing = 'code' in found && found.code === 'ENOENT';
+  return isMissing && dirname(folder) !== folder ? existing(dirname(folder)) : folder;
+}
+
+async function timeWrites(file: string): Promise<readonly number[]> {
+  const handle = await open(file, 'wx', 0o600);
+  try {
+    const bytes = Buffer.alloc(writeBytes, 1);
+    const tookMs: number[] = [];
+    for (let count = 0; count < writes; count++) {
+      const startedAt = performance.now();
+      await handle.write(bytes, 0, writeBytes, count * writeBytes);
+      await handle.datasync();
+      tookMs.push(performance.now() - startedAt);
+    }
+    return tookMs;
+  } finally {
+    await handle.close();
+  }
+}
+
+async function freeSpace(folder: string): Promise<Finding> {
+  const { bavail, bsize } = await statfs(folder);
+  const free = bavail * bsize;
+  const text = `${(free / 1e9).toFixed(1)} GB are free below ${folder}.`;
+  if (free >= freeBytesWanted) return ok('disk-space', text);
+  return warning('disk-space', text, 'Free some space: a server with a full disk accepts no writes.');
+}
+
+/** Checks a key file: its permissions, and the length and quality of its keys. */
+export async function checkKeyFile(file: string): Promise<Finding> {
+  try {
+    // Uses the same function as a node, so the result is the same.
+    const { readKeyFile } = await import('@grp/node');
+    const keys = await readKeyFile(file);
+    const short = keys.find((key) => key.length < 32);
+    const fix = '(umask 077; head -c 32 /dev/urandom | base64 > new.key), then rotate with: grp swim keys';
+    if (keys.some((key) => looksMade(key))) {
+      return problem('key', `A key in ${file} does not look random: it can be guessed.`, `Make one: ${fix}`);
+    }
+    if (short !== undefined)
+      return warning('key', `A key in ${file} has ${short.length} bytes; 32 are better.`, `Make one: ${fix}`);
+    return ok(
+      'key',
+      `${file} holds ${keys.length === 1 ? 'a key' : `${keys.length} keys`} of 32 bytes, readable by its owner only.`,
+    );
+  } catch (cause) {
+    if (!(cause instanceof GrpError)) throw cause;
+    return problem('key', cause.message, cause.hint ?? 'Make a new key file.');
+  }
+}
+
+/** Whether a key is probably not random: it has few different bytes, is printable text, or counts up. */
+function looksMade(key: Uint8Array): boolean {
+  const different = new Set(key).size;
+  const printable = key.every((byte) => byte >= 0x20 && byte < 0x7f);
+  const counting = key.every((byte, index) => index === 0 || byte === (((key[index - 1] as number) + 1) & 0xff));
+  return different < key.length / 3 || printable || counting;
+}
+
+/** The share of failed requests that is normal, for instance while a node is down. */
+const s3FailuresMax = 0.01;
+
+interface NodeCheck {
+  /** Absent: no node has responded. */
+  readonly node?: { readonly name: string; readonly ports: readonly number[] };
+  readonly findings: readonly Finding[];
+}
+
+/** A node that was named, or that refuses the request, is worth a warning. On a host without a node, nothing is wrong. */
+function unaskedNode(cause: unknown, flags: GlobalFlags): NodeCheck {
+  if (!(cause instanceof GrpError)) throw cause;
+  if (flags.node === undefined && cause.kind !== 'denied' && cause.context['isTls'] !== true) return { findings: [] };
+  const { message, hint } = withTokenFile(cause, flags['token-file']);
+  return {
+    findings: [
+      warning('node-running', `The node and its cluster were not checked. ${message}`, hint ?? 'Check --node.'),
+    ],
+  };
+}
+
+/** Checks the node that --node names, or one with this base port on this machine. */
+async function checkNode(grp: GrpCommand, flags: GlobalFlags, port: number): Promise<NodeCheck> {
+  if (flags.node === undefined && port === 0) return { findings: [] };
+  const node = flags.node ?? `127.0.0.1:${port + 7}`;
+  const client = await grp.client({ ...flags, node }, 1_000);
+  let status: NodeStatusDocument;
+  try {
+    status = await client.get<NodeStatusDocument>('/v1/node/status');
+  } catch (cause) {
+    return unaskedNode(cause, flags);
+  }
+  const { name, ready, roles, notReady = [] } = status;
+  const runs = `The node ${name} runs${flags.node === undefined ? ' here' : ''}`;
+  const reasons = notReady.map(({ role, reason }) => `${role}: ${reason}`).join('; ') || `it is ${status.state}`;
+  const ports = Object.values(status.ports).filter((port) => port !== undefined);
+  const health = roles.includes('swim')
+    ? await client.get<{ readonly unreachedAt?: string }>('/v1/swim/health').catch(() => undefined)
+    : undefined;
+  const findings = [
+    ready
+      ? ok('node-running', `${runs} and is ready.`)
+      : warning('node-running', `${runs} and is not ready (${reasons}).`, 'Watch its cluster: grp top'),
+  ];
+  const cluster = await clusterFindings(grp, { ...flags, node });
+  if (status.s3 !== undefined) findings.push(checkS3(status.s3, ready && cluster.isServing));
+  if (health?.unreachedAt !== undefined)
+    findings.push(
+      problem(
+        'advertise',
+        `Other members cannot reach ${name} at its advertised address ${health.unreachedAt}, so they list it as down.`,
+        'Start it with --advertise and an address that the others can reach, and allow UDP and TCP to its port.',
+      ),
+    );
+  return { node: { name, ports }, findings: [...findings, ...cluster.findings] };
+}
+
+/** An open port is of no use while the node or its cluster cannot serve requests. */
+export function checkS3({ url, requests, failed }: NonNullable<NodeStatusDocument['s3']>, isServing: boolean): Finding {
+  const counts = `Since the start, ${failed} of ${requests} requests failed.`;
+  if (!isServing) return warning('s3', `Requests of S3 clients to ${url} can fail now. ${counts}`, 'See why: grp top');
+  const text = `S3 clients can use ${url}. ${counts}`;
+  const isFailing = failed > requests * s3FailuresMax;
+  return isFailing ? warning('s3', text, 'See why: grp top, and s3.failed in the log') : ok('s3', text);
+}
+
+/** The node waits for silent nodes before it judges. */
+const overviewMs = 5_000;
+
+/** What the node says about its whole cluster, as in `grp top`. Nodes without this route say nothing. */
+async function clusterFindings(
+  grp: GrpCommand,
+  flags: GlobalFlags,
+): Promise<{ readonly findings: readonly Finding[]; readonly isServing: boolean }> {
+  try {
+    const { findings: told } = await (await grp.client(flags, overviewMs)).get<ClusterOverview>('/v1/cluster/overview');
+    const findings = told.flatMap(({ level, what, why, effect, todo, commands = [] }) => {
+      const message = `${what}${why === undefined ? '' : `: ${why}`}. ${effect ?? ''}`.trim();
+      if (level === 'well') return [ok('cluster', message)];
+      // A notice without advice passes by itself.
+      if (level === 'notice' && todo === undefined) return [];
+      return [warning('cluster', message, `${todo ?? ''} ${commands.join('; ')}`.trim() || 'See more: grp top')];
+    });
+    return { findings, isServing: !told.some((one) => one.loses === 'service') };
+  } catch (cause) {
+    if (cause instanceof GrpError && cause.kind === 'not-found') return { findings: [], isServing: true };
+    const findings = [warning('cluster', 'The node does not tell the state of its cluster.', 'See more: grp top')];
+    return { findings, isServing: false };
+  }
+}
+
+export const Doctor = command(GrpCommand, {
+  summary: 'Find out why grp does not work here',
+  description: `Checks Node.js, network, ports, disk, clock, key file and open-file limit, and a node that is running here, with its cluster. For each --peer, also its name, each port of its roles, a long datagram, and its clock. Each problem comes with a solution.
+Writes and removes a small file in --data-dir, and changes nothing else. Exit code 1: something does not work.`,
+  examples: {
+    'This machine, for a node with defaults': 'grp doctor',
+    'With the address and key of a real node': 'grp doctor --bind 10.0.0.5:7946 --key-file cluster.key',
+    'Can that peer be reached?': 'grp doctor --peer 10.0.0.1:7946 --json',
+  },
+  flags: {
+    bind: text('address that the node will use (default: 127.0.0.1:7946)', 'H:P'),
+    peer: list('addresses of other nodes to check, separated by commas', 'H:P'),
+    'key-file': text('key file to check; pings to peers use it', 'FILE'),
+    label: text('label of the cluster; pings to peers use it', 'LABEL'),
+    'data-dir': text('directory on the disk to check (default: the current directory)', 'DIR'),
+  },
+  async run({ flags }) {
+    const { host, port } = parseAddress(flags.bind ?? '127.0.0.1:7946', 7_946);
+    const peers = flags.peer ?? [];
+    for (const peer of peers) parseAddress(peer, 7_946); // an invalid address is a usage error, not a finding
+    const { node, findings: ofNode } = await checkNode(this, flags, port);
+    const { checkBuffers, checkDatagrams, checkMtu, checkPorts, checkReach } = await import('./network.ts');
+    const key = await primaryKey(flags['key-file']);
+    const found = await Promise.all([
+      checkDatagrams('127.0.0.1', 'loopback'),
+      ...(host === '127.0.0.1' ? [] : [checkDatagrams(host, 'bind')]),
+      checkPorts(host, port, node),
+      checkBuffers(),
+      checkMtu(host),
+      checkDisk(flags['data-dir']),
+      checkFileLimit(),
+      checkClock(),
+      ...(flags['key-file'] === undefined ? [] : [checkKeyFile(flags['key-file'])]),
+      ...peers.map(async (peer) => {
+        const { checkPeer } = await import('./peer.ts');
+        return checkPeer(peer, flags.timeout ?? 2_000, isIPv6(host) ? 6 : 4, key, flags.label);
+      }),
+    ]);
+    const checks = [
+      checkRuntime(process.versions.node),
+      ...ofNode,
+      ...(flags.bind === undefined ? [] : checkReach(host, peers)),
+      ...found.flat(),
+    ];
+    const problems = checks.filter(({ status }) => status === 'problem').length;
+    if (problems > 0) process.exitCode = 1;
+    return this.show(document('grp.doctor.report/1', { ok: problems === 0, checks }), () => reportText(this, checks));
+  },
+});
+
+/** Undefined also for a file that cannot be used, which has its own finding. */
+async function primaryKey(file: string | undefined): Promise<Uint8Array | undefined> {
+  if (file === undefined) return undefined;
+  const { readKeyFile } = await import('@grp/node');
+  return (await readKeyFile(file).catch(() => []))[0];
+}
+
+function reportText(grp: GrpCommand, checks: readonly Finding[]): string {
+  const { green, yellow, red, dim } = grp.colours;
+  const marks = { ok: green('ok     '), warning: yellow('warning'), problem: red('problem') };
+  const width = tableWidth(process.stdout);
+  const lines = checks.flatMap(({ status, message, fix }) => [
+    hanging(`${marks[status]}  `, sanitizeText(message, { lengthMax: 2_000 }), width),
+    ...(fix === undefined ? [] : [`         ${dim('→')} ${sanitizeText(fix)}`]),
+  ]);
+  const bad = checks.filter(({ status }) => status !== 'ok').length;
+  return [...lines, '', bad === 0 ? 'No problems found.' : `${bad} of ${checks.length} checks found a problem.`].join(
+    '\n',
+  );
+}

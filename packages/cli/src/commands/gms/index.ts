@@ -1,0 +1,121 @@
+import { plural, sanitizeText } from '@grp/core';
+import { type ViewDocument, gmsApi, timeText } from '@grp/node/api';
+import { NodeClient } from '../../client/http-client.ts';
+import { killNode } from '../cluster/control.ts';
+import { requireNode, requireState } from '../cluster/state.ts';
+import { type Colours, document } from '../../frame/output.ts';
+import { command, dirOf, GrpCommand } from '../../frame/base.ts';
+import { duration, whole, argument, toggle } from '../../frame/flags.ts';
+import { GmsWorkers } from './wall/command.ts';
+
+/** A view for people: one line about the group, one per member. */
+function viewText(document: ViewDocument, colours: Colours): string {
+  const { group, delivery, self, status, waitingFor, view, delivered } = document;
+  const state = status === 'joined' ? colours.green(status) : colours.yellow(sanitizeText(status));
+  const row = `delivered ${delivered.sequence}, order ${sanitizeText(delivered.orderHash)}`;
+  const why = waitingFor === undefined ? '' : ` (${sanitizeText(waitingFor)})`;
+  const head = `group ${sanitizeText(group)} (${sanitizeText(delivery)}): ${state}${why}, ${row}`;
+  if (view === null) return `${head}\nNo view yet.`;
+  const members = view.members.map(({ id, address }) => {
+    const marks = [id === view.leader ? 'leads' : '', id === self ? 'this node' : ''].filter(Boolean).join(', ');
+    return `  ${sanitizeText(id)}  ${sanitizeText(address)}${marks === '' ? '' : `  ${colours.dim(marks)}`}`;
+  });
+  return [head, `view ${view.id}, ${plural(view.members.length, 'member')}:`, ...members].join('\n');
+}
+
+/** A delivered message for people. */
+function messageText(event: Readonly<Record<string, unknown>>, colours: Colours): string {
+  const { sequence, view, sender, payload, payloadBase64 } = event;
+  const content =
+    typeof payload === 'string'
+      ? sanitizeText(payload, { lengthMax: 4_096 })
+      : colours.dim(`base64:${String(payloadBase64)}`);
+  return `${String(sequence).padStart(8)}  ${colours.dim(`v${String(view)}`)}  ${sanitizeText(String(sender))}  ${content}`;
+}
+
+export const gmsCommands = {
+  'gms:workers': GmsWorkers,
+  'gms:view': command(GrpCommand, {
+    summary: gmsApi.view.summary,
+    description: `The first member leads. Two nodes with the same sequence and order hash have delivered the same messages in the same order.
+With --watch, the output is updated. Without a terminal or with --json, each change is one line of JSON.`,
+    examples: {
+      'According to the first local node': 'grp gms view',
+      'According to the third one, for a script': 'grp gms view --node n3 --json',
+    },
+    flags: { watch: toggle('update the output until Ctrl-C') },
+    async run({ flags }) {
+      const client = await this.client(flags);
+      const fetch = (): Promise<ViewDocument> => client.ask(gmsApi.view, {});
+      const draw = (view: ViewDocument): string => viewText(view, this.colours);
+      return this.showLive(flags, { fetch, draw, key: ({ view, status }) => JSON.stringify({ view, status }) });
+    },
+  }),
+  'gms:mcast': command(GrpCommand, {
+    summary: gmsApi.mcast.summary,
+    description: `All members deliver it in the same order. Ends when the node in --node has delivered it.
+Exit code 7: this node cannot reach a majority. Exit code 5: not delivered within --timeout (10s); it may still be.`,
+    examples: {
+      'From the first local node': 'grp gms mcast hello',
+      'A thousand of them from the second, for a script': 'grp gms mcast hello --count 1000 --node n2 --json',
+    },
+    args: { message: argument('text of the message, up to 1 MiB') },
+    flags: { count: whole('send it this many times', 1, 1_000_000) },
+    async run({ args, flags }) {
+      const began = performance.now();
+      const sent = await this.request(gmsApi.mcast, { payload: args.message, count: flags.count ?? 1 }, flags);
+      const took = timeText(performance.now() - began);
+      return this.show(sent, () =>
+        sent.count === 1
+          ? `Delivered as message ${sent.sequence} in view ${sent.view} (${took}).`
+          : `${sent.count} delivered, messages ${sent.first.sequence} to ${sent.sequence} (${took}).`,
+      );
+    },
+  }),
+  'gms:tail': command(GrpCommand, {
+    summary: 'Show the messages that a node delivers, until Ctrl-C',
+    description:
+      'Prints one line per message: sequence, view, sender, payload. With --json, one document per line. If the output is too slow, a line says how many messages are missing.',
+    examples: {
+      'What the first local node delivers': 'grp gms tail',
+      'The next ten on the third node, at most a minute': 'grp gms tail --node n3 --count 10 --duration 1m --json',
+    },
+    flags: {
+      count: whole('stop after this many messages', 1, 1_000_000_000),
+      duration: duration('stop after this time'),
+    },
+    async run({ flags }) {
+      await this.request(gmsApi.view, {}, flags); // without the role, no message would ever come
+      await this.follow(flags, ['message'], ({ sequence, view, sender, payload, payloadBase64, type, count }) => {
+        if (type === 'dropped') return this.say(`${String(count)} messages were too fast for this reader.`);
+        const content = payload === undefined ? { payloadBase64 } : { payload };
+        const line = { sequence, view, sender, ...content };
+        if (this.jsonEnabled()) this.emit({ schema: 'grp.gms.tail/1', ...line });
+        else this.print(messageText(line, this.colours));
+      });
+    },
+  }),
+  'gms:kill': command(GrpCommand, {
+    summary: 'Crash a member of the multicast group, even in the middle of a message',
+    description:
+      'With --after-sends K, the process ends instead of sending its K-th message from now. If it leads, some members then have a message that others lack, and the group must repair this. Works only with nodes of the local cluster.',
+    examples: { 'At once': 'grp gms kill n1', 'After seven more sends': 'grp gms kill n1 --after-sends 7 --json' },
+    args: { id: argument('a node of the local cluster: n1') },
+    flags: { 'after-sends': whole('crash when it sends its N-th message from now', 1, 1_000_000) },
+    async run({ args, flags }) {
+      const dir = dirOf(flags);
+      const afterSends = flags['after-sends'];
+      if (afterSends === undefined) {
+        const { id, state } = await killNode(dir, args.id);
+        return this.show(document('grp.gms.kill/1', { id, state }), () => `${id} is ${state}.`);
+      }
+      const { id, http } = requireNode(await requireState(dir), args.id);
+      const client = await NodeClient.open(http, flags.timeout ?? 5_000, flags);
+      await client.ask(gmsApi.kill, { afterSends });
+      return this.show(
+        document('grp.gms.kill/1', { id, state: 'armed', afterSends }),
+        () => `${id} will crash in place of its send number ${afterSends} from now.`,
+      );
+    },
+  }),
+};

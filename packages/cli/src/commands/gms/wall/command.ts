@@ -1,0 +1,238 @@
+import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { causeText, GrpError, sanitizeText } from '@grp/core';
+import { anySignal } from '@grp/core/compat';
+import { NodeClient } from '../../../client/http-client.ts';
+import { readRunningState } from '../../cluster/state.ts';
+import { command, dirOf, GrpCommand, type GlobalFlags } from '../../../frame/base.ts';
+import { cliError, usageError } from '../../../frame/errors.ts';
+import { choice, duration, list, share, whole } from '../../../frame/flags.ts';
+import { document, watchLive } from '../../../frame/output.ts';
+import { parseNodeUrl } from '../../../frame/values.ts';
+import { repeat } from '../../../frame/wait.ts';
+import { startLevel } from './levels.ts';
+import { askingEach, askingOne } from './nodes.ts';
+import { readKeys } from '../../../frame/keyboard.ts';
+import { depthOf } from './terminal.ts';
+import { drawWall, Wall, type WallState, type WorkerAction, type WorkerSource } from './wall.ts';
+
+type WallAction = WorkerAction | 'next' | 'previous' | 'quit';
+
+const wallKeys: Readonly<Record<string, WallAction>> = {
+  c: 'crash',
+  k: 'crash-later',
+  p: 'pause',
+  r: 'rejoin',
+  q: 'quit',
+  down: 'next',
+  j: 'next',
+  up: 'previous',
+};
+
+const drawEveryMs = 100;
+/** More than a worker of a level needs to count as stuck. */
+const lastLooksMax = 50;
+
+const wallHelp = '↑↓ choose · c crash · k crash in mid-multicast · p pause · r rejoin · q quit';
+
+/** The textbook protocols, each with the reason why its workers can differ. */
+const weaknesses = {
+  gms1: 'gms1 survives no crash of its leader and no lost message. Compare --level gms2.',
+  gms2: 'Under gms2, nobody repeats a message that has reached only some members. Compare --level gms3.',
+  gms3: 'gms3 repeats only the last message of a crashed leader, but no lost ones. Compare --level gms4.',
+  gms4: 'A new leader of gms4 has only the last message, so it cannot repeat older lost ones. The role gms can.',
+} as const;
+
+type Level = keyof typeof weaknesses;
+
+export const GmsWorkers = command(GrpCommand, {
+  summary: 'Watch whether all members deliver the same messages, by colours',
+  description: `Each member shows a colour that every message changes. Members that have delivered the same messages in the same order show the same colour.
+Shows the local cluster, or else the whole multicast group of the node in --node. "gone": the process has ended. "unknown": it cannot be seen from here.
+With --level, the command starts its own workers, which run a textbook protocol: gms1 has a leader, gms2 replaces it, gms3 repeats its last message, gms4 repeats lost messages.
+On a terminal, keys crash, pause and restart local workers. Without a terminal or with --json, each change is one line of JSON. Exit code 8: colours differed, or a worker is stuck.`,
+  examples: {
+    'The local cluster, or the group of the node on this host': 'grp gms workers',
+    'Press k, and the colours part': 'grp gms workers --level gms2',
+    'Only gms4 survives lost messages': 'grp gms workers --level gms4 --loss 10%',
+    'Ten seconds at twenty changes a second, for a script': 'grp gms workers --rate 20 --duration 10s --json',
+  },
+  flags: {
+    rate: whole('messages per second from all nodes together; 0: only watch (default: 4)', 0, 10_000),
+    nodes: list('URLs of the nodes to show, if not the whole group', 'URL'),
+    duration: duration('stop after this time'),
+    'crash-after': duration('after this time, crash the local leader in the middle of a multicast'),
+    level: choice(
+      'start workers with this textbook protocol, instead of showing nodes',
+      Object.keys(weaknesses) as Level[],
+    ),
+    workers: whole('with --level: how many workers (default: 5)', 1, 16),
+    loss: share('with --level: lose this share of the messages'),
+  },
+  async run({ flags }) {
+    const wall = new Wall();
+    const interruption = this.armSignals();
+    const source = await sourceOf(this, wall, flags);
+    const { rate = 4, level, 'crash-after': crashAfterMs } = flags;
+    if (crashAfterMs !== undefined && source.act === undefined)
+      throw usageError('--crash-after can crash only a worker that this command or "cluster up" has started.');
+    const [quit, ended] = [new AbortController(), new AbortController()];
+    const ends = flags.duration === undefined ? [] : [AbortSignal.timeout(flags.duration)];
+    const ending = anySignal([interruption.signal, quit.signal, ended.signal, ...ends]);
+    const { signal } = ended;
+    const screen = new WallScreen(this, wall, source);
+    try {
+      await Promise.all([
+        source.feed(signal),
+        rate > 0 && repeat(async () => screen.paint(), 1_000 / rate, signal),
+        crashAfterMs !== undefined && screen.crashLeader(crashAfterMs, ending),
+        screen.show(signal, () => quit.abort()),
+        awaitLast(wall, ending, signal).then(() => ended.abort()),
+      ]);
+    } finally {
+      ended.abort();
+    }
+    judge(wall.state, level);
+    return undefined;
+  },
+});
+
+interface SourceFlags extends GlobalFlags {
+  readonly nodes?: readonly string[] | undefined;
+  readonly level?: Level | undefined;
+  readonly workers?: number | undefined;
+  readonly loss?: number | undefined;
+}
+
+/** @throws GrpError CLI_USAGE, GMS_NO_MEMBERS, and the errors of a node that cannot be asked */
+async function sourceOf(grp: GrpCommand, wall: Wall, flags: SourceFlags): Promise<WorkerSource> {
+  const { level, workers, loss, nodes, node } = flags;
+  if (level !== undefined) {
+    if ((nodes ?? node) !== undefined)
+      throw usageError('--level starts its own workers, so it cannot be combined with --node or --nodes.');
+    return startLevel(wall, { level, count: workers ?? 5, loss: loss ?? 0 });
+  }
+  if ((workers ?? loss) !== undefined)
+    throw usageError('--workers and --loss need --level.', 'Nodes get their loss from "node start --loss".');
+  const open = async (id: string, http: string) => ({
+    id,
+    client: await NodeClient.open(http, flags.timeout ?? 2_000, flags),
+  });
+  if (nodes !== undefined) {
+    const urls = nodes.map((url) => parseNodeUrl(url));
+    return askingEach(wall, await Promise.all(urls.map((url) => open(new URL(url).host, url))), undefined);
+  }
+  const dir = dirOf(flags);
+  const local = (await readRunningState(dir))?.nodes;
+  if (local === undefined || (node !== undefined && !local.some(({ id }) => id === node)))
+    return askingOne(wall, await grp.client(flags));
+  const members = local.filter(({ roles }) => roles.includes('gms'));
+  if (members.length === 0) throw cliError('GMS_NO_MEMBERS', { context: { dir } });
+  return askingEach(wall, await Promise.all(members.map(({ id, http }) => open(id, http))), dir);
+}
+
+/** After `ending`, waits until no running worker is behind, or one is known to be stuck. Sending continues. */
+async function awaitLast(wall: Wall, ending: AbortSignal, signal: AbortSignal): Promise<void> {
+  if (!ending.aborted) await once(ending, 'abort');
+  wall.noteEnd();
+  for (let looks = 0; looks < lastLooksMax && !signal.aborted; looks++) {
+    const { equal, behind } = wall.state;
+    await sleep(drawEveryMs); // also after the last look, so that a terminal shows it
+    if (equal === false || !behind.some(({ status }) => status === 'joined')) return;
+  }
+}
+
+/** @throws GrpError GMS_WORKERS_DIVERGED, GMS_WORKERS_STUCK */
+function judge({ divergedAt, stuckAt }: WallState, level: Level | undefined): void {
+  const hint = level && weaknesses[level];
+  if (divergedAt !== undefined) throw cliError('GMS_WORKERS_DIVERGED', { context: { sequence: divergedAt }, hint });
+  if (stuckAt === undefined) return;
+  const message = `A worker has never received message ${stuckAt}, and delivers nothing after it.`;
+  throw new GrpError({ code: 'GMS_WORKERS_STUCK', kind: 'violated', message, hint, context: { sequence: stuckAt } });
+}
+
+/** The wall on a terminal with its keys, or as lines of JSON. */
+class WallScreen {
+  readonly #grp: GrpCommand;
+  readonly #wall: Wall;
+  readonly #source: WorkerSource;
+  #selected = 0;
+  /** The result of the last action. */
+  #note = '';
+
+  constructor(grp: GrpCommand, wall: Wall, source: WorkerSource) {
+    this.#grp = grp;
+    this.#wall = wall;
+    this.#source = source;
+  }
+
+  /** Does not wait for the response, so that a paused node does not delay the changes of the others. */
+  paint(): void {
+    this.#source.paint().catch((cause: unknown) => {
+      // The wall shows all other reasons as the status of the worker.
+      if (cause instanceof GrpError && cause.kind === 'denied') this.#note = sanitizeText(cause.message);
+    });
+  }
+
+  async crashLeader(afterMs: number, signal: AbortSignal): Promise<void> {
+    for (let pauseMs = afterMs; !signal.aborted; pauseMs = 100) {
+      await sleep(pauseMs, undefined, { signal }).catch(() => {});
+      const leader = this.#wall.state.workers.find(({ leads }) => leads);
+      if (leader !== undefined && !signal.aborted) return this.#act(leader.id, 'crash-later');
+    }
+  }
+
+  async show(signal: AbortSignal, quit: () => void): Promise<void> {
+    const grp = this.#grp;
+    const { colours } = grp;
+    const terminal = process.stdout.isTTY && !grp.jsonEnabled();
+    const depth = depthOf(process.stdout, !colours.isColorSupported);
+    const hasKeys = terminal && process.stdin.isTTY;
+    const canAct = hasKeys && this.#source.act !== undefined;
+    const release = hasKeys ? readKeys(wallKeys, (key) => (key === 'quit' ? quit() : this.#onKey(key))) : () => {};
+    const write = ({ workers, equal, divergedAt, stuckAt }: WallState): void => {
+      const verdict = { equal: equal ?? null, divergedAt: divergedAt ?? null, stuckAt: stuckAt ?? null };
+      grp.emit(document('grp.gms.workers/1', { ...verdict, workers }));
+    };
+    let written = '';
+    try {
+      await watchLive<WallState>({
+        signal,
+        intervalMs: terminal ? drawEveryMs : 500,
+        terminal,
+        fetch: async () => structuredClone(this.#wall.state),
+        draw: ({ workers }) =>
+          drawWall(this.#wall, {
+            colours,
+            depth,
+            width: process.stdout.columns,
+            selected: canAct ? workers[this.#selected]?.id : undefined,
+            help: [canAct ? wallHelp : hasKeys ? 'q quit' : '', this.#note].filter(Boolean).join('\n') || undefined,
+          }),
+        drawError: (error) => colours.red(causeText(error)),
+        write(state) {
+          written = JSON.stringify(state);
+          write(state);
+        },
+        key: (state) => JSON.stringify(state),
+      });
+    } finally {
+      release();
+    }
+    // The last line must agree with the exit code.
+    if (!terminal && written !== JSON.stringify(this.#wall.state)) write(this.#wall.state);
+  }
+
+  #onKey(action: Exclude<WallAction, 'quit'>): void {
+    const { workers } = this.#wall.state;
+    const worker = workers[this.#selected];
+    if (worker === undefined) return;
+    if (action === 'next') this.#selected = (this.#selected + 1) % workers.length;
+    else if (action === 'previous') this.#selected = (this.#selected + workers.length - 1) % workers.length;
+    else void this.#act(worker.id, action);
+  }
+
+  async #act(id: string, action: WorkerAction): Promise<void> {
+    this.#note = (await this.#source.act?.(id, action).catch((cause: unknown) => sanitizeText(causeText(cause)))) ?? '';
+  }
+}

@@ -1,0 +1,235 @@
+import { usageError } from '../../frame/errors.ts';
+import type { GrpError } from '@grp/core';
+import type { JobContext, JobRun, JobStatus } from '@grp/jobs';
+import { command } from '../../frame/base.ts';
+import { CommandFailure, jobFlags, jobOptions, runJobCommand } from './command-job.ts';
+import { OwnStreams } from './command-streams.ts';
+import { Hook, hookProblem } from './hook.ts';
+import { argument, duration, toggle } from '../../frame/flags.ts';
+import { KvCommand, kvFlags, shownText } from '../kv/index.ts';
+import { document, localTime, table } from '../../frame/output.ts';
+
+const timeOf = (at: number | undefined): string => (at === undefined ? '' : localTime(at));
+
+/** How long the last attempt took, in seconds. */
+function tookText({ startedAt, endedAt }: Pick<JobRun, 'startedAt' | 'endedAt'>): string {
+  return endedAt === undefined ? '' : `${((endedAt - startedAt) / 1_000).toFixed(1)} s`;
+}
+
+/** For the hosts that did not run the job. */
+function endedText(name: string, run: JobRun | undefined): string {
+  if (run === undefined) return `${name} is paused, and has never run.`;
+  const { host, startedAt, result } = run;
+  return `${name} ran on ${host} at ${timeOf(startedAt)}: ${result ?? 'not ended'}.`;
+}
+
+/** What `job ls` says about the state of a job. */
+function resultText({ run, isRunning, isOverdue, problem }: JobStatus): string {
+  if (problem !== undefined) return isRunning ? 'hangs' : 'no host';
+  const state = isRunning ? 'running' : (run?.result ?? '');
+  return isOverdue === true ? `${state}, overdue`.replace(/^, /, '') : state;
+}
+
+/** Why a job does not run; undefined: its runs tell. */
+function problemText({ name, isRunning, isOverdue, problem, next }: JobStatus): string | undefined {
+  if (problem !== undefined) return `${name} fails: ${shownText(problem)}.`;
+  if (isOverdue !== true) return undefined;
+  const why = isRunning ? 'the run before it has not ended' : 'no host has begun it';
+  return `${name} was due at ${timeOf(next)}, but ${why}.`;
+}
+
+/** cron waits for `job once`, so its hook is tried only for a short time. */
+const hookPausesMs = [1_000, 2_000, 4_000, 8_000];
+
+/** A command that changes a job for all hosts. */
+function changing(action: 'run' | 'pause' | 'resume' | 'remove', summary: string, description: string, done: string) {
+  const verb = action === 'remove' ? 'rm' : action;
+  return command(KvCommand, {
+    summary,
+    description,
+    examples: {
+      'The job report': `grp job ${verb} report`,
+      'Through another node': `grp job ${verb} report --node 10.0.0.2`,
+    },
+    args: { name: argument('name of the job') },
+    flags: kvFlags,
+    async run({ args: { name }, flags }) {
+      const { changeJob } = await import('@grp/jobs');
+      await this.withKv(flags, (kv) => changeJob(kv, name, action, { now: Date.now() }));
+      return this.show(document('grp.job.change/1', { name, action }), () => `${name} ${done}.`);
+    },
+  });
+}
+
+export const jobCommands = {
+  'job:once': command(KvCommand, {
+    summary: 'In the crontab of every host: run a command on one of them',
+    description: `Cron starts this on each host at the scheduled time. One of them runs COMMAND. The others wait until it has ended, and begin it again if its host crashes. The exit code is that of COMMAND, or 0 if another host ran it. --cron repeats the schedule of the crontab, because the scheduled time identifies the run: a host whose clock is slow does not run it a second time.
+
+COMMAND reads the input and writes the output of this command, byte for byte. The shell of cron runs what follows && or | on every host, so put such a line into sh -c '…'. A COMMAND that is stopped has not done its run: if it ends with 0 after --time-limit, the exit code is 124.
+
+If this host loses the run, COMMAND and all that it has started get SIGTERM and then SIGKILL. COMMAND finds GRP_JOB_NAME, GRP_JOB_AT (the scheduled time), GRP_JOB_ATTEMPT and GRP_JOB_TOKEN (greater for each attempt) in its environment.`,
+    examples: {
+      'In the crontab, behind the same five fields': `grp job once report --cron '0 2 * * *' -- /srv/report.sh`,
+      'Try it: the second command does nothing': `grp job once report --cron '0 2 * * *' -- echo 'the report is made'`,
+    },
+    usage: 'job once NAME --cron TEXT [FLAGS] -- COMMAND...',
+    strict: false,
+    args: { name: argument('name of the job') },
+    flags: {
+      ...kvFlags,
+      ...jobFlags,
+      ttl: duration('after this time, another host takes over if this one crashes (default: 10s)'),
+      'shutdown-wait': duration('after SIGTERM or SIGINT, let the command continue for this time (default: 0s)'),
+    },
+    async run({ args: { name }, flags, argv }) {
+      const words = argv.slice(1).map(String);
+      if (words.length === 0) {
+        const hint = 'Write it behind --, with its arguments.';
+        throw usageError('There is no command to run.', hint);
+      }
+      const options = jobOptions(flags);
+      const wrongHook = flags.hook === undefined ? undefined : hookProblem(flags.hook);
+      if (wrongHook !== undefined)
+        throw usageError(`--hook cannot be used: ${wrongHook}.`, 'Give a command, or a URL with http or https.');
+      const { checkJob, listJobs, openJobs } = await import('@grp/jobs');
+      checkJob(name, options);
+      const interruption = this.armSignals();
+      const { signal } = interruption;
+      // Also with --json, because stdout belongs to the command.
+      const warn = (text: string): void => void process.stderr.write(`grp: ${text}\n`);
+      const hook =
+        flags.hook === undefined ? undefined : new Hook(flags.hook, { pausesMs: hookPausesMs, onFailure: warn });
+      const streams = new OwnStreams({ hasRetries: (flags.retries ?? 0) > 0 });
+      /** The last attempt on this host. */
+      let attempt: { readonly failure?: unknown } | undefined;
+      const work = async (context: JobContext): Promise<string> => {
+        attempt = {};
+        try {
+          return await runJobCommand(words, context, await streams.open(context.signal));
+        } catch (failure) {
+          const isLost = (context.signal.reason as Partial<GrpError> | undefined)?.code === 'JOB_LOST';
+          attempt = { failure: isLost ? context.signal.reason : failure };
+          throw failure;
+        }
+      };
+      const run = await this.withKv(flags, async (kv) => {
+        await listJobs(kv, { signal }); // if no server responds, this says so at once
+        const jobs = openJobs(kv, {
+          ttlMs: flags.ttl,
+          blockLimitMs: 0, // the command runs in a process of its own
+          logger: { log: (_level, _event, { text } = {}) => typeof text === 'string' && warn(text) },
+          onError() {}, // `work` notes its failure
+          onChange: (news) => hook?.tell(news),
+        });
+        signal.addEventListener('abort', () => void jobs.close({ waitMs: flags['shutdown-wait'] }));
+        try {
+          return await jobs.once(name, options, work);
+        } finally {
+          await jobs.close();
+        }
+      })
+        .catch((cause: unknown) => {
+          throw signal.aborted
+            ? interruption.cutShort('the job has not ended', 'Another host can begin it again.')
+            : cause;
+        })
+        .finally(() => hook?.settle(signal));
+      const failure = attempt?.failure;
+      if (failure instanceof CommandFailure) {
+        if (failure.isStopped) warn(`${name}: ${failure.message}.`);
+        process.exitCode = failure.exitCode;
+      } else if (failure !== undefined) throw failure;
+      else if (attempt === undefined) this.say(endedText(name, run));
+    },
+  }),
+  'job:ls': command(KvCommand, {
+    summary: 'List the jobs that programs schedule with @grp/jobs',
+    description:
+      'Shows the next run of each job, and when, where and how the last one ended. A job is overdue if its next run should have begun more than a minute ago.',
+    examples: { 'All jobs': 'grp job ls', 'Those that fail': 'grp job ls --failed' },
+    flags: { ...kvFlags, failed: toggle('only jobs that fail or are overdue') },
+    async run({ flags }) {
+      const { listJobs } = await import('@grp/jobs');
+      const all = await this.withKv(flags, (kv) => listJobs(kv));
+      const jobs = flags.failed ? all.filter((job) => job.failingSince !== undefined || job.isOverdue === true) : all;
+      return this.show(document('grp.job.ls/1', { jobs }), () => {
+        if (jobs.length === 0) return all.length === 0 ? 'No program has scheduled a job yet.' : 'No job fails.';
+        const lines = table(
+          jobs,
+          [
+            { title: 'JOB', text: ({ name }) => name },
+            { title: 'SCHEDULE', text: ({ cron, timeZone }) => `${cron} ${timeZone ?? 'UTC'}` },
+            { title: 'NEXT RUN', text: ({ next, paused }) => (paused === true ? 'paused' : timeOf(next)) },
+            { title: 'LAST RUN', text: ({ run }) => timeOf(run?.startedAt) },
+            { title: 'HOST', text: ({ run }) => run?.host ?? '' },
+            { title: 'TOOK', text: ({ run }) => (run === undefined ? '' : tookText(run)), align: 'right', spare: 1 },
+            { title: 'RESULT', text: resultText },
+          ],
+          this.terminal,
+        );
+        const problems = jobs.flatMap((job) => problemText(job) ?? []);
+        return problems.length === 0 ? lines : [lines, '', ...problems].join('\n');
+      });
+    },
+  }),
+  'job:runs': command(KvCommand, {
+    summary: 'List the last runs of a job, the newest first',
+    description:
+      'The store keeps 100 runs of each job. Below the table are the end of the output and the error of the newest run that has ended.',
+    examples: {
+      'The runs of the job report': 'grp job runs report',
+      'Those that failed': 'grp job runs report --failed',
+    },
+    args: { name: argument('name of the job') },
+    flags: { ...kvFlags, failed: toggle('only runs that failed') },
+    async run({ args: { name }, flags }) {
+      const { listRuns } = await import('@grp/jobs');
+      const all = await this.withKv(flags, (kv) => listRuns(kv, name));
+      const runs = flags.failed ? all.filter(({ result }) => result !== undefined && result !== 'ok') : all;
+      return this.show(document('grp.job.runs/1', { name, runs }), () => {
+        if (runs.length === 0) return all.length === 0 ? `${name} has not run yet.` : `No run of ${name} failed.`;
+        const lines = table(
+          runs,
+          [
+            { title: 'RUN', text: ({ number }) => String(number), align: 'right' },
+            { title: 'DUE', text: ({ at, by }) => `${timeOf(at)}${by === 'hand' ? ' by hand' : ''}` },
+            { title: 'STARTED', text: ({ startedAt }) => timeOf(startedAt) },
+            { title: 'TOOK', text: tookText, align: 'right' },
+            { title: 'ATTEMPT', text: ({ attempt }) => String(attempt), align: 'right' },
+            { title: 'HOST', text: ({ host }) => host },
+            { title: 'RESULT', text: ({ result }) => result ?? 'not ended' },
+          ],
+          this.terminal,
+        );
+        const { output = '', error = '' } = runs.find(({ result }) => result !== undefined) ?? {};
+        const told = [output.trimEnd(), error].filter((text) => text !== '').flatMap((text) => text.split('\n'));
+        return told.length === 0 ? lines : [lines, '', ...told.map(shownText)].join('\n');
+      });
+    },
+  }),
+  'job:run': changing(
+    'run',
+    'Run a job now, once',
+    'One of the hosts that schedule the job begins the run, also if the job is paused.',
+    'runs as soon as a host is free',
+  ),
+  'job:pause': changing(
+    'pause',
+    'Begin no scheduled runs of a job until "job resume"',
+    'A run that works already continues.',
+    'is paused',
+  ),
+  'job:resume': changing(
+    'resume',
+    'End the pause of a job',
+    'Runs that were due during the pause are left out.',
+    'runs at its next scheduled time',
+  ),
+  'job:rm': changing(
+    'remove',
+    'Forget a job and its runs, which ends its alerts',
+    'Take the job out of all crontabs, files and programs first. A host that still has it creates it again.',
+    'is removed',
+  ),
+};

@@ -1,0 +1,627 @@
+import { once } from 'node:events';
+import { buffer } from 'node:stream/consumers';
+import { hostname } from 'node:os';
+import { GrpError, isRecord, sanitizeText, type Millis } from '@grp/core';
+import { anySignal } from '@grp/core/compat';
+import type { KvTransaction, Kv, KvEntry, KvLock } from '@grp/kv';
+import { cliError, errorFromAnswer, valueError } from '../../frame/errors.ts';
+import { dirOf, GrpCommand, type GlobalFlags, command } from '../../frame/base.ts';
+import { reworded } from '../../client/failure.ts';
+import { NodeClient } from '../../client/http-client.ts';
+import { isAlive, readState } from '../cluster/state.ts';
+import { readTls } from '../../client/tls.ts';
+import { list, deprecated, duration, argument, optionalArgument, text, toggle, whole } from '../../frame/flags.ts';
+import { isPlainFile, tokenFileOf } from '../../frame/input.ts';
+import { parseWhole } from '../../frame/values.ts';
+import { waitFor } from '../../frame/wait.ts';
+import { startGuarded } from '../../frame/guarded-command.ts';
+import { localTime, document } from '../../frame/output.ts';
+
+/** The id of a lease as the commands print it. @throws GrpError CLI_VALUE */
+function leaseIdOf(text: string): bigint {
+  if (/^[0-9a-f]{1,16}$/i.test(text)) return BigInt(`0x${text}`);
+  throw valueError(`"${text}" is not a lease id: it has up to 16 hexadecimal digits.`);
+}
+
+/** @throws GrpError CLI_VALUE */
+function secondsOf(text: string): number {
+  const seconds = /^\d{1,10}s?$/.test(text) ? Number.parseInt(text, 10) : 0;
+  if (seconds >= 1) return seconds;
+  throw valueError(`"${text}" is not a number of seconds (at least 1).`);
+}
+
+const conditionKeys = ['key', 'exists', 'value', 'revision', 'createdRevision', 'version'];
+
+/** A transaction from its JSON. @throws GrpError CLI_VALUE */
+export function transactionOf(text: string): KvTransaction {
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch {
+    throw wrong('it is not JSON');
+  }
+  if (!isRecord(value)) throw wrong('it is not an object');
+  const unknown = Object.keys(value).find((key) => !['if', 'do', 'else'].includes(key));
+  if (unknown !== undefined) throw wrong(`"${unknown}" is unknown; use if, do and else`);
+  for (const [key, list] of Object.entries(value)) {
+    if (!Array.isArray(list)) throw wrong(`"${key}" is not a list`);
+    const bad = list.find((one) => !(key === 'if' ? isCondition(one) : isStep(one)));
+    if (bad !== undefined) throw wrong(`${JSON.stringify(bad)} is no ${key === 'if' ? 'condition' : 'step'}`);
+  }
+  return value;
+}
+
+function isCondition(value: unknown): boolean {
+  if (!isRecord(value) || typeof value['key'] !== 'string') return false;
+  const { exists, value: text, ...numbers } = value;
+  if (exists !== undefined && typeof exists !== 'boolean') return false;
+  if (text !== undefined && typeof text !== 'string') return false;
+  return Object.entries(numbers).every(
+    ([key, one]) => key === 'key' || (conditionKeys.includes(key) && Number.isSafeInteger(one)),
+  );
+}
+
+function isStep(value: unknown): boolean {
+  if (!isRecord(value)) return false;
+  const { put, value: text, get, delete: removed, ...others } = value;
+  if (Object.keys(others).length > 0) return false;
+  if (put !== undefined) return typeof put === 'string' && typeof text === 'string' && !get && !removed;
+  return text === undefined && (get === undefined) !== (removed === undefined) && isKeys(get ?? removed);
+}
+
+function isKeys(value: unknown): boolean {
+  if (typeof value === 'string') return true;
+  return isRecord(value) && Object.keys(value).length === 1 && typeof value['prefix'] === 'string';
+}
+
+function wrong(problem: string): Error {
+  return valueError(`The transaction is invalid: ${problem}.`);
+}
+
+/** The flags for the servers. */
+export const kvFlags = {
+  servers: deprecated(list('the same as --node', 'HOST:PORT')),
+};
+
+interface KvFlagValues extends GlobalFlags {
+  readonly servers?: string[] | undefined;
+}
+
+const timeoutMsDefault = 10_000;
+/** A running server responds to a status request within a few milliseconds. */
+const answerMs = 2_000;
+
+/** The base of the kv commands. It finds the servers. */
+export abstract class KvCommand extends GrpCommand {
+  /** Runs `work` with a client, and closes it. */
+  async withKv<Value>(flags: KvFlagValues, work: (kv: Kv) => Promise<Value>): Promise<Value> {
+    const { connectKv, httpTransport } = await import('@grp/kv');
+    const tls = await readTls(flags);
+    const urls = (await this.#clients(flags)).map(({ url }) => url);
+    const isSecure = Object.keys(tls).length > 0 || urls.some((url) => url.startsWith('https:'));
+    const tokenFile = flags['token-file'];
+    const { token } = (await tokenFileOf(tokenFile)) ?? {};
+    const login = tokenFile !== undefined && (await isPlainFile(tokenFile)) ? { tokenFile } : { token };
+    const kv = connectKv({
+      servers: urls.map((url) => new URL(url).host),
+      transport: httpTransport({ ...login, tls: isSecure && tls, errorOf: errorFromAnswer }),
+      timeoutMs: flags.timeout ?? timeoutMsDefault,
+    });
+    try {
+      return await work(kv);
+    } catch (cause) {
+      if (!(cause instanceof GrpError) || cause.code !== 'KV_UNAVAILABLE') throw cause;
+      const found = await failureOf(isSecure ? urls.map((url) => url.replace('http:', 'https:')) : urls, flags);
+      throw found === undefined ? cause : reworded(cause, found);
+    } finally {
+      await kv.close();
+    }
+  }
+
+  /** Asks the servers one after another until one responds. */
+  async askNode<Document extends object>(flags: KvFlagValues, path: string): Promise<Document> {
+    const [first, ...others] = await this.#clients(flags);
+    let answer = first.get<Document>(path);
+    for (const client of others) answer = answer.catch(() => client.get(path));
+    return answer;
+  }
+
+  /** For the nodes that flags name, or all living nodes of the local cluster with the role, or the default port. */
+  async #clients(flags: KvFlagValues): ReturnType<GrpCommand['namedClients']> {
+    const named = flags.servers?.join(',') ?? flags.node;
+    const local = named === undefined ? ((await readState(dirOf(flags)))?.nodes ?? []) : [];
+    const serving = local.filter((node) => node.roles.includes('kv') && isAlive(node));
+    return this.namedClients({ ...flags, node: named ?? serving.map(({ http }) => http).join(',') });
+  }
+
+  /** Whether the server at this address responds now; undefined: its address is not known. */
+  async answers(flags: KvFlagValues, http: string | null): Promise<boolean | undefined> {
+    if (http === null) return undefined;
+    const client = await this.client({ ...flags, node: http, timeout: answerMs });
+    return client.get('/v1/node/status').then(
+      () => true,
+      () => false,
+    );
+  }
+}
+
+/** The client of the store has one error for all reasons. Undefined: the servers know no better one. */
+async function failureOf(urls: readonly string[], flags: KvFlagValues): Promise<GrpError | undefined> {
+  const { timeout: timeoutMs = timeoutMsDefault } = flags;
+  const ask = async (url: string): Promise<StatusDocument> =>
+    (await NodeClient.open(url, answerMs, flags)).get('/v1/kv/status');
+  const asked = await Promise.allSettled(urls.map(ask));
+  const failures = asked.flatMap((one) => (one.status === 'rejected' ? [one.reason as GrpError] : []));
+  const [problem] = asked.flatMap((one) => (one.status === 'fulfilled' && one.value.notReady) || []);
+  if (problem !== undefined)
+    return (await import('@grp/kv')).kvError('KV_UNAVAILABLE', { context: { problem: shownText(problem) } });
+  if (failures.length < urls.length) return undefined;
+  // A node that runs says more than one that is down.
+  const failure =
+    failures.find(({ context }) => context['isTls'] === true || context['reason'] === undefined) ?? failures[0];
+  if (failure?.kind !== 'unreachable' || failure.context['isTls'] === true) return failure;
+  // A node that is down now may have received the request before.
+  const hint = `${failure.hint} A write without a response may still take effect.`;
+  if (failure.code !== 'CLI_NODE_TIMEOUT') return reworded(failure, { hint });
+  return cliError('CLI_NODE_TIMEOUT', { context: { ...failure.context, timeoutMs }, hint });
+}
+
+/** An entry for documents. It has `valueBase64` if the value is no text. */
+function entryFields({ key, value, bytes, revision, createdRevision, version, lease }: KvEntry) {
+  const isText = Buffer.from(value).equals(Buffer.from(bytes));
+  return {
+    key,
+    ...(isText ? { value } : { valueBase64: Buffer.from(bytes).toString('base64') }),
+    revision,
+    createdRevision,
+    version,
+    lease: lease === 0n ? null : lease.toString(16),
+  };
+}
+
+/** For a terminal: one line, without control characters. */
+export function shownText(text: string): string {
+  return sanitizeText(text, { lengthMax: 10_000 });
+}
+
+/** A lock counts as lost a tenth of its time before another process can have it. The command has half of that to end by itself. */
+const graceShare = 0.05;
+const stopping: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGQUIT'];
+const forwarded: readonly NodeJS.Signals[] = [...stopping, 'SIGHUP', 'SIGUSR1', 'SIGUSR2'];
+
+/**
+ * Runs a command while the lock is held. The command gets the fencing token in `GRP_LOCK_TOKEN`. Returns its exit code,
+ * or at least 128 if a signal has ended it.
+ * @param onStop called when the command is asked to stop
+ * @throws GrpError KV_LOCK_LOST, after the command has been stopped
+ */
+export async function runHeld(
+  lock: KvLock,
+  command: readonly string[],
+  ttl: number,
+  onStop: () => void = () => {},
+): Promise<number> {
+  const env = { GRP_LOCK_NAME: lock.name, GRP_LOCK_TOKEN: String(lock.token) };
+  const keepsTerminal = process.stdin.isTTY;
+  const { kill, exitCode } = startGuarded(command, { env, keepsTerminal, stdio: ['inherit', 'inherit', 'inherit'] });
+  // In a terminal, Ctrl-C reaches the command without us.
+  const forward = (name: NodeJS.Signals): void => {
+    if (stopping.includes(name)) onStop();
+    if (!keepsTerminal || name !== 'SIGINT') kill(name);
+  };
+  for (const name of forwarded) process.on(name, forward);
+  let timer: NodeJS.Timeout | undefined;
+  const stop = (): void => {
+    kill('SIGTERM');
+    timer = setTimeout(() => kill('SIGKILL'), ttl * 1_000 * graceShare);
+  };
+  lock.signal.addEventListener('abort', stop, { once: true });
+  try {
+    const code = await exitCode;
+    lock.check();
+    return code;
+  } finally {
+    clearTimeout(timer);
+    lock.signal.removeEventListener('abort', stop);
+    for (const name of forwarded) process.off(name, forward);
+  }
+}
+
+/** The flags for the time limits of a lock. */
+const holdingFlags = {
+  ...kvFlags,
+  ttl: duration('how long the lock stays after this host has failed (default: 10s)'),
+  wait: duration('give up after this time; 0s: only try once'),
+};
+
+type HoldingFlags = KvFlagValues & { readonly [name in 'ttl' | 'wait' | 'once']?: number | undefined };
+
+const ttlMsDefault = 10_000;
+
+/** The base of `kv lock` and `kv elect`, which run a command while they hold a lock or lead. */
+abstract class HoldingCommand extends KvCommand {
+  async hold(flags: HoldingFlags, name: string, value: string, command: readonly string[]): Promise<void> {
+    const interruption = this.armSignals();
+    const { signal } = interruption;
+    const ttl = Math.max(1, Math.ceil((flags.ttl ?? ttlMsDefault) / 1_000));
+    const options = { ttlMs: ttl * 1_000, waitMs: flags.wait, value, signal };
+    try {
+      await this.withKv(flags, async (kv) => {
+        if (flags.wait === undefined) await refuseOwnLock(kv, name);
+        let wasStopped = false;
+        const work = async (lock: KvLock): Promise<void> => {
+          if (command.length > 0) {
+            interruption.disarm(); // from now on the command gets the signals
+            process.exitCode = await runHeld(lock, command, ttl, () => (wasStopped = true));
+            return;
+          }
+          this.print(`${lock.key} ${lock.token}`);
+          await Promise.race([interruption.wait(), lock.signal.aborted ? undefined : once(lock.signal, 'abort')]);
+          if (!signal.aborted) lock.check();
+        };
+        if (flags.once === undefined) {
+          const lock = await kv.lock(name, options);
+          try {
+            return await work(lock);
+          } finally {
+            await lock.close();
+          }
+        }
+        const every = Math.max(1, Math.ceil(flags.once / 1_000));
+        const hasRun = await kv.once(name, { ...options, every }, async (lock) => {
+          await work(lock);
+          // Many programs tidy up at SIGTERM and end with 0. Their work is not done.
+          return !wasStopped && (process.exitCode === undefined || process.exitCode === 0);
+        });
+        if (hasRun || wasStopped || process.exitCode) return;
+        const last = await kv.get(`${name}.done`);
+        this.say(lastRunText(name, last === undefined ? NaN : Date.parse(last.value), every * 1_000));
+      });
+    } catch (cause) {
+      if (!signal.aborted) throw cause;
+      throw interruption.cutShort('the command did not run', 'The lock was not taken.');
+    } finally {
+      interruption.disarm();
+    }
+  }
+}
+
+/**
+ * Refuses to wait for a lock of the command that has started this one, because that command waits for this one.
+ * @throws GrpError KV_NAME_HELD
+ */
+async function refuseOwnLock(kv: Kv, name: string): Promise<void> {
+  const { GRP_LOCK_NAME: heldName, GRP_LOCK_TOKEN: token } = process.env;
+  if (heldName !== name) return;
+  const holders = await kv.list({ prefix: `${name}/` }, { keysOnly: true });
+  if (!holders.some(({ createdRevision }) => String(createdRevision) === token)) return;
+  const { kvError } = await import('@grp/kv');
+  throw kvError('KV_NAME_HELD', {
+    context: { name },
+    hint: 'Use another name here, or add --wait to give up in time.',
+  });
+}
+
+/** @param at when the last run started; NaN: unknown */
+function lastRunText(name: string, at: Millis, everyMs: Millis): string {
+  if (Number.isNaN(at)) return `${name} has already run.`;
+  return `${name} has already run, at ${localTime(at)}.\n  With --once, it can run again from ${localTime(at + everyMs)}.`;
+}
+
+interface StatusDocument {
+  readonly revision: number;
+  readonly keys: number;
+  /** Why the server that responds cannot serve. Older versions do not send it. */
+  readonly notReady?: string | null;
+  readonly servers: readonly {
+    readonly id: string;
+    readonly voter: boolean;
+    readonly leader: boolean;
+    readonly http: string | null;
+    /** Whether the other servers reach it. Older versions do not send it. */
+    readonly alive?: boolean;
+    /** The address for etcd's clients. Null: other hosts cannot reach it. */
+    readonly etcd: string | null;
+  }[];
+}
+
+const readFlags = {
+  local: toggle('read the replica of the server that is asked; it may be behind'),
+  revision: whole('as it was at this revision', 1, Number.MAX_SAFE_INTEGER),
+  limit: whole('at most this many keys', 1, 1_000_000),
+};
+
+function removeCommand(verb: 'rm' | 'del') {
+  return command(KvCommand, {
+    summary: 'Delete a key, or all keys with a prefix',
+    description: 'Prints how many keys there were. It is not an error if the key does not exist.',
+    hidden: verb === 'del',
+    examples: { 'One key': `grp kv ${verb} colour`, 'All keys with a prefix': `grp kv ${verb} host/ --prefix` },
+    args: { key: argument('the key') },
+    flags: { ...kvFlags, prefix: toggle('all keys that begin with KEY') },
+    async run({ args, flags }) {
+      const deleted = await this.withKv(flags, (kv) => kv.delete(flags.prefix ? { prefix: args.key } : args.key));
+      const text = (): string => `${deleted} ${deleted === 1 ? 'key' : 'keys'} deleted`;
+      return this.show(document('grp.kv.del/1', { deleted }), text);
+    },
+  });
+}
+
+export const kvCommands = {
+  'kv:get': command(KvCommand, {
+    summary: 'Print the value of a key, or all keys with a prefix',
+    description: `The read is linearizable: it sees every write that was acknowledged before the request, on any server. --local reads that server's own replica, which also works without a majority. A key that does not exist is an error (exit code 3).`,
+    examples: { 'One value': 'grp kv get colour', 'All keys with a prefix, one per line': 'grp kv get host/ --prefix' },
+    args: { key: argument('the key') },
+    flags: {
+      ...kvFlags,
+      prefix: toggle('all keys that begin with KEY, with their values'),
+      ...readFlags,
+    },
+    async run({ args, flags }) {
+      const { local, revision, limit, prefix } = flags;
+      const entries = await this.withKv(flags, (kv) =>
+        kv.list(prefix ? { prefix: args.key } : args.key, { local, revision, limit }),
+      );
+      const [first] = entries;
+      if (!prefix && first === undefined) {
+        const { kvError } = await import('@grp/kv');
+        const key = JSON.stringify(args.key);
+        throw kvError('KV_KEY_NOT_FOUND', { context: { key }, hint: 'See all keys with: grp kv ls' });
+      }
+      const lines = entries.map(({ key, value }) => (prefix ? `${shownText(key)} ${shownText(value)}` : value));
+      const text = (): string => (prefix && entries.length === 0 ? 'There are no such keys.' : lines.join('\n'));
+      return this.show(document('grp.kv.get/1', { entries: entries.map(entryFields) }), text);
+    },
+  }),
+  'kv:put': command(KvCommand, {
+    summary: 'Write a key; - reads the value from stdin',
+    description: 'Prints the revision of the change. The key is written exactly once, even if a server fails.',
+    examples: { 'A setting': 'grp kv put colour blue', 'The content of a file': 'grp kv put config - < config.json' },
+    args: { key: argument('the key'), value: argument('its value, or -') },
+    flags: { ...kvFlags, lease: text('the key is deleted when this lease ends: an id of "kv lease grant"', 'ID') },
+    async run({ args, flags }) {
+      const lease = flags.lease === undefined ? undefined : leaseIdOf(flags.lease);
+      const value = args.value === '-' ? await buffer(process.stdin) : args.value;
+      const revision = await this.withKv(flags, (kv) => kv.put(args.key, value, { lease }));
+      return this.show(document('grp.kv.put/1', { key: args.key, revision }), () => `revision ${revision}`);
+    },
+  }),
+  'kv:ls': command(KvCommand, {
+    summary: 'List the keys of the store',
+    description: 'Prints one key per line, in order. To see the values, too: grp kv get PREFIX --prefix',
+    examples: { 'All keys': 'grp kv ls', 'Those with a prefix': 'grp kv ls host/' },
+    args: { prefix: optionalArgument('only keys that begin with this') },
+    flags: { ...kvFlags, ...readFlags },
+    async run({ args: { prefix = '' }, flags }) {
+      const { local, revision, limit } = flags;
+      const entries = await this.withKv(flags, (kv) => kv.list({ prefix }, { local, revision, limit, keysOnly: true }));
+      const keys = entries.map(({ key }) => key);
+      if (keys.length === 0) this.say('There are no such keys.');
+      for (const key of keys) this.print(shownText(key));
+      return document('grp.kv.ls/1', { keys });
+    },
+  }),
+  'kv:rm': removeCommand('rm'),
+  'kv:del': removeCommand('del'),
+  'kv:watch': command(KvCommand, {
+    summary: 'Show the changes of a key, or of all keys with a prefix, until Ctrl-C',
+    description:
+      'Shows each change once and in order, even if servers fail. With --json, prints one document per line.',
+    examples: {
+      'From now on': 'grp kv watch colour',
+      'Everything with a prefix since a revision': 'grp kv watch host/ --prefix --from 120',
+    },
+    args: { key: argument('the key') },
+    flags: {
+      ...kvFlags,
+      prefix: toggle('all keys that begin with KEY'),
+      from: whole('the first revision (default: the next one)', 1, Number.MAX_SAFE_INTEGER),
+      count: whole('stop after this many changes', 1, 1_000_000_000),
+    },
+    async run({ args, flags }) {
+      const { signal: interrupted, disarm } = this.armSignals();
+      const keys = flags.prefix ? { prefix: args.key } : args.key;
+      const over = new AbortController();
+      const signal = anySignal([interrupted, over.signal]);
+      let failure: unknown;
+      // A watch waits for its servers in silence, so a read finds out why it does not begin.
+      const checked = this.withKv(flags, (kv) => kv.list(keys, { limit: 1, keysOnly: true, signal })).catch(
+        (cause: Error) => {
+          if (signal.aborted) return;
+          if (flags.timeout === undefined) return this.say(`${cause.message} The watch keeps trying.`);
+          failure = cause;
+          over.abort();
+        },
+      );
+      let left = flags.count ?? Infinity;
+      try {
+        await this.withKv(flags, async (kv) => {
+          for await (const { changes } of kv.watch(keys, { fromRevision: flags.from, signal })) {
+            for (const change of changes.slice(0, left)) {
+              const { type, key } = change;
+              const entry = change.type === 'put' ? entryFields(change.entry) : { key };
+              if (this.jsonEnabled()) this.emit({ schema: 'grp.kv.watch/1', type, ...entry });
+              else
+                this.print(
+                  `${type} ${shownText(key)}${change.type === 'put' ? ` ${shownText(change.entry.value)}` : ''}`,
+                );
+            }
+            left -= changes.length;
+            if (left <= 0) return;
+          }
+        });
+      } finally {
+        over.abort();
+        await checked;
+        disarm();
+      }
+      if (failure !== undefined) throw failure;
+    },
+  }),
+  'kv:txn': command(KvCommand, {
+    summary: 'Change keys in a transaction, only if all conditions are true',
+    description: `JSON is {"if": [conditions], "do": [steps], "else": [steps]}. A condition has a key and one of exists, value, revision, createdRevision, version. A step is {"put": KEY, "value": TEXT}, {"get": KEY} or {"delete": KEY}; instead of KEY, get and delete take {"prefix": TEXT}. Exit code 6: a condition did not hold, and the steps of else ran.`,
+    examples: {
+      'Change a value if nobody else has': `grp kv txn '{"if":[{"key":"colour","value":"blue"}],"do":[{"put":"colour","value":"green"}]}'`,
+      'Create a key only if it does not exist': `grp kv txn '{"if":[{"key":"owner","exists":false}],"do":[{"put":"owner","value":"ann"}]}'`,
+    },
+    args: { json: argument('the transaction') },
+    flags: kvFlags,
+    async run({ args, flags }) {
+      const transaction = transactionOf(args.json);
+      const { succeeded, revision, results } = await this.withKv(flags, (kv) => kv.txn(transaction));
+      if (!succeeded) process.exitCode = 6;
+      const fields = results.map(({ entries, deleted }) => ({ entries: entries.map(entryFields), deleted }));
+      const found = results.flatMap(({ entries }) =>
+        entries.map(({ key, value }) => `${shownText(key)} ${shownText(value)}`),
+      );
+      return this.show(document('grp.kv.txn/1', { succeeded, revision, results: fields }), () =>
+        [succeeded ? 'all conditions held' : 'a condition did not hold', ...found].join('\n'),
+      );
+    },
+  }),
+  'kv:lease': command(KvCommand, {
+    summary: 'Create, renew, end or list leases; keys with a lease are deleted when it ends',
+    description:
+      'grant SECONDS prints the id of a new lease, renew ID resets its TTL, revoke ID ends it and deletes its keys, list prints all ids.',
+    examples: { 'A lease of a minute': 'grp kv lease grant 60', 'End it': 'grp kv lease revoke 5f2d6a8e11c0b3f7' },
+    args: {
+      what: argument('grant, renew, revoke or list'),
+      value: optionalArgument('seconds, or the id of the lease'),
+    },
+    flags: kvFlags,
+    async run({ args, flags }) {
+      const { what, value } = args;
+      if (!['grant', 'renew', 'revoke', 'list'].includes(what))
+        throw cliError('CLI_ARGUMENT', {
+          context: { what: `"${what}" is not possible here: use grant, renew, revoke or list.` },
+        });
+      if (what === 'list') {
+        const leases = (await this.withKv(flags, (kv) => kv.leases())).map((id) => id.toString(16));
+        return this.show(document('grp.kv.leases/1', { leases }), () => leases.join('\n') || 'There are no leases.');
+      }
+      if (value === undefined)
+        throw cliError('CLI_ARGUMENT', {
+          context: { what: `Say ${what === 'grant' ? 'how many seconds' : 'which lease'}.` },
+        });
+      const { id, ttl } = await this.withKv(flags, async (kv) => {
+        if (what === 'grant') return kv.grantLease(secondsOf(value));
+        const lease = leaseIdOf(value);
+        if (what === 'renew') return { id: lease, ttl: await kv.renewLease(lease) };
+        await kv.revokeLease(lease);
+        return { id: lease, ttl: 0 };
+      });
+      return this.show(document('grp.kv.lease/1', { id: id.toString(16), ttl }), () => id.toString(16));
+    },
+  }),
+  'kv:compact': command(KvCommand, {
+    summary: 'Discard the history before a revision',
+    description:
+      'Earlier revisions can no longer be read or watched, and their memory is free. The store also limits its history by itself.',
+    examples: { 'Keep revision 120 and later ones': 'grp kv compact 120', 'For a script': 'grp kv compact 120 --json' },
+    args: { revision: argument('the oldest revision to keep; "kv members --json" shows the newest') },
+    flags: kvFlags,
+    async run({ args, flags }) {
+      const revision = parseWhole(args.revision, 1, Number.MAX_SAFE_INTEGER);
+      await this.withKv(flags, (kv) => kv.compact(revision));
+      return this.show(document('grp.kv.compact/1', { revision }), () => `The history begins at revision ${revision}.`);
+    },
+  }),
+  'kv:lock': command(HoldingCommand, {
+    summary: 'Run a command under a distributed lock: on one host at a time',
+    description: `Waits until no other process holds the lock, then runs COMMAND, and frees the lock when it ends. Exit code and signals of COMMAND pass through. If the lock is lost, because no majority of the servers could be reached in time, COMMAND gets SIGTERM and then SIGKILL before another host can have the lock. If grp itself is killed, COMMAND is stopped, too. COMMAND finds the fencing token in GRP_LOCK_TOKEN. Without COMMAND the lock is held until Ctrl-C.`,
+    examples: {
+      'A backup that never runs twice at a time': 'grp kv lock backup -- ./backup.sh',
+      'Give up if another host holds the lock': 'grp kv lock deploy --wait 0s -- ./deploy.sh',
+    },
+    usage: 'kv lock NAME [FLAGS] -- COMMAND...',
+    strict: false,
+    args: { name: argument('name of the lock') },
+    flags: {
+      ...holdingFlags,
+      once: deprecated(
+        duration('for cron jobs: do nothing if a run that succeeded on any host was started within this time'),
+      ),
+    },
+    async run({ args, flags, argv }) {
+      await this.hold(flags, args.name, hostname(), argv.slice(1).map(String));
+    },
+  }),
+  'kv:elect': command(HoldingCommand, {
+    summary: 'Join a leader election, and run a command while this host leads',
+    description: `As "kv lock", for a service that runs on one host all the time: when its host fails or COMMAND ends, the next candidate leads. Others see who leads with --show.`,
+    examples: {
+      'A worker that runs on one of many hosts': 'grp kv elect worker -- ./worker',
+      'Who leads': 'grp kv elect worker --show',
+    },
+    usage: ['kv elect NAME [FLAGS] -- COMMAND...', 'kv elect NAME --show [FLAGS]'],
+    strict: false,
+    args: { name: argument('name of the election') },
+    flags: {
+      ...holdingFlags,
+      value: text('text that others see for this candidate (default: the host name)', 'TEXT'),
+      show: toggle('only print who leads'),
+    },
+    async run({ args, flags, argv }) {
+      const { name } = args;
+      if (!flags.show) {
+        await this.hold(flags, name, flags.value ?? hostname(), argv.slice(1).map(String));
+        return undefined;
+      }
+      const leader = await this.withKv(flags, (kv) => kv.election(name).leader());
+      const fields = leader === undefined ? null : entryFields(leader);
+      return this.show(document('grp.kv.leader/1', { name, leader: fields }), () =>
+        leader === undefined ? 'Nobody leads.' : shownText(leader.value),
+      );
+    },
+  }),
+  'kv:members': command(KvCommand, {
+    summary: 'Show the servers of the store, and which one leads',
+    description: 'The address is that of the HTTP API. "grp top" shows all roles of all nodes.',
+    examples: {
+      'Of the local cluster': 'grp kv members',
+      'Of other hosts, through any of them': 'grp kv members --node 10.0.0.1',
+    },
+    flags: kvFlags,
+    async run({ flags }) {
+      const { servers, revision, keys, notReady } = await this.askNode<StatusDocument>(flags, '/v1/kv/status');
+      // The leader notices a stopped follower only when it is needed, so each server is asked.
+      const answers = await Promise.all(servers.map(({ http }) => this.answers(flags, http)));
+      const lines = servers.map(({ id, voter, leader, http, alive }, index) => {
+        const role = leader ? 'leader' : voter ? 'follower' : 'learner';
+        const state = (answers[index] ?? alive) === false ? 'no response' : role;
+        return [id, state, http ?? '(HTTP on that host only)'].join('  ');
+      });
+      const shown = servers.map((server, index) => ({ ...server, answers: answers[index] ?? null }));
+      return this.show(document('grp.kv.members/1', { revision, keys, servers: shown }), () =>
+        lines.length === 0
+          ? `No server is known yet, because ${notReady ?? 'the node is starting'}.`
+          : lines.join('\n'),
+      );
+    },
+  }),
+  'kv:endpoints': command(KvCommand, {
+    summary: "Print the addresses for etcd's clients, as etcdctl --endpoints takes them",
+    description: `Pass them to etcdctl: etcdctl --endpoints "$(grp kv endpoints)" get --prefix host/
+
+If you ask from another host, servers whose HTTP API listens on loopback are left out.`,
+    examples: { 'Of the local cluster': 'grp kv endpoints', 'As a program reads them': 'grp kv endpoints --json' },
+    flags: kvFlags,
+    async run({ flags }) {
+      let endpoints: readonly string[] = [];
+      const knowsAll = async (): Promise<boolean> => {
+        const { servers } = await this.askNode<StatusDocument>(flags, '/v1/kv/status');
+        endpoints = servers.flatMap(({ etcd }) => etcd ?? []);
+        return servers.length > 0 && endpoints.length === servers.length;
+      };
+      // A node that has just started asks the other servers for their addresses once a second.
+      await waitFor(knowsAll, { timeoutMs: 3_000, everyMs: 100 });
+      if (endpoints.length === 0) {
+        const { kvError } = await import('@grp/kv');
+        throw kvError('KV_UNAVAILABLE', { context: { problem: 'the node knows no server that other hosts reach' } });
+      }
+      return this.show(document('grp.kv.endpoints/1', { endpoints }), () => endpoints.join(','));
+    },
+  }),
+};

@@ -1,0 +1,255 @@
+import type { Lesson } from '@grp/lab';
+import { Args, Flags } from '../../frame/oclif.ts';
+import { GrpCommand, command } from '../../frame/base.ts';
+import { choice, toggle, whole, argument, optionalArgument, text } from '../../frame/flags.ts';
+import { tableWidth, document, table, wrap } from '../../frame/output.ts';
+import type { LessonRun, Replay, LessonTextOptions } from './lessons.ts';
+import { cliError } from '../../frame/errors.ts';
+
+/** Always the same, because a browser keeps the answers of a student for each port. */
+const labPort = 7940;
+
+/** The flags that choose a run of a lesson. */
+const choiceFlags = {
+  level: text('gms1, gms2, gms3, gms4 or full, or the rule of a study (default: the main one)', 'LEVEL'),
+  seed: whole('seed for delays and changes (default: that of the lesson)', 0, 4_294_967_295),
+};
+
+const someFiles = (description: string) =>
+  Args.string({ description, required: true, multiple: true, ignoreStdin: true });
+
+/** The flags for the output of a lesson. */
+const lessonFlags = {
+  rows: whole('most rows of the diagram (default: 60)', 5, 100_000),
+  ascii: toggle('use only ASCII characters'),
+  events: toggle('with --json: also print all events'),
+};
+
+interface Shown {
+  readonly rows: number | undefined;
+  readonly ascii: boolean;
+  readonly events: boolean;
+}
+
+/** The base of `lab run` and `lab replay`. It shows a lesson and sets the exit code. */
+abstract class LessonCommand extends GrpCommand {
+  async conclude(run: LessonRun, schema: 'grp.lab.run/1' | 'grp.lab.replay/1', shown: Shown) {
+    const { lessonDocument, lessonError, lessonText } = await import('./lessons.ts');
+    const result = this.show(lessonDocument(schema, run, { events: shown.events }), () =>
+      lessonText(run, this.textOptions(shown)),
+    );
+    const error = lessonError(run);
+    if (error === undefined) return result;
+    if (!this.jsonEnabled()) throw error;
+    process.exitCode = 8; // the document is still printed, because it helps to find the reason
+    return result;
+  }
+
+  textOptions({ rows, ascii }: Shown): LessonTextOptions {
+    const terminal = process.env['TERM'];
+    return {
+      colours: this.colours,
+      width: tableWidth(process.stdout),
+      rowsMax: rows ?? 60,
+      ascii: ascii || terminal === 'dumb' || terminal === 'linux',
+    };
+  }
+}
+
+function replayOf(grp: GrpCommand): Replay {
+  return { release: grp.config.version, say: (words) => grp.say(words) };
+}
+
+export const labCommands = {
+  'lab:run': command(LessonCommand, {
+    summary: 'Run a lesson or study and show it as a diagram',
+    description: `A lesson shows how a multicast group works when something fails, with different versions (levels) of the protocol: gms1 to gms4, and full. A study compares rules. Everything is simulated, and the same seed gives the same run.
+Exit code 8: a check failed that this level should pass.`,
+    examples: {
+      'The leader crashes while it sends a message': 'grp lab run gms2-crash',
+      'The same with a level that solves the problem, as JSON': 'grp lab run gms2-crash --level gms3 --json',
+      'Does the answer come after the question, when each sender keeps its own order?':
+        'grp lab run order --level fifo',
+      'With other delays, saved for a replay': 'grp lab run gms4-takeover --seed 8 --out takeover.json',
+    },
+    args: { scenario: argument('name of the lesson or study; see "lab ls"') },
+    flags: { ...choiceFlags, out: text('save the run to this file, for "lab replay"', 'FILE'), ...lessonFlags },
+    async run({ args, flags }) {
+      const { lessonOf, runLesson, writeRecording } = await import('./lessons.ts');
+      const run = await runLesson(lessonOf(args.scenario), flags.level, flags.seed);
+      if (flags.out !== undefined) await writeRecording(flags.out, run, this.config.version);
+      return this.conclude(run, 'grp.lab.run/1', flags);
+    },
+  }),
+  'lab:open': command(GrpCommand, {
+    summary: 'Open a lesson or study in the browser',
+    description:
+      'The page shows every step, and you can cause faults by clicking. The result is the same as with "lab run". The URL contains the lesson, level, seed and position. Serves the page until Ctrl-C.',
+    examples: {
+      'The leader crashes while it sends a message': 'grp lab open gms2-crash',
+      'With another seed, under the real protocol; for a script':
+        'grp lab open gms4-takeover --seed 8 --level full --json',
+    },
+    args: { scenario: optionalArgument('name of the lesson or study (default: a page that lists them all)') },
+    flags: {
+      ...choiceFlags,
+      port: whole(`port to serve the page on (default: ${labPort}, or a free one if that is in use)`, 0, 65_535),
+      'no-open': toggle('only print the URL; without a display nothing is opened in any case'),
+    },
+    async run({ args, flags }) {
+      const { lessonOf } = await import('./lessons.ts');
+      const { name, variant, variants, seed: ownSeed } = lessonOf(args.scenario ?? 'gms2-crash');
+      const { level = variant, seed = ownSeed } = flags;
+      if (!Object.hasOwn(variants, level)) {
+        throw cliError('LAB_LEVEL', { context: { level, levels: Object.keys(variants).join(', ') } });
+      }
+      const { builtConsole, openBrowser, pageOf, serveHere } = await import('../console/page.ts');
+      const folder = await builtConsole((words) => this.say(words));
+      const interruption = this.armSignals();
+      const page = await serveHere(pageOf(folder), flags.port ?? labPort).catch((cause: unknown) => {
+        if (flags.port !== undefined) throw cause;
+        this.say(`Port ${labPort} is in use. On another port, the browser does not show your earlier answers.`);
+        return serveHere(pageOf(folder));
+      });
+      const isChosen =
+        this.jsonEnabled() || [args.scenario, flags.level, flags.seed].some((value) => value !== undefined);
+      const url = `${page.url}/#/lab${isChosen ? `/${name}?level=${level}&seed=${seed}` : ''}`;
+      if (this.jsonEnabled()) this.emit(document('grp.lab.open/1', { url, scenario: name, level, seed }));
+      else {
+        this.print(url);
+        if (!flags['no-open']) openBrowser(url);
+        this.say('Ctrl-C ends.');
+      }
+      await interruption.wait();
+      await page.close();
+    },
+  }),
+  'lab:ls': command(GrpCommand, {
+    summary: 'List the lessons and studies',
+    description: 'With a name, shows its question and the protocol levels that fail. "lab run NAME" gives the answer.',
+    examples: { 'All of them': 'grp lab ls', 'The question of one': 'grp lab ls gms4-join' },
+    args: { scenario: optionalArgument('only this one') },
+    async run({ args }) {
+      const { chapters, labLessons, levels } = await import('@grp/lab');
+      const { lessonOf } = await import('./lessons.ts');
+      const listed = args.scenario === undefined ? labLessons : [lessonOf(args.scenario)];
+      const width = tableWidth(process.stdout);
+      const body = {
+        levels: Object.entries(levels).map(([name, { about }]) => ({ name, about })),
+        scenarios: listed.flatMap(({ kind, name, variant: level, seed, question, explanation, expect }) =>
+          kind === 'group' ? [{ name, level, seed, question, explanation, expect }] : [],
+        ),
+        studies: listed.flatMap(({ kind, name, variant, variants, seed, question, explanation, expect }) =>
+          kind === 'study' ? [{ name, variant, variants, seed, question, explanation, expect }] : [],
+        ),
+      };
+      return this.show(document('grp.lab.ls/1', body), () => {
+        const topics = new Map(chapters.flatMap((chapter) => chapter.topics.map((one) => [one.name, one])));
+        const columns = [
+          { title: 'SCENARIO', text: ({ name }: Lesson) => name },
+          { title: 'ABOUT', text: ({ name }: Lesson) => topics.get(name)?.teaches ?? '' },
+        ];
+        if (args.scenario === undefined) return table(listed, columns, { colours: this.colours, width });
+        const [only] = listed;
+        return only === undefined
+          ? ''
+          : `${only.name}: fails under ${fails(only).join(', ') || 'nothing'}.\n${wrap(only.question, Math.min(width ?? 100, 100))}`;
+      });
+    },
+  }),
+  'lab:replay': command(LessonCommand, {
+    summary: 'Repeat a recorded run, or show what real nodes recorded',
+    description: `Files of "lab run --out" and "sim run --trace" are run again and must give the same trace hash, unless another release has written them. To try something else, remove traceHash from the file and change the plan.
+Files of "node start --record" are shown as a diagram. Give the files of several nodes to see their messages.
+Exit code 8: the hash differs, or a check failed.`,
+    examples: {
+      'A run that was saved with lab run --out': 'grp lab replay takeover.json',
+      'A seed of the simulator, as JSON': 'grp lab replay day.ndjson --json',
+      'Recordings of three nodes': 'grp lab replay n1.trace n2.trace n3.trace --rows 200',
+    },
+    args: { file: someFiles('a file of lab run --out, sim run --trace or node start --record') },
+    flags: lessonFlags,
+    async run({ args, flags }) {
+      const { openSource, recordingDocument, seedDocument, traceText } = await import('./lessons.ts');
+      const source = await openSource([args.file].flat(), replayOf(this));
+      if (source.type === 'lesson') return this.conclude(source.run, 'grp.lab.replay/1', flags);
+      if (source.type === 'recording') {
+        const { nodes, trace } = source;
+        return this.show(recordingDocument(nodes, trace, flags.events), () =>
+          traceText(trace, [], this.textOptions(flags)),
+        );
+      }
+      const { report, trace } = source.run;
+      const hash = `Trace hash ${report.traceHash.slice(0, 16)}; ${report.violations.length} violations.`;
+      return this.show(seedDocument(source.run, flags.events), () => traceText(trace, [hash], this.textOptions(flags)));
+    },
+  }),
+  'lab:export': command(GrpCommand, {
+    summary: 'Convert a trace for a browser, ShiViz, Perfetto or Porcupine',
+    description: `A trace comes from "node start --record", "lab run --out" or "sim run --trace". The name of a lesson or study works, too. Several recordings of nodes become one trace.
+html: a web page that needs no network. shiviz: a log with vector clocks. perfetto: for ui.perfetto.dev. porcupine: the clients' operations, to check whether they are linearizable.`,
+    examples: {
+      'A lesson as a page': 'grp lab export gms2-crash --format html --out gms2-crash.html',
+      'Recordings of three nodes, for ShiViz':
+        'grp lab export n1.trace n2.trace n3.trace --format shiviz --out group.log',
+      'The operations of a seed of raft': 'grp lab export raft-7.ndjson --format porcupine > operations.json',
+    },
+    args: { trace: someFiles('file of a trace (several of nodes), or the name of a lesson or study') },
+    flags: {
+      format: choice('format to write (default: html)', ['html', 'shiviz', 'perfetto', 'porcupine']),
+      out: text('file to write (default: stdout)', 'FILE'),
+      level: text('of a lesson or study: the level or variant', 'LEVEL'),
+      seed: whole('of a lesson or study: the seed', 0, 4_294_967_295),
+    },
+    async run({ args, flags }) {
+      const { traceToExport, exportText, writeText } = await import('./lessons.ts');
+      const format = flags.format ?? 'html';
+      const trace = await traceToExport([args.trace].flat(), flags, replayOf(this));
+      const content = await exportText(trace, format, (words) => this.say(words));
+      if (flags.out === undefined) {
+        if (!this.jsonEnabled()) {
+          process.stdout.write(content);
+          return undefined;
+        }
+        return document('grp.lab.export/1', { format, title: trace.title, content });
+      }
+      await writeText(flags.out, content);
+      const bytes = Buffer.byteLength(content);
+      const { out } = flags;
+      const written = document('grp.lab.export/1', { format, title: trace.title, file: out, bytes });
+      return this.show(written, () => `${out}: ${trace.title}, ${format}, ${Math.ceil(bytes / 1_024)} KiB.`);
+    },
+  }),
+  'lab:maelstrom': command(GrpCommand, {
+    summary: 'Run one node for a test with Maelstrom',
+    description: `Maelstrom (https://github.com/jepsen-io/maelstrom) starts several of these nodes, simulates their network and clients, and checks the results. Workloads lin-kv and txn-list-append use the same raft code as real nodes, with a log in memory.
+Reads and writes Maelstrom's messages on stdin and stdout. The log goes to stderr.`,
+    examples: {
+      'In a script for maelstrom --bin': 'grp lab maelstrom --workload lin-kv',
+      'For maelstrom --latency 100': 'grp lab maelstrom --workload txn-list-append --preset wan',
+    },
+    flags: {
+      workload: Flags.option({
+        char: 'w',
+        description: 'what the clients will request',
+        options: ['echo', 'broadcast', 'g-set', 'pn-counter', 'unique-ids', 'lin-kv', 'txn-list-append'] as const,
+        required: true,
+      })(),
+      preset: Flags.option({
+        description: 'timing of raft: lan, or wan for round trips of up to 150 ms (default: lan)',
+        options: ['lan', 'wan'] as const,
+        default: 'lan',
+      })(),
+    },
+    async run({ flags }) {
+      const { runMaelstromNode } = await import('./lessons.ts');
+      const { workload, preset } = flags;
+      const counts = await runMaelstromNode({ workload, preset }, this.armSignals().signal);
+      return { schema: 'grp.lab.maelstrom/1', workload, ...counts };
+    },
+  }),
+};
+
+function fails({ expect }: Lesson): readonly string[] {
+  return Object.keys(expect).filter((level) => expect[level]?.length !== 0);
+}

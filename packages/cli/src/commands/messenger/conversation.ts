@@ -1,0 +1,524 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type {
+  ChatMessage,
+  GroupState,
+  GroupView,
+  JoinOptions,
+  MessengerEvent,
+  MessengerMetrics,
+  PeerInfo,
+  Messenger,
+  StopOptions,
+} from '@grp/messenger';
+import { foldName, type GroupInfo, type ListedMember } from '@grp/tracker';
+import { GrpError, type Address, type NodeId, type WaitOptions } from '@grp/core';
+import { usageError } from '../../frame/errors.ts';
+
+/** An output of the client: a line of JSON or a text. */
+export type Output =
+  | ChatMessage
+  | Extract<MessengerEvent, { type: 'view' }>
+  /** Other events. `code` is for programs, `text` for people. */
+  | { readonly type: 'notice'; readonly code: string; readonly group?: string; readonly text: string }
+  | {
+      readonly type: 'groups';
+      readonly groups: readonly (GroupInfo & { readonly isJoined: boolean; readonly unread: number })[];
+    }
+  | { readonly type: 'members'; readonly group: string; readonly members: readonly ListedMember[] }
+  | { readonly type: 'peers'; readonly group: string; readonly state: GroupState; readonly peers: readonly PeerInfo[] }
+  | {
+      readonly type: 'order';
+      readonly group: string;
+      readonly ordering: GroupView['ordering'];
+      readonly isis?: boolean;
+      readonly nicks: Readonly<Record<string, string>>;
+    }
+  | ({ readonly type: 'metrics' } & MessengerMetrics)
+  | { readonly type: 'log'; readonly group: string; readonly messages: readonly ChatMessage[] }
+  | {
+      readonly type: 'help';
+      readonly commands: readonly { readonly command: string; readonly takes: string; readonly does: string }[];
+    }
+  | {
+      readonly type: 'error';
+      readonly error: { readonly code: string; readonly message: string; readonly hint?: string };
+    };
+
+/** Shows outputs. */
+export interface Screen {
+  show(output: Output): void;
+  /** The prompt may have changed. */
+  refresh?(): void;
+}
+
+const roles = ['owner', 'moderator', 'voice', 'member'] as const;
+/** The pause before a message is sent again when the queue was full. */
+const busyMs = 2;
+const membersPagesMax = 10;
+/** How long a command waits for the tracker if it can also do without. */
+const patienceMs = 2_000;
+
+interface ConversationOptions {
+  readonly messenger: Messenger;
+  readonly screen: Screen;
+  /** For groups that this person creates. Undefined: no order was asked for, so they get `fifo`. */
+  readonly order: JoinOptions['order'];
+  /** Events from before the conversation. */
+  readonly early?: readonly MessengerEvent[] | undefined;
+  /** The groups to join at the start. Lines go to the first one. */
+  readonly groups: readonly string[];
+  readonly key?: string | undefined;
+  /** Parses a line (default `parseLine`). */
+  readonly parse?: ((line: string) => Typed) | undefined;
+}
+
+/** Carries out the lines that a person or a program writes. */
+export class Conversation {
+  /** The group that lines go to. */
+  current: string | undefined;
+  /** Set after a command to quit. */
+  quit: StopOptions | undefined;
+  /** How many texts could not be sent. */
+  refusedCount = 0;
+  /** How many texts were sent but not delivered yet. */
+  waitingCount = 0;
+  readonly #options: ConversationOptions;
+  readonly #ignored = new Set<string>();
+
+  constructor(options: ConversationOptions) {
+    this.#options = options;
+    options.messenger.on((event) => {
+      const output = outputOf(event);
+      if (event.type === 'message' && event.isOwn && !event.isReplay) this.waitingCount--;
+      if (event.type === 'removed' && event.group === this.current) this.#leaveCurrent();
+      if (output !== undefined) this.#show(output);
+      options.screen.refresh?.();
+    });
+  }
+
+  /** Tells a person how to begin. If no group was named, also lists the groups. @throws GrpError TRACKER_* */
+  async greet(): Promise<void> {
+    const { messenger, groups } = this.#options;
+    const first = groups.length === 0 ? '!j NAME joins or creates a group, and ' : '';
+    this.#note('welcome', `Hello, ${messenger.nick}. ${first}!h lists the commands.`);
+    if (groups.length === 0) await this.#commands.groups();
+  }
+
+  /** @throws GrpError TRACKER_*, MESSENGER_* */
+  async begin(): Promise<void> {
+    const { groups, early = [] } = this.#options;
+    for (const output of early.map(outputOf)) if (output !== undefined) this.#show(output);
+    for (const group of groups) await this.#join(group, this.#options.key);
+    if (groups[0] !== undefined) this.#write(groups[0]);
+  }
+
+  /** Carries out one line. Never rejects, but shows errors. */
+  async line(text: string): Promise<void> {
+    try {
+      await this.#line(text);
+    } catch (cause) {
+      if (!(cause instanceof GrpError)) throw cause;
+      this.#show({ type: 'error', error: cause.toJSON() });
+    }
+    this.#options.screen.refresh?.();
+  }
+
+  async #line(line: string): Promise<void> {
+    const typed = (this.#options.parse ?? parseLine)(line);
+    if (typed.type === 'nothing') return;
+    if (typed.type === 'unknown') {
+      const what = `There is no command !${typed.word.slice(0, 40)}.`;
+      const near = typed.nearest && `Did you mean !${commandTable[typed.nearest].short}?`;
+      throw usageError(what, near ?? 'See them with !h.');
+    }
+    if (typed.type === 'text') await this.#say(typed.text);
+    else await this.#commands[typed.name](...typed.words);
+  }
+
+  /** If the outbox is full, the writer must wait, and nothing is lost. */
+  async #say(text: string): Promise<void> {
+    for (;;) {
+      try {
+        this.#options.messenger.send(this.#group(), text);
+        this.waitingCount++;
+        return;
+      } catch (cause) {
+        if (!(cause instanceof GrpError) || cause.code !== 'MESSENGER_BUSY') {
+          this.refusedCount++;
+          throw cause;
+        }
+        await sleep(busyMs);
+      }
+    }
+  }
+
+  readonly #commands: Readonly<Record<CommandName, (first?: string, ...others: readonly string[]) => unknown>> = {
+    help: () =>
+      this.#show({
+        type: 'help',
+        commands: Object.values(commandTable).map(({ short, ...rest }) => ({ command: `!${short}`, ...rest })),
+      }),
+    groups: async () => {
+      const { messenger } = this.#options;
+      if (this.current !== undefined) this.#markRead(this.current);
+      const own = new Map(messenger.groups().map((state) => [state.group, state]));
+      const ask = async (wait: WaitOptions): Promise<readonly GroupInfo[]> => {
+        const infos = [];
+        let after: string | undefined;
+        do {
+          const page = await this.#tracker.request('groups', after === undefined ? {} : { after }, wait);
+          infos.push(...page.groups);
+          after = page.next;
+        } while (after !== undefined);
+        return infos;
+      };
+      const known = this.#tracker.groups().map(({ info, view }) => ({ ...info, members: view.members.length }));
+      const infos = await this.#orKnown(ask, known.length === 0 ? undefined : known, 'these are only your own groups');
+      const groups = infos.map((info) => ({
+        ...info,
+        isJoined: own.has(info.group),
+        unread: own.get(info.group)?.unread ?? 0,
+      }));
+      this.#show({ type: 'groups', groups });
+    },
+    members: async (word) => {
+      const group = this.#group(word);
+      const ask = async (wait: WaitOptions): Promise<readonly ListedMember[]> => {
+        const members = [];
+        let after: NodeId | undefined;
+        for (let page = 0; page === 0 || (after !== undefined && page < membersPagesMax); page++) {
+          const answer = await this.#tracker.request('members', { group, ...(after !== undefined && { after }) }, wait);
+          members.push(...answer.members);
+          after = answer.next;
+        }
+        return members;
+      };
+      const known = this.#tracker.group(group)?.view.members;
+      const listed = await this.#orKnown(ask, known, 'this is your own list');
+      // A member on the tracker's host gives a loopback address. The messenger knows where it is.
+      const peers = this.#tracker.group(group) === undefined ? [] : this.#options.messenger.group(group).peers;
+      const members = listed.map((member) => {
+        const peer = /^(?:127\.|\[::1])/.test(member.address ?? '')
+          ? peers.find(({ id }) => id === member.id)
+          : undefined;
+        return peer === undefined ? member : { ...member, address: peer.address as Address };
+      });
+      this.#show({ type: 'members', group, members });
+    },
+    join: async (group, key) => {
+      await this.#join(need(group, 'join'), key);
+      this.#write(need(group, 'join'));
+    },
+    write: (group) => this.#write(need(group, 'write')),
+    exit: async (group, ...reason) => {
+      const { messenger } = this.#options;
+      const name = messenger.group(this.#group(group)).state.group;
+      const timeoutMs = this.#tracker.state === 'ready' ? patienceMs : 0;
+      await messenger
+        .leave(name, reason.length === 0 ? undefined : reason.join(' '), { timeoutMs })
+        .catch((cause: unknown) => {
+          if (!isUnreachable(cause)) throw cause; // otherwise, the client tells the tracker when it is back
+        });
+      this.#note('you-left', 'you have left', name);
+      if (name === this.current) this.#leaveCurrent();
+    },
+    quit: (...words) => {
+      const groups = this.#options.messenger.groups();
+      const [word = ''] = words;
+      const named = words.length === 1 ? this.#tracker.group(word)?.info.group : undefined;
+      if (named !== undefined && groups.length > 1)
+        throw usageError('!q leaves all your groups.', `To leave only this one: !e ${named}. To end: !q.`);
+      this.quit = { reason: named === undefined ? words.join(' ') : '' };
+    },
+    statistics: () => this.#show({ type: 'metrics', ...this.#options.messenger.metrics() }),
+    ignore: (nick) => {
+      const ignored = this.#ignored;
+      if (nick === undefined)
+        return this.#note(
+          'ignored',
+          ignored.size === 0 ? 'you ignore nobody' : `you ignore ${[...ignored].join(', ')}`,
+        );
+      const isIgnored = !ignored.delete(foldName(nick));
+      if (isIgnored) ignored.add(foldName(nick));
+      this.#options.messenger.ignore(nick, isIgnored);
+      this.#note('ignored', isIgnored ? `you do not see ${nick} any more` : `you see ${nick} again`);
+    },
+    away: async (...words) => {
+      await this.#tracker.request('away', words.length === 0 ? {} : { text: words.join(' ') });
+      this.#note('away', words.length === 0 ? 'you are back' : 'you are away');
+    },
+    peers: (word) => {
+      const { state, peers } = this.#options.messenger.group(this.#group(word));
+      this.#show({ type: 'peers', group: state.group, state, peers });
+    },
+    order: (word) => {
+      const { state, peers, ordering } = this.#options.messenger.group(this.#group(word));
+      const nicks = Object.fromEntries(peers.map(({ id, nick }) => [id, nick]));
+      this.#show({ type: 'order', group: state.group, ordering, nicks, ...(state.isis === true && { isis: true }) });
+    },
+    log: (word = '20') => {
+      const { state, history } = this.#options.messenger.group(this.#group());
+      const count = Math.max(1, Number.parseInt(word, 10) || 20);
+      this.#show({ type: 'log', group: state.group, messages: history.slice(-count) });
+    },
+    topic: async (...words) => {
+      const group = this.#group();
+      const isRead = words.length === 0;
+      const { topic } = await this.#tracker.request(
+        'topic',
+        isRead ? { group } : { group, text: words.join(' ').replace(/^-$/, '') },
+      );
+      if (isRead) this.#note('topic', topic === '' ? 'there is no topic' : `the topic: ${topic}`, group);
+    },
+    role: async (word, wanted) => {
+      const group = this.#group();
+      const nick = need(word, 'role');
+      const role = roles.find((one) => one === wanted) ?? missing('role');
+      await this.#tracker.request('role', { group, nick, role });
+      this.#note('role', `${nick} is ${role} now`, group);
+    },
+    invite: async (word) => {
+      const group = this.#group();
+      const nick = need(word, 'invite');
+      const { isHere } = await this.#tracker.request('invite', { group, nick });
+      this.#note('invited', isHere ? `${nick} has been told` : `${nick} may join when it comes`, group);
+    },
+    uninvite: async (word) => {
+      const [group, nick] = [this.#group(), need(word, 'uninvite')];
+      await this.#tracker.request('uninvite', { group, nick });
+      this.#note('uninvited', `${nick} is no longer invited`, group);
+    },
+    kick: (nick, ...reason) => this.#tracker.request('kick', this.#removal('kick', nick, reason)),
+    ban: async (word, ...reason) => {
+      const removal = this.#removal('ban', word, reason);
+      const { host, others } = await this.#tracker.request('ban', removal);
+      const parts = [
+        `${removal.nick} is banned`,
+        ...(host === undefined ? [] : [`so is everybody else at ${host}, except moderators`]),
+        ...(others === undefined ? [] : [`also removed: ${others.join(', ')}`]),
+        `!ub ${removal.nick} lifts the ban`,
+      ];
+      this.#note('banned', parts.join('; '), removal.group);
+    },
+    unban: async (nick) => {
+      const group = this.#group();
+      if (nick !== undefined) {
+        await this.#tracker.request('unban', { group, nick });
+        return this.#note('unbanned', `${nick} is no longer banned`, group);
+      }
+      const { bans } = await this.#tracker.request('policy', { group });
+      if (bans === undefined) this.#note('bans', 'only moderators see the bans', group);
+      else this.#note('bans', bans.length === 0 ? 'nobody is banned' : `banned: ${bans.join(', ')}`, group);
+    },
+  };
+
+  get #tracker(): Messenger['tracker'] {
+    return this.#options.messenger.tracker;
+  }
+
+  #removal(name: 'kick' | 'ban', word: string | undefined, reason: readonly string[]) {
+    return { group: this.#group(), nick: need(word, name), ...(reason.length > 0 && { reason: reason.join(' ') }) };
+  }
+
+  /** Asks the tracker. If it does not respond, takes what this member knows, and says so. */
+  async #orKnown<Answer>(
+    ask: (wait: WaitOptions) => Promise<Answer>,
+    known: Answer | undefined,
+    what: string,
+  ): Promise<Answer> {
+    if (known === undefined) return ask({});
+    try {
+      if (this.#tracker.state === 'ready') return await ask({ timeoutMs: patienceMs });
+    } catch (cause) {
+      if (!isUnreachable(cause)) throw cause;
+    }
+    this.#note('own-list', `the tracker does not respond; ${what}`);
+    return known;
+  }
+
+  async #join(group: string, key: string | undefined): Promise<void> {
+    const { messenger, order: wanted } = this.#options;
+    const { topic, group: name, ...state } = await messenger.join(group, { order: wanted, key });
+    const order = state.isis === true ? 'isis' : state.order;
+    const other = wanted === undefined || order === wanted ? '' : `, not ${wanted}: the group has its order already`;
+    this.#note('you-joined', `you are in; order ${order}${other}${topic === '' ? '' : `; the topic: ${topic}`}`, name);
+  }
+
+  #write(group: string): void {
+    if (this.current !== undefined) this.#markRead(this.current); // its messages were shown, so they count as read
+    this.current = this.#options.messenger.group(group).state.group;
+    this.#markRead(this.current);
+  }
+
+  #leaveCurrent(): void {
+    this.current = this.#options.messenger.groups().find(({ group }) => group !== this.current)?.group;
+  }
+
+  /** @throws GrpError CLI_USAGE */
+  #group(word?: string): string {
+    const group = word ?? this.current;
+    if (group !== undefined) return group;
+    const hint = 'Join one: !j NAME. See all: !g.';
+    throw usageError('You are in no group.', hint);
+  }
+
+  #markRead(group: string): void {
+    if (this.#options.messenger.groups().some((state) => state.group === group))
+      this.#options.messenger.group(group).markRead();
+  }
+
+  #note(code: string, text: string, group = ''): void {
+    this.#show(notice(code, group, text));
+  }
+
+  #show(output: Output): void {
+    this.#options.screen.show(output);
+  }
+}
+
+function isUnreachable(cause: unknown): boolean {
+  return cause instanceof GrpError && cause.kind === 'unreachable';
+}
+
+/** @throws GrpError CLI_USAGE */
+function need(word: string | undefined, name: CommandName): string {
+  return word ?? missing(name);
+}
+
+function missing(name: CommandName): never {
+  const { short, takes } = commandTable[name];
+  throw usageError('Something is missing.', `Write: !${short} ${takes}`);
+}
+
+const reasons: Readonly<Record<string, string>> = {
+  leave: 'left',
+  quit: 'has quit',
+  lost: 'was lost',
+  kick: 'was removed',
+  ban: 'was banned',
+  reclaimed: 'was replaced by its owner',
+  agreed: 'does not respond; the others continue without it',
+};
+
+const outputs: {
+  readonly [Type in MessengerEvent['type']]?: (
+    event: Extract<MessengerEvent, { readonly type: Type }>,
+  ) => Output | undefined;
+} = {
+  message: (event) => event,
+  view: (event) => event,
+  joined: ({ group, nick, isBack }) => notice('joined', group, `${nick} ${isBack ? 'is back' : 'has joined'}`),
+  left: ({ group, nick, reason, text }) => notice('left', group, `${nick} ${gone(reason, text)}`),
+  topic: ({ group, by, text }) =>
+    notice('topic', group, text === '' ? `${by} has removed the topic` : `${by} sets the topic: ${text}`),
+  policy: ({ group, info: { access, moderated } }) =>
+    notice('policy', group, `the policy is now ${access}${moderated ? ', moderated' : ''}`),
+  invite: ({ group, by }) => notice('invite', group, `${by} invites you: !j ${group}`),
+  removed: ({ group, reason, text }) =>
+    notice('removed', group, `you are no longer in the group: ${gone(reason, text)}`),
+  status({ group, status }) {
+    const text = 'blocked: the tracker does not respond, and only a minority of the group does';
+    return status === 'blocked' ? notice('blocked', group, text) : undefined;
+  },
+  // The prompt shows members without a path. Members that do not return are removed from the view.
+  path: ({ group, nick, path }) =>
+    path === 'relay' ? notice('path', group, `${nick} can be reached only through the tracker`) : undefined,
+  motd: ({ text }) => notice('motd', '', text),
+  tracker({ state, reason }) {
+    const why = reason === '' ? '' : ` (${reason})`;
+    const isLost = state === 'lost';
+    const text = isLost ? `does not respond${why}; you can still send messages` : `is back${why}`;
+    return notice(`tracker-${state}`, '', `the tracker ${text}`);
+  },
+  trouble: ({ code, group, text }) => notice(code, group, text),
+};
+
+/** Converts an event of the messenger to output. Undefined: it is not shown. */
+export function outputOf(event: MessengerEvent): Output | undefined {
+  return (outputs[event.type] as ((event: MessengerEvent) => Output | undefined) | undefined)?.(event);
+}
+
+function notice(code: string, group: string, text: string): Output {
+  return { type: 'notice', code, ...(group !== '' && { group }), text };
+}
+
+function gone(reason: string, text: string): string {
+  const said = reasons[reason] ?? reason;
+  return text === '' ? said : `${said} (${text})`;
+}
+
+/** A parsed line. `rest` is the text after the words, as typed. */
+type Typed =
+  | { readonly type: 'text'; readonly text: string }
+  | { readonly type: 'nothing' }
+  | { readonly type: 'command'; readonly name: CommandName; readonly words: readonly string[] }
+  | { readonly type: 'unknown'; readonly word: string; readonly nearest: CommandName | undefined };
+
+/** All commands, with their short name, other names, arguments and meaning. */
+export const commandTable = {
+  groups: { short: 'g', takes: '', does: 'groups of this tracker' },
+  members: { short: 'lm', takes: '[GROUP]', does: 'members of a group' },
+  join: { short: 'j', takes: 'GROUP [KEY]', does: 'join a group, or make it' },
+  write: { short: 'w', takes: 'GROUP', does: 'write to another of your groups' },
+  exit: { short: 'e', takes: '[GROUP] [REASON…]', does: 'leave a group' },
+  quit: { short: 'q', takes: '[REASON…]', does: 'leave all groups and end' },
+  help: { short: 'h', takes: '', does: 'this list' },
+  peers: { short: 'p', takes: '[GROUP]', does: 'how you reach the others: directly or through the tracker' },
+  order: { short: 'o', takes: '[GROUP]', does: 'the order of messages: numbers, and what waits' },
+  statistics: { short: 's', takes: '', does: 'what was sent, received, how fast' },
+  topic: { short: 't', takes: '[TEXT…]', does: 'read or set the topic; - removes it' },
+  away: { short: 'a', takes: '[TEXT…]', does: 'be away, or back' },
+  ignore: { short: 'i', takes: '[NICK]', does: 'do not show somebody, or show again' },
+  log: { short: 'l', takes: '[COUNT]', does: 'the last messages again' },
+  invite: { short: 'n', takes: 'NICK', does: 'invite somebody' },
+  uninvite: { short: 'un', takes: 'NICK', does: 'take back an invitation' },
+  kick: { short: 'k', takes: 'NICK [REASON…]', does: 'put somebody out' },
+  ban: { short: 'b', takes: 'NICK [REASON…]', does: 'put somebody out permanently' },
+  unban: { short: 'ub', takes: '[NICK]', does: 'lift a ban, or list the bans' },
+  role: { short: 'r', takes: 'NICK owner|moderator|voice|member', does: 'give somebody a role' },
+} as const;
+
+type CommandName = keyof typeof commandTable;
+
+const names = Object.keys(commandTable) as CommandName[];
+const byWord = new Map<string, CommandName>(
+  names.flatMap((name) => [
+    [name, name],
+    [commandTable[name].short, name],
+  ]),
+);
+byWord.set('part', 'exit').set('nick-ignore', 'ignore').set('list', 'groups').set('stats', 'statistics');
+
+/** Which lines are commands: those after `!` and `/`, those after `!`, or none. */
+export type CommandSigns = 'all' | 'bang' | 'none';
+
+/**
+ * Parses a line of a pipe. It is text unless it has `!` and a known command: `/usr/bin/backup: ok`, `!important` and
+ * `!!` are sent unchanged. To send a text that would be a command, write another `!` before it, which is removed.
+ */
+export function parsePipedLine(line: string, signs: CommandSigns = 'bang'): Typed {
+  if (line.trim() === '') return { type: 'nothing' };
+  const text: Typed = { type: 'text', text: line };
+  if (signs === 'all') return parseLine(line);
+  if (signs === 'none' || !line.startsWith('!')) return text;
+  const typed = parseLine(line);
+  if (typed.type === 'command') return typed;
+  return line.startsWith('!!') && parseLine(line.slice(1)).type === 'command' ? typed : text;
+}
+
+/**
+ * Parses a typed line. `!j tea` and `/join tea` are commands. A text that starts with `!` or `/` needs this sign twice.
+ * A line with `!` and no letter after it, such as `!?`, is a text.
+ */
+export function parseLine(line: string): Typed {
+  const trimmed = line.trim();
+  if (trimmed === '') return { type: 'nothing' };
+  const [sign] = trimmed;
+  if (sign !== '!' && sign !== '/') return { type: 'text', text: line };
+  if (trimmed.startsWith(`${sign}${sign}`)) return { type: 'text', text: trimmed.slice(1) };
+  const [word = '', ...words] = trimmed.slice(1).split(/\s+/);
+  if (!/^[a-z]/i.test(word)) return { type: 'text', text: line };
+  const name = byWord.get(word.toLowerCase());
+  if (name !== undefined) return { type: 'command', name, words };
+  return { type: 'unknown', word, nearest: names.find((one) => one.startsWith(word.toLowerCase())) };
+}

@@ -1,0 +1,136 @@
+import { GrpError } from '@grp/core';
+import type { JoinOptions, MessengerEvent, OpenedMessenger } from '@grp/messenger';
+import { withReason } from '../../client/failure.ts';
+import { serviceAddress } from '../../client/locate.ts';
+import { Flags } from '../../frame/oclif.ts';
+import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
+import { choice, list, text, toggle } from '../../frame/flags.ts';
+import { cliError, usageError } from '../../frame/errors.ts';
+
+export const Messenger = command(GrpCommand, {
+  summary: 'Chat in channels without a server that forwards messages',
+  description: `Lines go to everybody in the channel (group). !h lists the commands: !g groups, !lm members, !j join, !w write to, !e exit, !q quit, !p peers, !o order, !s statistics, !t topic, !a away, !i ignore. / works like !.
+With --order total, everybody reads the same messages in the same order, which the oldest member decides. With isis, all members agree on this order. With fifo, the messages of each person keep their order.
+
+Without a terminal, or with --plain or --json, the command reads lines from stdin and ends with them. Messages go to stdout, notices and the final metrics to stderr; with --json everything goes to stdout. Only lines that start with ! are commands, or none with --commands none. If a line is too long, nothing is sent. Exit code 1: a message did not reach the channel.`,
+  examples: {
+    'Give a name, and see the channels': 'grp messenger',
+    'Chat in a channel with total order': 'grp messenger --tracker 127.0.0.1:7949 --nick ann --order total --group tea',
+    'Send the lines of a file': 'grp messenger --tracker 127.0.0.1:7949 --nick ci --group tea --json < report.txt',
+  },
+  flags: {
+    tracker: text(
+      'address of the tracker (default: that of --node, of the local cluster, or 127.0.0.1:7949)',
+      'HOST:PORT',
+    ),
+    nick: text('your name in the channel (default: the command asks for it)', 'NAME'),
+    order: Flags.string({
+      description: 'order of messages in channels that you create (default: fifo)',
+      options: ['fifo', 'total', 'isis'],
+      helpValue: 'fifo|total|isis',
+    }),
+    group: list('channels (groups) to join; lines go to the first', 'NAME'),
+    'group-key-file': text('file with the key of the channels (mode 600)', 'FILE'),
+    'data-dir': text(
+      'directory that keeps the key of each nick, to which its roles belong (default: ~/.local/state/grp/messenger)',
+      'DIR',
+    ),
+    plain: toggle('without a line editor, for scripts'),
+    commands: choice(
+      'with --plain or --json: which lines are commands: after ! and / (all), after ! (bang, the default), or none',
+      ['all', 'bang', 'none'],
+    ),
+    stay: toggle('with --plain or --json: continue to show messages after the end of stdin'),
+    'metrics-out': text('write the metrics to this file at the end, as JSON', 'FILE'),
+    bind: text('UDP address to listen on (default: a free port)', 'HOST:PORT'),
+    advertise: text('address where others reach you, if it is not --bind', 'HOST:PORT'),
+    'key-file': text('file with a key in base64 (mode 600) that encrypts messages between members', 'FILE'),
+    tls: toggle('use TLS for the tracker; checks its certificate with --tls-ca or the CAs known to Node.js'),
+  },
+  async run({ flags }) {
+    const isTerminal = process.stdin.isTTY && process.stdout.isTTY && !flags.plain && !this.jsonEnabled();
+    if (flags.nick === undefined && !isTerminal)
+      throw usageError('Your name is missing.', 'Set it, for example: --nick ann');
+    const [{ openMessenger }, run] = await Promise.all([import('@grp/messenger'), import('./run.ts')]);
+    const { signal } = this.armSignals();
+    const tracker = flags.tracker ?? (await trackerOfNode(this, flags));
+    const { key, ...given } = await run.messengerInput({ ...flags, tracker });
+    const timeoutMs = flags.timeout ?? 10_000;
+    /** The events of the start, such as the message of the day. */
+    const early: MessengerEvent[] = [];
+    const connect = async (nick: string): Promise<OpenedMessenger> => {
+      const identity = await run.identityOf(nick, flags['data-dir'], (warning) => process.stderr.write(`${warning}\n`));
+      const opened = await openMessenger({ ...given, ...identity, nick });
+      const cancel = opened.on((event) => (event.type === 'motd' || event.type === 'trouble') && early.push(event));
+      await opened.messenger.start({ timeoutMs, signal }).catch(async (cause: unknown) => {
+        await opened.close();
+        throw await withReason(cause, [given.tracker], { protocol: 'tracker', tls: given.tls, timeoutMs });
+      });
+      cancel();
+      return opened;
+    };
+    let opened: OpenedMessenger | undefined;
+    try {
+      opened =
+        flags.nick === undefined
+          ? await connectAsking(this, () => run.askName(signal), connect)
+          : await connect(flags.nick);
+      if (opened === undefined) return;
+      const { messenger } = opened;
+      const order = flags.order as JoinOptions['order'];
+      const common = { messenger, early, order, key, groups: flags.group ?? [], signal };
+      const options = this.terminal;
+      const screen = await lineScreen(this, options);
+      const { commands: signs = 'bang', stay } = flags;
+      const { stop, unsaidCount } = isTerminal
+        ? { stop: await run.converseOnTerminal({ ...common, text: options }), unsaidCount: 0 }
+        : await run.converse({ ...common, screen, input: process.stdin, stay, signs });
+      await opened.close(stop);
+      const metrics = messenger.metrics();
+      if (flags['metrics-out'] !== undefined) await run.writeMetrics(flags['metrics-out'], metrics);
+      // In a pipe, stdout has only messages and the responses to commands.
+      if (isTerminal || this.jsonEnabled()) screen.show({ type: 'metrics', ...metrics });
+      else process.stderr.write(`${run.outputText({ type: 'metrics', ...metrics }, options)}\n`);
+      if (unsaidCount > 0) throw cliError('MESSENGER_UNSAID', { context: { count: unsaidCount } });
+    } catch (cause) {
+      if (!signal.aborted) throw cause; // the user has interrupted the start
+    } finally {
+      await opened?.close();
+      process.stdin.destroy(); // an open pipe would keep this process alive
+    }
+  },
+});
+
+/** Undefined: the default. A node in a variable or a file may be meant for other commands, and have no tracker. */
+async function trackerOfNode(grp: GrpCommand, flags: GlobalFlags): Promise<string | undefined> {
+  if (flags.node === undefined) return undefined;
+  try {
+    return await serviceAddress('tracker', await grp.client(flags), flags.node);
+  } catch (cause) {
+    if (grp.isTyped('node')) throw cause;
+    return undefined;
+  }
+}
+
+/** Asks for names until the tracker accepts one. Undefined: the person has given up. */
+async function connectAsking(
+  grp: GrpCommand,
+  ask: () => Promise<string | undefined>,
+  connect: (nick: string) => Promise<OpenedMessenger>,
+): Promise<OpenedMessenger | undefined> {
+  for (let nick = await ask(); nick !== undefined; nick = await ask()) {
+    try {
+      return await connect(nick);
+    } catch (cause) {
+      if (!(cause instanceof GrpError) || !cause.code.startsWith('TRACKER_NICK_')) throw cause;
+      grp.print(grp.colours.red(`${cause.message} ${cause.hint ?? ''}`));
+    }
+  }
+  return undefined;
+}
+
+async function lineScreen(grp: GrpCommand, options: GrpCommand['terminal']) {
+  const { jsonScreen, plainScreen } = await import('./run.ts');
+  const out = (line: string): void => void process.stdout.write(line);
+  return grp.jsonEnabled() ? jsonScreen(out) : plainScreen(out, (line) => void process.stderr.write(line), options);
+}

@@ -1,0 +1,391 @@
+import { createInterface } from 'node:readline';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { causeText, defined, GrpError, sanitizeText, formatAddress, parseAddress } from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
+import {
+  type ChatMessage,
+  type JoinOptions,
+  type MessengerEvent,
+  type PeerInfo,
+  type OpenMessengerOptions,
+  messengerConfig,
+  type Messenger,
+  type MessengerMetrics,
+  type StopOptions,
+} from '@grp/messenger';
+import { readKeyFile } from '@grp/node';
+import type { Terminal } from '@grp/node/api';
+import { storedSeed } from '@grp/tracker/node';
+import { type TableOptions, jsonText } from '../../frame/output.ts';
+import {
+  type Output,
+  commandTable,
+  type Screen,
+  Conversation,
+  parsePipedLine,
+  type CommandSigns,
+} from './conversation.ts';
+import type { TlsMaterial } from '../../client/tls.ts';
+import { withDefaultPort } from '../../frame/values.ts';
+import { dirOf } from '../../frame/base.ts';
+import { openLineEditor, type LineEditorOptions } from '../../frame/line-editor.ts';
+import { isAlive, readState, userStateDir } from '../cluster/state.ts';
+import { secretOf, readTextFile, pipedLines } from '../../frame/input.ts';
+import { cliError } from '../../frame/errors.ts';
+
+const right = { align: 'right' } as const;
+type Printer = Terminal & TableOptions;
+
+const texts: {
+  readonly [Type in Output['type']]: (output: Extract<Output, { readonly type: Type }>, printer: Printer) => string;
+} = {
+  message: messageText,
+  view: ({ group, members }, { dim }) => dim(`[${safe(group)}] members: ${members.map(safe).join(', ')}`),
+  notice: ({ group, text }, { colours }) =>
+    colours.cyan(`* ${group === undefined ? '' : `[${safe(group)}] `}${safe(text)}`),
+  error: ({ error: { message, hint } }, { red }) =>
+    red(`! ${safe(message)}${hint === undefined ? '' : ` ${safe(hint)}`}`),
+  log: ({ messages }, printer) => messages.map((message) => messageText(message, printer)).join('\n'),
+  order: orderText,
+  help: (_, { table }) =>
+    table(Object.entries(commandTable), [
+      { title: 'COMMAND', text: ([name, { short, takes }]) => `!${short} or /${name} ${takes}` },
+      { title: '', text: ([, { does }]) => does },
+    ]),
+  groups: ({ groups }, { table }) =>
+    groups.length === 0
+      ? 'There are no groups yet: make one with !j NAME.'
+      : table(groups, [
+          { title: 'GROUP', text: ({ group, isJoined }) => (isJoined ? `${group} *` : group) },
+          { title: 'ORDER', text: ({ order, isis }) => (isis === true ? 'isis' : order) },
+          {
+            title: 'POLICY',
+            text: ({ access, moderated, secret }) =>
+              [access, ...(moderated ? ['moderated'] : []), ...(secret ? ['secret'] : [])].join(', '),
+          },
+          { title: 'MEMBERS', ...right, text: ({ members, limit }) => `${members}${limit > 0 ? ` of ${limit}` : ''}` },
+          { title: 'UNREAD', ...right, text: ({ unread, isJoined }) => (isJoined ? String(unread) : '') },
+          { title: 'TOPIC', text: ({ topic }) => topic },
+        ]),
+  members: ({ members }, { table }) =>
+    table(members, [
+      { title: 'NICK', text: ({ nick }) => nick },
+      { title: 'ROLE', text: ({ role }) => role },
+      { title: 'ADDRESS', text: ({ address }) => address ?? '' },
+      {
+        title: 'IDLE',
+        ...right,
+        text: ({ idleMs }) => (idleMs === undefined ? '' : `${Math.round(idleMs / 1_000)} s`),
+      },
+      { title: 'AWAY', text: ({ away }) => away ?? '' },
+    ]),
+  peers({ peers, state }, { table }) {
+    const heard = (ms: number | undefined): string => (ms === undefined ? 'never' : `${(ms / 1_000).toFixed(1)} s ago`);
+    const held = ({ delayed, dropped }: PeerInfo['flood']): string =>
+      delayed === 0 ? '' : `${delayed} delayed, ${dropped} dropped`;
+    const rows = table(peers, [
+      { title: 'NICK', text: ({ nick, isIgnored }) => (isIgnored ? `${nick} (ignored)` : nick) },
+      { title: 'PATH', text: ({ path }) => (path === 'relay' ? 'through the tracker' : path) },
+      { title: 'ADDRESS', text: ({ address }) => address },
+      { title: 'RTT', ...right, text: ({ rttMs }) => (rttMs === undefined ? '' : `${rttMs.toFixed(2)} ms`) },
+      { title: 'HEARD', ...right, text: ({ silentMs }) => heard(silentMs) },
+      { title: 'HELD', ...right, text: ({ flood }) => held(flood) },
+    ]);
+    return `${rows}\n${state.reached} of ${state.others} reached`;
+  },
+  metrics({ groups }, { table }) {
+    if (groups.length === 0) return 'Nothing was measured: you were in no group.';
+    const ms = (value: number | undefined): string =>
+      value === undefined ? '-' : `${value.toFixed(value < 10 ? 2 : 0)} ms`;
+    return table(groups, [
+      { title: 'GROUP', text: ({ group }) => group },
+      { title: 'ORDER', text: ({ order, isis }) => (isis === true ? 'isis' : order) },
+      { title: 'SENT', ...right, text: ({ sent }) => String(sent) },
+      { title: 'RECEIVED', ...right, text: ({ received }) => String(received) },
+      { title: 'EXCHANGED', ...right, text: ({ exchanged }) => String(exchanged) },
+      { title: 'MESSAGES/S', ...right, text: ({ throughputPerSecond }) => throughputPerSecond.toFixed(1) },
+      { title: 'P50', ...right, text: ({ latencyMs }) => ms(latencyMs.p50) },
+      { title: 'P95', ...right, text: ({ latencyMs }) => ms(latencyMs.p95) },
+      { title: 'P99', ...right, text: ({ latencyMs }) => ms(latencyMs.p99) },
+    ]);
+  },
+};
+
+/** Converts an output to text for people. Texts from others pass `sanitizeText` again here. */
+export function outputText(output: Output, printer: Printer): string {
+  return (texts[output.type] as (output: Output, printer: Printer) => string)(output, printer);
+}
+
+function messageText({ group, from, text, isReplay, isOwn }: ChatMessage, { colours }: Printer): string {
+  const nick = isOwn ? colours.bold(safe(from)) : colours.green(safe(from));
+  return `[${safe(group)}] ${nick}: ${safe(text)}${isReplay ? ` ${colours.dim('(replay)')}` : ''}`;
+}
+
+function orderText({ group, ordering, nicks, isis }: Extract<Output, { type: 'order' }>): string {
+  const { order, status, position, sent, delivered, outbox, holdBack, numbers, gaps, waitingFor } = ordering;
+  const lines = [
+    `[${safe(group)}] ${order === 'total' ? 'total order: everybody reads the same messages in the same order' : 'FIFO: the messages of each sender in its order'}`,
+    `${status}; ${position} delivered in the group, ${delivered} here, ${sent} sent here`,
+    `waiting to be sent ${outbox.messages}; held back ${holdBack.messages} (${holdBack.undeliverableRounds} undeliverable rounds, at most ${holdBack.roundsMax} at any time)`,
+    ...(order === 'total'
+      ? [`${isis === true ? 'ISIS: ' : ''}last number proposed here ${numbers.proposed}, agreed ${numbers.agreed}`]
+      : []),
+    `gaps: ${gaps.open} open, ${gaps.filled} filled, ${gaps.unfilled} unfilled`,
+  ];
+  if (waitingFor.length > 0) lines.push(`waiting for ${waitingFor.map((id) => safe(nicks[id] ?? id)).join(', ')}`);
+  return lines.join('\n');
+}
+
+function safe(text: string): string {
+  return sanitizeText(text, { lengthMax: 8_192 });
+}
+
+/** A terminal with a line editor. Messages are written above the typed line. */
+export function terminalScreen(options: LineEditorOptions & { readonly text: Printer }): Screen & { close(): void } {
+  const { print, refresh, close } = openLineEditor(options);
+  return { show: (output) => print(outputText(output, options.text)), refresh, close };
+}
+
+/** One event per line of JSON. */
+export function jsonScreen(write: (text: string) => void): Screen {
+  return { show: (output) => write(`${jsonText({ schema: `grp.messenger.${output.type}/1`, ...output })}\n`) };
+}
+
+// All others are data: messages and responses.
+const notices: readonly Output['type'][] = ['view', 'notice', 'error'];
+
+/** Lines of text: messages and responses on `out`, notices on `talk`. */
+export function plainScreen(out: (text: string) => void, talk: (text: string) => void, options: Printer): Screen {
+  return {
+    show(output) {
+      const write = notices.includes(output.type) ? talk : out;
+      write(`${outputText(output, options)}\n`);
+    },
+  };
+}
+
+type MessengerFlags = { readonly tls: boolean } & Partial<
+  Record<'tracker' | 'bind' | 'advertise' | 'key-file' | 'group-key-file' | 'tls-ca' | 'dir', string | undefined>
+>;
+
+const trackerDefault = '127.0.0.1:7949';
+
+/** The tracker of the local cluster in a directory, otherwise the default address. */
+async function trackerOf(dir: string): Promise<string> {
+  const nodes = (await readState(dir))?.nodes ?? [];
+  const node = nodes.find((one) => one.ports['tracker'] !== undefined && isAlive(one));
+  return node === undefined
+    ? trackerDefault
+    : formatAddress(parseAddress(node.bind).host, node.ports['tracker'] as number);
+}
+
+interface MessengerInput extends Omit<OpenMessengerOptions, 'nick' | 'tls'> {
+  readonly tls: TlsMaterial | undefined;
+  readonly key: string | undefined;
+}
+
+/**
+ * Converts flags to options, and reads their files.
+ * @throws GrpError CLI_FILE_UNREADABLE, CLI_KEY_FILE_OPEN, NODE_KEY_INVALID, NODE_FILE_PERMISSIONS
+ */
+export async function messengerInput(flags: MessengerFlags): Promise<MessengerInput> {
+  const { bind, advertise, tracker = await trackerOf(dirOf({ dir: flags.dir })) } = flags;
+  const keyFile = flags['key-file'];
+  const groupKeyFile = flags['group-key-file'];
+  const caFile = flags['tls-ca'];
+  const keys = keyFile === undefined ? undefined : await readKeyFile(keyFile);
+  const key = await secretOf(groupKeyFile);
+  const tls = flags.tls || caFile !== undefined ? defined({ ca: caFile && (await readTextFile(caFile)) }) : undefined;
+  return { tracker: withDefaultPort(tracker, 'tracker'), bind, advertise, keys, tls, key };
+}
+
+/**
+ * The key of a nick, which is the same at each start. A second window with this nick is refused while the first is open.
+ * If the default directory cannot be used, as in some containers, the key is new, and `warn` says so.
+ * @throws GrpError TRACKER_NICK_INVALID, TRACKER_SEED_FILE
+ */
+export async function identityOf(
+  nick: string,
+  dataDir: string | undefined,
+  warn: (text: string) => void,
+): Promise<Pick<OpenMessengerOptions, 'seed' | 'yields'>> {
+  if (dataDir !== undefined) return { seed: await storedSeed(dataDir, nick), yields: true };
+  try {
+    return { seed: await storedSeed(join(userStateDir(), 'messenger'), nick), yields: true };
+  } catch (cause) {
+    if (cause instanceof GrpError && cause.code === 'TRACKER_NICK_INVALID') throw cause;
+    warn(
+      `* ${safe(causeText(cause)).replace(/\.$/, '')}. Your roles end with this run; to keep them, give --data-dir.`,
+    );
+    return {};
+  }
+}
+
+/**
+ * At the end of the input, the client waits for texts that are not delivered yet, as long as one of them is delivered
+ * within this time.
+ */
+const progressMs = 5_000;
+/** How long a line may take to follow a `!q`. */
+const afterQuitMs = 10;
+const lineBytesMax = messengerConfig.table.textBytesMax.default;
+
+interface RunOptions {
+  readonly messenger: Messenger;
+  readonly groups: readonly string[];
+  readonly early?: readonly MessengerEvent[];
+  readonly order: JoinOptions['order'];
+  readonly key: string | undefined;
+  readonly signal: AbortSignal;
+}
+
+interface PlainOptions extends RunOptions {
+  readonly screen: Screen;
+  readonly input: AsyncIterable<Uint8Array>;
+  /** Continue after the end of the input, until a signal. */
+  readonly stay: boolean;
+  /** Which lines are commands. */
+  readonly signs: CommandSigns;
+}
+
+/**
+ * Reads lines until `!q`, the end of the input or the signal. Returns how many texts were not delivered.
+ * @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG
+ */
+export async function converse(
+  options: PlainOptions,
+): Promise<{ readonly stop: StopOptions; readonly unsaidCount: number }> {
+  const { signal, stay, signs } = options;
+  const conversation = new Conversation({ ...options, parse: (line) => parsePipedLine(line, signs) });
+  await conversation.begin();
+  const aborted = signal.aborted ? Promise.resolve() : once(signal, 'abort').then(() => undefined);
+  const leftCount = await Promise.race([aborted, readLines(options.input, conversation, signs)]);
+  if (leftCount === undefined) return { stop: {}, unsaidCount: 0 };
+  if (stay && conversation.quit === undefined) await aborted;
+  else await Promise.race([aborted, untilHeard(conversation)]);
+  const unsaidCount = conversation.refusedCount + conversation.waitingCount + leftCount;
+  return { stop: conversation.quit ?? {}, unsaidCount: signal.aborted ? 0 : unsaidCount };
+}
+
+/** Resolves with 1 if a text follows `!q`, because it is not sent any more. */
+async function readLines(
+  input: AsyncIterable<Uint8Array>,
+  conversation: Conversation,
+  signs: CommandSigns,
+): Promise<number> {
+  const isLast = (text: string): boolean => {
+    const typed = parsePipedLine(text, signs);
+    return typed.type === 'command' && typed.name === 'quit';
+  };
+  const lines = pipedLines(input, { lineBytesMax, isLast });
+  for (let line = await lines.next(); line.done !== true; line = await lines.next()) {
+    await conversation.line(line.value.text);
+    if (conversation.quit === undefined) continue;
+    const next = lines.next();
+    next.catch(() => {}); // not awaited any more
+    const following = await Promise.race([next, sleep(afterQuitMs)]);
+    return (following?.value?.text.trim() ?? '') === '' ? 0 : 1;
+  }
+  return 0;
+}
+
+async function untilHeard(conversation: Conversation): Promise<void> {
+  let waiting = conversation.waitingCount;
+  let since = performance.now();
+  while (waiting > 0 && performance.now() - since < progressMs) {
+    await sleep(10);
+    if (conversation.waitingCount === waiting) continue;
+    [waiting, since] = [conversation.waitingCount, performance.now()];
+  }
+}
+
+/** Asks for a name on the terminal. An empty answer takes the name of the account. Undefined: Ctrl-C or Ctrl-D. */
+export function askName(signal: AbortSignal): Promise<string | undefined> {
+  const usual = process.env['USER'] ?? process.env['USERNAME'] ?? '';
+  const editor = createInterface({ input: process.stdin, output: process.stdout, signal });
+  return new Promise((resolve) => {
+    editor.once('close', () => resolve(undefined));
+    editor.question(usual === '' ? 'Your name: ' : `Your name [${safe(usual)}]: `, (answer) => {
+      resolve(answer.trim() || usual);
+      editor.close();
+    });
+  });
+}
+
+/** Runs a conversation with a line editor, until `!q`, Ctrl-C, Ctrl-D or the signal. */
+export async function converseOnTerminal({
+  messenger,
+  signal,
+  text,
+  ...rest
+}: RunOptions & { readonly text: Printer }): Promise<StopOptions> {
+  const { promise: ended, resolve: end } = withResolvers<void>();
+  signal.addEventListener('abort', () => end(), { once: true });
+  const begun = withResolvers<void>(); // lines that are typed before the groups are joined must wait
+  let conversation: Conversation | undefined; // the screen may need the group before the conversation exists
+  const screen = terminalScreen({
+    input: process.stdin,
+    output: process.stdout,
+    text,
+    prompt: () => promptText(messenger, conversation?.current, text),
+    complete: (line) => complete(messenger, conversation?.current, line),
+    async onLine(line) {
+      await begun.promise;
+      if (conversation?.quit === undefined) await conversation?.line(line);
+      if (conversation?.quit !== undefined) end();
+    },
+    onEnd: () => end(),
+  });
+  conversation = new Conversation({ messenger, screen, ...rest });
+  try {
+    await conversation.greet();
+    await conversation.begin();
+    begun.resolve();
+    await ended;
+  } finally {
+    screen.close();
+  }
+  return conversation.quit ?? {};
+}
+
+/**
+ * The prompt, such as `tea>`. Before it are the number of unread messages, and while the tracker is lost, the number of
+ * members with a path.
+ */
+function promptText(messenger: Messenger, current: string | undefined, { colours }: Printer): string {
+  const states = messenger.groups();
+  const state = states.find(({ group }) => group === current);
+  const notes: string[] = [];
+  if (messenger.tracker.state === 'lost')
+    notes.push(`tracker lost, peers ${state?.reached ?? 0}/${state?.others ?? 0}`);
+  if (state?.status === 'blocked') notes.push('blocked');
+  const unread = states.filter((one) => one.group !== current && one.unread > 0);
+  if (unread.length > 0) notes.push(unread.map((one) => `${one.group} ${one.unread}`).join(', '));
+  const note = notes.length === 0 ? '' : colours.yellow(`[${notes.join('; ')}] `);
+  return `${note}${colours.bold(current ?? messenger.nick)}> `;
+}
+
+/** Completes commands after `!` or `/`, otherwise nicks and groups. */
+function complete(messenger: Messenger, current: string | undefined, line: string): [string[], string] {
+  const word = line.slice(line.lastIndexOf(' ') + 1);
+  if (word === line && /^[!/]/.test(line)) {
+    const words = Object.keys(commandTable).map((name) => `${line.charAt(0)}${name} `);
+    return [words.filter((one) => one.startsWith(line)), line];
+  }
+  const states = messenger.groups();
+  const nicks = states.find(({ group }) => group === current)?.members ?? [];
+  const names = [...nicks, ...states.map(({ group }) => group)];
+  return [names.filter((one) => word !== '' && one.startsWith(word)), word];
+}
+
+/** @throws GrpError CLI_IO */
+export async function writeMetrics(file: string, metrics: MessengerMetrics): Promise<void> {
+  const text = `${jsonText({ schema: 'grp.messenger.metrics/1', ...metrics })}\n`;
+  await writeFile(file, text).catch((cause: NodeJS.ErrnoException) => {
+    const what = `The metrics cannot be written to ${file}: ${cause.code ?? String(cause)}.`;
+    throw cliError('CLI_IO', { context: { what }, cause });
+  });
+}

@@ -1,0 +1,130 @@
+import { alerts, charts, histograms, type ChartDefinition, type HistogramDefinition } from '@grp/node/api';
+import { command, GrpCommand } from '../../frame/base.ts';
+import { document } from '../../frame/output.ts';
+
+/** The rules file of Prometheus. */
+export function prometheusRules(): object {
+  const rules = alerts.map(({ name, expr, for: lasting, severity, summary, action: description }) => ({
+    alert: name,
+    expr,
+    for: lasting,
+    labels: { severity },
+    annotations: { summary, description },
+  }));
+  return { groups: [{ name: 'grp', rules }] };
+}
+
+const units: Readonly<Record<ChartDefinition['unit'], string>> = {
+  'per second': 'ops',
+  bytes: 'bytes',
+  share: 'percentunit',
+  seconds: 's',
+  files: 'short',
+};
+const panelHeight = 8;
+
+/** The query of a chart. `$job` is chosen in the dashboard. */
+export function chartQuery({ metric, label, isRate, isShared }: ChartDefinition): string {
+  const series = `${metric}{job="$job"}`;
+  // Positions of a log are gauges, but only grow.
+  const value = isRate ? `rate(${series}[$__rate_interval])` : series;
+  if (!isShared) return value;
+  return label === undefined ? `max(${value})` : `max by (${label}) (${value})`;
+}
+
+/** The query of a histogram: how many durations of all nodes fall into each bucket. */
+export function histogramQuery({ metric }: HistogramDefinition): string {
+  return `sum by (le) (increase(${metric}_bucket{job="$job"}[$__rate_interval]))`;
+}
+
+/** A dashboard for Grafana with the charts of the console, and the alerts that are firing. */
+export function grafanaDashboard(): object {
+  const datasource = { type: 'prometheus', uid: '${datasource}' };
+  const gridPosition = (index: number) => ({
+    h: panelHeight,
+    w: 12,
+    x: (index % 2) * 12,
+    y: Math.floor(index / 2) * panelHeight,
+  });
+  const panels = charts.map((chart, index) => ({
+    id: index + 1,
+    type: 'timeseries',
+    title: chart.title,
+    datasource,
+    gridPos: gridPosition(index),
+    fieldConfig: { defaults: { unit: units[chart.unit], min: 0 }, overrides: [] },
+    targets: [
+      {
+        refId: 'A',
+        datasource,
+        expr: chartQuery(chart),
+        legendFormat:
+          chart.label === undefined ? (chart.isShared ? 'all nodes' : '{{instance}}') : `{{${chart.label}}}`,
+      },
+    ],
+  }));
+  const heatmaps = histograms.map((histogram, index) => ({
+    id: charts.length + index + 2,
+    type: 'heatmap',
+    title: histogram.title,
+    datasource,
+    gridPos: gridPosition(charts.length + index + 1),
+    options: { calculate: false, yAxis: { unit: 's' } },
+    targets: [{ refId: 'A', datasource, expr: histogramQuery(histogram), format: 'heatmap', legendFormat: '{{le}}' }],
+  }));
+  const firing = { refId: 'A', datasource, expr: 'ALERTS{alertname=~"Grp.*",alertstate="firing"}', instant: true };
+  const query = { refId: 'job', query: 'label_values(grp_node_info, job)' };
+  return {
+    title: 'grp',
+    uid: 'grp',
+    schemaVersion: 39,
+    refresh: '10s',
+    time: { from: 'now-1h', to: 'now' },
+    templating: {
+      list: [
+        { name: 'datasource', label: 'Data source', type: 'datasource', query: 'prometheus' },
+        { name: 'job', label: 'Cluster', type: 'query', datasource, query, definition: query.query, refresh: 2 },
+      ],
+    },
+    panels: [
+      ...panels,
+      {
+        id: charts.length + 1,
+        type: 'table',
+        title: 'Alerts',
+        datasource,
+        gridPos: gridPosition(charts.length),
+        targets: [{ ...firing, format: 'table' }],
+      },
+      ...heatmaps,
+    ],
+  };
+}
+
+export const metricsCommands = {
+  'metrics:rules': command(GrpCommand, {
+    summary: 'Print alerting rules for Prometheus',
+    description: 'The name of the scrape job must be grp. Each alert says what is wrong and what to do. Asks no node.',
+    examples: {
+      'Add the file to rule_files in prometheus.yml': 'grp metrics rules > grp.rules.yml',
+      'For a script': 'grp metrics rules --json',
+    },
+    async run() {
+      const { stringify } = await import('yaml');
+      const rules = prometheusRules();
+      return this.show(document('grp.metrics.rules/1', { rules }), () => stringify(rules, { lineWidth: 0 }).trimEnd());
+    },
+  }),
+  'metrics:dashboard': command(GrpCommand, {
+    summary: 'Print a dashboard for Grafana',
+    description: 'It has the charts of the console, for as long as Prometheus keeps them. Asks no node.',
+    examples: {
+      'Import the file in Grafana': 'grp metrics dashboard > grp.dashboard.json',
+      'For a script': 'grp metrics dashboard --json',
+    },
+    async run() {
+      const dashboard = grafanaDashboard();
+      return this.show(document('grp.metrics.dashboard/1', { dashboard }), () => JSON.stringify(dashboard, null, 2));
+    },
+  }),
+};

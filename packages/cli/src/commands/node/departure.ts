@@ -1,0 +1,230 @@
+// The commands for a node that is to go: `check-stop`, `retire`, `forget` and `set-aside`.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { exitCodes, GrpError, sanitizeText } from '@grp/core';
+import { stopVerdict } from '@grp/core/judgement';
+import { nodeApi, timeText, type RetireDocument, type StopCheckDocument } from '@grp/node/api';
+import { NodeClient } from '../../client/http-client.ts';
+import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
+import { cliError } from '../../frame/errors.ts';
+import { argument, list, text, toggle } from '../../frame/flags.ts';
+import { Args } from '../../frame/oclif.ts';
+import { document, openProgress } from '../../frame/output.ts';
+import { TransferProgress } from '../../frame/transfer.ts';
+
+type RetireInput = { readonly name: string | undefined; readonly cancel: boolean };
+
+const pollMs = 500;
+/** The least time for one request. `--timeout` limits the whole command, and a slow response must not end it early. */
+const answerMsMin = 15_000;
+const answerMsOf = ({ timeout }: GlobalFlags): number => Math.max(answerMsMin, timeout ?? 0);
+/** The request for a retirement has its own limit, which would replace that of the client. */
+const askToRetire = (client: NodeClient, input: RetireInput, leftMs: number): Promise<RetireDocument> =>
+  client.ask(nodeApi.retire, input, { timeoutMs: Math.max(answerMsMin, Math.ceil(leftMs)) });
+/** Without `--timeout`, a retirement is watched for this long while the result is unknown. Elections take less. */
+const unknownMs = 15_000;
+const nameArgument = Args.string({
+  description: 'name of the node (default: the one that is asked)',
+  ignoreStdin: true,
+});
+const safe = (words: string): string => sanitizeText(words, { lengthMax: 1_000 });
+
+function verdictText({ name, obstacles }: StopCheckDocument): string {
+  const stop = stopVerdict(obstacles, 'stop');
+  if (stop !== 'yes')
+    return stop === 'no' ? `Do not stop ${name} now.` : `It is not known whether ${name} may be stopped.`;
+  const disk = {
+    yes: 'and its disk may be given up',
+    no: 'but keep its disk',
+    unknown: 'but keep its disk: it may be needed',
+  };
+  return `${name} may be stopped, ${disk[stopVerdict(obstacles, 'discard-disk')]}.`;
+}
+
+/** The response without the obstacles of these groups and roles. */
+function ignoring(answer: StopCheckDocument, names: readonly string[] = []): StopCheckDocument {
+  if (names.length === 0) return answer;
+  const obstacles = answer.obstacles.filter(({ of }) => !names.includes(of));
+  const [stop, discardDisk] = [stopVerdict(obstacles, 'stop'), stopVerdict(obstacles, 'discard-disk')];
+  const checked = answer.checked?.filter((group) => !names.includes(group)) ?? [];
+  return {
+    ...answer,
+    mayStop: stop === 'yes',
+    mayDiscardDisk: discardDisk === 'yes',
+    stop,
+    discardDisk,
+    checked,
+    obstacles,
+  };
+}
+
+/** For a yes: what is lost with the disk. */
+function asideLines({ setAside = [] }: Pick<StopCheckDocument, 'setAside'>): readonly string[] {
+  return setAside.map((folder) => safe(`  The data that was set aside in ${folder} goes with the disk.`));
+}
+
+function checkText(answer: StopCheckDocument): string {
+  const { mayStop, obstacles } = answer;
+  const shown = obstacles.filter(({ against }) => mayStop || against === 'stop');
+  const reasons = shown.map(
+    ({ of, reason, waitMs }) => `  ${of}: ${reason}${waitMs === null ? '' : ` (about ${timeText(waitMs)})`}`,
+  );
+  return [...[verdictText(answer), ...reasons].map(safe), ...(answer.mayDiscardDisk ? asideLines(answer) : [])].join(
+    '\n',
+  );
+}
+
+const NodeCheckStop = command(GrpCommand, {
+  summary: nodeApi.checkStop.summary,
+  description: `The answer is yes, no or unknown. Exit code 7: the node must keep running, or this is not known; with --disk, also if its disk is still needed.
+The answer holds for one node at a time. In a rolling upgrade, ask again before you stop the next one.`,
+  examples: {
+    'Before a restart of this node': 'grp node check-stop',
+    'Wait until the disk of another node is no longer needed': 'grp node check-stop server2 --disk --wait',
+  },
+  args: { name: nameArgument },
+  flags: {
+    disk: toggle('ask whether its disk may be given up, too'),
+    wait: toggle('ask again until the answer is yes, or --timeout has passed (default: no limit)'),
+    ignore: list('groups and roles that you are removing, named as in the output', 'NAME'),
+  },
+  async run({ args, flags }) {
+    const client = await this.client({ ...flags, timeout: undefined }, answerMsOf(flags));
+    const deadline = flags.wait ? performance.now() + (flags.timeout || Infinity) : 0;
+    for (;;) {
+      const answer = ignoring(await client.ask(nodeApi.checkStop, { name: args.name }), flags.ignore);
+      const isAllowed = flags.disk ? answer.mayDiscardDisk : answer.mayStop;
+      if (isAllowed || performance.now() >= deadline) {
+        if (!isAllowed) process.exitCode = exitCodes['no-quorum'];
+        return this.show(answer, () => checkText(answer));
+      }
+      await sleep(pollMs);
+    }
+  },
+});
+
+/** The client of the node that is to retire, and its first response. Only that node accepts the request. */
+async function askRetiring(grp: GrpCommand, flags: GlobalFlags, input: RetireInput) {
+  const client = await grp.client({ ...flags, timeout: undefined }, answerMsOf(flags));
+  try {
+    return { client, answer: await askToRetire(client, input, answerMsOf(flags)) };
+  } catch (cause) {
+    if (!(cause instanceof GrpError) || cause.code !== 'NODE_NOT_THIS_ONE') throw cause;
+    const { http } = await client.ask(nodeApi.checkStop, { name: input.name });
+    if (http === null) throw cause;
+    const other = await NodeClient.open(`${new URL(client.url).protocol}//${http}`, answerMsOf(flags), flags);
+    return { client: other, answer: await askToRetire(other, input, answerMsOf(flags)) };
+  }
+}
+
+function leftText({ votesLeft, filesLeft, waitsFor }: RetireDocument): string {
+  const parts = [votesLeft > 0 && 'it still votes', filesLeft > 0 && `files left: ${filesLeft}`, ...waitsFor];
+  return safe(parts.filter((part) => part !== false).join('; '));
+}
+
+const NodeRetire = command(GrpCommand, {
+  summary: nodeApi.retire.summary,
+  description: `Ends when the cluster no longer needs the node or its disk. Then stop the node. It gets no new votes and files until it restarts.
+If the cluster has no other node for them, the command waits until you start one. After Ctrl-C or exit code 7, the node continues to retire.
+Exit code 7: --timeout has passed. Without that flag: it has been unknown for 15 s whether the node can go, as without a leader.`,
+  examples: {
+    'Before this host is given up': 'grp node retire',
+    'The third node of the local cluster': 'grp node retire n3',
+    'Keep it after all': 'grp node retire n3 --cancel',
+  },
+  args: { name: nameArgument },
+  flags: { cancel: toggle('let the node take votes and files again') },
+  async run({ args, flags }) {
+    const deadline = performance.now() + (flags.timeout || Infinity);
+    let knownAt = performance.now();
+    const input = { name: args.name, cancel: flags.cancel };
+    const first = await askRetiring(this, flags, input);
+    let { answer } = first;
+    const name = safe(answer.name);
+    const drawn = await openProgress(!this.jsonEnabled());
+    const bar = new TransferProgress({ name, progress: { ...drawn, show: () => {} }, total: answer.bytesLeft });
+    let movedBytes = 0;
+    let said = '';
+    try {
+      while (answer.state === 'retiring' && performance.now() < deadline) {
+        if (answer.isUnknown !== true || flags.timeout !== undefined) knownAt = performance.now();
+        else if (performance.now() - knownAt >= unknownMs) break;
+        drawn.show([bar.total === 0 ? name : bar.text(), leftText(answer)].join('\n'));
+        const waitsFor = safe(answer.waitsFor.join('; '));
+        if (waitsFor !== said && waitsFor !== '') drawn.note(`Waiting: ${waitsFor}`);
+        said = waitsFor;
+        await sleep(pollMs);
+        const before = answer.bytesLeft;
+        answer = await askToRetire(first.client, input, Math.min(deadline - performance.now(), answerMsOf(flags)));
+        const bytes = Math.max(0, before - answer.bytesLeft);
+        movedBytes += bytes;
+        bar.total = movedBytes + answer.bytesLeft;
+        bar.add(bytes);
+      }
+    } finally {
+      drawn.close();
+    }
+    if (answer.state === 'retiring') process.exitCode = exitCodes['no-quorum'];
+    const texts = {
+      retired: [`${name} has retired. You can stop it, and give up its disk.`, ...asideLines(answer)].join('\n'),
+      retiring: `${name} has not retired yet: ${leftText(answer)}.`,
+      cancelled: `${name} takes votes and files again.`,
+    };
+    return this.show(answer, () => texts[answer.state]);
+  },
+});
+
+const NodeForget = command(GrpCommand, {
+  summary: nodeApi.forget.summary,
+  description: `For a host that will not return. No data is deleted, and a node with this name and an empty directory can join later.
+Exit code 6: the node still runs. Exit code 7: a Raft group may still have it; the output says why.`,
+  examples: {
+    'A host that is lost': 'grp node forget server3',
+    'For a script': 'grp node forget n3 --json',
+  },
+  args: { name: argument('name of the node') },
+  async run({ args, flags }) {
+    const answer = await this.request(nodeApi.forget, { name: args.name }, flags);
+    const { name, removed, left } = answer;
+    if (left.length > 0) process.exitCode = exitCodes['no-quorum'];
+    const lines = [
+      ...(removed.length === 0 ? [] : [`${name} is removed from ${removed.join(', ')}.`]),
+      left.length === 0
+        ? `${name} is forgotten. Remove it from --join and the cluster file, too.`
+        : `${name} is not forgotten yet.`,
+      ...left.map(({ group, reason }) => `  ${group}: ${reason}`),
+    ];
+    return this.show(answer, () => lines.map(safe).join('\n'));
+  },
+});
+
+const NodeSetAside = command(GrpCommand, {
+  summary: 'Move the data of another Raft group out of a data directory',
+  description: `Use this if a node is not ready because its directory has another Raft group than the cluster. Stop the node first. At its next start with --join, it joins as a new server.
+Nothing is deleted. To read the old data, start a node alone with the new directory as --data-dir, and read with --local.`,
+  examples: {
+    'A node that was first tried alone': 'grp node set-aside --data-dir /var/lib/grp',
+    'Only its key-value store': 'grp node set-aside --data-dir /var/lib/grp --group kv',
+  },
+  flags: {
+    'data-dir': text('data directory of the node, which must not be running', 'DIR'),
+    group: text('Raft group: chat, dfs-meta, kv, raft or your role (default: all)', 'NAME'),
+    'keep-files': toggle('after "raft recover" on another node: leave the stored files, which the group uses again'),
+  },
+  async run({ flags }) {
+    const dataDir = flags['data-dir'];
+    if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');
+    const { setAside } = await import('@grp/node');
+    const { groups, folder } = await setAside({ dataDir, group: flags.group, keepFiles: flags['keep-files'] });
+    return this.show(
+      document('grp.node.set-aside/1', { dataDir, groups, folder }),
+      () => `Moved ${groups.join(', ')} to ${folder}.\nStart the node with --join: it joins as a new server.`,
+    );
+  },
+});
+
+export const departureCommands = {
+  'node:check-stop': NodeCheckStop,
+  'node:retire': NodeRetire,
+  'node:forget': NodeForget,
+  'node:set-aside': NodeSetAside,
+};

@@ -1,0 +1,352 @@
+import { buildPage } from '../console/page.ts';
+import type { Interfaces } from '@oclif/core';
+import { Flags } from '../../frame/oclif.ts';
+import { exitCodes, sanitizeText } from '@grp/core';
+import { bytesText, nodeApi, timeText } from '@grp/node/api';
+import { command, GrpCommand } from '../../frame/base.ts';
+import { type NodeSpec, type NodeTemplate, runNode, type ReadyDocument } from './run.ts';
+import { choice, deprecated, duration, inGroup, list, share, text, toggle, whole } from '../../frame/flags.ts';
+import { document, hanging, statusText, tableWidth } from '../../frame/output.ts';
+import type { NodeStatusDocument, NodeClient } from '../../client/http-client.ts';
+import { cliError, usageError } from '../../frame/errors.ts';
+import { departureCommands } from './departure.ts';
+import { builtInRoleFlags } from '../../roles/flags.ts';
+import { builtInOptions, ownRoleSpecs } from '../../roles/options.ts';
+import { waitFor } from '../../frame/wait.ts';
+import { routeCommands } from '../../frame/route-command.ts';
+
+/** The flags of a node, alone or in a cluster, that belong to no role. */
+export const nodeFlags = {
+  role: list(
+    'roles of the node, separated by commas: swim (default), gms, tracker, chat, dfs, kv, or your own: ./FILE.js or a package',
+    'ROLE',
+  ),
+  preset: choice('timing of the membership (default: lan)', ['local', 'lan', 'wan']),
+  label: text('label of the cluster; nodes with different labels ignore each other', 'LABEL'),
+  expect: whole(
+    'how many nodes must be running before they create a new Raft or multicast group (default: 1)',
+    1,
+    1_000,
+  ),
+  'keep-blocks': deprecated(toggle('the role dfs always keeps its stored content after a restart')),
+  'log-format': choice('format of the log (default: pretty)', ['pretty', 'json']),
+  ...inGroup('security', {
+    'key-file': text('file with the cluster key in base64 (mode 600); encrypts the traffic between nodes', 'FILE'),
+    'old-handshake': choice('with a key: streams with nodes and programs that do not know TLS (default: accept)', [
+      'accept',
+      'refuse',
+    ]),
+    'raft-plaintext': deprecated(
+      choice(
+        'with a key: accept unencrypted raft messages from servers that cannot encrypt them (auto: until each server is upgraded)',
+        ['auto', 'accept', 'refuse'],
+      ),
+    ),
+  }),
+  ...inGroup('fault injection', {
+    loss: share('for tests: lose this share of outgoing datagrams'),
+    delay: duration('for tests: delay outgoing datagrams'),
+    dup: share('for tests: send this share of datagrams twice'),
+    seed: whole(
+      'for tests: the seed that decides which datagrams are lost, delayed or repeated',
+      0,
+      Number.MAX_SAFE_INTEGER,
+    ),
+  }),
+};
+
+/** Converts these flags, those of grp's roles and the sections of the config file to options. `@grp/node` checks the roles. */
+export async function sharedOptions(
+  grp: GrpCommand,
+  flags: Interfaces.InferredFlags<typeof nodeFlags>,
+): Promise<NodeTemplate> {
+  const roles = (flags.role ?? ['swim']).filter((name) => !grp.ownRoles.some(({ given }) => given === name.trim()));
+  return {
+    ...(await builtInOptions(grp, flags)),
+    roles: roles as NodeTemplate['roles'],
+    preset: flags.preset,
+    label: flags.label,
+    expect: flags.expect,
+    ...(flags['keep-blocks'] && { keepBlocks: true }),
+    keyFile: flags['key-file'],
+    oldHandshake: flags['old-handshake'],
+    raftPlaintext: flags['raft-plaintext'],
+    loss: flags.loss,
+    delayMs: flags.delay,
+    duplicate: flags.dup,
+    seed: flags.seed,
+  };
+}
+
+const joinTimeoutMsDefault = 30_000;
+
+export const NodeStart = command(GrpCommand, {
+  summary: 'Run a node until Ctrl-C',
+  description: `Logs to stderr or --log-file. stdout gets one line when the node works. On Ctrl-C, the node leaves the cluster.
+On SIGHUP, the node opens its log file again and reads log level, keys, token and certificates again.
+With --join, the node gives up if no seed responds within --timeout (0: never; default: 30s with the roles swim, gms or dfs, otherwise never). It waits as long for an address, a name or a disk that is not there yet.
+In the file of --config, each role has a section with its options and settings, such as "dfs: { limits: { filesMax: 2000000 } }". Those of the node itself are under "host:".
+A role of your own is a module whose default export comes from defineRole of @grp/host. To see its flags, add its --role to --help.`,
+  usage: 'node start [--role ROLE,...] [FLAGS]',
+  examples: {
+    'The first node of a cluster, on this machine': 'grp node start --name a',
+    'A second one, which joins it': 'grp node start --name b --bind 127.0.0.1:7956 --join 127.0.0.1:7946',
+    'A chat server; the file contains the addresses of all servers':
+      'grp node start --role chat --name server1 --cluster-config cluster_config.json --data-dir server1',
+    'A role of your own, on the first of three nodes': 'grp node start --role ./my-role.js --expect 3 --data-dir data',
+    'On a real network, encrypted, with settings from a file':
+      'grp node start --bind 0.0.0.0:7946 --advertise 10.0.0.5:7946 --join 10.0.0.1:7946 --key-file cluster.key --config node.yaml',
+  },
+  flags: {
+    ...nodeFlags,
+    name: text('unique name of the node: letters, digits, dots, hyphens (default: host-port); also --id', 'NAME', {
+      aliases: ['id'],
+    }),
+    bind: text('address and first port to listen on (default: 127.0.0.1:7946; port 0: free ports)', 'H:P'),
+    advertise: text('address where others reach this node, if it is not --bind; its port moves all ports', 'H:P'),
+    join: list('addresses or DNS names of any members, separated by commas', 'H:P'),
+    http: text('address of the HTTP API (default: 127.0.0.1, first port + 7)', 'H:P'),
+    'data-dir': text('directory for data (default: none, so nothing is stored)', 'DIR'),
+    'cluster-config': text(
+      'file with the first servers; --name says which one this is. Also --config-file, with chat as the default role',
+      'FILE',
+      { aliases: ['config-file'] },
+    ),
+    priority: whole('roles with a replicated log: the server with the highest priority leads', 0, 1_000_000),
+    'never-vote': toggle('roles with a replicated log: keep a replica of the data, but never vote'),
+    'start-command': text(
+      'how to start a node, with {name} for its name; shown when one is down (default: that of systemd or Kubernetes)',
+      'COMMAND',
+    ),
+    'log-file': text('append the log to this file (mode 600) instead of stderr', 'FILE'),
+    'log-level': choice('lowest level that is logged (default: info)', ['debug', 'info', 'warn', 'error']),
+    'ready-file': text('file that the node writes when it works: {pid,name,http,ports}', 'FILE'),
+    record: text('file for a recording of the node, for "lab replay" and "lab export"', 'FILE'),
+    ...inGroup('security', {
+      allow: list(
+        'networks that may reach the ports between nodes and the tracker, not the ports for clients (default: all)',
+        'CIDR',
+      ),
+      'allow-clients': list('networks that may reach any port for clients; loopback always may (default: all)', 'CIDR'),
+      'tls-cert': text('TLS certificate of this node for all ports for clients, in PEM', 'FILE'),
+      'tls-key': text('its private key, in PEM (mode 600)', 'FILE'),
+      'tls-client-ca': text('clients need a certificate of this CA (mTLS), in PEM', 'FILE'),
+      'tls-trust': text('CA that this node trusts when it connects to others, in PEM', 'FILE'),
+      'tls-ca': deprecated(text('sets both --tls-client-ca and --tls-trust', 'FILE')),
+    }),
+    ...builtInRoleFlags(),
+    ...inGroup('role kv', {
+      jobs: text('file with jobs that run on a schedule, on one node at a time (adds the role kv)', 'FILE'),
+      'shutdown-wait': duration(
+        'with --jobs: after SIGTERM, let running commands continue for this time (default: 0s)',
+      ),
+    }),
+  },
+  async run({ flags }) {
+    const isChatFile = this.argv.some((word) => /^--config-file(?:=|$)/.test(word));
+    const role = flags.role ?? (isChatFile ? ['chat'] : undefined);
+    const shared = await sharedOptions(this, { ...flags, role });
+    if (flags['shutdown-wait'] !== undefined && flags.jobs === undefined)
+      throw usageError('--shutdown-wait is only for the jobs of a file.', 'Add --jobs FILE, or leave it out.');
+    const spec: NodeSpec = {
+      options: {
+        ...shared,
+        roles: flags.jobs === undefined ? shared.roles : [...new Set([...shared.roles, 'kv' as const])],
+        name: flags.name,
+        bind: flags.bind,
+        advertise: flags.advertise,
+        join: flags.join,
+        http: flags.http,
+        allow: flags.allow,
+        allowClients: flags['allow-clients'],
+        dataDir: flags['data-dir'],
+        clusterConfig: flags['cluster-config'],
+        priority: flags.priority,
+        neverVote: flags['never-vote'],
+        startCommand: flags['start-command'],
+        record: flags.record,
+        tlsCert: flags['tls-cert'],
+        tlsKey: flags['tls-key'],
+        tlsClientCa: flags['tls-client-ca'],
+        tlsTrust: flags['tls-trust'],
+        tlsCa: flags['tls-ca'],
+        tokenFile: flags['token-file'],
+      },
+      ownRoles: await ownRoleSpecs(this, flags),
+      logFormat: flags['log-format'] ?? 'pretty',
+      logLevel: flags['log-level'],
+      logFile: flags['log-file'],
+      readyFile: flags['ready-file'],
+      jobsFile: flags.jobs,
+      shutdownWaitMs: flags['shutdown-wait'],
+      joinTimeoutMs: flags.timeout ?? joinTimeoutMsDefault,
+      isTimeoutGiven: flags.timeout !== undefined,
+    };
+    if (shared.roleOptions?.web?.address !== undefined) await buildPage(this);
+    await runNode(spec, {
+      onReady: (ready) => announce(this, ready),
+      readLogLevel: async () => (await this.flagsNow<typeof flags>())['log-level'],
+    });
+  },
+});
+
+function announce(grp: GrpCommand, ready: ReadyDocument): void {
+  if (grp.jsonEnabled()) return grp.emit(document('grp.node.ready/1', ready));
+  const roles = Object.entries(ready.ports)
+    .filter(([role]) => role !== 'http')
+    .map(([role, port]) => `${role} on port ${port}`);
+  const web = ready.web === undefined ? '' : `; web page at ${ready.web}`;
+  const state = ready.waitsFor === undefined ? 'ready' : 'running';
+  grp.print(`${ready.name} is ${state}: ${roles.join(', ')}; HTTP at ${ready.http}${web}. Ctrl-C leaves.`);
+  if (ready.waitsFor !== undefined) grp.print(`It cannot serve yet, because ${ready.waitsFor}.`);
+}
+
+const NodeStatus = command(GrpCommand, {
+  summary: nodeApi.status.summary,
+  description: 'Also shows its roles, ports, disk and faults.',
+  examples: {
+    'The node at the default port': 'grp node status',
+    'The third node of the local cluster': 'grp node status --node n3',
+    'Health check of a container': 'grp node status --check',
+    'For a script': 'grp node status --json',
+  },
+  flags: { check: toggle('exit with code 7 if the node is not ready') },
+  async run({ flags }) {
+    const client = await this.client(flags);
+    const status = await client.get<NodeStatusDocument>('/v1/node/status');
+    if (flags.check && !status.ready) process.exitCode = exitCodes['no-quorum'];
+    return this.show(status, () => nodeText(this, status));
+  },
+});
+
+function nodeText(grp: GrpCommand, status: NodeStatusDocument): string {
+  const ports = Object.entries(status.ports)
+    .map(([role, port]) => `${role} ${port}`)
+    .join(', ');
+  const rows: (readonly [label: string, value: string | null | undefined])[] = [
+    ['name', status.name],
+    ['id', status.id],
+    ['state', status.state],
+    ['ready', readyText(status)],
+    ...(status.warnings ?? []).map(({ reason }) => ['warning', reason] as const),
+    ['roles', status.roles.join(', ')],
+    ...Object.entries(status.summaries ?? {}),
+    ['address', status.advertised && `${status.advertised.address}, because ${status.advertised.because}`],
+    ['ports', ports],
+    ['http', status.http],
+    ['s3', status.s3 && `${status.s3.url}, ${status.s3.failed} of ${status.s3.requests} requests failed`],
+    ['process', `${status.pid}, version ${status.version}`],
+    ['up', timeText(status.uptimeMs)],
+    ['disk', status.disk && diskText(status.disk)],
+    ['streams', status.handshakes && handshakesText(status.handshakes)],
+    ['faults', faultsText(status.faults)],
+  ];
+  return rows
+    .flatMap(([label, value]) => {
+      if (typeof value !== 'string') return [];
+      const safe = sanitizeText(value);
+      const shown = label === 'state' ? statusText(safe, grp.colours) : safe;
+      return hanging(`${grp.colours.dim(label.padEnd(8))} `, shown, tableWidth(process.stdout));
+    })
+    .join('\n');
+}
+
+function readyText({ ready, notReady = [] }: NodeStatusDocument): string {
+  if (ready) return 'yes';
+  return ['no', ...notReady.map(({ role, reason }) => `${role}: ${reason}`)].join('; ').replace('; ', ', ');
+}
+
+function diskText({ state, bytes, freeBytes, problem }: NonNullable<NodeStatusDocument['disk']>): string {
+  const space = `${bytesText(freeBytes)} of ${bytesText(bytes)} free`;
+  return state === 'ok' ? space : `${state}: ${problem ?? ''} (${space})`;
+}
+
+function handshakesText(handshakes: NonNullable<NodeStatusDocument['handshakes']>): string {
+  const { oldHandshake, tls, old, oldOpen, oldRefused, lastOldPeer } = handshakes;
+  const without =
+    oldHandshake === 'refuse'
+      ? `the old handshake is off (${oldRefused} refused)`
+      : `${old} with the old handshake (${oldOpen} open)`;
+  const last = lastOldPeer === undefined ? '' : `, the last old peer was ${lastOldPeer}`;
+  return `${tls} with TLS, ${without}${last}`;
+}
+
+function faultsText(faults: NodeStatusDocument['faults']): string {
+  const active = Object.entries(faults).filter(([, value]) => (Array.isArray(value) ? value.length > 0 : value !== 0));
+  return active.length === 0 ? 'none' : active.map(([name, value]) => `${name} ${JSON.stringify(value)}`).join(', ');
+}
+
+const noFaults = { loss: 0, lossIncoming: 0, duplicate: 0, delayMs: 0, delayJitterMs: 0, block: [] };
+
+export const nodeCommands = {
+  ...routeCommands(nodeApi),
+  'node:start': NodeStart,
+  'node:status': NodeStatus,
+  ...departureCommands,
+  'node:stop': command(GrpCommand, {
+    summary: nodeApi.stop.summary,
+    description:
+      'The node leaves the cluster first. Returns when the node no longer responds, or after --timeout (15s).',
+    examples: {
+      'The node at the default port': 'grp node stop',
+      'Another one': 'grp node stop --node http://127.0.0.1:7961',
+      'Without telling the others, like a crash': 'grp node stop --no-leave',
+    },
+    flags: { leave: Flags.boolean({ description: 'tell the other nodes first', default: true, allowNo: true }) },
+    async run({ flags }) {
+      const timeoutMs = flags.timeout ?? 15_000;
+      const client = await this.client(flags);
+      const { name, id } = await client.get<NodeStatusDocument>('/v1/node/status');
+      await client.ask(nodeApi.stop, { leave: flags.leave });
+      await untilSilent(client, id, timeoutMs);
+      return this.show(
+        document('grp.node.stop/1', { name, id, leave: flags.leave, state: 'stopped' }),
+        () => `${name} has stopped.`,
+      );
+    },
+  }),
+  'node:faults': command(GrpCommand, {
+    summary: 'Show, change or end the network faults that a node simulates',
+    description: 'For tests. The faults last until you end them, or until the node stops.',
+    examples: {
+      'Show them': 'grp node faults',
+      'Lose datagrams': 'grp node faults --loss 10%',
+      'End all of them': 'grp node faults --clear',
+    },
+    flags: { loss: share('lose this share of outgoing datagrams'), clear: toggle('end all faults') },
+    async run({ flags }) {
+      const { loss, clear } = flags;
+      const client = await this.client(flags);
+      const change = { ...(clear && noFaults), ...(loss !== undefined && { loss }) };
+      const isRead = Object.keys(change).length === 0;
+      const answer = await (isRead ? client.ask(nodeApi.faults, {}) : client.ask(nodeApi.changeFaults, change));
+      const { schema: _schema, ...faults } = answer;
+      return this.show(answer, () => `faults: ${faultsText(faults)}`);
+    },
+  }),
+  'node:events': command(GrpCommand, {
+    summary: 'Show the events of a node until Ctrl-C',
+    description: 'Prints one line per event; with --json, one document per line. Exit code 5: the node has stopped.',
+    examples: {
+      Everything: 'grp node events',
+      'Only failures and leaves, for a script': 'grp node events --kinds down,leave --json',
+      'The next event, at most a minute': 'grp node events --count 1 --duration 1m',
+    },
+    flags: {
+      kinds: list('only these roles or types: swim, join, down, leave, update, user-event, …', 'KIND'),
+      count: whole('stop after this many events', 1, 1_000_000_000),
+      duration: duration('stop after this time'),
+    },
+    async run({ flags }) {
+      await this.follow(flags, flags.kinds ?? []);
+    },
+  }),
+};
+
+/** Waits until no node responds there, or the node has restarted. */
+async function untilSilent(client: NodeClient, id: string, timeoutMs: number): Promise<void> {
+  const isSilent = async (): Promise<boolean> =>
+    (await client.get<NodeStatusDocument>('/v1/node/status').catch(() => undefined))?.id !== id;
+  if (!(await waitFor(isSilent, { timeoutMs, everyMs: 50 })))
+    throw cliError('CLI_NODE_TIMEOUT', { context: { url: client.url, timeoutMs } });
+}

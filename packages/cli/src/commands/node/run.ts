@@ -1,0 +1,203 @@
+import { writeFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { setFlagsFromString } from 'node:v8';
+import { type LogLevel, defined, systemClock } from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
+import type { Node, NodeLogger, NodeOptions, Role } from '@grp/node';
+import { makeFolder } from '../cluster/state.ts';
+import { consoleFolder } from '../console/page.ts';
+import { cliError } from '../../frame/errors.ts';
+import { toGrpError, armSignals } from '../../frame/exit.ts';
+import { isBusy } from '../../entry.ts';
+import { whenPresent } from './late-start.ts';
+
+/**
+ * Garbage is collected when the heap has grown by this share of the used memory. By default, V8 lets the heap grow to a
+ * multiple if the machine has room. But a node shares the machine with other programs. With the usual share, a node
+ * with files would spend a third of its time on it.
+ */
+const garbagePercent = { usual: 20, dfs: 60 };
+
+/** The options of a node process as JSON. It has no secrets, only the names of their files. */
+export interface NodeSpec {
+  readonly options: Omit<NodeOptions, 'logger' | 'keys' | 'keyring' | 'extraRoles' | 'signal' | 'onError'>;
+  readonly ownRoles?: readonly OwnRoleSpec[] | undefined;
+  readonly logFormat: 'pretty' | 'json';
+  /** Default: `info`. */
+  readonly logLevel?: LogLevel | undefined;
+  /** Default: stderr. */
+  readonly logFile?: string | undefined;
+  /** This file is written when the node is ready. */
+  readonly readyFile?: string | undefined;
+  /** A file of jobs that this node runs. It needs the role kv. */
+  readonly jobsFile?: string | undefined;
+  /** How long running jobs may continue when the node is asked to stop (default 0). */
+  readonly shutdownWaitMs?: number | undefined;
+  /** The node ends if no seed responds within this time, or if its address, name or disk does not come. 0: never. */
+  readonly joinTimeoutMs: number;
+  /** True: this time also counts for replicated roles, which otherwise wait for their seeds without a limit. */
+  readonly isTimeoutGiven?: boolean | undefined;
+}
+
+/** A role that does not belong to grp. */
+export interface OwnRoleSpec {
+  readonly name: string;
+  /** The `file:` URL of its module. */
+  readonly url: string;
+  readonly options: Readonly<Record<string, unknown>>;
+  /** Whether it keeps a replicated log. */
+  readonly isReplicated?: boolean | undefined;
+  /** The distance of its port from the base port, if it has one. */
+  readonly portOffset?: number | undefined;
+}
+
+/** Options that all nodes of a cluster share. */
+export type NodeTemplate = Omit<
+  NodeSpec['options'],
+  'name' | 'bind' | 'advertise' | 'join' | 'http' | 'dataDir' | 'record'
+>;
+
+/** The content of the ready file, and the document of `node start --json`. */
+export interface ReadyDocument {
+  readonly pid: number;
+  readonly name: string;
+  readonly http: string;
+  readonly ports: Readonly<Record<string, number>>;
+  /** URL of the web page for people, if the node serves it. */
+  readonly web?: string;
+  /** If the node waits for other nodes to create a group: how many are there. */
+  readonly waitsFor?: string;
+}
+
+export interface RunHooks {
+  /** Called when the node is ready. It handles signals by then. */
+  readonly onReady: (ready: ReadyDocument) => void;
+  /** Reads the log level again from its source. */
+  readonly readLogLevel: () => Promise<LogLevel | undefined>;
+}
+
+/**
+ * Runs a node in this process until a SIGINT or SIGTERM, a request over HTTP, or an error ends it. SIGHUP never ends
+ * the process. It opens the log file again, and reads log level, keys and certificates again.
+ * @throws GrpError the error that has ended the node; CLI_JOIN_TIMEOUT if no seed has responded in time
+ */
+export async function runNode(spec: NodeSpec, { onReady, readLogLevel }: RunHooks): Promise<void> {
+  const { roles } = spec.options;
+  if (!isBusy(roles))
+    setFlagsFromString(`--heap-growing-percent=${garbagePercent[roles.includes('dfs') ? 'dfs' : 'usual']}`);
+  const interruption = armSignals();
+  let reload = async (): Promise<void> => {};
+  const onHangup = (): void => void reload();
+  process.on('SIGHUP', onHangup);
+  try {
+    const scheduled = spec.jobsFile === undefined ? undefined : await import('../job/node-jobs.ts');
+    const jobs = await scheduled?.readJobsFile(spec.jobsFile as string);
+    const extraRoles = await Promise.all((spec.ownRoles ?? []).map(makeRole));
+    const { createNode, createLogger } = await import('@grp/node');
+    const logger = createLogger({ format: spec.logFormat, level: spec.logLevel, file: spec.logFile });
+    // The log has each error that `onError` gets.
+    const options = { console: consoleFolder(), ...spec.options, extraRoles, logger, onError: () => {} };
+    const patience = { timeoutMs: spec.joinTimeoutMs, signal: interruption.signal, clock: systemClock(), logger };
+    const node = await whenPresent(() => createNode(options), patience);
+    if (node === undefined) return;
+    reload = () => reloadNode(node, logger, readLogLevel);
+    const stopped = node.closed.then((cause) => cause && Promise.reject(cause));
+    stopped.catch(() => {}); // awaited below, perhaps after it has rejected
+    const asked = interruption.wait();
+    const join = limitJoin(node, spec);
+    try {
+      const serving = await Promise.race([
+        join.untilReady().then(() => true),
+        Promise.race([asked, stopped]).then(() => false),
+      ]);
+      if (serving) {
+        const ready = readyDocument(node);
+        if (spec.readyFile !== undefined) await writeReady(spec.readyFile, ready);
+        onReady(ready);
+        const running =
+          jobs &&
+          scheduled?.startJobs(jobs, { node, logger, tags: spec.options.roleOptions?.swim?.tags ?? spec.options.tags });
+        await Promise.race([asked, stopped, join.late]);
+        await running?.close(spec.shutdownWaitMs);
+      }
+    } finally {
+      join.cancel();
+      await node.close();
+    }
+    await stopped;
+  } finally {
+    process.off('SIGHUP', onHangup);
+    interruption.disarm();
+  }
+}
+
+async function makeRole({ name, url, options }: OwnRoleSpec): Promise<Role> {
+  const { importRole } = await import('../../roles/load.ts');
+  const factory = await importRole(url, name);
+  return factory(options);
+}
+
+/** Values that cannot be read are not changed, and the log has the reason. */
+async function reloadNode(node: Node, logger: NodeLogger, readLogLevel: RunHooks['readLogLevel']): Promise<void> {
+  const steps: readonly (() => unknown)[] = [
+    () => logger.reopen(),
+    async () => logger.setLevel((await readLogLevel()) ?? 'info'),
+    () => node.reload(),
+  ];
+  for (const step of steps) {
+    try {
+      await step();
+    } catch (thrown) {
+      const { code, message } = toGrpError(thrown);
+      logger.log('error', 'node.reload-failed', { code, message });
+    }
+  }
+}
+
+/** Starts a node. `late` rejects if it has not joined in time. */
+function limitJoin(node: Node, { options, joinTimeoutMs, isTimeoutGiven = false }: NodeSpec) {
+  const late = withResolvers<never>();
+  late.promise.catch(() => {}); // nobody may be waiting for it
+  let timer: NodeJS.Timeout | undefined;
+  let isWaiting = true;
+  const check = (): void => {
+    const { silentSeeds, notReady } = node.status();
+    if (!isWaiting && !(isTimeoutGiven && silentSeeds !== undefined)) return;
+    const given = (options.join ?? []).join(', ');
+    const timeoutMs = joinTimeoutMs;
+    if ((node.swim?.members().length ?? 0) <= 1) {
+      const seeds = silentSeeds?.join(', ') || given;
+      return late.reject(cliError('CLI_JOIN_TIMEOUT', { context: { seeds, timeoutMs } }));
+    }
+    const unfounded = notReady.find(({ code }) => code === 'unfounded')?.role;
+    const group = unfounded ?? options.roleOptions?.gms?.group ?? options.group ?? 'default';
+    late.reject(cliError('GMS_NO_GROUP', { context: { seeds: given, timeoutMs, group } }));
+  };
+  return {
+    late: late.promise,
+    async untilReady(): Promise<void> {
+      await node.start();
+      if (joinTimeoutMs > 0) timer = setTimeout(check, joinTimeoutMs);
+      await Promise.race([node.joined(), late.promise]);
+      isWaiting = false;
+      await Promise.race([node.ready(), late.promise]);
+    },
+    cancel: (): void => clearTimeout(timer),
+  };
+}
+
+function readyDocument(node: Node): ReadyDocument {
+  const { ports, web, notReady } = node.status();
+  // Other reasons end by themselves within about a second, such as an election.
+  const waitsFor = notReady.find(
+    ({ code }) => code === 'unfounded' || code === 'not-added' || code === 'other-group',
+  )?.reason;
+  return { pid: process.pid, name: node.name, http: node.http, ports, ...defined({ web, waitsFor }) };
+}
+
+async function writeReady(file: string, ready: ReadyDocument): Promise<void> {
+  await makeFolder(dirname(file), { isPlain: true });
+  const part = `${file}.${process.pid}.part`;
+  await writeFile(part, `${JSON.stringify(ready)}\n`);
+  await (await import('@grp/storage/node')).renameFile(part, file);
+}

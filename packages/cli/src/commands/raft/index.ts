@@ -1,0 +1,416 @@
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline/promises';
+import { exitCodes, shellWord, sanitizeText } from '@grp/core';
+import { bytesText, nodeOfServer, raftApi, raftStatusText } from '@grp/node/api';
+import type { SurvivorFacts, LoggedEntry } from '@grp/node';
+import { invocation, cliError, usageError } from '../../frame/errors.ts';
+import { backupTimeoutMs } from '../backup/index.ts';
+import { GroupClient } from '../../client/group-client.ts';
+import { command, GrpCommand, dirOf } from '../../frame/base.ts';
+import { argument, optionalArgument, text, toggle, whole } from '../../frame/flags.ts';
+import { TransferProgress } from '../../frame/transfer.ts';
+import { document, openProgress } from '../../frame/output.ts';
+import {
+  commandOf,
+  groupFlag,
+  groupsLeftOut,
+  RaftCommand,
+  type RaftFlagValues,
+  routeCommands,
+  sayLeftOut,
+} from '../../frame/route-command.ts';
+import { nodeFiles, requireNode, requireState } from '../cluster/state.ts';
+import { isBuiltInRole } from '../../roles/names.ts';
+
+const grp = invocation();
+
+interface FirstServer {
+  readonly group: string;
+  /** The name of the server with the state. */
+  readonly name: string;
+  readonly dataDir: string;
+}
+
+/** The next commands after a group was started again on one server. They name the roles of all groups in its directory. */
+export async function nextStepsText({ group, name, dataDir }: FirstServer): Promise<string> {
+  const { groupsIn } = await import('@grp/host/raft');
+  const owners = [...new Set([group, ...(await groupsIn(dataDir))])].map((one) => (one === 'dfs-meta' ? 'dfs' : one));
+  // The group of somebody's own role has its name, but `--role` takes its file or package.
+  const role = owners.map((owner) => (isBuiltInRole(owner) ? owner : 'FILE_OF_THE_ROLE')).join(',');
+  // One file server cannot store the majority of three replicas.
+  const alone = group === 'dfs-meta' ? ' --dfs-replicas 1' : '';
+  return [
+    'Next:',
+    `1. Start this server with its usual addresses and key, this directory and this name${alone && '. When others have joined, leave out --dfs-replicas 1 again, and run "grp dfs setrep 3"'}:`,
+    `   ${grp} node start --role swim,${role} --name ${shellWord(name)} --data-dir ${shellWord(dataDir)}${alone}`,
+    `2. Start two others with EMPTY directories. They fetch the state and vote by themselves:`,
+    `   ${grp} node start --role swim,${role} --name OTHER --data-dir EMPTY --join HOST:PORT`,
+    `3. Wait until all three vote:`,
+    `   ${grp} top`,
+  ].join('\n');
+}
+
+const RaftBackup = command(RaftCommand, {
+  summary: 'Back up a running Raft group (chat, kv, raft)',
+  description: `Contains everything that was acknowledged before the command started, also private messages and password hashes. Only you can read the file. The group continues to work.
+To check the backup: grp raft restore FILE --check
+For all groups and the files: grp backup DIR`,
+  examples: {
+    'The chat': 'grp raft backup chat.backup --group chat',
+    'Of a server on another host, to another place':
+      'grp raft backup - --node http://10.0.0.1:7953 | ssh backup "cat > chat.backup"',
+  },
+  args: { file: argument('file to write, or - for stdout') },
+  flags: groupFlag,
+  async run({ args, flags }) {
+    if (args.file === '-' && this.jsonEnabled()) throw cliError('DFS_STDOUT_TAKEN');
+    const { saveGroup } = await import('../backup/save.ts');
+    const client = await this.client(flags, backupTimeoutMs);
+    const wanted = { client, group: flags.group, file: args.file, timeoutMs: flags.timeout ?? backupTimeoutMs };
+    const { path, group, index, term, bytes, at, server } = await saveGroup(this, wanted);
+    const leftOut = await groupsLeftOut(this, flags, ` To save all: ${grp} backup DIR`);
+    if (args.file === '-') return undefined;
+    return this.show(
+      document('grp.raft.backup/1', { path, group, index, term, bytes, at, server, ...leftOut }),
+      () => `${path}: the group ${group} up to entry ${index}, ${bytesText(bytes)}, complete and checked.`,
+    );
+  },
+});
+
+const RaftRecover = command(GrpCommand, {
+  summary: 'LAST RESORT: continue from one server after the majority is lost for ever',
+  description: `Use this only if so many servers have lost their disks that the others can never be a majority again. If the lost servers can return, start them instead: nothing is lost then. It also lets a server that runs alone continue without the corrupt part of its log.
+
+WHAT MAY BE LOST: commands that other servers acknowledged and this one had not received yet, usually the last moments before the failure.
+
+The command refuses if a leader of the old group responds. Never use it on a copy for staging: the old group stops permanently when it meets the new one. Use "grp raft fork" for that.
+
+1. Stop all remaining servers. Make sure that the lost ones cannot start again with their old data.
+2. Run this command on each remaining server, and do not confirm. Choose the server with the highest term, and among those the one with the highest entry.
+3. Run the command again on this server, and confirm.
+
+Then run "grp node set-aside --group GROUP --keep-files" on the other servers, and start them: they join as new servers. Servers with old data can never join the new group.`,
+  examples: {
+    'Shows what this server has, and asks before it changes anything':
+      'grp raft recover --data-dir /var/lib/grp --group chat',
+    'Without a question, for scripts': 'grp raft recover --data-dir /var/lib/grp --group dfs-meta --accept-data-loss',
+  },
+  flags: {
+    'data-dir': text('data directory of this server, which must not be running', 'DIR'),
+    group: groupFlag.group,
+    'key-file': text('key file of the cluster, to ask the old group whether it still has a leader', 'FILE'),
+    'accept-data-loss': toggle('do not ask for confirmation'),
+  },
+  async run({ flags }) {
+    const dataDir = flags['data-dir'];
+    if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');
+    const { goOnFromSurvivor } = await import('@grp/node');
+    const confirm = async (facts: SurvivorFacts): Promise<void> => {
+      this.say(factsText(facts));
+      if (!flags['accept-data-loss']) await askForName(this, facts);
+    };
+    const { group, id, voters, lastIndex, lastTerm, lineage, lost } = await goOnFromSurvivor({
+      dataDir,
+      group: flags.group,
+      keyFile: flags['key-file'],
+      confirm,
+    });
+    const recovered = { dataDir, group, id, lastIndex, lastTerm, formerVoters: voters, lineage, ...(lost && { lost }) };
+    const steps = await nextStepsText({ group, name: nodeOfServer(id), dataDir });
+    return this.show(
+      document('grp.raft.recover/1', recovered),
+      () => `The group ${group} now has one server, ${id}.\n${steps}`,
+    );
+  },
+});
+
+const RaftRefill = command(GrpCommand, {
+  summary: 'Give up the replica of a server that differs from the others',
+  description: `Use this if a node is not ready because its state differs from that of the majority. The majority can be wrong, so first find out which replica is right.
+Stop the node. This command says what it gives up, asks, and moves the group's data to a new directory. At its next start with --join, the node gets the state of the others.`,
+  examples: {
+    'Asks before it changes anything': 'grp raft refill --data-dir /var/lib/grp --group kv',
+    'Without a question, for scripts': 'grp raft refill --data-dir /var/lib/grp --group kv --accept-data-loss',
+  },
+  flags: {
+    'data-dir': text('data directory of the node, which must not be running', 'DIR'),
+    group: text('Raft group: chat, dfs-meta, kv, raft or your role', 'NAME'),
+    'accept-data-loss': toggle('do not ask for confirmation'),
+  },
+  async run({ flags }) {
+    const { group, 'data-dir': dataDir } = flags;
+    if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');
+    if (group === undefined) throw usageError('Name the group with --group.');
+    const { setAside } = await import('@grp/node');
+    const files =
+      group === 'dfs-meta' ? ' Its replicas of the files go, too: a file without another replica is then lost.' : '';
+    this.say(
+      `This gives up the replica of the group ${group} in ${dataDir}: the effect of every command that only this server has applied correctly.${files}\nUntil the node has joined again, the group has one replica fewer, and the other servers must keep a majority. The old data is moved, not deleted.`,
+    );
+    if (!flags['accept-data-loss'])
+      await askForName(this, { group }, 'What only this server has will leave the group.');
+    const { folder } = await setAside({ dataDir, group });
+    return this.show(
+      document('grp.raft.refill/1', { dataDir, group, folder }),
+      () => `Moved ${group} to ${folder}.\nStart the node with --join: it gets the state of the others.`,
+    );
+  },
+});
+
+async function askForName(
+  grp: GrpCommand,
+  { group }: Pick<SurvivorFacts, 'group'>,
+  loss = 'Data that this server cannot read or never had will be lost.',
+): Promise<void> {
+  if (grp.jsonEnabled() || !process.stdin.isTTY) throw cliError('RECOVERY_NOT_CONFIRMED', { context: { group } });
+  const lines = createInterface({ input: process.stdin, output: process.stderr });
+  try {
+    const typed = await lines.question(`${loss} To continue, type the name of the group (${group}): `);
+    if (typed.trim() !== group) throw cliError('RECOVERY_NOT_CONFIRMED', { context: { group } });
+  } finally {
+    lines.close();
+  }
+}
+
+function factsText({ group, id, voters, learners, lastIndex, lastTerm, isCut, lost, silent }: SurvivorFacts): string {
+  const others = voters.filter((voter) => voter !== id);
+  return [
+    `${id} has the group ${group} up to term ${lastTerm}, entry ${lastIndex}${isCut ? '; what came after it cannot be read' : ''}.`,
+    `Voters were ${voters.join(', ')}${learners.length === 0 ? '' : `; learners ${learners.join(', ')}`}.`,
+    ...(lost === undefined
+      ? []
+      : [
+          `Corrupt: ${lost.files.join(', ')}.`,
+          `WARNING: if you continue, you give up ${lost.entries}, with all writes in them.`,
+        ]),
+    ...(lost?.contentKeptIn === undefined
+      ? []
+      : [`The content of all files stays in ${lost.contentKeptIn} until you delete it.`]),
+    ...(others.length === 0 && lost === undefined ? ['It is the only voter: just start it. Nothing is lost.'] : []),
+    ...(others.length === 0
+      ? []
+      : [
+          `WARNING: what was acknowledged by ${others.join(', ')} and is not here is LOST if you continue. They can never rejoin.`,
+        ]),
+    ...(silent === undefined
+      ? []
+      : [
+          `Nobody responds at ${silent.join(', ')}; a cluster with a key responds only with --key-file. If the old group still runs, it stops permanently when it meets this one. For a copy beside a running cluster, use: ${grp} raft fork --single-copy`,
+        ]),
+  ].join('\n');
+}
+
+const RaftRestore = command(GrpCommand, {
+  summary: 'Start a new Raft group from a backup, or check it',
+  description: `Writes the backup into the empty data directory of one server. Start this server afterwards; other servers join with empty directories. Names and addresses can be new. Servers of the old group cannot join.
+Changes after the backup are lost. People stay logged in.`,
+  examples: {
+    'Check the backup': 'grp raft restore chat.backup --check',
+    'Restore; the output shows the next command': 'grp raft restore chat.backup --data-dir /var/lib/grp --name server1',
+  },
+  args: { file: argument('a file that "raft backup" wrote') },
+  flags: {
+    check: toggle('only check the file and show what it contains'),
+    'data-dir': text('data directory of the first server of the new group', 'DIR'),
+    name: text('name of this server', 'NAME'),
+  },
+  async run({ args, flags }) {
+    const { file } = args;
+    const { 'data-dir': dataDir, name } = flags;
+    const { checkBackup, restoreGroup } = await import('@grp/node');
+    const drawn = await openProgress(!this.jsonEnabled() && process.stderr.isTTY);
+    let progress: TransferProgress | undefined;
+    let seen = 0;
+    const onProgress = (done: number, total: number): void => {
+      progress ??= new TransferProgress({ name: file, progress: drawn, total });
+      progress.add(done - seen);
+      seen = done;
+    };
+    try {
+      if (flags.check) {
+        const { group, index, term, bytes, at, server } = await checkBackup(file, onProgress);
+        drawn.close();
+        return this.show(
+          document('grp.raft.backup-check/1', { file, group, index, term, bytes, at, server }),
+          () => `${file} is whole: the group ${group} up to entry ${index}, ${bytesText(bytes)}, taken at ${at}.`,
+        );
+      }
+      if (dataDir === undefined || name === undefined) throw cliError('RECOVERY_FIRST_SERVER_NEEDED');
+      const { group, index, bytes, at, lineage } = await restoreGroup({ file, dataDir, name, onProgress });
+      drawn.close();
+      const restored = { dataDir, name, group, index, bytes, at, lineage };
+      const steps = await nextStepsText({ group, name, dataDir });
+      return this.show(document('grp.raft.restore/1', restored), () =>
+        [`${dataDir} holds the group ${group} as it was at ${at}, up to entry ${index}.`, steps].join('\n'),
+      );
+    } finally {
+      drawn.close();
+    }
+  },
+});
+
+const lackedFilesShownMax = 20;
+
+/** @param lackedFiles undefined: there are other copies */
+function forkText(groups: readonly string[], label: string, lackedFiles: readonly string[] | undefined): string {
+  const [forked, flag] = [`Forked ${groups.join(', ')}.`, `--label ${shellWord(label)}`];
+  if (lackedFiles === undefined) return `${forked} Do the same on the other copies, and start each with ${flag}.`;
+  // One file server cannot store the majority of three replicas.
+  const alone = groups.includes('dfs-meta') ? ' --dfs-replicas 1' : '';
+  return [
+    `${forked} This server is the only voter. Start it with ${flag}${alone}, and without the --join of the original.`,
+    ...(lackedFiles.length === 0 ? [] : [`This copy lacks content of ${lackedFiles.length} files (--json lists all):`]),
+    ...lackedFiles.slice(0, lackedFilesShownMax).map((name) => `  ${sanitizeText(name)}`),
+  ].join('\n');
+}
+
+const RaftFork = command(GrpCommand, {
+  summary: 'Make a cluster of its own from copied data directories',
+  description: `For example, to make staging from the disks of production. Run it on each copy, with the same label. Then start the copies with this label and their own --join. They keep their data, forget the addresses of the old cluster, and can never connect to it.
+Copy the disks of all voters at the same moment. With only one copy, give --single-copy: its server becomes the only voter, and the command names the stored files that it lacks.`,
+  examples: {
+    'On each host of staging': 'grp raft fork --data-dir /var/lib/grp --label staging',
+    'From one copy, for a script': 'grp raft fork --data-dir /var/lib/grp --label staging --single-copy --json',
+  },
+  flags: {
+    'data-dir': text('copied data directory, whose node must not be running', 'DIR'),
+    label: text('label of the new cluster', 'LABEL'),
+    'single-copy': toggle('this is the only copy: make its server the only voter'),
+  },
+  async run({ flags }) {
+    const { 'data-dir': dataDir, label } = flags;
+    if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');
+    if (label === undefined) throw usageError('Say which label the new cluster has: --label.');
+    const { forkGroups } = await import('@grp/node');
+    const { groups, lineage, lackedFiles } = await forkGroups({ dataDir, label, singleCopy: flags['single-copy'] });
+    const forked = { dataDir, label, groups, lineage, ...(lackedFiles && { lackedFiles }) };
+    return this.show(document('grp.raft.fork/1', forked), () => forkText(groups, label, lackedFiles));
+  },
+});
+
+const mapTypes = ['get', 'put', 'delete', 'compare-and-set'];
+
+const RaftMap = command(RaftCommand, {
+  summary: 'Read or change the small replicated map of the role raft',
+  hidden: true,
+  description:
+    'The map shows Raft at work; applications use "grp kv". A change needs the HTTP API of the leader. Exit code 3: get found no value. Exit code 6: compare-and-set found another value.',
+  examples: {
+    'Write a key': 'grp raft map put colour blue',
+    'Read it on another server': 'grp raft map get colour --node n3',
+    'Change it if nobody else has': 'grp raft map compare-and-set colour green --expected blue',
+  },
+  args: {
+    type: argument('get, put, delete or compare-and-set'),
+    key: argument('the key'),
+    value: optionalArgument('the new value'),
+  },
+  flags: { expected: text('compare-and-set: the present value (default: the key has none)', 'TEXT') },
+  async run({ args: { type, key, value }, flags }) {
+    if (!mapTypes.includes(type)) throw usageError(`"${type}" is not possible here: use ${mapTypes.join(', ')}.`);
+    const takesValue = type === 'put' || type === 'compare-and-set';
+    if (takesValue !== (value !== undefined)) throw usageError(`${type} ${takesValue ? 'needs a' : 'takes no'} value.`);
+    const { expected, timeout: timeoutMs = mapTimeoutMs } = flags;
+    if (expected !== undefined && type !== 'compare-and-set')
+      throw usageError('Only compare-and-set takes --expected.');
+    const servers = new GroupClient([await this.leaderClient({ ...flags, group: 'raft' })]);
+    const answer = await servers.ask<{ readonly holds: boolean; readonly value: string | null }>(
+      (client) => client.post('/v1/raft/map', { type, key, value, expected }, timeoutMs),
+      { isRepeatable: type === 'get', timeoutMs, group: 'raft' },
+    );
+    const isMissing = type === 'get' && answer.value === null;
+    const isRefused = type === 'compare-and-set' && !answer.holds;
+    if (isMissing || isRefused) process.exitCode = exitCodes[isMissing ? 'not-found' : 'conflict'];
+    const found = answer.value === null ? 'The key has no value.' : sanitizeText(answer.value, { lengthMax: 60_000 });
+    return this.show(answer, () => (type === 'get' ? found : isRefused ? 'The key has another value.' : 'Done.'));
+  },
+});
+
+const mapTimeoutMs = 10_000;
+const shownDefault = 100;
+
+export const raftCommands = {
+  ...routeCommands(raftApi),
+  'raft:verify': commandOf(raftApi.verify, undefined, ({ isEqual }: { readonly isEqual: boolean }) =>
+    isEqual ? undefined : exitCodes['no-quorum'],
+  ),
+  'raft:backup': RaftBackup,
+  'raft:fork': RaftFork,
+  'raft:map': RaftMap,
+  'raft:recover': RaftRecover,
+  'raft:refill': RaftRefill,
+  'raft:restore': RaftRestore,
+  'raft:add': command(RaftCommand, {
+    summary: raftApi.add.summary,
+    description:
+      'The server becomes a learner, and gets no vote until "raft promote". It need not run yet. A server that is started with --join is added and promoted without this command. If the server votes already, only its address changes.',
+    examples: {
+      'A node of the local cluster that was removed': 'grp raft add n3',
+      'A server on another host, through any server of the group':
+        'grp raft add server6 --address 10.0.0.6:7950 --node 10.0.0.1:7953',
+    },
+    args: { id: argument('name of the node, or id of its server from "raft status"') },
+    flags: { ...groupFlag, address: text('address for other servers (known for local nodes)', 'H:P') },
+    async run({ args, flags }) {
+      const { id, address } = await this.serverOf(args.id, flags);
+      const reached = flags.address ?? address;
+      if (reached === undefined) throw usageError(`Say where ${id} is: --address.`);
+      const status = await this.request(raftApi.add, { id, address: reached, group: flags.group }, flags);
+      return this.show({ ...status, ...(await groupsLeftOut(this, flags)) }, () => raftStatusText(status));
+    },
+  }),
+  'raft:log': command(RaftCommand, {
+    summary: "Show a server's write-ahead log from its files",
+    description:
+      'Works even if the node is not running. Changes nothing. Prints a summary and the last entries, or those from --from on. With --json, one document per line.',
+    examples: {
+      'Of a local node, also one that was killed': 'grp raft log --node n3',
+      'Of a data directory, the first ten entries':
+        'grp raft log --data-dir /var/lib/grp --group chat --from 1 --limit 10 --json',
+    },
+    flags: {
+      ...groupFlag,
+      'data-dir': text('data directory of the node (default: that of a local node)', 'DIR'),
+      from: whole('from this index on', 1, Number.MAX_SAFE_INTEGER),
+      limit: whole('number of entries (default: 100)', 1, 1_000_000_000),
+    },
+    async run({ flags }) {
+      const { readRaftLog } = await import('@grp/node');
+      const dataDir = flags['data-dir'] ?? (await localData(flags));
+      const { entries, ...log } = await readRaftLog(dataDir, flags.group);
+      const leftOut = flags.group === undefined && sayLeftOut(this, await readdir(join(dataDir, 'raft')), log.group);
+      const limit = flags.limit ?? shownDefault;
+      const from = flags.from ?? Math.max(log.firstIndex, log.lastIndex - limit + 1);
+      if (this.jsonEnabled()) this.emit(document('grp.raft.log/1', { ...log, ...leftOut }));
+      else {
+        const { group, firstIndex, lastIndex, snapshotIndex, damage } = log;
+        const harm = damage === null ? '' : ', corrupt (--json says how)';
+        this.print(
+          `${sanitizeText(group)}: entries ${firstIndex} to ${lastIndex}, snapshot of ${snapshotIndex}${harm}`,
+        );
+      }
+      for await (const entry of entries(from, from + limit - 1)) {
+        if (this.jsonEnabled()) this.emit(document('grp.raft.entry/1', entry));
+        else this.print(entryText(entry));
+      }
+    },
+  }),
+};
+
+/** The data directory of the local node that is named, or of the first one. */
+async function localData(flags: RaftFlagValues): Promise<string> {
+  const dir = dirOf(flags);
+  const state = await requireState(dir);
+  return nodeFiles(dir, flags.node === undefined ? 'n1' : requireNode(state, flags.node).id).data;
+}
+
+function entryText({ index, term, type, bytes, voters, learners, session, sequence }: LoggedEntry): string {
+  const facts = [
+    voters === undefined ? '' : `voters ${voters.join(', ')}`,
+    learners === undefined || learners.length === 0 ? '' : `learners ${learners.join(', ')}`,
+    session === undefined ? '' : `session ${session}, command ${sequence}`,
+  ].filter(Boolean);
+  const row = `${String(index).padStart(9)}  term ${String(term).padStart(4)}  ${type.padEnd(13)} ${bytes} bytes`;
+  return sanitizeText([row, ...facts].join('  '), { lengthMax: 2_000 });
+}

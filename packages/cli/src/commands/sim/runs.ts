@@ -1,0 +1,271 @@
+import { createWriteStream, createReadStream } from 'node:fs';
+import { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { createInterface } from 'node:readline';
+import { simProtocols, type RunReport, type SimProtocol } from '@grp/lab';
+import { parseRecord, sanitizeText, problemOf } from '@grp/core';
+import { invocation, cliError } from '../../frame/errors.ts';
+import { table, type TableOptions } from '../../frame/output.ts';
+
+/** The runs. */
+export interface SimPlan {
+  readonly protocol: string;
+  readonly scenario: string;
+  readonly from: number;
+  readonly to: number;
+  readonly nodeCount: number;
+  readonly loss: number;
+  readonly durationMs: number;
+  readonly isTraced: boolean;
+}
+
+/** A violated property, and the command that reproduces it. */
+interface SimViolation {
+  readonly seed: number;
+  readonly checker: string;
+  /** Virtual ms. */
+  readonly atMs: number;
+  readonly message: string;
+  readonly replay: string;
+}
+
+export interface SimResult {
+  readonly protocol: string;
+  readonly scenario: string;
+  readonly seeds: { readonly from: number; readonly to: number; readonly run: number };
+  readonly nodes: number;
+  readonly loss: number;
+  readonly durationMs: number;
+  readonly violations: readonly SimViolation[];
+  /** Each figure of the scenario over all seeds. */
+  readonly figures: Readonly<Record<string, { readonly min: number; readonly mean: number; readonly max: number }>>;
+  /** How often each event happened, over all seeds. Events that never happened are left out. */
+  readonly counts: Readonly<Record<string, number>>;
+  /** Of a single seed, the same in both runs unless `deterministic` is false. */
+  readonly traceHash?: string;
+  readonly deterministic?: boolean;
+  readonly interrupted: boolean;
+}
+
+/** The recorded events of a single seed. */
+type SimTrace = RunReport['trace'] | undefined;
+
+const violationsMax = 1_000;
+/** About 200 bytes each. */
+const recordMax = 1_000_000;
+
+/** The scenario of this name, or the protocol's first. @throws GrpError SIM_PROTOCOL, SIM_SCENARIO */
+export function scenarioOf(protocol: string, name: string | undefined): string {
+  const { scenarios } = protocolOf(protocol);
+  const scenario = name === undefined ? scenarios[0] : scenarios.find((known) => known === name);
+  if (scenario !== undefined) return scenario;
+  throw cliError('SIM_SCENARIO', { context: { scenario: name ?? '', protocol, scenarios: scenarios.join(', ') } });
+}
+
+function protocolOf(name: string): SimProtocol {
+  const protocol = Object.hasOwn(simProtocols, name) ? simProtocols[name] : undefined;
+  if (protocol !== undefined) return protocol;
+  throw cliError('SIM_PROTOCOL', { context: { protocol: name, protocols: Object.keys(simProtocols).join(', ') } });
+}
+
+/** Runs the seeds one after the other until all are done or `signal` is aborted. A single seed is run twice. */
+export async function runSimSeeds(
+  plan: SimPlan,
+  signal: AbortSignal,
+  onProgress: (line: string) => void,
+): Promise<{ readonly result: SimResult; readonly trace: SimTrace }> {
+  const { protocol, scenario, from, to, nodeCount: nodes, loss, durationMs } = plan;
+  const violations: SimViolation[] = [];
+  const totals = new Map<string, { min: number; max: number; sum: number; count: number }>();
+  const counts: Record<string, number> = {};
+  const violate = (seed: number, checker: string, at: number, message: string): void => {
+    if (violations.length < violationsMax)
+      violations.push({ seed, checker, atMs: Math.round(at), message, replay: replayCommand(plan, seed) });
+  };
+  let last: RunReport | undefined;
+  let run = 0;
+  for (let seed = from; seed <= to && !signal.aborted; seed++, run++) {
+    last = runOne(plan, seed, plan.isTraced);
+    for (const { checker, at, message } of last.violations) violate(seed, checker, at, message);
+    for (const [name, value] of Object.entries(last.figures)) {
+      const { min, max, sum, count } = totals.get(name) ?? { min: value, max: value, sum: 0, count: 0 };
+      totals.set(name, { min: Math.min(min, value), max: Math.max(max, value), sum: sum + value, count: count + 1 });
+    }
+    for (const [kind, count] of Object.entries(last.counts)) if (count > 0) counts[kind] = (counts[kind] ?? 0) + count;
+    onProgress(`seed ${seed} of ${from}..${to}: ${violations.length} violations`);
+    await new Promise((resolve) => setImmediate(resolve)); // lets signals and the terminal be handled
+  }
+  let once = {};
+  if (from === to && last !== undefined) {
+    const { traceHash } = last;
+    const deterministic = runOne(plan, from, false).traceHash === traceHash;
+    if (!deterministic) violate(from, 'determinism', 0, 'a second run had another trace hash');
+    once = { traceHash, deterministic };
+  }
+  const figures = Object.fromEntries(
+    [...totals].map(([name, { min, max, sum, count }]) => [
+      name,
+      { min: round(min), mean: round(sum / count), max: round(max) },
+    ]),
+  );
+  const seeds = { from, to, run };
+  const result = { protocol, scenario, seeds, nodes, loss, durationMs, violations, figures, counts, ...once };
+  return { result: { ...result, interrupted: signal.aborted }, trace: from === to ? last?.trace : undefined };
+}
+
+function runOne(plan: SimPlan, seed: number, isTraced: boolean): RunReport {
+  const { protocol, scenario, nodeCount, loss, durationMs } = plan;
+  const options = { seed, nodeCount, loss, durationMs, ...(isTraced && { trace: { recordMax } }) };
+  return protocolOf(protocol).run(scenario, options);
+}
+
+/** The command that runs one seed of this plan again. */
+export function replayCommand({ protocol, scenario, nodeCount, loss, durationMs }: SimPlan, seed: number): string {
+  const share = loss === 0 ? '' : ` --loss ${loss}`;
+  return `${invocation()} sim run ${protocol} --seed ${seed} --scenario ${scenario} --nodes ${nodeCount}${share} --duration ${durationMs}ms`;
+}
+
+function round(value: number): number {
+  return Math.round(value * 10) / 10;
+}
+
+/** Writes the trace of a single seed: a head line, then one line per event. @throws GrpError SIM_TRACE_UNWRITABLE */
+export async function writeTrace(
+  file: string,
+  plan: SimPlan & { readonly release: string },
+  { traceHash }: SimResult,
+  trace: SimTrace,
+): Promise<void> {
+  const { protocol, scenario, from: seed, nodeCount: nodes, loss, durationMs, release } = plan;
+  const { events = [], omittedCount: omitted = 0 } = trace ?? {};
+  const head = {
+    schema: 'grp.sim.trace/1',
+    protocol,
+    scenario,
+    seed,
+    nodes,
+    loss,
+    durationMs,
+    traceHash,
+    omitted,
+    release,
+  };
+  const lines = function* (): Generator<string> {
+    yield `${JSON.stringify(head)}\n`;
+    for (const event of events) yield `${JSON.stringify(event)}\n`;
+  };
+  await pipeline(Readable.from(lines()), createWriteStream(file)).catch((cause: Error) => {
+    throw cliError('SIM_TRACE_UNWRITABLE', { context: { file, reason: cause.message }, cause });
+  });
+}
+
+/** One line of a trace. */
+export interface ExplainedEvent {
+  readonly at: number;
+  readonly kind: string;
+  readonly node?: string;
+  readonly [field: string]: unknown;
+}
+
+const packetKinds = /^(timer|send|deliver|drop\..*|duplicate|reorder|corrupt|stream\..*|disk\.done|backlog)$/;
+
+/** Reads the head and the selected events of a trace file. @throws GrpError CLI_FILE_UNREADABLE, SIM_TRACE_INVALID */
+export async function explainTrace(
+  file: string,
+  { member, packets }: { readonly member: string | undefined; readonly packets: boolean },
+): Promise<{ head: Readonly<Record<string, unknown>>; events: readonly ExplainedEvent[] }> {
+  const events: ExplainedEvent[] = [];
+  let head: Record<string, unknown> | undefined;
+  let number = 0;
+  for await (const line of linesOf(file)) {
+    const value = parseLine(line, file, ++number);
+    if (head === undefined) {
+      if (value['schema'] !== 'grp.sim.trace/1') throw cliError('SIM_TRACE_INVALID', { context: { file, line: 1 } });
+      head = value;
+      continue;
+    }
+    const { at, kind, node } = value;
+    if (typeof at !== 'number' || typeof kind !== 'string')
+      throw cliError('SIM_TRACE_INVALID', { context: { file, line: number } });
+    if (member !== undefined && node !== member) continue;
+    if (packets ? kind !== 'timer' : !packetKinds.test(kind)) events.push(value as unknown as ExplainedEvent);
+  }
+  if (head === undefined) throw cliError('SIM_TRACE_INVALID', { context: { file, line: 1 } });
+  return { head, events };
+}
+
+async function* linesOf(file: string): AsyncGenerator<string> {
+  try {
+    yield* createInterface({ input: createReadStream(file), crlfDelay: Infinity });
+  } catch (cause) {
+    throw cliError('CLI_FILE_UNREADABLE', { context: { file, reason: problemOf(cause) }, cause });
+  }
+}
+
+function parseLine(line: string, file: string, number: number): Record<string, unknown> {
+  const value = parseRecord(line);
+  if (value !== undefined) return value;
+  throw cliError('SIM_TRACE_INVALID', { context: { file, line: number } });
+}
+
+/** An event as a line: time, place, type and details. */
+export function eventText({ at, kind, node, text, ...details }: ExplainedEvent): string {
+  const rest = Object.entries(details)
+    .filter(([, value]) => value !== undefined && value !== 0)
+    .map(([name, value]) => `${name}=${String(value)}`);
+  const what = typeof text === 'string' ? text : kind;
+  const line = [`${(at / 1_000).toFixed(3).padStart(9)} s`, (node ?? '').padEnd(4), what, ...rest].join('  ');
+  return sanitizeText(line, { lengthMax: 500 });
+}
+
+const shownMax = 20;
+
+/** The report for people: the runs, events, measurements and violations. */
+export function simText(result: SimResult, options: TableOptions): string {
+  const { protocol, scenario, seeds, nodes, loss, durationMs, violations, traceHash, deterministic } = result;
+  const which = seeds.from === seeds.to ? `seed ${seeds.from}` : `${seeds.run} of the seeds ${seeds.from}..${seeds.to}`;
+  const head = `${protocol}, ${scenario}: ${which}, ${nodes} members, ${durationMs / 1_000} s virtual, loss ${loss * 100} %.`;
+  const same = deterministic === true ? 'the same in a second run' : 'another one in a second run';
+  return [
+    traceHash === undefined ? head : `${head}\nTrace hash ${traceHash.slice(0, 16)}, ${same}.`,
+    ...figuresText(result, options),
+    countsText(result, options),
+    violationsText(violations, options),
+  ].join('\n\n');
+}
+
+function figuresText({ figures }: SimResult, options: TableOptions): readonly string[] {
+  const rows = Object.entries(figures);
+  if (rows.length === 0) return [];
+  const column = (title: string, pick: 'min' | 'mean' | 'max') => ({
+    title,
+    text: ([, value]: (typeof rows)[number]) => String(value[pick]),
+    align: 'right' as const,
+  });
+  const columns = [{ title: 'MEASURED', text: ([name]: (typeof rows)[number]) => name }];
+  return [table(rows, [...columns, column('LEAST', 'min'), column('MEAN', 'mean'), column('MOST', 'max')], options)];
+}
+
+const quiet = new Set(['timer', 'send', 'deliver', 'start', 'log', 'note', 'calm', 'heal', 'resume', 'network']);
+
+function countsText({ counts }: SimResult, options: TableOptions): string {
+  const rows = Object.entries(counts).filter(([kind]) => !quiet.has(kind));
+  if (rows.length === 0) return 'No fault happened.';
+  const columns = [
+    { title: 'HAPPENED', text: ([kind]: [string, number]) => kind },
+    { title: 'TIMES', text: ([, count]: [string, number]) => String(count), align: 'right' as const },
+  ];
+  return table(rows, columns, options);
+}
+
+function violationsText(violations: readonly SimViolation[], { colours }: TableOptions): string {
+  if (violations.length === 0) return colours.green('No violation.');
+  const lines = violations
+    .slice(0, shownMax)
+    .flatMap(({ seed, checker, atMs, message, replay }) => [
+      `${colours.red(checker)}, seed ${seed} at ${(atMs / 1_000).toFixed(3)} s: ${message}`,
+      `  ${colours.dim(replay)}`,
+    ]);
+  const more = violations.length - shownMax;
+  return more > 0 ? [...lines, `… and ${more} more`].join('\n') : lines.join('\n');
+}

@@ -1,0 +1,218 @@
+import { sanitizeText } from '@grp/core';
+import {
+  swimApi,
+  type ClusterOverview,
+  type KeysDocument,
+  membersText,
+  nodeApi,
+  tagsText,
+  type MembersDocument,
+} from '@grp/node/api';
+import { Args } from '../../frame/oclif.ts';
+import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
+import { usageError } from '../../frame/errors.ts';
+import { choice, text, argument, duration, list, optionalArgument, toggle, whole } from '../../frame/flags.ts';
+import { document } from '../../frame/output.ts';
+import type { NodeStatusDocument } from '../../client/http-client.ts';
+import { parseTags } from '../../frame/values.ts';
+import { routeCommands } from '../../frame/route-command.ts';
+
+const SwimKeys = command(GrpCommand, {
+  summary: swimApi.keys.summary,
+  description: `A change has three steps: install the new key, use it, remove the old one. Each step reaches all members. Then replace the key files, or a restart uses the old key. Exit code 1: a member did not follow.
+Keys are shown as the first 16 digits of: base64 -d KEY_FILE | sha256sum`,
+  examples: {
+    'Which member holds which key': 'grp swim keys',
+    'First step of a rotation': 'grp swim keys install --key-file new.key',
+    'Last step': 'grp swim keys remove --key-file old.key --json',
+  },
+  args: {
+    action: Args.string({
+      description: 'what to do',
+      options: ['list', 'install', 'use', 'remove'],
+      default: 'list',
+      ignoreStdin: true,
+    }),
+  },
+  flags: { 'key-file': text('file with the key in base64 (mode 600)', 'FILE') },
+  async run({ args, flags }) {
+    const action = args.action as 'list' | 'install' | 'use' | 'remove';
+    const answer =
+      action === 'list'
+        ? await this.request(swimApi.keys, {}, flags)
+        : await this.request(swimApi.changeKeys, { action, key: await keyFrom(flags['key-file']) }, flags);
+    const missed = Object.keys(answer.errors).length > 0 || answer.answered < answer.members;
+    if (missed && args.action !== 'list') process.exitCode = 1;
+    const shown = await withoutKeys(answer);
+    const lockedOut = action === 'remove' ? await stoppedVoters(this, flags) : [];
+    const warnings = lockedOut.map(
+      (name) => `${sanitizeText(name)} has a vote but does not run. Replace its key file before you start it.`,
+    );
+    return this.show(document('grp.swim.keys/1', { ...shown, ...(lockedOut.length > 0 && { lockedOut }) }), () =>
+      [keysText(this, shown), ...warnings.map(this.colours.yellow)].join('\n'),
+    );
+  },
+});
+
+/** The voters that a change of the keys does not reach. Nodes without the console's routes name none. */
+async function stoppedVoters(grp: GrpCommand, flags: GlobalFlags): Promise<readonly string[]> {
+  const overview = await (await grp.client(flags)).get<ClusterOverview>('/v1/cluster/overview').catch(() => undefined);
+  const seats = overview?.services.flatMap((service) => service.seats ?? []) ?? [];
+  const voters = seats.filter(({ part }) => part === 'voter' || part === 'leader').map(({ node }) => node);
+  const isLiving = (name: string): boolean =>
+    overview?.nodes.some((node) => node.name === name && !['down', 'left', 'silent'].includes(node.state)) === true;
+  return [...new Set(voters)].filter((name) => !isLiving(name));
+}
+
+function keysText(grp: GrpCommand, { answered, members, keys, errors }: KeysDocument): string {
+  const rows = Object.entries(keys).map(([key, count]) => ({ key, count }));
+  const columns = [
+    { title: 'FINGERPRINT', text: ({ key }: { key: string }) => key },
+    { title: 'MEMBERS', text: ({ count }: { count: number }) => `${count} of ${members}`, align: 'right' as const },
+  ];
+  const drawn = rows.length === 0 ? [] : [grp.terminal.table(rows, columns)];
+  const failed = Object.entries(errors).map(([name, message]) =>
+    grp.colours.red(`${sanitizeText(name)}: ${sanitizeText(message)}`),
+  );
+  return [...drawn, `${answered} of ${members} members responded.`, ...failed].join('\n');
+}
+
+/** Older versions respond with the keys themselves instead of fingerprints. This replaces them. */
+async function withoutKeys(answer: KeysDocument): Promise<KeysDocument> {
+  const isFingerprint = (key: string): boolean => /^[0-9a-f]{16}$/.test(key);
+  if (Object.keys(answer.keys).every(isFingerprint)) return answer;
+  const { keyFingerprint } = await import('@grp/node');
+  const counts = Object.entries(answer.keys).map(([key, count]) => [
+    isFingerprint(key) ? key : keyFingerprint(key),
+    count,
+  ]);
+  return { ...answer, keys: Object.fromEntries(counts) as KeysDocument['keys'] };
+}
+
+async function keyFrom(file: string | undefined): Promise<string> {
+  if (file === undefined) {
+    throw usageError(
+      'Which key? Name its file.',
+      'Give --key-file; make a key with: (umask 077; head -c 32 /dev/urandom | base64 > new.key)',
+    );
+  }
+  const { readKeyFile } = await import('@grp/node');
+  const [key] = await readKeyFile(file);
+  return Buffer.from(key as Uint8Array).toString('base64');
+}
+
+export const swimCommands = {
+  ...routeCommands(swimApi),
+  'swim:reset_time': command(GrpCommand, {
+    summary: 'Another name of "swim reset"',
+    hidden: true,
+    description: `${swimApi.reset.summary}.`,
+    examples: { 'The first local node': 'grp swim reset_time', 'For a script': 'grp swim reset_time --json' },
+    async run({ flags }) {
+      const report = await this.request(swimApi.reset, {}, flags);
+      return this.show(report, () => swimApi.reset.text?.(report, this.terminal) ?? '');
+    },
+  }),
+  'swim:keys': SwimKeys,
+  'swim:members': command(GrpCommand, {
+    summary: swimApi.members.summary,
+    description: `Status: alive, suspect, down (failed) or left. An ID is the name and the start time, in ms since 1970. The lists of two nodes can differ for a moment.
+With --watch, the list is updated. Without a terminal or with --json, each change is one line of JSON.`,
+    examples: {
+      'The list of the first local node': 'grp swim members',
+      'Updated until Ctrl-C': 'grp swim members --watch',
+      'The failed ones as the third node sees them': 'grp swim members --node n3 --status down --json',
+    },
+    flags: {
+      watch: toggle('update the output until Ctrl-C'),
+      interval: duration('how often --watch updates (default: 500ms)'),
+      status: choice('only members with this status', ['alive', 'suspect', 'down', 'left']),
+      where: list('only members with these tags', 'KEY=VALUE'),
+    },
+    async run({ flags }) {
+      const client = await this.client(flags);
+      const wanted = parseTags(flags.where ?? []);
+      const fetch = async (): Promise<MembersDocument> => {
+        const list = await client.ask(swimApi.members, {});
+        const members = list.members.filter(
+          ({ status, tags }) =>
+            (flags.status === undefined || status === flags.status) &&
+            Object.entries(wanted).every(([key, value]) => tags[key] === value),
+        );
+        return { ...list, members };
+      };
+      const draw = (list: MembersDocument): string => membersText(list, this.terminal, { showsIds: true });
+      // Round trips change all the time, so they do not count as a change.
+      const key = ({ members }: MembersDocument) =>
+        JSON.stringify(members.map((member) => ({ ...member, rttMs: null })));
+      return this.showLive(flags, { fetch, draw, key, intervalMs: Math.max(250, flags.interval ?? 500) });
+    },
+  }),
+  'swim:leave': command(GrpCommand, {
+    summary: nodeApi.leave.summary,
+    description: 'The others list it as left, not as down. Returns at once; "node stop" waits for the end.',
+    examples: {
+      'The fifth node of the local cluster': 'grp swim leave --node n5',
+      'A node elsewhere': 'grp swim leave --node http://127.0.0.1:7961 --json',
+    },
+    async run({ flags }) {
+      const client = await this.client(flags);
+      const { name, id } = await client.get<NodeStatusDocument>('/v1/node/status');
+      await client.ask(nodeApi.leave, {});
+      return this.show(document('grp.swim.leave/1', { name, id, state: 'stopping' }), () => `${name} is leaving.`);
+    },
+  }),
+  'swim:events': command(GrpCommand, {
+    summary: 'Show changes of the membership until Ctrl-C',
+    description: 'Shows joins, suspicions, failures, leaves and user events from now on.',
+    examples: {
+      'Everything about the membership': 'grp swim events',
+      'Failures only, one JSON document per line': 'grp swim events --kinds down --json',
+      'Wait for the next join, at most a minute': 'grp swim events --kinds join --count 1 --duration 1m',
+    },
+    flags: {
+      kinds: list('only these types: join, alive, suspect, down, leave, update, forget, user-event, query', 'KIND'),
+      count: whole('stop after this many events', 1, 1_000_000_000),
+      duration: duration('stop after this time'),
+    },
+    async run({ flags }) {
+      await this.request(swimApi.members, {}, flags); // without the role, no event would ever come
+      await this.follow(flags, flags.kinds ?? ['swim']);
+    },
+  }),
+  'swim:tags': command(GrpCommand, {
+    summary: swimApi.tags.summary,
+    description: 'Changes reach all lists. All tags together can have 512 bytes.',
+    examples: {
+      'Show them': 'grp swim tags',
+      'Set two and drop one': 'grp swim tags --set rack=a,zone=west --delete old',
+    },
+    flags: {
+      set: list('tags to set, separated by commas', 'KEY=VALUE'),
+      delete: list('tags to remove, separated by commas', 'KEY'),
+    },
+    async run({ flags }) {
+      const client = await this.client(flags);
+      const change = { set: parseTags(flags.set ?? []), delete: flags.delete ?? [] };
+      const unchanged = flags.set === undefined && flags.delete === undefined;
+      const answer = unchanged ? await client.ask(swimApi.tags, {}) : await client.ask(swimApi.changeTags, change);
+      return this.show(answer, () => sanitizeText(tagsText(answer.tags)) || 'no tags');
+    },
+  }),
+  'swim:event': command(GrpCommand, {
+    summary: swimApi.event.summary,
+    description:
+      'Each member receives it at least once. Events have no order. Name and text can have 512 bytes together.',
+    examples: {
+      'An event with text': 'grp swim event deploy v1.2.3',
+      'Only the newest of its name counts': 'grp swim event reload --coalesce --json',
+    },
+    args: { name: argument('name of the event'), payload: optionalArgument('text to send with it') },
+    flags: { coalesce: toggle('a newer event of this name replaces it') },
+    async run({ args, flags }) {
+      const { name, payload = '' } = args;
+      await this.request(swimApi.event, { name, payload, coalesce: flags.coalesce }, flags);
+      return this.show(document('grp.swim.event/1', { name, payload }), () => `${name} is on its way.`);
+    },
+  }),
+};

@@ -1,0 +1,606 @@
+import { stripVTControlCharacters } from 'node:util';
+import { GrpError, listText, sanitizeText } from '@grp/core';
+import { anySignal, groupBy } from '@grp/core/compat';
+import {
+  Answers,
+  bytesText,
+  documentsOneByOne,
+  findingText,
+  summarize,
+  type BandwidthDocument,
+  type Finding,
+  type MembersDocument,
+  type RaftStatusDocument,
+  type ViewDocument,
+} from '@grp/node/api';
+import { readKeys } from '../../frame/keyboard.ts';
+import { tokenFileOf } from '../../frame/input.ts';
+import { readRunningState, requireState } from '../cluster/state.ts';
+import { type NodeStatusDocument, NodeClient } from '../../client/http-client.ts';
+import { observe } from '../cluster/control.ts';
+import { document, type Colours, table, type TableColumn, tableWidth, watchLive, wrap } from '../../frame/output.ts';
+import { command, dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
+import { duration, toggle } from '../../frame/flags.ts';
+
+/** The state of one node. */
+export interface TopNode {
+  readonly name: string;
+  /** The same as in `cluster status`, or `unreachable` if the node does not respond. */
+  readonly state: string;
+  readonly ready: boolean;
+  /** Its first reason for not being ready. */
+  readonly whyNotReady?: string;
+  readonly http: string;
+  readonly roles: readonly string[];
+  /** By role, a few words about its state. Only some roles have them. */
+  readonly summaries?: Readonly<Record<string, string>>;
+  readonly uptimeMs: number | null;
+  /** The number of members in its list, by status. Null without the role swim. */
+  readonly members: ReturnType<typeof counted> | null;
+  readonly group: GroupFigures | null;
+  readonly raft: readonly RaftFigures[];
+  /** The traffic of the membership since its counters were last reset. */
+  readonly traffic: { readonly since: string; readonly bytesIn: number; readonly bytesOut: number } | null;
+  /** Why this node has not told its status. Only the membership knows its state then. */
+  readonly unseen?: string;
+}
+
+/** The state of a cluster at one time. */
+export interface TopSample {
+  readonly schema: string;
+  readonly at: string;
+  /** The node that has reported the others. Missing for a cluster on this machine. */
+  readonly through?: { readonly name: string; readonly http: string };
+  readonly nodes: readonly TopNode[];
+  /** The problems of the cluster, the worst first, with what to do. Without a problem, one entry says so. */
+  readonly findings?: readonly Finding[];
+}
+
+const localAnswerMs = 1_000;
+
+/** Adds what this machine knows about the processes of a local cluster. */
+async function sampleCluster(dir: string, ask: () => Promise<TopSample>): Promise<TopSample> {
+  const state = await requireState(dir);
+  const [seen, { through: _through, ...sample }] = await Promise.all([
+    Promise.all(state.nodes.map(async (node) => observe(dir, node))),
+    // If no node responds, the processes still have a state.
+    ask().catch((): TopSample => document('grp.top.sample/1', { at: new Date().toISOString(), nodes: [] })),
+  ]);
+  const rows = seen.map(async (node): Promise<TopNode> => {
+    const { id: name, http, roles, state: found } = node;
+    const told = sample.nodes.find((one) => one.name === name);
+    if (found !== 'running' && found !== 'stopping') return silent({ name, http, roles, state: found });
+    if (told?.uptimeMs != null) return told;
+    const documents = await documentsAt(NodeClient.local(http, localAnswerMs));
+    const status = documents?.['node.status'];
+    return documents && status
+      ? topNodeOf(documents, status, http)
+      : silent({ name, http, roles: [], state: 'unreachable' });
+  });
+  const nodes = await Promise.all(rows);
+  // The findings of a node that cannot tell of the others would contradict these rows.
+  const isToldOfAll = nodes.every((node) => node.uptimeMs === null || sample.nodes.includes(node));
+  return { ...sample, nodes, ...(!isToldOfAll && { findings: [] }) };
+}
+
+/** The documents of one node, as in `/v1/cluster/nodes`. Only for roles that it runs. */
+interface NodeDocuments {
+  readonly 'node.status'?: NodeStatusDocument;
+  readonly 'swim.members'?: MembersDocument;
+  readonly 'swim.bandwidth'?: BandwidthDocument;
+  readonly 'gms.view'?: ViewDocument;
+  readonly [status: `raft.status ${string}`]: RaftStatusDocument | undefined;
+}
+
+const raftPrefix = 'raft.status ';
+/** The groups of grp's roles come first, in this order. */
+const raftGroups: readonly string[] = ['raft', 'chat', 'dfs-meta', 'kv'];
+
+/** Converts the documents of a node to a row. */
+function topNodeOf(documents: NodeDocuments, status: NodeStatusDocument, http: string): TopNode {
+  const { 'swim.members': members, 'swim.bandwidth': traffic, 'gms.view': view } = documents;
+  const told = Object.keys(documents).flatMap((key) =>
+    key.startsWith(raftPrefix) ? key.slice(raftPrefix.length) : [],
+  );
+  const raft = [...new Set([...raftGroups, ...told])].flatMap((group) => documents[`raft.status ${group}`] ?? []);
+  return {
+    name: status.name,
+    state: status.state,
+    ready: status.ready,
+    ...(!status.ready && whyNotReady(status)),
+    http,
+    roles: status.roles,
+    ...(status.summaries && { summaries: status.summaries }),
+    uptimeMs: status.uptimeMs,
+    members: members === undefined ? null : counted(members),
+    group: view === undefined ? null : groupOf(view),
+    raft: raft.map(raftOf),
+    traffic:
+      traffic === undefined
+        ? null
+        : { since: traffic.since, bytesIn: traffic.total.bytesIn, bytesOut: traffic.total.bytesOut },
+  };
+}
+
+/** A row for a node that does not respond. */
+function silent(known: Pick<TopNode, 'name' | 'http' | 'roles' | 'state'>): TopNode {
+  return { ...known, ready: false, uptimeMs: null, members: null, group: null, raft: [], traffic: null };
+}
+
+function counted({ members }: MembersDocument) {
+  const count = (wanted: string): number => members.filter(({ status }) => status === wanted).length;
+  return { alive: count('alive'), suspect: count('suspect'), down: count('down') };
+}
+
+interface GroupFigures {
+  readonly name: string;
+  readonly status: ViewDocument['status'];
+  readonly view: number | null;
+  readonly leads: boolean;
+  readonly size: number;
+  readonly delivered: number;
+}
+
+function groupOf({ group: name, status, view, self, delivered }: ViewDocument): GroupFigures {
+  return {
+    name,
+    status,
+    view: view?.id ?? null,
+    leads: view !== null && view.leader === self,
+    size: view?.members.length ?? 0,
+    delivered: delivered.sequence,
+  };
+}
+
+type RaftFigures = Pick<RaftStatusDocument, 'group' | 'role' | 'term' | 'leader' | 'commitIndex' | 'appliedIndex'>;
+
+function raftOf({ group, role, term, leader, commitIndex, appliedIndex }: RaftStatusDocument): RaftFigures {
+  return { group, role, term, leader, commitIndex, appliedIndex };
+}
+
+/** The differences between two samples, one line each, for people. */
+export function changesBetween(before: TopSample, after: TopSample): readonly string[] {
+  const known = new Map(before.nodes.map((node) => [node.name, node]));
+  const lines: string[] = [];
+  const lost = before.through;
+  const found = after.through;
+  if (lost !== undefined && found !== undefined && lost.http !== found.http)
+    lines.push(`${lost.name} does not respond: ${found.name} tells of the cluster now (${found.http})`);
+  for (const node of after.nodes) {
+    const old = known.get(node.name);
+    known.delete(node.name);
+    lines.push(...(old === undefined ? [`${node.name} is there: ${node.state}`] : nodeChanges(old, node)));
+  }
+  for (const name of known.keys()) lines.push(`${name} is gone`);
+  return lines;
+}
+
+function nodeChanges(old: TopNode, node: TopNode): readonly string[] {
+  const { name } = node;
+  const lines: string[] = [];
+  if (old.state !== node.state) lines.push(`${name}: ${old.state}, now ${node.state}`);
+  if (node.members !== null && old.members !== null && JSON.stringify(old.members) !== JSON.stringify(node.members)) {
+    const { alive, suspect, down } = node.members;
+    lines.push(`${name} lists ${alive} alive, ${suspect} suspect, ${down} down`);
+  }
+  const { group } = node;
+  if (group !== null && old.group !== null) {
+    if (group.status !== old.group.status) lines.push(`${name} in group ${group.name}: ${group.status}`);
+    if (group.leads && (!old.group.leads || group.view !== old.group.view))
+      lines.push(`${name} leads view ${group.view ?? '-'} of ${group.size}`);
+  }
+  for (const { group: log, role, term } of node.raft) {
+    const was = old.raft.find((one) => one.group === log);
+    if (role === 'leader' && (was?.role !== 'leader' || was.term !== term))
+      lines.push(`${name} leads the log ${log} in term ${term}`);
+  }
+  return lines;
+}
+
+/** The response to `/v1/cluster/nodes`: the whole cluster, starting with the asked node. */
+interface NodesDocument {
+  readonly nodes: readonly {
+    readonly name: string;
+    readonly isSelf: boolean;
+    readonly http: string | null;
+    readonly reach: string;
+    readonly documents: NodeDocuments;
+  }[];
+}
+
+/** A node that can be asked for the cluster. */
+interface Endpoint {
+  readonly url: string;
+  readonly ask: () => Promise<NodesDocument>;
+}
+
+const path = '/v1/cluster/nodes';
+
+/** Asks a node for all nodes. Some older releases cannot tell of the others, so those are only known as members. */
+async function nodesAt(client: NodeClient): Promise<NodesDocument> {
+  try {
+    return await client.get<NodesDocument>(path);
+  } catch (cause) {
+    const isOld = cause instanceof GrpError && ['NODE_INTERNAL', 'NODE_ROUTE_UNKNOWN'].includes(cause.code);
+    const documents = isOld ? await documentsAt(client) : undefined;
+    const name = documents?.['node.status']?.name;
+    if (documents === undefined || name === undefined) throw cause;
+    const members = documents['swim.members']?.members.filter((member) => member.name !== name) ?? [];
+    const others = members.map((one) => ({
+      name: one.name,
+      isSelf: false,
+      http: null,
+      reach: 'unseen',
+      documents: {},
+    }));
+    return { nodes: [{ name, isSelf: true, http: client.url, reach: 'ok', documents }, ...others] };
+  }
+}
+
+function documentsAt(client: NodeClient): Promise<NodeDocuments | undefined> {
+  return documentsOneByOne((one) => client.get(one).catch(() => undefined)) as Promise<NodeDocuments | undefined>;
+}
+
+/**
+ * Reads the state of a cluster from one of its nodes. If that node does not respond, the next one is asked, first those
+ * from the user, then those from earlier responses. If none responds, the error is that of the first. @param clients
+ * one for each node that the user named, at least one
+ */
+export function clusterSource(clients: readonly [NodeClient, ...NodeClient[]], token: string | undefined) {
+  const given = clients.map((client): Endpoint => ({ url: client.url, ask: () => nodesAt(client) }));
+  /** Nodes from earlier responses, by name. They are kept even if they are silent for a while. */
+  const learned = new Map<string, Endpoint>();
+  const answers = new Answers();
+  let current = given[0] as Endpoint;
+
+  /** Never sends the token to an address from a member, unless a certificate proves the node's identity. */
+  const askLearned = async (url: string, node: string, aheadMs: number): Promise<NodesDocument> => {
+    if (token === undefined || url.startsWith('https:')) return clients[0].at(url).get<NodesDocument>(path);
+    const { provePeer } = await import('@grp/node');
+    const authorization = provePeer(token, { method: 'GET', path, node }, Date.now() + aheadMs);
+    return NodeClient.local(url, 2_000, authorization).get<NodesDocument>(path);
+  };
+
+  /** Nodes that another one reaches by an address that is not its own loopback are likely to be reached from here, too. */
+  const learn = (nodes: NodesDocument['nodes']): void => {
+    const isLocal = isLoopbackUrl(current.url);
+    for (const { name, http, reach, isSelf, documents } of nodes) {
+      if (isSelf || http === null || reach !== 'ok' || (isLoopbackUrl(http) && !isLocal)) continue;
+      const status = documents['node.status'];
+      const theirMs = status === undefined ? Date.now() : Date.parse(status.startedAt) + status.uptimeMs;
+      const aheadMs = theirMs - Date.now();
+      learned.set(name, { url: http, ask: () => askLearned(http, name, aheadMs) });
+    }
+    const names = new Set(nodes.map(({ name }) => name));
+    for (const name of learned.keys()) if (!names.has(name)) learned.delete(name);
+  };
+
+  return async (): Promise<TopSample> => {
+    const tried = new Set<string>();
+    let failure: unknown;
+    for (const endpoint of [current, ...given, ...learned.values()]) {
+      if (tried.has(endpoint.url)) continue;
+      tried.add(endpoint.url);
+      try {
+        const { nodes } = await endpoint.ask();
+        current = endpoint;
+        learn(nodes);
+        return sampleOf(nodes, endpoint.url, summarize(answers.take({ nodes }, Date.now())).findings);
+      } catch (cause) {
+        failure ??= cause;
+      }
+    }
+    throw failure;
+  };
+}
+
+/** With these, a node may run although it tells nothing. */
+const unseenReaches: readonly string[] = ['unseen', 'denied', 'failed', 'skipped'];
+
+function sampleOf(nodes: NodesDocument['nodes'], url: string, findings: readonly Finding[]): TopSample {
+  const self = nodes.find(({ isSelf }) => isSelf);
+  const members = new Map(self?.documents['swim.members']?.members.map(({ name, status }) => [name, status]));
+  return document('grp.top.sample/1', {
+    at: new Date().toISOString(),
+    through: { name: self?.name ?? url, http: url },
+    findings,
+    nodes: nodes.map(({ name, http, reach, documents, isSelf }) => {
+      const status = documents['node.status'];
+      if (status !== undefined) return topNodeOf(documents, status, isSelf ? url : (http ?? ''));
+      const state = members.get(name) ?? (unseenReaches.includes(reach) ? 'unknown' : 'unreachable');
+      return { ...silent({ name, http: http ?? '', roles: [], state }), unseen: reach };
+    }),
+  });
+}
+
+/** Whether a URL is on the loopback of this machine. */
+function isLoopbackUrl(url: string): boolean {
+  const { hostname } = new URL(url);
+  return hostname === 'localhost' || hostname === '[::1]' || hostname.startsWith('127.');
+}
+
+interface ScreenOptions {
+  readonly colours: Colours;
+  readonly width: number | undefined;
+  /**
+   * The previous sample. Rates are calculated for the time since then, or without it, since the counters were reset.
+   */
+  readonly before?: TopSample | undefined;
+  /** Lines about changes, the latest last. */
+  readonly log?: readonly string[];
+}
+
+interface Row extends TopNode {
+  readonly rates: { readonly bytesIn: number; readonly bytesOut: number } | undefined;
+}
+
+/** The dashboard: a line about the cluster, a row for each node, and the last changes. */
+export function topText(sample: TopSample, { colours, width, before, log = [] }: ScreenOptions): string {
+  const rows = sample.nodes.map((node): Row => ({ ...node, rates: ratesOf(node, sample, before) }));
+  const happened = log.map((line) => sanitizeText(line).slice(0, (width ?? 100) - 1));
+  return [
+    headline(sample, colours, width),
+    ...findingLines(sample, colours, width),
+    ...reasonLines(sample, colours, width),
+    '',
+    table(rows, columns(rows, colours), { colours, width }),
+    ...(happened.length === 0 ? [] : ['', colours.dim('LATELY'), ...happened]),
+  ].join('\n');
+}
+
+const findingsMax = 3;
+
+/** The worst problems, with commands to copy. */
+function findingLines({ findings = [] }: TopSample, { green, yellow, red }: Colours, width = 100): readonly string[] {
+  const paints = { well: green, notice: yellow, trouble: red };
+  const timeOf = (ms: number): string => new Date(ms).toISOString().slice(11, 19);
+  const lines = findings.slice(0, findingsMax).flatMap((finding) => {
+    const [sentence = '', ...commands] = findingText(finding, timeOf).split('\n');
+    return [
+      ...wrap(sanitizeText(sentence), width - 1)
+        .split('\n')
+        .map(finding.loses === 'redundancy' ? yellow : paints[finding.level]),
+      ...commands.map((one) => sanitizeText(one)),
+    ];
+  });
+  const more = findings.length - findingsMax;
+  return more > 0 ? [...lines, yellow(`And ${more} more. See all with: grp doctor`)] : lines;
+}
+
+function whyNotReady({
+  notReady: [first] = [],
+}: Partial<Pick<NodeStatusDocument, 'notReady'>>): Pick<TopNode, 'whyNotReady'> {
+  return first === undefined ? {} : { whyNotReady: `${first.role}: ${first.reason}` };
+}
+
+/** The reasons of nodes that no finding on the screen names, for example because they have just started. */
+function reasonLines({ nodes, findings = [] }: TopSample, { yellow }: Colours, width = 100): readonly string[] {
+  const named = new Set(findings.slice(0, findingsMax).flatMap(({ what }) => what.split(/,? /)));
+  const untold = nodes.filter((node) => node.whyNotReady !== undefined && !named.has(node.name));
+  return [...groupBy(untold, (node) => node.whyNotReady)].slice(0, findingsMax).flatMap(([why, same]) => {
+    const who = `${listText(same.map(({ name }) => name))} ${same.length === 1 ? 'is' : 'are'}`;
+    return wrap(sanitizeText(`${who} not ready: ${why}`), width - 1)
+      .split('\n')
+      .map((line) => yellow(line));
+  });
+}
+
+function headline({ at, nodes, through }: TopSample, { bold, green, yellow }: Colours, width = 100): string {
+  const running = nodes.filter(({ state }) => state === 'running').length;
+  const ready = nodes.filter((node) => node.ready).length;
+  const unknown = nodes.filter(isUnknown).length;
+  const counts = `${running} running, ${ready} ready${unknown === 0 ? '' : `, ${unknown} unknown`}`;
+  const whole = `${nodes.length} node${nodes.length === 1 ? '' : 's'}, ${counts}`;
+  const paint = ready === nodes.length ? green : yellow;
+  const line = `${bold('grp top')}  ${at.slice(11, 19)} UTC  ${paint(whole)}`;
+  if (through === undefined) return line;
+  const teller = `as ${sanitizeText(through.name)} sees them`;
+  const fits = stripVTControlCharacters(`${line}  ${teller}`).length < width;
+  return `${line}${fits ? '  ' : '\n'}${teller}`;
+}
+
+type TopColumn = TableColumn<Row>;
+
+const column = (
+  title: string,
+  spare: number,
+  text: TopColumn['text'],
+  more: Pick<TopColumn, 'align' | 'paint'> = {},
+): TopColumn => ({ title, spare, text, ...more });
+const right = { align: 'right' } as const;
+
+function columns(rows: readonly Row[], colours: Colours): readonly TopColumn[] {
+  const any = (has: (row: Row) => boolean): boolean => rows.some((row) => has(row));
+  return [
+    ...nodeColumns(colours),
+    ...(any(({ members }) => members !== null) ? [listColumn(colours)] : []),
+    ...(any(({ group }) => group !== null) ? groupColumns(colours) : []),
+    ...(any(({ raft }) => raft.length > 0) ? logColumns(rows, colours) : []),
+    ...(any(({ traffic }) => traffic !== null)
+      ? [rateColumn('IN/S', 1, 'bytesIn'), rateColumn('OUT/S', 1, 'bytesOut')]
+      : []),
+    ...(any(({ summaries }) => summaries !== undefined) ? [column('SUMMARY', 1, summaryText)] : []),
+    column('ROLES', 5, ({ roles }) => roles.join(','), { paint: colours.dim }),
+  ];
+}
+
+function summaryText({ summaries = {} }: Row): string {
+  return Object.values(summaries).join('; ') || '-';
+}
+
+/** Whether the node runs. `alive` and `suspect` come from the membership alone. */
+function isThere(state: string): boolean {
+  return ['running', 'alive', 'suspect', 'unknown'].includes(state);
+}
+
+/** Whether the node may run, but has not told its status. */
+function isUnknown({ state, unseen }: TopNode): boolean {
+  return unseen !== undefined && (state === 'alive' || state === 'unknown');
+}
+
+function stateText(node: TopNode): string {
+  if (isUnknown(node)) return 'unknown';
+  return node.state === 'running' && !node.ready ? 'not ready' : node.state;
+}
+
+function nodeColumns({ green, yellow, red }: Colours): readonly TopColumn[] {
+  return [
+    column('NODE', 0, ({ name }) => name),
+    column('STATE', 0, stateText, {
+      paint: (cell, { state, ready }) => (ready ? green(cell) : isThere(state) ? yellow(cell) : red(cell)),
+    }),
+    column('UP', 4, ({ uptimeMs }) => (uptimeMs === null ? '-' : shortTime(uptimeMs)), right),
+  ];
+}
+
+/** The members of the list: `4` alive, `3 1?` with one suspect, `3 1? 1x` with another one down. */
+function listColumn({ yellow }: Colours): TopColumn {
+  const textOf = ({ alive, suspect, down }: NonNullable<Row['members']>): string =>
+    `${alive}${suspect > 0 ? ` ${suspect}?` : ''}${down > 0 ? ` ${down}x` : ''}`;
+  return column('LIST', 1, ({ members }) => (members === null ? '-' : textOf(members)), {
+    paint: (cell, { members }) => (members !== null && members.suspect + members.down > 0 ? yellow(cell) : cell),
+  });
+}
+
+/** The view's number and size, and how many messages were delivered. */
+function groupColumns({ yellow }: Colours): readonly TopColumn[] {
+  const textOf = ({ status, view, size, leads }: GroupFigures): string =>
+    status === 'joined' ? `${view ?? '-'}/${size}${leads ? ' leads' : ''}` : status;
+  return [
+    column('VIEW', 0, ({ group }) => (group === null ? '-' : textOf(group)), {
+      paint: (cell, { group }) => (group !== null && group.status !== 'joined' ? yellow(cell) : cell),
+    }),
+    column('MSGS', 2, ({ group }) => (group === null ? '-' : String(group.delivered)), right),
+  ];
+}
+
+/** The role of each node in each replicated log. */
+function logColumns(rows: readonly Row[], { green }: Colours): readonly TopColumn[] {
+  const groups = [...new Set(rows.flatMap(({ raft }) => raft.map(({ group }) => group)))];
+  const applied = ({ raft }: Row): string => raft.map(({ appliedIndex }) => appliedIndex).join(' ') || '-';
+  return [
+    ...groups.map((group): TopColumn => {
+      const logOf = ({ raft }: Row) => raft.find((log) => log.group === group);
+      const textOf = (log: RaftFigures | undefined): string => (log ? `${log.role} t${log.term}` : '-');
+      return column(groups.length === 1 ? 'LOG' : group.toUpperCase(), 0, (row) => textOf(logOf(row)), {
+        paint: (cell, row) => (logOf(row)?.role === 'leader' ? green(cell) : cell),
+      });
+    }),
+    column('APPLIED', 3, applied, right),
+  ];
+}
+
+function rateColumn(title: string, spare: number, pick: 'bytesIn' | 'bytesOut'): TopColumn {
+  return column(title, spare, ({ rates }) => (rates === undefined ? '-' : bytesText(rates[pick])), right);
+}
+
+/** Bytes per second, between two samples or since the counters were reset. */
+export function ratesOf(node: TopNode, now: TopSample, before?: TopSample): Row['rates'] {
+  const { traffic, uptimeMs } = node;
+  if (traffic === null) return undefined;
+  const old = before?.nodes.find(({ name }) => name === node.name)?.traffic;
+  const isSameCount = old !== undefined && old !== null && old.since === traffic.since;
+  const from = isSameCount ? old : { bytesIn: 0, bytesOut: 0 };
+  const since = Date.parse(isSameCount && before !== undefined ? before.at : traffic.since);
+  const ageMs = Date.parse(now.at) - since;
+  // The clock of the node may be wrong. Its counters are at most as old as the node.
+  const isWrong = !isSameCount && uptimeMs !== null && (ageMs < 0 || ageMs > uptimeMs + 1_000);
+  const seconds = Math.max(0.001, (isWrong ? uptimeMs : ageMs) / 1_000);
+  return {
+    bytesIn: Math.max(0, traffic.bytesIn - from.bytesIn) / seconds,
+    bytesOut: Math.max(0, traffic.bytesOut - from.bytesOut) / seconds,
+  };
+}
+
+/** A duration in four or five letters: `45s`, `3m20s`, `2h05m`, `12d`. */
+export function shortTime(ms: number): string {
+  const seconds = Math.floor(ms / 1_000);
+  const two = (value: number): string => String(value).padStart(2, '0');
+  if (seconds < 60) return `${seconds}s`;
+  if (seconds < 3_600) return `${Math.floor(seconds / 60)}m${two(seconds % 60)}s`;
+  if (seconds < 86_400) return `${Math.floor(seconds / 3_600)}h${two(Math.floor((seconds % 3_600) / 60))}m`;
+  return `${Math.floor(seconds / 86_400)}d`;
+}
+
+const logLinesMax = 8;
+/** A node asks the others for 0.8 s; after this the next node is asked instead. */
+const answerMs = 2_500;
+
+export const Top = command(GrpCommand, {
+  summary: 'Watch a cluster in the terminal',
+  description: `Shows the local cluster in --dir, or the cluster of the node on this host or in --node. Columns: state, members in its list (3 1? 1x: three alive, one suspect, one down), group view, delivered messages, role and term in each replicated log, applied entries, and bytes per second.
+On several hosts, run it on any of them: nodes with the same cluster key tell each other their status.
+Without a terminal, or with --once or --json, it prints the state once.`,
+  examples: {
+    'The local cluster': 'grp top',
+    'Once, for a script': 'grp top --json',
+    'From a host without a node': 'grp top --node 10.0.0.5:7953,10.0.0.6:7953 --token-file cluster.token',
+  },
+  flags: {
+    interval: duration('how often the output is updated (default: 1s; at least 250ms)'),
+    once: toggle('print the state once'),
+  },
+  async run({ flags }) {
+    const fetch = await sampleSource(this, flags);
+    if (flags.once || this.jsonEnabled() || !process.stdout.isTTY) {
+      const sample = await fetch();
+      return this.show(sample, () => topText(sample, this.terminal));
+    }
+    await watchSamples(this, fetch, Math.max(250, flags.interval ?? 1_000));
+    return undefined;
+  },
+});
+
+async function sampleSource(grp: GrpCommand, flags: GlobalFlags): Promise<() => Promise<TopSample>> {
+  const dir = dirOf(flags);
+  const local = flags.node === undefined ? await readRunningState(dir) : undefined;
+  if (local !== undefined) {
+    const [one, ...more] = local.nodes.map(({ http }) => NodeClient.local(http, localAnswerMs));
+    const ask = clusterSource([one as NodeClient, ...more], undefined);
+    return () => sampleCluster(dir, ask);
+  }
+  return clusterSource(await grp.namedClients(flags, answerMs), (await tokenFileOf(flags['token-file']))?.token);
+}
+
+async function watchSamples(grp: GrpCommand, fetch: () => Promise<TopSample>, intervalMs: number): Promise<void> {
+  const { colours } = grp;
+  const log: string[] = [];
+  let before: TopSample | undefined;
+  let shown: TopSample | undefined;
+  let isHeld = false;
+  const { signal } = grp.armSignals();
+  const ended = new AbortController();
+  const hasKeys = process.stdin.isTTY;
+  const release = hasKeys
+    ? readKeys<'quit' | 'hold'>({ q: 'quit', space: 'hold' }, (action) => {
+        if (action === 'quit') ended.abort();
+        else isHeld = !isHeld;
+      })
+    : () => {};
+  try {
+    await watchLive({
+      signal: anySignal([signal, ended.signal]),
+      intervalMs,
+      terminal: true,
+      fetch: async () => (isHeld && shown) || fetch(),
+      draw: (sample) => {
+        // While the screen is held, the same data is drawn again, with the same rates.
+        if (sample !== shown) {
+          if (shown !== undefined)
+            for (const line of changesBetween(shown, sample)) log.push(`${sample.at.slice(11, 19)}  ${line}`);
+          log.splice(0, log.length - logLinesMax);
+          before = shown;
+          shown = sample;
+        }
+        const text = topText(sample, { colours, width: tableWidth(process.stdout), before, log });
+        const hint = isHeld ? 'held: space continues · q quit' : 'space hold · q quit';
+        return hasKeys ? `${text}\n\n${colours.dim(hint)}` : text;
+      },
+      drawError: (error) => colours.red(sanitizeText((error as Error).message)),
+      write: () => {},
+      key: ({ at }) => at,
+    });
+  } finally {
+    release();
+  }
+}

@@ -1,0 +1,347 @@
+import { createReadStream, lstatSync } from 'node:fs';
+import { rm, stat, statfs, writeFile } from 'node:fs/promises';
+import { dirname, join, relative, resolve } from 'node:path';
+import {
+  decodeText,
+  GrpError,
+  problemOf,
+  shellWord,
+  systemErrorCode,
+  type Cancel,
+  type Clock,
+  type Logger,
+  isRecord,
+} from '@grp/core';
+import { checkOptions, checkValue, is, secret } from '@grp/core/edge';
+import type { HostConfig } from '../config.ts';
+import { nodeError } from '../errors.ts';
+import { readWhole } from '../http/client.ts';
+import type { Impaired } from '../network/ports.ts';
+
+/**
+ * Replaces the content of a file. A reader sees the old or the new text, never a part of it, even after a power
+ * failure.
+ * @param options.mode permission bits of the new file (default 0o600)
+ */
+export async function writeAtomically(file: string, text: string, options: { mode?: number } = {}): Promise<void> {
+  checkValue('writeAtomically', 'file', file, is.name);
+  checkValue('writeAtomically', 'text', text, secret(is.either(is.string, is.bytes)));
+  const { mode = 0o600 } = checkOptions('writeAtomically', options, {
+    mode: is.either(
+      is.whole({ max: 0xffff_ffff }),
+      is.such('octal digits', (value) => typeof value === 'string' && /^[0-7]+$/.test(value)),
+    ),
+  });
+  await (await import('@grp/storage/internal')).replaceFile(file, text, mode);
+}
+
+/**
+ * Reads a text file of at most `bytesMax` bytes; undefined if it does not exist.
+ * @throws GrpError TEXT_ENCODING
+ */
+export async function readText(file: string, bytesMax: number): Promise<string | undefined> {
+  try {
+    const bytes = await readWhole(createReadStream(file), bytesMax);
+    if (bytes === undefined) throw new Error(`it is longer than ${bytesMax} bytes`);
+    return decodeText(bytes, file);
+  } catch (cause) {
+    if (systemErrorCode(cause) === 'ENOENT') return undefined;
+    throw cause;
+  }
+}
+
+/** Like `readText`, for a file that only nodes write. Empty: it is so corrupt that it is no text any more. */
+export async function readOwnText(file: string, bytesMax: number): Promise<string | undefined> {
+  try {
+    return await readText(file, bytesMax);
+  } catch (cause) {
+    if (cause instanceof GrpError && cause.code === 'TEXT_ENCODING') return '';
+    throw cause;
+  }
+}
+
+/**
+ * Like `readText`, for a file that only its owner may be able to read or write.
+ * @throws GrpError NODE_FILE_UNREADABLE, NODE_FILE_PERMISSIONS
+ */
+export async function readSecret(file: string, bytesMax = 65_536): Promise<string> {
+  await checkOwnerOnly(file);
+  const text = await readText(file, bytesMax).catch(unreadable(file));
+  if (text === undefined)
+    throw nodeError('NODE_FILE_UNREADABLE', { context: { file, problem: 'there is no such file' } });
+  return text;
+}
+
+async function checkOwnerOnly(file: string): Promise<void> {
+  if (process.platform === 'win32') return; // it has no permission bits
+  const { mode } = await stat(file).catch(unreadable(file));
+  if ((mode & 0o077) !== 0)
+    throw nodeError('NODE_FILE_PERMISSIONS', { context: { file, mode: (mode & 0o777).toString(8).padStart(4, '0') } });
+}
+
+/** For `catch`: says that this file cannot be read, and why. A GrpError says so already. */
+export function unreadable(file: string): (cause: unknown) => never {
+  return (cause) => {
+    if (cause instanceof GrpError) throw cause;
+    throw nodeError('NODE_FILE_UNREADABLE', { context: { file, problem: problemOf(cause) }, cause });
+  };
+}
+
+/** A directory that belongs to this process until `release`. */
+export interface DataDir {
+  readonly folder: string;
+  /** The path of a file in it. */
+  file(name: string): string;
+  /** Releases the directory. Further calls do nothing. */
+  release(): Promise<void>;
+}
+
+/**
+ * Creates the directory if necessary (mode 0700) and locks it with `lockFolder`.
+ * @throws GrpError NODE_DATA_DIR_LOCKED, NODE_DATA_DIR_UNUSABLE, NODE_DATA_FORBIDDEN
+ */
+export async function openDataDir(path: string): Promise<DataDir> {
+  const folder = resolve(path);
+  try {
+    const { lockFolder } = await import('@grp/storage/node');
+    return { folder, file: (name) => join(folder, name), release: await lockFolder(folder, 'lock') };
+  } catch (cause) {
+    if (cause instanceof GrpError && cause.code === 'DISK_LOCKED')
+      throw nodeError('NODE_DATA_DIR_LOCKED', { context: cause.context, hint: cause.hint, cause });
+    const first = cause instanceof GrpError ? (cause.cause ?? cause) : cause;
+    const context = { folder, problem: problemOf(first) };
+    const hint = isFull(first) ? fullHint : undefined;
+    throw forbiddenIn(folder, cause) ?? nodeError('NODE_DATA_DIR_UNUSABLE', { context, cause, hint });
+  }
+}
+
+const fullHint = 'Free some space on this disk, or enlarge it, and start again. Delete none of the files of the node.';
+
+function isFull(cause: unknown): boolean {
+  return ['ENOSPC', 'EDQUOT'].includes(systemErrorCode(cause) ?? '');
+}
+
+/**
+ * Like `openDataDir`, for a command that changes the data of a stopped node. Nodes usually run as a user of their own, and
+ * could not read files of root. So if root runs the command, the whole process acts as the owner of the directory until
+ * `release`. Load all modules before, because this user may not be able to read them.
+ */
+export async function openDataDirAsOwner(path: string): Promise<DataDir> {
+  const beRoot = await becomeOwner(resolve(path));
+  try {
+    const dataDir = await openDataDir(path);
+    return { ...dataDir, release: () => dataDir.release().finally(beRoot) };
+  } catch (cause) {
+    beRoot();
+    throw cause;
+  }
+}
+
+/** Returns the function that makes the process root again. */
+async function becomeOwner(folder: string): Promise<() => void> {
+  const nothing = (): void => {};
+  if (process.geteuid?.() !== 0) return nothing;
+  const { uid, gid } = await ownerOf(folder);
+  const group = process.getegid?.() ?? 0;
+  const beRoot = (): void => {
+    process.seteuid?.(0);
+    process.setegid?.(group);
+  };
+  if (uid === 0) return nothing;
+  try {
+    process.setegid?.(gid);
+    process.seteuid?.(uid);
+  } catch {
+    beRoot(); // a container can forbid this
+  }
+  return beRoot;
+}
+
+/** A directory that does not exist yet will belong to the owner of the one above it. */
+async function ownerOf(folder: string): Promise<{ readonly uid: number; readonly gid: number }> {
+  try {
+    return await stat(folder);
+  } catch (cause) {
+    if (systemErrorCode(cause) !== 'ENOENT' || dirname(folder) === folder) throw cause;
+    return ownerOf(dirname(folder));
+  }
+}
+
+/**
+ * The error if the system has forbidden this process to use a file in its data directory, for example because root has
+ * written it. Undefined: `cause` is another error.
+ */
+export function forbiddenIn(folder: string | undefined, cause: unknown): GrpError | undefined {
+  const user = process.geteuid?.();
+  if (folder === undefined || user === undefined) return undefined;
+  // Under Jest, the errors of Node.js are no instances of `Error`.
+  for (let error = cause; isRecord(error); error = error['cause']) {
+    const { code, path } = error as Partial<NodeJS.ErrnoException>;
+    if ((code !== 'EACCES' && code !== 'EPERM') || path === undefined) continue;
+    const found = nearest(resolve(path));
+    if (relative(resolve(folder), resolve(path)).startsWith('..') || found === undefined) continue;
+    const { file, uid } = found;
+    const owner = uid === 0 ? 'root' : `user ${uid}`;
+    const target = shellWord(resolve(folder));
+    const command =
+      uid === user ? `chmod -R u+rwX ${target}` : `sudo chown -R ${user}:${process.getegid?.()} ${target}`;
+    return nodeError('NODE_DATA_FORBIDDEN', { context: { file, owner, user }, hint: `Run: ${command}`, cause });
+  }
+  return undefined;
+}
+
+/** The file, or the directory above it that hides it. */
+function nearest(file: string): { readonly file: string; readonly uid: number } | undefined {
+  try {
+    return { file, uid: lstatSync(file).uid };
+  } catch {
+    return dirname(file) === file ? undefined : nearest(dirname(file));
+  }
+}
+
+/** `low`: free some space soon. `full`, `failing`: the node is not ready. */
+type DiskState = 'ok' | 'low' | 'full' | 'failing';
+
+/** The disk of the data directory, as `/v1/node/status` shows it. */
+export interface DiskStatus {
+  readonly state: DiskState;
+  readonly bytes: number;
+  /** Free space for this process. */
+  readonly freeBytes: number;
+  /** Why the state is not `ok`. */
+  readonly problem?: string;
+  /** The data directory. */
+  readonly folder?: string;
+}
+
+interface Measured {
+  readonly bytes: number;
+  readonly freeBytes: number;
+}
+
+/** Measures the free space of the disk, and writes and syncs a small file. Tests use their own function. */
+export type CheckDisk = (dataDir: DataDir) => Promise<Measured>;
+
+interface DataDiskParts {
+  readonly dataDir: DataDir;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly config: Pick<HostConfig, 'diskCheckMs' | 'diskLowBytes' | 'diskFullBytes'>;
+  readonly check?: CheckDisk;
+}
+
+const checkFile = 'disk-check';
+/** On small disks, these shares of the size are the limits, if they are lower. */
+const lowShare = 0.1;
+const fullShare = 0.01;
+/** The disk is slow if this many checks in a row take this long. */
+const slowChecks = 3;
+const slowMs = 500;
+
+/** Checks the disk of the data directory: its free space, and whether writes succeed. */
+export class DataDisk {
+  readonly #parts: DataDiskParts;
+  readonly #check: CheckDisk;
+  #measured: Measured = { bytes: 0, freeBytes: 0 };
+  /** The error of the last check. */
+  #failure: unknown;
+  #checkingSince: number | undefined;
+  /** How long the last checks took. */
+  #tookMs: readonly number[] = [];
+  #hasChecked = false;
+  #loggedState: DiskState = 'ok';
+  #cancel: Cancel = () => {};
+  #isStopped = false;
+
+  constructor(parts: DataDiskParts) {
+    this.#parts = parts;
+    this.#check = parts.check ?? checkDisk;
+  }
+
+  status(): DiskStatus {
+    const { bytes, freeBytes } = this.#measured;
+    return { ...this.#judge(), bytes, freeBytes, folder: this.#parts.dataDir.folder };
+  }
+
+  /** Why the node cannot work with this disk, and what to do; undefined while it can. */
+  problem(): string | undefined {
+    const { state, problem } = this.#judge();
+    if (state === 'full') return `${problem}; free some space, or use a larger disk`;
+    return state === 'failing' ? `${problem}; check this disk` : undefined;
+  }
+
+  /** A problem with which the node still works. */
+  warning(): Impaired | undefined {
+    const { state, problem = '' } = this.#judge();
+    if (state === 'low') return { code: 'disk-low', reason: problem };
+    // One slow write says little.
+    const tookMs = Math.min(...this.#tookMs);
+    if (state !== 'ok' || this.#tookMs.length < slowChecks || tookMs < slowMs) return undefined;
+    const reason = `each write to ${this.#parts.dataDir.folder} takes ${Math.round(tookMs)} ms or more`;
+    return { code: 'disk-slow', reason };
+  }
+
+  /** Checks the disk regularly, until `stop`. */
+  watch(): void {
+    const { clock, config } = this.#parts;
+    if (this.#checkingSince === undefined) void this.#checkNow();
+    this.#cancel = clock.wakeAt(clock.now() + config.diskCheckMs, () => {
+      this.#log();
+      this.watch();
+    });
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#cancel();
+    await rm(this.#parts.dataDir.file(checkFile), { force: true });
+  }
+
+  async #checkNow(): Promise<void> {
+    const { dataDir, clock } = this.#parts;
+    this.#checkingSince = clock.now();
+    try {
+      this.#measured = await this.#check(dataDir);
+      this.#tookMs = [...this.#tookMs, clock.now() - this.#checkingSince].slice(-slowChecks);
+      this.#failure = undefined;
+      this.#hasChecked = true;
+    } catch (cause) {
+      // A lack of file descriptors says nothing about the disk, and has a warning of its own.
+      if (!['EMFILE', 'ENFILE'].includes(systemErrorCode(cause) ?? '')) this.#failure = cause;
+    }
+    this.#checkingSince = undefined;
+    if (!this.#isStopped) this.#log();
+  }
+
+  #judge(): { readonly state: DiskState; readonly problem?: string } {
+    const { clock, config, dataDir } = this.#parts;
+    const silentMs = this.#checkingSince === undefined ? 0 : clock.now() - this.#checkingSince;
+    if (silentMs >= config.diskCheckMs)
+      return { state: 'failing', problem: `${dataDir.folder} has not responded for ${Math.round(silentMs / 1_000)} s` };
+    if (isFull(this.#failure))
+      return { state: 'full', problem: `${dataDir.folder} cannot store more data: ${problemOf(this.#failure)}` };
+    if (this.#failure !== undefined)
+      return { state: 'failing', problem: `${dataDir.folder} cannot be written: ${problemOf(this.#failure)}` };
+    const { bytes, freeBytes } = this.#measured;
+    if (!this.#hasChecked) return { state: 'ok' };
+    const problem = `${dataDir.folder} has ${Math.floor(freeBytes / 1_000_000)} MB left`;
+    if (freeBytes < Math.min(config.diskFullBytes, bytes * fullShare)) return { state: 'full', problem };
+    if (freeBytes < Math.min(config.diskLowBytes, bytes * lowShare)) return { state: 'low', problem };
+    return { state: 'ok' };
+  }
+
+  #log(): void {
+    const { state, problem } = this.#judge();
+    if (state === this.#loggedState) return;
+    this.#loggedState = state;
+    const { logger } = this.#parts;
+    if (problem === undefined) logger.log('info', 'node.disk', { state });
+    else logger.log(state === 'low' ? 'warn' : 'error', 'node.disk', { state, problem });
+  }
+}
+
+async function checkDisk(dataDir: DataDir): Promise<Measured> {
+  const { blocks, bavail, bsize } = await statfs(dataDir.folder);
+  await writeFile(dataDir.file(checkFile), 'ok\n', { mode: 0o600, flush: true });
+  return { bytes: blocks * bsize, freeBytes: bavail * bsize };
+}

@@ -1,0 +1,57 @@
+// What a data directory has beside the groups that run. A verdict on its disk must account for it.
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { unlessMissing } from '@grp/core';
+
+/** A directory below `set-aside`. */
+interface AsideFolder {
+  readonly folder: string;
+  /** It has only earlier states of these groups, to which the node still belongs. Empty: it has other data. */
+  readonly copyOf: readonly string[];
+}
+
+/** The data in the directory of a node. */
+export interface DiskContents {
+  /** Also those of roles that do not run. */
+  readonly groups: readonly string[];
+  readonly setAside: readonly AsideFolder[];
+}
+
+/** More directories below `set-aside` are not looked into, and count as one with other data. */
+export const asideFoldersMax = 16;
+
+/** Reads what a data directory has. Data that cannot be read does not count as a replica. */
+export async function diskContents(dataDir: string | undefined): Promise<DiskContents> {
+  if (dataDir === undefined) return { groups: [], setAside: [] };
+  const { groupFolder, groupsIn } = await import('../raft/identity.ts');
+  const historyOf = async (folder: string, group: string): Promise<string | undefined> => {
+    const files = await groupFolder(folder, group);
+    const [{ groupId }, identity] = await Promise.all([files.readMemory(), files.readIdentity()]);
+    return groupId && `${groupId.value} ${identity?.lineage ?? ''}`;
+  };
+  const lookInto = async (folder: string): Promise<readonly AsideFolder[]> => {
+    const [entries, groups] = await Promise.all([readdir(folder), groupsIn(folder)]);
+    const others = entries.filter((name) => name !== 'raft');
+    if (groups.length + others.length === 0) return [];
+    // Stored files lie beside the log, and nothing here says whether they have other replicas.
+    let isCopy = others.length === 0;
+    for (const group of groups) {
+      const [old, own] = await Promise.all([historyOf(folder, group), historyOf(dataDir, group)]);
+      isCopy &&= old !== undefined && old === own;
+    }
+    return [{ folder, copyOf: isCopy ? groups : [] }];
+  };
+  const root = join(dataDir, 'set-aside');
+  const names = await readdir(root)
+    .catch(unlessMissing)
+    .then(
+      (found) => found ?? [],
+      () => undefined,
+    );
+  const groups = await groupsIn(dataDir);
+  if (names === undefined || names.length > asideFoldersMax)
+    return { groups, setAside: [{ folder: root, copyOf: [] }] };
+  const folders = names.toSorted().map((name) => join(root, name));
+  const found = await Promise.all(folders.map((folder) => lookInto(folder).catch(() => [{ folder, copyOf: [] }])));
+  return { groups, setAside: found.flat() };
+}

@@ -1,0 +1,139 @@
+import { readdir } from 'node:fs/promises';
+import { performance } from 'node:perf_hooks';
+import type { HandshakeReport } from '@grp/transport-udp';
+import type { RoleCapacity } from './capacity.ts';
+import type { DiskStatus } from '../data/data-dir.ts';
+import { Registry, type Sample } from '@grp/core/metrics';
+import { processLimits } from './process-limits.ts';
+import type { NodeWarning, NotReady } from './status.ts';
+
+interface NodeMetricsOptions {
+  readonly name: string;
+  readonly version: string;
+  /** Wall-clock ms. */
+  readonly startedAt: number;
+  readonly notReady: () => readonly NotReady[];
+  readonly warnings: () => readonly NodeWarning[];
+  readonly capacities?: () => readonly RoleCapacity[];
+  readonly connectionsRefused?: () => number;
+  readonly clientsRefused?: () => readonly Sample[];
+  readonly timerDelayMs: () => number;
+  /** The disk of the data directory, if there is one. */
+  readonly disk: () => DiskStatus | undefined;
+  /** Undefined: the node has no key. */
+  readonly handshakes?: () => HandshakeReport | undefined;
+  readonly eventClients: () => number;
+  readonly eventsDropped: () => number;
+}
+
+/**
+ * The metrics registry of a node, with metrics of the node and its process. Process metrics have the usual names of
+ * Prometheus clients, so that existing dashboards work. Values are read only at a scrape.
+ */
+export function createMetrics(options: NodeMetricsOptions, registry = new Registry()): Registry {
+  registry.add(() => options, {
+    grp_node_info: ['Always 1; name and version of the node.', ({ name, version }) => [[{ name, version }, 1]]],
+    grp_node_ready: ['1 when the node serves, as /readyz says.', ({ notReady }) => Number(notReady().length === 0)],
+    grp_node_not_ready: [
+      '1 for each role (or disk, node) that keeps the node from being ready.',
+      ({ notReady }) => notReady().map(({ role }) => [{ role }, 1]),
+    ],
+    grp_node_warning: [
+      '1 for each problem with which the node still works.',
+      ({ warnings }) => warnings().map(({ role, code }) => [{ role, code }, 1]),
+    ],
+    grp_node_timer_delay_seconds: [
+      'Average delay of timers: the process does not get the CPU in time.',
+      ({ timerDelayMs }) => Math.round(timerDelayMs()) / 1_000,
+    ],
+  });
+  registry.add(() => options.capacities?.(), {
+    grp_node_limit_used: [
+      'Use of each thing that can fill up, in bytes or as a count.',
+      (all) => all.map(({ role, name, used }) => [{ role, limit: name }, used]),
+    ],
+    grp_node_limit_max: [
+      'The limit for grp_node_limit_used.',
+      (all) => all.map(({ role, name, max }) => [{ role, limit: name }, max]),
+    ],
+  });
+  refusalMetrics(options, registry);
+  registry.add(() => options.handshakes?.(), {
+    grp_node_handshakes_total: [
+      'Encrypted streams by handshake: tls, old, or old-refused if the old one is switched off.',
+      ({ tls, old, oldRefused }) => [
+        [{ handshake: 'tls' }, tls],
+        [{ handshake: 'old' }, old],
+        [{ handshake: 'old-refused' }, oldRefused],
+      ],
+    ],
+    grp_node_old_handshake_streams: [
+      'Open streams with nodes and programs that do not know TLS.',
+      ({ oldOpen }) => oldOpen,
+    ],
+  });
+  registry.add(options.disk, {
+    grp_node_disk_bytes: ['Size of the disk that holds the data directory.', ({ bytes }) => bytes],
+    grp_node_disk_free_bytes: ['Free space on the disk that holds the data directory.', ({ freeBytes }) => freeBytes],
+    grp_node_disk_state: [
+      '1 for the state of the disk that holds the data directory: ok, low, full or failing.',
+      ({ state }) => [[{ state }, 1]],
+    ],
+  });
+  registry.add(() => options, {
+    grp_node_start_time_seconds: [
+      'Unix time at which this run of the node began.',
+      ({ startedAt }) => startedAt / 1_000,
+    ],
+    grp_node_event_streams: ['Open event streams.', ({ eventClients }) => eventClients()],
+    grp_node_events_dropped_total: [
+      'Events that readers of event streams were too slow for.',
+      ({ eventsDropped }) => eventsDropped(),
+    ],
+  });
+  processMetrics(registry);
+  return registry;
+}
+
+function refusalMetrics(options: NodeMetricsOptions, registry: Registry): void {
+  registry.add(() => options.connectionsRefused?.(), {
+    grp_node_connections_refused_total: [
+      'Connections that were closed to keep file descriptors free.',
+      (count) => count,
+    ],
+  });
+  registry.add(() => options.clientsRefused?.(), {
+    grp_node_clients_refused_total: [
+      'Refused connections and requests of clients, by port and reason: network, tls, certificate, no-token, wrong-token, right or denied.',
+      (samples) => samples,
+    ],
+  });
+}
+
+function processMetrics(registry: Registry): void {
+  registry.add(() => process.cpuUsage(), {
+    process_cpu_user_seconds_total: ['CPU time spent in user code.', ({ user }) => user / 1_000_000],
+    process_cpu_system_seconds_total: ['CPU time spent in the kernel.', ({ system }) => system / 1_000_000],
+    process_cpu_seconds_total: ['CPU time, user and system.', ({ user, system }) => (user + system) / 1_000_000],
+  });
+  registry.add(process.memoryUsage, {
+    process_resident_memory_bytes: ['Resident memory.', ({ rss }) => rss],
+    nodejs_heap_size_used_bytes: ['JavaScript heap in use.', ({ heapUsed }) => heapUsed],
+    nodejs_heap_size_total_bytes: ['JavaScript heap reserved.', ({ heapTotal }) => heapTotal],
+    nodejs_external_memory_bytes: ['Memory outside the JavaScript heap.', ({ external }) => external],
+  });
+  registry.add(() => readdir('/proc/self/fd').catch(() => undefined), {
+    process_open_fds: ['Open file descriptors (Linux).', ({ length }) => length],
+  });
+  registry.add(() => processLimits.descriptors, {
+    process_max_fds: ['Limit of open file descriptors (Linux).', (max) => max],
+  });
+  registry.add(() => performance, {
+    process_start_time_seconds: ['Unix time at which the process began.', ({ timeOrigin }) => timeOrigin / 1_000],
+    nodejs_eventloop_active_seconds_total: [
+      'Time the event loop was busy; its rate is the utilisation.',
+      (clock) => clock.eventLoopUtilization().active / 1_000,
+    ],
+    nodejs_version_info: ['Always 1; the version of Node.js.', () => [[{ version: process.version }, 1]]],
+  });
+}

@@ -1,0 +1,99 @@
+import { parseAddress, systemClock, systemRandom } from '@grp/core';
+import { opening } from '@grp/core/edge';
+import { injectFaults, nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
+import { DataDisk, forbiddenIn, openDataDir } from '../data/data-dir.ts';
+import { History } from '../data/history.ts';
+import { checkHostOptions } from '../options/host-options.ts';
+import type { Host, HostOptions } from '../host.ts';
+import { openNetworks, type Networks } from '../network/networks.ts';
+import { OpenHost, type Opened } from './open-host.ts';
+import type { ResolvedOptions } from '../options/options.ts';
+import { openAddressKeeper } from '../network/own-address.ts';
+import type { HostParts } from '../network/ports.ts';
+import { Recorder, tapLogger } from '../data/record.ts';
+import { resolveOptions } from '../options/resolve-options.ts';
+import { arrangeRoles, isReplicated, listedRoles } from '../roles/role-list.ts';
+
+/**
+ * Creates one node of a cluster: locks its data directory, opens its ports, and opens its roles. Call `start()` to join the
+ * cluster.
+ * @throws GrpError for an invalid option (kind `usage`), a port or directory in use (`conflict`), or an unreadable file
+ * @example
+ * await using host = await createHost({ join: ['10.0.0.1:7946'], dataDir: 'data', roles: [swim(), kv()] });
+ * await host.start();
+ * await host.ready();
+ * await host.service(kv)?.put('colour', 'blue');
+ */
+export async function createHost(options: HostOptions): Promise<Host> {
+  const given = checkHostOptions(options);
+  return opening(given.signal, () => assembleHost(given, realParts()));
+}
+
+/** The parts of a host that is not in a test. */
+export function realParts(): HostParts {
+  return { clock: systemClock(), random: systemRandom(), aead: nodeAead(), openNetwork, injectFaults, resolveSeeds };
+}
+
+/** Like `createHost`, with its parts as a parameter. If something cannot be opened, closes everything before it. */
+export async function assembleHost(given: HostOptions, parts: HostParts): Promise<Host> {
+  const options = await resolveOptions(await withStoredName(given), parts);
+  const { clock } = parts;
+  const { config } = options;
+  const opened: Opened = [];
+  let host: OpenHost | undefined;
+  try {
+    const dataDir = given.dataDir === undefined ? undefined : await openDataDir(given.dataDir);
+    if (dataDir !== undefined) {
+      opened.push({ what: 'data directory', run: () => dataDir.release() });
+      await (await import('../raft/identity.ts')).checkLabelOfFork(dataDir.folder, options.given.label);
+    }
+    const networks = await openNetworks(options, parts);
+    opened.push({ what: 'network', run: () => networks.close() });
+    const name = options.given.name ?? networks.defaultName;
+    const recorder = await openRecorder(name, options, parts, networks);
+    if (recorder !== undefined) opened.push({ what: 'recording', run: () => recorder.close() });
+    const own = networks.advertised && parseAddress(networks.advertised.address).host;
+    const addressKeeper = await openAddressKeeper(dataDir, own, { clock, logger: options.logger });
+    if (addressKeeper !== undefined) opened.push({ what: 'address', run: () => addressKeeper.close() });
+    const history = await History.open({ clock, bytesMax: config.historyBytesMax, folder: dataDir?.file('history') });
+    opened.push({ what: 'history', run: () => history.close() });
+    const logger = history.tap(recorder === undefined ? options.logger : tapLogger(options.logger, recorder));
+    const disk = dataDir && new DataDisk({ dataDir, clock, logger, config });
+    disk?.watch();
+    if (disk !== undefined) opened.push({ what: 'data disk', run: () => disk.stop() });
+    const resources = { name, parts, dataDir, networks, recorder, history, addressKeeper, disk, opened };
+    host = new OpenHost({ ...resources, options: { ...options, logger } });
+    return await host.open();
+  } catch (cause) {
+    await host?.abandon();
+    for (const { run } of opened.toReversed()) await run().catch(() => {});
+    throw forbiddenIn(given.dataDir, cause) ?? cause;
+  }
+}
+
+/** A node with a raft log keeps the name under which the others know it, also at a new address. */
+async function withStoredName(given: HostOptions): Promise<HostOptions> {
+  const { name, dataDir, roles } = given;
+  if (name !== undefined || dataDir === undefined || !arrangeRoles(roles).some(isReplicated)) return given;
+  const { storedName } = await import('../raft/identity.ts');
+  return { ...given, name: await storedName(dataDir) };
+}
+
+async function openRecorder(name: string, options: ResolvedOptions, { clock }: HostParts, networks: Networks) {
+  const { given, config, logger } = options;
+  if (given.record === undefined) return undefined;
+  const addresses = listedRoles(options).flatMap((role) => {
+    const network = networks.of(role);
+    return network === undefined ? [] : [[role, network.self] as const];
+  });
+  return Recorder.open({
+    file: given.record,
+    name,
+    id: `${name}#${clock.wallMs()}`,
+    addresses: Object.fromEntries(addresses),
+    clock,
+    logger,
+    bytesMax: config.recordBytesMax,
+    bufferBytesMax: config.recordBufferBytesMax,
+  });
+}

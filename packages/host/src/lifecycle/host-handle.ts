@@ -1,0 +1,68 @@
+import { Events, type Clock, type GrpError, type WaitOptions } from '@grp/core';
+import { callbackError, checkOptions, checkValue, guarded, is, waitChecks, within, type Report } from '@grp/core/edge';
+import { nodeError } from '../errors.ts';
+import type { Host, HostEvent, StopOptions } from '../host.ts';
+import type { Lifecycle } from './lifecycle.ts';
+
+const eventNames: readonly HostEvent['type'][] = ['ready', 'not-ready', 'stopping', 'published'];
+
+/** The events of a host for its program. */
+export function hostEvents(report: Report): Events<HostEvent> {
+  return new Events((cause) => report(callbackError('A listener of the host', cause)), eventNames);
+}
+
+interface HandleParts extends Pick<Host, 'name' | 'service' | 'status' | 'reload'> {
+  readonly lifecycle: Lifecycle;
+  readonly events: Events<HostEvent>;
+  readonly clock: Clock;
+  readonly report: Report;
+}
+
+const isRole = is.such(
+  'a role, such as the result of defineRole',
+  (value) => typeof (value as { definition?: { name?: unknown } } | null | undefined)?.definition?.name === 'string',
+);
+const stopChecks = { leave: is.flag, timeoutMs: is.timeout };
+
+/** What a program gets from `createHost`. */
+export function hostHandle({ lifecycle, events, clock, report, service, ...rest }: HandleParts): Host {
+  const timedOut = (timeoutMs: number): Error => {
+    const reasons = rest.status().notReady.map(({ role, reason }) => `${role}: ${reason}`);
+    return nodeError('NODE_NOT_READY', { context: { timeoutMs, reasons: reasons.join('; ') || 'it is starting' } });
+  };
+  const waiting = (call: 'start' | 'ready' | 'joined') => {
+    const limited = async (options: WaitOptions): Promise<void> =>
+      within(checkOptions(`host.${call}`, options, waitChecks), { clock, timedOut }, () => lifecycle[call]());
+    return (options?: WaitOptions): Promise<void> => (options === undefined ? lifecycle[call]() : limited(options));
+  };
+  /** A node that is told to stop does so, also if the options are wrong. */
+  const stopOptions = (given: StopOptions | undefined): StopOptions => {
+    try {
+      return checkOptions('host.stop', given, stopChecks);
+    } catch (cause) {
+      report(cause as GrpError);
+      return { leave: given?.leave !== false };
+    }
+  };
+  void lifecycle.closed.then(() => events.close());
+  return {
+    ...rest,
+    service(role) {
+      checkValue('host.service', 'role', role, isRole);
+      return service(role);
+    },
+    start: waiting('start'),
+    ready: waiting('ready'),
+    joined: waiting('joined'),
+    on: events.on.bind(events),
+    events: (options) => events.iterate(options),
+    close: () => lifecycle.stop(),
+    closed: lifecycle.closed,
+    stop: (how) => lifecycle.stop(stopOptions(how)),
+    onStopped(listener) {
+      checkValue('host.onStopped', 'listener', listener, is.function);
+      return lifecycle.onStopped(guarded(report, 'A listener of onStopped', listener));
+    },
+    [Symbol.asyncDispose]: () => lifecycle.stop(),
+  };
+}

@@ -1,0 +1,157 @@
+import { causeText, GrpError, type Cancel, type Clock, type Logger } from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
+import { nodeError } from '../errors.ts';
+import type { StopOptions } from '../host.ts';
+import type { NodeState } from '../health/status.ts';
+import { settlesWithin } from './waiting.ts';
+
+/** The functions that start and stop all roles of a node. */
+export interface Lifetime {
+  start(): Promise<void>;
+  /** Whether all roles have started. Then `ready()` resolves. */
+  started(): boolean;
+  /** Whether another node has responded, or this one looks for no others. Then `joined()` resolves. */
+  joined(): boolean;
+  /** Leaves the cluster within `timeoutMs`, or until `signal` aborts. */
+  leave(options: { leave: boolean; timeoutMs: number; signal: AbortSignal }): Promise<void>;
+  /** The steps that close everything, in order. Each has a time limit. If one fails, the others still run. */
+  closing(): readonly { readonly what: string; readonly run: () => Promise<void> }[];
+}
+
+export interface LifecycleOptions {
+  readonly lifetime: Lifetime;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly leaveTimeoutMs: number;
+  /** A better error for one that ends the node, if there is one. */
+  readonly reasonOf?: (cause: unknown) => GrpError | undefined;
+  readonly onRunning?: () => void;
+  readonly onStopping: () => void;
+}
+
+const closeStepMs = 2_000;
+// Additional time for roles that measure `timeoutMs` themselves.
+const leaveSlackMs = 500;
+/** Time between checks, because roles do not report every change. */
+const checkMs = 1_000;
+
+/** The states start → running → stopping → stopped. Each occurs once, regardless of the order of calls. */
+export class Lifecycle {
+  readonly #options: LifecycleOptions;
+  readonly #ready = withResolvers<void>();
+  readonly #joined = withResolvers<void>();
+  /** Rejects after `#stopped` has told its listeners. */
+  readonly #ended = withResolvers<never>();
+  readonly #stopped = withResolvers<GrpError | undefined>();
+  readonly #hurry = new AbortController();
+  state: NodeState = 'starting';
+  #starting: Promise<void> | undefined;
+  #stopping: Promise<void> | undefined;
+  #cancelCheck: Cancel = () => {};
+
+  constructor(options: LifecycleOptions) {
+    this.#options = options;
+    for (const waiting of [this.#ready, this.#joined]) {
+      this.#ended.promise.catch((cause: unknown) => waiting.reject(cause));
+      waiting.promise.catch(() => {}); // nobody may be waiting for it
+    }
+  }
+
+  start(): Promise<void> {
+    if (this.#stopping !== undefined && this.#starting === undefined) return Promise.reject(nodeError('NODE_STOPPED'));
+    this.#starting ??= this.#start();
+    return this.#unlessStopped(this.#starting);
+  }
+
+  get closed(): Promise<GrpError | undefined> {
+    return this.#stopped.promise;
+  }
+
+  ready(): Promise<void> {
+    return this.#unlessStopped(this.#ready.promise);
+  }
+
+  joined(): Promise<void> {
+    return this.#unlessStopped(this.#joined.promise);
+  }
+
+  #unlessStopped(promise: Promise<void>): Promise<void> {
+    return this.#stopping === undefined ? promise : this.#ended.promise;
+  }
+
+  /** `lifetime.started()` or `lifetime.joined()` may have become true. */
+  noteStarted(): void {
+    if (this.state !== 'running') return;
+    const { clock, lifetime } = this.#options;
+    const hasStarted = lifetime.started();
+    if (hasStarted || lifetime.joined()) this.#joined.resolve();
+    this.#cancelCheck();
+    if (hasStarted) this.#ready.resolve();
+    else this.#cancelCheck = clock.wakeAt(clock.now() + checkMs, () => this.noteStarted());
+  }
+
+  stop(options: StopOptions = {}): Promise<void> {
+    const { leave = true, timeoutMs = this.#options.leaveTimeoutMs } = options;
+    if (!leave) this.#hurry.abort();
+    this.#stopping ??= this.#stop({ leave, timeoutMs, cause: undefined });
+    return this.#stopping;
+  }
+
+  /** Ends the node because of an error. */
+  fail(cause: unknown): void {
+    const known = this.#options.reasonOf?.(cause) ?? (cause instanceof GrpError ? cause : undefined);
+    const error = known ?? nodeError('NODE_FAILED', { context: { problem: causeText(cause) }, cause });
+    this.#options.logger.log('error', 'node.failed', { code: error.code, message: error.message });
+    this.#stopping ??= this.#stop({ leave: false, timeoutMs: 0, cause: error });
+  }
+
+  onStopped(listener: (cause: GrpError | undefined) => void): Cancel {
+    let wanted = true;
+    void this.#stopped.promise.then((cause) => (wanted ? listener(cause) : undefined));
+    return () => {
+      wanted = false;
+    };
+  }
+
+  async #start(): Promise<void> {
+    const started = this.#options.lifetime.start();
+    started.catch((cause: unknown) => this.fail(cause));
+    // If the node stops during the join, `start()` must reject.
+    const ended = this.#ended.promise;
+    await Promise.race([started.catch(() => ended), ended]);
+    if (this.#stopping !== undefined) return ended;
+    this.state = 'running';
+    this.#options.logger.log('info', 'node.running');
+    this.#options.onRunning?.();
+    this.noteStarted();
+  }
+
+  async #stop(how: { leave: boolean; timeoutMs: number; cause: GrpError | undefined }): Promise<void> {
+    const { lifetime, clock, logger, onStopping } = this.#options;
+    const { leave, timeoutMs, cause } = how;
+    const wasStarted = this.#starting !== undefined;
+    this.state = 'stopping';
+    this.#cancelCheck();
+    logger.log('info', 'node.stopping', { leave });
+    onStopping();
+    const { signal } = this.#hurry;
+    const leaving = { leave: leave && wasStarted, timeoutMs, signal, ...(cause && { cause }) };
+    const steps = [
+      { what: 'leave', ms: timeoutMs + leaveSlackMs, run: () => lifetime.leave(leaving) },
+      ...lifetime.closing().map((step) => ({ ms: closeStepMs, what: step.what, run: () => step.run() })),
+    ];
+    for (const { what, ms, run } of steps) {
+      try {
+        const inTime = await settlesWithin(clock, run(), { ms });
+        if (!inTime) logger.log('warn', 'node.stop-slow', { what, ms });
+      } catch (failure) {
+        logger.log('warn', 'node.stop-failed', { what, message: failure instanceof Error ? failure.message : '' });
+      }
+    }
+    this.state = 'stopped';
+    logger.log('info', 'node.stopped');
+    this.#stopped.resolve(cause);
+    // One turn later, so that listeners of `onStopped` learn the reason before waiting promises reject.
+    setImmediate(() => this.#ended.reject(cause ?? nodeError('NODE_STOPPED')));
+  }
+}

@@ -1,0 +1,215 @@
+import {
+  defined,
+  formatAddress,
+  parseAddress,
+  tryParseAddress,
+  type Address,
+  type Random,
+  type Streams,
+} from '@grp/core';
+import { fnv1a } from '@grp/core/wire';
+import { sealStreams, type Faults, type FaultSettings, type Network } from '@grp/transport-udp';
+import { isWildcard } from '@grp/transport-udp/internal';
+import type { HostContext, ResolvedOptions } from '../options/options.ts';
+import {
+  advertiseHint,
+  checkBind,
+  namedPeers,
+  reachableHost,
+  warnOfAdvertised,
+  type ChosenHost,
+  type NamedPeers,
+} from './own-address.ts';
+import type { HostParts, RolePort } from './ports.ts';
+import { sharePort } from './shared-port.ts';
+
+/** The faults of a node, as the HTTP API shows them. */
+export interface NodeFaults extends FaultSettings {
+  /** Addresses that are blocked in both directions. */
+  readonly block: readonly Address[];
+}
+
+/** A change of the faults. `block` replaces the whole list. */
+export type FaultChange = Partial<FaultSettings> & { readonly block?: readonly string[] | undefined };
+
+/** The faults of all networks of a node, which are changed together. */
+export class FaultSet {
+  readonly #controls: readonly Faults[];
+  #blocked: readonly Address[] = [];
+
+  constructor(controls: readonly Faults[]) {
+    this.#controls = controls;
+  }
+
+  get(): NodeFaults {
+    const none = { loss: 0, lossIncoming: 0, delayMs: 0, delayJitterMs: 0, duplicate: 0 };
+    return { ...(this.#controls[0]?.get() ?? none), block: this.#blocked };
+  }
+
+  /** Changes only the given faults. @throws GrpError ADDRESS_INVALID, CONFIG_INVALID; then nothing has changed */
+  set({ block, ...settings }: FaultChange): void {
+    const wanted = block?.map((text) => {
+      const { host, port } = parseAddress(text);
+      return formatAddress(host, port);
+    });
+    for (const control of this.#controls) control.set(settings);
+    if (wanted === undefined) return;
+    // An address that stays blocked must not be reachable in between. So everything is unblocked only if an address was
+    // removed from the list.
+    const heals = this.#blocked.some((address) => !wanted.includes(address));
+    for (const control of this.#controls) {
+      if (heals) control.unblock();
+      control.block(wanted);
+    }
+    this.#blocked = [...new Set(wanted)];
+  }
+}
+
+/** The address at which other nodes reach a node. */
+export interface Advertised {
+  /** That of its first port, which is the base port if it has the membership. */
+  readonly address: Address;
+  /** Why the node has this address, as a clause. */
+  readonly because: string;
+}
+
+/** The ports that a host has opened for its roles. */
+export type Networks = Awaited<ReturnType<typeof openNetworks>>;
+
+/** Opens the port of each role, with fault injection. If one fails, closes those that were opened before. */
+export async function openNetworks(options: ResolvedOptions, parts: HostParts) {
+  const opened = new Map<string, Network>();
+  const controls: Faults[] = [];
+  const status: Streams[] = [];
+  const close = async (): Promise<void> => {
+    await Promise.all([...opened.values()].map((network) => network.close()));
+  };
+  const peers = namedPeers(options, parts);
+  await checkBind(options, peers);
+  const chosen = await chooseHosts(options, peers);
+  try {
+    for (const [role, port] of options.ports) {
+      if (port.isOpenedByRole === true) continue;
+      const network = await openOne(options, parts, role, { ...port, host: chosen.get(options.hostOf(role))?.host });
+      const shared = port.answersStatus === true ? sharePort(network.streams, parts.clock) : undefined;
+      opened.set(role, shared === undefined ? network : { ...network, streams: shared.role });
+      controls.push(network.faults);
+      if (shared !== undefined) status.push(shared.status);
+    }
+  } catch (cause) {
+    await close();
+    throw cause;
+  }
+  const ports = Object.fromEntries([...opened].map(([role, { bound }]) => [role, parseAddress(bound).port]));
+  for (const [role, { isOpenedByRole }] of options.ports) {
+    if (isOpenedByRole === true && options.portOf(role) !== 0) ports[role] = options.portOf(role);
+  }
+  const [first] = opened;
+  const advertised = first && advertisedOf(options, chosen, ...first);
+  if (advertised !== undefined) await warnOfAdvertised(parseAddress(advertised.address).host, peers, options.logger);
+  return {
+    /** Undefined: all roles open their ports themselves. */
+    advertised,
+    /** The network of a role; for a role without one, that of raft. */
+    of: (role: string): Network | undefined => opened.get(role) ?? opened.get('raft'),
+    /** The default name of the node: the advertised host and the first port, such as `10.0.0.1-7946`. */
+    defaultName: (advertised?.address ?? 'node').replaceAll(/[^A-Za-z0-9.]+/g, '-').replace(/^-/, ''),
+    status,
+    ports,
+    faults: new FaultSet(controls),
+    close,
+  };
+}
+
+/** The same streams, encrypted if the cluster has a key. Then only nodes with this key can use them. */
+export function encrypted(
+  { options: { keyring, handshakes }, clock, logger }: Pick<HostContext, 'options' | 'clock' | 'logger'>,
+  streams: Streams,
+): Streams {
+  return keyring === undefined ? streams : sealStreams({ streams, keyring, clock, logger, ...handshakes });
+}
+
+/** The address for sockets that listen on all addresses, by bind address. Empty if the user has set it. */
+type ChosenHosts = ReadonlyMap<string, ChosenHost>;
+
+async function chooseHosts({ given, ports, hostOf, logger }: ResolvedOptions, peers: NamedPeers): Promise<ChosenHosts> {
+  const hosts = new Map<string, ChosenHost>();
+  if (given.advertise !== undefined) return hosts;
+  for (const bound of new Set([...ports.keys()].map((role) => hostOf(role)).filter(isWildcard))) {
+    const chosen = await reachableHost(bound, peers, given.dataDir);
+    if (chosen === undefined) continue; // the network then reports the missing address
+    hosts.set(bound, chosen);
+    const { host: address, link, because } = chosen;
+    logger.log('info', 'node.advertised', { address, link, because, hint: advertiseHint });
+  }
+  return hosts;
+}
+
+/** The address of the node's first port, and why it has it. */
+function advertisedOf(options: ResolvedOptions, chosen: ChosenHosts, role: string, { self }: Network): Advertised {
+  const usual = options.given.advertise === undefined ? 'the node listens on it' : 'the option advertise says so';
+  return { address: self, because: options.advertiseReason ?? chosen.get(options.hostOf(role))?.because ?? usual };
+}
+
+async function openOne(
+  options: ResolvedOptions,
+  parts: HostParts,
+  name: string,
+  role: RolePort & { readonly host: string | undefined },
+) {
+  const { given, logger, hostOf, portOf } = options;
+  const { offset, connects = false, streams } = role;
+  const { allow, loss, delayMs, duplicate, seed } = given;
+  const chance = seed === undefined ? parts.random : faultRandom(`${seed}/${given.name ?? ''}`);
+  const advertise = role.host === undefined ? shifted(given.advertise, offset) : formatAddress(role.host, 0);
+  const network = await parts.openNetwork({
+    bind: formatAddress(hostOf(name), portOf(name)),
+    advertise,
+    allow,
+    connect: connects,
+    ...streams,
+    ...defined(given.network ?? {}),
+    clock: parts.clock,
+    logger,
+  });
+  try {
+    const faults = { ...defined(given.faults ?? {}), ...defined({ loss, delayMs, duplicate }) };
+    return parts.injectFaults(network, { clock: parts.clock, random: chance.fork(`faults-${offset}`), ...faults });
+  } catch (cause) {
+    await network.close(); // a fault setting is out of bounds
+    throw cause;
+  }
+}
+
+/** The advertised address of a role. If the user has given a port, the role's offset is added. */
+function shifted(advertise: string | undefined, offset: number): string | undefined {
+  if (advertise === undefined || offset === 0) return advertise;
+  const parsed = tryParseAddress(advertise);
+  return parsed === undefined || parsed.port === 0 ? advertise : formatAddress(parsed.host, parsed.port + offset);
+}
+
+/**
+ * Random numbers that depend only on a text, for faults that must be the same in the next run. Never use them for keys,
+ * names or timers.
+ */
+export function faultRandom(seed: string): Random {
+  let state = hash(seed);
+  return {
+    // mulberry32 (Tommy Ettinger).
+    nextU32() {
+      state = (state + 0x6d2b79f5) | 0;
+      let mixed = Math.imul(state ^ (state >>> 15), state | 1);
+      mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61);
+      return (mixed ^ (mixed >>> 14)) >>> 0;
+    },
+    fork: (label) => faultRandom(`${seed}/${label}`),
+  };
+}
+
+/** FNV-1a (Fowler, Noll, Vo) with the final mix of MurmurHash3, so that similar seeds give different sequences. */
+function hash(text: string): number {
+  let value = fnv1a(text);
+  value = Math.imul(value ^ (value >>> 16), 0x85ebca6b);
+  value = Math.imul(value ^ (value >>> 13), 0xc2b2ae35);
+  return value ^ (value >>> 16);
+}

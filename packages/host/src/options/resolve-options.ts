@@ -1,0 +1,137 @@
+import { isIP } from 'node:net';
+import { Keyring, tryParseAddress, type HostPort } from '@grp/core';
+import type { ClusterServer } from '@grp/core/cluster-file';
+import { guardedLogger, keyBytes } from '@grp/core/edge';
+import { HandshakeMeter } from '@grp/transport-udp';
+import { allowList } from '@grp/transport-udp/internal';
+import { ownAddresses, readCluster, roleAddresses } from '../network/addresses.ts';
+import { readTls, readTrust } from '../clients/tls-files.ts';
+import { Tokens } from '../clients/tokens.ts';
+import { hostConfig } from '../config.ts';
+import { invalidOption } from '../roles/define-role.ts';
+import { nodeError } from '../errors.ts';
+import { hostSettings } from './host-options.ts';
+import type { HostOptions } from '../host.ts';
+import { isLoopback } from '../http/sockets.ts';
+import { reachableAddresses } from '../network/loopback-names.ts';
+import { isSeed } from '../roles/membership.ts';
+import type { ResolvedOptions } from './options.ts';
+import { httpOffset, type HostParts } from '../network/ports.ts';
+import { blamed } from '../roles/role-guard.ts';
+import { arrangeRoles, isReplicated, portsOf } from '../roles/role-list.ts';
+import { checkSettings } from '../roles/role-options.ts';
+import type { Role } from '../roles/role.ts';
+import { readKeyFile, readTokens } from './secrets.ts';
+
+/** Checks everything that can be checked before a socket is opened. @throws GrpError naming the option */
+export async function resolveOptions(
+  asked: HostOptions,
+  parts: Pick<HostParts, 'aead' | 'random'>,
+): Promise<ResolvedOptions<Role>> {
+  const roles = arrangeRoles(asked.roles);
+  const ports = portsOf(roles);
+  const seeds = checkSeeds(asked.join ?? []);
+  await checkSettings(hostSettings, { ...asked });
+  const logger = guardedLogger(asked.logger);
+  const listed = await readCluster(asked);
+  const { cluster, listenAt, advertiseReason, ...reachable } = await reachableAddresses(asked, listed, logger);
+  const given = { ...asked, ...reachable };
+  const unlisted = [...ports].filter(([name, port]) => name !== 'raft' && port.isInClusterFile !== true);
+  const { base, http } = await ownAddresses(
+    given,
+    cluster,
+    unlisted.map(([, { offset }]) => offset),
+  );
+  const offsetMax = Math.max(...Array.from(ports.values(), ({ offset }) => offset));
+  checkPorts('bind', base.port, Math.max(offsetMax, httpOffset));
+  checkPorts('advertise', tryParseAddress(given.advertise ?? '')?.port ?? 0, offsetMax);
+  checkExpect(given, roles, cluster);
+  allowList(given.allowClients); // throws for an invalid range
+  const tokens = given.tokenFile === undefined ? [] : await readTokens(given.tokenFile);
+  const tls = await readTls(given);
+  if (tokens.length === 0 && tls?.ca === undefined && !isLoopback(http.host))
+    throw nodeError('NODE_TOKEN_NEEDED', { context: { host: http.host } });
+  const { hostOf, portOf } = roleAddresses(given, base, cluster, ports);
+  const options = {
+    given,
+    roles,
+    ports,
+    base,
+    http,
+    seeds,
+    cluster,
+    hostOf: (role: string) => (given.bind === undefined ? listenAt(hostOf(role)) : hostOf(role)),
+    portOf,
+    advertiseReason,
+    names: namesOf(asked, http),
+    tokens,
+    token: new Tokens(tokens).own(),
+    tls,
+    keyring: await keyringOf(given, parts),
+    handshakes: handshakesOf(given),
+    trust: await readTrust(given),
+    config: hostConfig.resolve(given.config),
+    logger,
+  };
+  for (const { definition, options: own } of roles) {
+    await blamed(definition.name, async () => {
+      await checkSettings(definition, own as {});
+      return definition.check?.(options, own as never);
+    });
+  }
+  return options;
+}
+
+/** The DNS names that the operator has given to this node. */
+function namesOf({ advertise, bind }: HostOptions, http: HostPort): readonly string[] {
+  const hosts = [advertise, bind].flatMap((address) => tryParseAddress(address ?? '', 1)?.host ?? []);
+  return [...hosts, http.host].filter((host) => isIP(host) === 0);
+}
+
+function checkSeeds(seeds: readonly string[]): readonly string[] {
+  if (typeof seeds === 'string' || typeof seeds[Symbol.iterator] !== 'function')
+    throw invalidOption('join', 'it must be an array of host:port');
+  for (const seed of seeds) {
+    if (typeof seed !== 'string') throw invalidOption('join', `it has a value of the type ${typeof seed}`);
+    if (!isSeed(seed)) throw invalidOption('join', `${JSON.stringify(seed)} is not host:port`);
+  }
+  return [...seeds];
+}
+
+function checkExpect({ expect = 1 }: HostOptions, roles: readonly Role[], cluster: readonly ClusterServer[]): void {
+  if (!Number.isInteger(expect) || expect < 1 || expect > 1_000)
+    throw invalidOption('expect', `${String(expect)} is not a number of nodes from 1 to 1000`);
+  const hasMembership = roles.some(({ definition }) => definition.provides === 'membership');
+  if (expect > 1 && roles.some(isReplicated) && cluster.length === 0 && !hasMembership)
+    throw invalidOption(
+      'expect',
+      'the servers cannot find each other: add a role for the membership, or a cluster file',
+    );
+}
+
+function checkPorts(option: string, base: number, last: number): void {
+  if (base !== 0 && base + last > 65_535)
+    throw invalidOption(option, `the base port ${base} leaves no room for the ports of the roles, up to ${last} above`);
+}
+
+function handshakesOf(given: HostOptions): ResolvedOptions['handshakes'] {
+  const { oldHandshake = 'accept' } = given;
+  if (oldHandshake !== 'accept' && oldHandshake !== 'refuse')
+    throw invalidOption('oldHandshake', `${JSON.stringify(oldHandshake)} is neither accept nor refuse`);
+  if (oldHandshake === 'refuse' && (given.keys ?? given.keyFile ?? given.keyring) === undefined)
+    throw invalidOption('oldHandshake', 'this node has no cluster key, so it encrypts nothing: give it a key file');
+  if (oldHandshake === 'refuse' && given.raftPlaintext === 'accept')
+    throw invalidOption('oldHandshake', 'refuse requires TLS, so raft cannot accept unencrypted messages');
+  return { oldHandshake, meter: new HandshakeMeter() };
+}
+
+async function keyringOf(given: HostOptions, parts: Pick<HostParts, 'aead' | 'random'>): Promise<Keyring | undefined> {
+  if (given.keys !== undefined) {
+    if (given.keyFile !== undefined || given.keyring !== undefined)
+      throw invalidOption('keys', 'give only one of keys, keyFile and keyring');
+    return new Keyring({ aead: parts.aead, random: parts.random, keys: given.keys.map(keyBytes) });
+  }
+  if (given.keyFile === undefined) return given.keyring;
+  if (given.keyring !== undefined) throw invalidOption('keyFile', 'give a key file or a keyring, not both');
+  return new Keyring({ aead: parts.aead, random: parts.random, keys: await readKeyFile(given.keyFile) });
+}
