@@ -2,8 +2,8 @@
 import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { defineConfig, type Options } from 'tsup';
-import { compact, licencesIn, target } from './scripts/bundles.ts';
-import { settingReasons } from './scripts/setting-reasons.ts';
+import { compact, licencesIn, target } from './scripts/build/bundles.ts';
+import { settingReasons } from './scripts/build/setting-reasons.ts';
 
 interface Manifest {
   readonly exports?: Readonly<Record<string, string | Readonly<Record<string, string>>>>;

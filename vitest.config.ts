@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
-import { LongestFirst } from './scripts/longest-first.ts';
-import { filesOf, type Step } from './scripts/test-steps.ts';
+import { LongestFirst } from './scripts/vitest/longest-first.ts';
+import { filesOf, type Step } from './scripts/vitest/test-steps.ts';
 
 const conditions = ['@grp/source', 'node', 'import', 'default'];
 const sources = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];
@@ -18,9 +18,9 @@ export default defineConfig({
   test: {
     disableConsoleIntercept: true, // oclif's output capture sees nothing otherwise
     reporters: [
-      step === 'named' ? 'default' : './scripts/progress.ts',
-      './scripts/closing-line.ts',
-      './scripts/watchdog.ts',
+      step === 'named' ? 'default' : './scripts/vitest/progress.ts',
+      './scripts/vitest/closing-line.ts',
+      './scripts/vitest/watchdog.ts',
     ],
     sequence: { sequencer: LongestFirst },
     coverage: { provider: 'v8', include: ['packages/*/src/**/*.ts'] },
@@ -31,7 +31,7 @@ export default defineConfig({
           name: 'unit',
           ...native,
           ...files.unit,
-          setupFiles: './scripts/forget-warnings.ts',
+          setupFiles: './scripts/vitest/forget-warnings.ts',
           execArgv: [...sources, '--disable-warning=GrpWarning'], // many tests provoke them, and listeners still get them
           testTimeout: 180_000, // simulations take five times as long on a busy machine
           hookTimeout: 60_000,
@@ -49,8 +49,8 @@ export default defineConfig({
           ...native,
           ...files.e2e,
           pool: 'forks',
-          globalSetup: './scripts/test-run.ts',
-          setupFiles: ['./scripts/forget-warnings.ts', './scripts/test-file.ts'],
+          globalSetup: './scripts/vitest/test-run.ts',
+          setupFiles: ['./scripts/vitest/forget-warnings.ts', './scripts/vitest/test-file.ts'],
           env: {
             // Processes that run from sources start in two thirds of the time. The unit tests have filled this directory.
             NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/node'),

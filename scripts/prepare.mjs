@@ -41,7 +41,7 @@ function build() {
   note('building');
   const env = environment(dirname(node));
   run('turbo', ['run', 'build'], env);
-  run(node, ['--disable-warning=ExperimentalWarning', ...flags, 'scripts/pack.ts', '--in-place'], env);
+  run(node, ['--disable-warning=ExperimentalWarning', ...flags, 'scripts/release/pack.ts', '--in-place'], env);
 }
 
 /** The build scripts are TypeScript. If this Node.js cannot run them, Node.js 24 is brought into the clone. */

@@ -1,4 +1,4 @@
-import { readManifest } from '../packages.ts';
+import { readManifest } from '../workspace/packages.ts';
 import { code, linkTo, plain, sentence, table } from './markdown.ts';
 import { constant, root } from './sources.ts';
 

@@ -1,5 +1,5 @@
 import { TypeScript as ts } from 'typedoc';
-import { publicPackages } from '../packages.ts';
+import { publicPackages } from '../workspace/packages.ts';
 import { code, linkTo, number, plain, sentence, table } from './markdown.ts';
 import { commentOf, find, importPackage, parsed, root, stringOf, variablesOf, type Source } from './sources.ts';
 

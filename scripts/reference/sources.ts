@@ -4,8 +4,8 @@ import { registerHooks } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { TypeScript as ts } from 'typedoc';
-import { publicPackages } from '../packages.ts';
-import { withReasons } from '../setting-reasons.ts';
+import { publicPackages } from '../workspace/packages.ts';
+import { withReasons } from '../build/setting-reasons.ts';
 
 export const root = join(import.meta.dirname, '../..');
 

@@ -14,7 +14,7 @@ import {
   type ProjectReflection,
   OptionDefaults,
 } from 'typedoc';
-import { publicPackages } from '../packages.ts';
+import { publicPackages } from '../workspace/packages.ts';
 import { compareEntries, guideReaders, undescribedOptions, unexplainedEntries } from './api-guide.ts';
 import type { ApiName } from './browser/searched.ts';
 
@@ -38,7 +38,7 @@ async function open(): Promise<Application> {
       includeHierarchySummary: false,
       blockTags: [...OptionDefaults.blockTags, '@generated'], // what protoc-gen-es writes
       entryPoints: [...entryPoints().keys()],
-      tsconfig: 'scripts/tsconfig.api.json',
+      tsconfig: 'scripts/site/tsconfig.api.json',
       readme: 'none',
       useFirstParagraphOfCommentAsSummary: true,
       navigation: { includeGroups: true, includeFolders: false },

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { Eleventy, type Config } from '@11ty/eleventy';
 import syntaxHighlight from '@11ty/eleventy-plugin-syntaxhighlight';
 import { build } from 'esbuild';
-import { readManifest } from '../packages.ts';
+import { readManifest } from '../workspace/packages.ts';
 import { constant } from '../reference/sources.ts';
 import type { ApiName, Searched } from './browser/searched.ts';
 import { layout, type Frame } from './layout.ts';

@@ -13,7 +13,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib';
-import { installedFolder, publicPackages } from '../packages.ts';
+import { installedFolder, publicPackages } from '../workspace/packages.ts';
 import { exportedNames } from './surface.ts';
 
 /** The types of a version of all packages. */

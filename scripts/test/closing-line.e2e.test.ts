@@ -10,7 +10,12 @@ const root = resolve(import.meta.dirname, '../..');
 function run(files: Readonly<Record<string, string>>, noRetry = '') {
   const cwd = mkdtempSync(join(tmpdir(), 'grp-closing-'));
   onTestFinished(() => rmSync(cwd, { recursive: true, force: true }));
-  const settings = { globals: true, isolate: false, maxWorkers: 1, reporters: [join(root, 'scripts/closing-line.ts')] };
+  const settings = {
+    globals: true,
+    isolate: false,
+    maxWorkers: 1,
+    reporters: [join(root, 'scripts/vitest/closing-line.ts')],
+  };
   writeFileSync(join(cwd, 'vitest.config.mjs'), `export default ${JSON.stringify({ test: settings })};`);
   for (const [name, code] of Object.entries(files)) writeFileSync(join(cwd, `${name}.test.mjs`), code);
   const args = [join(root, 'node_modules/vitest/vitest.mjs'), 'run'];

@@ -2,7 +2,7 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { placeDependencies } from '../packages.ts';
+import { placeDependencies } from '../workspace/packages.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { foreignOutput, installed } from '../../packages/cli/test/support/installed.ts';
 import { stepsOf, type Step } from '../../packages/cli/test/support/page-steps.ts';
-import { programsOf, projectForPrograms } from '../readme-programs.ts';
+import { programsOf, projectForPrograms } from '../release/readme-programs.ts';
 import { root } from '../site/pages.ts';
 import { startPage } from '../site/start.ts';
 

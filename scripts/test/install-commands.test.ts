@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { publicPackages } from '../packages.ts';
-import { importsOf, installedBy, programsOf } from '../readme-programs.ts';
+import { publicPackages } from '../workspace/packages.ts';
+import { importsOf, installedBy, programsOf } from '../release/readme-programs.ts';
 
 const packages = publicPackages(fileURLToPath(new URL('../..', import.meta.url)));
 const isOwn = (name: string): boolean => name.startsWith('@grp/');

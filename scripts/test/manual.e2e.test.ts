@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { programsOf, projectForPrograms, withFreePorts } from '../readme-programs.ts';
+import { programsOf, projectForPrograms, withFreePorts } from '../release/readme-programs.ts';
 
 const root = join(import.meta.dirname, '../..');
 /** `npm test` has built the packages, which then load faster. */

@@ -2,7 +2,7 @@
 import { globSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
-import { publicPackages, readManifest } from '../packages.ts';
+import { publicPackages, readManifest } from '../workspace/packages.ts';
 import { movedTo } from '../site/moved.ts';
 import { fragmentsIn, readPages } from '../site/pages.ts';
 import { tiers, withPlaceInGrp } from '../site/tiers.ts';

@@ -6,7 +6,14 @@ import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } 
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { guides, importsOf, installedBy, programsOf, projectForPrograms, withFreePorts } from '../readme-programs.ts';
+import {
+  guides,
+  importsOf,
+  installedBy,
+  programsOf,
+  projectForPrograms,
+  withFreePorts,
+} from '../release/readme-programs.ts';
 
 const root = resolve(import.meta.dirname, '..', '..');
 const runMs = 150_000;

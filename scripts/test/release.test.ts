@@ -3,8 +3,8 @@ import { globSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, matchesGlob, relative } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { publicPackages, readManifest } from '../packages.ts';
-import { writePages } from '../packed-pages.ts';
+import { publicPackages, readManifest } from '../workspace/packages.ts';
+import { writePages } from '../release/packed-pages.ts';
 import { root, targetOf } from '../site/pages.ts';
 import { deadLinks } from './support/markdown-links.ts';
 

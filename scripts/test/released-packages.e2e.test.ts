@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { build } from 'esbuild';
-import { placeDependencies, publicPackages, readManifest } from '../packages.ts';
+import { placeDependencies, publicPackages, readManifest } from '../workspace/packages.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const apps = readdirSync(join(root, 'examples'));
@@ -21,7 +21,7 @@ beforeAll(async () => {
   const ours = needed.filter(({ manifest }) => manifest.name.startsWith('@grp/'));
   const names = ours.map(({ manifest }) => manifest.name.replace('@grp/', ''));
   // `npm test` has built everything. To build again would replace files that other tests read.
-  const pack = process.env['TEST_BUILT'] ? ['scripts/pack.ts'] : ['scripts/run.mjs', 'pack'];
+  const pack = process.env['TEST_BUILT'] ? ['scripts/release/pack.ts'] : ['scripts/run.mjs', 'pack'];
   await run('node', [...pack, ...names, '--to', folder], { cwd: root, maxBuffer: 2 ** 26 });
 
   // Each package goes where npm puts it. What others have written is installed already, so this needs no registry.

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { build } from 'esbuild';
 import { expect, test } from 'vitest';
 import { raftConfig } from '../../packages/raft/src/config.ts';
-import { settingReasons } from '../setting-reasons.ts';
+import { settingReasons } from '../build/setting-reasons.ts';
 
 test('a built setting has its comment as its reason, and is otherwise the same', async () => {
   const { outputFiles } = await build({

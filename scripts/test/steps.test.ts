@@ -3,11 +3,11 @@ import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { affectedFolders } from '../changes.ts';
-import { workspaceNeeds } from '../packages.ts';
-import { runSet } from '../soak-set.ts';
-import { isInput, programOf, soaks, tools, type Soak } from '../soaks.ts';
-import { filesOf, longFiles, type Step } from '../test-steps.ts';
+import { affectedFolders } from '../workspace/changes.ts';
+import { workspaceNeeds } from '../workspace/packages.ts';
+import { runSet } from '../long-runs/soak-set.ts';
+import { isInput, programOf, soaks, tools, type Soak } from '../long-runs/soaks.ts';
+import { filesOf, longFiles, type Step } from '../vitest/test-steps.ts';
 
 const root = join(import.meta.dirname, '../..');
 const needs = workspaceNeeds(root);
@@ -72,7 +72,7 @@ test.each([
   ['hosts', 'docs/operations.md', true],
   ['seeds', 'packages/lab/src/protocols.ts', true],
   ['seeds', 'packages/cli/src/main.ts', false],
-  ['release', 'scripts/pack.ts', true],
+  ['release', 'scripts/release/pack.ts', true],
 ])('the soak %s depends on %s: %s', (name, file, expected) => {
   expect(isInput(file, soaks.get(name) as Soak, programOf(root, name) as string, needs)).toBe(expected);
 });

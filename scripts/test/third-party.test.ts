@@ -2,7 +2,7 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { isAllowed, noticesText, runtimeDependencies } from '../third-party.ts';
+import { isAllowed, noticesText, runtimeDependencies } from '../release/third-party.ts';
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 const dependencies = runtimeDependencies(root);

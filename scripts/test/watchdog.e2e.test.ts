@@ -10,7 +10,7 @@ const root = resolve(import.meta.dirname, '../..');
 test('a run fails and names the file if a test blocks its process', async () => {
   const cwd = await mkdtemp(join(tmpdir(), 'grp-watchdog-'));
   onTestFinished(() => rm(cwd, { recursive: true, force: true }));
-  const reporters = ['default', [join(root, 'scripts/watchdog.ts'), { graceMs: 3_000 }]];
+  const reporters = ['default', [join(root, 'scripts/vitest/watchdog.ts'), { graceMs: 3_000 }]];
   const config = { test: { globals: true, testTimeout: 100, reporters } };
   await writeFile(join(cwd, 'vitest.config.mjs'), `export default ${JSON.stringify(config)}`);
   const block = 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100_000)';

@@ -1,8 +1,8 @@
 import { globSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { importCircles, importProblems } from '../import-rules.ts';
-import { readManifest } from '../packages.ts';
+import { importCircles, importProblems } from '../workspace/import-rules.ts';
+import { readManifest } from '../workspace/packages.ts';
 
 const packages = join(import.meta.dirname, '..', '..', 'packages');
 

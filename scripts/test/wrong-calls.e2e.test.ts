@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
-import { readManifest } from '../packages.ts';
+import { readManifest } from '../workspace/packages.ts';
 import { deprecationsIn } from '../surface/deprecations.ts';
 import { subjects, titled } from './sweep/subjects.ts';
 import { sweep } from './sweep/sweep.ts';

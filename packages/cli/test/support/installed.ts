@@ -22,7 +22,7 @@ export async function install(folder: string): Promise<void> {
   const run = (program: string, ...args: readonly string[]) =>
     promisify(execFile)(program, args, { cwd: root, env: Object.fromEntries(kept), maxBuffer: 2 ** 26 });
   // `npm test` has built everything. To build again would replace files that other tests read.
-  const pack = process.env['TEST_BUILT'] ? ['scripts/pack.ts'] : ['scripts/run.mjs', 'pack'];
+  const pack = process.env['TEST_BUILT'] ? ['scripts/release/pack.ts'] : ['scripts/run.mjs', 'pack'];
   const [node] = await Promise.all([
     run(process.execPath, 'scripts/bring.mjs', 'node', nodeVersion),
     run(process.execPath, ...pack, 'cli', '--to', folder),
@@ -52,7 +52,7 @@ export interface Installed {
   warnings(): string;
 }
 
-/** The installation of this run of tests, which `scripts/test-run.ts` names. The first file that needs it makes it. */
+/** The installation of this run of tests, which `scripts/vitest/test-run.ts` names. The first file that needs it makes it. */
 export async function installed(): Promise<Installed> {
   const folder = process.env['TEST_INSTALLED'] as string;
   if (mkdirSync(folder, { recursive: true }) !== undefined) await install(folder);

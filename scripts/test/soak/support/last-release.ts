@@ -14,8 +14,8 @@ import {
 } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { gitNames } from '../../../changes.ts';
-import { publicPackages } from '../../../packages.ts';
+import { gitNames } from '../../../workspace/changes.ts';
+import { publicPackages } from '../../../workspace/packages.ts';
 import { meantDifferences, rewordings } from './meant-differences.ts';
 import { runCommand } from './run-command.ts';
 
@@ -193,8 +193,8 @@ export async function checkTests(
   const test = {
     include: tests,
     ...(titles.length > 0 && { testNamePattern: `^(?!.*(?:${titles.join('|')}))` }),
-    globalSetup: join(root, 'scripts/test-run.ts'), // installs today's command
-    setupFiles: join(root, 'scripts/test-file.ts'),
+    globalSetup: join(root, 'scripts/vitest/test-run.ts'), // installs today's command
+    setupFiles: join(root, 'scripts/vitest/test-file.ts'),
     experimental: { viteModuleRunner: false, nodeLoader: false },
     execArgv: ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'],
     disableConsoleIntercept: true,

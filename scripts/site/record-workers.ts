@@ -1,6 +1,6 @@
 // Writes docs/images/workers.svg: a recording of `grp gms workers` on five real nodes, while their leader is killed and
 // started again. Needs tmux, which is the terminal.
-// Usage: node scripts/record-workers.ts
+// Usage: node scripts/site/record-workers.ts
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { animatedSvg, type Frame } from './terminal-svg.ts';
 
-const pathOf = (file: string): string => fileURLToPath(new URL(`../${file}`, import.meta.url));
+const pathOf = (file: string): string => fileURLToPath(new URL(`../../${file}`, import.meta.url));
 const size = { columns: 96, rows: 11 };
 const frameMs = 250;
 

@@ -25,7 +25,7 @@ import { basename, dirname, join, relative, resolve, sep } from 'node:path';
 import { parseArgs } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { build, transformSync, type Plugin } from 'esbuild';
-import { bundlePackage, compact, target as nodeTarget } from './bundles.ts';
+import { bundlePackage, compact, target as nodeTarget } from '../build/bundles.ts';
 import {
   installedFolder,
   type Placed,
@@ -33,10 +33,10 @@ import {
   type PublicPackage,
   publicPackages,
   readManifest,
-} from './packages.ts';
+} from '../workspace/packages.ts';
 import { writePages } from './packed-pages.ts';
 
-const root = resolve(import.meta.dirname, '..');
+const root = resolve(import.meta.dirname, '../..');
 
 const { values, positionals: wanted } = parseArgs({
   allowPositionals: true,

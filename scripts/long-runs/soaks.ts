@@ -1,6 +1,6 @@
 // The long tests: what each one judges, how long it takes, and how it runs for a release.
 import { globSync } from 'node:fs';
-import { isPrivate, isSetting, packageOf, type Needs } from './changes.ts';
+import { isPrivate, isSetting, packageOf, type Needs } from '../workspace/changes.ts';
 
 /** A long test. Its program is `test/soak/NAME.ts` of a package or of `scripts`, and begins with its flags. */
 export interface Soak {

@@ -2,7 +2,7 @@
 // it only compares; either way a licence that we may not pass on fails.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { installedFolder, publicPackages, readManifest, type Manifest } from './packages.ts';
+import { installedFolder, publicPackages, readManifest, type Manifest } from '../workspace/packages.ts';
 
 /** A package of another project that is installed with one of grp. */
 export interface Dependency {
@@ -108,7 +108,7 @@ export function noticesText(dependencies: readonly Dependency[]): string {
     `| ${cells.map((cell, column) => cell.padEnd(widths[column] ?? 0)).join(' | ')} |`;
   return `# Third-party packages
 
-These packages are installed together with grp's packages. \`scripts/third-party.ts\` generates this page from the lockfile.
+These packages are installed together with grp's packages. \`scripts/release/third-party.ts\` generates this page from the lockfile.
 \`npm test\` fails if the page is outdated, or if a package has another licence than ${allowedLicences.join(', ')}.
 Each package contains its licence text, in its own directory or in the \`LICENSES.txt\` of the package that bundles it.
 
@@ -127,7 +127,7 @@ if (import.meta.main) {
     process.stderr.write(`${name} ${version}: ${licence} is not allowed\n`);
   if (!process.argv.includes('--check')) writeFileSync(file, text);
   else if (readFileSync(file, 'utf8') !== text) {
-    process.stderr.write(`${file} is out of date: node scripts/third-party.ts\n`);
+    process.stderr.write(`${file} is out of date: node scripts/release/third-party.ts\n`);
     process.exitCode = 1;
   }
   if (refused.length > 0) process.exitCode = 1;

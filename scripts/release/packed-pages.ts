@@ -1,8 +1,8 @@
 // A packed README is read where the repository is not. So the pages that it links to are packed with it, in `manual/`.
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
-import { fragmentsIn, isFolder, root, targetOf } from './site/pages.ts';
-import { withPlaceInGrp } from './site/tiers.ts';
+import { fragmentsIn, isFolder, root, targetOf } from '../site/pages.ts';
+import { withPlaceInGrp } from '../site/tiers.ts';
 
 /** A block of code, or a relative link with its text, path and fragment. */
 const linkPattern = /^```[\s\S]*?^```$|!?\[((?:[^[\]]|\[[^\]]*\])*)\]\((?![a-z]+:)([^)\s#]*)(?:#([^)\s]*))?\)/gm;

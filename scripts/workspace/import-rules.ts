@@ -42,7 +42,7 @@ export function importProblems(file: string, text: string): readonly string[] {
 }
 
 if (import.meta.main) {
-  const root = join(import.meta.dirname, '..');
+  const root = join(import.meta.dirname, '../..');
   const files = globSync('packages/*/{src,page,lib,bin,test,bench,examples}/**/*.{ts,tsx,js,mjs}', { cwd: root });
   const texts = new Map(files.map((file) => [file.replaceAll('\\', '/'), readFileSync(join(root, file), 'utf8')]));
   const problems = [

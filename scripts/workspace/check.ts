@@ -9,9 +9,9 @@ import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { affectedFolders, gitNames, isPrivate, packageOf } from './changes.ts';
 import { workspaceNeeds } from './packages.ts';
-import { soaksFor } from './soaks.ts';
+import { soaksFor } from '../long-runs/soaks.ts';
 
-const root = resolve(import.meta.dirname, '..');
+const root = resolve(import.meta.dirname, '../..');
 const needs = workspaceNeeds(root);
 const { values, positionals } = readArguments();
 const named = positionals.map((name) => name.replace(/^(?:@grp|packages)\/|\/$/g, ''));

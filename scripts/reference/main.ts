@@ -1,9 +1,9 @@
 // Writes the pages of `docs/reference` from the code: `npm run reference`.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { observeNode } from './reference/node.ts';
-import { referencePages } from './reference/pages.ts';
-import { root } from './reference/sources.ts';
+import { observeNode } from './node.ts';
+import { referencePages } from './pages.ts';
+import { root } from './sources.ts';
 
 for (const [file, text] of await referencePages(await observeNode())) {
   writeFileSync(join(root, file), text);

@@ -8,13 +8,13 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { replacementsIn } from './surface/deprecations.ts';
-import { isLasting, surfaceOf } from './surface/surface.ts';
-import { packTypes, typesOf } from './surface/types.ts';
+import { replacementsIn } from './deprecations.ts';
+import { isLasting, surfaceOf } from './surface.ts';
+import { packTypes, typesOf } from './types.ts';
 
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { release: { type: 'boolean' } } });
 const checkout = resolve(positionals[0] ?? '.');
-const record = resolve(import.meta.dirname, 'surface', 'record.txt');
+const record = resolve(import.meta.dirname, 'record.txt');
 const known = readFileSync(record, 'utf8').trimEnd().split('\n');
 const offered = await surfaceOf(checkout);
 const replacements = new Set(replacementsIn(checkout).map(({ entry, name }) => `${entry} ${name}`));
@@ -26,7 +26,7 @@ process.stdout.write(`${lines.length} entries, ${lines.length - known.length} of
 
 if (values.release === true) {
   const commit = execFileSync('git', ['rev-parse', '--short=7', 'HEAD'], { cwd: checkout, encoding: 'utf8' }).trim();
-  writeFileSync(join(import.meta.dirname, 'surface', 'released', `${commit}.br`), packTypes(await typesOf(checkout)));
+  writeFileSync(join(import.meta.dirname, 'released', `${commit}.br`), packTypes(await typesOf(checkout)));
 }
 
 /** A program that follows a deprecation note must be as safe as before, so the name that the note gives lasts, too. */

@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, statfsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { install, packageIn } from '../packages/cli/test/support/installed.ts';
+import { install, packageIn } from '../../packages/cli/test/support/installed.ts';
 
 /** Says how tests start `grp`: as it is installed in a run of all tests, and otherwise from the sources. */
 export async function setup(): Promise<() => Promise<void>> {
@@ -11,7 +11,7 @@ export async function setup(): Promise<() => Promise<void>> {
   const folder = join(run, 'installed');
   process.env['TEST_INSTALLED'] = folder;
   const sources = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];
-  let args = [...sources, join(import.meta.dirname, '../packages/cli/bin/dev.ts')];
+  let args = [...sources, join(import.meta.dirname, '../../packages/cli/bin/dev.ts')];
   if (process.env['TEST_BUILT']) {
     await install(folder);
     args = [join(packageIn(folder), 'dist/grp.js')];

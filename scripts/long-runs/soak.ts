@@ -1,12 +1,12 @@
 // Runs one long test, the set for a release, or lists them.
 import { resolve } from 'node:path';
-import { gitNames } from './changes.ts';
-import { workspaceNeeds } from './packages.ts';
+import { gitNames } from '../workspace/changes.ts';
+import { workspaceNeeds } from '../workspace/packages.ts';
 import { runProgram } from './run-program.ts';
 import { runSet } from './soak-set.ts';
 import { isInput, programOf, soakGroups, soaks, tools, type Soak } from './soaks.ts';
 
-const root = resolve(import.meta.dirname, '..');
+const root = resolve(import.meta.dirname, '../..');
 const forRelease = [...soaks].filter(([, { onDemand }]) => onDemand === undefined);
 const [name, ...rest] = process.argv.slice(2);
 const fileOf = (one: string): string => programOf(root, one) as string;

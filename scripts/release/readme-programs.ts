@@ -74,7 +74,7 @@ export async function withFreePorts(code: string): Promise<string> {
 
 /** Makes a temporary project in which programs can import our packages, and all that these import or are tested with. */
 export function projectForPrograms(): string {
-  const root = dirname(import.meta.dirname);
+  const root = dirname(dirname(import.meta.dirname));
   const folder = mkdtempSync(join(tmpdir(), 'grp-programs-'));
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }\n');
   const link = (name: string, source: string): void => {

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { publint } from 'publint';
 import { formatMessage } from 'publint/utils';
-import { publicPackages } from './packages.ts';
+import { publicPackages } from '../workspace/packages.ts';
 
 const problems: string[] = [];
 const out = mkdtempSync(join(tmpdir(), 'grp-pack-'));

@@ -7,10 +7,10 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
-import { checkApi, writeApi } from './site/api.ts';
-import { writeLab } from './site/lab.ts';
-import { writeManual } from './site/manual.ts';
-import { root } from './site/pages.ts';
+import { checkApi, writeApi } from './api.ts';
+import { writeLab } from './lab.ts';
+import { writeManual } from './manual.ts';
+import { root } from './pages.ts';
 
 const { values } = parseArgs({ options: { check: { type: 'boolean' } } });
 if (values.check === true) {
