@@ -178,7 +178,7 @@ export async function openContainer(disk: Disk, file: string): Promise<Container
 }
 
 /** The newest format level of log entries that this release reads. `docs/upgrading.md` lists the levels. */
-export const newestLevel: number = 5;
+export const newestLevel: number = 6;
 
 /**
  * The mark of a log's format level is an empty container with the level as its version. It has the name of the newest
