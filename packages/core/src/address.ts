@@ -39,3 +39,11 @@ export function tryParseAddress(text: string, defaultPort?: number): HostPort | 
   if (host === undefined || host === '' || port === undefined || port > 65_535) return undefined;
   return { host, port };
 }
+
+const loopback4 = /^127(?:\.(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)){3}$/;
+const loopback6 = /^(?:(?:0{1,4}:){7}|(?:(?:0{1,4}:){1,6}|:):(?:0{1,4}:){0,6})0{0,3}1$/;
+
+/** True for `localhost`, 127.0.0.0/8 and `::1`, also with its zeros written out. The host has no brackets and no port. */
+export function isLoopback(host: string): boolean {
+  return loopback4.test(host) || loopback6.test(host) || host.toLowerCase() === 'localhost';
+}

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { causeText, defined, GrpError, type Cancel, type Clock, type Logger } from '@grp/core';
+import type { ByteRange, ConditionalRequest, Validators } from '@grp/core/edge';
 import { dfsError, type Manifest } from '@grp/dfs';
 import { inlineBytesMax, keepsAll, nameFromBytes, type FoundReply } from '@grp/dfs/protocol';
 import { asDocument, bytesText, type Input } from '@grp/host/api';
@@ -22,15 +23,7 @@ import { asked, fullDiskHint, hasLeader, noQuorum, orUndefined, type DfsSource }
 import type { DfsPart } from './dfs-part.ts';
 import { putDocument } from './dfs-requests.ts';
 import { goneHint, isGone } from './gone.ts';
-import {
-  evaluate,
-  hasConditions,
-  isRangeWanted,
-  rangeOf,
-  type ByteRange,
-  type ConditionalRequest,
-  type Validators,
-} from './http-conditions.ts';
+import { evaluate, hasConditions, isRangeWanted, rangeOf } from './http-conditions.ts';
 import { fileQuery } from './routes.ts';
 import { bucketNameOf, detailsIn, wholeFactsOf } from './version-facts.ts';
 
@@ -506,7 +499,7 @@ function verdictOf(asked: ConditionalRequest, manifest: Manifest): 'holds' | 'no
 function rangeWanted(asked: ConditionalRequest, manifest: Manifest, reply: FastifyReply): ByteRange | undefined {
   if (!isRangeWanted(asked, validatorsOf(manifest))) return undefined;
   try {
-    return rangeOf(asked.headers.range, manifest.bytes);
+    return rangeOf(asked.headers['range']?.toString(), manifest.bytes);
   } catch (cause) {
     reply.header('content-range', `bytes */${manifest.bytes}`);
     throw cause;

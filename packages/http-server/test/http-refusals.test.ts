@@ -1,5 +1,4 @@
 import { exitCodes, GrpError, httpStatuses, type ErrorKind } from '@grp/core';
-import { isLoopback } from '@grp/host/internal';
 import { testApi } from '@grp/testkit/test-api';
 import { expect, test } from 'vitest';
 
@@ -174,17 +173,4 @@ test.each(Object.keys(exitCodes) as ErrorKind[])('an error of kind %s has the st
     httpStatuses[kind],
     { error: { code: 'SOME_CODE', message: 'What.', hint: expect.stringMatching(/^\S.*\.$/) } },
   ]);
-});
-
-test.each([
-  ['127.0.0.1', true],
-  ['127.9.9.9', true],
-  ['::1', true],
-  ['localhost', true],
-  ['0.0.0.0', false],
-  ['::', false],
-  ['10.0.0.1', false],
-  ['127.evil.example', false],
-])('%s is loopback: %s', (host, expected) => {
-  expect(isLoopback(host)).toBe(expected);
 });

@@ -46,7 +46,7 @@ import {
   type TrackerEvent,
 } from '@grp/tracker';
 import { foldName, randomBytes } from '@grp/tracker/protocol';
-import { isLoopback } from './addresses.ts';
+import { isLoopbackAddress } from './addresses.ts';
 import type {
   ChatMessage,
   GroupMetricsReport,
@@ -229,7 +229,7 @@ class MessengerNode implements Messenger<unknown> {
   async start(options?: RequestOptions): Promise<void> {
     this.#checkRunning();
     const { motd, observed } = await this.tracker.start(options);
-    if (isLoopback(this.#address) && !isLoopback(observed)) {
+    if (isLoopbackAddress(this.#address) && !isLoopbackAddress(observed)) {
       const text = `other hosts cannot reach ${this.#address}, so their messages need the tracker: listen on 0.0.0.0`;
       this.#events.emit({ type: 'trouble', group: '', code: 'MESSENGER_LOOPBACK', text });
     }
@@ -399,7 +399,7 @@ class MessengerNode implements Messenger<unknown> {
    */
   #onSeen(address: Address): void {
     const now = this.#shared.clock.now();
-    const isKnown = address === this.#address || isLoopback(address) || address === this.#seen?.address;
+    const isKnown = address === this.#address || isLoopbackAddress(address) || address === this.#seen?.address;
     const isSoon = this.#seen !== undefined && now - this.#seen.at < seenEveryMs;
     if (isKnown || isSoon || this.tracker.state !== 'ready' || tryParseAddress(address) === undefined) return;
     this.#announce(address, now);
@@ -409,7 +409,7 @@ class MessengerNode implements Messenger<unknown> {
   #announceObserved(observed: Address): void {
     const [own, seen] = [tryParseAddress(this.#address), tryParseAddress(observed)];
     if (own === undefined || seen === undefined || own.host === seen.host || this.#seen !== undefined) return;
-    if (!isLoopback(this.#address) && !isLoopback(observed))
+    if (!isLoopbackAddress(this.#address) && !isLoopbackAddress(observed))
       this.#announce(formatAddress(seen.host, own.port), -Infinity);
   }
 

@@ -26,7 +26,7 @@ import { sealTransport } from '@grp/link';
 import { followName, nodeCrypto, storedSeed, tlsStreams, type TlsClientOptions } from '@grp/tracker/node';
 import { nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
 import { chooseHostAddress, isWildcard } from '@grp/transport-udp/internal';
-import { isLoopback } from './addresses.ts';
+import { isLoopbackAddress } from './addresses.ts';
 import type { Messenger, MessengerEvent, StopOptions } from './api.ts';
 import { commonChecks } from './checks.ts';
 import { messengerError } from './errors.ts';
@@ -182,7 +182,7 @@ async function socketAddresses(tracker: Address, given: string | undefined, adve
   const bind = given ?? everywhere;
   const bound = parseAddress(bind).host;
   if (advertise !== undefined || !isWildcard(bound)) return { bind, advertise };
-  if (given === undefined && isLoopback(tracker)) return { bind, advertise: loopback };
+  if (given === undefined && isLoopbackAddress(tracker)) return { bind, advertise: loopback };
   const chosen = await chooseHostAddress({ family: isIP(bound) === 6 ? 6 : 4, peers: async () => [host] });
   return { bind, advertise: chosen?.host };
 }

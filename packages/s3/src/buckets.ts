@@ -1,19 +1,9 @@
 import { defined } from '@grp/core';
 import { bucketNameRule, isBucketName, hasRight, orConflict, type Bucket } from './access.ts';
 import { infoOf, type CannedAcl } from './attributes.ts';
-import {
-  aclIn,
-  browse,
-  bucketFor,
-  encodingIn,
-  header,
-  lastOf,
-  listedTime,
-  numberIn,
-  type Answer,
-  type Call,
-  type S3,
-} from './calls.ts';
+import { aclIn, bucketFor } from './authorization.ts';
+import { header, numberIn, type Answer, type Call, type S3 } from './calls.ts';
+import { browse, encodingIn, lastOf, listedTime } from './paging.ts';
 import { S3Error } from './errors.ts';
 import { expireUploads } from './multipart.ts';
 import { etagOf, versionIdOf } from './object-info.ts';

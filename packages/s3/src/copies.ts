@@ -1,22 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { defined, sleep } from '@grp/core';
 import { infoOf, type ObjectInfo } from './attributes.ts';
-import {
-  aclIn,
-  bucketFor,
-  bucketOf,
-  changeIf,
-  checkListable,
-  checkReadable,
-  checkRead,
-  choiceIn,
-  header,
-  listedTime,
-  nameOf,
-  type Answer,
-  type Call,
-  type S3,
-} from './calls.ts';
+import { aclIn, bucketFor, bucketOf, checkListable, checkReadable } from './authorization.ts';
+import { choiceIn, header, nameOf, type Answer, type Call, type S3 } from './calls.ts';
+import { changeIf, checkRead } from './conditions.ts';
+import { listedTime } from './paging.ts';
 import { algorithmNamed } from './checksums.ts';
 import { S3Error } from './errors.ts';
 import { checksumXml, copySource, infoIn, versionIdOf } from './object-info.ts';

@@ -1,7 +1,8 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { defined } from '@grp/core';
 import type { Bucket, CorsRule } from './access.ts';
-import { bucketFor, type Answer, type Call, type S3 } from './calls.ts';
+import { bucketFor } from './authorization.ts';
+import type { Answer, Call, S3 } from './calls.ts';
 import { S3Error } from './errors.ts';
 import { documentOf } from './objects.ts';
 import { texts, xmlDocument, type XmlElement } from './xml.ts';

@@ -1,5 +1,6 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { defined, GrpError } from '@grp/core';
+import { wholeSeconds } from '@grp/core/edge';
 import { uploadPrefix, type Bucket } from './access.ts';
 import {
   attributesOf,
@@ -9,28 +10,15 @@ import {
   type ObjectChecksum,
   type ObjectInfo,
 } from './attributes.ts';
-import {
-  aclIn,
-  browse,
-  bucketFor,
-  changeIf,
-  choiceIn,
-  encodingIn,
-  header,
-  lastOf,
-  listedTime,
-  nameOf,
-  numberIn,
-  wholeSeconds,
-  type Answer,
-  type Call,
-  type S3,
-} from './calls.ts';
+import { aclIn, bucketFor } from './authorization.ts';
+import { choiceIn, header, nameOf, numberIn, type Answer, type Call, type S3 } from './calls.ts';
+import { changeIf, rangeIn } from './conditions.ts';
+import { browse, encodingIn, lastOf, listedTime } from './paging.ts';
 import { algorithmNamed, checksumAlgorithms, combinedCrc, createChecksum, isCombinable } from './checksums.ts';
 import { answerInTime, copyResult, sourceFor, type CopyAnswer } from './copies.ts';
 import { S3Error } from './errors.ts';
 import { checksumElement, checksumHeaders, checksumXml, infoIn } from './object-info.ts';
-import { afterChange, documentOf, keeping, rangeIn, store, versionHeader, type Stored } from './objects.ts';
+import { afterChange, documentOf, keeping, store, versionHeader, type Stored } from './objects.ts';
 import { copied, type Payload } from './payload.ts';
 import { filesWith, versionWith, type StoredVersion } from './ports.ts';
 import { textIn, texts, xmlDocument, type XmlElement } from './xml.ts';

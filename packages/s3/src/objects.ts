@@ -2,25 +2,9 @@ import { Readable } from 'node:stream';
 import { defined, GrpError } from '@grp/core';
 import type { Bucket } from './access.ts';
 import { attributesOf, infoOf, type CannedAcl, type ObjectChecksum, type ObjectInfo } from './attributes.ts';
-import {
-  aclIn,
-  bucketFor,
-  bucketOf,
-  changeIf,
-  checkListable,
-  checkReadable,
-  checkRead,
-  checkRemoval,
-  choiceIn,
-  header,
-  nameOf,
-  numberIn,
-  onlyCanned,
-  wholeSeconds,
-  type Answer,
-  type Call,
-  type S3,
-} from './calls.ts';
+import { aclIn, bucketFor, bucketOf, checkListable, checkReadable, onlyCanned } from './authorization.ts';
+import { choiceIn, header, nameOf, numberIn, type Answer, type Call, type S3 } from './calls.ts';
+import { changeIf, checkRead, checkRemoval, rangeFor } from './conditions.ts';
 import { S3Error } from './errors.ts';
 import {
   checkedTags,
@@ -207,25 +191,6 @@ export async function versionFor(s3: S3, bucket: Bucket, wanted: Wanted, isRead 
   const headers = { 'x-amz-delete-marker': 'true', 'x-amz-version-id': versionIdOf(found, bucket) };
   if (versionId === undefined) throw new S3Error('NoSuchKey', `The object ${key} was removed.`, headers);
   throw new S3Error('MethodNotAllowed', 'This version only says that the object was removed.', headers);
-}
-
-/** The bytes that a `Range` asks for. Undefined: all. @throws S3Error InvalidRange */
-export function rangeIn(text: string | undefined, bytes: number): ByteRange | undefined {
-  const [, first = '', last = ''] = /^bytes=(\d*)-(\d*)$/.exec(text?.trim() ?? '') ?? [];
-  if ((first === '' && last === '') || (first !== '' && last !== '' && Number(last) < Number(first))) return undefined;
-  const offset = first === '' ? Math.max(0, bytes - Number(last)) : Number(first);
-  const end = first === '' || last === '' ? bytes : Math.min(bytes, Number(last) + 1);
-  if (offset < end) return { offset, length: end - offset };
-  throw new S3Error('InvalidRange', 'The range is outside of the object.', { 'content-range': `bytes */${bytes}` });
-}
-
-/** The range of a read. With `If-Range`, it counts only if the client has the beginning of the same content (RFC 9110, 13.1.5). */
-function rangeFor(call: Call, version: StoredVersion): ByteRange | undefined {
-  const known = header(call, 'if-range');
-  const isSame = known?.includes('"')
-    ? known === `"${etagOf(version)}"`
-    : Date.parse(known ?? '') === wholeSeconds(version.at);
-  return known === undefined || isSame ? rangeIn(header(call, 'range'), version.bytes) : undefined;
 }
 
 /** The lengths and checksums of the parts of an object. An object of one piece is its own only part. */

@@ -12,7 +12,7 @@ import {
 import { s3ErrorOf } from '../src/errors.ts';
 import { attributesOf, infoOf, type ObjectInfo } from '../src/attributes.ts';
 import { copySource, infoIn } from '../src/object-info.ts';
-import { rangeIn } from '../src/objects.ts';
+import { rangeIn } from '../src/conditions.ts';
 import { parseXml, xmlDocument } from '../src/xml.ts';
 
 function checksum(algorithm: ChecksumAlgorithm, content: Uint8Array): string {

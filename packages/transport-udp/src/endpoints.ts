@@ -27,12 +27,6 @@ export function canonicalHost(host: string): string | undefined {
   return new SocketAddress({ address: plain, family: 'ipv6' }).address + zone;
 }
 
-/** True for `localhost`, 127.0.0.0/8 and ::1. */
-export function isLoopback(host: string): boolean {
-  const name = canonicalHost(host) ?? host.toLowerCase();
-  return name === 'localhost' || name === '::1' || (isIP(name) === 4 && name.startsWith('127.'));
-}
-
 /** True for `0.0.0.0` and `::`, which stand for all addresses. */
 export function isWildcard(host: string): boolean {
   return host === '0.0.0.0' || canonicalHost(host) === '::';

@@ -4,7 +4,8 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { BlockList, isIP } from 'node:net';
 import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
-import { canonicalHost, isLoopback, type Family } from './endpoints.ts';
+import { isLoopback } from '@grp/core/edge';
+import { canonicalHost, type Family } from './endpoints.ts';
 
 /** What this host knows about its networks. Tests replace it. */
 export interface HostFacts {

@@ -1,5 +1,6 @@
 // For other packages of grp. These names can change in any release.
-export { allowList, isLoopback, isWildcard } from './endpoints.ts';
+export { isLoopback } from '@grp/core/edge';
+export { allowList, isWildcard } from './endpoints.ts';
 export {
   chooseHostAddress,
   hostAddresses,

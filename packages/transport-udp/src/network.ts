@@ -7,9 +7,9 @@ import {
   type Closable,
   type Streams,
 } from '@grp/core';
-import { checkOptions, checkValue, Ending, guardedLogger, is, opening, reporterOf } from '@grp/core/edge';
+import { checkOptions, checkValue, Ending, guardedLogger, is, isLoopback, opening, reporterOf } from '@grp/core/edge';
 import { checkOpenOptions } from './edge.ts';
-import { allowList, Origins, canonicalHost, isLoopback, isWildcard, type Endpoint, type Family } from './endpoints.ts';
+import { allowList, Origins, canonicalHost, isWildcard, type Endpoint, type Family } from './endpoints.ts';
 import { chooseHostAddress, hostAddresses, type HostFacts } from './host-address.ts';
 import { bindPair, sharedPort } from './bind.ts';
 import { UdpTransport, type RefusingTransport } from './datagrams.ts';

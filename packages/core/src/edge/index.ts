@@ -22,6 +22,9 @@ export {
 } from './guard.ts';
 export { Ending, openChecks, opening, stoppable, waitChecks, within } from './handle.ts';
 export { bypassesProxy, httpModule } from './http.ts';
+export { evaluateConditions, ifRangeHolds, parseByteRange, parseHttpDate, wholeSeconds } from './http-conditions.ts';
+export type { ByteRange, ConditionalRequest, Validators } from './http-conditions.ts';
+export { isLoopback } from '../address.ts';
 export { keyBytes, keyCheck } from './keys.ts';
 export { PendingMap } from './pending-map.ts';
 export type { Allowance, BudgetStatus, MemorySize, Shortfall, SizedState } from './sized-state.ts';

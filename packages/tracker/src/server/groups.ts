@@ -3,7 +3,7 @@ import { trackerError } from '../errors.ts';
 import { checkName, foldName } from '../names.ts';
 import { checkSuccession } from '../succession.ts';
 import { textLimits, type CommandBody, type GroupRole, type PolicyChange } from '../wire/messages.ts';
-import { isLoopback } from './hosts.ts';
+import { isTrackerHost } from './hosts.ts';
 import { floorKey, groupKey, saveGroup, totalsKey, viewKey } from './records.ts';
 import {
   groupInfo,
@@ -198,7 +198,7 @@ export function ban(tracker: TrackerState, actor: Actor, command: CommandBody<'b
   requireAbove(group, actor, key);
   const { listedMax } = tracker.config;
   if (group.bans.length >= listedMax) throw trackerError('TRACKER_LIMIT', { max: listedMax, what: 'bans' });
-  const host = target === undefined || isLoopback(target.host) ? undefined : target.host;
+  const host = target === undefined || isTrackerHost(target.host) ? undefined : target.host;
   const nick = target?.nick ?? shown(command.nick);
   group.bans = [...group.bans.filter((old) => old.folded !== folded), { nick, folded, key, ...defined({ host }) }];
   group.invited.delete(folded);

@@ -1,4 +1,5 @@
 import { tryParseAddress, type Address } from '@grp/core';
+import { isLoopback } from '@grp/core/edge';
 
 /**
  * The host of an address, for limits and bans: an IPv4 address, or the first 64 bits of an IPv6 address, because one
@@ -30,8 +31,9 @@ export function isPrivateHost(host: string): boolean {
   return host.includes(':') ? privateHosts6.test(host) : privateHosts.test(host);
 }
 
-export function isLoopback(host: string): boolean {
-  return host.startsWith('127.') || host === '::1' || host === '0:0:0:0::';
+/** For a result of `hostOf`, which keeps only the zeros of `::1`. */
+export function isTrackerHost(host: string): boolean {
+  return isLoopback(host) || host === '0:0:0:0::';
 }
 
 /**

@@ -11,7 +11,8 @@ import type {
   StopOptions,
 } from '@grp/messenger';
 import { foldName, type GroupInfo, type ListedMember } from '@grp/tracker';
-import { GrpError, type Address, type NodeId, type WaitOptions } from '@grp/core';
+import { GrpError, tryParseAddress, type Address, type NodeId, type WaitOptions } from '@grp/core';
+import { isLoopback } from '@grp/core/edge';
 import { usageError } from '../../frame/errors.ts';
 
 /** An output of the client: a line of JSON or a text. */
@@ -198,7 +199,7 @@ export class Conversation {
       // A member on the tracker's host gives a loopback address. The messenger knows where it is.
       const peers = this.#tracker.group(group) === undefined ? [] : this.#options.messenger.group(group).peers;
       const members = listed.map((member) => {
-        const peer = /^(?:127\.|\[::1])/.test(member.address ?? '')
+        const peer = isLoopback(tryParseAddress(member.address ?? '')?.host ?? '')
           ? peers.find(({ id }) => id === member.id)
           : undefined;
         return peer === undefined ? member : { ...member, address: peer.address as Address };
