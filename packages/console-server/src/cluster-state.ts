@@ -9,6 +9,7 @@ import {
   type ServerOnNode,
   type ServerReport,
 } from '@grp/core/judgement';
+import { healthTraits } from '@grp/host/api';
 import { number, record, records, text, texts, type Json } from './read.ts';
 
 /** The status in swim. Without swim, a node that does not respond is down. */
@@ -394,15 +395,6 @@ export function isUnseen({ reach, http }: Pick<NodeRow, 'reach' | 'http'>): bool
 const startMs = 15_000;
 /** An election or a change of the view is over sooner. A host that is busy for a moment is not slow. */
 const briefMs = { notReady: 3_000, warnings: 20_000 };
-/** These do not pass by themselves, so they are told at once. */
-const lastingCodes: ReadonlySet<string> = new Set([
-  'open-clients',
-  'damage',
-  'retiring',
-  'superseded',
-  'differs',
-  'lagging',
-]);
 
 const isNewNode = (status: Json): boolean => number(status['uptimeMs'], startMs) < startMs;
 
@@ -419,7 +411,7 @@ function reasonsOf(status: Json, kind: keyof typeof briefMs, aheadMs = 0): reado
     const command = text(one['command']) || commandOfOlderNode(code, words, one);
     // A store does not get emptier by itself, as the heap does.
     const isFilling = role !== 'node' && code.endsWith('-limit');
-    const isBrief = isNew && role !== 'disk' && !lastingCodes.has(code) && !isFilling;
+    const isBrief = isNew && role !== 'disk' && !healthTraits(code).isLasting && !isFilling;
     return { role, code, words, since, isBrief, ...defined({ command }) };
   });
 }

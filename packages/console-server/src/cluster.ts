@@ -1,9 +1,10 @@
 import { promisify } from 'node:util';
 import { constants, gzip } from 'node:zlib';
 import { parseRecord, type Cancel, type Clock } from '@grp/core';
+import { settlesWithin } from '@grp/core/edge';
 import type { HostConfig } from '@grp/host';
 import { EventHub, type EventSink, type Subscription } from '@grp/host/api';
-import { isLoopback, settlesWithin } from '@grp/host/internal';
+import { isLoopback } from '@grp/host/internal';
 import { takesGzip } from '@grp/http-server/api';
 import type { FastifyReply } from 'fastify';
 import { documentsOneByOne } from './documents.ts';

@@ -1,6 +1,7 @@
 import { listText, plural } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
 import { groupBy } from '@grp/core/compat';
+import { healthTraits } from '@grp/host/api';
 import type { ClusterModel } from './cluster-state.ts';
 import {
   timesOf,
@@ -347,20 +348,8 @@ function factOf(by: string, event: Json, at: number): Fact | undefined {
   }
 }
 
-/** Reasons that are normal at a start, or follow from the failure of another node. */
-const passing: ReadonlySet<string> = new Set([
-  'starting',
-  'stopping',
-  'recovering',
-  'behind',
-  'no-leader',
-  'group',
-  'unfounded',
-  'no-seed',
-]);
-
 function lastingReasons(event: Json): readonly string[] {
-  const lasting = records(event['reasons']).filter(({ code }) => !passing.has(text(code)));
+  const lasting = records(event['reasons']).filter(({ code }) => !healthTraits(text(code)).isTransient);
   return lasting.map(({ role, reason }) => `${text(role)}: ${text(reason)}`);
 }
 

@@ -1,6 +1,7 @@
 import { parseRecord, type Clock } from '@grp/core';
+import { settlesWithin } from '@grp/core/edge';
 import { asDocument } from '@grp/host';
-import { settlesWithin, type History, type HistoryKind } from '@grp/host/internal';
+import type { History, HistoryKind } from '@grp/host/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { charts, histograms } from './charts.ts';
 import { Answers, type NodeRow } from './cluster-state.ts';

@@ -1,6 +1,6 @@
 import type { Clock } from '@grp/core';
+import { settlesWithin } from '@grp/core/edge';
 import { asDocument, streamEvents, type EventHub } from '@grp/host/api';
-import { settlesWithin } from '@grp/host/internal';
 import { takesGzip } from '@grp/http-server/api';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { compressed, type ClusterEvents, type ClusterView } from './cluster.ts';

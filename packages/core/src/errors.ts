@@ -26,6 +26,16 @@ function numbersOf(column: 0 | 1): Record<ErrorKind, number> {
   return Object.fromEntries(numbers) as Record<ErrorKind, number>;
 }
 
+/** What an error means for another attempt. */
+export interface ErrorTraits {
+  /** The same request may soon succeed (default: true for the kinds `unreachable` and `no-quorum`). */
+  readonly isTransient?: boolean;
+  /** It concerns only one server, so another one may succeed (default false). */
+  readonly isLocal?: boolean;
+  /** The request may have had an effect (default true). */
+  readonly mayBeDone?: boolean;
+}
+
 /** The data of an error. */
 export interface GrpErrorInit {
   /** The code, such as `PACKAGE_WHAT`. It never changes its meaning. */
@@ -36,6 +46,7 @@ export interface GrpErrorInit {
   readonly hint?: string | undefined;
   readonly context?: LogFields | undefined;
   readonly cause?: unknown;
+  readonly traits?: ErrorTraits | undefined;
 }
 
 /** Marks errors, so that `instanceof` also works in a program with two copies of this package. */
@@ -50,6 +61,8 @@ export class GrpError extends Error {
   readonly kind: ErrorKind;
   readonly hint: string | undefined;
   readonly context: LogFields;
+  /** The traits that it was given. `mayRetry` of `@grp/core/edge` adds the defaults. */
+  declare readonly traits?: ErrorTraits;
 
   static {
     Object.defineProperty(this.prototype, brand, { value: true });
@@ -67,6 +80,8 @@ export class GrpError extends Error {
     this.kind = init.kind;
     this.hint = init.hint;
     this.context = init.context ?? {};
+    // Not enumerable, so that logs and comparisons leave it out.
+    if (init.traits !== undefined) Object.defineProperty(this, 'traits', { value: init.traits });
   }
 
   /** The JSON document for `--json` and the HTTP API. If the error has no hint, it contains that of its kind. */
@@ -76,9 +91,10 @@ export class GrpError extends Error {
   }
 }
 
-/** The texts of one code. */
+/** The definition of one code. */
 export interface ErrorText {
   readonly kind: ErrorKind;
+  readonly traits?: ErrorTraits;
   /** `$name` is replaced by the context's value of that name. */
   readonly message: string;
   /** Like the message. The text after `Run: ` or `with: ` is a command, in which values are quoted for the shell. */
@@ -91,6 +107,8 @@ export interface ErrorDetails {
   readonly cause?: unknown;
   /** Replaces the table's hint. */
   readonly hint?: string | undefined;
+  /** Replaces some of the table's traits. */
+  readonly traits?: ErrorTraits | undefined;
 }
 
 /**
@@ -104,7 +122,7 @@ export interface ErrorDetails {
 export function defineErrors<Code extends string>(
   table: Readonly<Record<Code, ErrorText>>,
 ): (code: Code, details?: ErrorDetails) => GrpError {
-  return (code, { context, cause, hint } = {}) => {
+  return (code, { context, cause, hint, traits } = {}) => {
     const text = table[code];
     const fill = (template: string): string => {
       const command = template.search(/(?:Run|with): /);
@@ -125,6 +143,7 @@ export function defineErrors<Code extends string>(
       hint: hint ?? (text.hint === undefined ? undefined : fill(text.hint)),
       context,
       cause,
+      traits: traits === undefined ? text.traits : { ...text.traits, ...traits },
     });
   };
 }

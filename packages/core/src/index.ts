@@ -21,7 +21,7 @@ export { Deadlines, sleep } from './deadlines.ts';
 export { drive, type DriveOptions, type Driver, wake, type Machine, type Wake } from './driver.ts';
 export { causeText, defineErrors, exitCodes, GrpError, httpStatuses, invariant, InvariantError } from './errors.ts';
 export { listText, plural, shellWord } from './errors.ts';
-export type { ErrorDetails, ErrorKind, ErrorText, GrpErrorInit } from './errors.ts';
+export type { ErrorDetails, ErrorKind, ErrorText, ErrorTraits, GrpErrorInit } from './errors.ts';
 export { Events, type EventName, type EventNamed, type IterateOptions, type Listenable } from './events.ts';
 export type { Closable, Closing, OpenOptions, WaitOptions } from './edge/handle.ts';
 export { decideFounding, foundingPatienceMs, foundingQuietMs } from './founding.ts';

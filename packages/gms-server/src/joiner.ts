@@ -9,15 +9,9 @@ import {
   type HostPort,
 } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
+import { settlesWithin } from '@grp/core/edge';
 import type { GroupHandle } from '@grp/gms';
-import {
-  addressesOfRole,
-  defaultPort,
-  isOwnHost,
-  isWildcard,
-  settlesWithin,
-  type HostContext,
-} from '@grp/host/internal';
+import { addressesOfRole, defaultPort, isOwnHost, isWildcard, type HostContext } from '@grp/host/internal';
 import { gmsOffset } from './options.ts';
 
 const lookMs = 2_000;

@@ -1,4 +1,5 @@
 import { causeText, type Address, type Cancel, type Clock, type Millis } from '@grp/core';
+import { settlesWithin } from '@grp/core/edge';
 import {
   createGroup,
   createHeartbeatDetector,
@@ -14,7 +15,7 @@ import {
 import { Worker } from '@grp/gms/protocol';
 import { serve, type Registry, type RoleContext, type RoleStop, type Router, type RunningRole } from '@grp/host';
 import { byLabel, EventHub, streamEvents, type NodeEventBody } from '@grp/host/api';
-import { encrypted, inQuery, loadPeers, openPeersFile, settlesWithin, type PeersFile } from '@grp/host/internal';
+import { encrypted, inQuery, loadPeers, openPeersFile, type PeersFile } from '@grp/host/internal';
 import { createLinks, sealTransport } from '@grp/link';
 import { swim } from '@grp/swim-server';
 import { gmsServerConfig } from './config.ts';

@@ -35,7 +35,8 @@ export {
 } from './http/events.ts';
 export type { HttpReply, HttpRequest, Router } from './http/router.ts';
 export { bucketBounds, byLabel, Histogram, Registry, type Sample } from '@grp/core/metrics';
-export { notReadyCodes, portOfRole, warningCodes, type NotReadyCode } from './network/ports.ts';
+export { healthTraits, notReadyCodes, warningCodes, type NotReadyCode } from './health/codes.ts';
+export { portOfRole } from './network/ports.ts';
 export { raftApi, raftStatusText } from './raft/api.ts';
 export type { RetireDocument, StopCheckDocument, StopObstacle } from './raft/departure.ts';
 export type { RaftStatusDocument } from './raft/raft-requests.ts';

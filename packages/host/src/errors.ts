@@ -1,4 +1,5 @@
 import { defineErrors } from '@grp/core';
+import { sharedTraits } from '@grp/core/edge';
 
 /** The errors of a host and its roles. Codes are stable; the kind gives exit code and HTTP status. */
 export const nodeError = defineErrors({
@@ -137,6 +138,7 @@ export const nodeError = defineErrors({
   },
   RAFT_STARTING: {
     kind: 'no-quorum',
+    traits: sharedTraits.RAFT_STARTING,
     message: 'The server of the Raft group $group is not ready, because $reason.',
     hint: 'Try again later.',
   },
@@ -168,6 +170,7 @@ export const nodeError = defineErrors({
   // Like the error of raft, with a hint for the HTTP API.
   RAFT_NOT_LEADER: {
     kind: 'conflict',
+    traits: sharedTraits.RAFT_NOT_LEADER,
     message: '$id is not the leader; the leader is $leader.',
     hint: 'Send the request to the leader. Nothing was changed.',
   },
@@ -183,6 +186,7 @@ export const nodeError = defineErrors({
   },
   NODE_STOPPED: {
     kind: 'conflict',
+    traits: sharedTraits.NODE_STOPPED,
     message: 'The node is stopping or has stopped.',
     hint: 'Start it again, or ask another node.',
   },

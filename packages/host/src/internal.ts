@@ -49,7 +49,6 @@ export { keyFingerprint, parseKey, readKeyFile, readTokenFile } from './options/
 export type { TlsFiles } from './clients/tls-files.ts';
 export { Tokens } from './clients/tokens.ts';
 export type { NodeState } from './health/status.ts';
-export { settlesWithin } from './lifecycle/waiting.ts';
 export { realParts, assembleHost } from './lifecycle/create-host.ts';
 export { resolveOptions } from './options/resolve-options.ts';
 export { sharePort } from './network/shared-port.ts';

@@ -1,10 +1,10 @@
 import type { Socket } from 'node:net';
 import { AjvCompiler, type BuildCompilerFromPool } from '@fastify/ajv-compiler';
 import { defineErrors, formatAddress, GrpError, httpStatuses, type Clock, type HostPort, type Logger } from '@grp/core';
-import { callbackError, type ClientListener, type ClientPort, type Report } from '@grp/core/edge';
+import { callbackError, settlesWithin, type ClientListener, type ClientPort, type Report } from '@grp/core/edge';
 import type { HostConfig } from '@grp/host';
 import { httpError } from '@grp/host/api';
-import { listenError, refuseSlow, refuseUnreadable, settlesWithin } from '@grp/host/internal';
+import { listenError, refuseSlow, refuseUnreadable } from '@grp/host/internal';
 import { fastify, type FastifyError, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 
 declare module 'fastify' {

@@ -89,6 +89,7 @@ const texts = {
   },
   KV_WATCHERS_FULL: {
     kind: 'failure',
+    traits: { isLocal: true, mayBeDone: false },
     message: 'This server has reached its limit of $max watchers.',
     hint: 'Watch a range instead of many keys, or ask another server.',
   },
@@ -99,6 +100,7 @@ const texts = {
   },
   KV_UNAVAILABLE: {
     kind: 'no-quorum',
+    traits: { isTransient: true, mayBeDone: true },
     message: 'The store cannot respond, because $problem.',
     hint: 'Reads and writes need a majority of the servers. An unanswered write may still take effect.',
   },
@@ -143,7 +145,12 @@ const texts = {
     hint: 'Check user and password, and whether a role of this user may read and write these keys.',
   },
   KV_OPTION_INVALID: { kind: 'usage', message: 'The option $option is not valid: $problem.', hint: 'Correct it.' },
-  KV_CLOSED: { kind: 'failure', message: 'The store was closed.', hint: 'Open it again.' },
+  KV_CLOSED: {
+    kind: 'failure',
+    traits: { isLocal: true, mayBeDone: true },
+    message: 'The store was closed.',
+    hint: 'Open it again.',
+  },
 } satisfies Record<string, ErrorText>;
 
 /** The codes of all errors of this package. */

@@ -1,6 +1,6 @@
-import { GrpError, systemRandom, type Clock, type Millis, type Random, sleep, Deadlines, type Cancel } from '@grp/core';
+import { Deadlines, GrpError, systemRandom, type Cancel, type Clock, type Millis, type Random } from '@grp/core';
 import { sharedAbortController, shareSignal } from '@grp/core/compat';
-import { checkOptions, is, required, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, is, mayRetry, required, retryUntil, type OptionChecks } from '@grp/core/edge';
 import { encodeShape } from '@grp/core/wire';
 import type {
   AtRevision,
@@ -219,7 +219,7 @@ export class KvService implements KvBackend {
     // At once, and with the code at which a client switches to another server.
     if (this.#log.differs?.() === true) return Promise.reject(this.#unavailable());
     const begin = () =>
-      this.#patiently(() => this.#log.readBarrier(signal === undefined ? {} : { signal }), signal, timeoutMs);
+      this.#retrying(() => this.#log.readBarrier(signal === undefined ? {} : { signal }), signal, timeoutMs);
     if (signal !== undefined || timeoutMs !== undefined) return begin();
     // Reads that arrive together share one, which begins after the last of them has arrived.
     this.#nextBarrier ??= Promise.resolve().then(() => {
@@ -325,7 +325,7 @@ export class KvService implements KvBackend {
       if (problem !== undefined) throw new GrpError({ code: 'KV_UNAVAILABLE', kind: 'no-quorum', message: problem });
       return this.#log.propose(command, { ...options, timeoutMs: leftMs });
     };
-    return this.#patiently(propose, signal, timeoutMs);
+    return this.#retrying(propose, signal, timeoutMs);
   }
 
   async #mustServe(): Promise<void> {
@@ -337,24 +337,20 @@ export class KvService implements KvBackend {
   }
 
   /** Tries again while there is no leader. A command that was already applied is not applied again. */
-  async #patiently<Value>(
+  #retrying<Value>(
     ask: (leftMs: Millis) => Promise<Value>,
     signal: AbortSignal | undefined,
     timeoutMs = this.#config.timeoutMs,
   ): Promise<Value> {
-    const deadline: Millis = this.#clock.now() + timeoutMs;
-    for (;;) {
+    const timedOut = (cause: GrpError): GrpError =>
+      kvError('KV_UNAVAILABLE', { context: { problem: this.#log.notReady?.() ?? cause.message }, cause });
+    const retry = { clock: this.#clock, timeoutMs, backoffMs: this.#config.retryMs, signal, retriesAfter, timedOut };
+
+    return retryUntil(retry, (waitedMs) => {
       signal?.throwIfAborted();
       if (this.#over.signal.aborted) throw kvError('KV_CLOSED');
-      try {
-        return await ask(Math.max(0, deadline - this.#clock.now()));
-      } catch (cause) {
-        if (!isPassing(cause)) throw cause;
-        if (this.#clock.now() + this.#config.retryMs >= deadline)
-          throw kvError('KV_UNAVAILABLE', { context: { problem: this.#log.notReady?.() ?? cause.message }, cause });
-      }
-      await sleep(this.#clock, this.#config.retryMs, signal);
-    }
+      return ask(Math.max(0, timeoutMs - waitedMs));
+    });
   }
 }
 
@@ -366,10 +362,10 @@ export function eventOf(change: Version, withPrevious = false): Event {
   return { type, kv: keyValueOf(change), prevKv };
 }
 
-function isPassing(cause: unknown): cause is GrpError {
-  if (!(cause instanceof GrpError)) return false;
-  const isOverloaded = typeof cause.context['retryAfterMs'] === 'number';
-  return isOverloaded || ['conflict', 'no-quorum', 'unreachable'].includes(cause.kind);
+/** A log of another author has its own codes, so the contract of `ReplicatedLog` also counts. */
+function retriesAfter(error: GrpError): boolean {
+  const isOverloaded = typeof error.context['retryAfterMs'] === 'number';
+  return isOverloaded || error.kind === 'conflict' || mayRetry(error, { isRepeatable: true });
 }
 
 export interface LeaseKeeperOptions {

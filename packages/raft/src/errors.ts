@@ -1,30 +1,36 @@
 import { causeText, defineErrors, GrpError, type LogFields } from '@grp/core';
+import { sharedTraits } from '@grp/core/edge';
 import { pinnedMax } from './managed/group/facts.ts';
 
 /** Makes an error of this package. */
 export const raftError = defineErrors({
   RAFT_NOT_LEADER: {
     kind: 'conflict',
+    traits: sharedTraits.RAFT_NOT_LEADER,
     message: '$id is not the leader; the leader is $leader.',
     hint: 'Send the request to the leader. Nothing was changed.',
   },
   RAFT_NO_LEADER: {
     kind: 'no-quorum',
+    traits: sharedTraits.RAFT_NO_LEADER,
     message: '$id knows no leader.',
     hint: 'Nothing was changed. Check that a majority of the servers is running, and that address, group and key are right.',
   },
   RAFT_TRANSFERRING: {
     kind: 'conflict',
+    traits: sharedTraits.RAFT_TRANSFERRING,
     message: '$id is handing over the leadership.',
     hint: 'Nothing was changed. Try again at the next leader.',
   },
   RAFT_OVERLOADED: {
     kind: 'failure',
+    traits: sharedTraits.RAFT_OVERLOADED,
     message: 'Too many commands or reads are waiting on $id.',
     hint: 'Nothing was changed. Try again later, with fewer requests at a time.',
   },
   RAFT_LOW_ON_SPACE: {
     kind: 'failure',
+    traits: sharedTraits.RAFT_LOW_ON_SPACE,
     message: 'The disk of $id is nearly full.',
     hint: 'Nothing was changed. Free some disk space.',
   },
@@ -35,11 +41,13 @@ export const raftError = defineErrors({
   },
   RAFT_OUTCOME_UNKNOWN: {
     kind: 'unreachable',
+    traits: sharedTraits.RAFT_OUTCOME_UNKNOWN,
     message: 'It is not known whether the proposal was carried out.',
     hint: 'Check the state first: a new call may carry it out twice, unless it has the same session and sequence number.',
   },
   RAFT_OVERWRITTEN: {
     kind: 'conflict',
+    traits: sharedTraits.RAFT_OVERWRITTEN,
     message: 'Another leader took over before a majority had the command, so it was not carried out.',
     hint: 'Propose it again.',
   },
@@ -100,6 +108,7 @@ export const raftError = defineErrors({
   },
   RAFT_REPLICAS_DIFFER: {
     kind: 'failure',
+    traits: sharedTraits.RAFT_REPLICAS_DIFFER,
     message: 'The replicas of the Raft group $group differ: $problem.',
     hint: 'Find out which replica is right, and correct the state machine. Then refill the other servers, or run: grp raft verify --clear-alarm',
   },
@@ -170,6 +179,7 @@ export const raftError = defineErrors({
   },
   RAFT_STOPPED: {
     kind: 'failure',
+    traits: sharedTraits.RAFT_STOPPED,
     message: '$id has stopped: $reason.',
     hint: 'Start the server again; its log says why it stopped.',
   },
@@ -185,6 +195,7 @@ export const raftError = defineErrors({
   },
   RAFT_STARTING: {
     kind: 'no-quorum',
+    traits: sharedTraits.RAFT_STARTING,
     message: 'The server of the Raft group $group is not ready, because $reason.',
     hint: 'Try again later.',
   },

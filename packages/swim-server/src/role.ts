@@ -1,18 +1,10 @@
 import { causeText, defined, type GrpError } from '@grp/core';
 import { serve, type Registry, type RoleContext, type RoleStop, type RunningRole, type Unready } from '@grp/host';
 import { byLabel, nodeError, type Sample } from '@grp/host/api';
-import {
-  advertisedPort,
-  defaultPort,
-  livingMembers,
-  loadPeers,
-  openPeersFile,
-  settlesWithin,
-  type Peer,
-} from '@grp/host/internal';
+import { advertisedPort, defaultPort, livingMembers, loadPeers, openPeersFile, type Peer } from '@grp/host/internal';
 import { createSwim, type Swim, type SwimEvent } from '@grp/swim';
 import { Joiner } from '@grp/swim/internal';
-import { callNow } from '@grp/core/edge';
+import { callNow, settlesWithin } from '@grp/core/edge';
 import type { SwimRoleOptions } from './options.ts';
 import { portsTag } from './ports-tag.ts';
 import { noteMemberEvent, tapDatagrams } from './record.ts';

@@ -1,4 +1,5 @@
 import { GrpError, isGranted, type Cancel } from '@grp/core';
+import { mayRetry } from '@grp/core/edge';
 import { encodeShape } from '@grp/core/wire';
 import type { ChatMachine } from '../chat-machine.ts';
 import { chatError } from '../errors.ts';
@@ -8,7 +9,6 @@ import { ConverseResponse, type ConverseRequest } from '../messages.ts';
 import { grantsIn, type Account, type Room } from '../model.ts';
 import type { ReplicatedLog } from '../ports.ts';
 import type { Caller, ChatOperations } from './operations.ts';
-import { mayRetry } from './status.ts';
 
 export interface ConversationOptions {
   readonly operations: ChatOperations;
@@ -193,7 +193,7 @@ export class Conversation {
   /** Responds to a request with an error. The stream continues. */
   #refuse(requestId: Uint8Array, cause: unknown): void {
     if (!(cause instanceof GrpError)) return this.#options.fail(cause);
-    const retry = mayRetry(cause);
+    const retry = mayRetry(cause, { isRepeatable: true, canFailOver: true });
     return this.#write({ case: 'failure', value: { requestId, code: cause.code, message: cause.message, retry } });
   }
 

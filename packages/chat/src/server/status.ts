@@ -1,4 +1,5 @@
 import { GrpError, type ErrorKind } from '@grp/core';
+import { mayRetry } from '@grp/core/edge';
 import { status, type GrpcStatus } from '@grp/grpc';
 
 /** Trailers with more information than the status. */
@@ -29,22 +30,12 @@ const statusOfCode: Readonly<Record<string, number>> = {
   CHAT_TOO_MANY_GUESSES: status.RESOURCE_EXHAUSTED,
   CHAT_TOO_MANY_ACCOUNTS: status.RESOURCE_EXHAUSTED,
   CHAT_FULL: status.RESOURCE_EXHAUSTED,
-  RAFT_NOT_LEADER: status.UNAVAILABLE,
-  // Nothing was done. Another server can carry out the request, or this one a little later.
-  RAFT_TRANSFERRING: status.UNAVAILABLE,
-  RAFT_OVERWRITTEN: status.UNAVAILABLE,
-  RAFT_LOW_ON_SPACE: status.UNAVAILABLE,
-  RAFT_STOPPED: status.UNAVAILABLE,
   RAFT_OVERLOADED: status.RESOURCE_EXHAUSTED,
 };
 
-function statusOf({ code, kind }: GrpError): number {
-  return statusOfCode[code] ?? statusOfKind[kind];
-}
-
-/** Whether the same request may succeed later, or at another server. */
-export function mayRetry(error: GrpError): boolean {
-  return error.kind === 'unreachable' || statusOf(error) === status.UNAVAILABLE;
+function statusOf(error: GrpError): number {
+  const usual = mayRetry(error, { canFailOver: true }) ? status.UNAVAILABLE : statusOfKind[error.kind];
+  return statusOfCode[error.code] ?? usual;
 }
 
 /**

@@ -1,6 +1,7 @@
 // Finds out what listens at an address, and why a connection has failed. The clients of all protocols use this.
 import { connect } from 'node:net';
 import { GrpError, parseAddress, sanitizeText, systemErrorCode, type HostPort } from '@grp/core';
+import { healthTraits } from '@grp/host/api';
 import type { NodeStatus } from '@grp/node';
 import { cliError } from '../frame/errors.ts';
 import { refusalOf, speaksTls, tlsNeeded, tlsTrouble, type TlsMaterial, type TlsTrouble } from './tls.ts';
@@ -111,9 +112,6 @@ export function withTokenFile(cause: GrpError, file: string | undefined): GrpErr
   return reworded(cause, { message: `The node refuses the token in ${file}.`, hint });
 }
 
-/** The reasons for which a role waits for other nodes. */
-const withoutQuorum: readonly string[] = ['no-leader', 'unfounded', 'group'];
-
 /**
  * A node without a quorum holds requests back, and so seems slow. Undefined: its status shows no such reason.
  * @param role undefined: any
@@ -123,7 +121,7 @@ export function quorumFailure(
   notReady: NodeStatus['notReady'],
   role: string | undefined,
 ): GrpError | undefined {
-  const found = notReady.find((one) => withoutQuorum.includes(one.code) && (role ?? one.role) === one.role);
+  const found = notReady.find((one) => healthTraits(one.code).lacksQuorum && (role ?? one.role) === one.role);
   if (found === undefined) return undefined;
   const context = { url, role: sanitizeText(found.role), reason: sanitizeText(found.reason, { lengthMax: 1_000 }) };
   return cliError('CLI_NODE_NO_QUORUM', { context });

@@ -8,6 +8,7 @@ import {
   type Clock,
   type Setback,
 } from '@grp/core';
+import { mayRetry } from '@grp/core/edge';
 import { cliError } from '../frame/errors.ts';
 import type { NodeClient } from './http-client.ts';
 
@@ -35,15 +36,6 @@ interface Server {
 /** After a start, a node may read from its disk for a while before it responds over HTTP. */
 const hedgeMs = 1_000;
 const statusMs = 1_000;
-/** Errors after which nothing was done. Another node, or the same one later, may succeed. */
-const notDone = [
-  'RAFT_NOT_LEADER',
-  'RAFT_NO_LEADER',
-  'RAFT_TRANSFERRING',
-  'RAFT_OVERWRITTEN',
-  'RAFT_STARTING',
-  'RAFT_STOPPED',
-];
 
 /**
  * Sends requests to the nodes of a group until one succeeds, like all clients of grp with failover. The address of one
@@ -118,8 +110,12 @@ export class GroupClient {
       return { type: 'setback', outcome: cause.context['isConnected'] === false ? 'unreached' : 'unknown', problem };
     }
     if (code === 'CLI_NODE_TIMEOUT') return { type: 'setback', outcome: 'unknown', problem };
-    if (!notDone.includes(code)) throw cause;
-    const server = await this.#learn(client, group);
+    // A node that does not know the outcome has already waited, so not even a repeatable request is sent again.
+    if (!mayRetry(cause, { canFailOver: true })) throw cause;
+
+    const servers = await this.#learn(client, group);
+    if (servers.length === 1 && !mayRetry(cause)) throw cause;
+    const server = servers.find((one) => one.leader);
     const leader = server?.http ?? undefined;
     // A node that has just started may not have the leader's address yet. A node of an older version never has it.
     const isHopeless = leader === undefined && server?.answeredAt !== null && this.#clients.size === 1;
@@ -127,12 +123,12 @@ export class GroupClient {
     return { type: 'setback', outcome: 'refused', problem, leader, noQuorum: code === 'RAFT_NO_LEADER' };
   }
 
-  /** Asks a node for the servers of its group; resolves with the leader. */
-  async #learn(client: NodeClient, group: string | undefined): Promise<Server | undefined> {
+  /** Asks a node for the servers of its group. */
+  async #learn(client: NodeClient, group: string | undefined): Promise<readonly Server[]> {
     const path = `/v1/raft/status${group === undefined ? '' : `?group=${encodeURIComponent(group)}`}`;
     const status = await client.get<StatusDocument>(path, AbortSignal.timeout(statusMs)).catch(() => undefined);
     const servers = status?.servers ?? [];
     this.#servers.learn(servers.flatMap(({ http }) => http ?? []));
-    return servers.find(({ leader }) => leader);
+    return servers;
   }
 }

@@ -124,6 +124,25 @@ export async function within<Result>(
 }
 
 /**
+ * `within` for a caller that continues in any case. True: `work` succeeded within `ms`, and before `signal` aborted.
+ * Throws its error, unless that comes too late.
+ */
+export async function settlesWithin(
+  clock: Clock,
+  work: Promise<unknown>,
+  { ms = Infinity, signal }: { readonly ms?: number; readonly signal?: AbortSignal | undefined },
+): Promise<boolean> {
+  let isSettled = false;
+  const note = (): void => void (isSettled = true);
+  const settled = work.then(note, note);
+  const limits = { clock, timedOut: () => new Error('timeout') };
+  await within({ timeoutMs: ms, signal }, limits, () => settled).catch(() => {});
+
+  if (isSettled) await work;
+  return isSettled;
+}
+
+/**
  * A generator runs `return` and `throw` only after a `next` that waits, which on a quiet source is never. So a stream of
  * `Readable.from` could not end it. With this, they call `stop` first, which must end that wait.
  */

@@ -20,13 +20,14 @@ export {
   warnOnce,
   type Report,
 } from './guard.ts';
-export { Ending, openChecks, opening, stoppable, waitChecks, within } from './handle.ts';
+export { Ending, openChecks, opening, settlesWithin, stoppable, waitChecks, within } from './handle.ts';
 export { bypassesProxy, httpModule } from './http.ts';
 export { evaluateConditions, ifRangeHolds, parseByteRange, parseHttpDate, wholeSeconds } from './http-conditions.ts';
 export type { ByteRange, ConditionalRequest, Validators } from './http-conditions.ts';
 export { isLoopback } from '../address.ts';
 export { keyBytes, keyCheck } from './keys.ts';
 export { PendingMap } from './pending-map.ts';
+export { mayRetry, retryUntil, sharedTraits, type RetryAbilities, type RetryOptions } from './retry.ts';
 export type { Allowance, BudgetStatus, MemorySize, Shortfall, SizedState } from './sized-state.ts';
 export { Stalls, warnThrough, type Stall } from './stalls.ts';
 export { checkJson, jsonText } from '../values.ts';

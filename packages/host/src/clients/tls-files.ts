@@ -6,7 +6,7 @@ import { connect, createServer, type SecureContextOptions } from 'node:tls';
 import { causeText, type GrpError } from '@grp/core';
 import { readSecret, unreadable } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
-import type { Impaired } from '../network/ports.ts';
+import type { Impaired } from '../health/codes.ts';
 import { certificatesIn, chainFor, privateKeyIn, splitPem } from './pem.ts';
 
 /** The options that name TLS files. */

@@ -15,8 +15,8 @@ import {
 import { checkOptions, checkValue, is, secret } from '@grp/core/edge';
 import type { HostConfig } from '../config.ts';
 import { nodeError } from '../errors.ts';
+import type { Impaired } from '../health/codes.ts';
 import { readWhole } from '../http/client.ts';
-import type { Impaired } from '../network/ports.ts';
 
 /**
  * Replaces the content of a file. A reader sees the old or the new text, never a part of it, even after a power

@@ -2,7 +2,7 @@
 import type { Logger, Millis } from '@grp/core';
 import type { BudgetStatus } from '@grp/core/edge';
 import { bytesText } from '../api/text.ts';
-import type { Impaired } from '../network/ports.ts';
+import type { Impaired } from './codes.ts';
 
 /** Something that can fill up. The host shows it as metrics, and warns from 80 % on. */
 export interface Capacity {

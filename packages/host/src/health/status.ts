@@ -6,7 +6,7 @@ import { certificateWarning, type TlsFiles } from '../clients/tls-files.ts';
 import type { DataDisk, DiskStatus } from '../data/data-dir.ts';
 import type { NodeEventBody } from '../http/events.ts';
 import type { Advertised, NodeFaults } from '../network/networks.ts';
-import type { Impaired, Unready } from '../network/ports.ts';
+import type { Impaired, Unready } from './codes.ts';
 import { residentBytes } from './process-limits.ts';
 import { isRoleReady, type RunningRole } from '../roles/running-role.ts';
 

@@ -1,9 +1,9 @@
 import { causeText, GrpError, type Cancel, type Clock, type Logger } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
+import { settlesWithin } from '@grp/core/edge';
 import { nodeError } from '../errors.ts';
 import type { StopOptions } from '../host.ts';
 import type { NodeState } from '../health/status.ts';
-import { settlesWithin } from './waiting.ts';
 
 /** The functions that start and stop all roles of a node. */
 export interface Lifetime {

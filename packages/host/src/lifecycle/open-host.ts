@@ -1,5 +1,5 @@
 import { defined, invariant, type Events, type NodeId } from '@grp/core';
-import { checkValue, is, reporterOf, within, type Report } from '@grp/core/edge';
+import { checkValue, is, reporterOf, settlesWithin, within, type Report } from '@grp/core/edge';
 import manifest from '../../package.json' with { type: 'json' };
 import { unprotectedPorts } from '../network/addresses.ts';
 import type { RoleCapacity } from '../health/capacity.ts';
@@ -32,7 +32,6 @@ import { isRoleReady, type Endpoints, type RunningRole } from '../roles/running-
 import { keyFingerprint } from '../options/secrets.ts';
 import { PortWatch, SeedWatch } from '../network/silent-seeds.ts';
 import { Readiness, serviceCommand, type HostStatus } from '../health/status.ts';
-import { settlesWithin } from './waiting.ts';
 
 /** Everything that was opened so far. It is closed in reverse order. */
 export type Opened = { readonly what: string; readonly run: () => Promise<void> }[];

@@ -3,8 +3,8 @@ import { causeText, defined, isRecord, parseRecord, type Cancel, type Millis } f
 import { makeFolder } from '@grp/storage/node';
 import { readOwnText, writeAtomically } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
+import type { Impaired, Unready } from '../health/codes.ts';
 import { differing, LimitedState, limitsLevel, type LimitedParts, type Limits } from './limited-state.ts';
-import type { Impaired, Unready } from '../network/ports.ts';
 import { differenceWarning } from './group-reports.ts';
 import type { HostedGroup } from './hosted-group.ts';
 import { checksum, logFolder, readIdentity } from './identity.ts';

@@ -5,7 +5,7 @@ import { currentNodeOf, stopVerdict, type StopObstacle, type StopVerdict } from 
 import { asDocument } from '../api/documents.ts';
 import type { DiskContents } from '../data/disk-contents.ts';
 import { nodeError } from '../errors.ts';
-import type { Impaired } from '../network/ports.ts';
+import type { Impaired } from '../health/codes.ts';
 import type { Forgetting } from '../roles/running-role.ts';
 import { forgetEverywhere, forgetHere, isRunning, type ForgettingParts } from './forgetting.ts';
 import { isRetired, Retirement } from './retirement.ts';

@@ -9,7 +9,7 @@ import {
   type PeerFacts,
   type ReplicaConsistency,
 } from '@grp/raft/protocol';
-import type { Impaired, Unready } from '../network/ports.ts';
+import type { Impaired, Unready } from '../health/codes.ts';
 import { recoverCommand, setAsideCommand } from './identity.ts';
 
 /** One server of a group. */

@@ -1,7 +1,7 @@
 import { defined, type Address, type Millis } from '@grp/core';
 import type { NodeName } from '@grp/core/judgement';
 import { withResolvers } from '@grp/core/compat';
-import type { MemorySize, SizedState } from '@grp/core/edge';
+import { settlesWithin, type MemorySize, type SizedState } from '@grp/core/edge';
 import type { Histogram } from '@grp/core/metrics';
 import type { MembershipStep, Raft, RaftEvent, RaftNetwork, StateMachine } from '@grp/raft';
 import { ManagedServer, ServerFolder } from '@grp/raft/internal';
@@ -21,9 +21,9 @@ import { makeFolder } from '@grp/storage/node';
 import { clockDoubt } from '../health/clock-vote.ts';
 import type { DataDir } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
+import type { Impaired, Unready } from '../health/codes.ts';
 import type { RaftContext } from '../options/options.ts';
-import { advertisedPort, type Impaired, type RoleStop, type Unready } from '../network/ports.ts';
-import { settlesWithin } from '../lifecycle/waiting.ts';
+import { advertisedPort, type RoleStop } from '../network/ports.ts';
 import type { Contacts } from './contacts.ts';
 import { firstIdentity, openFounder, type Beginning, type GroupFounder } from './founder.ts';
 import {

@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import { invariant, type Address } from '@grp/core';
-import type { MemorySize } from '@grp/core/edge';
+import { settlesWithin, type MemorySize } from '@grp/core/edge';
 import type { Registry } from '@grp/core/metrics';
 import { RaftNetwork, type Message, type StateMachine } from '@grp/raft';
 import { addRaftMetrics, encodeAnswer, groupOfWire } from '@grp/raft/internal';
@@ -16,7 +16,6 @@ import { defaultPort } from '../roles/membership.ts';
 import type { RaftContext } from '../options/options.ts';
 import { raftPort, type RoleStop } from '../network/ports.ts';
 import { tapStateMachine, type RecordedMessage, type Recorder } from '../data/record.ts';
-import { settlesWithin } from '../lifecycle/waiting.ts';
 import { raftApi } from './api.ts';
 import { recoveryError } from './backup.ts';
 import { followContacts, type Contacts } from './contacts.ts';

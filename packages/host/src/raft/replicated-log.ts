@@ -1,6 +1,8 @@
-import { GrpError, sleep, type Clock } from '@grp/core';
+import { GrpError, type Clock } from '@grp/core';
+import { retryUntil } from '@grp/core/edge';
 import type { GroupLevel } from '@grp/raft/protocol';
-import type { Impaired, RoleStop, Unready } from '../network/ports.ts';
+import type { Impaired, Unready } from '../health/codes.ts';
+import type { RoleStop } from '../network/ports.ts';
 import { differenceWarning } from './group-reports.ts';
 import type { HostedGroup } from './hosted-group.ts';
 
@@ -35,11 +37,11 @@ export function replicatedLog<Leader extends string>(
   const { clock, leader, reads = 'lease', levels } = options;
   return {
     propose: (command: Uint8Array, { signal, timeoutMs = answerMsMax }: Asking): Promise<Uint8Array> =>
-      patiently(clock, signal, () =>
+      acrossHandover(clock, signal, () =>
         group.raft.propose(command, { timeoutMs: Math.max(0, Math.min(timeoutMs, answerMsMax)) }),
       ),
     readBarrier: ({ signal }: Asking): Promise<void> =>
-      patiently(clock, signal, () => group.server.read(() => undefined)),
+      acrossHandover(clock, signal, () => group.server.read(() => undefined)),
     /** Whether this server's replica contains everything that is committed now: true on a leader with a lease. */
     isCurrent: (): boolean => reads === 'lease' && group.isLeased,
     leader,
@@ -55,22 +57,17 @@ export function replicatedLog<Leader extends string>(
   };
 }
 
-/** Requests that succeed at once, which are most, need only one promise. */
-function patiently<Value>(clock: Clock, signal: AbortSignal | undefined, ask: () => Promise<Value>): Promise<Value> {
-  const deadline = clock.now() + handoverWaitMs;
-  const again = async (cause: unknown): Promise<Value> => {
-    if (!(cause instanceof GrpError)) throw cause;
-    if (cause.code === 'RAFT_OVERLOADED') throw overloaded(cause);
-    const isWorthIt = cause.code === 'RAFT_TRANSFERRING' && clock.now() < deadline && signal?.aborted !== true;
-    if (!isWorthIt) throw cause;
-    await sleep(clock, handoverPollMs, signal);
-    return ask().catch(again);
+/** Waits for the end of a handover. After other errors, the service or its client chooses the next server. */
+function acrossHandover<Value>(
+  clock: Clock,
+  signal: AbortSignal | undefined,
+  ask: () => Promise<Value>,
+): Promise<Value> {
+  const retriesAfter = (error: GrpError): boolean => {
+    if (error.code === 'RAFT_OVERLOADED') throw overloaded(error);
+    return error.code === 'RAFT_TRANSFERRING' && signal?.aborted !== true;
   };
-  try {
-    return ask().catch(again);
-  } catch (cause) {
-    return Promise.reject(cause); // not started
-  }
+  return retryUntil({ clock, timeoutMs: handoverWaitMs, backoffMs: handoverPollMs, retriesAfter }, ask);
 }
 
 /** The error of a log that has too many commands, for services, which try again soon. */

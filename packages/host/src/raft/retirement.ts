@@ -3,7 +3,7 @@ import { plural, type Cancel, type Clock } from '@grp/core';
 import { callbackError, type Report } from '@grp/core/edge';
 import { judgeGroup } from '@grp/core/judgement';
 import { allVoters } from '@grp/raft/protocol';
-import type { Impaired } from '../network/ports.ts';
+import type { Impaired } from '../health/codes.ts';
 import type { HostedGroup } from './hosted-group.ts';
 import type { Witnesses } from './stop-check.ts';
 

@@ -3,7 +3,7 @@ import { types } from 'node:util';
 import { causeText, GrpError, isRecord } from '@grp/core';
 import { callbackError, callNow, guarded, isThenable, type Report } from '@grp/core/edge';
 import { nodeError } from '../errors.ts';
-import type { Unready } from '../network/ports.ts';
+import type { Unready } from '../health/codes.ts';
 import type { RunningRole } from './running-role.ts';
 
 /** Runs a function of a role. Errors of grp and of the system already say what is wrong; others get the role's name. */

@@ -3,9 +3,10 @@ import type { GroupReports } from '@grp/core/judgement';
 import type { Capacity } from '../health/capacity.ts';
 import type { TlsFiles } from '../clients/tls-files.ts';
 import type { DiskContents } from '../data/disk-contents.ts';
+import type { Impaired, Unready } from '../health/codes.ts';
 import type { HttpRequest, Router } from '../http/router.ts';
 import type { Registry } from '@grp/core/metrics';
-import type { Impaired, RoleStop, Unready } from '../network/ports.ts';
+import type { RoleStop } from '../network/ports.ts';
 
 /** A live member, as stored for the next start. */
 export interface Peer {

@@ -13,6 +13,7 @@ import {
   type Setback,
 } from '@grp/core';
 import { anySignal, sharedAbortController } from '@grp/core/compat';
+import { mayRetry } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
 import type {
   Carried,
@@ -96,9 +97,6 @@ function isShared(request: CommandRequest): boolean {
 const sharedKinds: readonly string[] = ['put', 'deleteRange', 'leaseKeepAlive'];
 
 const unreached = 'Check the addresses of the servers, and that they run. An unanswered write may still take effect.';
-
-/** What a server of `kind` says when another one may do better. */
-const passingCodes = /^(?:KV_UNAVAILABLE|KV_CLOSED|KV_WATCHERS_FULL|NODE_STOPPED|NODE_ROLE_ABSENT|RAFT_\w+)$/;
 
 /** Speaks to the servers of a store as if they were one. */
 export class KvHttpClient implements KvBackend {
@@ -395,8 +393,11 @@ export class KvHttpClient implements KvBackend {
 function setbackOf(server: string, cause: unknown): Setback {
   if (!(cause instanceof GrpError))
     return { type: 'setback', outcome: 'unknown', problem: `${server} cannot be reached (${causeText(cause)})` };
-  if (!passingCodes.test(cause.code)) throw cause;
   const isLasting = cause.code === 'NODE_ROLE_ABSENT';
+  // The store has its own codes for wrong requests, so each error of the log concerns only that server.
+  const isLocal = isLasting || cause.code.startsWith('RAFT_');
+  if (!isLocal && !mayRetry(cause, { isRepeatable: true, canFailOver: true })) throw cause;
+
   const noQuorum = cause.code === 'KV_UNAVAILABLE';
   const problem = `${cause.message.replace(/\.$/, '')} (${server})`;
   return { type: 'setback', outcome: 'refused', problem, noQuorum, isLasting };

@@ -2,7 +2,7 @@
 import type { SecureContextOptions } from 'node:tls';
 import { GrpError, httpStatuses, problemOf, type ErrorKind } from '@grp/core';
 import { checkOptions, checkValue, httpModule, is, secret, TokenFile, type OptionChecks } from '@grp/core/edge';
-import { kvError } from '../errors.ts';
+import { isKvErrorCode, kvError } from '../errors.ts';
 
 /** How long one request may take, and what ends it. */
 export interface TransportOptions {
@@ -104,7 +104,7 @@ function refusalOf(status: number, body: unknown): GrpError {
   const kinds = Object.keys(httpStatuses) as ErrorKind[];
   const kind = kinds.find((one) => httpStatuses[one] === status) ?? (status === 401 ? 'denied' : 'failure');
   const { code = 'KV_UNAVAILABLE', message = `The server responded with status ${status}.`, hint } = error ?? {};
-  return new GrpError({ code, kind, message, hint });
+  return new GrpError({ code, kind, message, hint, traits: isKvErrorCode(code) ? kvError(code).traits : undefined });
 }
 
 export async function jsonFrom(lines: AsyncIterable<string>): Promise<object> {

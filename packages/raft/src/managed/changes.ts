@@ -1,5 +1,6 @@
 // An operator's change of the servers or of the leader. Any server passes it on to the leader.
 import { defined, GrpError, sleep, type Clock, type Millis } from '@grp/core';
+import { mayRetry, retryUntil } from '@grp/core/edge';
 import { raftError } from '../errors.ts';
 import { wasConnected } from '../network/peer-requests.ts';
 import type { MembershipStep } from '../protocol/effects.ts';
@@ -37,10 +38,10 @@ export interface Handover {
 const leaderKnownMs: Millis = 2_000;
 const leaderPollMs: Millis = 10;
 const changeTimeoutMs: Millis = 5_000;
-const retryMs: Millis = 50;
+const backoffMs: Millis = 50;
 const questionTimeoutMs: Millis = 2_000;
 /** A transfer has no time limit from its caller, so it waits only for one election. */
-const transferPatienceMs: Millis = 1_000;
+const transferRetryMs: Millis = 1_000;
 const transferTimeoutMs: Millis = 4_000;
 
 /**
@@ -53,10 +54,13 @@ export function changeServers(
   { isPatient = false, signal }: { readonly isPatient?: boolean; readonly signal?: AbortSignal | undefined } = {},
 ): Promise<{ readonly warning?: string }> {
   const { timeoutMs = changeTimeoutMs } = change;
-  const mayRepeat = (cause: unknown): boolean =>
-    signal?.aborted !== true && (isLeaderMoving(cause) || (isPatient && isTooEarly(cause)));
-  const patienceMs = isPatient ? timeoutMs : Math.min(leaderKnownMs, timeoutMs);
-  return repeated(server.clock, { patienceMs, mayRepeat }, () => changeOnce(server, change));
+  const retry = {
+    clock: server.clock,
+    timeoutMs: isPatient ? timeoutMs : Math.min(leaderKnownMs, timeoutMs),
+    backoffMs,
+    retriesAfter: (error: GrpError) => signal?.aborted !== true && (isTooEarly(error) ? isPatient : mayRetry(error)),
+  };
+  return retryUntil(retry, async () => statusIn(await changeOnce(server, change)));
 }
 
 /** Hands over the leadership. @param to undefined: to the best of the other servers */
@@ -66,44 +70,14 @@ export async function transferLeadership(server: ChangingServer, to: string | un
     if (leader === undefined) return transferHere(server, to);
     return askLeader(server, leader, { ask: 'transfer', group: leader.wireName, to }, transferTimeoutMs);
   };
-  const patience = { patienceMs: transferPatienceMs, mayRepeat: isLeaderMoving };
-  return (await repeated(server.clock, patience, once)) as Handover;
+  const retriesAfter = (error: GrpError): boolean => !isTooEarly(error) && mayRetry(error);
+  const retry = { clock: server.clock, timeoutMs: transferRetryMs, backoffMs, retriesAfter };
+  return retryUntil(retry, async () => statusIn(await once()) as Handover);
 }
 
-/** Repeats a request for the leader, and returns the leader's document. */
-async function repeated(
-  clock: Clock,
-  { patienceMs, mayRepeat }: { readonly patienceMs: Millis; readonly mayRepeat: (cause: unknown) => boolean },
-  ask: () => Promise<ChangeAnswer>,
-): Promise<object> {
-  const deadline = clock.now() + patienceMs;
-  for (;;) {
-    try {
-      return statusIn(await ask());
-    } catch (cause) {
-      if (!mayRepeat(cause) || clock.now() + retryMs > deadline) throw cause;
-      await sleep(clock, retryMs);
-    }
-  }
-}
-
-const movingCodes: ReadonlySet<string> = new Set([
-  'RAFT_NO_LEADER',
-  'RAFT_TRANSFERRING',
-  'RAFT_NOT_LEADER',
-  'RAFT_OVERWRITTEN',
-]);
-
-/** Whether nothing was done, and there may soon be a new leader. */
-function isLeaderMoving(cause: unknown): boolean {
-  return cause instanceof GrpError && movingCodes.has(cause.code) && !wasConnected(cause.cause);
-}
-
-/** Whether nothing was done, and the same change may soon succeed. */
-function isTooEarly(cause: unknown): boolean {
-  if (!(cause instanceof GrpError)) return false;
-  const { reason } = cause.context;
-  return cause.code === 'RAFT_STARTING' || reason === 'not-caught-up' || reason === 'change-pending';
+/** Whether nothing was done, and the same change may succeed later. That can take much longer than an election. */
+function isTooEarly({ code, context: { reason } }: GrpError): boolean {
+  return code === 'RAFT_STARTING' || reason === 'not-caught-up' || reason === 'change-pending';
 }
 
 interface Leader {
@@ -136,7 +110,8 @@ async function askLeader(
     return await server.ask(address, question, timeoutMs);
   } catch (cause) {
     // The leader's release does not accept this from other servers, so the caller must ask it directly.
-    if (wasConnected(cause)) throw raftError('RAFT_NOT_LEADER', { context: { id, leader }, cause });
+    if (wasConnected(cause))
+      throw raftError('RAFT_NOT_LEADER', { context: { id, leader }, cause, traits: { isTransient: false } });
     // The leader has crashed, and this server has not noticed it yet.
     if (cause instanceof GrpError && cause.context['isConnected'] === false)
       throw raftError('RAFT_NO_LEADER', { context: { id }, cause });

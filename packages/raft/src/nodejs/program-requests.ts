@@ -1,6 +1,6 @@
 // `propose` and `read` of a server of `openRaft`, and its `raft`.
-import { causeText, GrpError, jsonCodec, sleep, type Clock, type Events, type Logger, type Millis } from '@grp/core';
-import { checkOptions } from '@grp/core/edge';
+import { causeText, GrpError, jsonCodec, type Clock, type Events, type Logger, type Millis } from '@grp/core';
+import { checkOptions, mayRetry, retryUntil } from '@grp/core/edge';
 import {
   answerTimeoutMs,
   checkLength,
@@ -32,18 +32,7 @@ export interface RequestParts<Command, Answer, Query, Result> {
 
 /** A server that is behind tries a read for this long, and then forwards it. */
 const behindMs: Millis = 1_000;
-const retryMs: Millis = 20;
-/** The errors of a read that may succeed at the next attempt. */
-const passingCodes: ReadonlySet<string> = new Set([
-  'RAFT_STARTING',
-  'RAFT_NO_LEADER',
-  'RAFT_NOT_LEADER',
-  'RAFT_TRANSFERRING',
-  'RAFT_OVERLOADED',
-  'RAFT_OUTCOME_UNKNOWN',
-  'RAFT_REPLICAS_DIFFER',
-  'RAFT_STOPPED',
-]);
+const backoffMs: Millis = 20;
 
 /** Whether no read of this server's state can succeed soon. */
 function lacksState(server: ManagedServer, waitedMs: Millis): boolean {
@@ -89,22 +78,26 @@ export function requestsOf<Command, Answer, Query, Result>(
   async function readLatest(query: Query, { signal, timeoutMs: waitMs = timeoutMs }: WaitOptions): Promise<Result> {
     const bytes = bytesOf(query, codec);
     checkLength(bytes, messageBytesMax);
-    const startedAt = clock.now();
-    for (let waitedMs = 0; ; waitedMs = clock.now() - startedAt) {
+
+    let isForwarded = false; // the client has then made its own attempts
+    const retriesAfter = (error: GrpError): boolean => {
+      if (isForwarded || !mayRetry(error, { isRepeatable: true, canFailOver: true })) return false;
+      if (refusal()?.code === 'RAFT_STOPPED') throw readUnanswered();
+      requireOpen();
+      return true;
+    };
+    const timedOut = (cause: GrpError): GrpError => raftError('RAFT_NO_LEADER', { context: { id }, cause });
+    // One more backoff, so that a read never gives up before its timeout.
+    const retry = { clock, timeoutMs: waitMs + backoffMs, backoffMs, signal, retriesAfter, timedOut };
+
+    return retryUntil(retry, async (waitedMs) => {
       const leftMs = Math.max(0, waitMs - waitedMs);
       const wait = (ms: Millis): WaitOptions => ({ timeoutMs: ms, ...(signal && { signal }) });
-      if (lacksState(server, waitedMs)) return client.read(codec.decode(bytes) as Query, wait(leftMs));
-      try {
-        const answer = await server.read(() => answerTo(bytes, options, parts), wait(Math.min(leftMs, behindMs)));
-        return valueOf(answer, codec, 'query') as Result;
-      } catch (cause) {
-        if (!(cause instanceof GrpError) || !passingCodes.has(cause.code)) throw cause;
-        if (refusal()?.code === 'RAFT_STOPPED') throw readUnanswered();
-        requireOpen();
-        if (clock.now() >= startedAt + waitMs) throw raftError('RAFT_NO_LEADER', { context: { id }, cause });
-      }
-      await sleep(clock, retryMs, signal);
-    }
+      isForwarded = lacksState(server, waitedMs);
+      if (isForwarded) return client.read(codec.decode(bytes) as Query, wait(leftMs));
+      const answer = await server.read(() => answerTo(bytes, options, parts), wait(Math.min(leftMs, behindMs)));
+      return valueOf(answer, codec, 'query') as Result;
+    });
   }
 
   function readStale(query: Query, how: ClientReadOptions): Result | Promise<Result> {

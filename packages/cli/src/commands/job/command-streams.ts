@@ -9,6 +9,8 @@ import type { Readable, Writable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { StringDecoder } from 'node:string_decoder';
 import { promisify } from 'node:util';
+import { systemClock } from '@grp/core';
+import { settlesWithin } from '@grp/core/edge';
 
 /** Where a command writes. */
 export interface CommandOutput {
@@ -151,7 +153,8 @@ function pipedOutput(pipe: Pipe | undefined, read: (source: Readable) => PipeRea
       const { source, reader } = reading;
       reader.hurry?.();
       const isOpen = !(await readToEnd(source));
-      await untilAborted(reader.finish(isOpen), signal);
+      const [clock, finished] = [systemClock(), reader.finish(isOpen)];
+      if (!(await settlesWithin(clock, finished, { signal }))) await settlesWithin(clock, finished, { ms: lingerMs });
       return textOf(tail);
     },
   };
@@ -212,15 +215,6 @@ function readToEnd(source: Readable): Promise<boolean> {
     // A timer that is late runs before the pipe is read.
     const timer = setTimeout(() => setImmediate(end, false), lingerMs);
     source.on('data', count).once('close', () => end(true));
-  });
-}
-
-function untilAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const giveUp = (): void => void setTimeout(resolve, lingerMs).unref();
-    if (signal.aborted) giveUp();
-    else signal.addEventListener('abort', giveUp, { once: true });
-    void work.then(resolve);
   });
 }
 

@@ -4,7 +4,6 @@ import {
   Events,
   GrpError,
   parseAddress,
-  sleep,
   systemClock,
   systemRandom,
   type Cancel,
@@ -26,7 +25,9 @@ import {
   guarded,
   guardedLogger,
   is,
+  mayRetry,
   reporterOf,
+  retryUntil,
   waitChecks,
   within,
   type Report,
@@ -417,15 +418,18 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   /** A put without a replication factor waits for the view, which has one. @throws GrpError DFS_META_UNREACHABLE */
   async #viewFor(name: string, replicas: number | undefined, signal: AbortSignal) {
     const { clock, config } = this.#context;
-    const deadline = clock.now() + config.putTimeoutMs;
-    for (;;) {
-      const view = await this.#views.current();
-      if (view !== undefined || replicas !== undefined || signal.aborted) return view;
-      if (clock.now() >= deadline) {
-        const context = { timeoutMs: config.putTimeoutMs, problem: 'no response' };
-        throw failureOf({ code: 'DFS_META_UNREACHABLE', context }, name);
-      }
-      await sleep(clock, config.retryMs, signal);
+    const { putTimeoutMs: timeoutMs, retryMs: backoffMs } = config;
+    const retriesAfter = (error: GrpError): boolean => mayRetry(error, { isRepeatable: true });
+
+    try {
+      return await retryUntil({ clock, timeoutMs, backoffMs, signal, retriesAfter }, async () => {
+        const view = await this.#views.current();
+        if (view !== undefined || replicas !== undefined) return view;
+        throw failureOf({ code: 'DFS_META_UNREACHABLE', context: { timeoutMs, problem: 'no response' } }, name);
+      });
+    } catch (cause) {
+      if (signal.aborted) return undefined; // the put reports that
+      throw cause;
     }
   }
 
