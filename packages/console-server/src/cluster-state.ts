@@ -1,9 +1,10 @@
 import { defined } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
 import {
+  bestInformed,
+  builtInGroups,
   currentNodeOf,
   firstNodeOf,
-  bestInformed,
   type NodeName,
   type ServerId,
   type ServerOnNode,
@@ -216,14 +217,12 @@ export class Answers {
   }
 }
 
-/** The Raft groups of grp's roles, in the order in which they are shown. */
-const usualLogs = ['raft', 'chat', 'dfs-meta', 'kv'];
 const logsMax = 64;
 
 /** The Raft groups that a node may have. */
 function logsOf(node: Json | undefined): readonly string[] {
   const told = Object.keys(record(node?.['documents'])).flatMap((name) => /^raft\.status (.+)$/.exec(name)?.[1] ?? []);
-  return [...new Set([...usualLogs, ...told.toSorted()])].slice(0, logsMax);
+  return [...new Set([...builtInGroups, ...told.toSorted()])].slice(0, logsMax);
 }
 
 /** Reads `grp.cluster.nodes/1`. The documents are those of other nodes, so they can contain anything. */

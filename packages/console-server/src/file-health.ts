@@ -1,5 +1,6 @@
 // The health of the file store: whether files can be stored and read, and how many servers they can lose.
 import { plural } from '@grp/core';
+import { filesGroup } from '@grp/core/judgement';
 import { isThere, type ClusterModel, type Replication } from './cluster-state.ts';
 import type { Finding } from './finding.ts';
 import { number } from './read.ts';
@@ -8,7 +9,7 @@ import { number } from './read.ts';
 const usualReplicas = 3;
 
 function leaderOf({ raft }: ClusterModel): string | undefined {
-  return raft.find(({ name }) => name === 'dfs-meta')?.leader;
+  return raft.find(({ name }) => name === filesGroup)?.leader;
 }
 
 /** The replicas of the stored files, according to the leader, or else to a ready server. Release 0.2.0 does not tell them. */

@@ -1,5 +1,5 @@
 // What the documents of all nodes say about each Raft group, in the form that the health check takes.
-import type { GroupReports, ServerReport } from '@grp/core/judgement';
+import { filesGroup, roleOfGroup, type GroupReports, type ServerReport } from '@grp/core/judgement';
 import type { DiskContents } from '@grp/host/internal';
 import { nodeIn, isLagging, isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
 import type { ClusterNode } from './cluster.ts';
@@ -9,18 +9,13 @@ import { record, records, text, texts } from './read.ts';
 export const logs: Readonly<Record<string, { readonly role: string; readonly name: string }>> = {
   raft: { role: 'raft', name: 'the log raft' },
   chat: { role: 'chat', name: 'the chat' },
-  'dfs-meta': { role: 'dfs', name: 'the file store' },
+  [filesGroup]: { role: 'dfs', name: 'the file store' },
   kv: { role: 'kv', name: 'the key-value store' },
 };
 
 /** What a replicated log is for, by the name of its group. */
 export function logName(group: string): string {
   return logs[group]?.name ?? group;
-}
-
-/** The role that keeps a group. */
-export function roleOfGroup(group: string): string {
-  return logs[group]?.role ?? group;
 }
 
 /** The state of a server, by the code of the reason for which it is not ready. */

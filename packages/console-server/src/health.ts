@@ -1,6 +1,6 @@
 import { listText, plural } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
-import type { Weakness } from '@grp/core/judgement';
+import { roleOfGroup, type Weakness } from '@grp/core/judgement';
 import type { NotReadyCode, warningCodes } from '@grp/host/api';
 import {
   addAdvice,
@@ -25,7 +25,7 @@ import {
 } from './cluster-state.ts';
 import { fileFindings, putSpare, readSpare } from './file-health.ts';
 import { byTime, does, earliest, is, type Finding } from './finding.ts';
-import { logName, logs, roleOfGroup } from './group-reports.ts';
+import { logName, logs } from './group-reports.ts';
 import { laggardsIn, progressFindings } from './progress.ts';
 import { judgementOf, servicesOf, spareOf, unreplicatedServices, type Service } from './services.ts';
 

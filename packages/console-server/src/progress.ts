@@ -2,11 +2,12 @@
 // leader tells how far it was some seconds ago, and one look at the cluster is enough.
 import { listText, type Cancel, type Clock } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
+import { roleOfGroup } from '@grp/core/judgement';
 import type { RoleContext } from '@grp/host';
 import { networkAdvice } from './advice.ts';
 import { isLagging, type ClusterModel, type NodeRow, type Position } from './cluster-state.ts';
 import type { Finding } from './finding.ts';
-import { logName, roleOfGroup } from './group-reports.ts';
+import { logName } from './group-reports.ts';
 
 const behindSeconds = 5;
 

@@ -1,6 +1,6 @@
 // The services of a cluster: who leads each, and how many more of its servers may fail.
 import { plural } from '@grp/core';
-import { judgeGroup, type GroupJudgement } from '@grp/core/judgement';
+import { filesGroup, judgeGroup, type GroupJudgement } from '@grp/core/judgement';
 import { nodeIn, isLagging, isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
 import { putSpare, readSpare, underReplicatedIn } from './file-health.ts';
 import { logName, reportsOn } from './group-reports.ts';
@@ -31,10 +31,10 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
     const lagging = rows.filter(
       (row) => voters.some((id) => nodeIn(group, id) === row.name) && isLagging(row, name, leading),
     ).length;
-    const fileSpare = name === 'dfs-meta' ? Math.min(putSpare(model), readSpare(model)) : Infinity;
+    const fileSpare = name === filesGroup ? Math.min(putSpare(model), readSpare(model)) : Infinity;
     const missing = weak.map(({ id }) => id).filter((id) => voters.includes(id));
     const running = voters.length - missing.length;
-    const note = name === 'dfs-meta' && 'files' in repair ? repairText(model) : noteOf(rows, name, leader);
+    const note = name === filesGroup && 'files' in repair ? repairText(model) : noteOf(rows, name, leader);
     return {
       name: logName(name),
       leader,

@@ -3,7 +3,7 @@
 import { listText } from './errors.ts';
 import { currentNodeOf, type NodeName, type ServerId, type ServerOnNode } from './server-id.ts';
 
-export { currentNodeOf, firstNodeOf } from './server-id.ts';
+export { builtInGroups, currentNodeOf, filesGroup, firstNodeOf, groupOfRole, roleOfGroup } from './server-id.ts';
 export type { FirstNodeName, NodeName, ServerId, ServerOnNode } from './server-id.ts';
 
 /** The servers of a group, by their ids. `outgoing` has the former voters while the voters change. */

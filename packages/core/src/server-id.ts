@@ -28,3 +28,19 @@ export function currentNodeOf(id: ServerId, known: readonly (ServerOnNode | unde
 export function nodeOfServer(id: string): string {
   return firstNodeOf(id);
 }
+
+/** The Raft group with the metadata of the role `dfs`. Every other group of grp has the name of its role. */
+export const filesGroup = 'dfs-meta';
+
+/** The Raft groups of grp's own roles, in the order in which they are shown. */
+export const builtInGroups: readonly string[] = ['raft', 'chat', filesGroup, 'kv'];
+
+/** The Raft group of one of grp's own roles; undefined: it has none. */
+export function groupOfRole(role: string): string | undefined {
+  return builtInGroups.find((group) => roleOfGroup(group) === role);
+}
+
+/** The role that keeps a Raft group. */
+export function roleOfGroup(group: string): string {
+  return group === filesGroup ? 'dfs' : group;
+}

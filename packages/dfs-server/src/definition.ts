@@ -1,5 +1,6 @@
 import { tryParseAddress } from '@grp/core';
 import { is } from '@grp/core/edge';
+import { filesGroup } from '@grp/core/judgement';
 import type { DfsClient } from '@grp/dfs/node';
 import { defineRole } from '@grp/host';
 import { invalidOption } from '@grp/host/api';
@@ -25,7 +26,7 @@ export const dfs = defineRole<DfsRoleOptions, DfsClient>({
   // Each client of the file store has two connections to each server.
   port: { offset: 6, protectedBy: 'key', streams: { maxStreams: 2_048, maxStreamsPerPeer: 1_024 } },
   replicated: {
-    group: 'dfs-meta',
+    group: filesGroup,
     contentFolder: 'dfs',
     offline: async () => (await import('./role.ts')).offlineMetadata(),
   },

@@ -3,6 +3,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { defined, formatAddress, parseAddress, sleep, type Address, type Streams } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
+import { filesGroup } from '@grp/core/judgement';
 import {
   clientConfig,
   createMetaService,
@@ -70,9 +71,6 @@ export interface DfsContext extends Omit<RoleContext, 'network'> {
   readonly config: DfsServerConfig;
 }
 
-/** The name of the metadata's Raft group. Several Raft groups share one port. */
-const metaGroup = 'dfs-meta';
-
 /** Enough for one second with 4,000 puts. Followers that are further behind get entries from the disk. */
 const metaCacheBytes = 1_048_576;
 const rememberedTimeoutMs = 1_000;
@@ -139,7 +137,7 @@ export class DfsPart {
     this.group = this.limits.group;
     const orders = fileServerOrders(this.#transfers);
     const { reads, s3Domains: domains } = own;
-    const levels = context.raft().levelOf(metaGroup);
+    const levels = context.raft().levelOf(filesGroup);
     this.service = createMetaService({
       log: replicatedLog(this.group, { clock, reads, levels, leader: () => this.#leaderAddress() }),
       meta: this.meta,
@@ -354,7 +352,7 @@ export class DfsPart {
   }
 
   #openGroup(): AgreedLimits {
-    const limited = { ...limitedMeta(this.meta), group: metaGroup, given: this.#context.own.limits };
+    const limited = { ...limitedMeta(this.meta), group: filesGroup, given: this.#context.own.limits };
     return new AgreedLimits(this.#context, limited, {
       begin: (server) => this.#begin(server),
       describe: describeEntry,

@@ -1,3 +1,4 @@
+// How a command chooses among several nodes: any that responds, or the one that can carry out a request to a group.
 import {
   callServers,
   failoverDefaults,
@@ -8,9 +9,14 @@ import {
   type Clock,
   type Setback,
 } from '@grp/core';
+import { anySignal } from '@grp/core/compat';
 import { mayRetry } from '@grp/core/edge';
 import { cliError } from '../frame/errors.ts';
+import { probeMs } from './failure.ts';
 import type { NodeClient } from './http-client.ts';
+
+/** The clients of at least one node. */
+export type NodeClients = readonly [NodeClient, ...NodeClient[]];
 
 /** Options of a request to a group. */
 export interface GroupRequest {
@@ -23,6 +29,7 @@ export interface GroupRequest {
 
 /** The fields of `GET /v1/raft/status` that a client needs. Older versions do not send the servers. */
 interface StatusDocument {
+  readonly role: string;
   readonly servers?: readonly Server[];
 }
 
@@ -37,6 +44,55 @@ interface Server {
 const hedgeMs = 1_000;
 const statusMs = 1_000;
 
+/** Asks the nodes in turn, each URL once, and returns the first response. @throws the first error, if all fail */
+export async function firstResponse<Node extends { readonly url: string }, Response>(
+  nodes: readonly Node[],
+  ask: (node: Node) => Promise<Response>,
+): Promise<Response> {
+  const failures = new Map<string, unknown>();
+  for (const node of nodes) {
+    try {
+      if (!failures.has(node.url)) return await ask(node);
+    } catch (cause) {
+      failures.set(node.url, cause);
+    }
+  }
+  throw [...failures.values()][0];
+}
+
+/** The first of these nodes that responds, or the first one if none does. */
+export async function liveNode(clients: NodeClients): Promise<NodeClient> {
+  if (clients.length === 1) return clients[0];
+  const probe = (client: NodeClient) => client.get('/livez', AbortSignal.timeout(probeMs)).then(() => client);
+  return firstResponse(clients, probe).catch(() => clients[0]);
+}
+
+/** The leader of a Raft group among these nodes. Without a leader, one that responds. */
+export async function leadingNode(clients: NodeClients, group: string | undefined): Promise<NodeClient> {
+  if (clients.length === 1) return clients[0];
+
+  const found = new AbortController();
+  const signal = anySignal([found.signal, AbortSignal.timeout(probeMs)]);
+  // Asks all at once, because a frozen node accepts the request and never responds.
+  const roles = await Promise.all(
+    clients.map(async (client) => {
+      const role = (await groupStatus(client, group, signal))?.role;
+      if (role === 'leader') found.abort();
+      return role;
+    }),
+  );
+  return clients[roles.indexOf('leader')] ?? clients[roles.findIndex(Boolean)] ?? liveNode(clients);
+}
+
+function groupStatus(
+  client: NodeClient,
+  group: string | undefined,
+  signal: AbortSignal,
+): Promise<StatusDocument | undefined> {
+  const path = `/v1/raft/status${group === undefined ? '' : `?group=${encodeURIComponent(group)}`}`;
+  return client.get<StatusDocument>(path, signal).catch(() => undefined);
+}
+
 /**
  * Sends requests to the nodes of a group until one succeeds, like all clients of grp with failover. The address of one
  * running node is enough, because it knows the others.
@@ -49,7 +105,7 @@ export class GroupClient {
   readonly #random = systemRandom();
 
   /** @param clients for the first nodes, at least one */
-  constructor(clients: readonly [NodeClient, ...NodeClient[]]) {
+  constructor(clients: NodeClients) {
     [this.#first] = clients;
     for (const client of clients) this.#clients.set(new URL(client.url).host, client);
     this.#servers = new FailoverServers({ servers: [...this.#clients.keys()], random: this.#random });
@@ -125,9 +181,7 @@ export class GroupClient {
 
   /** Asks a node for the servers of its group. */
   async #learn(client: NodeClient, group: string | undefined): Promise<readonly Server[]> {
-    const path = `/v1/raft/status${group === undefined ? '' : `?group=${encodeURIComponent(group)}`}`;
-    const status = await client.get<StatusDocument>(path, AbortSignal.timeout(statusMs)).catch(() => undefined);
-    const servers = status?.servers ?? [];
+    const servers = (await groupStatus(client, group, AbortSignal.timeout(statusMs)))?.servers ?? [];
     this.#servers.learn(servers.flatMap(({ http }) => http ?? []));
     return servers;
   }

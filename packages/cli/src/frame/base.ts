@@ -2,6 +2,8 @@ import { sanitizeText, systemErrorCode, type GrpError } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import type { Fields, Given, Route, Terminal } from '@grp/node/api';
 import type { Interfaces, Config } from '@oclif/core';
+import { GroupClient, leadingNode, liveNode, type GroupRequest, type NodeClients } from '../client/group-client.ts';
+import { hasRaft, isAlive, readState, type ClusterNode } from '../commands/cluster/state.ts';
 import { Command } from './oclif.ts';
 import { cliError } from './errors.ts';
 import { misspeltVariables, sourcesOf, valuesFor, withSources, type ValueSource } from './sources.ts';
@@ -176,7 +178,7 @@ export abstract class GrpCommand extends Command {
   }
 
   /** A client for each node that `--node` names. Without the flag, for the local cluster or the default port. */
-  async namedClients(flags: GlobalFlags, timeoutMsDefault = 5_000): Promise<readonly [NodeClient, ...NodeClient[]]> {
+  async namedClients(flags: GlobalFlags, timeoutMsDefault = 5_000): Promise<NodeClients> {
     const dir = dirOf(flags);
     const open = async (node: string | undefined): Promise<NodeClient> => {
       const located = this.#located.get(node) ?? locateNode(node, dir, flags);
@@ -189,16 +191,33 @@ export abstract class GrpCommand extends Command {
     };
     this.#tokenFile = flags['token-file'];
     this.#asked = await Promise.all(namedNodes(flags.node).map(open));
-    return this.#asked as [NodeClient, ...NodeClient[]];
+    return this.#asked as NodeClients;
   }
 
   /** The first of these nodes that responds, or the first one if none does. */
   async client(flags: GlobalFlags, timeoutMsDefault?: number): Promise<NodeClient> {
-    const clients = await this.namedClients(flags, timeoutMsDefault);
-    if (clients.length > 1)
-      for (const client of clients)
-        if (await client.get('/livez', AbortSignal.timeout(probeMs)).catch(() => undefined)) return client;
-    return clients[0];
+    return liveNode(await this.namedClients(flags, timeoutMsDefault));
+  }
+
+  /** As `namedClients`. Without `--node`, for all running nodes of the local cluster that can serve, so one may fail. */
+  async servingClients(
+    flags: GlobalFlags,
+    canServe: (node: ClusterNode) => boolean,
+    timeoutMsDefault?: number,
+  ): Promise<NodeClients> {
+    const local = flags.node === undefined ? ((await readState(dirOf(flags)))?.nodes ?? []) : [];
+    const urls = local.filter((node) => isAlive(node) && canServe(node)).map(({ http }) => http);
+    return this.namedClients({ ...flags, node: flags.node ?? urls.join(',') }, timeoutMsDefault);
+  }
+
+  /** Sends a request to the leader of a Raft group, and follows it if it changes. */
+  async askLeader<Document extends object>(
+    flags: GlobalFlags,
+    question: (client: NodeClient) => Promise<Document>,
+    request: GroupRequest,
+  ): Promise<Document> {
+    const leader = await leadingNode(await this.servingClients(flags, hasRaft), request.group);
+    return new GroupClient([leader]).ask(question, request);
   }
 
   /** The user may have meant the stopped cluster in the directory, so this says which node responds instead. */

@@ -1,3 +1,4 @@
+import { filesGroup } from '@grp/core/judgement';
 import type { Span } from '@grp/node/api';
 import { useSignal } from '@preact/signals';
 import type { JSX } from 'preact';
@@ -24,7 +25,7 @@ const sync = uPlot.sync('charts');
 const firstMax = 4;
 /** The nodes store figures this often, so the charts are not drawn more often. */
 const stepMs = 10_000;
-const logNames: Readonly<Record<string, string>> = { kv: 'key-value store', 'dfs-meta': 'file store' };
+const logNames: Readonly<Record<string, string>> = { kv: 'key-value store', [filesGroup]: 'file store' };
 
 interface PlotProps {
   readonly stretch: Stretch;

@@ -2,6 +2,7 @@
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isRecord, parseRecord, problemOf, unlessMissing } from '@grp/core';
+import { filesGroup } from '@grp/core/judgement';
 import { makeFolder, renameFile, syncFolder } from '@grp/storage/node';
 import { cliError } from '../../frame/errors.ts';
 import { jsonText } from '../../frame/output.ts';
@@ -12,9 +13,6 @@ const manifestFile = 'backup.json';
 const partial = '.partial';
 /** The name of a run: its start in UTC, such as `2026-12-20T180405.123Z`. */
 const runName = /^\d{4}-\d\d-\d\dT\d{6}\.\d{3}Z$/;
-
-/** The group of the file store. Its backup is that of `grp dfs backup`; all others are those of `grp raft backup`. */
-export const filesGroup = 'dfs-meta';
 
 /** One file of a backup. */
 export interface SavedPart {

@@ -1,6 +1,7 @@
 // `grp backup` and `grp restore`.
 import { join } from 'node:path';
 import { sanitizeText, shellWord } from '@grp/core';
+import { filesGroup } from '@grp/core/judgement';
 import { bytesText } from '@grp/node/api';
 import { hasRaft, isAlive, readState } from '../cluster/state.ts';
 import { command, dirOf, GrpCommand } from '../../frame/base.ts';
@@ -16,7 +17,7 @@ export const backupTimeoutMs = 120_000;
 const safe = (line: string): string => sanitizeText(line, { lengthMax: 2_000 });
 
 function partText({ group, bytes }: SavedPart): string {
-  return safe(`${group === 'dfs-meta' ? 'the files' : `the Raft group ${group}`} (${bytesText(bytes)})`);
+  return safe(`${group === filesGroup ? 'the files' : `the Raft group ${group}`} (${bytesText(bytes)})`);
 }
 
 /** Names what a backup lacks. A script learns this from the exit code. */
@@ -60,7 +61,7 @@ function stepsText({ path, roles, parts }: Backup, dataDir: string, name: string
   // `--role` takes the file or package of somebody's own role. One tracker is enough, and it has its own backup.
   const typed = roles.flatMap((role) => (role === 'tracker' ? [] : isBuiltInRole(role) ? role : `FILE_OF_${role}`));
   const start = `${grp} node start --role ${safe([...new Set(['swim', ...typed])].join(','))}`;
-  const files = parts.find(({ group }) => group === 'dfs-meta');
+  const files = parts.find(({ group }) => group === filesGroup);
   const steps = [
     [
       'Start this node, with its usual addresses and key',
@@ -107,7 +108,7 @@ Exit code 1: the backup is corrupt, or lacks something.`,
     const { 'data-dir': dataDir, name } = flags;
     if (dataDir === undefined || name === undefined) throw cliError('RECOVERY_FIRST_SERVER_NEEDED');
     await restoreCluster(this, backup, { dataDir, name });
-    const groups = backup.parts.filter(({ group }) => group !== 'dfs-meta');
+    const groups = backup.parts.filter(({ group }) => group !== filesGroup);
     const lines = [
       ...groups.map((part) => `Restored ${partText(part)}, as of ${safe(backup.at)}.`),
       ...noteMissing(backup),

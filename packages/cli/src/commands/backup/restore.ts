@@ -2,13 +2,14 @@
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { unlessMissing } from '@grp/core';
+import { filesGroup } from '@grp/core/judgement';
 import { checkBackup, restoreGroup } from '@grp/node';
 import { renameFile, syncFolder } from '@grp/storage/node';
 import { checkStoreBackup } from '../dfs/backup.ts';
 import type { GrpCommand } from '../../frame/base.ts';
 import { cliError } from '../../frame/errors.ts';
 import { transfer } from '../../frame/transfer.ts';
-import { filesGroup, type Backup, type SavedPart } from './directory.ts';
+import type { Backup, SavedPart } from './directory.ts';
 
 type OnProgress = (doneBytes: number) => void;
 

@@ -2,15 +2,16 @@
 import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { GrpError, sanitizeText } from '@grp/core';
+import { filesGroup } from '@grp/core/judgement';
 import { checkedBackup, raftFactsOf } from '@grp/node';
 import { withQuery, type NodeClient, type NodeStatusDocument } from '../../client/http-client.ts';
 import { backUpStore } from '../dfs/backup.ts';
 import type { GrpCommand } from '../../frame/base.ts';
 import { cliError } from '../../frame/errors.ts';
-import { raftGroupsOf } from '../../frame/route-command.ts';
 import { openBackupTarget, transfer } from '../../frame/transfer.ts';
 import { isBuiltInRole } from '../../roles/names.ts';
-import { beginRun, fileOfGroup, filesGroup, finishRun, prune, type SavedPart } from './directory.ts';
+import { raftGroupsOf } from '../raft/base.ts';
+import { beginRun, fileOfGroup, finishRun, prune, type SavedPart } from './directory.ts';
 
 /** The server gets this share of the timeout, so that it can report the reason of a timeout. */
 const serverShare = 0.9;

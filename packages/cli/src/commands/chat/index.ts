@@ -8,10 +8,8 @@ import { cliError, usageError } from '../../frame/errors.ts';
 import { openLineEditor, type LineEditor } from '../../frame/line-editor.ts';
 import { readStdin, pipedLines } from '../../frame/input.ts';
 import { document, jsonText } from '../../frame/output.ts';
-import { dirOf, GrpCommand, command } from '../../frame/base.ts';
-import { GroupClient } from '../../client/group-client.ts';
+import { command, dirOf, GrpCommand } from '../../frame/base.ts';
 import { text, argument, toggle, optionalArgument, whole } from '../../frame/flags.ts';
-import { RaftCommand } from '../../frame/route-command.ts';
 import { openBackupTarget, transfer } from '../../frame/transfer.ts';
 import {
   ChatCommand,
@@ -146,7 +144,7 @@ const passwordFlag = { 'password-stdin': toggle('the password is the first line 
 const exportTimeoutMs = 120_000;
 const writeBytes = 65_536;
 
-const ChatExport = command(RaftCommand, {
+const ChatExport = command(GrpCommand, {
   summary: 'Export accounts, rooms and messages as JSON Lines',
   description: `The file contains everything that was acknowledged before the command started: one object per line. It also contains private messages and password hashes, so only you can read it. Messages of deleted accounts have "accountDeleted".
 
@@ -328,7 +326,7 @@ export const chatCommands = {
       );
     },
   }),
-  'chat:create-account': command(RaftCommand, {
+  'chat:create-account': command(GrpCommand, {
     summary: 'Create an account for somebody, without an invitation',
     description:
       'For the operator: asks a node over its HTTP API. Prints a new password. With --chat-invited-only, this creates the first account, which then invites the others.',
@@ -339,17 +337,20 @@ export const chatCommands = {
     args: { name: argument('name of the account: letters, digits, dots, dashes, underscores') },
     async run({ args: { name }, flags }) {
       const password = randomBytes(12).toString('base64url');
-      const servers = new GroupClient([await this.leaderClient({ ...flags, group: 'chat' })]);
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       const options = { isRepeatable: false, timeoutMs, group: 'chat' };
-      await servers.ask((client) => client.post('/v1/chat/create-account', { name, password }, timeoutMs), options);
+      await this.askLeader(
+        flags,
+        (client) => client.post('/v1/chat/create-account', { name, password }, timeoutMs),
+        options,
+      );
       return this.show(
         document('grp.chat.create-account/1', { name, password }),
         () => `The password of ${sanitizeText(name)}: ${password}`,
       );
     },
   }),
-  'chat:reset-password': command(RaftCommand, {
+  'chat:reset-password': command(GrpCommand, {
     summary: 'Give somebody who has forgotten the password a new one',
     description:
       'For the operator: asks a node over its HTTP API. Prints the new password, and ends all sessions of the account. Tell the person to change it, with a click on the name on the web page or with "chat passwd".',
@@ -360,9 +361,8 @@ export const chatCommands = {
     args: { name: argument('name of the account') },
     async run({ args: { name }, flags }) {
       const password = randomBytes(12).toString('base64url');
-      const servers = new GroupClient([await this.leaderClient({ ...flags, group: 'chat' })]);
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
-      await servers.ask((client) => client.post('/v1/chat/password', { name, password }, timeoutMs), {
+      await this.askLeader(flags, (client) => client.post('/v1/chat/password', { name, password }, timeoutMs), {
         isRepeatable: true,
         timeoutMs,
         group: 'chat',
@@ -373,7 +373,7 @@ export const chatCommands = {
       );
     },
   }),
-  'chat:close-account': command(RaftCommand, {
+  'chat:close-account': command(GrpCommand, {
     summary: "Close somebody's account, with its sessions, invitation links and S3 keys",
     description:
       'For the operator: asks a node over its HTTP API. The messages stay, and nobody can register the name again.',
@@ -383,10 +383,10 @@ export const chatCommands = {
     },
     args: { name: argument('name of the account') },
     async run({ args: { name }, flags }) {
-      const servers = new GroupClient([await this.leaderClient({ ...flags, group: 'chat' })]);
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       const options = { isRepeatable: false, timeoutMs, group: 'chat' };
-      const { keysEnded = false } = await servers.ask(
+      const { keysEnded = false } = await this.askLeader(
+        flags,
         (client) => client.post<{ readonly keysEnded?: boolean }>('/v1/chat/close-account', { name }, timeoutMs),
         options,
       );

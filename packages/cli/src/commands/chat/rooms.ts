@@ -2,12 +2,10 @@
 import type { ChatClient } from '@grp/chat';
 import { defined, sanitizeText } from '@grp/core';
 import { ChatCommand, messageFields, messageText, sessionFlags, timeoutMsDefault } from './base.ts';
-import { GroupClient } from '../../client/group-client.ts';
-import { command } from '../../frame/base.ts';
+import { command, GrpCommand } from '../../frame/base.ts';
 import { usageError } from '../../frame/errors.ts';
 import { argument, optionalArgument, toggle, whole } from '../../frame/flags.ts';
 import { document } from '../../frame/output.ts';
-import { RaftCommand } from '../../frame/route-command.ts';
 import { parseWhole } from '../../frame/values.ts';
 
 const roomArgument = argument('name of the room');
@@ -106,7 +104,7 @@ export const roomCommands = {
     done: 'is deleted',
     change: (client, room) => client.deleteRoom(room),
   }),
-  'chat:close-room': command(RaftCommand, {
+  'chat:close-room': command(GrpCommand, {
     summary: "Delete somebody's room, with its messages",
     description: 'For the operator: asks a node over its HTTP API. The name is free afterwards.',
     examples: {
@@ -115,14 +113,13 @@ export const roomCommands = {
     },
     args: { room: roomArgument },
     async run({ args: { room }, flags }) {
-      const servers = new GroupClient([await this.leaderClient({ ...flags, group: 'chat' })]);
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       const options = { isRepeatable: false, timeoutMs, group: 'chat' };
-      await servers.ask((client) => client.post('/v1/chat/close-room', { room }, timeoutMs), options);
+      await this.askLeader(flags, (client) => client.post('/v1/chat/close-room', { room }, timeoutMs), options);
       return this.show(document('grp.chat.close-room/1', { room }), () => `${sanitizeText(room)} is deleted.`);
     },
   }),
-  'chat:retention': command(RaftCommand, {
+  'chat:retention': command(GrpCommand, {
     summary: 'Show or set after how many days messages are forgotten',
     description:
       'For the operator: asks a node over its HTTP API. By default, messages stay. With --days, older messages are removed at once and permanently. If a room has a retention of its own, the shorter one counts.',
@@ -134,11 +131,11 @@ export const roomCommands = {
     args: { room: optionalArgument('name of the room (default: all rooms and conversations)') },
     flags: { days: whole('forget messages after this many days; 0: never', 0, 36_500) },
     async run({ args: { room }, flags }) {
-      const servers = new GroupClient([await this.leaderClient({ ...flags, group: 'chat' })]);
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       const path = '/v1/chat/retention';
       const body = flags.days === undefined ? undefined : { ...defined({ room }), days: flags.days };
-      const { days, rooms } = await servers.ask(
+      const { days, rooms } = await this.askLeader(
+        flags,
         (client) => (body === undefined ? client.get<Retention>(path) : client.post<Retention>(path, body, timeoutMs)),
         { isRepeatable: true, timeoutMs, group: 'chat' },
       );

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isRecord, formatAddress, parseAddress, parseRecord, shellWord, unlessMissing } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import { checkValue, is } from '@grp/core/edge';
+import { groupOfRole } from '@grp/core/judgement';
 import { cliError, invocation } from '../../frame/errors.ts';
 import { parseNodeUrl, portOffsets } from '../../frame/values.ts';
 
@@ -316,11 +317,9 @@ export function clusterConfigFile(dir: string): string {
   return join(dir, 'cluster_config.json');
 }
 
-const raftRoles: readonly string[] = ['chat', 'raft', 'dfs', 'kv'];
-
 /** Whether a node has a role with a raft log, and so needs the file. */
 export function hasRaft({ roles, hasOwnLog }: Pick<ClusterNode, 'roles' | 'hasOwnLog'>): boolean {
-  return hasOwnLog === true || roles.some((role) => raftRoles.includes(role));
+  return hasOwnLog === true || roles.some((role) => groupOfRole(role) !== undefined);
 }
 
 /** All nodes of a new cluster are its first voters. For the metadata of dfs, these are the nodes of `--dfs-voters`. */

@@ -2,6 +2,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { resolve } from 'node:path';
+import { filesGroup } from '@grp/core/judgement';
 import {
   dfsApi,
   type MembersDocument,
@@ -181,7 +182,7 @@ export function waitsToBeAdded({
   voters,
   learners,
 }: Pick<RaftStatusDocument, 'group' | 'voters' | 'learners'>): boolean {
-  return group !== 'dfs-meta' && voters.length === 0 && learners.length === 0;
+  return group !== filesGroup && voters.length === 0 && learners.length === 0;
 }
 
 /** Whether the file store uses the file servers of all these nodes. */

@@ -17,17 +17,17 @@ import {
   type Route,
 } from '@grp/node/api';
 import { cliError, invocation } from '../../frame/errors.ts';
-import { GrpCommand, dirOf, type GlobalFlags, command } from '../../frame/base.ts';
+import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { GroupClient } from '../../client/group-client.ts';
 import type { NodeClient } from '../../client/http-client.ts';
-import { isAlive, lookUp, readState, makeFolder } from '../cluster/state.ts';
+import { lookUp, makeFolder } from '../cluster/state.ts';
 import { checkName, lookAlikes, fetchFile, sendFile, openSource, nameOfPut, filePath } from './files.ts';
 import { transfer, writeToStdout, openTarget } from '../../frame/transfer.ts';
 import { argument, optionalArgument, text, toggle, duration } from '../../frame/flags.ts';
 import { parseWhole } from '../../frame/values.ts';
 import { document } from '../../frame/output.ts';
 import type { ExportReport } from './backup.ts';
-import { flagsOf, routeCommands } from '../../frame/route-command.ts';
+import { commandOf, flagsOf } from '../../frame/route-command.ts';
 
 /** Converts `0-99`, `100-` or `-100` to a range of HTTP: `bytes=…`. @throws GrpError DFS_RANGE */
 export function parseRange(text: string): string {
@@ -57,15 +57,11 @@ interface CopyWait {
 abstract class DfsCommand extends GrpCommand {
   /** The nodes that the flags name, otherwise all running nodes of the local cluster, so that one of them may fail. */
   async clients(flags: GlobalFlags): Promise<readonly [NodeClient, ...NodeClient[]]> {
-    const named = await this.namedClients(flags, transferTimeoutMs);
-    if (flags.node !== undefined) return named;
-    const nodes = (await readState(dirOf(flags)))?.nodes ?? [];
-    const able = nodes.filter(
-      (node) => node.roles.includes('dfs') && isAlive(node) && lookUp(node.pid)?.paused !== true,
+    return this.servingClients(
+      flags,
+      ({ roles, pid }) => roles.includes('dfs') && lookUp(pid)?.paused !== true,
+      transferTimeoutMs,
     );
-    const clients = await Promise.all(able.map(({ id }) => this.client({ ...flags, node: id }, transferTimeoutMs)));
-    const [head = named[0], ...rest] = clients;
-    return [head, ...rest];
   }
 
   /** Sends a read request to the nodes until one responds. Names are replaced as in `storedName`. */
@@ -575,8 +571,15 @@ const watchMsDefault = 500;
 const jsonBytesMax = 8_388_608;
 
 export const dfsCommands = {
-  ...routeCommands(dfsApi, DfsCommand),
-  ...routeCommands(s3Api),
+  'dfs:ls': commandOf(dfsApi.ls, DfsCommand),
+  'dfs:versions': commandOf(dfsApi.versions, DfsCommand),
+  'dfs:stat': commandOf(dfsApi.stat, DfsCommand),
+  'dfs:store': commandOf(dfsApi.store, DfsCommand),
+  'dfs:keys': commandOf(s3Api.keys),
+  'dfs:key': commandOf(s3Api.key),
+  'dfs:revoke': commandOf(s3Api.revoke),
+  'dfs:buckets': commandOf(s3Api.buckets),
+  'dfs:bucket': commandOf(s3Api.bucket),
   'dfs:backup': DfsBackup,
   'dfs:export': DfsExport,
   'dfs:get': DfsGet,

@@ -5,10 +5,9 @@ import { GrpError, isRecord, sanitizeText, type Millis } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import type { KvTransaction, Kv, KvEntry, KvLock } from '@grp/kv';
 import { cliError, errorFromAnswer, valueError } from '../../frame/errors.ts';
-import { dirOf, GrpCommand, type GlobalFlags, command } from '../../frame/base.ts';
+import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { reworded } from '../../client/failure.ts';
 import { NodeClient } from '../../client/http-client.ts';
-import { isAlive, readState } from '../cluster/state.ts';
 import { readTls } from '../../client/tls.ts';
 import { list, deprecated, duration, argument, optionalArgument, text, toggle, whole } from '../../frame/flags.ts';
 import { isPlainFile, tokenFileOf } from '../../frame/input.ts';
@@ -128,10 +127,8 @@ export abstract class KvCommand extends GrpCommand {
 
   /** For the nodes that flags name, or all living nodes of the local cluster with the role, or the default port. */
   async #clients(flags: KvFlagValues): ReturnType<GrpCommand['namedClients']> {
-    const named = flags.servers?.join(',') ?? flags.node;
-    const local = named === undefined ? ((await readState(dirOf(flags)))?.nodes ?? []) : [];
-    const serving = local.filter((node) => node.roles.includes('kv') && isAlive(node));
-    return this.namedClients({ ...flags, node: named ?? serving.map(({ http }) => http).join(',') });
+    const node = flags.servers?.join(',') ?? flags.node;
+    return this.servingClients({ ...flags, node }, ({ roles }) => roles.includes('kv'));
   }
 
   /** Whether the server at this address responds now; undefined: its address is not known. */

@@ -13,7 +13,7 @@ import { departureCommands } from './departure.ts';
 import { builtInRoleFlags } from '../../roles/flags.ts';
 import { builtInOptions, ownRoleSpecs } from '../../roles/options.ts';
 import { waitFor } from '../../frame/wait.ts';
-import { routeCommands } from '../../frame/route-command.ts';
+import { commandOf } from '../../frame/route-command.ts';
 
 /** The flags of a node, alone or in a cluster, that belong to no role. */
 export const nodeFlags = {
@@ -279,7 +279,7 @@ function faultsText(faults: NodeStatusDocument['faults']): string {
 const noFaults = { loss: 0, lossIncoming: 0, duplicate: 0, delayMs: 0, delayJitterMs: 0, block: [] };
 
 export const nodeCommands = {
-  ...routeCommands(nodeApi),
+  'node:api': commandOf(nodeApi.api),
   'node:start': NodeStart,
   'node:status': NodeStatus,
   ...departureCommands,

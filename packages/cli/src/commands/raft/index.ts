@@ -2,26 +2,19 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import { exitCodes, shellWord, sanitizeText } from '@grp/core';
+import { filesGroup, roleOfGroup } from '@grp/core/judgement';
 import { bytesText, nodeOfServer, raftApi, raftStatusText } from '@grp/node/api';
 import type { SurvivorFacts, LoggedEntry } from '@grp/node';
 import { invocation, cliError, usageError } from '../../frame/errors.ts';
 import { backupTimeoutMs } from '../backup/index.ts';
-import { GroupClient } from '../../client/group-client.ts';
-import { command, GrpCommand, dirOf } from '../../frame/base.ts';
+import { command, dirOf, GrpCommand } from '../../frame/base.ts';
 import { argument, optionalArgument, text, toggle, whole } from '../../frame/flags.ts';
 import { TransferProgress } from '../../frame/transfer.ts';
 import { document, openProgress } from '../../frame/output.ts';
-import {
-  commandOf,
-  groupFlag,
-  groupsLeftOut,
-  RaftCommand,
-  type RaftFlagValues,
-  routeCommands,
-  sayLeftOut,
-} from '../../frame/route-command.ts';
+import { commandOf } from '../../frame/route-command.ts';
 import { nodeFiles, requireNode, requireState } from '../cluster/state.ts';
 import { isBuiltInRole } from '../../roles/names.ts';
+import { groupFlag, groupsLeftOut, RaftCommand, sayLeftOut, type RaftFlagValues } from './base.ts';
 
 const grp = invocation();
 
@@ -35,11 +28,11 @@ interface FirstServer {
 /** The next commands after a group was started again on one server. They name the roles of all groups in its directory. */
 export async function nextStepsText({ group, name, dataDir }: FirstServer): Promise<string> {
   const { groupsIn } = await import('@grp/host/raft');
-  const owners = [...new Set([group, ...(await groupsIn(dataDir))])].map((one) => (one === 'dfs-meta' ? 'dfs' : one));
+  const owners = [...new Set([group, ...(await groupsIn(dataDir))])].map(roleOfGroup);
   // The group of somebody's own role has its name, but `--role` takes its file or package.
   const role = owners.map((owner) => (isBuiltInRole(owner) ? owner : 'FILE_OF_THE_ROLE')).join(',');
   // One file server cannot store the majority of three replicas.
-  const alone = group === 'dfs-meta' ? ' --dfs-replicas 1' : '';
+  const alone = group === filesGroup ? ' --dfs-replicas 1' : '';
   return [
     'Next:',
     `1. Start this server with its usual addresses and key, this directory and this name${alone && '. When others have joined, leave out --dfs-replicas 1 again, and run "grp dfs setrep 3"'}:`,
@@ -51,7 +44,7 @@ export async function nextStepsText({ group, name, dataDir }: FirstServer): Prom
   ].join('\n');
 }
 
-const RaftBackup = command(RaftCommand, {
+const RaftBackup = command(GrpCommand, {
   summary: 'Back up a running Raft group (chat, kv, raft)',
   description: `Contains everything that was acknowledged before the command started, also private messages and password hashes. Only you can read the file. The group continues to work.
 To check the backup: grp raft restore FILE --check
@@ -144,7 +137,7 @@ Stop the node. This command says what it gives up, asks, and moves the group's d
     if (group === undefined) throw usageError('Name the group with --group.');
     const { setAside } = await import('@grp/node');
     const files =
-      group === 'dfs-meta' ? ' Its replicas of the files go, too: a file without another replica is then lost.' : '';
+      group === filesGroup ? ' Its replicas of the files go, too: a file without another replica is then lost.' : '';
     this.say(
       `This gives up the replica of the group ${group} in ${dataDir}: the effect of every command that only this server has applied correctly.${files}\nUntil the node has joined again, the group has one replica fewer, and the other servers must keep a majority. The old data is moved, not deleted.`,
     );
@@ -257,7 +250,7 @@ function forkText(groups: readonly string[], label: string, lackedFiles: readonl
   const [forked, flag] = [`Forked ${groups.join(', ')}.`, `--label ${shellWord(label)}`];
   if (lackedFiles === undefined) return `${forked} Do the same on the other copies, and start each with ${flag}.`;
   // One file server cannot store the majority of three replicas.
-  const alone = groups.includes('dfs-meta') ? ' --dfs-replicas 1' : '';
+  const alone = groups.includes(filesGroup) ? ' --dfs-replicas 1' : '';
   return [
     `${forked} This server is the only voter. Start it with ${flag}${alone}, and without the --join of the original.`,
     ...(lackedFiles.length === 0 ? [] : [`This copy lacks content of ${lackedFiles.length} files (--json lists all):`]),
@@ -291,7 +284,7 @@ Copy the disks of all voters at the same moment. With only one copy, give --sing
 
 const mapTypes = ['get', 'put', 'delete', 'compare-and-set'];
 
-const RaftMap = command(RaftCommand, {
+const RaftMap = command(GrpCommand, {
   summary: 'Read or change the small replicated map of the role raft',
   hidden: true,
   description:
@@ -314,8 +307,8 @@ const RaftMap = command(RaftCommand, {
     const { expected, timeout: timeoutMs = mapTimeoutMs } = flags;
     if (expected !== undefined && type !== 'compare-and-set')
       throw usageError('Only compare-and-set takes --expected.');
-    const servers = new GroupClient([await this.leaderClient({ ...flags, group: 'raft' })]);
-    const answer = await servers.ask<{ readonly holds: boolean; readonly value: string | null }>(
+    const answer = await this.askLeader<{ readonly holds: boolean; readonly value: string | null }>(
+      flags,
       (client) => client.post('/v1/raft/map', { type, key, value, expected }, timeoutMs),
       { isRepeatable: type === 'get', timeoutMs, group: 'raft' },
     );
@@ -331,8 +324,13 @@ const mapTimeoutMs = 10_000;
 const shownDefault = 100;
 
 export const raftCommands = {
-  ...routeCommands(raftApi),
-  'raft:verify': commandOf(raftApi.verify, undefined, ({ isEqual }: { readonly isEqual: boolean }) =>
+  'raft:status': commandOf(raftApi.status, RaftCommand),
+  'raft:promote': commandOf(raftApi.promote, RaftCommand),
+  'raft:demote': commandOf(raftApi.demote, RaftCommand),
+  'raft:remove': commandOf(raftApi.remove, RaftCommand),
+  'raft:transfer': commandOf(raftApi.transfer, RaftCommand),
+  'raft:snapshot': commandOf(raftApi.snapshot, RaftCommand),
+  'raft:verify': commandOf(raftApi.verify, RaftCommand, ({ isEqual }: { readonly isEqual: boolean }) =>
     isEqual ? undefined : exitCodes['no-quorum'],
   ),
   'raft:backup': RaftBackup,
@@ -357,10 +355,10 @@ export const raftCommands = {
       const reached = flags.address ?? address;
       if (reached === undefined) throw usageError(`Say where ${id} is: --address.`);
       const status = await this.request(raftApi.add, { id, address: reached, group: flags.group }, flags);
-      return this.show({ ...status, ...(await groupsLeftOut(this, flags)) }, () => raftStatusText(status));
+      return this.show(status, () => raftStatusText(status));
     },
   }),
-  'raft:log': command(RaftCommand, {
+  'raft:log': command(GrpCommand, {
     summary: "Show a server's write-ahead log from its files",
     description:
       'Works even if the node is not running. Changes nothing. Prints a summary and the last entries, or those from --from on. With --json, one document per line.',

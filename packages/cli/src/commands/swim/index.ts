@@ -15,7 +15,7 @@ import { choice, text, argument, duration, list, optionalArgument, toggle, whole
 import { document } from '../../frame/output.ts';
 import type { NodeStatusDocument } from '../../client/http-client.ts';
 import { parseTags } from '../../frame/values.ts';
-import { routeCommands } from '../../frame/route-command.ts';
+import { commandOf } from '../../frame/route-command.ts';
 
 const SwimKeys = command(GrpCommand, {
   summary: swimApi.keys.summary,
@@ -102,7 +102,12 @@ async function keyFrom(file: string | undefined): Promise<string> {
 }
 
 export const swimCommands = {
-  ...routeCommands(swimApi),
+  'swim:health': commandOf(swimApi.health),
+  'swim:bandwidth': commandOf(swimApi.bandwidth),
+  'swim:reset': commandOf(swimApi.reset),
+  'swim:rtt': commandOf(swimApi.rtt),
+  'swim:join': commandOf(swimApi.join),
+  'swim:query': commandOf(swimApi.query),
   'swim:reset_time': command(GrpCommand, {
     summary: 'Another name of "swim reset"',
     hidden: true,

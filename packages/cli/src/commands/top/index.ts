@@ -1,6 +1,7 @@
 import { stripVTControlCharacters } from 'node:util';
 import { GrpError, listText, sanitizeText } from '@grp/core';
 import { anySignal, groupBy } from '@grp/core/compat';
+import { builtInGroups } from '@grp/core/judgement';
 import {
   Answers,
   bytesText,
@@ -13,6 +14,7 @@ import {
   type RaftStatusDocument,
   type ViewDocument,
 } from '@grp/node/api';
+import { firstResponse } from '../../client/group-client.ts';
 import { readKeys } from '../../frame/keyboard.ts';
 import { tokenFileOf } from '../../frame/input.ts';
 import { readRunningState, requireState } from '../cluster/state.ts';
@@ -93,8 +95,6 @@ interface NodeDocuments {
 }
 
 const raftPrefix = 'raft.status ';
-/** The groups of grp's roles come first, in this order. */
-const raftGroups: readonly string[] = ['raft', 'chat', 'dfs-meta', 'kv'];
 
 /** Converts the documents of a node to a row. */
 function topNodeOf(documents: NodeDocuments, status: NodeStatusDocument, http: string): TopNode {
@@ -102,7 +102,7 @@ function topNodeOf(documents: NodeDocuments, status: NodeStatusDocument, http: s
   const told = Object.keys(documents).flatMap((key) =>
     key.startsWith(raftPrefix) ? key.slice(raftPrefix.length) : [],
   );
-  const raft = [...new Set([...raftGroups, ...told])].flatMap((group) => documents[`raft.status ${group}`] ?? []);
+  const raft = [...new Set([...builtInGroups, ...told])].flatMap((group) => documents[`raft.status ${group}`] ?? []);
   return {
     name: status.name,
     state: status.state,
@@ -275,23 +275,13 @@ export function clusterSource(clients: readonly [NodeClient, ...NodeClient[]], t
     for (const name of learned.keys()) if (!names.has(name)) learned.delete(name);
   };
 
-  return async (): Promise<TopSample> => {
-    const tried = new Set<string>();
-    let failure: unknown;
-    for (const endpoint of [current, ...given, ...learned.values()]) {
-      if (tried.has(endpoint.url)) continue;
-      tried.add(endpoint.url);
-      try {
-        const { nodes } = await endpoint.ask();
-        current = endpoint;
-        learn(nodes);
-        return sampleOf(nodes, endpoint.url, summarize(answers.take({ nodes }, Date.now())).findings);
-      } catch (cause) {
-        failure ??= cause;
-      }
-    }
-    throw failure;
-  };
+  return (): Promise<TopSample> =>
+    firstResponse([current, ...given, ...learned.values()], async (endpoint) => {
+      const { nodes } = await endpoint.ask();
+      current = endpoint;
+      learn(nodes);
+      return sampleOf(nodes, endpoint.url, summarize(answers.take({ nodes }, Date.now())).findings);
+    });
 }
 
 /** With these, a node may run although it tells nothing. */

@@ -3,11 +3,21 @@ import { command, GrpCommand } from '../../frame/base.ts';
 import { choice, argument, list, text, whole } from '../../frame/flags.ts';
 import { secretOf } from '../../frame/input.ts';
 import { Flags } from '../../frame/oclif.ts';
-import { routeCommands } from '../../frame/route-command.ts';
+import { commandOf } from '../../frame/route-command.ts';
 
 /** `grp tracker …` */
 export const trackerCommands = {
-  ...routeCommands(trackerApi),
+  'tracker:groups': commandOf(trackerApi.groups),
+  'tracker:members': commandOf(trackerApi.members),
+  'tracker:metrics': commandOf(trackerApi.metrics),
+  'tracker:kick': commandOf(trackerApi.kick),
+  'tracker:ban': commandOf(trackerApi.ban),
+  'tracker:unban': commandOf(trackerApi.unban),
+  'tracker:invite': commandOf(trackerApi.invite),
+  'tracker:uninvite': commandOf(trackerApi.uninvite),
+  'tracker:role': commandOf(trackerApi.role),
+  'tracker:drop': commandOf(trackerApi.drop),
+  'tracker:motd': commandOf(trackerApi.motd),
   'tracker:policy': command(GrpCommand, {
     summary: trackerApi.policy.summary,
     description:
