@@ -19,7 +19,8 @@ import { tapStateMachine, type RecordedMessage, type Recorder } from '../data/re
 import { raftApi } from './api.ts';
 import { recoveryError } from './backup.ts';
 import { followContacts, type Contacts } from './contacts.ts';
-import { HostedGroup, type OpenOptions } from './hosted-group.ts';
+import type { OpenOptions } from './group-options.ts';
+import { HostedGroup } from './hosted-group.ts';
 import { decodeQuestion } from './questions.ts';
 import { RaftRequests, raftStatus } from './raft-requests.ts';
 import { replicate, type ReplicatedMachine } from './replicate.ts';

@@ -1,0 +1,128 @@
+// Whether the server of a hosted Raft group is ready, and what the operator is told if it is not.
+import type { Address, Millis } from '@grp/core';
+import type { Raft } from '@grp/raft';
+import type { ManagedServer } from '@grp/raft/internal';
+import type { Unready } from '../health/codes.ts';
+import type { GroupFounder } from './founder.ts';
+import type { GroupParts } from './group-options.ts';
+import {
+  addCommand,
+  aloneReason,
+  barredReason,
+  conflictReason,
+  majorityWatch,
+  strangerWatch,
+  withCommand,
+} from './group-reports.ts';
+
+/** All that decides the readiness of a server. */
+export interface Readiness {
+  readonly parts: GroupParts;
+  readonly server: ManagedServer;
+  /** The address for other servers. */
+  readonly address: Address;
+  readonly watchMajority: ReturnType<typeof majorityWatch>;
+  readonly watchStrangers: ReturnType<typeof strangerWatch>;
+  founder?: GroupFounder;
+  /** When the log was opened as that of a new server; undefined: it was not. */
+  newSince?: Millis | undefined;
+  /** `refusal` of the server with its command, as of the last poll. */
+  refusal?: Unready | undefined;
+  /** What the node was told last. */
+  reported: { readonly isReady: boolean; readonly hasStarted: boolean; readonly isRemoved: boolean };
+}
+
+/** A new server that has found its group counts as started when it is ready, or after this time. */
+const addedMs: Millis = 3_000;
+
+/** The state before the server starts. */
+export function newReadiness(parts: GroupParts, server: ManagedServer, address: Address): Readiness {
+  const { dataDir, logger } = parts;
+  return {
+    parts,
+    server,
+    address,
+    watchMajority: majorityWatch(server.group, dataDir.folder, logger),
+    watchStrangers: strangerWatch(server.group, dataDir.folder, logger),
+    reported: { isReady: false, hasStarted: false, isRemoved: false },
+  };
+}
+
+/** Why the server cannot serve now; undefined: it can. */
+export function notReady(state: Readiness): Unready | undefined {
+  const { parts, server } = state;
+  if (state.refusal !== undefined) return state.refusal;
+
+  const { group } = server;
+  const waitsFor = server.status() === undefined ? state.founder?.waitsFor() : undefined;
+  if (waitsFor !== undefined) return { code: 'unfounded', reason: waitsFor };
+
+  const found = server.notReady();
+  if (found === undefined) return undefined;
+  if (server.status() !== undefined && server.isEmpty) {
+    if (parts.options.given.neverVote === true && !server.manager.hasMetServer()) return barredReason(group);
+    if (lacksGroup(state)) return aloneReason(group);
+    if (server.manager.finalId !== undefined)
+      return { code: 'not-added', reason: `it waits for the leader of the Raft group ${group} to add it` };
+  }
+  const id = server.identity?.id ?? '';
+  return withCommand(found, { group, id, address: state.address, dataDir: parts.dataDir.folder });
+}
+
+/** Whether it serves, or only waits for other nodes or for an operator. */
+export function hasStarted(state: Readiness): boolean {
+  const { parts, server } = state;
+  if (server.current === undefined) return state.founder?.waitsFor() !== undefined;
+  if (state.refusal !== undefined) return state.refusal.code !== 'starting';
+  // The leader of a server that has responded adds new servers by itself.
+  const isBeingAdded = notReady(state) !== undefined && server.manager.invitedMembers().length > 0;
+  return server.isServing && (!isBeingAdded || parts.clock.now() - (state.newSince ?? -Infinity) >= addedMs);
+}
+
+/** Whether it was told to join a group, and has found none. */
+export function lacksGroup({ parts, server }: Readiness): boolean {
+  const { given, cluster } = parts.options;
+  if (given.expect !== undefined || given.bootstrap === false || cluster.length > 0) return false;
+  return server.isEmpty && !server.manager.hasMetServer();
+}
+
+/** Finds out whether the server must refuse requests, and logs a new conflict or a lost majority. */
+export function updateRefusal(state: Readiness): void {
+  const { parts, server, refusal: before } = state;
+  const { clock, dataDir, logger, options, hasContentElsewhere = false } = parts;
+  const { group, conflict, manager } = server;
+  const place = { group, dataDir: dataDir.folder, label: options.given.label ?? '', hasFiles: hasContentElsewhere };
+  const refusal = conflict === undefined ? server.refusal : conflictReason(conflict, place);
+  state.refusal = refusal;
+
+  state.watchStrangers(manager.strangers(), conflict && refusal?.reason);
+  if (conflict !== undefined && before?.reason !== refusal?.reason) {
+    const { cause, isFinal } = conflict;
+    const fields = { group, reason: refusal?.reason ?? '' };
+    if (cause === 'copy' || cause === 'other-label') logger.log('error', 'raft.copy', fields);
+    else if (isFinal) logger.log('error', 'raft.superseded', fields);
+  }
+  if (refusal === undefined) state.watchMajority(clock.now(), server.status(), manager.running());
+}
+
+/** Tells the node what has changed since the last call. */
+export function reportChanges(state: Readiness): void {
+  const { parts, server, reported: last } = state;
+  const now = {
+    isReady: notReady(state) === undefined,
+    hasStarted: hasStarted(state),
+    isRemoved: server.manager.isRemoved,
+  };
+  state.reported = now;
+
+  if (now.isRemoved && !last.isRemoved) reportRemoval(state);
+  if (now.isReady !== last.isReady || now.hasStarted !== last.hasStarted) parts.noteReady();
+}
+
+function reportRemoval({ parts, server, address }: Readiness): void {
+  const { logger, publish } = parts;
+  const id = server.identity?.id ?? '';
+  const hint = `It has no vote and gets no entries. To bring it back, run this on another server: ${addCommand(server.group, id, address)}`;
+  logger.log('warn', 'raft.removed', { group: server.group, id, hint });
+  publish({ noun: 'raft', type: 'removed', group: server.group, id });
+}
