@@ -1,21 +1,21 @@
 // What the documents of all nodes say about each Raft group, in the form that the health check takes.
-import { filesGroup, roleOfGroup, type GroupReports, type ServerReport } from '@grp/core/judgement';
+import { builtInGroups, filesGroup, roleOfGroup, type GroupReports, type ServerReport } from '@grp/core/judgement';
 import type { DiskContents } from '@grp/host/internal';
 import { nodeIn, isLagging, isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
 import type { ClusterNode } from './cluster.ts';
 import { record, records, text, texts } from './read.ts';
 
 /** What the replicated logs are for, by the name of their group. */
-export const logs: Readonly<Record<string, { readonly role: string; readonly name: string }>> = {
-  raft: { role: 'raft', name: 'the log raft' },
-  chat: { role: 'chat', name: 'the chat' },
-  [filesGroup]: { role: 'dfs', name: 'the file store' },
-  kv: { role: 'kv', name: 'the key-value store' },
+const logNames: Readonly<Record<string, string>> = {
+  raft: 'the log raft',
+  chat: 'the chat',
+  [filesGroup]: 'the file store',
+  kv: 'the key-value store',
 };
 
 /** What a replicated log is for, by the name of its group. */
 export function logName(group: string): string {
-  return logs[group]?.name ?? group;
+  return logNames[group] ?? group;
 }
 
 /** The state of a server, by the code of the reason for which it is not ready. */
@@ -60,7 +60,7 @@ export function reportsOn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, n
 
 /** The facts about all groups of the cluster, also about those whose servers cannot tell their status. */
 export function groupReports(model: Pick<ClusterModel, 'rows' | 'raft'>): readonly GroupReports[] {
-  const announced = Object.keys(logs).filter((name) =>
+  const announced = builtInGroups.filter((name) =>
     // The tag of a member has the port of raft for each replicated role.
     model.rows.some((row) => row.roles.includes(roleOfGroup(name)) && (name !== 'raft' || row.version !== '')),
   );

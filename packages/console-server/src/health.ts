@@ -1,6 +1,6 @@
 import { listText, plural } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
-import { roleOfGroup, type Weakness } from '@grp/core/judgement';
+import { builtInGroups, roleOfGroup, type Weakness } from '@grp/core/judgement';
 import type { NotReadyCode, warningCodes } from '@grp/host/api';
 import {
   addAdvice,
@@ -25,7 +25,7 @@ import {
 } from './cluster-state.ts';
 import { fileFindings, putSpare, readSpare } from './file-health.ts';
 import { byTime, does, earliest, is, type Finding } from './finding.ts';
-import { logName, logs } from './group-reports.ts';
+import { logName } from './group-reports.ts';
 import { laggardsIn, progressFindings } from './progress.ts';
 import { judgementOf, servicesOf, spareOf, unreplicatedServices, type Service } from './services.ts';
 
@@ -247,7 +247,8 @@ function ownFindings({ rows, raft }: ClusterModel): readonly Finding[] {
   const { name, roles, notReady, isMute } = self;
   if (isMute === true)
     return [{ level: 'notice', what: `It is not known whether ${name} can write`, why: 'it is too busy to tell' }];
-  const waiting = Object.entries(logs).flatMap(([group, { role }]) => {
+  const waiting = builtInGroups.flatMap((group) => {
+    const role = roleOfGroup(group);
     const reason = notReady.find((one) => one.role === role || (one.code === 'starting' && one.role === 'node'));
     // A log without a leader, and a reason that lasts, have their own sentences.
     const isTold = raft.some((one) => one.name === group && one.voters.length > 0 && one.leader === undefined);

@@ -1,6 +1,5 @@
 // Whether the server of a hosted Raft group is ready, and what the operator is told if it is not.
 import type { Address, Millis } from '@grp/core';
-import type { Raft } from '@grp/raft';
 import type { ManagedServer } from '@grp/raft/internal';
 import type { Unready } from '../health/codes.ts';
 import type { GroupFounder } from './founder.ts';
