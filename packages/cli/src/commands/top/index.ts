@@ -1,6 +1,7 @@
 import { stripVTControlCharacters } from 'node:util';
-import { GrpError, listText, sanitizeText } from '@grp/core';
+import { GrpError, listText, parseAddress, sanitizeText } from '@grp/core';
 import { anySignal, groupBy } from '@grp/core/compat';
+import { isLoopback } from '@grp/core/edge';
 import { builtInGroups } from '@grp/core/judgement';
 import {
   Answers,
@@ -305,8 +306,7 @@ function sampleOf(nodes: NodesDocument['nodes'], url: string, findings: readonly
 
 /** Whether a URL is on the loopback of this machine. */
 function isLoopbackUrl(url: string): boolean {
-  const { hostname } = new URL(url);
-  return hostname === 'localhost' || hostname === '[::1]' || hostname.startsWith('127.');
+  return isLoopback(parseAddress(new URL(url).host, 80).host);
 }
 
 interface ScreenOptions {
