@@ -1,3 +1,43 @@
+// The lifecycle of a member: it joins, goes from view to view, is excluded and joins again, or leaves.
+//
+// States
+//
+//   phase              the member                                         next
+//   idle               has not been asked to join, or has given up        `joinGroup` → joining, or `foundGroup`
+//   joining            asks its seeds for a view that adds it             `becomeMember` → member, or `foundGroup`
+//   member             is in a view, and waits for the state transfer;    `settle` → settled member
+//                      acknowledges messages, but delivers none           `startOver`, `dropOut` → joining
+//   member, isSettled  has the state, so it sends and delivers;           `install` → settled member of the next view
+//                      `foundGroup` leads here directly                   `dropOut` → joining; `goOut` → departing
+//   departing          waits until the others have the view without it    `endDeparture` → left
+//   left               has ended
+//
+// A view change (a flush, see `flush.ts`) is no phase: the member stays in its view, and `blockedAt` stops its deliveries.
+// A leaving member that has nobody to tell goes to `left` at once. `statusOf` turns all this into the public status.
+//
+// Invariants
+//
+// 1. A member has a view (`table`) exactly in the phase `member`, and that view contains it.
+// 2. Virtual synchrony: a settled member delivers all messages up to the cut, which is the last message of its view, before
+//    the application sees the next view.
+// 3. Only a settled member delivers, and its first message is the one after its state. So its deliveries have a gap only
+//    after an exclusion, and the application gets the event `excluded` first.
+// 4. A view that has ended for this member is never installed again, however late its message arrives (`over`).
+// 5. Own messages stay in `own` until they are stable, also during an exclusion. The state transfer says which of them the
+//    group has, and the member sends only the others again.
+//
+// Example
+//
+// View 4 is [ann, bob, eve], and all have delivered message 10. Eve sends x, which ann orders as message 11. Eve's program
+// posts y, and then her process is paused.
+//
+// 1. Ann and bob suspect eve. They are a quorum, so they install view 5 = [ann, bob] with the cut 11, and deliver 12 and 13.
+// 2. Eve continues, and sends y in view 4. Ann responds with `excluded`. `dropOut` tells eve's application and forgets the
+//    view, but keeps x and y. Eve is `joining`.
+// 3. View 6 = [ann, bob, eve] has the cut 13. In `becomeMember`, eve begins an empty log there, and asks for the state.
+//    Message 14 arrives meanwhile: she stores and acknowledges it.
+// 4. The state after message 13 arrives. `settle` shows view 6 to the application, and delivers 14. The state contains x, so
+//    eve sends only y again, which becomes message 15. Her listeners never get 12 and 13: these are part of the state.
 import { invariant, type Address, type NodeId } from '@grp/core';
 import type { GroupMember, View, ViewChange } from './api.ts';
 import {
@@ -29,8 +69,6 @@ const lineagesMax = 64;
 const nobodyLeft = 'nobody is left who has the state';
 
 type StateHead = Extract<ControlBody, { kind: 'state-head' }>;
-
-// Moves this member through its states: it joins, goes from view to view, is excluded and joins again, or leaves.
 
 // Only a member that is looking for the group accepts a view that adds it.
 export function becomeMember(group: GroupState, lineage: number, proposal: Proposal): void {
