@@ -301,7 +301,12 @@ function nextProposal(
   const staying = continuing.map((member) => ({ ...member, isJoiner: false }));
   // A member without the state does not know the requests of former members, so it adds no members.
   const members = nextMembers(group, staying, isSettled ? since : undefined);
-  const known = members.map((member) => ({ ...member, nextRequest: counts.next(member.id) ?? member.nextRequest }));
+  // A member that returns from the other side of a partition no longer has the requests that were delivered there. If this
+  // side waited for them, it would never order a message of that member again.
+  const known = members.map((member) => ({
+    ...member,
+    nextRequest: Math.max(counts.next(member.id) ?? 0, member.nextRequest),
+  }));
   return { epoch: table.view.id + 1, members: known, cut };
 }
 

@@ -189,14 +189,14 @@ export class RequestCounts {
     this.#next.set(id, next);
   }
 
-  /** A view was installed. Adds unknown members with these numbers. Former members may be forgotten. */
+  /** A view was installed. Its members continue with at least these numbers. Former members may be forgotten. */
   install(members: readonly { readonly id: NodeId; readonly nextRequest: number }[], goneMax: number): void {
     const ids = new Set(members.map(({ id }) => id));
     const left = [...this.#next.keys()].filter((id) => !ids.has(id) && !this.#gone.has(id));
     for (const id of left.toSorted()) this.#gone.add(id); // sorted, because members may know them in different orders
     for (const { id, nextRequest } of members) {
       this.#gone.delete(id);
-      if (!this.#next.has(id)) this.#next.set(id, nextRequest);
+      this.#next.set(id, Math.max(this.#next.get(id) ?? 0, nextRequest));
     }
     for (const id of this.#gone) {
       if (this.#gone.size <= goneMax) break;
