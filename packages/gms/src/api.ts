@@ -349,8 +349,11 @@ export interface FailureDetector {
   /** A restarted node is a new member. Suspicions of the old member do not affect it. */
   onSuspect(listener: (member: NodeId) => void): Cancel;
   onTrust(listener: (member: NodeId) => void): Cancel;
-  /** This member may have failed, so the detector should check it now. */
-  hint(member: NodeId): void;
+  /**
+   * This member may have failed, so the detector should check it now. A group gives its reason: the member's port has
+   * `refused` a datagram, or the member is only `silent`, as a busy one is, too.
+   */
+  hint(member: NodeId, reason?: 'refused' | 'silent'): void;
   /**
    * Sets the members to watch. Not needed by a detector that watches the whole cluster. The detector must end its
    * suspicion of members that it no longer watches. Otherwise, they could never come back.

@@ -90,6 +90,16 @@ export function groupOf<Message>(
   return new GroupNode(ports, options, release) as OpenedGroup<Message>;
 }
 
+/** The clock and the settings of a member. An object that only wraps a member gets the defaults. */
+export function environmentOf(group: object): Environment {
+  return GroupNode.environmentOf(group) ?? { clock: systemClock(), config: gmsConfig.defaults };
+}
+
+interface Environment {
+  readonly clock: Clock;
+  readonly config: GmsConfig;
+}
+
 const bytesCheck = { ...is.bytes, wanted: 'a Uint8Array or Buffer, because the group has no codec' };
 const countCheck = is.number({ min: -Infinity, max: Infinity });
 
@@ -216,6 +226,10 @@ class GroupNode implements OpenedGroup<unknown> {
       ...(ports.defer && { defer: ports.defer }),
     });
     this.#listen(push);
+  }
+
+  static environmentOf(group: object): Environment | undefined {
+    return #clock in group ? { clock: group.#clock, config: group.#config } : undefined;
   }
 
   get status(): GroupStatus {
@@ -349,7 +363,7 @@ class GroupNode implements OpenedGroup<unknown> {
         else push({ type: 'message', from, message });
       }),
       links.onReset((peer) => push({ type: 'reset', peer })),
-      links.onTrouble((peer) => push({ type: 'trouble', peer })),
+      links.onTrouble((peer, reason) => push({ type: 'trouble', peer, isRefused: reason === 'refused' })),
       links.onWritable((peer) => this.#outbox.drain(peer)),
       detector.onSuspect((member) => push({ type: 'suspect', member })),
       detector.onTrust((member) => push({ type: 'trust', member })),
@@ -437,7 +451,7 @@ class GroupNode implements OpenedGroup<unknown> {
       case 'stable':
         return this.#listeners.emit({ type: 'stable', sequence: effect.sequence });
       case 'hint':
-        return this.#ports.detector.hint(effect.member);
+        return this.#ports.detector.hint(effect.member, effect.isRefused === true ? 'refused' : 'silent');
       case 'watch':
         return this.#ports.detector.watch?.(effect.members);
       case 'forget':

@@ -26,7 +26,7 @@ export const heartbeatConfig = defineConfig(
     intervalMs: setting(250, 'ms', [5, 60_000]),
     /** A member that is silent for this time counts as crashed. Longer than a garbage collection and a lost message. */
     suspectMs: setting(2_000, 'ms', [20, 600_000]),
-    /** After a hint, the member is asked at once and must respond within this time. */
+    /** After a closed port or a call of hint(), the member is asked at once and must respond within this time. */
     hintMs: setting(500, 'ms', [10, 600_000]),
   },
   [
@@ -121,9 +121,10 @@ export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDet
     },
     onSuspect: (listener) => suspects.on(listener),
     onTrust: (listener) => trusts.on(listener),
-    hint(member) {
+    hint(member, reason) {
       checkValue('detector.hint', 'the member', member, is.string);
-      driver.push({ type: 'hint', member });
+      // Heartbeats measure silence already, and only `suspectMs` says how much of it is too much.
+      if (reason !== 'silent') driver.push({ type: 'hint', member });
     },
     close: () => driver.stop(),
   };
@@ -166,6 +167,8 @@ interface Watched {
   isSuspected: boolean;
   /** The member may have restarted at the same address, so only a heartbeat with its id counts. */
   isDoubtful: boolean;
+  /** Its deadline was extended since its last message, because this process was paused. */
+  isExtended: boolean;
 }
 
 class HeartbeatMachine implements Machine<Input, Effect> {
@@ -182,6 +185,7 @@ class HeartbeatMachine implements Machine<Input, Effect> {
   }
 
   step(inputs: readonly (Input | Wake)[], now: Millis): readonly Effect[] {
+    if (now - (this.#deadlines.get('speak') ?? now) > this.#config.intervalMs) this.#extendDeadlines(now);
     for (const input of inputs) {
       if (input.type === 'watch') this.#watch(input.members, now);
       else if (input.type === 'heard') this.#heard(input, now);
@@ -201,6 +205,19 @@ class HeartbeatMachine implements Machine<Input, Effect> {
     return this.#deadlines.earliest();
   }
 
+  /**
+   * This process was paused, and its timers fire before it reads the heartbeats that have arrived meanwhile. Each silence
+   * is extended only once, so that a process that is always late still notices crashes.
+   */
+  #extendDeadlines(now: Millis): void {
+    const deadline = now + this.#config.hintMs;
+    for (const watched of this.#watched.values()) {
+      if (watched.isExtended || watched.deadline >= deadline) continue;
+      watched.isExtended = true;
+      watched.deadline = deadline;
+    }
+  }
+
   #watch(members: readonly GroupMember[], now: Millis): void {
     const wanted = new Map(members.filter(({ id }) => id !== this.#self).map((member) => [member.id, member]));
     for (const [id, { member, isSuspected }] of this.#watched) {
@@ -215,7 +232,7 @@ class HeartbeatMachine implements Machine<Input, Effect> {
     for (const [id, member] of wanted) {
       if (this.#watched.has(id)) continue;
       const deadline = now + this.#config.suspectMs;
-      const watched = { member, heardAt: now, deadline, isSuspected: false, isDoubtful: false };
+      const watched = { member, heardAt: now, deadline, isSuspected: false, isDoubtful: false, isExtended: false };
       this.#watched.set(id, watched);
       this.#byAddress.set(member.address, watched);
       this.#deadlines.set(id, deadline);
@@ -232,6 +249,7 @@ class HeartbeatMachine implements Machine<Input, Effect> {
     if (id !== undefined && id !== watched.member.id) return this.#suspect(watched);
     if (watched.isDoubtful && id === undefined) return;
     watched.isDoubtful = false;
+    watched.isExtended = false;
     watched.heardAt = now;
     watched.deadline = now + this.#config.suspectMs;
     if (!watched.isSuspected) return;

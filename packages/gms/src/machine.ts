@@ -47,6 +47,7 @@ import { askToLeave, markFailedAt, onApplication, onSlow, suspect, trust } from 
 import type { ControlMessage, GroupMessage, JoinRefusal } from './messages.ts';
 import {
   confirmView,
+  hasMoreToOrder,
   holdEarly,
   isEarlyDue,
   need,
@@ -59,6 +60,7 @@ import {
   onStable,
   orderAndDeliver,
   takeEarly,
+  watchQueue,
 } from './multicast.ts';
 import type { ViewTable } from './log.ts';
 import {
@@ -204,6 +206,7 @@ export class GroupMachine implements Machine<Input, Effect> {
     const group = this.#group;
     const { deadlines } = group;
     group.now = now;
+    watchQueue(group); // before this step makes room, because a refused `post` waits for `unblocked`
     for (const input of inputs) take(group, input);
     for (let key = deadlines.takeDue(now); key !== undefined; key = deadlines.takeDue(now)) onDeadline(group, key);
     endStep(group);
@@ -241,7 +244,7 @@ function take(group: GroupState, input: Input | Wake): void {
     case 'reset':
       return onReset(group, input.peer);
     case 'trouble':
-      return hintAt(group, input.peer);
+      return hintAt(group, input.peer, input.isRefused);
     case 'chunk':
       return onCaptured(group, input.donation, input.bytes, input.isLast);
     case 'capture-failed':
@@ -260,7 +263,8 @@ function take(group: GroupState, input: Input | Wake): void {
 /** Everything that does not wait for one message: orders, delivers, and continues ongoing work. */
 function endStep(group: GroupState): void {
   const { table, isSettled } = group;
-  orderAndDeliver(group);
+  do orderAndDeliver(group);
+  while (hasMoreToOrder(group));
   startDonations(group);
   continueTransfer(group);
   proposeIfDue(group);
@@ -488,11 +492,11 @@ function onRestored(group: GroupState, { transfer, isOk, reason }: Extract<Input
 
 function onReset(group: GroupState, peer: Address): void {
   if (group.table?.leader.address === peer) onLeaderReset(group, peer);
-  hintAt(group, peer);
+  hintAt(group, peer, false); // links also reset a stream that is only silent
 }
 
-function hintAt(group: GroupState, peer: Address): void {
+function hintAt(group: GroupState, peer: Address, isRefused: boolean): void {
   const { table } = group;
   const member = table?.view.members[table.rankAt(peer) ?? -1];
-  if (member !== undefined) emit(group, { type: 'hint', member: member.id });
+  if (member !== undefined) emit(group, { type: 'hint', member: member.id, isRefused });
 }

@@ -86,6 +86,11 @@ export function orderAndDeliver(group: GroupState): void {
   watchQueue(group);
 }
 
+/** One round orders at most a window. An acknowledgement starts the next round, but a member that is alone gets none. */
+export function hasMoreToOrder({ table, multicast, own }: GroupState): boolean {
+  return table?.size === 1 && multicast.hasOrdered && !own.isDrained;
+}
+
 /** A comparison of the states needs the same place between two deliveries on all members. */
 function deliverToMarks(group: GroupState): void {
   const { marks } = group.multicast;
@@ -304,8 +309,8 @@ function watchStall(group: GroupState, isStalled: boolean): void {
   }
 }
 
-// Flow control: reports when the send queue is full, and again when it is half empty.
-function watchQueue(group: GroupState): void {
+/** Flow control: reports when the send queue is full, and again when it is half empty. */
+export function watchQueue(group: GroupState): void {
   const { own, config, multicast } = group;
   if (!multicast.isFlowBlocked && own.isFull) {
     multicast.isFlowBlocked = true;

@@ -67,8 +67,9 @@ export class Receipts {
 
   #peek(): Pending | undefined {
     while (this.#head < this.#pending.length && this.#pending[this.#head] === undefined) this.#head++;
-    if (this.#head > 0 && this.#head === this.#pending.length) {
-      this.#pending = [];
+    // The list of a sender that always has a multicast on its way never becomes empty.
+    if (this.#head * 2 > this.#pending.length) {
+      this.#pending = this.#pending.slice(this.#head);
       this.#head = 0;
     }
     return this.#pending[this.#head];

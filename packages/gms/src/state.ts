@@ -104,10 +104,7 @@ export interface MachineOptions {
   readonly frameBytes: number;
 }
 
-/**
- * `idle`: before a join. `joining`: looks for the group. `member`: is in a view, and has the state if `isSettled`.
- * `departing`: waits until the others have installed the view without it. `left`: final.
- */
+/** `lifecycle.ts` explains each one. */
 type Phase = 'idle' | 'joining' | 'member' | 'departing' | 'left';
 
 export type DeadlineKey =
@@ -345,7 +342,7 @@ export type Input =
   /** The links to this peer have a new session, so messages may be lost. */
   | { readonly type: 'reset'; readonly peer: Address }
   /** The links report that this peer may have failed. */
-  | { readonly type: 'trouble'; readonly peer: Address }
+  | { readonly type: 'trouble'; readonly peer: Address; readonly isRefused: boolean }
   | { readonly type: 'suspect'; readonly member: NodeId }
   | { readonly type: 'trust'; readonly member: NodeId }
   /** Creates a group if there are no seeds. With `founding`, also if no member is found. */
@@ -392,7 +389,8 @@ export type Effect =
   | { readonly type: 'left' }
   /** Own requests before this one were delivered here, or are part of the received state. */
   | { readonly type: 'covered'; readonly next: number }
-  | { readonly type: 'hint'; readonly member: NodeId }
+  /** `isRefused`: the member's port is closed. Otherwise, it is only silent. */
+  | { readonly type: 'hint'; readonly member: NodeId; readonly isRefused?: boolean }
   | { readonly type: 'watch'; readonly members: ViewChange['view']['members'] }
   | { readonly type: 'forget'; readonly peer: Address }
   /** Captures the application's state as it is now, for a member that reads states up to this format level. */

@@ -2,7 +2,7 @@
 import { expect, onTestFinished, vi } from 'vitest';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { BandwidthMeter, jsonCodec, Keyring, systemClock } from '../../../packages/core/src/index.ts';
-import { gmsConfig } from '../../../packages/gms/src/index.ts';
+import { gmsConfig, heartbeatConfig } from '../../../packages/gms/src/index.ts';
 import { openGroup } from '../../../packages/gms/src/nodejs/index.ts';
 import { linkConfig, type OpenedLinks } from '../../../packages/link/src/index.ts';
 import { orderingConfig } from '../../../packages/ordering/src/index.ts';
@@ -183,6 +183,7 @@ const ofGroup: Effects<Group> = {
     await soon(() => second.view?.members).toHaveLength(1);
   },
   config: settings(gmsConfig),
+  heartbeat: settings(heartbeatConfig),
   keys: sealedBy(ownAddress),
   oldHandshake: oldHandshake(ownAddress),
   async codec({ open }) {

@@ -12,7 +12,7 @@ import { resolveSeeds } from '@grp/transport-udp';
 import { checkOpenOptions, keysCheck } from '@grp/transport-udp/internal';
 import { memberChecks } from '../checks.ts';
 import { groupOf } from '../group.ts';
-import { createHeartbeatDetector } from '../heartbeat.ts';
+import { createHeartbeatDetector, heartbeatConfig, type HeartbeatConfig } from '../heartbeat.ts';
 import type { GroupOptions, OpenedGroup, TypedGroupOptions } from '../api.ts';
 
 export type { OpenedGroup } from '../api.ts';
@@ -21,10 +21,13 @@ export type { OpenedGroup } from '../api.ts';
 const defaultPort = 7_947;
 
 /** Options of `openGroup`. All except `bind` have a default. */
-export interface OpenGroupOptions extends Omit<OpenLinksOptions, 'config' | 'streams'>, GroupOptions {}
+export interface OpenGroupOptions extends Omit<OpenLinksOptions, 'config' | 'streams'>, GroupOptions {
+  /** Settings of the failure detector (`heartbeatConfig`), such as `suspectMs`. Give all members the same. */
+  readonly heartbeat?: Partial<HeartbeatConfig> | undefined;
+}
 
 /** The same, for a group whose messages are values. */
-export interface OpenTypedGroupOptions extends Omit<OpenLinksOptions, 'config' | 'streams'>, TypedGroupOptions {}
+export interface OpenTypedGroupOptions extends OpenGroupOptions, TypedGroupOptions {}
 
 /**
  * Opens a socket and creates a member of a group on it, with a failure detector by heartbeats. Nothing is sent before
@@ -41,13 +44,19 @@ export async function openGroup(options: OpenGroupOptions): Promise<OpenedGroup>
 /** With a codec, messages are values. */
 export async function openGroup<Message>(options: OpenTypedGroupOptions): Promise<OpenedGroup<Message>>;
 export async function openGroup(options: OpenGroupOptions & Partial<OpenTypedGroupOptions>): Promise<OpenedGroup> {
-  const checks = { ...memberChecks, keys: keysCheck, oldHandshake: secret(is.anything) };
-  const checked = checkOpenOptions('openGroup', options, checks);
+  const checks = {
+    ...memberChecks,
+    heartbeat: is.recordOf(is.anything),
+    keys: keysCheck,
+    oldHandshake: secret(is.anything),
+  };
+  const { heartbeat, ...checked } = checkOpenOptions('openGroup', options, checks);
+  const timings = heartbeatConfig.resolve(heartbeat); // before a socket is open
   const { name, group, label, delivery, quorum, state, hasUniqueNames, config, codec, id: givenId, ...given } = checked;
   const { clock = systemClock(), onError } = given;
   const own = await openLinks({ ...given, streams: true, config: { announcesAddress: true } });
   const id = givenId ?? `${name ?? own.self}#${Math.round(clock.wallMs())}`;
-  const detector = createHeartbeatDetector({ links: own, id, clock });
+  const detector = createHeartbeatDetector({ links: own, id, clock, config: timings });
   const defer = (callback: () => void): void => void setImmediate(callback);
   const resolve = (seeds: readonly string[]) => resolveSeeds(seeds, { defaultPort });
   const logger = given.logger && guardedLogger(given.logger);
