@@ -85,6 +85,21 @@ export const gmsError = defineErrors({
     message: 'The state of this member may lack messages, because $reason.',
     hint: '$advice',
   },
+  GMS_ADAPTER_GAP: {
+    kind: 'failure',
+    message: 'This Socket.IO server may have missed broadcasts and changes of rooms, because $reason.',
+    hint: 'The transports of its clients were closed, so that they reconnect. If a server was only busy, raise heartbeat.suspectMs.',
+  },
+  GMS_ADAPTER_SERVER_LOST: {
+    kind: 'unreachable',
+    message: 'The Socket.IO server $member has gone from the group without io.close().',
+    hint: 'It has crashed, is paused or is cut off. Until it returns, no broadcast passes between it and this server.',
+  },
+  GMS_ADAPTER_UNSENT: {
+    kind: 'unreachable',
+    message: 'The last $messages of this Socket.IO server may not have reached the other servers, because $reason.',
+    hint: 'To stop a server, await io.close() and then group.leave(). If that needs more time, raise leaveTimeoutMs.',
+  },
   GMS_BUG: { kind: 'violated', message: 'This member has stopped because of a bug in grp: $reason.' },
   GMS_CLOSED: {
     kind: 'unreachable',

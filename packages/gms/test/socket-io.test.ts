@@ -26,6 +26,33 @@ describe('a value that another server receives', () => {
     expect(JSON.stringify(copyOf(value))).toBe(JSON.stringify(value));
   });
 
+  const long = 'a;b\n'.repeat(100);
+  test.each<[string, unknown]>([
+    ['a byte order mark', [`\ufeff${long}`, { [`\ufeff${long}`]: 1, none: undefined }]],
+    ['half of an emoji', [`${long}\ud83c`, '\udf84', { [`${long}\ud83c`]: 1 }]],
+    ['the key __proto__', JSON.parse('{"a":1,"__proto__":{"__proto__":{"isAdmin":true}},"z":2}')],
+    ['boxed values', [Object(1), Object('text'), Object(false)]],
+    ['a toJSON that reads its key', { price: { toJSON: (key: string) => key } }],
+    ['a toJSON without a result', { secret: { toJSON: () => undefined } }],
+    [
+      'a toJSON that copies its object',
+      {
+        a: 1,
+        toJSON(this: object) {
+          return { ...this };
+        },
+      },
+    ],
+    [
+      'a date and a set with their own toJSON',
+      [new Date(0), new Set()].map((value) => Object.assign(value, { toJSON: () => 1 })),
+    ],
+    ['raw JSON', (JSON as unknown as { rawJSON(text: string): unknown }).rawJSON('12345678901234567890')],
+    ['the key exact', { exact: 1 }],
+  ])('gives clients the same JSON with %s', (_what, data) => {
+    expect(JSON.stringify(copyOf({ data }))).toBe(JSON.stringify({ data }));
+  });
+
   test('can have a thousand levels, and cannot contain itself', () => {
     const nested = (levels: number): unknown[] => (levels === 1 ? [] : [nested(levels - 1)]);
     expect(copyOf(nested(1_000))).toEqual(nested(1_000));
@@ -69,7 +96,7 @@ const namespace = () => ({ name: '/', sockets: new Map(), server: { opts: {} } }
 test('after a partition, the servers of both sides find each other again', async () => {
   const names = ['ann', 'bob', 'eve'];
   const world = groupWorld(names, () => ({ quorum: 'none' }));
-  const adapters = names.map((name): Adapter => gmsAdapter(world.node(name))(namespace()));
+  const adapters = names.map((name): Adapter => gmsAdapter(world.node(name), { onError() {} })(namespace()));
   const counts = (): Promise<number[]> => Promise.all(adapters.map((adapter) => adapter.serverCount()));
   for (const adapter of adapters) void adapter.init();
   const addresses = names.map((name) => addressOf(world, name));

@@ -1,75 +1,128 @@
 import { randomBytes } from 'node:crypto';
+import { types } from 'node:util';
 import type { NodeId } from '@grp/core';
-import { decode, decodeTimestampExtension, encode, encodeTimestampExtension, ExtensionCodec } from '@msgpack/msgpack';
+import { decode, encode, ExtData, ExtensionCodec } from '@msgpack/msgpack';
 
 /** How deep objects and arrays can be nested. It also ends the encoding of an object that contains itself. */
 const depthMax = 1_000;
 
-/** Values that MessagePack does not have. The order is the type number in the encoded message: only add at the end. */
-const kinds: readonly {
-  readonly includes: (value: unknown) => boolean;
-  readonly toPlain: (value: never) => unknown;
-  readonly fromPlain: (plain: never) => unknown;
-}[] = [
-  {
-    includes: (value) => value instanceof Set,
-    toPlain: (value: Set<unknown>) => [...value],
-    fromPlain: (plain: unknown[]) => new Set(plain),
-  },
-  {
-    includes: (value) => value instanceof Map,
-    toPlain: (value: Map<unknown, unknown>) => [...value],
-    fromPlain: (plain: [unknown, unknown][]) => new Map(plain),
-  },
-  {
-    includes: (value) => typeof value === 'bigint',
-    toPlain: String,
-    fromPlain: (plain: string) => BigInt(plain),
-  },
-  {
-    includes: (value) => value instanceof ArrayBuffer,
-    toPlain: (value: ArrayBuffer) => new Uint8Array(value),
-    fromPlain: (plain: Uint8Array) => Uint8Array.from(plain).buffer,
-  },
-  {
-    // Socket.IO sends such objects to its own clients as JSON. The clients of other servers must get the same.
-    includes: (value) => !ArrayBuffer.isView(value) && typeof (value as { toJSON?: unknown }).toJSON === 'function',
-    toPlain: (value: { toJSON: () => unknown }) => value.toJSON(),
-    fromPlain: (plain) => plain,
-  },
-  {
-    // JSON leaves these out, too.
-    includes: (value) => typeof value === 'function' || typeof value === 'symbol',
-    toPlain: () => null,
-    fromPlain: () => undefined,
-  },
-];
+/** The extension types for values that MessagePack does not have. Release 0.3.0 reads those up to `omitted`. */
+const tags = { set: 0, map: 1, bigint: 2, arrayBuffer: 3, toJson: 4, omitted: 5, text: 6, entries: 7, rawJson: 8 };
+type Kind = keyof typeof tags;
+
+/** Node.js 20 has neither. */
+const json = JSON as { readonly rawJSON?: (text: string) => unknown; readonly isRawJSON?: (value: unknown) => boolean };
+
+const readers: Readonly<Record<Kind, (plain: never) => unknown>> = {
+  set: (items: unknown[]) => new Set(items),
+  map: (entries: [unknown, unknown][]) => new Map(entries),
+  bigint: (digits: string) => BigInt(digits),
+  arrayBuffer: (bytes: Uint8Array) => Uint8Array.from(bytes).buffer,
+  toJson: (result) => result, // only servers up to 0.3.0 write it
+  omitted: () => undefined,
+  text: (quoted: string): unknown => JSON.parse(quoted),
+  entries: (entries: [string, unknown][]) => Object.fromEntries(entries), // `__proto__` becomes an ordinary key
+  rawJson: (text: string): unknown => (json.rawJSON ?? JSON.parse)(text),
+};
 
 const extensionCodec = new ExtensionCodec();
-const options = { extensionCodec, ignoreUndefined: true, maxDepth: depthMax };
+const encoding = { ignoreUndefined: true, maxDepth: Infinity }; // `plainOf` limits the depth
 
-extensionCodec.register({
-  type: -1,
-  // An invalid date would become 1970. As JSON, it is null.
-  encode: (value) => (value instanceof Date && Number.isNaN(value.getTime()) ? null : encodeTimestampExtension(value)),
-  decode: decodeTimestampExtension,
-});
-for (const [type, { includes, toPlain, fromPlain }] of kinds.entries()) {
+for (const [kind, read] of Object.entries(readers)) {
   extensionCodec.register({
-    type,
-    encode: (value) => (includes(value) ? encode(toPlain(value as never), options) : null),
-    decode: (bytes) => fromPlain(decode(bytes, options) as never),
+    type: tags[kind as Kind],
+    encode: () => null,
+    decode: (bytes) => read(decode(bytes, { extensionCodec }) as never),
   });
 }
 
-/** @throws Error if the value is nested too deeply */
-export function encodeValue(value: unknown): Uint8Array {
-  return encode(value, options);
+/** One pass over a message. */
+interface Pass {
+  /** Whether to use the extension types that release 0.3.0 cannot read. */
+  readonly isExact: boolean;
+  /** The message has a value that needs them. */
+  needsExact: boolean;
+}
+
+/**
+ * Encodes a message so that the clients of other servers get the same as those of this one. If it has a value that
+ * servers up to 0.3.0 cannot read, they get the nearest one, and the field `exact` has the message a second time.
+ * @throws Error if the message is nested too deeply, and what its getters and `toJSON` throw
+ */
+export function encodeValue(message: unknown): Uint8Array {
+  const pass = { isExact: false, needsExact: false };
+  const plain = plainOf(message, '', 1, pass);
+  if (!pass.needsExact) return encode(plain, encoding);
+
+  const exact = plainOf(message, '', 1, { ...pass, isExact: true });
+  return encode({ ...(plain as object), exact }, encoding);
 }
 
 /** Binary data becomes a `Buffer`, as Socket.IO's users expect. */
 export function decodeValue(bytes: Uint8Array): unknown {
-  return decode(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength), options);
+  const message = decode(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength), { extensionCodec });
+  return (message as { readonly exact?: unknown } | null)?.exact ?? message;
+}
+
+function tagged(kind: Kind, plain: unknown): ExtData {
+  return new ExtData(tags[kind], encode(plain, encoding));
+}
+
+/** Notes a value that needs a newer extension type, and returns whether this pass writes it. */
+function writesExact(pass: Pass): boolean {
+  pass.needsExact = true;
+  return pass.isExact;
+}
+
+/** UTF-8 decoders drop a leading byte order mark, and UTF-8 has no code for half of a surrogate pair. */
+const changedByUtf8 = /^\ufeff|\p{Surrogate}/u;
+
+/** A copy that has only the types of MessagePack. */
+function plainOf(given: unknown, key: string | number, depth: number, pass: Pass): unknown {
+  if (depth > depthMax) throw new Error(`Too deep: a value has more than ${depthMax} levels, or contains itself.`);
+  const value = replaced(given, key);
+
+  if (typeof value === 'string')
+    return changedByUtf8.test(value) && writesExact(pass) ? tagged('text', JSON.stringify(value)) : value;
+  if (typeof value === 'bigint') return tagged('bigint', String(value));
+  if (typeof value === 'function' || typeof value === 'symbol') return tagged('omitted', null);
+  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
+  return plainObjectOf(value, depth, pass);
+}
+
+function plainObjectOf(value: object, depth: number, pass: Pass): unknown {
+  const inner = (item: unknown, key: string | number): unknown => plainOf(item, key, depth + 1, pass);
+  if (Array.isArray(value)) return Array.from(value, inner);
+  if (value instanceof Date) return Number.isNaN(value.getTime()) ? null : value;
+  if (value instanceof Set) return tagged('set', Array.from(value, inner));
+  if (value instanceof Map) return tagged('map', Array.from(value, inner));
+  if (value instanceof ArrayBuffer) return tagged('arrayBuffer', new Uint8Array(value));
+  if (json.isRawJSON?.(value) === true)
+    return writesExact(pass) ? tagged('rawJson', JSON.stringify(value)) : JSON.parse(JSON.stringify(value));
+
+  // The decoder of MessagePack refuses the key `__proto__`.
+  const entries = Object.entries(value).map(([key, item]) => [key, inner(item, key)] as const);
+  const hasOddKey = entries.some(([key]) => key === '__proto__' || changedByUtf8.test(key));
+  if (!hasOddKey) return Object.fromEntries(entries);
+  if (!writesExact(pass)) return Object.fromEntries(entries.filter(([key]) => key !== '__proto__'));
+  const pairs = entries.flatMap(([key, item]) => (item === undefined ? [] : [[inner(key, ''), item]]));
+  return tagged('entries', pairs);
+}
+
+/** These arrive as what they are, so the receiving server applies the `toJSON` of their class. */
+const keptClasses = [Date, Set, Map];
+
+/** The first steps of `JSON.stringify`, with which Socket.IO writes to its clients: calls `toJSON`, and unboxes. */
+function replaced(value: unknown, key: string | number): unknown {
+  if (value === null || (typeof value !== 'object' && typeof value !== 'function') || ArrayBuffer.isView(value))
+    return value;
+
+  const { toJSON } = value as { readonly toJSON?: unknown };
+  const isCalled =
+    typeof toJSON === 'function' &&
+    !keptClasses.some((kept) => value instanceof kept && toJSON === Reflect.get(kept.prototype, 'toJSON'));
+  const result: unknown = isCalled ? toJSON.call(value, String(key)) : value;
+  return types.isBoxedPrimitive(result) ? (result as object).valueOf() : result;
 }
 
 /** Longest message, and all messages that wait for the group. A list of 50,000 sockets has about this size. */

@@ -5,29 +5,33 @@
  *
  * @module
  */
-import { GrpError, type NodeId } from '@grp/core';
+import type { NodeId } from '@grp/core';
 import { checkOptions, checkValue, guarded, is, warn } from '@grp/core/edge';
 import {
   ClusterAdapterWithHeartbeat,
   MessageType,
   type Adapter,
+  type BroadcastOptions,
   type ClusterMessage,
   type ClusterResponse,
   type ServerId,
 } from 'socket.io-adapter';
-import type { Group } from '../../api.ts';
+import type { Group, ViewChange } from '../../api.ts';
 import { gmsError } from '../../errors.ts';
-import { decodeValue, encodeValue, isPart, Joiner, messageBytesMax, Splitter } from './codec.ts';
+import { decodeValue, isPart, Joiner } from './codec.ts';
+import { Gaps, type Numbered } from './gaps.ts';
+import { Publisher } from './publisher.ts';
 
 /** Settings of `gmsAdapter`. */
 export interface GmsAdapterOptions {
-  /** Receives errors of messages that cannot be sent or read. Default: `process.emitWarning`. */
+  /** Learns of each message that may be lost, in either direction. Default: `process.emitWarning`. */
   readonly onError?: (error: Error) => void;
 }
 
 /**
  * Connects Socket.IO servers: `io.emit()`, rooms, `fetchSockets()` and `serverSideEmit()` reach all servers whose groups have
  * the same name. The group must have no codec and carry no other messages. It can join before or after this call.
+ * If this server has missed messages, `onError` gets GMS_ADAPTER_GAP, and its clients have to reconnect.
  * @example
  * const group = await openGroup({ bind: '10.0.0.1:7947', quorum: 'none' });
  * await group.join(['10.0.0.1:7947', '10.0.0.2:7947'], { expect: 1 });
@@ -40,56 +44,108 @@ export function gmsAdapter(
   checkValue('gmsAdapter', 'the group', group, is.objectWith('on', 'post'));
   const checked = checkOptions('gmsAdapter', options, { onError: is.function });
   const onError = guarded(warn, 'onError', checked.onError ?? ((error: Error) => process.emitWarning(error)));
-  const adapters = new Set<GmsAdapter>();
-  const joiner = new Joiner();
-  const report = (cause: unknown): void => onError(cause instanceof Error ? cause : new Error(String(cause)));
-  const sending = sendingTo(group, report);
-  const attempt = (action: () => void): void => {
-    try {
-      action();
-    } catch (cause) {
-      report(cause);
-    }
-  };
+  const connection = new Connection(group, (cause) =>
+    onError(cause instanceof Error ? cause : new Error(String(cause))),
+  );
 
-  const receive = (sender: NodeId, payload: unknown): void => {
+  // Socket.IO calls it with `new`, so it cannot be an arrow function.
+  return function createAdapter(namespace) {
+    return connection.add(namespace);
+  };
+}
+
+/** Connects the adapters of all namespaces of a server with its member of the group. */
+class Connection {
+  readonly #self: NodeId;
+  readonly #report: (cause: unknown) => void;
+  readonly #publisher: Publisher;
+  readonly #gaps: Gaps;
+  readonly #joiner = new Joiner();
+  readonly #adapters = new Set<GmsAdapter>();
+  #isExcluded = false;
+
+  constructor(group: Group, report: (cause: unknown) => void) {
+    this.#self = group.self.id;
+    this.#report = report;
+    this.#publisher = new Publisher(group, report);
+    this.#gaps = new Gaps(group.self.id);
+
+    group.on('message', ({ sender, sequence, payload }) =>
+      this.#attempt(() => this.#receive(sender, sequence, payload)),
+    );
+    group.on('view', (change) => this.#onView(change));
+    group.on('stable', () => {
+      if (this.#publisher.hasUntoldDrops) this.#announce();
+    });
+    group.on('excluded', () => {
+      this.#isExcluded = true;
+      this.#joiner.retain(new Set());
+      this.#announce(); // the message waits until this member is in the group again
+    });
+  }
+
+  add(namespace: { readonly name: string }): Adapter {
+    const adapter: GmsAdapter = new GmsAdapter(namespace, {
+      send: (message) => this.#attempt(() => this.#publisher.send(message)),
+      report: this.#report,
+      close: async () => {
+        // Socket.IO also closes single namespaces. The server stops with its last one.
+        if ([...this.#adapters].every(({ isClosed }) => isClosed)) await this.#publisher.drain();
+        this.#adapters.delete(adapter);
+      },
+    });
+    this.#adapters.add(adapter);
+    return adapter;
+  }
+
+  /** Tells the other servers that this one exists, and how many messages it has sent. */
+  #announce(): void {
+    for (const adapter of this.#adapters) if (!adapter.isClosed) adapter.init();
+  }
+
+  #receive(sender: NodeId, sequence: number, payload: unknown): void {
     if (!isPart(payload))
       throw new Error(
         `Member ${sender} sent a message that is not from a Socket.IO adapter. Open a group without a codec for the adapter alone.`,
       );
-    const bytes = joiner.add(sender, payload);
-    if (bytes === undefined || adapters.size === 0) return;
-    const message = decodeValue(bytes) as ClusterMessage;
-    for (const adapter of adapters) attempt(() => adapter.receive(sender, message));
-  };
+    const bytes = this.#joiner.add(sender, payload);
+    if (bytes === undefined) return;
 
-  group.on('message', ({ sender, payload }) => {
-    attempt(() => receive(sender, payload));
-    if (sender === group.self.id) sending.resume();
-  });
-  group.on('unblocked', () => sending.resume());
-  group.on('view', ({ view }) => {
-    const members = new Set(view.members.map(({ id }) => id));
-    joiner.retain(members);
-    for (const adapter of adapters) adapter.retain(members);
-    sending.resume();
-  });
-  // The others have forgotten this server. It waits with this message until it is in the group again.
-  group.on('excluded', () => {
-    joiner.retain(new Set());
-    for (const adapter of adapters) adapter.init();
-  });
+    const message = decodeValue(bytes) as ClusterMessage & Numbered;
+    this.#publisher.noteDelivered(message, sequence);
 
-  const ports = {
-    send: (message: unknown) => attempt(() => sending.send(encodeValue(message))),
-    onClose: (adapter: GmsAdapter) => void adapters.delete(adapter),
-  };
-  // Socket.IO calls it with `new`, so it cannot be an arrow function.
-  return function createAdapter(namespace) {
-    const adapter = new GmsAdapter(namespace, ports);
-    adapters.add(adapter);
-    return adapter;
-  };
+    const verdict = this.#gaps.check(sender, message);
+    if (verdict === 'duplicate') return;
+    if (verdict === 'gap' && sender !== this.#self)
+      this.#onGap(`${sender} was outside the group, or has dropped messages`);
+    for (const adapter of this.#adapters) this.#attempt(() => adapter.receive(sender, message));
+  }
+
+  #onView(change: ViewChange): void {
+    const members = new Set(change.view.members.map(({ id }) => id));
+    this.#gaps.noteView(change);
+    this.#joiner.retain(members);
+    const lost = new Set([...this.#adapters].flatMap((adapter) => adapter.retain(members)));
+
+    // Only now, because a client that reconnected during the exclusion would miss further messages.
+    if (this.#isExcluded) this.#onGap('it was outside the group');
+    else for (const member of lost) this.#report(gmsError('GMS_ADAPTER_SERVER_LOST', { context: { member } }));
+    this.#isExcluded = false;
+  }
+
+  #onGap(reason: string): void {
+    if (this.#adapters.size === 0) return;
+    this.#report(gmsError('GMS_ADAPTER_GAP', { context: { reason } }));
+    for (const adapter of this.#adapters) this.#attempt(() => adapter.closeTransports());
+  }
+
+  #attempt(action: () => void): void {
+    try {
+      action();
+    } catch (cause) {
+      this.#report(cause);
+    }
+  }
 }
 
 /** The base class needs heartbeats to notice crashes. The group's view reports them, so this is the longest time of a timer. */
@@ -97,7 +153,13 @@ const heartbeatInterval = 2 ** 31 - 1;
 
 interface AdapterPorts {
   readonly send: (message: ClusterMessage | ClusterResponse) => void;
-  readonly onClose: (adapter: GmsAdapter) => void;
+  readonly report: (cause: unknown) => void;
+  readonly close: () => Promise<void>;
+}
+
+/** The part of a namespace of Socket.IO that leads to the transports of its clients. */
+interface Clients {
+  readonly sockets: ReadonlyMap<string, { readonly conn: { close(): void } }>;
 }
 
 /** The adapter of one namespace on one server. */
@@ -106,7 +168,8 @@ class GmsAdapter extends ClusterAdapterWithHeartbeat {
   readonly #namespace: string;
   /** The other servers that have this namespace, and their members of the group. */
   readonly #servers = new Map<ServerId, NodeId>();
-  #isClosed = false;
+  #closing: Promise<void> | undefined;
+  isClosed = false;
 
   constructor(namespace: { readonly name: string }, ports: AdapterPorts) {
     super(namespace, { heartbeatInterval, heartbeatTimeout: Infinity });
@@ -116,91 +179,47 @@ class GmsAdapter extends ClusterAdapterWithHeartbeat {
 
   receive(sender: NodeId, message: ClusterMessage): void {
     if (message.nsp !== this.#namespace || message.uid === this.uid) return;
-    this.#servers.set(message.uid, sender);
-    this.onMessage(message, '');
+    if (message.type === MessageType.ADAPTER_CLOSE) this.#servers.delete(message.uid);
+    else this.#servers.set(message.uid, sender);
+    if (!this.isClosed) this.onMessage(message, '');
   }
 
-  /** Stops waiting for responses of servers whose members have left the group. */
-  retain(members: ReadonlySet<NodeId>): void {
-    for (const [uid, member] of this.#servers) {
-      if (members.has(member)) continue;
+  /** Stops waiting for responses of servers whose members have left the group, and returns these members. */
+  retain(members: ReadonlySet<NodeId>): NodeId[] {
+    const lost = [...this.#servers].filter(([, member]) => !members.has(member));
+    for (const [uid] of lost) {
       this.#servers.delete(uid);
       this.onMessage({ type: MessageType.ADAPTER_CLOSE, uid, nsp: this.#namespace });
     }
+    return lost.map(([, member]) => member);
   }
 
-  override close(): void {
-    if (this.#isClosed) return;
-    super.close();
+  /** After `socket.disconnect()`, a client would not reconnect. */
+  closeTransports(): void {
+    for (const { conn } of (this.nsp as Clients).sockets.values()) conn.close();
+  }
+
+  /** Socket.IO ignores this promise, so a value that it cannot encode would end the process. */
+  override broadcast(packet: unknown, options: BroadcastOptions): Promise<void> {
+    return super.broadcast(packet, options).catch(this.#ports.report);
+  }
+
+  // oxlint-disable-next-line typescript/no-misused-promises -- `Adapter` allows a promise, and `io.close()` waits for it
+  override close(): Promise<void> {
+    if (!this.isClosed) super.close();
     // A later response would tell the others that this server is back.
-    this.#isClosed = true;
-    this.#ports.onClose(this);
+    this.isClosed = true;
+    return (this.#closing ??= this.#ports.close());
   }
 
   protected override doPublish(message: ClusterMessage): Promise<string> {
-    if (!this.#isClosed) this.#ports.send(message);
+    if (!this.isClosed) this.#ports.send(message);
     return Promise.resolve('');
   }
 
   /** All members receive it. Only the server that asked knows the number of the request. */
   protected override doPublishResponse(_requester: ServerId, response: ClusterResponse): Promise<void> {
-    if (!this.#isClosed) this.#ports.send(response);
+    if (!this.isClosed) this.#ports.send(response);
     return Promise.resolve();
   }
-}
-
-/** After these errors, the group accepts messages again without help. */
-const passing = new Set(['GMS_NOT_JOINED', 'GMS_NO_QUORUM', 'GMS_TOO_FEW']);
-
-/** Sends messages in order. They wait here while the group accepts none: before it is joined, without a majority, or if its queue is full. */
-function sendingTo(group: Group, onError: (cause: unknown) => void) {
-  const splitter = new Splitter();
-  const waiting: Uint8Array[] = [];
-  let waitingBytes = 0;
-  let isBlocked = false;
-
-  /** False: the part must wait. */
-  function post(part: Uint8Array): boolean {
-    try {
-      isBlocked = !group.post(part);
-    } catch (cause) {
-      const code = cause instanceof GrpError ? cause.code : '';
-      isBlocked = passing.has(code);
-      // After leave() or close(), the server continues alone.
-      if (!isBlocked && code !== 'GMS_CLOSED') onError(cause);
-    }
-    return !isBlocked;
-  }
-
-  /** Call it when the group may accept messages again. */
-  function resume(): void {
-    isBlocked = false;
-    let count = 0;
-    for (const part of waiting) {
-      if (!post(part)) break;
-      waitingBytes -= part.length;
-      count++;
-    }
-    waiting.splice(0, count);
-  }
-
-  return {
-    resume,
-    /** @throws GrpError GMS_PAYLOAD_TOO_LARGE, GMS_BUSY */
-    send(message: Uint8Array): void {
-      const { length: bytes } = message;
-      if (bytes > messageBytesMax)
-        throw gmsError('GMS_PAYLOAD_TOO_LARGE', { context: { bytes, max: messageBytesMax } });
-      if (waitingBytes + bytes > messageBytesMax)
-        throw gmsError('GMS_BUSY', {
-          context: { what: 'Socket.IO messages' },
-          hint: 'This server sends faster than the group delivers, or it is not connected to the group.',
-        });
-      for (const part of splitter.split(message)) {
-        waiting.push(part);
-        waitingBytes += part.length;
-      }
-      if (!isBlocked) resume();
-    },
-  };
 }
