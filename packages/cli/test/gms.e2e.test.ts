@@ -111,6 +111,24 @@ describe('a group of five processes', () => {
     expect(back.view?.members.at(-1)?.id).toMatch(/^n1#/);
   });
 
+  test('tail shows the gap of a node that was excluded', async () => {
+    const tail = startGrp(['gms', 'tail', '--node', 'n1', '--json', ...here]);
+    const isListening = async (): Promise<boolean> => {
+      await runGrp('gms', 'mcast', 'ready?', ...here);
+      return tail.stdout() !== '';
+    };
+    await expect.poll(isListening).toBe(true);
+
+    await runGrp('cluster', 'pause', 'n1', ...here);
+    await expect.poll(async () => (await viewAt('n2')).view?.members.length).toBe(4);
+    await runGrp('cluster', 'resume', 'n1', ...here);
+    await expect.poll(() => tail.stdout()).toContain('"type":"dropped","count":null,"reason":"excluded"');
+
+    tail.child.kill('SIGINT');
+    expect(await tail.ended).toBe(0);
+    await untilConverged();
+  });
+
   test('workers show the same colours', async () => {
     const { code, documents } = await runGrp('gms', 'workers', '--rate', '30', '--duration', '4s', ...here);
     expect(code).toBe(0);

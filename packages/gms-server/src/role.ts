@@ -125,7 +125,9 @@ function followGroup(context: GmsContext, { group, worker, peers, counts, tail }
     }),
     group.on('excluded', ({ view }) => {
       logger.log('warn', 'gms.excluded', { view });
-      publish({ noun: 'gms', type: 'excluded', view });
+      const body = { noun: 'gms', type: 'excluded', view } as const;
+      publish(body);
+      tail.publish(body);
     }),
     group.on('yielded', ({ view, to }) => {
       counts.yields++;

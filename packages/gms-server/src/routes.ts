@@ -49,11 +49,13 @@ function workerDocument({ group, worker }: GroupFacts) {
 
 /**
  * `/v1/gms/tail`: one line for each message. `type: "dropped"` contains the number of lines that were dropped because
- * the reader was too slow.
+ * the reader was too slow. With `reason: "excluded"`, the node itself misses messages, and does not know how many.
  */
 export const tailLines: HubStyle = {
   format: jsonLines,
   encode({ type, count, sequence, view, sender, payload, payloadBase64 }) {
+    if (type === 'excluded')
+      return JSON.stringify(asDocument('gms.tail', { type: 'dropped', count: null, reason: type }));
     if (type === 'dropped') return JSON.stringify(asDocument('gms.tail', { type, count }));
     return JSON.stringify(asDocument('gms.tail', { sequence, view, sender, payload, payloadBase64 }));
   },

@@ -38,12 +38,14 @@ test('deliveries come as lines, the documents of gms tail, until the node ends t
   tail.publish(message(7, 'to all'));
   await clock.advance(60_000); // what other streams say meanwhile is no JSON
   tail.publish(message(8, new Uint8Array([254])));
+  tail.publish({ noun: 'gms', type: 'excluded', view: 3 });
   tail.close();
   const { statusCode, headers, payload } = await answering;
   expect([statusCode, headers['content-type']]).toEqual([200, 'application/x-ndjson; charset=utf-8']);
   expect(payload.split('\n').map((line) => (line === '' ? '' : (JSON.parse(line) as unknown)))).toEqual([
     { schema: 'grp.gms.tail/1', sequence: 7, view: 2, sender: 'ann#1', payload: 'to all' },
     { schema: 'grp.gms.tail/1', sequence: 8, view: 2, sender: 'ann#1', payloadBase64: '/g==' },
+    { schema: 'grp.gms.tail/1', type: 'dropped', count: null, reason: 'excluded' },
     '',
   ]);
 });

@@ -33,6 +33,8 @@ function messageText(event: Readonly<Record<string, unknown>>, colours: Colours)
   return `${String(sequence).padStart(8)}  ${colours.dim(`v${String(view)}`)}  ${sanitizeText(String(sender))}  ${content}`;
 }
 
+const excludedText = 'Gap: the group has excluded this node. It misses all messages until it has joined again.';
+
 export const gmsCommands = {
   'gms:workers': GmsWorkers,
   'gms:view': command(GrpCommand, {
@@ -75,7 +77,7 @@ Exit code 7: this node cannot reach a majority. Exit code 5: not delivered withi
   'gms:tail': command(GrpCommand, {
     summary: 'Show the messages that a node delivers, until Ctrl-C',
     description:
-      'Prints one line per message: sequence, view, sender, payload. With --json, one document per line. If the output is too slow, a line says how many messages are missing.',
+      'Prints one line per message: sequence, view, sender, payload. With --json, one document per line. If the output is too slow, or the group excludes the node, a line shows the gap; in JSON, it has the type "dropped".',
     examples: {
       'What the first local node delivers': 'grp gms tail',
       'The next ten on the third node, at most a minute': 'grp gms tail --node n3 --count 10 --duration 1m --json',
@@ -86,8 +88,18 @@ Exit code 7: this node cannot reach a majority. Exit code 5: not delivered withi
     },
     async run({ flags }) {
       await this.request(gmsApi.view, {}, flags); // without the role, no message would ever come
-      await this.follow(flags, ['message'], ({ sequence, view, sender, payload, payloadBase64, type, count }) => {
-        if (type === 'dropped') return this.say(`${String(count)} messages were too fast for this reader.`);
+      const limits = { ...flags };
+      const showGap = (fields: object, text: string): void => {
+        if (limits.count !== undefined) limits.count++; // --count counts only messages
+        if (this.jsonEnabled()) this.emit({ schema: 'grp.gms.tail/1', type: 'dropped', ...fields });
+        else this.say(text);
+      };
+
+      await this.follow(limits, ['message', 'excluded'], (event) => {
+        const { sequence, view, sender, payload, payloadBase64, type, count } = event;
+        if (type === 'dropped') return showGap({ count }, `${String(count)} messages were too fast for this reader.`);
+        if (type === 'excluded') return showGap({ count: null, reason: type }, excludedText);
+
         const content = payload === undefined ? { payloadBase64 } : { payload };
         const line = { sequence, view, sender, ...content };
         if (this.jsonEnabled()) this.emit({ schema: 'grp.gms.tail/1', ...line });
