@@ -60,6 +60,7 @@ test('a restored server that meets another group says how to keep the restored d
   const advice = expect.stringContaining('start this server first');
   expect(warnings([0, 10_000], { ...given, lineage: '0a1b2c3d' })).toEqual([advice]);
   expect(warnings([0, 10_000], given)).toEqual([expect.not.stringContaining('start this server first')]);
+  expect(warnings([0, 10_000], given)).toEqual([expect.stringContaining('call recoverRaft on this one')]);
 });
 
 test('after the second lost disk of a server, the advice also removes the voter of that disk', () => {

@@ -2,11 +2,19 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Millis } from '@grp/core';
-import { renameFile, syncFolder } from '@grp/storage/node';
+import { inspectLog } from '@grp/storage';
+import { nodeDisk, renameFile, syncFolder } from '@grp/storage/node';
 import { raftError } from '../errors.ts';
 import type { AskServer } from '../managed/questions.ts';
 import { lossText } from '../server/loss.ts';
-import { beginFromSnapshot, goOnAlone, type SnapshotBeginning, type Survivor } from '../server/offline.ts';
+import {
+  beginFromSnapshot,
+  goOnAlone,
+  inspectSurvivor,
+  type SnapshotBeginning,
+  type Survival,
+  type Survivor,
+} from '../server/offline.ts';
 import { randomDigits, type Identity, type ServerFolder } from './server-folder.ts';
 
 const draftName = 'log.restoring';
@@ -60,16 +68,40 @@ export interface Remains {
   };
 }
 
+/** What a stopped server has, and the addresses of its group's servers. */
+interface Finding {
+  readonly remains: Remains;
+  readonly addresses: readonly string[];
+}
+
+function findingOf(folder: ServerFolder, { id, bootstrap }: Identity, survival: Survival): Finding {
+  const { configuration, last, isCut, loss } = survival;
+  const { voters = [id], learners = [], addresses = {} } = { ...(configuration ?? bootstrap) };
+  const lost = loss && { entries: lossText(loss), files: loss.files.map((file) => join(folder.path, file)) };
+  const remains = { id, voters, learners, lastIndex: last.index, lastTerm: last.term, isCut, ...(lost && { lost }) };
+  return { remains, addresses: Object.values(addresses) };
+}
+
+/** Reads what a stopped server has. It writes nothing, and needs no state machine. @throws GrpError as `continueAlone` */
+export async function inspectRemains(folder: ServerFolder, identity: Identity): Promise<Finding> {
+  const disk = nodeDisk(folder.path);
+  try {
+    return findingOf(folder, identity, await inspectSurvivor(await inspectLog({ disk })));
+  } finally {
+    disk.close();
+  }
+}
+
 interface Continuation extends Pick<Survivor, 'stateMachine' | 'rewrite' | 'address' | 'skippedCount'> {
   readonly identity: Identity;
   readonly lineage: string;
   /** False: the old group continues beside the new one. True: its servers stop when they meet the new group. */
   readonly replacesGroup: boolean;
   /**
-   * Called before anything changes, with the addresses of the old group's servers. If it throws, nothing changes.
-   * Returns the last commands of the old log; undefined: nothing is to change.
+   * Called when the state machine has all entries, with the addresses of the old group's servers. If it throws, the
+   * directory does not change. Returns the last commands of the old log.
    */
-  readonly prepare: (remains: Remains, addresses: readonly string[]) => Promise<readonly Uint8Array[] | undefined>;
+  readonly prepare: (remains: Remains, addresses: readonly string[]) => Promise<readonly Uint8Array[]>;
 }
 
 /**
@@ -78,20 +110,15 @@ interface Continuation extends Pick<Survivor, 'stateMachine' | 'rewrite' | 'addr
  */
 export async function continueAlone(folder: ServerFolder, continuation: Continuation): Promise<Remains> {
   const { identity, lineage, replacesGroup, prepare, ...survivor } = continuation;
-  const { id, bootstrap } = identity;
-  let remains: Remains | undefined;
-  const unchanged = Symbol('unchanged');
-  const continued = folder.withLog((log) =>
+  const { id } = identity;
+  const survival = await folder.withLog((log) =>
     goOnAlone(log, {
       ...survivor,
       id,
-      async prepare({ configuration, last, isCut, loss }) {
-        const { voters = [id], learners = [], addresses = {} } = { ...(configuration ?? bootstrap) };
-        const lost = loss && { entries: lossText(loss), files: loss.files.map((file) => join(folder.path, file)) };
-        remains = { id, voters, learners, lastIndex: last.index, lastTerm: last.term, isCut, ...(lost && { lost }) };
-        const commands = await prepare(remains, Object.values(addresses));
-        if (commands === undefined) throw unchanged;
-        const former = [...voters, ...learners].filter((other) => other !== id);
+      async prepare(found) {
+        const { remains, addresses } = findingOf(folder, identity, found);
+        const commands = await prepare(remains, addresses);
+        const former = [...remains.voters, ...remains.learners].filter((other) => other !== id);
         // This is written before the log changes. After a crash in between, no other server can connect to this one, and
         // the call can be repeated.
         const fencing = replacesGroup ? { former, formerLineage: identity.lineage } : {};
@@ -101,8 +128,7 @@ export async function continueAlone(folder: ServerFolder, continuation: Continua
       },
     }),
   );
-  await continued.catch((cause: unknown) => (cause === unchanged ? undefined : Promise.reject(cause)));
-  return remains as Remains;
+  return findingOf(folder, identity, survival).remains;
 }
 
 /**

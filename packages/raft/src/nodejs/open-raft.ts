@@ -61,7 +61,7 @@ import {
   type OpenRaftOptions,
   type RaftServerOptions,
 } from './program-options.ts';
-import { lockedFolder, type RaftBackup } from './program-recovery.ts';
+import { lockedFolder, meetOtherRestored, type RaftBackup } from './program-recovery.ts';
 import { lastingRaft, requestsOf } from './program-requests.ts';
 import type { ServerFolder } from './server-folder.ts';
 
@@ -259,6 +259,7 @@ async function openParts<Command, Answer, Query, Result>(
   };
   if (!(await server.resume(signal))) await server.begin(firstVoter(options), { signal });
   if (autopilot) ends.push(() => giveUpVote(server));
+  await meetOtherRestored(server, programAsk(network.requests, group), options);
 
   // The server itself warns when its group has no leader.
   const asked = { servers: Object.values(servers), group, codec, logger: silentLogger, ...defined({ timeoutMs }) };

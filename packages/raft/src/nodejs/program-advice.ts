@@ -51,7 +51,7 @@ function adviceOn({ code }: NotReady, server: ManagedServer, options: Advised) {
         return 'this group continues if the other one stays without a leader';
       if (code === 'other-group' && isRestoredAlone(server))
         return `this directory was restored or recovered; to continue with its data, stop all servers, move the directories of the others away, and start this server first; to join the other group instead, ${refill}`;
-      return `this directory may hold writes that the other side lacks; to join that group, ${refill}`;
+      return `this directory may hold writes that the other side lacks; to join that group, ${refill}; to continue with its data instead, stop all servers, call recoverRaft on this one, start it, and then start the others with empty directories`;
     default:
       return undefined;
   }

@@ -1,19 +1,21 @@
 // Restores or recovers the directory of a stopped server of `openRaft`.
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { GrpError, jsonCodec } from '@grp/core';
+import { GrpError, jsonCodec, sleep, type Millis } from '@grp/core';
 import { checkOptions, guardedLogger, is, reporterOf, required } from '@grp/core/edge';
 import { backupParts, contentOf, firstPart, raftFactsIn, type RaftBackupFacts } from '@grp/storage/internal';
 import { nodeDisk } from '@grp/storage/node';
 import { raftError } from '../errors.ts';
 import { wireGroup } from '../managed/lineage.ts';
+import type { AskServer } from '../managed/questions.ts';
 import { offlineError } from '../server/offline.ts';
 import { valueMachine } from '../state/value-machine.ts';
 import { dialRequests } from './connect-raft.ts';
-import { continueAlone, refuseLeader, restoreInto, type Remains } from './new-group.ts';
-import { claimFolder, fileFailure, ownRecord, programAsk, programFormat } from './program-formats.ts';
+import type { ManagedServer } from './managed-server.ts';
+import { continueAlone, inspectRemains, refuseLeader, restoreInto, type Remains } from './new-group.ts';
+import { fileFailure, firstVoter, ownRecord, programAsk, programFormat, type Owner } from './program-formats.ts';
 import { checkedOptions, type CheckedOptions, type RaftServerOptions } from './program-options.ts';
-import { randomDigits, ServerFolder, type Identity } from './server-folder.ts';
+import { randomDigits, ServerFolder } from './server-folder.ts';
 
 /** What a backup contains. */
 export type RaftBackup = Omit<RaftBackupFacts, 'kind'>;
@@ -88,7 +90,8 @@ export async function restoreRaft<Command, Answer, Query = Command, Result = Ans
  * The last resort after the majority is lost permanently: makes one stopped server the only voter of a new group.
  * Acknowledged commands that it lacks are lost. Servers of the old group stop when they meet the new one. Open the server
  * with the same options, and then the other servers with empty directories.
- * @param options those of `openRaft`. The state machine gets the whole log
+ * @param options those of `openRaft`. The state machine must be in its initial state, as for `openRaft`. It gets the
+ * whole log, unless the call only looks or the old group still runs
  * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE,
  * RAFT_FOLDER_TAKEN, RAFT_FILE_FAILED, DISK_LOCKED
  */
@@ -106,19 +109,17 @@ export async function recoverRaft<Command, Answer, Query = Command, Result = Ans
   await stat(checked.dataDir).catch(fileFailure(checked.dataDir));
   return withFolder(checked, async (folder) => {
     if ((await folder.lastIndex()) === 0) throw offlineError('RAFT_LOG_EMPTY');
-    await claimFolder(folder, checked, true);
-    const identity = (await folder.readIdentity()) as Identity;
+    await ownRecord(folder, checked);
+    const identity = (await folder.readIdentity()) ?? firstVoter(checked);
+    const { remains, addresses } = await inspectRemains(folder, identity);
+    if (!acceptDataLoss) return remains;
+
+    // A refusal comes before the first entry is applied, because the program may try again with the same state machine.
+    await askOldGroup(checked, folder, { lineage: identity.lineage, addresses });
+    signal?.throwIfAborted();
+
     const continuation = { identity, stateMachine, address: servers[id], skippedCount, lineage: randomDigits() };
-    return continueAlone(folder, {
-      ...continuation,
-      replacesGroup: true,
-      async prepare(_remains, addresses) {
-        if (!acceptDataLoss) return undefined;
-        await askOldGroup(checked, folder, { lineage: identity.lineage, addresses });
-        signal?.throwIfAborted();
-        return [];
-      },
-    });
+    return continueAlone(folder, { ...continuation, replacesGroup: true, prepare: async () => [] });
   });
 }
 
@@ -133,6 +134,31 @@ async function askOldGroup(
   await dialRequests('recoverRaft', options, (requests) =>
     refuseLeader(folder, { ...asked, ask: programAsk(requests, group) }),
   );
+}
+
+/** A lost host delays the start of a restored server by this much. */
+const rivalAnswerMs: Millis = 500;
+const comparisonMs: Millis = 3_000;
+const comparisonPollMs: Millis = 20;
+
+/**
+ * Users of etcd restore a backup on every server. Here, each then has a group of its own, and all but one are fenced when they
+ * meet. So a restored server first meets those that run. Otherwise, it would acknowledge writes and lose them a moment later.
+ */
+export async function meetOtherRestored(server: ManagedServer, ask: AskServer, { id, servers }: Owner): Promise<void> {
+  const { clock, manager, identity } = server;
+  if (identity?.lineage === undefined || manager.servers().length > 1) return;
+
+  const contacts = Object.entries(servers).flatMap(([name, address]) => (name === id ? [] : address));
+  const question = { ask: 'server', group: server.wireName } as const;
+  const answers = await Promise.all(contacts.map((to) => ask(to, question, rivalAnswerMs).catch(() => undefined)));
+  const rivals = answers
+    .flatMap((answer) => answer?.view ?? [])
+    .filter(({ lineage, voters }) => lineage !== undefined && lineage !== identity.lineage && voters.length <= 1);
+
+  const deadline = clock.now() + comparisonMs;
+  while (manager.strangers().length < rivals.length && clock.now() < deadline) await sleep(clock, comparisonPollMs);
+  manager.notice();
 }
 
 /** Locks the directory of a server. Returns it, and the function that releases it. @throws GrpError DISK_LOCKED */

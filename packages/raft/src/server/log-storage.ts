@@ -2,6 +2,7 @@ import {
   isUnreadable,
   type Entry as StoredEntry,
   type Log,
+  type LogInspection,
   type SnapshotInfo as HeldSnapshot,
   type SnapshotReader,
   type SnapshotWriter,
@@ -65,7 +66,14 @@ export interface OpenedStorage {
 
 /** Reads an open log, and returns it as the storage of a server. */
 export async function openRaftStorage(log: Log, ports: StoragePorts): Promise<OpenedStorage> {
-  const { payloads } = ports;
+  const { found, restored } = await readStored(log, ports.payloads);
+  const hasGap = found.base.index !== log.entries.firstIndex - 1;
+  const storage = new LogStorage(log, { ...ports, shown: found, restored, hasGap });
+  return { storage, restored, snapshot: restored?.snapshot && piecesOf(log, restored.snapshot.id) };
+}
+
+/** Reads the usable entries of a log, and the state with which its server would start. Writes nothing. */
+export async function readStored(log: LogInspection, payloads: PayloadCodec) {
   const { damage, compacted, snapshot, hardState, commitHint: commit } = log.recovered;
   const info = snapshot && infoOf(snapshot);
   // Entries after a lost snapshot cannot be used.
@@ -77,13 +85,11 @@ export async function openRaftStorage(log: Log, ports: StoragePorts): Promise<Op
   const restored: Restored | undefined = isNew
     ? undefined
     : { ...stored, log: found, configurations, snapshot: info, commit, damage: damageOf(log, stored.damage) };
-  const hasGap = base.index !== log.entries.firstIndex - 1;
-  const storage = new LogStorage(log, { ...ports, shown: found, restored, hasGap });
-  return { storage, restored, snapshot: info && piecesOf(log, info.id) };
+  return { found, restored };
 }
 
 /** What this start has found, and what an earlier one has noted before it removed the corrupt entries. */
-function damageOf(log: Log, noted: Damage): Damage {
+function damageOf(log: LogInspection, noted: Damage): Damage {
   const { damage, compacted, commitHint } = log.recovered;
   const isLogDamaged =
     damage !== undefined &&
@@ -390,7 +396,7 @@ function inPieces(entries: readonly Entry[], payloads: PayloadCodec, bytesMax = 
 }
 
 /** Reads the entries after `base`, up to `end` or the first corrupt one. */
-async function scan(log: Log, base: LogPosition, end: LogIndex, payloads: PayloadCodec) {
+async function scan(log: LogInspection, base: LogPosition, end: LogIndex, payloads: PayloadCodec) {
   const runs: TermRun[] = [];
   const configurations: ConfigurationEntry[] = [];
   let tail: Entry[] = [];
@@ -417,13 +423,13 @@ function newest(entries: readonly Entry[]): Entry[] {
   return entries.slice(from);
 }
 
-function endOf({ recovered }: Log): LogIndex {
+function endOf({ recovered }: LogInspection): LogIndex {
   const { damage, lastIndex } = recovered;
   const hole = damage?.corrupt[0]?.from ?? Infinity;
   return Math.min(lastIndex, hole - 1, (damage?.uncertainFrom ?? Infinity) - 1);
 }
 
-async function readOrNothing(log: Log, from: LogIndex, to: LogIndex) {
+async function readOrNothing(log: LogInspection, from: LogIndex, to: LogIndex) {
   try {
     return await log.entries.read(from, to, readBytes);
   } catch (cause) {

@@ -1,8 +1,9 @@
 // Functions for the log of a stopped server. They create a new group from a snapshot, or from one remaining server.
 import { systemRandom, type Random, defineErrors } from '@grp/core';
-import type { Log } from '@grp/storage';
+import type { Log, LogInspection } from '@grp/storage';
 import type { PersistWrite } from '../protocol/effects.ts';
-import { openRaftStorage, type LogStorage } from './log-storage.ts';
+import type { Restored } from '../protocol/state.ts';
+import { openRaftStorage, readStored, type LogStorage } from './log-storage.ts';
 import { lossOf, type Loss } from './loss.ts';
 import { SessionedStateMachine, type SnapshotPieces, type StateMachine } from '../state/state-machine.ts';
 import type { Configuration, Entry, LogPosition, Payload, ServerId } from '../protocol/types.ts';
@@ -90,6 +91,24 @@ export interface Survival {
   readonly loss?: Loss;
 }
 
+/** What `goOnAlone` would find in a log. @throws GrpError RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE */
+export async function inspectSurvivor(log: LogInspection): Promise<Survival> {
+  const { restored } = await readStored(log, new PayloadCodec());
+  if (restored === undefined) throw offlineError('RAFT_LOG_EMPTY');
+  return survivalOf(log, restored);
+}
+
+function survivalOf(log: LogInspection, { damage, log: held, snapshot, configurations }: Restored): Survival {
+  const { index } = log.recovered.compacted;
+  if (index > (snapshot?.index ?? 0)) throw offlineError('RAFT_SURVIVOR_INCOMPLETE', { context: { index } });
+  const loss = lossOf(log);
+  if (held.last === 0 && snapshot === undefined && loss === undefined) throw offlineError('RAFT_LOG_EMPTY');
+
+  const last = { index: Math.max(held.last, snapshot?.index ?? 0), term: held.runs.at(-1)?.term ?? held.base.term };
+  const configuration = configurations.at(-1)?.configuration ?? snapshot?.configuration;
+  return { configuration, last, isCut: damage.log, ...(loss && { loss }) };
+}
+
 /**
  * Makes one server the only voter of its group, without the agreement of the others. All its entries count as committed
  * from now on, and committed entries that it lacks are lost. Servers of the old group must never connect to the new
@@ -98,15 +117,13 @@ export interface Survival {
  */
 export async function goOnAlone(log: Log, survivor: Survivor): Promise<Survival> {
   const { id, address, skippedCount = 0, stateMachine, prepare, rewrite, random = systemRandom() } = survivor;
-  const { recovered } = log;
   const { storage, restored, snapshot } = await openRaftStorage(log, { payloads: new PayloadCodec(), random });
   try {
     if (restored === undefined) throw offlineError('RAFT_LOG_EMPTY');
     const { damage, log: held, hardState } = restored;
-    if (recovered.compacted.index > (restored.snapshot?.index ?? 0))
-      throw offlineError('RAFT_SURVIVOR_INCOMPLETE', { context: { index: recovered.compacted.index } });
-    const loss = lossOf(log);
-    if (held.last === 0 && restored.snapshot === undefined && loss === undefined) throw offlineError('RAFT_LOG_EMPTY');
+    const survival = survivalOf(log, restored);
+    const { last, loss } = survival;
+
     const machine = new SessionedStateMachine(stateMachine);
     if (snapshot !== undefined) await machine.restore(snapshot);
     const from = Math.max(held.base.index, restored.snapshot?.index ?? 0) + 1;
@@ -117,10 +134,8 @@ export async function goOnAlone(log: Log, survivor: Survivor): Promise<Survival>
       for (const entry of entries) machine.apply(entry);
       next += entries.length;
     }
-    const last = { index: Math.max(held.last, from - 1), term: held.runs.at(-1)?.term ?? held.base.term };
+
     const term = Math.max(hardState.term, last.term, restored.snapshot?.term ?? 0) + 1;
-    const configuration = restored.configurations.at(-1)?.configuration ?? restored.snapshot?.configuration;
-    const survival = { configuration, last, isCut: damage.log, ...(loss && { loss }) };
     const commands = (await prepare?.(survival)) ?? [];
     if (loss === undefined && (damage.log || damage.hardState)) storage.recovered();
     const added: Payload[] = [

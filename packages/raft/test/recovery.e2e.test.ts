@@ -1,0 +1,74 @@
+import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { silentLogger } from '@grp/core';
+import { freePorts } from '@grp/testkit/free-ports';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { openRaft, recoverRaft, restoreRaft } from '../src/nodejs/index.ts';
+
+const ids = ['a', 'b', 'c'];
+
+/** Three running servers whose sum is 100. */
+async function group() {
+  const [root, ports] = await Promise.all([temporaryFolder(), freePorts(ids.length)]);
+  const servers = Object.fromEntries(ids.map((id, at) => [id, `127.0.0.1:${ports[at]}`]));
+  const optionsOf = (id: string) => {
+    let sum = 0;
+    const stateMachine = {
+      apply: vi.fn<(amount: number) => number>((amount) => (sum += amount)),
+      query: (_query: null) => sum,
+      snapshot: () => sum,
+      restore: (saved: number) => void (sum = saved),
+    };
+    return { id, servers, dataDir: join(root, id), stateMachine, logger: silentLogger, timeoutMs: 30_000 };
+  };
+  const open = async (id: string) => {
+    const server = await openRaft(optionsOf(id));
+    onTestFinished(() => server.close());
+    return server;
+  };
+  const [a, b, c] = await Promise.all([open('a'), open('b'), open('c')]);
+  await a.propose(100);
+  await a.read(null);
+  return { root, optionsOf, open, a, b, c };
+}
+
+function filesIn(folder: string): readonly string[] {
+  return readdirSync(folder, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map(({ parentPath, name }) => `${name} ${readFileSync(join(parentPath, name), 'base64')}`);
+}
+
+test('a recovery that only looks, or is refused, changes neither the directory nor the state machine', async () => {
+  const { optionsOf, open, a, b, c } = await group();
+  await a.close();
+  await b.read(null);
+  const options = optionsOf('a');
+  const before = filesIn(options.dataDir);
+
+  const remains = await recoverRaft(options, { acceptDataLoss: false });
+  await expect(recoverRaft(options, { acceptDataLoss: true })).rejects.toMatchObject({ code: 'RAFT_GROUP_RUNS' });
+  expect(options.stateMachine.apply).not.toHaveBeenCalled();
+  expect(filesIn(options.dataDir)).toEqual(before);
+
+  await Promise.all([b.close(), c.close()]);
+  expect(await recoverRaft(options, { acceptDataLoss: true })).toEqual(remains);
+  expect(await (await open('a')).read(null)).toBe(100);
+});
+
+test('if a backup is restored on all servers, those that start later acknowledge no write', async () => {
+  const { root, optionsOf, open, a, b, c } = await group();
+  const file = join(root, 'backup');
+  await a.backup(file);
+  await Promise.all([a.close(), b.close(), c.close()]);
+  for (const id of ids) {
+    rmSync(join(root, id), { recursive: true });
+    await restoreRaft(optionsOf(id), { file });
+  }
+
+  const first = await open('a');
+  expect(await first.propose(1)).toBe(101);
+  for (const id of ['b', 'c'])
+    await expect((await open(id)).propose(1)).rejects.toMatchObject({ code: 'RAFT_OTHER_GROUP' });
+  expect(await first.read(null)).toBe(101);
+});
