@@ -12,6 +12,7 @@ import {
 import type { ConverseResponse } from '../messages.ts';
 import type { ConverseStream } from './channels.ts';
 import type { Ways } from './local.ts';
+import { WatchPosition, type Probed } from './position.ts';
 import { messageOf, type ChatMessage } from './results.ts';
 
 interface WatchOptions {
@@ -30,6 +31,8 @@ interface WatchOptions {
 /** A stream on which the server has started to respond. */
 interface Followed {
   readonly stream: ConverseStream;
+  /** The first of the responses. */
+  readonly first: ConverseResponse;
   readonly responses: AsyncIterable<ConverseResponse>;
   readonly server: string;
   /** @throws GrpError for final errors */
@@ -37,8 +40,8 @@ interface Followed {
 }
 
 /**
- * Follows a room, also after failovers. Each new stream starts after the last returned message, and repeated messages
- * are skipped. So the reader gets each message once and in order. It ends when one of the signals aborts.
+ * Follows a room, also after failovers. The reader gets each message once and in order. Each new stream starts with the
+ * last returned message, which shows whether the chat was restored meanwhile. It ends when one of the signals aborts.
  */
 export async function* watchRoom(
   options: Omit<WatchOptions, 'signal'>,
@@ -59,10 +62,16 @@ export async function* watchRoom(
 async function* messagesOf(options: WatchOptions): AsyncGenerator<ChatMessage, void> {
   const { servers, clock, random, timings, signal } = options;
   const backoff = new FailoverBackoff({ firstMs: timings.backoffMinMs, maxMs: timings.backoffMaxMs, random });
-  let last = options.after;
+  const position = new WatchPosition(options.after);
   const isOver = (): boolean => signal?.aborted === true;
   while (!isOver()) {
-    const { stream, responses, server, judge } = await follow(options, last);
+    const { stream, first, responses, server, judge } = await follow(options, position.last);
+    if (!position.resume(probedIn(first, position.last))) {
+      end(stream);
+      await position.rewind((sequence) => probe(options, sequence));
+      continue;
+    }
+
     const stop = (): void => stream.cancel();
     signal?.addEventListener('abort', stop, { once: true });
     try {
@@ -70,8 +79,7 @@ async function* messagesOf(options: WatchOptions): AsyncGenerator<ChatMessage, v
       for await (const response of responses) {
         if (response.response.case !== 'message') continue;
         const message = messageOf(response.response.value);
-        if (message.sequence <= last) continue;
-        last = message.sequence;
+        if (!position.advance(message)) continue;
         backoff.reset(); // it works
         yield message;
       }
@@ -88,10 +96,22 @@ async function* messagesOf(options: WatchOptions): AsyncGenerator<ChatMessage, v
   }
 }
 
-/** Tries servers until one responds. */
-async function follow(options: WatchOptions, last: number): Promise<Followed> {
+async function probe(options: WatchOptions, sequence: number): Promise<Probed> {
+  const { stream, first } = await follow(options, sequence);
+  end(stream);
+  return probedIn(first, sequence);
+}
+
+/** Reads the first response of a stream that starts at this sequence. A server catches up with the log before it responds. */
+function probedIn({ response }: ConverseResponse, sequence: number): Probed {
+  if (response.case === 'message' && response.value.sequence === sequence) return messageOf(response.value);
+  return response.case === 'following' && response.value.sequence < sequence ? 'absent' : 'forgotten';
+}
+
+/** Opens a stream that starts at the sequence `from`. Tries servers until one responds. */
+async function follow(options: WatchOptions, from: number): Promise<Followed> {
   const { channels, token, room, timings } = options;
-  const request = { case: 'follow', value: { room, afterSequence: BigInt(last) } } as const;
+  const request = { case: 'follow', value: { room, afterSequence: BigInt(Math.max(0, from - 1)) } } as const;
   const streams = new Set<ConverseStream>();
   const attempt = async (server: string, over: AbortSignal): Promise<Followed | Setback> => {
     const opened = await channels.converse(server, token);
@@ -109,7 +129,7 @@ async function follow(options: WatchOptions, last: number): Promise<Followed> {
     try {
       const first = await iterator.next();
       if (first.done === true) return { type: 'setback', outcome: 'refused', problem: `${server} ended the stream` };
-      return { stream, server, judge, responses: beginningWith(first.value, iterator) };
+      return { stream, server, judge, first: first.value, responses: beginningWith(first.value, iterator) };
     } catch (cause) {
       return judge(cause);
     }

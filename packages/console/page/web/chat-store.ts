@@ -1,5 +1,13 @@
 import { batch, effect, signal } from '@preact/signals';
-import { isSameRoom, merged, peopleUrl, type Message, type Room, type RoomDetails } from '../../src/web/messages.ts';
+import {
+  hasMessage,
+  isSameRoom,
+  merged,
+  peopleUrl,
+  type Message,
+  type Room,
+  type RoomDetails,
+} from '../../src/web/messages.ts';
 import { hashOf, type Unsent } from '../../src/web/place.ts';
 import { mentions } from '../../src/web/text.ts';
 import { forgetOrRemember, remembered } from '../browser.ts';
@@ -60,7 +68,7 @@ export class ChatStore {
   /** The open room is joined as soon as the list of rooms has it. To join any other would create it. */
   #wantsToJoin = false;
   /** Numbers of the questions for the list of rooms, whose responses can overtake each other. */
-  readonly #looks = { asked: 0, taken: 0 };
+  readonly #looks = { asked: 0, taken: 0, failed: 0 };
   #isDelivering = false;
   #isLoading = false;
   #isLooking = false;
@@ -278,6 +286,7 @@ export class ChatStore {
     const askedAt = Date.now();
     const number = ++this.#looks.asked;
     const answer = await ask<{ readonly rooms: readonly Room[] }>('/api/rooms').catch((cause: ApiError) => {
+      this.#looks.failed++;
       if (cause.isPassing && cause.code !== away) stalledSince.value ??= askedAt;
     });
     if (answer === undefined || number < this.#looks.taken) return;
@@ -389,11 +398,11 @@ export class ChatStore {
     const { signal: left } = this.#visit;
     while (!left.aborted && this.#isIn) {
       try {
+        const last = this.messages.value.at(-1);
         const { messages } = await this.#page({ room, limit: String(pageSize) });
         if (left.aborted) return;
-        const last = this.messages.value.at(-1)?.sequence ?? 0;
-        // After a long interruption, messages are missing in between. "Show earlier messages" loads them.
-        if ((messages[0]?.sequence ?? 0) > last + 1) this.messages.value = [];
+        // After a long interruption, messages are missing in between. After a restore, the shown ones may be gone.
+        if (last !== undefined && !hasMessage(messages, last)) this.messages.value = [];
         this.#take(messages);
         this.isLoaded.value = true;
         if (!this.#turn.isMine.value) {
@@ -414,11 +423,15 @@ export class ChatStore {
 
   /** Takes new messages until the stream breaks, or another tab needs it. */
   async #listen(room: string, left: AbortSignal): Promise<void> {
-    const after = this.messages.value.at(-1)?.sequence ?? 0;
+    let after = this.messages.value.at(-1)?.sequence ?? 0;
     const source = new EventSource(`/api/stream?${new URLSearchParams({ room, after: String(after) })}`);
     const isBroken = signal(false);
     source.addEventListener('message', ({ data }) => {
-      if (!left.aborted) this.#take([JSON.parse(String(data)) as Message]);
+      const message = JSON.parse(String(data)) as Message;
+      // Sequences go back only after a restore. The room is then loaded again.
+      if (message.sequence <= after) isBroken.value = true;
+      after = message.sequence;
+      if (!left.aborted && !isBroken.value) this.#take([message]);
     });
     for (const type of ['ended', 'error']) source.addEventListener(type, () => (isBroken.value = true));
     await until(() => isBroken.value || !this.#turn.isMine.value, left);
@@ -429,7 +442,10 @@ export class ChatStore {
   #news(left: AbortSignal): Promise<void> {
     const last = Math.max(this.messages.value.at(-1)?.sequence ?? 0, this.listed?.forgotten ?? 0);
     const known = this.rooms.value;
-    const hasNews = (): boolean => this.rooms.value !== known && (this.listed?.lastSequence ?? 0) > last;
+    const { failed } = this.#looks;
+    // After an outage, the chat may be a restored one, in which the same sequence is another message.
+    const hasNews = (): boolean =>
+      this.rooms.value !== known && ((this.listed?.lastSequence ?? 0) !== last || this.#looks.failed > failed);
     return until(() => this.#turn.isMine.value || hasNews(), left);
   }
 

@@ -33,6 +33,11 @@ export function merged(known: readonly Message[], newer: readonly Message[]): re
   return [...bySequence.values()].toSorted((a, b) => a.sequence - b.sequence);
 }
 
+/** Whether a list has this message. After a restore of the chat, another message can have its sequence. */
+export function hasMessage(messages: readonly Message[], { sequence, at }: Message): boolean {
+  return messages.some((one) => one.sequence === sequence && one.at === at);
+}
+
 /** A line in the list of rooms, or in that of people. */
 export type Entry = Pick<ChatRoom, 'name' | 'unread' | 'invitedOnly'>;
 

@@ -68,7 +68,7 @@ function readMark(client: ChatClient, room: string) {
   const flush = async (): Promise<void> => {
     clearTimeout(timer);
     timer = undefined;
-    if (!hasMark || seen <= marked) return;
+    if (!hasMark || seen === marked) return;
     marked = seen;
     await client.markRead(room, seen, { timeoutMs }).catch(({ code }: { readonly code?: string }) => {
       if (code === 'CHAT_ROOM_DENIED') hasMark = false;

@@ -1,0 +1,94 @@
+import { systemClock, type Address } from '@grp/core';
+import { freePorts } from '@grp/testkit/free-ports';
+import { expect, onTestFinished, test } from 'vitest';
+import { ChatMachine } from '../src/chat-machine.ts';
+import { ChatClient } from '../src/client/client.ts';
+import { marksMax } from '../src/client/position.ts';
+import { createChatServer } from '../src/server/server.ts';
+import { LocalLog } from './local-log.ts';
+
+/** One chat with two ports, so that the writer can continue while the reader is disconnected. */
+async function openChat() {
+  const machine = new ChatMachine();
+  const clock = systemClock();
+  const [front = '', back = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+  // As in a restored group, the indexes of the log repeat.
+  const propose = async (command: Uint8Array) => machine.apply(command, machine.view.appliedIndex + 1);
+  const log = Object.assign(new LocalLog(machine), { propose });
+  const serve = async (bind: string) => {
+    const server = createChatServer({ bind: bind as Address, machine, log, clock });
+    await server.start();
+    return server;
+  };
+  const servers = await Promise.all([serve(front), serve(back)]);
+  const writer = new ChatClient({ servers: [back] });
+  await writer.register('ann', 'password of ann');
+  const reader = new ChatClient({ servers: [front], token: await writer.login('ann', 'password of ann') });
+  onTestFinished(async () => {
+    for (const client of [reader, writer]) client.close();
+    await Promise.all(servers.map((server) => server.close(0)));
+  });
+
+  return {
+    machine,
+    writer,
+    async send(word: string, count: number): Promise<string[]> {
+      const texts = Array.from({ length: count }, (_, at) => `${word} ${at}`);
+      for (const text of texts) await writer.send('general', text);
+      return texts;
+    },
+    watch(after: number): string[] {
+      const seen: string[] = [];
+      void (async () => {
+        for await (const { text } of reader.watch('general', { after })) seen.push(text);
+      })();
+      return seen;
+    },
+    async whileDisconnected<Result>(work: () => Promise<Result>): Promise<Result> {
+      await servers[0].close(0);
+      const result = await work();
+      servers[0] = await serve(front);
+      return result;
+    },
+  };
+}
+
+test.each([
+  { saved: 3, lost: 2, early: 0, after: 0 },
+  { saved: 3, lost: 2, early: 2, after: 0 },
+  { saved: 3, lost: 2, early: 5, after: 0 },
+  { saved: 3, lost: 0, early: 1, after: 0 },
+  { saved: 0, lost: 3, early: 1, after: 0 },
+  { saved: 3, lost: 6, early: 2, after: 8 },
+  { saved: 3, lost: marksMax + 9, early: 2, after: 0 },
+])(
+  'a watch after $after gets each new message once, if a restore keeps $saved and drops $lost, and $early are sent before it reconnects',
+  async ({ saved, lost, early, after }) => {
+    const chat = await openChat();
+    const before = await chat.send('saved', saved);
+    const backup = Buffer.concat([...chat.machine.snapshot()]);
+    before.push(...(await chat.send('lost', lost)));
+    const seen = chat.watch(after);
+    await expect.poll(() => seen).toEqual(before.slice(after));
+
+    const missed = await chat.whileDisconnected(() => {
+      chat.machine.restore(backup, { isFirst: true, isLast: true });
+      return chat.send('early', early);
+    });
+    await expect.poll(() => seen).toEqual([...before.slice(after), ...missed]);
+    const late = await chat.send('late', 1);
+    await expect.poll(() => seen).toEqual([...before.slice(after), ...missed, ...late]);
+  },
+);
+
+test('a watch waits for a sequence that the room has not reached, and takes a deleted message for no restore', async () => {
+  const chat = await openChat();
+  const seen = chat.watch(3);
+  await chat.send('skipped', 2);
+  await chat.whileDisconnected(() => chat.send('next', 2));
+  await expect.poll(() => seen).toEqual(['next 1']);
+
+  await chat.whileDisconnected(() => chat.writer.deleteMessage('general', 4));
+  await chat.send('last', 1);
+  await expect.poll(() => seen).toEqual(['next 1', 'last 0']);
+});
