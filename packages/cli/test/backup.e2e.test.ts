@@ -1,4 +1,7 @@
+import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, get } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { ChatClient } from '@grp/chat';
@@ -6,7 +9,6 @@ import { connectKv } from '@grp/kv';
 import { createNode, type Node, type NodeOptions } from '@grp/node';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
-import { beginRun, findBackup, finishRun, replaces, runsWithMore } from '../src/commands/backup/directory.ts';
 import { NodeClient } from '../src/client/http-client.ts';
 import { filePath } from '../src/commands/dfs/files.ts';
 import { grp } from './support/run.ts';
@@ -138,31 +140,64 @@ test('no run that failed, and no restore that failed, looks complete', async () 
   expect([(await restore()).code, (await restore()).code]).toEqual([0, 6]);
 });
 
-test('the backup of a cluster that has lost its data does not replace an older one', () => {
-  const of = (bytes: number) => ({ at: '', roles: [], missing: [], parts: [{ group: 'dfs-meta', file: '', bytes }] });
-  expect([118, 499_999, 500_000].map((bytes) => replaces(of(bytes), of(1_000_000)))).toEqual([false, false, true]);
+test('a silent node makes a run incomplete only if it has a group that the run lacks', async () => {
+  const folder = await temporaryFolder();
+  const a = await start(folder, 'a', { roles: ['swim', 'kv'], expect: 3 });
+  const [b, c, files] = await Promise.all([
+    start(folder, 'b', { roles: ['swim', 'kv'], expect: 3, join: seedOf(a) }),
+    start(folder, 'c', { roles: ['swim', 'kv'], expect: 3, join: seedOf(a) }),
+    start(folder, 'files', { roles: ['swim', 'dfs'], expect: 1, dfsReplicas: 1, join: seedOf(a) }),
+  ]);
+  await expect.poll(() => [a, b, c, files].flatMap((node) => node.status().notReady)).toEqual([]);
+  const named = [c, a, b, files].map(({ http }) => http.replace('127.0.0.1', 'localhost')).join(',');
+  const save = (dir: string) => grp('backup', join(folder, dir), '--node', named, '--json');
+
+  await c.stop({ leave: false });
+  expect(await save('Mon')).toMatchObject({ code: 0, lines: [{ parts: [{ group: 'kv' }, { group: 'dfs-meta' }] }] });
+  await files.stop();
+  const lacking = { code: 1, lines: [{ missing: ['the files: no response from files'] }] };
+  expect(await save('Tue')).toMatchObject(lacking);
+  expect(await grp('restore', join(folder, 'Tue'), '--check', '--json')).toMatchObject(lacking);
 });
 
-test('a restore learns of the earlier backup that the newest one has not replaced', async () => {
-  const dir = await temporaryFolder();
-  const save = async (at: string, bytes: number) => {
-    const draft = await beginRun(dir, at);
-    writeFileSync(join(draft, 'files.backup'), Buffer.alloc(bytes));
-    const parts = [{ group: 'dfs-meta', file: 'files.backup', bytes }];
-    return (await finishRun(dir, draft, { at, roles: [], missing: [], parts })).path;
+test('a run prints what it deletes, and a restored cluster deletes no backup of the original', async () => {
+  const folder = await temporaryFolder();
+  const dir = join(folder, 'backups');
+  const open = async (name: string): Promise<string> => {
+    const { http } = await start(folder, name, { roles: ['kv'] });
+    await expect.poll(() => NodeClient.local(http, 5_000).get('/v1/raft/status')).toHaveProperty('groupId');
+    return http;
   };
-  const full = await save('2026-12-20T02:00:00.000Z', 1_000);
-  await save('2026-12-21T02:00:00.000Z', 118);
-  expect(await runsWithMore(dir, await findBackup(dir))).toEqual([full]);
-  expect(await runsWithMore(full, await findBackup(full))).toEqual([]);
+  const save = async (node: string, ...flags: string[]) =>
+    (await grp('backup', dir, '--node', node, '--json', ...flags)).lines[0] ?? {};
+  const original = await open('a');
+  const [first, second] = [await save(original), await save(original, '--keep', '2')];
+  expect(second).toMatchObject({ deleted: [], kept: [first['path']] });
+  const { stdout } = await grp('backup', dir, '--node', original, '--keep', '2');
+  expect(stdout.match(/^Deleted .*/gm)).toEqual([`Deleted ${String(first['path'])}.`]);
+
+  await grp('restore', dir, '--data-dir', join(folder, 'b'), '--name', 'b');
+  const others = [{ path: second['path'], reason: 'other-origin' }, { reason: 'other-origin' }];
+  expect(await save(await open('b'))).toMatchObject({ deleted: [], others });
+  expect(await grp('restore', dir, '--check', '--json')).toMatchObject({ code: 0, lines: [{ others }] });
 });
 
-test('a backup that lacks a group of an older one does not replace it', () => {
-  const of = (...groups: string[]) => ({
-    at: '',
-    roles: [],
-    missing: [],
-    parts: groups.map((group) => ({ group, file: '', bytes: 0 })),
-  });
-  expect([replaces(of('chat', 'kv'), of('kv')), replaces(of('chat'), of('kv'))]).toEqual([true, false]);
+test('a run whose node breaks off in the middle of a group continues at the next one, or leaves nothing', async () => {
+  const folder = await temporaryFolder();
+  const dir = join(folder, 'backups');
+  const node = await start(folder, 'a', { roles: ['kv'] });
+  await node.ready();
+  const proxy = createServer(({ url = '' }, response) => {
+    if (url.startsWith('/v1/raft/backup')) response.write('grp backup\n', () => response.destroy());
+    else
+      get(`${node.http}${url}`, (answer) => answer.pipe(response.writeHead(answer.statusCode ?? 500, answer.headers)));
+  }).listen(0, '127.0.0.1');
+  onTestFinished(() => void proxy.close());
+  await once(proxy, 'listening');
+  const failing = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+
+  expect((await grp('backup', dir, '--node', failing)).stderr).toContain(failing);
+  expect(readdirSync(dir)).toEqual([]);
+  expect((await grp('backup', dir, '--node', `${failing},${node.http}`)).code).toBe(0);
+  expect((await grp('restore', dir, '--check')).code).toBe(0);
 });

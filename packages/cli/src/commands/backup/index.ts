@@ -6,10 +6,11 @@ import { bytesText } from '@grp/node/api';
 import { hasRaft, isAlive, readState } from '../cluster/state.ts';
 import { command, dirOf, GrpCommand } from '../../frame/base.ts';
 import { cliError, invocation } from '../../frame/errors.ts';
-import { argument, text, toggle } from '../../frame/flags.ts';
+import { argument, text, toggle, whole } from '../../frame/flags.ts';
 import { document } from '../../frame/output.ts';
 import { isBuiltInRole } from '../../roles/names.ts';
-import type { Backup, SavedPart } from './directory.ts';
+import type { Backup, OtherRun } from './directory.ts';
+import { groupText, type KeepReason, type SavedPart } from './runs.ts';
 
 /** A server first writes the state to its disk, which takes long for a large one. */
 export const backupTimeoutMs = 120_000;
@@ -17,42 +18,77 @@ export const backupTimeoutMs = 120_000;
 const safe = (line: string): string => sanitizeText(line, { lengthMax: 2_000 });
 
 function partText({ group, bytes }: SavedPart): string {
-  return safe(`${group === filesGroup ? 'the files' : `the Raft group ${group}`} (${bytesText(bytes)})`);
+  return safe(`${groupText(group)} (${bytesText(bytes)})`);
 }
 
 /** Names what a backup lacks. A script learns this from the exit code. */
-function noteMissing({ missing }: Backup): readonly string[] {
+function noteMissing({ missing, notes }: Backup): readonly string[] {
   if (missing.length > 0) process.exitCode = 1;
-  return missing.map((what) => safe(`MISSING ${what}`));
+  return [...notes, ...missing.map((what) => `MISSING ${what}`)].map(safe);
+}
+
+/** Each continues a sentence about another run in the directory. */
+const reasonTexts: Readonly<Record<KeepReason, string>> = {
+  recent: 'is one of the newest',
+  'more-data': 'may have data that this backup lacks',
+  'other-origin': 'has another origin: another cluster, or this one before a restore or recovery',
+  'unknown-origin': 'may be of another cluster: one of the two backups does not record its origin',
+  unreadable: 'cannot be read',
+  restoring: 'is being restored; if not, delete the file "restoring" in it',
+  unfinished: 'is still being written, or cannot be deleted',
+};
+
+/** Warns before somebody relies on the wrong run. */
+function choiceLines({ path, missing, others }: Backup & { readonly others: readonly OtherRun[] }): readonly string[] {
+  return [
+    ...(missing.length > 0 ? [`${path} is NOT complete.`] : []),
+    ...others.map((other) => `The backup ${other.path} ${reasonTexts[other.reason]}.`),
+    ...(others.length > 0 ? [`${path} is the newest backup. To use another one, give its path.`] : []),
+  ];
+}
+
+/** Leaves out the fields of the manifest that only later runs read. */
+function shown<Found extends Backup>({ nodes: _nodes, follows: _follows, ...fields }: Found) {
+  return fields;
 }
 
 export const BackUp = command(GrpCommand, {
   summary: 'Back up all Raft groups and files of a running cluster',
   description: `The backup has everything that was acknowledged before the command started, also password hashes and S3 secrets. Only you can read it.
-Each run writes a subdirectory of DIR. When it is complete, the command deletes the earlier backups that it replaces. To keep several, give each its own DIR.
+Each run writes a subdirectory of DIR. Then it deletes the backups of the same cluster beyond --keep, and prints each. A backup stays if it may have data that the new one lacks, or is being restored.
 Exit code 1: the backup lacks something, and the command says what.`,
   examples: {
-    'The cluster of the node on this host': 'grp backup /var/backups/grp',
+    'Each night, for the cluster of the node on this host': 'grp backup /var/backups/grp --keep 7',
     'Roles that run on different nodes': 'grp backup backups --node db1,files1 --token-file token',
   },
   args: { dir: argument('directory to write to; created if it does not exist') },
+  flags: { keep: whole('keep the last N complete backups of this cluster (default: 1)', 1, 1_000) },
   async run({ args: { dir }, flags }) {
     const { saveCluster } = await import('./save.ts');
     const local = flags.node === undefined ? ((await readState(dirOf(flags)))?.nodes ?? []) : [];
     const node = flags.node ?? local.flatMap((one) => (isAlive(one) && hasRaft(one) ? one.id : [])).join(',');
+    const deleted: string[] = [];
     const saved = await saveCluster(this, {
       clients: await this.namedClients({ ...flags, node }, backupTimeoutMs),
       dir,
+      keep: flags.keep ?? 1,
       timeoutMs: flags.timeout ?? backupTimeoutMs,
       onPart: (part) => this.print(`Saved ${partText(part)}.`),
+      onDeleted: (path) => {
+        deleted.push(path);
+        this.print(`Deleted ${path}.`);
+      },
     });
+
+    const kept = saved.others.flatMap(({ path, reason }) => (reason === 'unfinished' ? [] : path));
+    const unusual = saved.others.filter(({ reason }) => reason !== 'recent');
     const lines = [
       ...saved.leftOut.map((what) => `Left out ${what}.`),
       ...noteMissing(saved),
-      ...saved.kept.map((path) => `Kept ${path}, because it may have data that the new backup lacks.`),
+      ...unusual.map(({ path, reason }) => `Kept ${path}, because it ${reasonTexts[reason]}.`),
       `${saved.path} is ${saved.missing.length === 0 ? 'complete' : 'NOT complete'}.`,
     ];
-    return this.show(document('grp.backup.done/1', saved), () => lines.join('\n'));
+    return this.show(document('grp.backup.done/1', { ...shown(saved), kept, deleted }), () => lines.join('\n'));
   },
 });
 
@@ -79,6 +115,7 @@ function stepsText({ path, roles, parts }: Backup, dataDir: string, name: string
 export const Restore = command(GrpCommand, {
   summary: 'Start a new cluster from a backup, or check the backup',
   description: `Writes all Raft groups into the empty data directory of one stopped node, and prints the next steps: start the nodes, then restore the files. Names and addresses can be new. Nodes of the old cluster cannot join with their data.
+It takes the newest backup in DIR. If that is incomplete, or DIR has backups of other clusters, it names the others.
 Exit code 1: the backup is corrupt, or lacks something.`,
   examples: {
     'Restore the newest backup in a directory': 'grp restore /var/backups/grp --data-dir /var/lib/grp --name server1',
@@ -91,19 +128,17 @@ Exit code 1: the backup is corrupt, or lacks something.`,
     name: text('name of this node', 'NAME'),
   },
   async run({ args, flags }) {
-    const [{ findBackup, runsWithMore }, { checkCluster, restoreCluster }] = await Promise.all([
+    const [{ findBackup }, { checkCluster, restoreCluster }] = await Promise.all([
       import('./directory.ts'),
       import('./restore.ts'),
     ]);
     const backup = await findBackup(args.dir);
-    const others = (await runsWithMore(args.dir, backup)).map(
-      (path) => `The earlier backup ${path} may have data that this one lacks. To use it, give that path.`,
-    );
+    const others = choiceLines(backup);
     const content = `${backup.parts.map(partText).join(', ')}, as of ${safe(backup.at)}`;
     if (flags.check) {
       await checkCluster(this, backup);
       const lines = [`${backup.path} is intact: ${content}.`, ...noteMissing(backup), ...others];
-      return this.show(document('grp.backup.check/1', backup), () => lines.join('\n'));
+      return this.show(document('grp.backup.check/1', shown(backup)), () => lines.join('\n'));
     }
     const { 'data-dir': dataDir, name } = flags;
     if (dataDir === undefined || name === undefined) throw cliError('RECOVERY_FIRST_SERVER_NEEDED');
@@ -115,6 +150,6 @@ Exit code 1: the backup is corrupt, or lacks something.`,
       ...others,
       stepsText(backup, dataDir, name),
     ];
-    return this.show(document('grp.backup.restore/1', { ...backup, dataDir, name }), () => lines.join('\n'));
+    return this.show(document('grp.backup.restore/1', { ...shown(backup), dataDir, name }), () => lines.join('\n'));
   },
 });

@@ -9,9 +9,17 @@ import { checkStoreBackup } from '../dfs/backup.ts';
 import type { GrpCommand } from '../../frame/base.ts';
 import { cliError } from '../../frame/errors.ts';
 import { transfer } from '../../frame/transfer.ts';
-import type { Backup, SavedPart } from './directory.ts';
+import type { Backup } from './directory.ts';
+import { markRestoring, whileRestoring } from './restore-mark.ts';
+import { type SavedPart } from './runs.ts';
 
 type OnProgress = (doneBytes: number) => void;
+
+/** The first node of the new cluster. */
+interface FirstNode {
+  readonly dataDir: string;
+  readonly name: string;
+}
 
 /** Reads one file of a backup with progress. After Ctrl-C, the next progress report ends the work. */
 async function withProgress(
@@ -49,16 +57,18 @@ export async function checkCluster(grp: GrpCommand, { path, parts }: Backup): Pr
  * Makes the Raft groups of a backup new groups of one node. The directory gets all of them at once, or none.
  * @throws GrpError RESTORE_DIRECTORY_TAKEN, and as `restoreGroup`
  */
-export async function restoreCluster(
-  grp: GrpCommand,
-  { path, parts }: Backup,
-  { dataDir, name }: { readonly dataDir: string; readonly name: string },
-): Promise<void> {
-  const logs = join(dataDir, 'raft');
-  const there = (await readdir(logs).catch(unlessMissing)) ?? [];
+export async function restoreCluster(grp: GrpCommand, { path, parts }: Backup, node: FirstNode): Promise<void> {
+  const { dataDir } = node;
+  const there = (await readdir(join(dataDir, 'raft')).catch(unlessMissing)) ?? [];
   if (there.length > 0) throw cliError('RESTORE_DIRECTORY_TAKEN', { context: { dataDir, groups: there.join(', ') } });
+
   const groups = parts.filter(({ group }) => group !== filesGroup);
-  if (groups.length === 0) return;
+  const isLastStep = groups.length === parts.length;
+  if (!isLastStep) await markRestoring(path); // until `grp dfs restore` has read the files
+  if (groups.length > 0) await whileRestoring(path, () => writeGroups(grp, path, groups, node), { isLastStep });
+}
+
+async function writeGroups(grp: GrpCommand, path: string, groups: readonly SavedPart[], { dataDir, name }: FirstNode) {
   const draft = join(dataDir, 'restoring');
   await rm(draft, { recursive: true, force: true });
   try {
@@ -66,7 +76,7 @@ export async function restoreCluster(
       const file = join(path, part.file);
       await withProgress(grp, part, (onProgress) => restoreGroup({ file, dataDir: draft, name, onProgress }));
     }
-    await renameFile(join(draft, 'raft'), logs);
+    await renameFile(join(draft, 'raft'), join(dataDir, 'raft'));
     await syncFolder(dataDir);
   } finally {
     await rm(draft, { recursive: true, force: true });

@@ -1,17 +1,18 @@
 // Saves Raft groups and files of a running cluster.
-import { rm, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { GrpError, sanitizeText } from '@grp/core';
+import { defined, GrpError } from '@grp/core';
 import { filesGroup } from '@grp/core/judgement';
 import { checkedBackup, raftFactsOf } from '@grp/node';
-import { withQuery, type NodeClient, type NodeStatusDocument } from '../../client/http-client.ts';
+import { unreachable } from '../../client/failure.ts';
+import { withQuery, type NodeClient } from '../../client/http-client.ts';
 import { backUpStore } from '../dfs/backup.ts';
 import type { GrpCommand } from '../../frame/base.ts';
 import { cliError } from '../../frame/errors.ts';
 import { openBackupTarget, transfer } from '../../frame/transfer.ts';
-import { isBuiltInRole } from '../../roles/names.ts';
-import { raftGroupsOf } from '../raft/base.ts';
-import { beginRun, fileOfGroup, finishRun, prune, type SavedPart } from './directory.ts';
+import { beginRun, fileOfGroup, prune, readRuns } from './directory.ts';
+import { compareOrigins, newestOf, type SavedNode, type SavedPart } from './runs.ts';
+import { coverageOf, groupStatus, survey, type AskedNode } from './survey.ts';
 
 /** The server gets this share of the timeout, so that it can report the reason of a timeout. */
 const serverShare = 0.9;
@@ -27,6 +28,15 @@ interface GroupBackup {
   readonly timeoutMs: number;
 }
 
+/** @throws GrpError CLI_NODE_UNREACHABLE if the connection breaks */
+async function* bodyOf({ url }: NodeClient, response: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  try {
+    yield* response;
+  } catch (cause) {
+    throw cause instanceof GrpError ? cause : unreachable(url, cause as Error, true);
+  }
+}
+
 /** Writes the backup of one Raft group, and checks it while it arrives. */
 export async function saveGroup(grp: GrpCommand, { client, group, file, timeoutMs }: GroupBackup) {
   const { result: facts, path } = await transfer(
@@ -36,7 +46,7 @@ export async function saveGroup(grp: GrpCommand, { client, group, file, timeoutM
       const query = { timeoutMs: Math.max(1, Math.floor(timeoutMs * serverShare)), group };
       const answer = await client.download(withQuery('/v1/raft/backup', query), { signal });
       let found: ReturnType<typeof raftFactsOf> | undefined;
-      const checked = checkedBackup(answer as AsyncIterable<Buffer>, file, (part) => {
+      const checked = checkedBackup(bodyOf(client, answer), file, (part) => {
         found ??= raftFactsOf(file, part);
         progress.total = found.bytes;
       });
@@ -58,117 +68,119 @@ export async function saveFiles(grp: GrpCommand, clients: readonly NodeClient[],
   return { ...result, path };
 }
 
-/** The part of `/v1/cluster/nodes` that says what other nodes store. */
-interface ClusterNodes {
-  readonly nodes: readonly {
-    readonly name: string;
-    readonly documents: { readonly 'node.status'?: NodeStatusDocument };
-  }[];
-}
-
-/** The nodes that respond, the statuses of all nodes that they know, and the names of those without one. @throws GrpError if none responds */
-async function survey(clients: readonly NodeClient[]) {
-  const ask = async (client: NodeClient) => {
-    const status = await client.get<NodeStatusDocument>('/v1/node/status');
-    const cluster = await client.get<ClusterNodes>('/v1/cluster/nodes').catch((cause: unknown) => {
-      if (cause instanceof GrpError && cause.kind === 'not-found') return undefined; // a node without the console
-      throw cause;
-    });
-    return { client, status, others: cluster?.nodes ?? [] };
-  };
-  const asked = await Promise.allSettled(clients.map(ask));
-  const nodes = asked.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
-  if (nodes.length === 0) throw (asked[0] as PromiseRejectedResult).reason;
-  const others = nodes.flatMap((node) => node.others);
-  const all = [
-    ...others.flatMap(({ documents }) => documents['node.status'] ?? []),
-    ...nodes.map(({ status }) => status),
-  ];
-  const known = new Map(all.map((status) => [status.name, status]));
-  const silent = new Set(others.flatMap(({ name }) => (known.has(name) ? [] : name)));
-  return { nodes, known: [...known.values()], silent: [...silent] };
-}
-
-/** The data that a backup cannot have, or of which it cannot know, for people. */
-function leftOutOf(known: readonly NodeStatusDocument[], silent: readonly string[]): readonly string[] {
-  const trackers = known.flatMap(({ name, roles }) => (roles.includes('tracker') ? name : []));
-  const unlisted = known.flatMap(({ roles, raftGroups }) =>
-    raftGroups ? [] : roles.filter((role): boolean => !isBuiltInRole(role)),
-  );
-  return [
-    ...(trackers.length === 0 ? [] : [`the tracker: copy "tracker" from the data directory of ${trackers.join(', ')}`]),
-    ...[...new Set(unlisted)].map(
-      (role) => `the role ${role} of an older release: use "grp raft backup --group ${role}"`,
-    ),
-    ...(silent.length === 0 ? [] : [`any role that runs only on nodes that do not respond: ${silent.join(', ')}`]),
-  ].map((text) => sanitizeText(text));
-}
-
-/** Any server of a group has its whole state, so the next one is asked if one cannot give it. */
-async function fromAny(clients: readonly NodeClient[], save: (client: NodeClient) => Promise<unknown>): Promise<void> {
-  for (const [index, client] of clients.entries()) {
+/** Any server of a group has its whole state, so the next one is asked if one cannot give it. Returns the one that did. */
+async function saveFromAny(grp: GrpCommand, holders: readonly AskedNode[], backup: Omit<GroupBackup, 'client'>) {
+  let problem: unknown;
+  for (const holder of holders) {
     try {
-      await save(client);
-      return;
+      await saveGroup(grp, { ...backup, client: holder.client });
+      return holder;
     } catch (cause) {
-      const mayWork = cause instanceof GrpError && (cause.kind === 'unreachable' || cause.kind === 'no-quorum');
-      if (!mayWork || index === clients.length - 1) throw cause;
+      const isLocal = cause instanceof GrpError && cause.code === 'DFS_TARGET_UNWRITABLE';
+      if (isLocal || grp.interruption?.signal.aborted === true) throw cause;
+      problem = cause;
     }
   }
+  throw problem;
+}
+
+/** The id of a group that was saved from these nodes; undefined unless they name only one, before and after. */
+async function originOf(group: string, sources: readonly AskedNode[]): Promise<string | undefined> {
+  const before = sources.map(({ logs }) => logs.find((log) => log.group === group));
+  const after = await Promise.all(sources.map(({ client }) => groupStatus(client, group)));
+  const [origin, ...others] = new Set([...before, ...after].flatMap((status) => status?.groupId ?? []));
+  return others.length === 0 ? origin : undefined;
+}
+
+/** Saves one group into the directory of a run. */
+async function savePart(
+  grp: GrpCommand,
+  group: string,
+  asked: readonly AskedNode[],
+  run: { path: string; timeoutMs: number },
+) {
+  const holders = asked.filter(({ groups }) => groups.includes(group));
+  const file = join(run.path, fileOfGroup(group));
+  const partFrom = async (sources: readonly AskedNode[]): Promise<SavedPart> => {
+    const origin = await originOf(group, sources);
+    return { group, file: fileOfGroup(group), bytes: (await stat(file)).size, ...defined({ origin }) };
+  };
+  if (group !== filesGroup) {
+    const source = await saveFromAny(grp, holders, { group, file, timeoutMs: run.timeoutMs });
+    return { part: await partFrom([source]), missing: [], notes: [] };
+  }
+
+  const files = await saveFiles(
+    grp,
+    holders.map(({ client }) => client),
+    file,
+    'files',
+  );
+  const missing = files.missing.map(
+    ({ name, version, problem }) => `version ${version} of the file ${name}: ${problem}`,
+  );
+  return { part: await partFrom(holders), missing, notes: [] };
+}
+
+/** The nodes in the last backup of this cluster. */
+async function earlierNodes(dir: string, asked: readonly AskedNode[]): Promise<readonly SavedNode[]> {
+  const origins = asked.flatMap(({ logs }) =>
+    logs.map(({ group, groupId }) => ({ group, ...defined({ origin: groupId }) })),
+  );
+  const runs = await readRuns(dir).catch(() => []); // `beginRun` creates the directory, or says what is wrong with it
+  const own = runs.filter(({ manifest }) => compareOrigins(origins, manifest?.parts ?? []) === 'same');
+  return newestOf(own)?.manifest?.nodes ?? [];
 }
 
 interface ClusterBackup {
   readonly clients: readonly NodeClient[];
   readonly dir: string;
+  /** So many complete runs of this cluster stay, including the new one. */
+  readonly keep: number;
   readonly timeoutMs: number;
   readonly onPart: (part: SavedPart) => void;
+  readonly onDeleted: (path: string) => void;
 }
 
 /**
- * Saves every group that one of the nodes has. `leftOut` names data that no backup contains, and `kept` the earlier
- * backups that this one does not replace.
- * @throws GrpError BACKUP_NOTHING, and the error of a group that cannot be saved; the directory is unchanged then
+ * Saves every group that one of the nodes has. `leftOut` names data that no backup contains, and `others` the runs that
+ * stay in the directory.
+ * @throws GrpError BACKUP_NOTHING, and the error of a group that cannot be saved; earlier backups are unchanged then
  */
-export async function saveCluster(grp: GrpCommand, { clients, dir, timeoutMs, onPart }: ClusterBackup) {
-  const { nodes, known, silent } = await survey(clients);
-  const holders = (group: string) => nodes.filter(({ status }) => raftGroupsOf(status).includes(group));
-  const namesOf = (group: string): string =>
-    sanitizeText(known.flatMap((status) => (raftGroupsOf(status).includes(group) ? status.name : [])).join(', '));
-  // The files come last, so that the backup has each file that a saved message or key refers to.
-  const groups = [...new Set(known.flatMap(raftGroupsOf))].toSorted(
+export async function saveCluster(
+  grp: GrpCommand,
+  { clients, dir, keep, timeoutMs, onPart, onDeleted }: ClusterBackup,
+) {
+  const { asked, census, leftOut } = await survey(clients);
+  // A client stores a file before the message or key that names it. So if the files come last, none of these is too new.
+  const groups = [...new Set(asked.flatMap((node) => node.groups))].toSorted(
     (a, b) => Number(a === filesGroup) - Number(b === filesGroup),
   );
-  const missing = groups
-    .filter((group) => holders(group).length === 0)
-    .map(
-      (group) =>
-        `${group === filesGroup ? 'the files' : `the Raft group ${group}`}: add one of ${namesOf(group)} to --node`,
-    );
-  const leftOut = leftOutOf(known, silent);
-  if (missing.length === groups.length) {
+  const { nodes, missing } = coverageOf(census, groups, await earlierNodes(dir, asked));
+  if (groups.length === 0) {
     const others = [...missing, ...leftOut].map((text) => `Left out ${text}.`).join(' ');
-    throw cliError('BACKUP_NOTHING', { context: { url: nodes[0]?.client.url ?? '' }, hint: others || undefined });
+    throw cliError('BACKUP_NOTHING', { context: { url: asked[0]?.client.url ?? '' }, hint: others || undefined });
   }
-  const at = new Date().toISOString();
-  const draft = await beginRun(dir, at);
+
+  const draft = await beginRun(dir, Date.now(), onDeleted);
   try {
-    const parts: SavedPart[] = [];
-    for (const group of groups.filter((one) => holders(one).length > 0)) {
-      const servers = holders(group).map(({ client }) => client);
-      const file = join(draft, fileOfGroup(group));
-      if (group === filesGroup) {
-        const { missing: lost } = await saveFiles(grp, servers, file, 'files');
-        missing.push(...lost.map(({ name, version, problem }) => `version ${version} of the file ${name}: ${problem}`));
-      } else await fromAny(servers, (client) => saveGroup(grp, { client, group, file, timeoutMs }));
-      const part = { group, file: fileOfGroup(group), bytes: (await stat(file)).size };
-      parts.push(part);
-      onPart(part);
+    const saved = [];
+    for (const group of groups) {
+      const one = await savePart(grp, group, asked, { path: draft.path, timeoutMs });
+      saved.push(one);
+      onPart(one.part);
       if (grp.interruption?.signal.aborted === true) throw grp.interruption.cutShort(...leftover());
     }
-    const roles = [...new Set(nodes.flatMap(({ status }) => status.roles))];
-    const backup = await finishRun(dir, draft, { at, roles, parts, missing });
-    return { ...backup, leftOut, kept: await prune(dir, backup) };
+
+    const backup = await draft.finish({
+      roles: [...new Set(asked.flatMap(({ status }) => status.roles))],
+      parts: saved.map(({ part }) => part),
+      missing: [...missing, ...saved.flatMap((one) => one.missing)],
+      notes: saved.flatMap((one) => one.notes),
+      nodes,
+    });
+    return { ...backup, leftOut, others: await prune(dir, backup, keep, onDeleted) };
   } finally {
-    await rm(draft, { recursive: true, force: true });
+    await draft.close();
   }
 }
