@@ -468,6 +468,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     { file: 'kv/src/backend', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
     { file: 'kv/src/service', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
   ],
+  a8d621e: [],
 };
 
 function values(file: string, before: string, names: readonly string[]): readonly Addition[] {

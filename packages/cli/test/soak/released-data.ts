@@ -277,9 +277,11 @@ async function writeAll(): Promise<void> {
   await writePrivateRoom('in-log');
   await logIn(cluster, gone.name, everybody);
   await grp(['chat', 'delete-account', '--password-stdin'], gone.password);
-  await inHalves('dfs-meta', fileChanges, ([name, content]) =>
-    content === undefined ? grp(['dfs', 'rm', name]) : grp(['dfs', 'put', '-', name], content),
-  );
+  await inHalves('dfs-meta', fileChanges, async ([name, content]) => {
+    await (content === undefined ? grp(['dfs', 'rm', name]) : grp(['dfs', 'put', '-', name], content));
+    // Format level 5, once in each half.
+    if (['medium.bin', 'large.bin'].includes(name)) await grp(['dfs', 'setrep', '2', name, '--lower']);
+  });
   let lease = '';
   await runJob('fine', 0);
   await inHalves('kv', keyChanges, async (change) => {
