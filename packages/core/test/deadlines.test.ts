@@ -1,3 +1,6 @@
+import { setImmediate } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { Deadlines } from '@grp/core';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -85,7 +88,24 @@ describe('deadlines', () => {
     expect([1, 2, 3, 4].map(() => deadlines.takeDue(5))).toEqual(['a', 'b', 'c', undefined]);
   });
 
-  test('that are moved again and again take no more and more memory or time', () => {
+  test('release deleted keys, also behind a deadline that stays first', async () => {
+    const deadlines = new Deadlines<object>();
+    deadlines.set({}, 0);
+    const keys = Array.from({ length: 2_000 }, (_, round) => {
+      const key = {};
+      deadlines.set(key, round + 1);
+      deadlines.delete(key);
+      return new WeakRef(key);
+    });
+
+    await setImmediate(); // a weak reference holds its value until the end of the turn
+    setFlagsFromString('--expose-gc');
+    (runInNewContext('gc') as () => void)();
+    expect(keys.filter((key) => key.deref() !== undefined).length).toBeLessThanOrEqual(64);
+    expect(deadlines.earliest()).toBe(0);
+  });
+
+  test('keep their order when they are moved again and again', () => {
     const deadlines = new Deadlines<number>();
     for (let round = 0; round < 200_000; round++) deadlines.set(round % 10, round);
     expect(deadlines.size).toBe(10);
