@@ -53,6 +53,13 @@ test('the log: where two may still agree', () => {
   expect(view.lastPlace({ index: 5, term: 0 })).toEqual({ index: 0, term: 0 });
 });
 
+test('backtracking skips whole terms of both logs, as in the example at onMismatch', () => {
+  const [leader, follower] = [log(1, 1, 2, 2, 2, 4, 4, 4), log(1, 1, 3, 3, 3, 3)];
+  const second = leader.lastPlace(follower.lastPlace(leader.last));
+  expect(second).toEqual({ index: 5, term: 2 });
+  expect(leader.lastPlace(follower.lastPlace(second))).toEqual({ index: 2, term: 1 });
+});
+
 test('the log: durable is what was confirmed and not cut since', () => {
   const view = log(1, 1, 1);
   view.wrote({ number: 1, written: 3, last: 3 });

@@ -246,6 +246,36 @@ export function onFollowerDisconnected({ leading }: RaftState, id: ServerId): vo
   else progress?.probe(progress.match + 1);
 }
 
+/**
+ * Backtracking: a follower has rejected entries because it lacks the one before them, at the index `previous`. The
+ * leader searches backwards for the last entry that both logs have.
+ *
+ * | Mode of the follower | The leader sends                | Until                                                       |
+ * | -------------------- | ------------------------------- | ----------------------------------------------------------- |
+ * | `probe`              | one message at a time           | the follower accepts one: `replicate`                       |
+ * | `replicate`          | entries, without waiting        | a rejection or a closed connection: `probe`                 |
+ * | `snapshot`           | a snapshot, for deleted entries | the follower has it: `replicate`                            |
+ *
+ * Invariants:
+ * - `match < next`. The logs agree up to `match`, so the search never goes below it. A follower that has lost entries
+ *   gets a new `match` first: see `isSetBack`.
+ * - Each rejection that counts lowers `next`, so the search ends.
+ * - A hint only chooses the next probe. The follower checks that one too, so a wrong hint cannot corrupt a log.
+ *
+ * Both sides skip whole terms with `lastPlace`. For example, a leader of term 5 begins with these terms in the logs:
+ *
+ *     index     1 2 3 4 5 6 7 8
+ *     leader    1 1 2 2 2 4 4 4
+ *     follower  1 1 3 3 3 3
+ *
+ * 1. The leader probes index 8, term 4. The follower's log is shorter, and its hint is index 6, term 3.
+ * 2. So the follower has no entry of term 4, and the leader probes index 5, term 2. That rules out all the follower's
+ *    entries of term 3, and its hint is index 2, term 1.
+ * 3. The leader probes index 2, term 1. The follower accepts, and replaces its entries from index 3 on. They were not
+ *    committed, because a leader has all committed entries.
+ *
+ * That takes three round trips. One entry at a time would take seven.
+ */
 function onMismatch(
   { log }: RaftState,
   progress: Progress,
@@ -254,7 +284,9 @@ function onMismatch(
   if (progress.mode === 'snapshot' || previous <= progress.match) return;
   // In the mode `probe`, only the response to the last message counts.
   if (progress.mode === 'probe' && previous !== progress.next - 1) return;
-  progress.probe(Math.max(progress.match, Math.min(log.lastPlace(hint).index, previous - 1)) + 1);
+
+  const mayAgreeAt = Math.min(log.lastPlace(hint).index, previous - 1);
+  progress.probe(Math.max(progress.match, mayAgreeAt) + 1);
 }
 
 function onMatch(state: RaftState, progress: Progress, match: LogIndex): void {

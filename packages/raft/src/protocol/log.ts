@@ -75,7 +75,11 @@ export class LogView {
     return index === this.base.index ? this.base.term : this.runs[this.#runOf(index)]?.term;
   }
 
-  /** The last position at which both logs may agree: up to `index`, with a term of at most `term`. */
+  /**
+   * The last position at which this log may agree with another one, which has `term` at `index`. Terms in a log never
+   * fall, so the other log has no greater term up to there, and each entry of this log with a greater term differs.
+   * The result is only an upper bound. It is the base if no entry is left. `onMismatch` in `leader.ts` has an example.
+   */
   lastPlace({ index, term }: LogPosition): LogPosition {
     const at = Math.min(index, this.lastIndex);
     for (let run = this.#runOf(at), through = at; run >= 0; run--) {

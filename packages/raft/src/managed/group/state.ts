@@ -1,4 +1,43 @@
-// What a server knows about its group and about the servers that it has met.
+// What a server knows about its Raft group and about the servers that it has met. Read this directory from here.
+//
+// Raft assumes that somebody chooses the servers, and that no disk is ever lost or cloned. The manager (`machine.ts`)
+// does that work. Servers exchange facts (`facts.ts`) outside the log, so this also works without a quorum.
+//
+// | Phase      | The server                                  | Next                                                    |
+// | ---------- | ------------------------------------------- | ------------------------------------------------------- |
+// | `starting` | reads its directory, or opens its log       | `looking` without an id; otherwise `new` or `member`    |
+// | `looking`  | has an empty directory, and seeks the group | `starting`, with the id of a first voter or a new id    |
+// | `new`      | has an id and an empty log                  | `member`, when a leader has added it                    |
+// | `member`   | knows a configuration of the group          | stays, unless its log is empty and it `mustStartOver`   |
+//
+// These conditions are separate from the phase:
+//
+// | The server is                            | Field or rule | Until                                 | File          |
+// | ---------------------------------------- | ------------- | ------------------------------------- | ------------- |
+// | fenced, as a clone of a running server   | `original`    | its process ends                      | `copies.ts`   |
+// | fenced, because its group was replaced   | `gaveWay`     | its directory gets another lineage    | `takeover.ts` |
+// | fenced by a stronger group of its name   | `rivalOf`     | that group is weaker, or is forgotten | `identity.ts` |
+// | removed by an operator                   | `isRemoved`   | it is added again                     | `machine.ts`  |
+// | quarantined, because its replica differs | `isAside`     | its replica equals the majority's     | `../check/`   |
+//
+// Invariants:
+// 1. A server id stands for one disk. A server that finds its group after it has lost its disk takes a new id.
+//    Otherwise, it could vote twice in a term.
+// 2. A final group id never changes, and servers with different final ids exchange no Raft messages (`admits`). A
+//    restore or a recovery begins a new lineage, which tells its log from the one that it came from.
+// 3. A server tells others of its `memory` only what is on disk, so a crash takes nothing back.
+// 4. Only the leader changes the configuration, through the log, one change at a time (`nextSteps`). So outdated facts
+//    can cause a needless change, but no split brain.
+// 5. The leader adds a server as a learner. It promotes only learners that have caught up, and only if a majority of the
+//    new voters runs (`voteSteps`).
+//
+// Example: the nodes a, b and c have the three voters, and a leads. Then c restarts with an empty disk.
+// 1. c is `looking`. a responds with a final group id, so c takes a new server id, here c2, and becomes `new`.
+// 2. c2 stores the group id, and its facts ask to join. a adds it as a learner, which a and b commit. c2 gets the log,
+//    and is a `member`.
+// 3. a sees that the node c runs another server, so the old voter is lost (`isReplaced`). When c2 has caught up, one
+//    joint change promotes it and demotes the old voter.
+// 4. a removes the old server. The group tolerates one failure again, and no operator was needed.
 import type { Millis, Random } from '@grp/core';
 import type { MembershipStep } from '../../protocol/effects.ts';
 import { allServers } from '../../protocol/configurations.ts';
