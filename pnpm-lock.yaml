@@ -542,6 +542,10 @@ importers:
       croner:
         specifier: 'catalog:'
         version: 11.1.0
+    devDependencies:
+      pino:
+        specifier: 'catalog:'
+        version: 10.4.0
 
   packages/kv:
     dependencies:
@@ -598,9 +602,6 @@ importers:
       '@grp/http-server':
         specifier: workspace:^
         version: link:../http-server
-      pino:
-        specifier: 'catalog:'
-        version: 10.4.0
 
   packages/lab:
     dependencies:
@@ -872,6 +873,9 @@ importers:
       '@grp/http-server':
         specifier: workspace:^
         version: link:../http-server
+      '@grp/kv':
+        specifier: workspace:^
+        version: link:../kv
       '@grp/raft':
         specifier: workspace:^
         version: link:../raft

@@ -2,21 +2,14 @@
 import { once } from 'node:events';
 import { Readable } from 'node:stream';
 import { sleep, type GrpError } from '@grp/core';
-import { changeJob, listJobs, listRuns, openJobs, type JobsOptions, type JobStore } from '@grp/jobs';
-import { Kv, KvMachine, KvService } from '@grp/kv';
+import { changeJob, listJobs, listRuns, openJobs, type JobsOptions, type JobStore } from '../src/index.ts';
+import { memoryKv } from '@grp/testkit/memory-kv';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 
-function newStore(clock: ManualClock): Kv {
-  const machine = new KvMachine();
-  const propose = async (command: Uint8Array) => machine.apply(command);
-  const log = { propose, readBarrier: async () => {}, leading: true, serving: true };
-  return new Kv(new KvService({ machine, log, clock }), { clock });
-}
-
 function start() {
   const clock = new ManualClock();
-  const kv = newStore(clock);
+  const { kv } = memoryKv(clock);
   const errors: GrpError[] = [];
   const open = (options: JobsOptions = {}, store: JobStore = kv) =>
     openJobs(store, { clock, onError: (error) => errors.push(error as GrpError), ...options });
@@ -152,7 +145,7 @@ test('jobs go on in a new store, whose revisions are smaller', async () => {
   };
   open({}, changing).schedule('report', { cron: 'every 10 seconds' }, () => {});
   await clock.advance(30_000);
-  store = newStore(clock);
+  store = memoryKv(clock).kv;
   leases[0]?.lose();
   await clock.advance(30_000);
   expect(await listRuns(store, 'report')).toHaveLength(3);

@@ -1,7 +1,15 @@
 import { once } from 'node:events';
 import { GrpError, sleep } from '@grp/core';
-import { changeJob, listJobs, listRuns, openJobs, type JobContext, type JobsOptions, type JobStore } from '@grp/jobs';
-import { Kv, kvError, KvMachine, KvService, type KvLease } from '@grp/kv';
+import {
+  changeJob,
+  listJobs,
+  listRuns,
+  openJobs,
+  type JobContext,
+  type JobsOptions,
+  type JobStore,
+} from '../src/index.ts';
+import { kvError, memoryKv, type KvLease } from '@grp/testkit/memory-kv';
 import { pino } from 'pino';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
@@ -11,15 +19,7 @@ const dayMs = 864e5;
 /** A store of one server, and hosts that share it. */
 function start() {
   const clock = new ManualClock();
-  const machine = new KvMachine();
-  const log = {
-    propose: async (command: Uint8Array) => machine.apply(command),
-    readBarrier: async () => {},
-    leading: true,
-    serving: true,
-  };
-  const service = new KvService({ machine, log, clock });
-  const kv = new Kv(service, { clock });
+  const { kv, service } = memoryKv(clock);
   const errors: unknown[] = [];
   const news: string[] = [];
   const warnings: string[] = [];

@@ -1,9 +1,8 @@
 import { GrpError, type Address, type Random } from '@grp/core';
-import { hostConfig } from '@grp/host';
 import { expect, test } from 'vitest';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
-import { Joiner, type JoinerOptions } from '@grp/swim/internal';
+import { Joiner, type JoinerOptions } from '../src/joiner.ts';
 import { FakeSwim, member } from '@grp/testkit/fake-swim';
 
 // Always the longest pause, so that the times below are exact but for one part in 2³².
@@ -23,7 +22,7 @@ function setUp(seeds: readonly string[], remembered: readonly string[] = [], ext
     random: longest,
     logger,
     logPrefix: 'node',
-    config: hostConfig.defaults,
+    config: { joinTimeoutMs: 5_000, joinRetryMinMs: 250, joinRetryMaxMs: 10_000 },
     onJoined: () => heard.joined++,
     onFatal: (error) => void heard.fatal.push(error),
     ...extra,
