@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
-import { LongestFirst } from './scripts/vitest/longest-first.ts';
-import { filesOf, type Step } from './scripts/vitest/test-steps.ts';
+import { LongestFirst } from './packages/testkit/lib/vitest/longest-first.ts';
+import { filesOf, type Step } from './packages/testkit/lib/vitest/long-files.ts';
 
 const conditions = ['@grp/source', 'node', 'import', 'default'];
 const sources = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];

@@ -7,7 +7,7 @@ import { affectedFolders } from '../workspace/changes.ts';
 import { workspaceNeeds } from '../workspace/packages.ts';
 import { runSet } from '../long-runs/soak-set.ts';
 import { isInput, programOf, soaks, tools, type Soak } from '../long-runs/soaks.ts';
-import { filesOf, longFiles, type Step } from '../vitest/test-steps.ts';
+import { filesOf, longFiles, type Step } from '../../packages/testkit/lib/vitest/long-files.ts';
 
 const root = join(import.meta.dirname, '../..');
 const needs = workspaceNeeds(root);

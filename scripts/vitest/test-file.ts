@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { ownPorts } from '@grp/testkit/free-ports';
 import { expect } from 'vitest';
-import { withoutDisk } from './test-steps.ts';
+import { withoutDisk } from '../../packages/testkit/lib/vitest/long-files.ts';
 
 // For `--base-port 0`, in this process and in those that it starts.
 process.env['GRP_FREE_PORTS'] = await ownPorts();

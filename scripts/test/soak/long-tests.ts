@@ -2,7 +2,7 @@
 // those that import `@grp/testkit/long`.
 import { spawnSync } from 'node:child_process';
 import { globSync, readFileSync } from 'node:fs';
-import { longFiles } from '../../vitest/test-steps.ts';
+import { longFiles } from '../../../packages/testkit/lib/vitest/long-files.ts';
 
 const shortened = globSync('{packages/*,scripts}/test/**/*.test.ts').filter((file) =>
   readFileSync(file, 'utf8').includes("from '@grp/testkit/long'"),
