@@ -3,7 +3,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 
 /** What a text imports, also as a type or later: packages by name, and files by their path from the root. */
-function importsOf(file: string, text: string): readonly string[] {
+export function importsOf(file: string, text: string): readonly string[] {
   return [...text.matchAll(/\b(?:from |import[ (])'([^']+)'/g)].map(([, target = '']) =>
     target.startsWith('.') ? posix.join(file, '..', target) : target,
   );

@@ -272,6 +272,7 @@ export class ArchiveReader {
 
   #time(fields: Fields, key: string): number {
     const value = fields[key];
+    // oxlint-disable-next-line no-restricted-globals -- reads no clock
     const wallMs = typeof value === 'string' ? Date.parse(value) : Number.NaN;
     if (wallMs >= 0) return wallMs;
     throw this.#invalid(`${key} is not a time such as 2026-01-31T12:00:00.000Z`);
@@ -293,6 +294,7 @@ export class ArchiveReader {
 }
 
 function isoTime(wallMs: number): string {
+  // oxlint-disable-next-line no-restricted-globals -- reads no clock
   return new Date(Math.min(wallMs, wallMsMax)).toISOString();
 }
 

@@ -1,3 +1,4 @@
+// oxlint-disable-next-line no-restricted-imports -- no outcome depends on the seed
 import { randomBytes } from 'node:crypto';
 import type { MessagePage } from './model.ts';
 

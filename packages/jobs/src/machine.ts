@@ -108,6 +108,7 @@ export type JobsEffect =
   | { readonly type: 'notice'; readonly notice: JobNotice };
 
 /** A clock that shows an earlier time has not been set since the host started. */
+// oxlint-disable-next-line no-restricted-globals -- reads no clock
 const clockMinMs = Date.UTC(2026, 0);
 /** Scheduled times of other hosts that are further in the future come from a wrong clock. */
 const clockErrorMaxMs = 3_600_000;

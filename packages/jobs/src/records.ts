@@ -151,6 +151,7 @@ export async function listJobs(
   given: JobStoreOptions & { readonly now?: Millis | undefined } = {},
 ): Promise<readonly JobStatus[]> {
   checkValue('listJobs', 'store', store, storeCheck);
+  // oxlint-disable-next-line no-restricted-globals -- the default of a public function
   const { now = Date.now(), ...options } = checkOptions('listJobs', given, timedChecks);
   const entries = await entriesOf(store, { prefix: statePrefix }, options);
   const held = new Set(
@@ -205,6 +206,7 @@ export async function changeJob(
   checkValue('changeJob', 'store', store, storeCheck);
   checkName(name);
   checkValue('changeJob', 'action', action, is.oneOf('run', 'pause', 'resume', 'remove'));
+  // oxlint-disable-next-line no-restricted-globals -- the default of a public function
   const { now = Date.now(), ...options } = checkOptions('changeJob', given, timedChecks);
   for (let tries = 0; tries < changeTriesMax; tries++) {
     const { record } = await readJob(store, name, options);

@@ -87,6 +87,7 @@ export function readCalendar(cron: string): Calendar {
     throw wrong(cron, (cause as Error).message.replace(/^CronPattern: /, '').replace(/\.$/, ''), cause);
   }
   const nextDate = (after: Millis): Millis =>
+    // oxlint-disable-next-line no-restricted-globals -- reads no clock
     dates.nextRun(new Date(Math.floor(after / 1e3) * 1e3))?.getTime() ?? Infinity;
   if (nextDate(0) === Infinity) throw wrong(cron, 'there is no such date');
   return { nextDate, isFixed: text !== '@hourly' && !minute.startsWith('*') && !hour.startsWith('*'), fields };
@@ -191,6 +192,7 @@ export function zoneOffsets(timeZone: string): (at: Millis) => Millis {
   return (at) => {
     const whole = Math.floor(at / 1e3) * 1e3;
     const [month = 1, day, year = 0, hour, minute, second] = (format.format(whole).match(/\d+/g) ?? []).map(Number);
+    // oxlint-disable-next-line no-restricted-globals -- reads no clock
     return Date.UTC(year, month - 1, day, hour, minute, second) - whole;
   };
 }
