@@ -1,12 +1,18 @@
 // One command per task, from a fresh clone, on any Node ≥ 20: brings what is missing (`set-up.mjs`), then runs the task on
 // Node 24. Dependency-free on purpose: nothing is installed when it starts.
 import { spawn } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { constants } from 'node:os';
+import { basename } from 'node:path';
 import { fail, root, setUp } from './set-up.mjs';
 
 const windows = process.platform === 'win32';
 const sources = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];
 const grp = [...sources, 'packages/cli/bin/dev.ts'];
+const { scripts } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8'));
+const checks = Object.keys(scripts).filter((name) => /^(?:format|lint|types)\b/.test(name));
+/** The vitest projects of the two steps of tests. */
+const projects = { test: ['unit', 'smoke'], 'test:rest': ['surface', 'e2e'] };
 
 /** Task → the commands it runs in turn; further arguments go to the last one. */
 const tasks = {
@@ -14,7 +20,7 @@ const tasks = {
   docs: [['node', ...sources, 'scripts/site/main.ts']],
   site: [['node', ...sources, 'packages/console/bin/site.ts']],
   grp: [['node', ...grp]],
-  check: [['node', ...sources, 'scripts/workspace/check.ts']],
+  check: [['turbo', 'run', 'format', 'lint', 'types', 'test', 'test:scripts']],
   test: [['vitest', 'run']],
   'test:rest': [['vitest', 'run']],
   build: [['turbo', 'run', 'build']],
@@ -23,18 +29,9 @@ const tasks = {
   bench: [['node', ...sources, 'scripts/long-runs/bench.ts']],
   soak: [['node', ...sources, 'scripts/long-runs/soak.ts']],
   verify: [
-    ['oxfmt', '--check', '.'],
-    ['oxlint', '--deny-warnings'],
     ['turbo', 'boundaries'],
-    ['node', ...sources, 'scripts/workspace/import-rules.ts'],
-    ['node', ...sources, 'scripts/build/proto.ts', '--check'],
-    ['tsc', '-p', 'tsconfig.json'],
-    ['tsc', '-p', 'scripts/workspace/tsconfig.oldest.json'],
-    ['tsc', '-p', 'packages/console/tsconfig.json'],
-    ['tsc', '-p', 'scripts/site/browser/tsconfig.json'],
-    ['knip'],
-    ['node', ...sources, 'scripts/site/main.ts', '--check'],
-    ['turbo', 'run', 'build'],
+    ['turbo', 'run', '--continue', ...checks],
+    ['turbo', 'run', 'build'], // not beside the checks, which would see its temporary files
     ['node', ...sources, 'scripts/release/package-shape.ts'],
   ],
   pack: [
@@ -57,19 +54,31 @@ if (task === undefined || !Object.hasOwn(tasks, task))
 // How hints spell the command, for whoever types it through npm.
 const invocation = ['grp', 'demo'].includes(task) ? { GRP_INVOCATION: 'npm run grp --' } : {};
 // The steps of tests start the installed command. A file that the command line names is quicker from sources.
-const testStep = task === 'test:rest' ? 'rest' : task === 'test' && rest.length === 0 ? 'first' : undefined;
-const steps = testStep === undefined ? tasks[task] : [...tasks.build, ...tasks[task]];
+const isTestStep = task === 'test:rest' || (task === 'test' && rest.length === 0);
+const steps = isTestStep
+  ? [...tasks.build, ['vitest', 'run', ...projects[task].map((name) => `--project=${name}`)]]
+  : tasks[task];
+const given = task === 'check' ? checkFilters(rest) : rest;
 const env = {
   ...setUp({ needsSite: !['grp', 'demo'].includes(task) }),
   ...invocation,
-  ...(testStep !== undefined && { TEST_BUILT: '1', TEST_STEP: testStep }),
+  ...(isTestStep && { TEST_BUILT: '1' }),
 };
 for (const [position, [command, ...args]] of steps.entries()) {
   const last = position === steps.length - 1;
-  if (task === 'verify' || testStep !== undefined)
+  if (task === 'verify' || isTestStep)
     process.stderr.write(`\n› ${position + 1}/${steps.length} ${command} ${args.join(' ')}\n`);
-  const code = await run(command, last ? [...args, ...rest] : args);
+  const code = await run(command, last ? [...args, ...given] : args);
   if (code !== 0) process.exit(code);
+}
+
+/** Turns `[PACKAGE…] [--since COMMIT]` into the settings of turbo. Its own flags pass through. */
+function checkFilters(args) {
+  const words = args.flatMap((word) => word.split(/(?<=^--since)=/));
+  if (words.includes('--since')) process.env.TURBO_SCM_BASE = words.splice(words.indexOf('--since'), 2)[1];
+  const flags = words.filter((word) => word.startsWith('-'));
+  const names = words.filter((word) => !flags.includes(word)).map((name) => `--filter=...@grp/${basename(name)}`);
+  return [...flags, ...(names.length === 0 ? ['--affected'] : ['--filter=//', ...names])];
 }
 
 function run(command, args) {

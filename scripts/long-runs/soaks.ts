@@ -98,13 +98,6 @@ export function programOf(root: string, name: string): string | undefined {
   return globSync(`{packages/*,scripts}/test/soak/${name}.ts`, { cwd: root })[0]?.replaceAll('\\', '/');
 }
 
-/** The soaks that are made for one of these packages. */
-export function soaksFor(packages: readonly string[]): readonly string[] {
-  return [...soaks]
-    .filter(([, { judges }]) => judges !== 'all' && judges.some((name) => packages.includes(name)))
-    .map(([name]) => name);
-}
-
 /** Whether a change of a file can change the result of a soak. */
 export function isInput(file: string, { judges, readsPages }: Soak, program: string, needs: Needs): boolean {
   if (file.startsWith('.changeset/') || file.endsWith('CHANGELOG.md')) return false;

@@ -43,6 +43,12 @@ test('the tests of one package run', { timeout: 5 * minutes }, async () => {
   expect(await run('pnpm', '--filter', '@grp/grpc', 'test')).toMatch(/^\d+ passed, 0 failed$/m);
 });
 
+test('vitest runs inside a package, without a build', { timeout: 5 * minutes }, async () => {
+  expect(await run('pnpm', '--dir', 'packages/s3', 'exec', 'vitest', 'run', 'formats', 'server')).toMatch(
+    /^\d+ passed, 0 failed$/m,
+  );
+});
+
 test('one package builds before those that it needs, with all types', { timeout: 5 * minutes }, async () => {
   await run('pnpm', '--filter', '@grp/swim', 'build');
   expect(readFileSync(join(clone, 'packages/swim/dist/config.d.ts'), 'utf8')).toContain('probeIntervalMs');

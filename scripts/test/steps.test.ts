@@ -2,43 +2,28 @@
 import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
+import { projects } from '@grp/testkit/vitest/config';
 import { expect, onTestFinished, test } from 'vitest';
-import { affectedFolders } from '../workspace/changes.ts';
 import { workspaceNeeds } from '../workspace/packages.ts';
 import { runSet } from '../long-runs/soak-set.ts';
 import { isInput, programOf, soaks, tools, type Soak } from '../long-runs/soaks.ts';
-import { filesOf, longFiles, type Step } from '../../packages/testkit/lib/vitest/long-files.ts';
 
 const root = join(import.meta.dirname, '../..');
 const needs = workspaceNeeds(root);
 const found = (patterns: string | readonly string[]) => globSync(patterns, { cwd: root });
 
 test('each file of tests runs exactly once: in npm test, in the rest of .ci/run, or in the long run', () => {
-  const filesIn = (step: Step) =>
-    Object.values(filesOf(step)).flatMap(({ include, exclude }) => {
-      const others = new Set(found(exclude));
-      return found(include).filter((file) => !others.has(file));
-    });
-  const all = [...filesIn('first'), ...filesIn('rest'), ...found(longFiles)];
+  const all = projects.flatMap(({ include, exclude }) => {
+    const others = new Set(found(exclude));
+    return found(include).filter((file) => !others.has(file));
+  });
   expect(all.toSorted()).toEqual(found('{packages/*,scripts}/test/**/*.test.ts').toSorted());
+  const steps = /^const projects = .*/m.exec(readFileSync(join(root, 'scripts/run.mjs'), 'utf8'))?.[0] ?? '';
+  expect(projects.map(({ name }) => name).filter((name) => !steps.includes(`'${name}'`))).toEqual([
+    'long-unit',
+    'long-e2e',
+  ]);
   expect(readFileSync(join(root, '.ci/run'), 'utf8')).toMatch(/^npm run verify\nnpm test\nnpm run test:rest$/m);
-});
-
-test.each([
-  [
-    'packages/swim/src/machine.ts',
-    ['packages/swim', 'packages/swim-server', 'packages/cli'],
-    ['packages/raft', 'scripts'],
-  ],
-  ['packages/sim/src/world.ts', ['packages/sim', 'packages/raft'], ['packages/core']],
-  ['packages/swim/test/probe.test.ts', ['packages/swim'], ['packages/swim-server']],
-  ['packages/swim/README.md', ['packages/swim', 'scripts'], ['packages/cli']],
-  ['packages/testkit/lib/long.ts', ['packages/core', 'packages/cli'], ['scripts']],
-  ['docs/backup.md', ['scripts'], ['packages/core']],
-  ['pnpm-lock.yaml', ['packages/core', 'packages/cli', 'scripts'], []],
-])('a change of %s runs the tests of %j, and not of %j', (file, affected, others) => {
-  const folders = affectedFolders([file], needs);
-  expect([...affected, ...others].filter((folder) => folders.includes(folder))).toEqual(affected);
 });
 
 test('the list has each soak, and names only packages that exist', () => {

@@ -8,7 +8,8 @@ const packages = join(import.meta.dirname, '..', '..', 'packages');
 
 test.each(readdirSync(packages))('`pnpm --filter @grp/%s test` finds unit tests', (name) => {
   const folder = join(packages, name);
-  expect(readManifest(folder).scripts?.['test']).toBe(`vitest run --root ../.. --project unit packages/${name}/`);
+  expect(readManifest(folder).scripts?.['test']).toBe('vitest run --project unit');
+  expect(readdirSync(folder)).toContain('vitest.config.ts');
   expect(globSync('test/**/*.test.ts', { cwd: folder }).filter((file) => !file.endsWith('.e2e.test.ts'))).not.toEqual(
     [],
   );

@@ -3,7 +3,12 @@ import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { ownPorts } from '@grp/testkit/free-ports';
 import { expect } from 'vitest';
-import { withoutDisk } from '../../packages/testkit/lib/vitest/long-files.ts';
+
+/**
+ * These files open hundreds of stores and do not judge the disk. Their temporary directories are in a tmpfs if there is
+ * one, where an fsync takes no time.
+ */
+const withoutDisk = ['wrong-calls', 'convention', 'options', 'unusual-calls', 'every-command', 'released'];
 
 // For `--base-port 0`, in this process and in those that it starts.
 process.env['GRP_FREE_PORTS'] = await ownPorts();

@@ -6,7 +6,11 @@ import { join } from 'node:path';
 import { install, packageIn } from '../../packages/cli/test/support/installed.ts';
 
 /** Says how tests start `grp`: as it is installed in a run of all tests, and otherwise from the sources. */
-export async function setup(): Promise<() => Promise<void>> {
+export async function setup(): Promise<(() => Promise<void>) | undefined> {
+  // Vitest calls this for each project, and they share one installation.
+  if (process.env['TEST_RUN_PID'] === String(process.pid)) return undefined;
+  process.env['TEST_RUN_PID'] = String(process.pid);
+
   const run = mkdtempSync(join(tmpdir(), 'grp-run-'));
   const folder = join(run, 'installed');
   process.env['TEST_INSTALLED'] = folder;
@@ -20,6 +24,7 @@ export async function setup(): Promise<() => Promise<void>> {
   const memory = hasMemoryDisk() ? mkdtempSync('/dev/shm/grp-run-') : run;
   process.env['TEST_TMPDIRS'] = JSON.stringify({ disk: tmpdir(), memory: memory === run ? tmpdir() : memory });
   return async () => {
+    delete process.env['TEST_RUN_PID'];
     for (const one of [run, memory]) await rm(one, { recursive: true, force: true, maxRetries: 3 });
   };
 }

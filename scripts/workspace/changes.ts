@@ -1,4 +1,4 @@
-// What a change can affect: the tests of `npm run check`, and the soaks that must run again.
+// Whom a changed file concerns. `npm run soak -- all` repeats only the soaks that a change can affect.
 import { execFileSync } from 'node:child_process';
 
 /** From `workspaceNeeds`. */
@@ -23,14 +23,4 @@ export function isPrivate(file: string): boolean {
 /** The settings at the root, which every package depends on. */
 export function isSetting(file: string): boolean {
   return /^(?:pnpm-(?:lock|workspace)\.yaml|tsconfig[\w.]*\.json|\w+\.config\.ts)$/.test(file);
-}
-
-/** The directories with the unit tests that changed files can affect. `scripts` has the tests of the manual. */
-export function affectedFolders(files: readonly string[], needs: Needs): readonly string[] {
-  const affects = (file: string, name: string): boolean =>
-    isSetting(file) ||
-    (isPrivate(file) ? packageOf(file) === name : needs.get(name)?.has(packageOf(file) ?? '') === true);
-  const packages = [...needs.keys()].filter((name) => files.some((file) => affects(file, name)));
-  const hasOthers = files.some((file) => packageOf(file) === undefined || file.endsWith('.md'));
-  return [...packages.map((name) => `packages/${name}`), ...(hasOthers ? ['scripts'] : [])];
 }

@@ -2,7 +2,7 @@
 // those that import `@grp/testkit/long`.
 import { spawnSync } from 'node:child_process';
 import { globSync, readFileSync } from 'node:fs';
-import { longFiles } from '../../../packages/testkit/lib/vitest/long-files.ts';
+import { longFiles } from '@grp/testkit/vitest/long-files';
 
 const shortened = globSync('{packages/*,scripts}/test/**/*.test.ts').filter((file) =>
   readFileSync(file, 'utf8').includes("from '@grp/testkit/long'"),
