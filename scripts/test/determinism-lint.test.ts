@@ -29,14 +29,14 @@ const calls = [
   'setTimeout(() => {});',
 ];
 
-/** The files with the class of a machine or a state, and all that they load of their package. */
+/** The files with the class of a machine or a state, and all that they call in their package. */
 function machineFiles(): readonly string[] {
   const sources = globSync('packages/*/src/**/*.ts', { cwd: root }).map((file) => file.replaceAll('\\', '/'));
   const files = new Set(
     sources.filter((file) => /^export class (?:\w+Machine\b|.* implements (?:State)?Machine\b)/m.test(read(file))),
   );
   for (const file of files) {
-    const loaded = importsOf(file, read(file).replaceAll(/^(?:import|export) type [^;]*;/gm, ''));
+    const loaded = importsOf(file, read(file).replaceAll(/^(?:import type|export type|export \{)[^;]*;/gm, ''));
     for (const one of loaded) if (sources.includes(one)) files.add(one);
   }
   return [

@@ -63,8 +63,9 @@ test('only what a change affects is built and tested', { timeout: 5 * minutes },
   const file = join(clone, 'packages/kv/src/index.ts');
   writeFileSync(file, `${readFileSync(file, 'utf8')}// changed\n`);
   const printed = await run('pnpm', '--silent', 'turbo', 'run', 'test', '--affected', '--dry=json');
-  const { packages } = JSON.parse(printed.slice(printed.indexOf('{'))) as { readonly packages: readonly string[] };
-  expect(packages).toEqual(expect.arrayContaining(['@grp/kv', '@grp/node', '@grp/cli']));
+  const { tasks } = JSON.parse(printed.slice(printed.indexOf('{'))) as { tasks: { task: string; package: string }[] };
+  const packages = tasks.filter(({ task }) => task === 'test').map((task) => task.package);
+  expect(packages).toEqual(expect.arrayContaining(['@grp/kv', '@grp/jobs', '@grp/node', '@grp/cli']));
   expect(packages).not.toContain('@grp/swim');
 });
 
