@@ -3,21 +3,42 @@
 /** A word of `NODE_OPTIONS`. */
 const word = /(?:"(?:\\.|[^"\\])*"|[^\s"])+/g;
 
+/** The flags that say how modules are found, and which warnings are shown. */
+const moduleFlags = /^(?:--conditions|-C|--disable-warning|--no-warnings|--preserve-symlinks)$/;
+/** Further flags of `NODE_OPTIONS` that matter to the code of grp, and that each thread may have for itself. */
+const threadFlags = [
+  moduleFlags,
+  /^--(?:no-)?(?:deprecation|redirect-warnings|enable-source-maps|(?:experimental-)?(?:loader|strip-types))$/,
+  /^--(?:no-)?(?:dns-result-order|network-family-autoselection[a-z-]*|tls-m(?:in|ax)-v1\.\d|max-http-header-size)$/,
+  /^--(?:max-(?:old|semi)-space-size|(?:experimental-)?permission|allow-(?:fs-read|fs-write|worker|net))$/,
+];
+const preloadFlags = /^(?:--require|-r|--import)$/;
+
 /**
  * The options of a `Worker` that runs only code of grp. It gets the flags that say how modules are found. Others, such as
  * `--inspect`, are for the program, and so are the modules that it preloads: they may open a port, or trace each socket.
+ *
+ * Node.js refuses a flag of the whole process, such as `--use-openssl-ca`, unless the thread's `NODE_OPTIONS` is exactly
+ * that of its parent. So the text either stays as it is, or keeps only flags that are known to be for threads.
  */
 export function ownThreadOptions(): { execArgv: string[]; env: Record<string, string | undefined> } {
   const { execArgv, env, versions } = globalThis.process;
-  const isWanted = /^(?:--conditions|-C|--disable-warning|--no-warnings|--preserve-symlinks)(?:=|$)/;
-  const takesValue = /^(?:--conditions|-C|--disable-warning)$/;
-  const isPreload = (flag: string, index: number, all: readonly string[]): boolean =>
-    /^"?(?:--require|-r|--import)"?(?:=|$)/.test(flag) || /^"?(?:--require|-r|--import)"?$/.test(all[index - 1] ?? '');
-  const given = env['NODE_OPTIONS']?.match(word) ?? [];
+  const text = env['NODE_OPTIONS'] ?? '';
+  const given = text.match(word) ?? [];
   // Yarn's Plug'n'Play finds modules with one that it preloads.
-  const kept = versions['pnp'] === undefined ? given.filter((...each) => !isPreload(...each)) : given;
+  const staysWhole = versions['pnp'] !== undefined || only(given, [preloadFlags]).length === 0;
+
   return {
-    execArgv: execArgv.filter((flag, index, all) => isWanted.test(flag) || takesValue.test(all[index - 1] ?? '')),
-    env: { ...env, NODE_OPTIONS: kept.join(' ') },
+    execArgv: only(execArgv, [moduleFlags]),
+    env: { ...env, NODE_OPTIONS: staysWhole ? text : only(given, threadFlags).join(' ') },
   };
+}
+
+/** The flags with these names, and their values. */
+function only(words: readonly string[], names: readonly RegExp[]): string[] {
+  const plain = words.map((one) => one.replaceAll('"', '').replaceAll('_', '-'));
+  return words.filter((_, at) => {
+    const flag = plain[at]?.startsWith('-') === true ? plain[at].split('=', 1)[0] : plain[at - 1];
+    return names.some((name) => name.test(flag ?? ''));
+  });
 }
