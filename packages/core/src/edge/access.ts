@@ -25,13 +25,15 @@ export function includesRight(held: TokenRight, needed: TokenRight): boolean {
 const tokensMax = 100;
 
 /**
- * Reads a token file. Each line is `TOKEN [name=NAME] [right=RIGHT]`, empty, or a comment that starts with `#`.
+ * Reads a token file. Each line is `TOKEN [name=NAME] [right=RIGHT] [# COMMENT]`, empty, or a comment that starts with `#`.
  * @param invalid makes the error for a problem, whose text never contains a part of the file
  */
 export function parseTokens(text: string, invalid: (problem: string) => Error): readonly [Token, ...Token[]] {
   const tokens: Token[] = [];
-  for (const { index, secret, words } of tokenLines(text)) {
+  for (const { index, secret, words, comment } of tokenLines(text)) {
     const wrong = (problem: string): Error => invalid(`line ${index + 1} ${problem}`);
+    if (areAttributes([secret, ...words])) throw wrong('has a name or a right, but no token before it');
+    if (hasRight(comment) && !hasRight(words)) throw wrong('has its right in a comment, so it would have all rights');
     if (!/^[\u0021-\u007E]{16,512}$/.test(secret)) throw wrong('must start with 16 to 512 visible characters');
     const { name = `line-${index + 1}`, right = 'all' } = fieldsOf(words, wrong);
     if (!/^[\w.@-]{1,64}$/.test(name)) throw wrong('needs a name of 1 to 64 letters, digits and _.@-');
@@ -46,13 +48,33 @@ export function parseTokens(text: string, invalid: (problem: string) => Error): 
   return [first, ...others];
 }
 
+/** As `echo "$TOKEN name=ci"` writes them if the variable is empty. In `name=a name=b`, the first word is a token. */
+function areAttributes(words: readonly string[]): boolean {
+  const keys = words.map((word) => /^(name|right)=/.exec(word)?.[1]);
+  return keys[0] !== undefined && !keys.includes(keys[0], 1);
+}
+
+function hasRight(words: readonly string[]): boolean {
+  return words.some((word) => /^#*right=/.test(word));
+}
+
+interface TokenLine {
+  readonly index: number;
+  readonly secret: string;
+  /** The words between the token and the comment. */
+  readonly words: readonly string[];
+  readonly comment: readonly string[];
+}
+
 /** The lines that are neither empty nor comments. */
-function tokenLines(text: string): readonly { index: number; secret: string; words: readonly string[] }[] {
+function tokenLines(text: string): readonly TokenLine[] {
   // The only word of a file is its token, also if it starts with `#`.
   const hasComments = /\s/.test(text.trim());
   return text.split('\n').flatMap((line, index) => {
     const [secret = '', ...words] = line.trim().split(/\s+/);
-    return secret === '' || (hasComments && secret.startsWith('#')) ? [] : [{ index, secret, words }];
+    const commentAt = words.findIndex((word) => word.startsWith('#'));
+    const comment = commentAt === -1 ? [] : words.splice(commentAt);
+    return secret === '' || (hasComments && secret.startsWith('#')) ? [] : [{ index, secret, words, comment }];
   });
 }
 
