@@ -1,6 +1,7 @@
 import { checkValue, is, tagOf } from './edge/checks.ts';
 import { edgeError } from './edge/errors.ts';
-import { isFirstWarning, isThenable, warn } from './edge/guard.ts';
+import { isFirstWarning, isThenable, warn, warned } from './edge/guard.ts';
+import { fieldsOfArray, isTypedArray, typeNameOf, type TypedArray } from './edge/typed-arrays.ts';
 import { causeText, GrpError } from './errors.ts';
 
 /** True for an object that is not an array, such as a parsed JSON object. */
@@ -110,38 +111,51 @@ export function jsonText(value: unknown, replacer?: (key: string, value: unknown
  * @throws GrpError VALUE_NOT_JSON
  */
 export function checkJson(value: unknown, isExtended = false): boolean {
-  const walk = newWalk(isExtended);
+  return checkedLevel(value, { level: isExtended ? extendedLevel : 1 }) > 1;
+}
+
+/** The format level of snapshots with a `Map`, a `Set`, a `bigint`, `NaN` or `Infinity`. */
+export const extendedLevel = 4;
+/** The format level of snapshots with a typed array. */
+export const typedArrayLevel = 6;
+
+/** What the caller of a check can write. */
+interface Format {
+  /** The newest format level; 1 is plain JSON. */
+  readonly level: number;
+  /** Nobody restores the result, so a change needs no warning. */
+  readonly isQuiet?: boolean;
+}
+
+/** As `checkJson`, but returns the format level that the value needs. @throws GrpError VALUE_NOT_JSON */
+export function checkedLevel(value: unknown, format: Format): number {
+  const walk = newWalk(format, format.level + 1);
   let loss: string | undefined;
   try {
     loss = lossIn(value, walk, 0);
   } catch (cause) {
     throw notJson(value, cause); // a getter or `toJSON` has failed
   }
-  if (loss === undefined) return walk.hasExtension;
+  if (loss === undefined) return walk.needed;
   const error = notJson(value, new TypeError(lossText(loss, walk)));
   if (walk.change === undefined) throw error;
-  warnedOf.add(walk.change);
-  warn(error, changes[walk.change]);
-  return checkJson(value, isExtended);
+  // Once for each kind of change, because the paths may contain ids.
+  if (isFirstWarning(changes[walk.change])) warn(error, changes[walk.change]);
+  return checkedLevel(value, format);
 }
 
-/** Names the first `Map`, `Set`, `bigint`, `NaN` or `Infinity` of a state that `checkJson` has taken. It warns once. */
-export function warnOfLevel(state: unknown): void {
-  if (!isFirstWarning('VALUE_RAISES_LEVEL')) return;
-  const walk = { ...newWalk(true), stopsAtExtension: true };
-  const error = edgeError('VALUE_RAISES_LEVEL', { context: { value: lossText(lossIn(state, walk, 0), walk) } });
+/** Names the first part of a checked state that needs this format level. It warns once for each level. */
+export function warnOfLevel(state: unknown, level: number): void {
+  if (!isFirstWarning(`VALUE_RAISES_LEVEL ${level}`)) return;
+  const walk = newWalk({ level }, level);
+  const value = lossText(lossIn(state, walk, 0), walk);
+  const release = level === extendedLevel ? '0.1.0' : '0.3.0';
+  const error = edgeError('VALUE_RAISES_LEVEL', { context: { level, value, release } });
   warn(error, error.hint);
 }
 
-function newWalk(isExtended: boolean): Walk {
-  return {
-    isExtended,
-    stopsAtExtension: !isExtended,
-    hasExtension: false,
-    path: [],
-    deep: undefined,
-    change: undefined,
-  };
+function newWalk({ level, isQuiet = false }: Format, stopsAt: number): Walk {
+  return { level, isQuiet, stopsAt, needed: 1, path: [], deep: undefined, change: undefined };
 }
 
 function lossText(loss: string | undefined, walk: Walk): string {
@@ -154,16 +168,15 @@ const changes = {
   null: 'JSON writes null for such values.',
   function: 'JSON leaves functions out.',
   array: 'JSON writes such arrays as objects.',
+  fields: 'Only its entries are kept.',
 } as const;
 type Change = keyof typeof changes;
 
-/** Once for each kind of change, because the paths may contain ids. */
-const warnedOf = new Set<Change>();
-
-interface Walk {
-  readonly isExtended: boolean;
-  readonly stopsAtExtension: boolean;
-  hasExtension: boolean;
+interface Walk extends Required<Format> {
+  /** The walk ends at the first part that needs this level or a higher one. */
+  readonly stopsAt: number;
+  /** The level that the parts so far need. */
+  needed: number;
   /** Where the loss is, the innermost key first. */
   readonly path: (string | number)[];
   /** The objects around the current one, from `cycleDepth` on. */
@@ -188,7 +201,7 @@ function lossIn(given: unknown, walk: Walk, depth: number): string | undefined {
   }
   if (typeof value === 'number') {
     if (Number.isFinite(value)) return undefined;
-    if (walk.isExtended) return extension(String(value), walk);
+    if (walk.level >= extendedLevel) return extension(String(value), walk);
     return depth === 0 ? String(value) : changed(String(value), 'null', walk); // nothing of the whole value would arrive
   }
   if (typeof value === 'function') return depth === 0 ? 'a function' : changed('a function', 'function', walk);
@@ -206,20 +219,21 @@ function lossIn(given: unknown, walk: Walk, depth: number): string | undefined {
 
 function lossInObject(value: object, walk: Walk, depth: number): string | undefined {
   if (Array.isArray(value)) return lossInItems(value, walk, depth);
+  if (isTypedArray(value)) return lossInTypedArray(value, walk, depth);
   const keys = Object.keys(value);
   const prototype: unknown = Object.getPrototypeOf(value);
   // Under Jest, a plain object can have the `Object.prototype` of another realm.
   if (prototype !== Object.prototype && prototype !== null && Object.getPrototypeOf(prototype) !== null) {
     const tag = tagOf(value);
-    if (tag === 'Map' || tag === 'Set')
-      return extension(`a ${tag}`, walk) ?? lossInItems([...(value as Set<unknown>)], walk, depth);
+    if (tag === 'Map' || tag === 'Set') return lossInCollection(value as Set<unknown>, keys, walk, depth);
     if (tag === 'Number' || tag === 'String' || tag === 'Boolean') return lossIn(value.valueOf(), walk, depth);
-    if (ArrayBuffer.isView(value) && tag !== 'DataView') return changed(`a ${tag}`, 'array', walk);
     const name = (tag === 'Object' && value.constructor?.name) || tag;
     if (tag === 'Error' || tag === 'DataView' || isThenable(value)) return `an object of the class ${name}`;
     if (keys.length === 0) {
       const hasMore = tag !== 'Object' || Reflect.ownKeys(value).length > 0 || isIterable(value);
       if (hasMore || isHiding(prototype as object)) return `an object of the class ${name}`;
+      const unwritten = walk.level >= typedArrayLevel ? contentBehind(prototype as object) : undefined;
+      if (unwritten !== undefined) return `an object of the class ${name} with only ${unwritten} fields`;
       warnOfEmpty(name);
     }
   } else if (keys.length === 0 && isIterable(value)) return 'an iterable';
@@ -232,6 +246,52 @@ function lossInObject(value: object, walk: Walk, depth: number): string | undefi
   return undefined;
 }
 
+function lossInTypedArray(array: TypedArray, walk: Walk, depth: number): string | undefined {
+  const what = `a ${typeNameOf(array)}`;
+  if (walk.level < typedArrayLevel) return changed(what, 'array', walk);
+  return extension(what, walk, typedArrayLevel) ?? lossIn(fieldsOfArray(array), walk, depth);
+}
+
+function lossInCollection(
+  items: Iterable<unknown>,
+  [field]: readonly string[],
+  walk: Walk,
+  depth: number,
+): string | undefined {
+  const what = `a ${tagOf(items)}`;
+  return (
+    extension(what, walk) ??
+    (field === undefined ? undefined : changed(`${what} with the field ${field}`, 'fields', walk)) ??
+    lossInItems([...items], walk, depth)
+  );
+}
+
+const declaredField = /(?<=[{};\s])(?<!\bstatic\s+)#[\w$]+(?=\s*[=;}\n])/g;
+const declaresFields = new WeakMap<object, boolean>();
+
+/**
+ * Content of an object without fields that `isHiding` does not find: that of `Object.create(defaults)`, and private fields
+ * that are not read through `this`. Only a snapshot is refused for it, because Raft then keeps the data in its log.
+ */
+function contentBehind(prototype: object): 'inherited' | 'private' | undefined {
+  const parent = Object.getPrototypeOf(prototype) as object | null;
+  if (parent === null) return undefined;
+
+  if (!Object.hasOwn(prototype, 'constructor')) {
+    const fields = Object.values(Object.getOwnPropertyDescriptors(prototype));
+    if (fields.some(({ value }) => value !== undefined && typeof value !== 'function')) return 'inherited';
+  } else if (!declaresFields.has(prototype)) {
+    const source = sourceOf(prototype);
+    declaresFields.set(prototype, source.match(declaredField)?.some((name) => source.includes(`.${name}`)) ?? false);
+  }
+  return declaresFields.get(prototype) === true ? 'private' : contentBehind(parent);
+}
+
+function sourceOf(prototype: object): string {
+  const made: unknown = Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value;
+  return typeof made === 'function' ? Function.prototype.toString.call(made) : '';
+}
+
 /** A private field in the source of a class, also as TypeScript, esbuild, Babel and SWC write it for older runtimes. */
 const privateField = /\bthis\.#[\w$]+(?![\w$(])|__privateGet|classPrivateField|class_private_field/;
 const hidesContent = new WeakMap<object, boolean>();
@@ -242,8 +302,7 @@ function isHiding(prototype: object): boolean {
   if (parent === null) return false;
   let hides = hidesContent.get(prototype);
   if (hides === undefined) {
-    const made: unknown = Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value;
-    const source = typeof made === 'function' ? Function.prototype.toString.call(made) : '';
+    const source = sourceOf(prototype);
     hides = privateField.test(source) || /\[native code\]\s*\}$/.test(source) || isHiding(parent);
     hidesContent.set(prototype, hides);
   }
@@ -274,14 +333,14 @@ function lossInItems(items: readonly unknown[], walk: Walk, depth: number): stri
 }
 
 function changed(what: string, change: Change, walk: Walk): string | undefined {
-  if (warnedOf.has(change)) return undefined;
+  if (walk.isQuiet || warned.has(changes[change])) return undefined;
   walk.change = change;
   return what;
 }
 
-function extension(what: string, walk: Walk): string | undefined {
-  walk.hasExtension = true;
-  return walk.stopsAtExtension ? what : undefined;
+function extension(what: string, walk: Walk, level = extendedLevel): string | undefined {
+  walk.needed = Math.max(walk.needed, level);
+  return level >= walk.stopsAt ? what : undefined;
 }
 
 function notJson(value: unknown, cause: unknown): GrpError {

@@ -9,7 +9,16 @@ import {
   type Check,
   type Report,
 } from '@grp/core/edge';
-import { decodeState, digestOf, encodeState, joined, levelOfState, stateDigest } from '@grp/core/wire';
+import {
+  decodeState,
+  digestOf,
+  encodeOlderState,
+  encodeState,
+  joined,
+  levelOfState,
+  stateDigest,
+  typedArrayLevel,
+} from '@grp/core/wire';
 import type { StateTransfer } from './api.ts';
 import { codecCheck } from './checks.ts';
 import { gmsError } from './errors.ts';
@@ -22,7 +31,7 @@ export interface ValueState<State> {
   capture(): State;
   /** Called before the first delivery, with the state that another member has captured. It may return a promise. */
   restore(state: State): unknown;
-  /** Default: JSON, in which a `Map`, a `Set` and a `bigint` survive, too. */
+  /** Default: JSON, in which a `Map`, a `Set`, a `bigint` and a typed array survive, too. */
   readonly codec?: Codec;
 }
 
@@ -39,16 +48,17 @@ export function valueState<State>(state: ValueState<State>): StateTransfer {
   // The object may have further members, as the instance of a class has.
   const { codec: given = jsonCodec } = checkOptions('valueState', { codec: state.codec }, { codec: codecCheck });
   const codec = given === jsonCodec ? stateCodec : given;
-  const encoded = (): Uint8Array => {
+  const comparedCodec = given === jsonCodec ? digestCodec : given;
+  const encoded = (writer: Codec): Uint8Array => {
     const value = callNow('capture', () => state.capture());
-    const bytes = callNow('codec.encode', () => codec.encode(value));
+    const bytes = callNow('codec.encode', () => writer.encode(value));
     checkValue('valueState', 'the result of codec.encode', bytes, is.bytes);
     return new Uint8Array(bytes); // a copy, because it is sent while the state changes
   };
   const transfer: DigestedState = {
-    capture: () => [encoded()],
+    capture: () => [encoded(codec)],
     // Of the value as a new member would get it. The bytes depend on the order of keys.
-    [stateDigest]: async () => digestOf(await codec.decode(encoded()), true),
+    [stateDigest]: async () => digestOf(await codec.decode(encoded(comparedCodec)), true),
     async restore(chunks) {
       const parts: Uint8Array[] = [];
       for await (const chunk of chunks) parts.push(chunk);
@@ -63,7 +73,35 @@ export interface DigestedState extends StateTransfer {
   readonly [stateDigest]?: () => Promise<number>;
 }
 
-const stateCodec: Codec = { encode: (value) => encodeState(value).bytes, decode: (bytes) => decodeState(bytes).state };
+const stateCodec: Codec = {
+  encode(value) {
+    try {
+      return encodeState(value).bytes;
+    } catch {
+      // A group has no log to keep instead. So a new member gets what can be written, with a warning.
+      return encodeOlderState(value).bytes;
+    }
+  },
+  decode: (bytes) => decodeState(bytes).state,
+};
+
+/** Members of all releases must get the same digest, so a typed array counts as an object. */
+const digestCodec: Codec = {
+  ...stateCodec,
+  encode(value) {
+    try {
+      return encodeOlderState(value, { isQuiet: true }).bytes;
+    } catch {
+      return encodeState(value).bytes; // a `BigInt64Array`, for which older releases have no digest
+    }
+  },
+};
+
+/** A member of an older release gets typed arrays as objects, as it does from a donor of 0.3.0. */
+function chunkFor({ level }: Receiver, chunk: Uint8Array): Uint8Array {
+  const isTooNew = level < typedArrayLevel && levelOfState(chunk) === typedArrayLevel;
+  return isTooNew ? encodeOlderState(decodeState(chunk).state).bytes : chunk;
+}
 
 type Chunks = Iterator<Uint8Array> | AsyncIterator<Uint8Array>;
 
@@ -103,7 +141,6 @@ interface Receiver {
 export class Captures {
   readonly #ports: TransferPorts;
   readonly #open = new Map<number, Chunks>();
-  /** The receivers of donations whose first chunk, which shows the format, is not read yet. */
   readonly #receivers = new Map<number, Receiver>();
   /** Donations whose state is captured when the readers have caught up. */
   readonly #waiting = new Map<number, { cancel: Cancel; isAsked: boolean }>();
@@ -177,10 +214,10 @@ export class Captures {
     if (done === true) this.#reported = undefined;
     else checkValue('state', 'a chunk of capture', value, chunkCheck);
     const receiver = this.#receivers.get(donation);
-    this.#receivers.delete(donation);
-    if (receiver !== undefined && done !== true && levelOfState(value) > receiver.level)
+    const bytes = done === true ? nothing : receiver === undefined ? value : chunkFor(receiver, value);
+    if (receiver !== undefined && levelOfState(bytes) > receiver.level)
       return this.#fail(donation, gmsError('GMS_STATE_TOO_NEW', { context: { address: receiver.to } }));
-    this.#ports.push({ type: 'chunk', donation, bytes: done === true ? nothing : value, isLast: done === true });
+    this.#ports.push({ type: 'chunk', donation, bytes, isLast: done === true });
   }
 
   #fail(donation: number, error: GrpError): void {

@@ -1,5 +1,5 @@
 import type { Address } from '@grp/core';
-import { extendedLevel } from '@grp/core/wire';
+import { typedArrayLevel } from '@grp/core/wire';
 import { isOut } from './membership.ts';
 import type { ControlBody, Stamp } from './messages.ts';
 import type { ViewTable } from './log.ts';
@@ -135,7 +135,7 @@ function askDonor(group: GroupState): boolean {
   intake.transfer++;
   intake.heardAt = now;
   deadlines.set('donor', now + config.stateTimeoutMs);
-  const request = { kind: 'state-request', transfer: intake.transfer, level: extendedLevel } as const;
+  const request = { kind: 'state-request', transfer: intake.transfer, level: typedArrayLevel } as const;
   send(group, donor.address, intake.isBare || group.options.isStateless ? request : { ...request, needsState: true });
   return true;
 }

@@ -1,8 +1,10 @@
 // What a program can do wrong, and how it listens and stops.
 import { deserialize, serialize } from 'node:v8';
 import { jsonCodec, type GrpError } from '@grp/core';
+import { stateDigest } from '@grp/core/wire';
 import type { World } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
+import type { DigestedState } from '../src/application-state.ts';
 import { valueState, type GroupHandle, type GroupOptions, type OpenedGroup } from '../src/index.ts';
 import { addressOf, groupWorld, joinAll, outcome } from './support/world.ts';
 
@@ -59,14 +61,30 @@ describe('values', () => {
     expect(await outcome(world, a.multicast(bytes('x')))).toMatchObject({ sequence: 1 });
   });
 
-  test.each([new Map([['milk', 1]]), new Set(['milk']), 1n])('the state %o survives', async (value) => {
-    for (const given of [{}, { codec: jsonCodec }, { codec: { encode: serialize, decode: deserialize } }]) {
-      let restored: unknown;
-      const state = valueState({ capture: () => ({ value }), restore: (all) => (restored = all), ...given });
-      const { world, errors } = open(['a', 'b'], () => ({ state }));
-      await joinAll(world);
-      expect([restored, errors]).toEqual([{ value }, []]);
-    }
+  test.each([new Map([['milk', 1]]), new Set(['milk']), 1n, Float64Array.of(0.5)])(
+    'the state %o survives',
+    async (value) => {
+      for (const given of [{}, { codec: jsonCodec }, { codec: { encode: serialize, decode: deserialize } }]) {
+        let restored: unknown;
+        const state = valueState({ capture: () => ({ value }), restore: (all) => (restored = all), ...given });
+        const { world, errors } = open(['a', 'b'], () => ({ state }));
+        await joinAll(world);
+        expect([restored, errors]).toEqual([{ value }, []]);
+      }
+    },
+  );
+
+  test.each([
+    ['old', Uint8Array.of(7), { 0: 7 }],
+    ['b', Object.create({ inherited: 1 }) as object, {}],
+  ])('the member %s gets %o as from 0.3.0, and has the same digest', async (name, value, arrived) => {
+    const states: Record<string, unknown> = { a: value };
+    const stateOf = (own: string) => valueState({ capture: () => states[own], restore: (all) => (states[own] = all) });
+    const { world, errors } = open(['a', name], (own) => ({ state: stateOf(own) }));
+    await joinAll(world);
+    expect([states[name], errors]).toEqual([arrived, []]);
+    const digestOf = (own: string) => (stateOf(own) as Required<DigestedState>)[stateDigest]();
+    expect(await digestOf(name)).toBe(await digestOf('a'));
   });
 
   test.each([

@@ -19,11 +19,12 @@ const texts = {
   VALUE_EMPTY: {
     kind: 'usage',
     message: 'An instance of the class $name has no fields, so JSON writes {} for it.',
-    hint: 'If it keeps its content elsewhere, give the class a method toJSON.',
+    hint: 'Hidden data, as in a WeakMap or a closure, will be lost. To keep it, give the class a method toJSON.',
   },
   VALUE_RAISES_LEVEL: {
     kind: 'usage',
-    message: 'The state needs format level 4, because $value. Then release 0.1.0 cannot open the data directory.',
+    message:
+      'The state needs format level $level, because $value. Then release $release cannot open the data directory.',
     hint: 'To keep a downgrade possible, let snapshot return only what JSON can hold.',
   },
   KEY_AMBIGUOUS: {

@@ -12,5 +12,6 @@ export { blob, blobs, bool, create, decodeShape, double, encodeShape, fixed32, h
 export { later, list, message, nested, oneof, optional, text, texts, uint, uint64, uints, union } from './fields.ts';
 export { wholeFieldsBytes } from './fields.ts';
 export type { Field, Shape, ValueOf } from './fields.ts';
-export { decodeState, encodeState, extendedLevel, levelOfState } from './state-json.ts';
+export { decodeState, encodeOlderState, encodeState, levelOfState, stateLevelAt } from './state-json.ts';
+export { extendedLevel, typedArrayLevel } from '../values.ts';
 export { TokenBucket, type BucketRate } from './token-bucket.ts';

@@ -1,14 +1,18 @@
-// A program's state in JSON. From format level 4 on, it can have a Map, a Set, a BigInt and NaN: see raft's PROTOCOL.md.
+// A program's state in JSON. From format level 4 on, it can have a Map, a Set, a BigInt and NaN, and from level 6 on typed
+// arrays: see raft's PROTOCOL.md.
 import { tagOf } from '../edge/checks.ts';
-import { checkJson, jsonCodec, jsonText, warnOfLevel } from '../values.ts';
+import { arrayOfBytes, bytesOfArray, fieldsOfArray, isTypedArray, typeNameOf } from '../edge/typed-arrays.ts';
+import { checkedLevel, extendedLevel, jsonCodec, jsonText, typedArrayLevel, warnOfLevel } from '../values.ts';
 import { joined } from './bytes.ts';
-
-/** The format level of snapshots with a `Map`, a `Set`, a `bigint`, `NaN` or `Infinity`. */
-export const extendedLevel = 4;
 
 /** No JSON begins like this. The level follows. */
 const head = Uint8Array.from('\u00ffgrp-state', (letter) => letter.charCodeAt(0));
-const marks = { map: Symbol('$map'), set: Symbol('$set'), undefined: Symbol('$undefined') } as const;
+const marks = {
+  map: Symbol('$map'),
+  set: Symbol('$set'),
+  typed: Symbol('$typed'),
+  undefined: Symbol('$undefined'),
+} as const;
 
 /** A state as bytes, and the format level that they need. */
 interface EncodedState {
@@ -22,21 +26,40 @@ interface EncodedState {
  * @param groupLevel the level of the Raft group. If the state raises it, a warning names the value.
  * @throws GrpError VALUE_NOT_JSON
  */
-export function encodeState(state: unknown, level = 1, groupLevel = extendedLevel): EncodedState {
+export function encodeState(state: unknown, level = 1, groupLevel = typedArrayLevel): EncodedState {
+  const needed = checkedLevel(state, { level: typedArrayLevel });
+  if (needed > groupLevel) warnOfLevel(state, needed);
+  return encodeAt(state, Math.max(needed, stateLevelAt(level)));
+}
+
+/**
+ * Accepts and writes a state exactly as release 0.3.0 does: a typed array becomes an object, with a warning.
+ * @throws GrpError VALUE_NOT_JSON
+ */
+export function encodeOlderState(
+  state: unknown,
+  { isQuiet = false }: { readonly isQuiet?: boolean } = {},
+): EncodedState {
+  return encodeAt(state, checkedLevel(state, { level: extendedLevel, isQuiet }));
+}
+
+/** The level of the states in a group with this format level, because not every level has a format of states. */
+export function stateLevelAt(level: number): number {
+  return [typedArrayLevel, extendedLevel].find((known) => known <= level) ?? 1;
+}
+
+function encodeAt(state: unknown, level: number): EncodedState {
   const encoder = new TextEncoder();
-  const isExtended = checkJson(state, true);
-  if (isExtended && groupLevel < extendedLevel) warnOfLevel(state);
-  if (!isExtended && level < extendedLevel)
-    return { bytes: encoder.encode(state === undefined ? '' : jsonText(state)), level: 1 };
-  const text = jsonText(marked(state), replace);
-  return { bytes: joined([head, Uint8Array.of(extendedLevel), encoder.encode(text)]), level: extendedLevel };
+  if (level === 1) return { bytes: encoder.encode(state === undefined ? '' : jsonText(state)), level };
+  const text = jsonText(marked(state), level === typedArrayLevel ? replaceWithArrays : replace);
+  return { bytes: joined([head, Uint8Array.of(level), encoder.encode(text)]), level };
 }
 
 /** Reads the result of `encodeState`. */
 export function decodeState(bytes: Uint8Array): { readonly state: unknown; readonly level: number } {
   const level = levelOfState(bytes);
   if (level === 1) return { state: jsonCodec.decode(bytes), level };
-  if (level !== extendedLevel) throw new Error(`the snapshot has the format level ${level}, of a newer release`);
+  if (level !== stateLevelAt(level)) throw new Error(`the snapshot has the format level ${level}, of a newer release`);
   const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes.subarray(head.length + 1));
   return { state: JSON.parse(text, revive) as unknown, level };
 }
@@ -54,7 +77,7 @@ function replace(_key: string, value: unknown): unknown {
   if (typeof value === 'string') return value.startsWith('$') ? `$${value}` : value;
   if (typeof value === 'bigint') return `$n${value}`;
   if (typeof value === 'number') return Number.isFinite(value) ? value : `$f${value}`;
-  if (typeof value === 'symbol') return value.description; // `checkJson` has refused all but the marks
+  if (typeof value === 'symbol') return value.description; // `checkedLevel` has refused all but the marks
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
   const tag = tagOf(value);
   if (tag === 'String' || tag === 'Number') return replace('', value.valueOf());
@@ -65,6 +88,30 @@ function replace(_key: string, value: unknown): unknown {
   return items;
 }
 
+function replaceWithArrays(key: string, value: unknown): unknown {
+  if (!isTypedArray(value)) return replace(key, value);
+  const fields = fieldsOfArray(value);
+  return [marks.typed, typeNameOf(value), base64Of(bytesOfArray(value)), ...(fields === undefined ? [] : [fields])];
+}
+
+/** A multiple of 3, so that only the last slice has padding. */
+const sliceBytes = 6_144;
+
+/** In slices, because `toBase64` needs thirty times the memory of its bytes. */
+function base64Of(bytes: Uint8Array): string {
+  let text = '';
+  for (let at = 0; at < bytes.length; at += sliceBytes)
+    text += btoa(Reflect.apply(String.fromCharCode, undefined, bytes.subarray(at, at + sliceBytes)) as string);
+  return text;
+}
+
+function reviveArray([, name, text, fields = {}]: readonly unknown[]): unknown {
+  const binary = atob(text as string);
+  const bytes = new Uint8Array(binary.length);
+  for (let at = 0; at < bytes.length; at++) bytes[at] = binary.charCodeAt(at);
+  return Object.defineProperties(arrayOfBytes(name as string, bytes), Object.getOwnPropertyDescriptors(fields));
+}
+
 function revive(_key: string, value: unknown): unknown {
   if (typeof value === 'string' && value.startsWith('$')) {
     if (value[1] === '$') return value.slice(1);
@@ -73,6 +120,7 @@ function revive(_key: string, value: unknown): unknown {
     return value === '$undefined' ? undefined : marks[value.slice(1) as keyof typeof marks];
   }
   if (!Array.isArray(value)) return value;
+  if (value[0] === marks.typed) return reviveArray(value);
   if (value[0] === marks.set) return new Set(value.slice(1));
   if (value[0] !== marks.map) return value;
   const map = new Map<unknown, unknown>();

@@ -1,5 +1,5 @@
 import { tagOf } from '@grp/core/edge';
-import { decodeState, encodeState } from '@grp/core/wire';
+import { decodeState, encodeOlderState } from '@grp/core/wire';
 import type { VersionedStateMachine } from './state-machine.ts';
 
 /** A state machine whose functions get the state as an argument, as `replicate` of a role takes it. */
@@ -26,8 +26,9 @@ export interface StateFunctions<State, Command, Answer> {
 export function machineOfState<State, Command, Answer>(
   functions: StateFunctions<State, Command, Answer>,
 ): VersionedStateMachine<Command, Answer, never> & { readonly state: () => State } {
-  // As a snapshot would return it, so that the state is the same before and after the first one.
-  const { bytes } = encodeState(functions.initial);
+  // As a snapshot would return it, so that the state is the same before and after the first one. A typed array
+  // becomes an object: all releases must apply a log to the same first state, and a new group has format level 1.
+  const { bytes } = encodeOlderState(functions.initial);
   const initial = (): State => decodeState(bytes).state as State;
   let state = initial();
   const isInParts = functions.snapshot !== undefined && functions.restore !== undefined;

@@ -1,6 +1,6 @@
 // The snapshot of a state machine for values that has a version above 1, or yields its state in parts: see PROTOCOL.md.
 import { withResolvers, type Resolvers } from '@grp/core/compat';
-import { ByteReader, ByteWriter, extendedLevel, FrameReader, joined } from '@grp/core/wire';
+import { ByteReader, ByteWriter, extendedLevel, FrameReader, joined, stateLevelAt } from '@grp/core/wire';
 
 /** No JSON begins like this. The format level follows. */
 const head = Uint8Array.from('\u00ffgrp-parts', (letter) => letter.charCodeAt(0));
@@ -11,6 +11,8 @@ const kinds = { value: 0, end: 1 } as const;
 
 /** What a snapshot says before its values. */
 export interface PartsHeader {
+  /** The format level of the group when the snapshot began (default 4). A value may have a higher one. */
+  readonly level?: number;
   readonly version: number;
   /** False: there is one value, which is the whole state. */
   readonly isInParts: boolean;
@@ -46,16 +48,20 @@ export function onePart(state: unknown): Parts {
 
 /** Writes values in pieces of about 64 KiB. `before` runs ahead of the first one. */
 export async function* writeParts(
-  { version, isInParts }: PartsHeader,
+  { level = extendedLevel, version, isInParts }: PartsHeader,
   parts: Parts,
-  { encode, before }: { readonly encode: (value: unknown) => Uint8Array; readonly before: () => Promise<void> },
+  {
+    encode,
+    before,
+  }: { readonly encode: (value: unknown) => Uint8Array | Promise<Uint8Array>; readonly before: () => Promise<void> },
 ): AsyncGenerator<Uint8Array> {
   try {
     await before();
     let writer = new ByteWriter(4_096).raw(head);
-    writer.raw(Uint8Array.of(extendedLevel, version >> 8, version & 0xff, Number(isInParts)));
+    writer.raw(Uint8Array.of(level, version >> 8, version & 0xff, Number(isInParts)));
     for (let next = await parts.next(); next.done !== true; next = await parts.next()) {
-      const bytes = encode(next.value);
+      const encoded = encode(next.value);
+      const bytes = ArrayBuffer.isView(encoded) ? encoded : await encoded; // a codec may reuse its bytes after a wait
       writer
         .u32(bytes.length + 1)
         .varint(kinds.value)
@@ -99,8 +105,9 @@ export class PartsReader {
     if (this.#isPlain) return undefined;
     const reader = new ByteReader(bytes, head.length);
     const level = reader.u8();
-    if (level !== extendedLevel) throw new Error(`the snapshot has the format level ${level}, of a newer release`);
-    this.header = { version: (reader.u8() << 8) + reader.u8(), isInParts: reader.u8() === 1 };
+    if (level < extendedLevel || level !== stateLevelAt(level))
+      throw new Error(`the snapshot has the format level ${level}, of a newer release`);
+    this.header = { level, version: (reader.u8() << 8) + reader.u8(), isInParts: reader.u8() === 1 };
     this.#held = [];
     return bytes.subarray(headerBytes);
   }

@@ -2,12 +2,12 @@
 import { jsonCodec, type Codec } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { isThenable, tagOf } from '@grp/core/edge';
-import { decodeState, encodeState, extendedLevel } from '@grp/core/wire';
+import { decodeState, encodeState, extendedLevel, levelOfState, stateLevelAt, typedArrayLevel } from '@grp/core/wire';
 import { decoded, encoded, failureOf } from './callbacks.ts';
 import { raftError } from '../errors.ts';
 import type { GroupLevel } from '../managed/level/group-level.ts';
 import type { PiecePlace, SnapshotPieces } from './state-machine.ts';
-import { onePart, PartsFeed, partsOf, PartsReader, writeParts } from './state-parts.ts';
+import { onePart, PartsFeed, partsOf, PartsReader, writeParts, type Parts } from './state-parts.ts';
 
 /** What a snapshot has besides the state. */
 export interface Numbers {
@@ -39,6 +39,8 @@ export class ValueSnapshots {
   readonly #readsOneByOne: boolean;
   #reader = new PartsReader();
   #values: unknown[] = [];
+  /** The highest format level in the snapshot that is being read. */
+  #levelRead = extendedLevel;
   #feed: PartsFeed | undefined;
   #restoring: Resolvers<void> | undefined;
 
@@ -63,19 +65,39 @@ export class ValueSnapshots {
     const { codec, levels } = this.#ports;
     const { level, version } = this.#numbers;
     if (levels === undefined) return encoded(state, codec);
-    const encode = (value: unknown): Uint8Array =>
-      codec === jsonCodec ? encodeState(value).bytes : encoded(value, codec);
+
     const parts = partsOf(state);
-    if (parts !== undefined)
-      return writeParts({ version, isInParts: true }, parts, { encode, before: () => this.#obtain('is in parts') });
-    if (version > 1) {
-      const one = onePart(new Uint8Array(encode(state))); // later commands change the state
-      const before = (): Promise<void> => this.#obtain('has a version');
-      return writeParts({ version, isInParts: false }, one, { encode: (bytes) => bytes as Uint8Array, before });
-    }
-    if (codec !== jsonCodec) return encode(state);
+    if (parts !== undefined || version > 1) return this.#writeParts(state, parts);
+    if (codec !== jsonCodec) return encoded(state, codec);
+
     const snapshot = encodeState(state, level, levels().required);
-    return snapshot.level === 1 ? snapshot.bytes : this.#atLevel(snapshot.bytes);
+    return snapshot.level === 1 ? snapshot.bytes : this.#atLevel(snapshot.bytes, snapshot.level);
+  }
+
+  /** @param parts undefined: the state is one value */
+  #writeParts(state: unknown, parts: Parts | undefined): SnapshotPieces {
+    const { codec, levels } = this.#ports;
+    let level = Math.max(extendedLevel, stateLevelAt(this.#numbers.level));
+    const header = { level, version: this.#numbers.version, isInParts: parts !== undefined };
+    const before = (): Promise<void> => this.#obtain(header.level, header.isInParts ? 'is in parts' : 'has a version');
+
+    const groupLevel = Math.max(level, levels?.().required ?? typedArrayLevel);
+    const encode = (value: unknown): Uint8Array =>
+      codec === jsonCodec ? encodeState(value, 1, groupLevel).bytes : encoded(value, codec);
+    // Any part can be the first one with a typed array.
+    const whenAllowed = (bytes: Uint8Array): Uint8Array | Promise<Uint8Array> => {
+      if (this.#levelOf(bytes) <= level) return bytes;
+      level = this.#levelOf(bytes);
+      return this.#obtain(level).then(() => bytes);
+    };
+
+    if (parts !== undefined) return writeParts(header, parts, { encode: (part) => whenAllowed(encode(part)), before });
+    const one = onePart(new Uint8Array(encode(state))); // later commands change the state
+    return writeParts(header, one, { encode: (bytes) => whenAllowed(bytes as Uint8Array), before });
+  }
+
+  #levelOf(value: Uint8Array): number {
+    return this.#ports.codec === jsonCodec ? levelOfState(value) : 1;
   }
 
   /** Takes a piece of a snapshot. Wait for the result before the next one. */
@@ -99,6 +121,7 @@ export class ValueSnapshots {
     if (isFirst) {
       this.#feed?.abandon();
       [this.#reader, this.#values, this.#feed] = [new PartsReader(), [], undefined];
+      this.#levelRead = extendedLevel;
     }
     const values = this.#reader.push(piece, isLast);
     const { header } = this.#reader;
@@ -106,8 +129,12 @@ export class ValueSnapshots {
     checkKnown(header.version, this.#numbers);
     const decode = (bytes: Uint8Array): unknown =>
       codec === jsonCodec ? decodeState(bytes).state : decoded(bytes, codec);
+    this.#levelRead = values.reduce(
+      (level, bytes) => Math.max(level, this.#levelOf(bytes)),
+      Math.max(this.#levelRead, header.level ?? 1),
+    );
     const isFed = header.isInParts && this.#readsOneByOne;
-    if (isFed || isLast) Object.assign(this.#numbers, { level: extendedLevel, version: header.version });
+    if (isFed || isLast) Object.assign(this.#numbers, { level: this.#levelRead, version: header.version });
     if (isFed) {
       this.#feed ??= new PartsFeed(restore, decode);
       return this.#feed.give(values, isLast);
@@ -130,14 +157,17 @@ export class ValueSnapshots {
     [this.#restoring, this.#feed] = [undefined, undefined];
   }
 
-  async *#atLevel(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
-    await this.#obtain('has a Map, a Set or a BigInt');
+  async *#atLevel(bytes: Uint8Array, level: number): AsyncGenerator<Uint8Array> {
+    await this.#obtain(level);
     yield bytes;
   }
 
   /** Holds a snapshot back until no older release can get it, or open this server's directory. */
-  async #obtain(why: string): Promise<void> {
-    const refusal = await this.#ports.levels?.().obtain(extendedLevel);
+  async #obtain(
+    level: number,
+    why = level === typedArrayLevel ? 'has a typed array' : 'has a Map, a Set or a BigInt',
+  ): Promise<void> {
+    const refusal = await this.#ports.levels?.().obtain(level);
     if (refusal !== undefined) throw new Error(`the state ${why}, and ${refusal.problem}`);
   }
 }

@@ -18,6 +18,15 @@ test('a state of level 4 is written and read as in the golden file', () => {
   expect(decodeState(golden)).toEqual({ state, level: 4 });
 });
 
+test('a state of level 6 is written and read as in the golden file, and the level stays', () => {
+  const text = readFileSync(new URL('state-v6.txt', import.meta.url), 'utf8').trim();
+  const bytes = Buffer.concat([head.subarray(0, -1), Buffer.of(6), Buffer.from(text)]);
+  const arrays = [Uint16Array.of(1, 258), Object.assign(Uint8Array.of(255), { used: 1n })];
+  expect(Buffer.from(encodeState(arrays).bytes)).toEqual(bytes);
+  expect(decodeState(bytes)).toEqual({ state: arrays, level: 6 });
+  expect([5, 6].map((level) => encodeState({}, level).level)).toEqual([4, 6]);
+});
+
 test('a plain state stays the JSON of 0.1.0 until the level has risen', () => {
   const plain = { text: '$n1' };
   expect(encodeState(plain)).toEqual({ bytes: new TextEncoder().encode('{"text":"$n1"}'), level: 1 });

@@ -1,0 +1,171 @@
+// The column "In the state" of the table "Values" in docs/raft.md, for random states in each form of a snapshot.
+import { deepStrictEqual } from 'node:assert';
+import { runInNewContext } from 'node:vm';
+import { jsonCodec } from '@grp/core';
+import { digestOf } from '@grp/core/wire';
+import * as fc from 'fast-check';
+import { beforeEach, describe, expect, test, vi } from 'vitest';
+import { versionEntry } from '../src/managed/level/rules.ts';
+import { valueMachine } from '../src/state/value-machine.ts';
+
+/** A value, what it returns as, and the format level that it needs. */
+interface Sample {
+  readonly given: unknown;
+  readonly back: unknown;
+  readonly level: number;
+}
+
+/** The level of a value that no snapshot may accept. */
+const refused = Infinity;
+const sample = (given: unknown, level = 1, back = given): Sample => ({ given, back, level });
+
+class Instance {
+  method(): void {}
+}
+class Bits extends Uint8Array {
+  used = 3;
+}
+class Private {
+  readonly #items = [1];
+  static itemsOf(one: Private): readonly number[] {
+    return one.#items;
+  }
+}
+const ring: unknown[] = [];
+ring.push(ring);
+
+const arrayTypes = [
+  Int8Array,
+  Uint8Array,
+  Uint8ClampedArray,
+  Int16Array,
+  Uint16Array,
+  Int32Array,
+  Uint32Array,
+  Float32Array,
+  Float64Array,
+  BigInt64Array,
+  BigUint64Array,
+];
+const texts = fc.oneof(fc.string(), fc.constantFrom('$typed', '$map', '$n1', '$', '__proto__', '\ud800'));
+const lossy = [
+  Symbol('a'),
+  Promise.resolve(),
+  new Error('a'),
+  /a/,
+  ring,
+  new Private(),
+  Object.create({ inherited: 1 }) as object,
+  new ArrayBuffer(1),
+  new DataView(new ArrayBuffer(1)),
+  new WeakMap(),
+  Object.assign(new Uint8Array(99), { pattern: /a/ }),
+];
+
+const leaves = fc.oneof(
+  fc.oneof(texts, fc.boolean(), fc.constant(null)).map((value) => sample(value)),
+  fc.double().map((number) => sample(number, Number.isFinite(number) ? 1 : 4, number + 0)),
+  fc.oneof(fc.bigInt(), fc.constantFrom(Number.NaN, Infinity, -Infinity)).map((value) => sample(value, 4)),
+  fc.date({ noInvalidDate: true }).map((date) => sample(date, 1, date.toJSON())),
+  fc.uint8Array().map((bytes) => sample(Buffer.from(bytes), 1, { type: 'Buffer', data: [...bytes] })),
+  fc
+    .tuple(fc.constantFrom(...arrayTypes), fc.uint8Array({ minLength: 64, maxLength: 64 }), fc.nat(8))
+    .map(([Type, bytes, from]) => sample(new Type(new Uint8Array(bytes).buffer).subarray(from), 6)),
+  fc.constantFrom(
+    sample(new Bits(99), 6, Object.assign(new Uint8Array(99), { used: 3 })),
+    sample(runInNewContext('Int16Array.of(-2)'), 6, Int16Array.of(-2)),
+    sample(
+      Uint8Array.from({ length: 70_000 }, (_, at) => at % 251),
+      6,
+    ),
+  ),
+  fc.constantFrom(...lossy.map((value) => sample(value, refused))),
+);
+
+const samples = fc.letrec<{ any: Sample }>((tie) => {
+  const around = (level: number, make: (entries: [string, unknown][]) => unknown, makeBack = make) =>
+    fc.uniqueArray(fc.tuple(texts, tie('any')), { maxLength: 3, selector: ([key]) => key }).map((entries) => ({
+      given: make(entries.map(([key, { given }]) => [key, given])),
+      back: makeBack(entries.map(([key, { back }]) => [key, back])),
+      level: Math.max(level, ...entries.map(([, one]) => one.level)),
+    }));
+  return {
+    any: fc.oneof(
+      { maxDepth: 3 },
+      { arbitrary: leaves, weight: 5 },
+      around(1, (entries) => entries),
+      around(1, (entries) => ({ 'a function of the state'() {}, ...Object.fromEntries(entries) }), Object.fromEntries),
+      around(
+        1,
+        (entries) => Object.setPrototypeOf(Object.fromEntries(entries), Instance.prototype),
+        Object.fromEntries,
+      ),
+      around(4, (entries) => new Map(entries)),
+      around(4, (entries) => new Set(entries)),
+    ),
+  };
+}).any;
+
+/** Writes a snapshot in a group whose servers read levels up to `readable`, and restores it on another server. */
+async function roundTrip(form: string, value: unknown, readable: number, logLevel = 1) {
+  let back: unknown;
+  const machine = {
+    version: 2,
+    apply() {},
+    snapshot: () => (form === 'in parts' ? ['first', value].values() : ['first', value]),
+    restore: (saved: unknown) => void (back = (saved as unknown[])[1]),
+  };
+  const obtain = async (level: number) => (level > readable ? { problem: 'c is older', isFinal: true } : undefined);
+  const open = () => valueMachine(machine, { codec: jsonCodec, report() {}, levels: () => ({ obtain }) });
+  const [writer, reader] = [open(), open()];
+  writer.leveled.raise(logLevel);
+  if (form === 'with a version') writer.stateMachine.apply(versionEntry(2), 1);
+
+  const written = writer.stateMachine.snapshot();
+  const pieces: Uint8Array[] = [];
+  for await (const piece of written instanceof Uint8Array ? [written] : written) pieces.push(piece);
+  for (const [at, piece] of pieces.entries())
+    reader.stateMachine.restore(piece, { isFirst: at === 0, isLast: at === pieces.length - 1 });
+  return { back, level: reader.leveled.level() };
+}
+
+const warnings: string[] = [];
+beforeEach(() => {
+  const spy = vi.spyOn(process, 'emitWarning').mockImplementation((message) => void warnings.push(String(message)));
+  return () => spy.mockRestore();
+});
+
+describe.each([
+  ['of one value', 1],
+  ['with a version', 4],
+  ['in parts', 4],
+])('a snapshot %s', (form, least) => {
+  test('returns each value as the guide says, at the lowest level, or fails', async () => {
+    const outcomes = new Set<string>();
+    const property = fc.asyncProperty(samples, fc.constantFrom(5, 6), async ({ given, back, level }, readable) => {
+      const result = await roundTrip(form, given, readable).catch((cause: Error) => cause);
+      const failure =
+        result instanceof Error ? /as JSON|typed array, and c is older|$/.exec(result.message)?.[0] : 'none';
+      const expected = level === refused ? 'as JSON' : 'typed array, and c is older';
+      expect(failure).toBe(level <= readable ? 'none' : expected);
+      outcomes.add(`${level} ${failure}`);
+      if (result instanceof Error) return;
+
+      deepStrictEqual(result, { back, level: Math.max(least, level) });
+      expect(digestOf(result.back, true)).toBe(digestOf(given, true));
+    });
+    await fc.assert(property, { seed: 6, numRuns: 500 });
+    expect(outcomes.size).toBe(5);
+  });
+
+  test('keeps the level of its log after the last typed array has gone', async () => {
+    expect(await roundTrip(form, 1, 6, 6)).toEqual({ back: 1, level: 6 });
+  });
+});
+
+test('warnings name the data that a snapshot cannot keep', async () => {
+  class Wallet extends Instance {}
+  await roundTrip('of one value', [new Wallet(), Object.assign(new Map(), { limit: 1 })], 6);
+  expect(warnings).toContainEqual(expect.stringMatching(/Wallet has no fields.*WeakMap.*will be lost/));
+  expect(warnings).toContainEqual(expect.stringContaining('a Map with the field limit'));
+});
