@@ -27,6 +27,11 @@ const grpcType = /^application\/grpc(?:[+;]|$)/;
 const notAllowed = literalHeader(':status', '405');
 const unsupportedType = literalHeader(':status', '415');
 
+/** Whether a request has the content type of gRPC. */
+export function hasGrpcType(headers: Headers): boolean {
+  return grpcType.test(headers.get('content-type') ?? '');
+}
+
 /** What a call needs from its connection. */
 export interface CallOptions {
   /** The client's IP address. */
@@ -78,7 +83,7 @@ export class GrpcCall implements StreamHandlers {
   serve(begin: (call: GrpcCall) => CallHandlers): void {
     // Web pages can send other types to any server without asking it first.
     const isPost = this.metadata.get(':method') === 'POST';
-    if (!isPost || !grpcType.test(this.metadata.get('content-type') ?? '')) {
+    if (!isPost || !hasGrpcType(this.metadata)) {
       this.isOver = true;
       return this.#stream.end(isPost ? unsupportedType : notAllowed);
     }

@@ -14,11 +14,12 @@ import {
   type ClientPort,
   type OptionChecks,
 } from '@grp/core/edge';
-import { type CallHandlers, type CallOptions, GrpcCall } from './call.ts';
+import { type CallHandlers, type CallOptions, GrpcCall, hasGrpcType } from './call.ts';
+import { HttpExchange } from './http-exchange.ts';
 import { type GrpcStatus, StatusError, status } from './status.ts';
 import { Http2Connection, outputBytes, turnMs } from './http2/connection.ts';
 import { preface } from './http2/frames.ts';
-import { Queue, type Http2Stream, type MemoryPool } from './http2/stream.ts';
+import { Queue, type Http2Stream, type MemoryPool, type StreamHandlers } from './http2/stream.ts';
 
 /** The certificate of a server, in PEM. */
 export interface GrpcServerTls {
@@ -46,7 +47,7 @@ export interface GrpcServerOptions {
   /** The most memory for requests and responses of all clients that wait (default 256 MiB). */
   readonly waitingBytesMax?: number;
   readonly methods: GrpcMethods;
-  /** Responds to requests of HTTP/1.1 on the same port. Without it, such clients are refused. */
+  /** Responds to requests of HTTP/1.1, and to those of HTTP/2 that are not gRPC. Without it, they are refused. */
   readonly http1?: RequestListener | undefined;
   /**
    * The status for the error of a failed call. Not used for a `StatusError`, which has its own.
@@ -173,9 +174,9 @@ export class GrpcServer {
     await Promise.all(closed);
   }
 
-  /** Clients of gRPC offer only HTTP/2. Others, such as curl, offer both and must get HTTP/1.1. */
+  /** A proxy offers both, and passes gRPC on in the protocol that the server picks. So HTTP/2 comes first. */
   get #protocols(): string[] {
-    return this.#http1 === undefined ? ['h2'] : ['http/1.1', 'h2'];
+    return this.#http1 === undefined ? ['h2'] : ['h2', 'http/1.1'];
   }
 
   async #listen(host: string, port: number): Promise<number> {
@@ -219,7 +220,11 @@ export class GrpcServer {
   }
 
   #connect(socket: Socket): void {
-    const connection = new GrpcConnection(socket, this.#options, { pool: this.#pool, turns: this.#turns });
+    const connection = new GrpcConnection(socket, this.#options, {
+      pool: this.#pool,
+      turns: this.#turns,
+      http1: this.#http1,
+    });
     this.#connections.add(connection);
     socket.on('close', () => {
       this.#connections.delete(connection);
@@ -342,7 +347,11 @@ class GrpcConnection {
   constructor(
     socket: Socket,
     options: GrpcServerOptions,
-    { pool, turns }: { readonly pool: MemoryPool; readonly turns: Turns },
+    {
+      pool,
+      turns,
+      http1,
+    }: { readonly pool: MemoryPool; readonly turns: Turns; readonly http1: HttpServer | undefined },
   ) {
     const { clock } = options;
     this.#turns = turns;
@@ -353,7 +362,7 @@ class GrpcConnection {
       now: () => clock.now(),
       pool,
       streamsMax: callsMax,
-      accept: (stream) => this.#accept(stream),
+      accept: (stream) => this.#accept(stream, http1),
       onOutput: () => this.#onOutput(),
     });
     const { requestBytesMax, errorOf } = options;
@@ -408,7 +417,8 @@ class GrpcConnection {
     return isAll;
   };
 
-  #accept(stream: Http2Stream): GrpcCall {
+  #accept(stream: Http2Stream, http1: HttpServer | undefined): StreamHandlers {
+    if (http1 !== undefined && !hasGrpcType(stream.headers)) return new HttpExchange(stream, http1, this.#callOptions);
     const call = new GrpcCall(stream, this.#callOptions);
     call.serve(this.#begin);
     return call;

@@ -12,7 +12,15 @@ import {
   type Frame,
 } from './frames.ts';
 import { HeaderDecoder, tableBytesDefault } from './headers.ts';
-import { Http2Stream, type MemoryPool, MemoryShare, Queue, type StreamHandlers, type StreamHost } from './stream.ts';
+import {
+  Http2Stream,
+  type MemoryPool,
+  MemoryShare,
+  noTrailers,
+  Queue,
+  type StreamHandlers,
+  type StreamHost,
+} from './stream.ts';
 
 export interface Http2ConnectionOptions {
   readonly now: () => Millis;
@@ -177,6 +185,15 @@ export class Http2Connection implements StreamHost {
   }
 
   headers(stream: Http2Stream, given: Uint8Array, isLast: boolean): void {
+    if (given === noTrailers) this.#control(frameTypes.data, flags.endStream, stream.id);
+    else this.#sendBlock(stream, given, isLast);
+    if (!isLast) return;
+    // The response is complete, so the client need not send the rest of its request.
+    if (!stream.isClientDone) this.#number(frameTypes.reset, stream.id, errorCodes.none);
+    this.#forget(stream);
+  }
+
+  #sendBlock(stream: Http2Stream, given: Uint8Array, isLast: boolean): void {
     const block = this.#mustDropTable ? Buffer.concat([noTable, given]) : given;
     this.#mustDropTable = false;
     for (let at = 0; at === 0 || at < block.length; at += frameBytesMax) {
@@ -185,10 +202,6 @@ export class Http2Connection implements StreamHost {
       const ends = (isWhole ? flags.endHeaders : 0) | (at === 0 && isLast ? flags.endStream : 0);
       this.#control(type, ends, stream.id, block.subarray(at, at + frameBytesMax));
     }
-    if (!isLast) return;
-    // The response is complete, so the client need not send the rest of its request.
-    if (!stream.isClientDone) this.#number(frameTypes.reset, stream.id, errorCodes.none);
-    this.#forget(stream);
   }
 
   reset(stream: Http2Stream, code: number): void {

@@ -35,6 +35,9 @@ const partBytes = 128;
 const smallBytes = 1_024;
 const sharedBytes = { min: 64, max: 16_384 } as const;
 
+/** For `end`, after `respond`. */
+export const noTrailers: Uint8Array = new Uint8Array(0);
+
 const noHeaders: Headers = new Map();
 
 /** One request and its response. */
@@ -113,6 +116,11 @@ export class Http2Stream {
     // Thousands of responses may wait for the client, so only they stay in memory.
     this.handlers = undefined;
     this.headers = noHeaders;
+  }
+
+  /** Tells the client that the response stays incomplete. */
+  abort(): void {
+    this.#host.reset(this, errorCodes.internal);
   }
 
   /** Adds a part to the waiting data. False: it needed an entry of its own. */
