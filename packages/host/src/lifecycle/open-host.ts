@@ -18,6 +18,7 @@ import { Registry } from '@grp/core/metrics';
 import { encrypted, type Networks } from '../network/networks.ts';
 import type { HostContext, ResolvedOptions } from '../options/options.ts';
 import type { AddressKeeper } from '../network/own-address.ts';
+import { OwnForwarding } from '../network/forwarded-ports.ts';
 import type { HostParts, RoleStop } from '../network/ports.ts';
 import { processCapacities, processLimits } from '../health/process-limits.ts';
 import type { Departure } from '../raft/departure.ts';
@@ -77,6 +78,7 @@ export class OpenHost {
   readonly #readiness: Readiness;
   readonly #seeds: SeedWatch;
   readonly #portWatch: PortWatch;
+  readonly #forwarding: OwnForwarding;
   readonly #registry: Registry;
   /** Undefined: the limit of file descriptors is not known. */
   readonly #connections =
@@ -128,6 +130,7 @@ export class OpenHost {
     });
     this.#seeds = new SeedWatch({ options, parts, clock, logger }, networks, () => this.#isAlone());
     this.#portWatch = new PortWatch({ options, parts, clock, logger }, networks);
+    this.#forwarding = new OwnForwarding({ options, clock, logger });
     this.#readiness = new Readiness({
       clock,
       logger,
@@ -271,6 +274,7 @@ export class OpenHost {
     this.#raft = new Groups({
       ...this.#context(),
       network,
+      forwarding: this.#forwarding,
       isDiskFull: () => this.#resources.disk?.problem() !== undefined,
       forget: async (group, node) => (await this.#openDeparture()).forgetIn(group, node),
     });
@@ -378,6 +382,7 @@ export class OpenHost {
       if (this.#lifecycle.state === 'starting') await role.start?.();
       if (this.#lifecycle.state === 'starting' && role.service === this.#membership) this.#announceName();
     }
+    void this.#forwarding.run(this.#allPorts(), this.#membership);
   }
 
   /** Whether this node works together with another one, which therefore reaches its address. */
@@ -412,6 +417,7 @@ export class OpenHost {
     const deadline = clock.now() + how.timeoutMs;
     this.#seeds.stop();
     this.#portWatch.stop();
+    this.#forwarding.stop();
     this.#departure?.close();
     if (how.leave) await this.#raft?.giveUpVotes({ ...how, timeoutMs: how.timeoutMs * votesShare });
     const rest = { ...how, timeoutMs: Math.max(0, Math.round(deadline - clock.now())) };

@@ -218,6 +218,11 @@ export interface HostContext {
 export interface RaftContext extends HostContext {
   /** The port of raft. */
   readonly network: Network;
+  /** What the node has found out about its ports behind NAT (default: they move with `advertise`). */
+  readonly forwarding?: {
+    outerPort(role: string, port: number): number;
+    otherPort(role: string, port: number): number | undefined;
+  };
   /** Whether the data disk is full or fails. */
   readonly isDiskFull?: () => boolean;
   /** Removes a dead node from a Raft group of this node, for a node that lacks the group. */

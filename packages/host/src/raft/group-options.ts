@@ -21,6 +21,8 @@ export interface OpenOptions extends ConsistentState {
   readonly cacheBytesMax?: number | undefined;
   /** The role whose port the clients of this group use (default: there are no clients). */
   readonly clientRole?: string | undefined;
+  /** That port listens on the host of the HTTP API, and clients reach both in the same way (default false). */
+  readonly isBesideApi?: boolean | undefined;
   /** What this server tells servers older than 0.1.0, which know no format levels (default 1). */
   readonly commandVersion?: number | undefined;
   /** Whether nodes can send commands over the port of raft (default false). */

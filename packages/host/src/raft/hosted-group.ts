@@ -9,7 +9,7 @@ import { makeFolder } from '@grp/storage/node';
 import { clockDoubt } from '../health/clock-vote.ts';
 import { nodeError } from '../errors.ts';
 import type { Impaired, Unready } from '../health/codes.ts';
-import { advertisedPort, type RoleStop } from '../network/ports.ts';
+import type { RoleStop } from '../network/ports.ts';
 import { firstIdentity, openFounder } from './founder.ts';
 import { fewestVoters, serverOptions, type GroupParts } from './group-options.ts';
 import {
@@ -25,7 +25,7 @@ import { strangerWarning } from './group-reports.ts';
 import { logFolder, nodeFormat } from './identity.ts';
 import { askNode, type NodeQuestion, type ServerFacts } from './questions.ts';
 import { beginSealed } from './sealing.ts';
-import { httpAddress, ownClientAddress, ServerDirectory, type ServerAddresses } from './server-directory.ts';
+import { ownAddresses, ServerDirectory, type ServerAddresses } from './server-directory.ts';
 import { ServerShortcuts } from './server-shortcuts.ts';
 
 interface HostedParts extends GroupParts {
@@ -70,7 +70,7 @@ export class HostedGroup extends ServerShortcuts {
       membership,
       cluster: contacts.listed,
       status: () => this.server.status(),
-      self: () => ({ peer: this.#address, ...this.#addresses() }),
+      self: () => ({ peer: this.#address, ...ownAddresses(parts, this.#address) }),
       nodeOf: (id) => this.manager.nodeOf(id),
       peer: (id) => this.manager.peer(id),
     });
@@ -294,7 +294,7 @@ export class HostedGroup extends ServerShortcuts {
     const state = this.#state;
     const isOpen = this.server.status() !== undefined;
     void this.#parts.contacts.look();
-    if (isOpen) this.#directory.tellNetwork();
+    if (isOpen) this.#directory.poll();
 
     const before = state.refusal;
     updateRefusal(state);
@@ -304,23 +304,11 @@ export class HostedGroup extends ServerShortcuts {
     reportChanges(state);
   }
 
-  #addresses(): Pick<ServerFacts, 'client' | 'http'> {
-    const { options, clientRole } = this.#parts;
-    return {
-      client: this.#parts.clients.named(ownClientAddress(this.#parts, this.#address, clientRole)),
-      http: options.roles.some(({ definition }) => definition.provides === 'api')
-        ? this.#parts.clients.named(
-            httpAddress({ ...options.http, port: advertisedPort(options, 'http', options.http.port) }, this.#address),
-          )
-        : null,
-    };
-  }
-
   /** The facts that only a node has. */
   #facts(): Partial<ServerFacts> {
     const { commandVersion = 1, membership } = this.#parts;
     return {
-      ...this.#addresses(),
+      ...ownAddresses(this.#parts, this.#address),
       commandVersion,
       hasSwim: membership !== undefined,
       wallMs: this.#parts.clock.wallMs(),

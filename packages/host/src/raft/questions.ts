@@ -33,6 +33,8 @@ export interface ServerFacts extends PeerFacts, Verdict, LevelFacts {
   readonly client: string | null;
   /** The address of its HTTP API, if hosts that reach `peer` can reach it. */
   readonly http: string | null;
+  /** Behind NAT: the ports to try if those of `client` and `http` are closed. Releases up to 0.3.0 do not tell. */
+  readonly otherPorts?: { readonly client?: number; readonly http?: number };
   /** False: its node does not run the membership, so it responds at no seed address. */
   readonly hasSwim?: boolean;
   /** The size of the group's state that its memory can hold, beside its other states. Release 0.1.0 does not tell. */

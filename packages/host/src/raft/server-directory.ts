@@ -1,33 +1,57 @@
-import { formatAddress, tryParseAddress, type Clock, type HostPort, type Millis } from '@grp/core';
+import { defined, formatAddress, tryParseAddress, type Clock, type HostPort, type Millis } from '@grp/core';
 import type { NodeName, ServerId } from '@grp/core/judgement';
 import type { ClusterServer } from '@grp/core/cluster-file';
 import type { RaftNetwork, RaftStatus } from '@grp/raft';
 import type { PeerFacts } from '@grp/raft/protocol';
 import { isLoopback } from '../http/sockets.ts';
 import { addressesOfRole, type Membership } from '../roles/membership.ts';
-import type { RaftContext } from '../options/options.ts';
+import { PeerForwarding } from '../network/forwarded-ports.ts';
 import { advertisedPort } from '../network/ports.ts';
+import type { GroupParts } from './group-options.ts';
 import type { ServerFacts } from './questions.ts';
 
-/** The address of a role for clients: from the cluster file, otherwise the host that other servers use. */
-export function ownClientAddress(
-  { options, ports, name }: Pick<RaftContext, 'options' | 'ports' | 'name'>,
+/** The kinds of addresses at which a server has clients. */
+const kinds = ['client', 'http'] as const;
+type Kind = (typeof kinds)[number];
+
+/** The addresses of this server for clients: from the cluster file, otherwise at the host that other servers use. */
+export function ownAddresses(
+  { options, ports, name, clients, forwarding, clientRole: role, isBesideApi = false }: GroupParts,
   peer: string,
-  role: string | undefined,
-): string | null {
-  if (role === undefined) return null;
-  const file = options.cluster.find(({ id }) => id === name);
-  if (file !== undefined && options.ports.get(role)?.isInClusterFile === true) return file.client;
-  const port = ports[role];
+): Pick<ServerFacts, Kind | 'otherPorts'> {
   const host = tryParseAddress(peer)?.host;
-  return port === undefined || host === undefined ? null : formatAddress(host, advertisedPort(options, role, port));
+  const hasApi = options.roles.some(({ definition }) => definition.provides === 'api');
+  const api = hasApi ? httpAddress(options.http, peer) : null;
+  // An API that listens on another address than the advertised one is not behind the NAT.
+  const isApiDirect = api !== null && tryParseAddress(api)?.host !== host;
+
+  const outer = (of: string, port: number | undefined): { address: string | null; otherPort?: number | undefined } => {
+    if (host === undefined || port === undefined) return { address: null };
+    if (isApiDirect && isBesideApi) return { address: formatAddress(host, port) };
+    const address = formatAddress(host, forwarding?.outerPort(of, port) ?? advertisedPort(options, of, port));
+    return { address, otherPort: forwarding?.otherPort(of, port) };
+  };
+
+  const isListed = options.ports.get(role ?? '')?.isInClusterFile === true;
+  const listed = isListed ? options.cluster.find(({ id }) => id === name) : undefined;
+  const client =
+    role === undefined || listed !== undefined ? { address: listed?.client ?? null } : outer(role, ports[role]);
+
+  const http = api === null || isApiDirect ? { address: api } : outer('http', options.http.port);
+
+  const otherPorts = defined({ client: client.otherPort, http: http.otherPort });
+  return {
+    client: clients.named(client.address),
+    http: clients.named(http.address),
+    ...(Object.keys(otherPorts).length > 0 && { otherPorts }),
+  };
 }
 
 /**
  * The address of the HTTP API for nodes that reach this one at `peer`. Null: it listens only on loopback, and they are
  * on other hosts.
  */
-export function httpAddress({ host, port }: HostPort, peer: string): string | null {
+function httpAddress({ host, port }: HostPort, peer: string): string | null {
   const own = tryParseAddress(peer)?.host;
   if (own === undefined || port === 0) return null;
   if (isLoopback(host)) return isLoopback(own) ? formatAddress(host, port) : null;
@@ -50,7 +74,7 @@ export interface ServerAddresses {
   readonly answeredAt: string | null;
 }
 
-type Addresses = Pick<PeerFacts, 'peer'> & Partial<Pick<ServerFacts, 'client' | 'http'>>;
+type Addresses = Pick<PeerFacts, 'peer'> & Partial<Pick<ServerFacts, Kind | 'otherPorts'>>;
 
 interface ServerDirectoryOptions {
   /** The group's name with the lineage. */
@@ -83,6 +107,8 @@ export class ServerDirectory {
   readonly #heard = new Map<string, string>();
   /** What the network knows, by id. */
   readonly #told = new Map<string, string>();
+  /** For servers behind NAT that offer two ports, by id. */
+  readonly #forwarded = new Map<string, Partial<Record<Kind, PeerForwarding>>>();
 
   constructor(options: ServerDirectoryOptions) {
     this.#options = options;
@@ -93,6 +119,12 @@ export class ServerDirectory {
     if (this.#heard.get(id) === address) return;
     this.#heard.set(id, address);
     this.tellNetwork();
+  }
+
+  /** Call it from time to time, so that the addresses are known before a client asks for them. */
+  poll(): void {
+    this.tellNetwork();
+    for (const id of this.#told.keys()) for (const kind of kinds) this.#outerAddress(id, kind);
   }
 
   /** Passes the possible addresses of each server to the network, the most likely one first. */
@@ -106,6 +138,7 @@ export class ServerDirectory {
       if (ids.includes(id)) continue;
       this.#told.delete(id);
       this.#heard.delete(id);
+      this.#forwarded.delete(id);
       network.learn(group(), id, []);
     }
     for (const id of ids) {
@@ -146,13 +179,32 @@ export class ServerDirectory {
           voter: configuration.voters.includes(id),
           leader: id === leader,
           peer,
-          client: facts?.client ?? this.#clientOf(id, peer),
-          http: facts?.http ?? null,
+          client: (known && this.#outerAddress(id, 'client')) ?? facts?.client ?? this.#clientOf(id, peer),
+          http: (known && this.#outerAddress(id, 'http')) ?? facts?.http ?? null,
           answeredAt:
             known === undefined ? null : new Date(clock.wallMs() - (clock.now() - known.heardAt)).toISOString(),
         };
       })
       .toSorted((a, b) => Number(b.leader) - Number(a.leader));
+  }
+
+  /** Of the two ports that another server offers, the one that is open. Undefined: the address in its facts holds. */
+  #outerAddress(id: string, kind: Kind): string | undefined {
+    const { peer: peerOf, self, clock } = this.#options;
+    const facts = peerOf(id)?.facts;
+    const [address, otherPort = 0] = [facts?.[kind], facts?.otherPorts?.[kind]];
+    if (!facts || !address || !Number.isInteger(otherPort) || otherPort < 1 || otherPort > 65_535) return undefined;
+
+    let forwarding = this.#forwarded.get(id)?.[kind];
+    if (forwarding?.offer.address !== address || forwarding.offer.otherPort !== otherPort) {
+      forwarding = new PeerForwarding({ address, otherPort, peer: facts.peer }, clock);
+      this.#forwarded.set(id, { ...this.#forwarded.get(id), [kind]: forwarding });
+    }
+
+    // Several servers may share an outer host, where only one has the usual ports.
+    const found = forwarding.address();
+    const all = [self(), ...Array.from(this.#told.keys(), (one) => peerOf(one)?.facts)];
+    return all.some((one) => one?.[kind] === found) ? undefined : found;
   }
 
   /**

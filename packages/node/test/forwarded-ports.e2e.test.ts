@@ -1,0 +1,63 @@
+// A node on 127.0.0.2 behind port forwarding on 127.0.0.3, whose advertised base port differs from its own.
+import { once } from 'node:events';
+import { connect, createServer } from 'node:net';
+import { pipeline } from 'node:stream';
+import { freePorts } from '@grp/testkit/free-ports';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import type { Node } from '../src/node.ts';
+import { raftStatusOf, startNode } from './support/raft-nodes.ts';
+
+const [raft, chat] = [4, 5];
+const patient = { timeout: 30_000 };
+
+/** @param isLazy it connects only when bytes come, so the node cannot test it, as with a NAT without hairpinning */
+async function forward(outer: number, inner: number, isLazy = false): Promise<{ readonly endedCount: number }> {
+  const seen = { endedCount: 0 };
+  const server = createServer({ noDelay: true }, (socket) => {
+    socket.on('close', () => seen.endedCount++);
+    const pass = (first?: Buffer): void => {
+      const onward = connect({ port: inner, host: '127.0.0.2', noDelay: true });
+      if (first !== undefined) onward.write(first);
+      pipeline(socket, onward, socket, () => {});
+    };
+    if (isLazy) socket.on('error', () => {}).once('data', pass);
+    else pass();
+  });
+  await once(server.listen(outer, '127.0.0.3'), 'listening');
+  onTestFinished(() => void server.close());
+  return seen;
+}
+
+async function leaderAddressAt(node: Node): Promise<unknown> {
+  return ((await raftStatusOf(node))['servers'] as { client: string }[] | undefined)?.[0]?.client;
+}
+
+describe.runIf(process.platform === 'linux')('clients are sent to the port that is forwarded', () => {
+  test.each([
+    ['the node itself', false],
+    ['another server', true],
+  ])('if %s can test it, also after the forwarding has changed', async (_, isLazy) => {
+    const [inner = 0, outer = 0, other] = await freePorts(3, 9);
+    const toRaft = await forward(outer + raft, inner + raft, isLazy);
+    await forward(inner + chat, inner + chat);
+    const [bind, advertise] = [`127.0.0.2:${inner}`, `127.0.0.3:${outer}`];
+    const a = await startNode({ name: 'a', roles: ['chat'], bind, advertise, dataDir: await temporaryFolder() });
+    await expect.poll(() => toRaft.endedCount, patient).toBeGreaterThan(0); // its own test
+    const b = await startNode({
+      name: 'b',
+      roles: ['chat'],
+      bind: `127.0.0.1:${other}`,
+      join: [advertise],
+      neverVote: true,
+      dataDir: await temporaryFolder(),
+    });
+
+    await expect.poll(() => leaderAddressAt(b), patient).toBe(`127.0.0.3:${inner + chat}`);
+    await expect.poll(() => leaderAddressAt(a), patient).toBe(`127.0.0.3:${(isLazy ? outer : inner) + chat}`);
+
+    await forward(outer + chat, inner + chat);
+    for (const node of [a, b])
+      await expect.poll(() => leaderAddressAt(node), patient).toBe(`127.0.0.3:${outer + chat}`);
+  });
+});
