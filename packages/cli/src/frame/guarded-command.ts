@@ -1,4 +1,4 @@
-import { execFileSync, spawn, type ChildProcess, type SpawnOptions } from 'node:child_process';
+import { execFileSync, spawn, spawnSync, type ChildProcess, type SpawnOptions } from 'node:child_process';
 import type { Socket } from 'node:net';
 import spawnOnWindows from 'cross-spawn';
 import { cliError } from './errors.ts';
@@ -10,13 +10,16 @@ const isPosix = process.platform !== 'win32';
  * `kill -9`, the watcher ends the command. Some shells do not know `kill -- -1`.
  */
 const watcher = 'read -r target || exit; read -r end && exit; kill -TERM "$target"; sleep 2; kill -KILL "$target"';
-/** Begins the command only when its watcher knows it, and tells why a command cannot be started. */
-const gate = `read -r go <&3 || exit
+/**
+ * Begins the command only when its watcher knows it, and tells why a command cannot be started. It gets the program, and
+ * then the words to run.
+ */
+const gate = `read -r GRP_GATE <&3 || exit
 case $1 in
   */*) [ -x "$1" ] || { if [ -e "$1" ]; then echo EACCES; else echo ENOENT; fi >&3; exit 127; };;
   *) command -v "$1" >/dev/null || { echo ENOENT >&3; exit 127; };;
 esac
-exec 3>&-; exec "$@"`;
+shift; exec 3>&-; exec "$@"`;
 
 /** How long the last output of a command may take after its end. */
 const outputMs = 1_000;
@@ -53,7 +56,7 @@ export function startGuarded(
     ? spawn('/bin/sh', ['-c', watcher], { detached: true, stdio: ['pipe', 'ignore', 'ignore'] })
     : undefined;
   const child = isPosix
-    ? spawn('/bin/sh', ['-c', gate, 'sh', command, ...args], { ...options, stdio: [...stdio, 'pipe'] })
+    ? startOnPosix(command, args, { ...options, stdio: [...stdio] })
     : startOnWindows(command, args, { ...options, stdio: [...stdio] });
   const target = detached ? -(child.pid ?? 0) : (child.pid ?? 0);
   const start = child.stdio[3] as Socket | undefined;
@@ -61,7 +64,8 @@ export function startGuarded(
   start?.setEncoding('utf8').on('data', (code: string) => (problem += code));
   // A signal may end the shells before they read.
   for (const stream of [start, watch?.stdin]) stream?.on('error', () => {});
-  watch?.stdin?.write(`${target}\n`);
+  if (child.pid === undefined) watch?.stdin?.end();
+  else watch?.stdin?.write(`${target}\n`);
   start?.write('go\n');
   const exitCode = new Promise<number>((resolve, reject) => {
     const cannotStart = (cause: { readonly code?: string; readonly message?: string }): void => {
@@ -90,6 +94,51 @@ export function startGuarded(
     },
     exitCode,
   };
+}
+
+/** A shell may drop a variable such as `spring.profiles.active`, and it sets some others itself. */
+function survivesShell(name: string): boolean {
+  return /^[A-Za-z_]\w*$/.test(name) && !/^(?:IFS|LINENO|OPTIND|PPID|PS[124]|RANDOM)$/.test(name);
+}
+
+function startOnPosix(
+  command: string,
+  args: readonly string[],
+  options: Omit<SpawnOptions, 'stdio'> & { readonly stdio: Stdio[] },
+): ChildProcess {
+  const { env, restore } = packed(options.env ?? {});
+  // `env` takes a program with `=` for a variable. Without the gate, the watcher learns of the command just after its start.
+  if (restore.length > 0 && (command.includes('=') || !canRestore())) return spawn(command, args, options);
+
+  const words = ['-c', gate, 'sh', command, ...restore, command, ...args];
+  return spawn('/bin/sh', words, { ...options, env, stdio: [...options.stdio, 'pipe'] });
+}
+
+/**
+ * An environment that survives the shell of the gate, and the words before a command that restore the given one. `a.b=1`
+ * travels as `GRP_PACKED_0=a.b=1`. `env -S` expands that variable itself, so no value is in the arguments of a process.
+ */
+function packed(given: NodeJS.ProcessEnv): { readonly env: NodeJS.ProcessEnv; readonly restore: readonly string[] } {
+  const all = Object.entries(given);
+  const carriers = all
+    .filter(([name]) => !survivesShell(name))
+    .map((pair, at) => [`GRP_PACKED_${at}`, pair.join('=')] as const);
+  if (carriers.length === 0) return { env: given, restore: [] };
+
+  const words = [...carriers.map(([name]) => `-u ${name}`), '--', ...carriers.map(([name]) => `\${${name}}`)];
+  return {
+    env: Object.fromEntries([...all.filter(([name]) => survivesShell(name)), ...carriers]),
+    restore: [envProgram, '-S', words.join(' ')],
+  };
+}
+
+const envProgram = '/usr/bin/env';
+
+/** The `env` of BusyBox has no `-S`. */
+function canRestore(): boolean {
+  const { env, restore } = packed({ 'a.b': 'c d' });
+  const { status, stdout } = spawnSync(envProgram, restore.slice(1), { env, encoding: 'utf8' });
+  return status === 0 && stdout.split('\n').includes('a.b=c d');
 }
 
 /** With these words, `cmd` removes the outer quotes of the next one, and runs the rest as a person has typed it. */
