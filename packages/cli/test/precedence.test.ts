@@ -42,6 +42,8 @@ describe('flags > GRP_* > config file > default', () => {
     ['a short flag counts', ['-n5'], { GRP_NODES: '3' }, {}, ['-n5']],
     ['lists', [], {}, { role: ['swim', 'gms'] }, ['--role=swim', '--role=gms']],
     ['switches on', [], { GRP_JSON: 'true' }, {}, ['--json']],
+    ['a switch as an env file leaves it', [], { GRP_JSON: ' "True" # for CI\r' }, {}, ['--json']],
+    ['empty quotes do not hide the file', [], { GRP_JSON: '""' }, { json: 'on' }, ['--json']],
     ['switches off', [], { GRP_LEAVE: '0' }, {}, ['--no-leave']],
     ['a switch without an opposite stays off', [], { GRP_JSON: '0' }, {}, []],
     ['an opposite is given too', ['--no-leave'], { GRP_LEAVE: '1' }, {}, ['--no-leave']],
@@ -89,6 +91,39 @@ describe('values that nobody has typed', () => {
   test('a file without settings of a node gives all its values', () => {
     const own = { timeout: '1m', group: 'kv' };
     expect(valuesFor('raft:backup', { ...read, values: own })).toEqual(own);
+  });
+
+  test.each([
+    [{ 'data-dir': 'd', group: 'seats', timeout: '5m' }, ['data-dir', 'group', 'timeout']],
+    [{ 'data-dir': 'd', timeout: '0' }, ['data-dir']],
+    [{ role: ['chat', 'kv'], group: 'kv', timeout: '5m' }, ['group']],
+    [{ role: 'chat,kv,gms', group: 'kv' }, ['group']],
+    [{ role: ['kv', 'gms'], group: 'chat' }, []],
+    [{ join: 'a', group: 'workers' }, []],
+  ])('of the file %j, a backup takes %j', (given, names) => {
+    const all = [...nodeFlags, 'data-dir', 'join'];
+    expect(Object.keys(valuesFor('raft:backup', { ...read, nodeFlags: all, values: given }))).toEqual(names);
+  });
+
+  test('a value that a command does not take is named, also with --json', async () => {
+    const argv = [
+      'cluster',
+      'status',
+      '--json',
+      '--dir',
+      folder,
+      '--config',
+      file('node.yaml', 'role: kv\ntimeout: 5m'),
+    ];
+    expect((await grp(...argv)).stderr).toMatch(/timeout in .*node.yaml is a setting of a node/);
+    expect((await grp(...argv, '--timeout', '1s')).stderr).not.toContain('is a setting of a node');
+  });
+
+  test('an unreadable switch is refused if it protects, and gives a warning otherwise', async () => {
+    vi.stubEnv('GRP_CHAT_INVITED_ONLY', 'ture');
+    vi.stubEnv('GRP_WATCH', 'sure');
+    expect((await grp('node', 'start')).stderr).toMatch(/neither true nor false.*GRP_CHAT_INVITED_ONLY/s);
+    expect((await grp('cluster', 'status', '--dir', folder)).stderr).toContain('GRP_WATCH is neither true nor false');
   });
 
   test('an error names the variable or the file that has the value', async () => {

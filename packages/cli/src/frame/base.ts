@@ -6,8 +6,16 @@ import { GroupClient, leadingNode, liveNode, type GroupRequest, type NodeClients
 import { hasRaft, isAlive, readState, type ClusterNode } from '../commands/cluster/state.ts';
 import { Command } from './oclif.ts';
 import { cliError } from './errors.ts';
-import { misspeltVariables, sourcesOf, valuesFor, withSources, type ValueSource } from './sources.ts';
-import { type FileValues, completeArgv, givenFlags, wantsJson, refuseTypographicFlags } from './values.ts';
+import { droppedFlags, misspeltVariables, sourcesOf, valuesFor, withSources, type ValueSource } from './sources.ts';
+import {
+  type FileValues,
+  completeArgv,
+  envName,
+  givenFlags,
+  unreadableSwitches,
+  wantsJson,
+  refuseTypographicFlags,
+} from './values.ts';
 import { type ConfigTable, readConfigFile, type Section, settingsOf } from './config-file.ts';
 import { sectionFlags } from '../roles/flags.ts';
 import { type GivenRoles, loadGivenRoles, noRoles, startCommands } from '../roles/given.ts';
@@ -50,6 +58,7 @@ export abstract class GrpCommand extends Command {
   #json = false;
   #colourless = false;
   #hasSaid = false;
+  readonly #warnings = new Set<string>();
   #given = noRoles;
   #typed: readonly string[] | undefined;
   /** The clients that were opened last. */
@@ -77,12 +86,14 @@ export abstract class GrpCommand extends Command {
     const input = { flags: { ...own, ...this.#given.flags }, args, strict, baseFlags, enableJsonFlag };
     const table = { ...globalFlags, ...input.flags };
     refuseTypographicFlags(argv, table);
-    const file = config === undefined ? {} : this.#valuesOf(config, argv);
     const given = givenFlags(argv, table);
     const missing = Object.keys(table).filter((name) => !given.has(name));
+    const file = config === undefined ? {} : this.#valuesOf(config, argv, missing);
     this.#sources = sourcesOf(missing, process.env, { name: config?.file, values: file });
     if (isFirst)
       for (const line of misspeltVariables(process.env, Object.keys(table), () => this.#allFlags())) this.say(line);
+    const switches = missing.filter((name) => (table as Interfaces.FlagInput)[name]?.type === 'boolean');
+    for (const line of unreadableSwitches(switches, process.env, Object.keys(this.#given.flags))) this.#warnOnce(line);
     const parsed = await super.parse(options ?? (input as Interfaces.Input<F, B, A>), [
       ...completeArgv(argv, table, process.env, file),
     ]);
@@ -104,11 +115,17 @@ export abstract class GrpCommand extends Command {
     return (await this.parse(undefined, [...(this.#typed ?? [])])).flags as Values;
   }
 
+  /** Also with `--json`, because a script must not lose a setting in silence. */
+  #warnOnce(line: string): void {
+    if (!this.#warnings.has(line)) process.stderr.write(`${line}\n`);
+    this.#warnings.add(line);
+  }
+
   #allFlags(): ReadonlySet<string> {
     return new Set([...this.config.commands, this.#given].flatMap(({ flags }) => Object.keys(flags)));
   }
 
-  #valuesOf(config: ConfigTable, argv: readonly string[]): FileValues {
+  #valuesOf(config: ConfigTable, argv: readonly string[], missing: readonly string[]): FileValues {
     const known = this.#allFlags();
     // Other commands do not run the code of a role, so they cannot know its flags. Its node checks them.
     const hasRoleFlags = !this.#isStart && otherRolesIn([], process.env, config.table['role']).length > 0;
@@ -118,12 +135,17 @@ export abstract class GrpCommand extends Command {
     this.sections = sections;
     this.#checkUnused(Object.keys(flags), config, argv);
     if (this.#isStart) return flags;
-    return valuesFor(this.id ?? '', {
+
+    const taken = valuesFor(this.id ?? '', {
       values: flags,
       hasSections: Object.keys(config.table).some((key) => roles.has(key)),
       ownFlags: Object.keys({ ...globalFlags, ...this.ctor.flags }),
       nodeFlags: startCommands.flatMap((id) => Object.keys(this.config.findCommand(id)?.flags ?? {})),
     });
+    const unset = missing.filter((flag) => !process.env[envName(flag)]);
+    for (const flag of droppedFlags(unset, flags, taken))
+      this.#warnOnce(`grp: ${flag} in ${config.file} is a setting of a node. This command takes only --${flag}.`);
+    return taken;
   }
 
   get #isStart(): boolean {

@@ -2,7 +2,7 @@ import { isRecord, type GrpError } from '@grp/core';
 import { cliError } from './errors.ts';
 import { globalFlags } from './flags.ts';
 import { readTextFile } from './input.ts';
-import { envName, type FileValues, givenFlags, nearest } from './values.ts';
+import { envName, type FileValues, givenFlags, nearest, readSwitch } from './values.ts';
 import { readSettings } from './yaml.ts';
 
 const sizeMax = 1_048_576;
@@ -109,9 +109,9 @@ function numbersIn(path: string, entries: readonly (readonly [string, unknown])[
     if (isRecord(value) && !path.includes('.')) return numbersIn(`${path}.${key}`, Object.entries(value), problems);
     const text = typeof value === 'string' ? value.trim() : '';
     const number = text === '' ? Number.NaN : Number(text);
-    if (/^(?:true|false)$/i.test(text)) return text.toLowerCase() === 'true';
-    if (!Number.isFinite(number)) problems.push(`${path}.${key} must be a number, true or false, or is not a setting`);
-    return number;
+    const read = Number.isFinite(number) ? number : readSwitch(text);
+    if (read === undefined) problems.push(`${path}.${key} must be a number, true or false, or is not a setting`);
+    return read;
   };
   return Object.fromEntries(entries.map(([key, value]) => [key, valueOf(key, value)]));
 }

@@ -20,12 +20,11 @@ const sharedFlags: readonly string[] = [
   'shutdown-wait',
 ];
 
-function meansTheSame(id: string, flag: string): boolean {
-  if (id === 'doctor') return flag !== 'timeout'; // it checks the settings of a node
-  if (id === 'messenger' && flag === 'data-dir') return false;
-  if (id === 'swim:keys' && flag === 'key-file') return false;
-  return sharedFlags.includes(flag);
-}
+/** In these commands, one of those flags has another meaning, too. */
+const otherMeanings: Readonly<Record<string, string>> = { messenger: 'data-dir', 'swim:keys': 'key-file' };
+/** Few commands have these flags, and most nodes do. */
+const networkFlags: readonly string[] = ['bind', 'advertise', 'allow'];
+const raftGroups: readonly string[] = ['chat', 'dfs', 'kv', 'raft'];
 
 /** A config file, as a command that starts no node reads it. */
 interface ReadFile {
@@ -36,13 +35,44 @@ interface ReadFile {
   readonly nodeFlags: readonly string[];
 }
 
-/** The values for the command `id`. A file is that of a node if it has a section or a flag that only a node uses. */
+/**
+ * The values for the command `id`: all but those that are meant for a node. A file is that of a node if it has a section,
+ * or a flag such as `role` or `join`. `data-dir` proves nothing, because a script for backups has it, too.
+ */
 export function valuesFor(id: string, { values, hasSections, ownFlags, nodeFlags }: ReadFile): FileValues {
-  const names = Object.keys(values);
-  if (!hasSections && !names.some((name) => nodeFlags.includes(name) && !ownFlags.includes(name))) return values;
-  return Object.fromEntries(
-    Object.entries(values).filter(([name]) => !nodeFlags.includes(name) || meansTheSame(id, name)),
-  );
+  const names = Object.keys(values).filter((name) => nodeFlags.includes(name));
+  const foreign = names.filter((name) => !ownFlags.includes(name));
+  if (!hasSections && foreign.length === 0) return values;
+
+  const isOfNode =
+    hasSections ||
+    foreign.some((name) => name !== 'group' && !sharedFlags.includes(name)) ||
+    names.some((name) => networkFlags.includes(name));
+  const isTaken = (flag: string): boolean => {
+    if (!names.includes(flag)) return true;
+    if (otherMeanings[id] === flag || isEndlessJoin(flag, values)) return false;
+    if (!isOfNode) return true;
+    if (id === 'doctor') return flag !== 'timeout'; // it checks the settings of a node
+    return flag === 'group' ? id !== 'messenger' && namesRaftGroup(values) : sharedFlags.includes(flag);
+  };
+  return Object.fromEntries(Object.entries(values).filter(([flag]) => isTaken(flag)));
+}
+
+/** With `timeout: 0`, a node waits for its seeds without a limit. Another command would fail at once. */
+function isEndlessJoin(flag: string, values: FileValues): boolean {
+  return flag === 'timeout' && Number.parseFloat(String(values[flag])) === 0;
+}
+
+/** For a node, `group` is the multicast group of the role `gms`. */
+function namesRaftGroup({ group, role }: FileValues): boolean {
+  const roles = role === undefined ? undefined : String(role).split(/\s*,\s*/);
+  if (roles?.includes('gms') === false) return true;
+  return raftGroups.includes(String(group)) && (roles?.includes(String(group)) ?? true);
+}
+
+/** Those of the flags for which the file has a value that `valuesFor` has not taken, and that the user may miss. */
+export function droppedFlags(flags: readonly string[], values: FileValues, taken: FileValues): readonly string[] {
+  return flags.filter((flag) => flag in values && !(flag in taken) && !isEndlessJoin(flag, values));
 }
 
 /** A flag that got its value from a variable or from the config file. */

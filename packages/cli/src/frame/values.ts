@@ -62,13 +62,64 @@ export function envName(flag: string): string {
   return `GRP_${flag.toUpperCase().replaceAll('-', '_')}`;
 }
 
-/** Whether an environment variable switches something on. */
-export function isOn(value: string | undefined): boolean {
-  return value !== undefined && ['1', 'true', 'yes', 'on', 'y'].includes(value.toLowerCase());
+/** Without the spaces, the quotes and the comment that `docker run --env-file` leaves in a value. */
+function bareWord(text: string): string {
+  const word = text.replace(/\s#.*/s, '').trim();
+  return (/^(["'])(.*)\1$/.exec(word)?.[2] ?? word).trim().toLowerCase();
 }
 
-/** The values in a config file that switch a flag off. */
-const offWords: readonly string[] = ['0', 'false', 'no', 'off', 'n', ''];
+/** Reads yes or no from a variable or a file. Undefined: the text is neither. */
+export function readSwitch(text: string): boolean | undefined {
+  const word = bareWord(text);
+  if (['1', 'true', 'yes', 'on', 'y'].includes(word)) return true;
+  return ['0', 'false', 'no', 'off', 'n'].includes(word) ? false : undefined;
+}
+
+/** Whether an environment variable switches something on. */
+export function isOn(value: string | undefined): boolean {
+  return readSwitch(value ?? '') === true;
+}
+
+/** Without one of these switches, grp allows more, checks less, or changes what it should have left alone. */
+const protections: ReadonlySet<string> = new Set([
+  'chat-invited-only',
+  'check',
+  'disk',
+  'if-absent',
+  'keep-files',
+  'kv-clock-revisions',
+  'moderated',
+  'never-vote',
+  'no-new-buckets',
+  'read-only',
+  'secret',
+  'show',
+  'status',
+  'tls',
+  'verify',
+  'web-behind-proxy',
+  'without-hashes',
+]);
+
+/**
+ * Warnings for the variables of these switches that are neither yes nor no. No text shows the value, because a variable
+ * such as `GRP_SECRET` may have another purpose.
+ * @param ofOtherRoles the flags of other people's roles, any of which may protect
+ * @throws GrpError CLI_FLAG_VALUE if the switch protects
+ */
+export function unreadableSwitches(
+  switches: readonly string[],
+  environment: NodeJS.ProcessEnv,
+  ofOtherRoles: readonly string[],
+): readonly string[] {
+  return switches.flatMap((flag) => {
+    const text = environment[envName(flag)] ?? '';
+    if (bareWord(text) === '' || readSwitch(text) !== undefined) return [];
+    if (protections.has(flag) || ofOtherRoles.includes(flag))
+      throw cliError('CLI_FLAG_VALUE', { context: { flag, what: 'its value is neither true nor false.' } });
+    return `grp: ${envName(flag)} is neither true nor false, so it counts as false.`;
+  });
+}
 
 /** Whether the output must be JSON, even if the command line cannot be parsed. */
 export function wantsJson(argv: readonly string[], environment: NodeJS.ProcessEnv): boolean {
@@ -111,12 +162,14 @@ export function completeArgv(
   const added: string[] = [];
   for (const [name, flag] of Object.entries(flags)) {
     if (given.has(name)) continue;
-    const fromEnvironment = environment[envName(name)];
-    const value = fromEnvironment === undefined || fromEnvironment === '' ? file[name] : fromEnvironment;
+    const variable = environment[envName(name)] ?? '';
+    const isFromFile = (flag.type === 'boolean' ? bareWord(variable) : variable) === '';
+    const value = isFromFile ? file[name] : variable;
     if (value === undefined) continue;
     if (flag.type === 'boolean') {
-      if (value === true || (typeof value === 'string' && isOn(value))) added.push(`--${name}`);
-      else if (value === file[name] && !offWords.includes(String(value).toLowerCase()))
+      const isYes = readSwitch(String(value) || 'no');
+      if (isYes === true) added.push(`--${name}`);
+      else if (isYes === undefined && isFromFile)
         throw cliError('CLI_FLAG_VALUE', {
           context: { flag: name, what: `"${String(value)}" is neither true nor false.` },
         });
