@@ -45,6 +45,8 @@ const textMax = 256;
 const itemsMax = 10_000;
 /** A server does nothing else while it applies a command. */
 const changedBlobsMax = 1_000;
+/** Clients read version numbers of up to 15 digits, and the log must be able to count on. */
+const advanceMax = 900_000_000_000_000;
 
 /** Why a request is invalid, as part of a sentence, and the error code. Undefined: it is valid. */
 export function requestProblem(request: MetaRequest): { readonly code: string; readonly problem: string } | undefined {
@@ -84,6 +86,9 @@ function wrongIn(request: MetaRequest): string | undefined {
         tooMany(request.blobs.length, changedBlobsMax) ??
         first(request.blobs, wrongBlob)
       );
+    case 'advance':
+      return inRange('position', request.position, advanceMax);
+    case 'keep-all':
     case 'keep-blobs':
       return 'only a file server keeps blobs';
     case 'check-copies':

@@ -1,3 +1,9 @@
 // For other packages of grp. These names can change in any release.
+export { BackupEncoder, backupPartBytesMax } from '@grp/storage';
+export { contentOfParts, Discarded, recordsBefore, savedVersions } from './backup-format.ts';
+export type { FileFacts, MissingVersion, PartFacts, SavedVersion } from './backup-format.ts';
+export type { RestoreLookup, StoreFacts, StoreRecord, VersionFacts } from './backup-format.ts';
+export type { BlobRecord, FileRecord, VersionRecord } from './meta/records.ts';
+export { keptMs } from './nodejs/net/readers.ts';
 export { decodeResults, encodeCommands, type Command } from './meta/commands.ts';
 export { withGate, type ClusterGate, type ClusterName } from './nodejs/net/cluster.ts';

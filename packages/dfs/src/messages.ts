@@ -94,6 +94,8 @@ export const requestShape = union({
       partsAt: optional(uint(17)),
       /** The time of the version in Unix ms, for a restore (default: now). */
       at: optional(uint(18)),
+      /** The number that the version has in a backup: below the position, and above the file's newest version. */
+      restoredVersion: optional(uint(19)),
     }),
   ],
   /** A put will never commit this blob. It gets a tombstone, and its replicas are deleted. */
@@ -128,6 +130,8 @@ export const requestShape = union({
       erase: optional(uint(6)),
       /** The time of the deletion marker in Unix ms, for a restore (default: now). */
       at: optional(uint(7)),
+      /** As in `commit-put`. With it, also a file that does not exist gets a deletion marker. */
+      restoredVersion: optional(uint(8)),
     }),
   ],
   stat: [9, message({ name: text(1) })],
@@ -214,6 +218,13 @@ export const requestShape = union({
   'forget-server': [18, message({ node: text(1) })],
   /** Sets the replication factor of the versions with these blobs, at most 1,000. The master then makes or deletes replicas. */
   'set-replicas': [19, message({ replicas: uint(1), blobs: hexes(2) })],
+  /** Raises the position to this one, so that a restore can use the numbers below it. */
+  advance: [20, message({ position: uint(1) })],
+  /**
+   * As `keep-blobs`, for all blobs that the file server has stored in `epoch` or before, because a backup reads them. A request
+   * without an epoch frees them.
+   */
+  'keep-all': [32, message({ reader: hex(1), epoch: optional(uint(2)) })],
 });
 
 /** A request of a client or a file server to the metadata service. Any node accepts it. */

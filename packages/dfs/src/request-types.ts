@@ -83,11 +83,13 @@ const fields: Readonly<Record<FieldOf<MetaRequest>, Holds>> = {
   parts: recordWith({ prefix: textUpTo(textMax), bytes: isCount }),
   partsAt: isCount,
   partsOf: textUpTo(textMax),
+  position: isCount,
   prefix: isString,
   reader: isString,
   readsParts: isBoolean,
   replicas: isCount,
   requestId: isText,
+  restoredVersion: isCount,
   sha256: isString,
   storesInline: isBoolean,
   through: isString,
@@ -117,6 +119,8 @@ const needed: { readonly [Request in MetaRequest as Request['kind']]: readonly F
   'check-copies': [],
   'forget-server': ['node'],
   'set-replicas': ['replicas', 'blobs'],
+  advance: ['position'],
+  'keep-all': ['reader'],
 };
 
 const holdsByField: ReadonlyMap<string, Holds> = new Map(Object.entries(fields));

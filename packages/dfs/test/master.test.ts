@@ -491,6 +491,16 @@ describe('a removed file', () => {
     expect(purged(master)).toEqual(['f1', 'f2', 'f3']);
   });
 
+  test('is kept for its whole time after a restore, although its number is old', () => {
+    const master = new Master(3, { removedKeepMs: 160_000, rebalanceIntervalMs: 1_000 });
+    master.wait(200_000);
+    master.log.one({ kind: 'remove', name: 'f1', requestId: 'r', at: 1, restoredVersion: 1 });
+    master.wait(100_000);
+    expect(purged(master)).toEqual([]);
+    master.wait(100_000);
+    expect(purged(master)).toEqual(['f1']);
+  });
+
   test('does not wait again for a new leader', () => {
     const master = new Master(3, { removedKeepMs: 160_000, rebalanceIntervalMs: 1_000 });
     master.give({ type: 'lead', leading: false });

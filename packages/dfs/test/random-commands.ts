@@ -4,7 +4,7 @@ import type { Command } from '../src/meta/commands.ts';
 import { blobId, joinOf, putOf, type Log } from './support.ts';
 
 export const step = fc.record({
-  kind: fc.nat(11),
+  kind: fc.nat(14),
   file: fc.nat(2),
   server: fc.nat(3),
   blob: fc.nat(12),
@@ -36,6 +36,9 @@ export function commandOf(
     { kind: 'down', node, incarnation },
     joinOf(node, `${node}-${file}`),
     { kind: 'set-replicas', replicas: 1 + server, blobs: [blob, blobId(index - 1)] },
+    { kind: 'advance', position: index + back },
+    { ...put, restoredVersion: Math.max(1, epoch + 3 - back) },
+    { kind: 'remove', name, requestId: `x${index}`, at: 5, restoredVersion: Math.max(1, epoch + 3 - back) },
   ];
   return commands[kind] as Command;
 }

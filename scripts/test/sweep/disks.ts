@@ -170,6 +170,7 @@ export const diskSubjects: readonly Subject[] = [
     methods: {
       create: ['b'.repeat(32), 1, 0],
       keep: [[blob]],
+      keepAll: [1, 10],
       ...each('has find writing open readSmall', [blob]),
       remove: [blob, 1],
       list: [10, ''],

@@ -259,7 +259,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
 
   #sendCommit(): void {
     const { name, requestId, replicas, keep, ifVersion, ifAbsent, inline, author, attributes } = this.#options;
-    const { parts, partsOf, partsAt, at } = this.#options;
+    const { parts, partsOf, partsAt, at, restoredVersion } = this.#options;
     const content = this.#phase === 'inline' ? inline?.content : undefined;
     const { bytes, sha256 } =
       content === undefined ? this.#source : { bytes: content.length, sha256: inline?.sha256 ?? '' };
@@ -278,6 +278,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
       partsOf,
       partsAt,
       at,
+      restoredVersion,
       attributes: typeof attributes === 'function' ? attributes() : attributes,
       blob: this.#blob,
       epoch: this.#epoch,
@@ -600,6 +601,8 @@ export interface PutOptions extends Conditions, Omit<Details, 'attributes'> {
   readonly partsAt?: number | undefined;
   /** The time of the version in Unix ms, for a restore (default: now). */
   readonly at?: number | undefined;
+  /** For a restore: the number that the version had. It must be above the file's newest one, and below the store's position. */
+  readonly restoredVersion?: number | undefined;
   readonly bytesHint?: number | undefined;
   /** The SHA-256 of the content, in hexadecimal digits, if it is known. Other content is not stored. */
   readonly sha256?: string | undefined;

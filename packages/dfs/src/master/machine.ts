@@ -465,7 +465,8 @@ function purgeRemoved(context: MasterContext, ages: Ages): void {
     // To purge what a long deletion has left takes longer.
     seen += newest?.at === 0 ? excessPerPass / 2 : 1;
     if (seen > excessPerPass) return;
-    if (newest === undefined || (newest.blob === undefined && newest.at !== 0 && !ages.isOld(newest.version))) continue;
+    if (newest === undefined) continue;
+    if (newest.blob === undefined && newest.at !== 0 && !ages.isOld(newest.changedAt ?? newest.version)) continue;
     context.propose(`purge ${name}`, { kind: 'purge', name, version: newest.version });
   }
 }

@@ -33,6 +33,9 @@ export function applyCommand(state: MetaState, command: Command): Result {
       return applyAnnotate(state, command);
     case 'set-replicas':
       return applySetReplicas(state, command);
+    case 'advance':
+      state.position = Math.max(state.position, command.position);
+      return done;
     default:
       return applyPurge(state, command);
   }
@@ -63,10 +66,10 @@ function applyPut(state: MetaState, command: CommandOf<'put'>): Result {
 
 function commit(state: MetaState, command: CommandOf<'put'>, holders: readonly ServerId[]): Result {
   const { name, blob, bytes, sha256, replicas, keep, at, author, attributes, parts, partsOf } = command;
-  const version = state.position;
+  const version = command.restoredVersion ?? state.position;
   const described = { blob, name, version, bytes, sha256, replicas, at, author, attributes, parts };
   if (partsOf !== undefined && parts !== undefined) state.forgetFile(partsOf, true);
-  const record = state.addBlob({ ...described, holders, changedAt: version });
+  const record = state.addBlob({ ...described, holders, changedAt: state.position });
   if (command.content !== undefined && state.rules.keepsInline) state.inline.add(blob, command.content);
   state.addVersion(name, record, keep);
   const outcome: Remembered = { kind: 'committed', version, holders: record.holders };
@@ -91,16 +94,24 @@ function nodesOf(acks: CommandOf<'put'>['acks']): readonly ServerId[] {
 export function conflictOf(
   state: MetaState,
   name: string,
-  put: Conditions & Pick<RequestOf<'commit-put'>, 'parts' | 'partsOf' | 'partsAt'>,
+  put: Conditions & Pick<RequestOf<'commit-put'>, 'parts' | 'partsOf' | 'partsAt' | 'restoredVersion'>,
 ): Extract<Remembered, { kind: 'conflict' }> | undefined {
   const { ifVersion, ifAbsent } = put;
   const newest = state.newest(name);
   const version = newest?.version ?? 0;
   const isThere = newest?.blob !== undefined;
   const holds = (ifVersion === undefined || ifVersion === version) && !(ifAbsent === true && isThere);
-  return holds && arePartsThere(state, name, put)
+  return holds && mayReturn(state, version, put.restoredVersion) && arePartsThere(state, name, put)
     ? undefined
     : { kind: 'conflict', version, deleted: newest !== undefined && !isThere };
+}
+
+/**
+ * Whether a version can get its number from a backup. Invariant: the numbers of a file only grow, and the log never gives out a
+ * number that a version has. For example, at position 100, a file whose newest version is 7 can get 8 to 99.
+ */
+function mayReturn({ position }: MetaState, newest: number, restoredVersion: number | undefined): boolean {
+  return restoredVersion === undefined || (newest < restoredVersion && restoredVersion < position);
 }
 
 /** Parts must not change after they were taken over, and what is taken over must be what the client has seen. */
@@ -131,14 +142,15 @@ function fullness(state: MetaState, { name, bytes }: CommandOf<'put'>): Extract<
 }
 
 function applyRemove(state: MetaState, command: CommandOf<'remove'>): Result {
-  const { name, requestId, ifVersion, at, attributes, keep, erase } = command;
+  const { name, requestId, ifVersion, at, attributes, keep, erase, restoredVersion } = command;
   const remembered = state.requests.get(requestId);
   if (remembered !== undefined) return remembered;
   const newest = state.newest(name);
   const isThere = newest?.blob !== undefined;
-  const isEnough = attributes !== undefined || (erase !== undefined && newest !== undefined) || isThere;
+  const isEnough =
+    (attributes ?? restoredVersion) !== undefined || (erase !== undefined && newest !== undefined) || isThere;
   const holds = isEnough && (ifVersion === undefined || ifVersion === (newest?.version ?? 0));
-  if (!holds) {
+  if (!holds || !mayReturn(state, newest?.version ?? 0, restoredVersion)) {
     const outcome: Remembered = {
       kind: 'conflict',
       version: newest?.version ?? 0,
@@ -147,8 +159,17 @@ function applyRemove(state: MetaState, command: CommandOf<'remove'>): Result {
     state.remember(requestId, outcome);
     return outcome;
   }
-  const version = state.position;
-  const marker = { version, blob: undefined, bytes: 0, sha256: '', replicas: 0, at, ...defined({ attributes }) };
+  const version = restoredVersion ?? state.position;
+  const changedAt = restoredVersion === undefined ? undefined : state.position;
+  const marker = {
+    version,
+    blob: undefined,
+    bytes: 0,
+    sha256: '',
+    replicas: 0,
+    at,
+    ...defined({ attributes, changedAt }),
+  };
   if (erase === undefined) state.addVersion(name, marker, keep);
   else if (erase === 0) state.forgetFile(name);
   else state.forgetVersion(name, erase);

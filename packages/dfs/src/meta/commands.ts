@@ -53,6 +53,8 @@ const commandShape = union({
       parts: optional(nested(16, partsShape)),
       partsOf: optional(text(17)),
       partsAt: optional(uint(18)),
+      /** The number of the version, instead of the position. Needs format level 6. */
+      restoredVersion: optional(uint(19)),
     }),
   ],
   remove: [
@@ -65,6 +67,7 @@ const commandShape = union({
       attributes: optional(text(5)),
       keep: optional(uint(6)),
       erase: optional(uint(7)),
+      restoredVersion: optional(uint(8)),
     }),
   ],
   /** An abandoned blob, which will never have a version. The holders may have some of its content. */
@@ -98,6 +101,8 @@ const commandShape = union({
   'forget-server': [11, message({ node: text(1) })],
   /** Needs format level 5. */
   'set-replicas': [12, message({ replicas: uint(1), blobs: hexes(2) })],
+  /** The position jumps to this one, unless it is higher. Needs format level 6. */
+  advance: [13, message({ position: uint(1) })],
 });
 
 /** A command in the metadata log. An entry has one or more of them. */
@@ -189,6 +194,8 @@ function sentence(command: Command, result: Result | undefined): string {
       return `${command.name} forgotten`;
     case 'forget-server':
       return `server ${command.node} forgotten`;
+    case 'advance':
+      return `position at least ${command.position}`;
     case 'set-replicas':
       return `replication factor ${command.replicas} for ${command.blobs.length}`;
     default:

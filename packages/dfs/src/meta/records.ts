@@ -15,6 +15,8 @@ export interface VersionRecord extends Details {
    * list.
    */
   readonly holders?: readonly ServerId[];
+  /** In a deletion marker from a backup: the position of its restore, from which its age counts. */
+  readonly changedAt?: number;
 }
 
 export interface FileRecord {

@@ -230,8 +230,10 @@ function restoreFile(state: MetaState, encoded: Uint8Array): void {
     // Field by field, which takes a fraction of the time of a spread.
     const { version, blob, bytes, sha256, replicas, at, holders, changedAt, author, attributes, parts } = stored;
     state.bytes += bytes;
-    if (blob === undefined)
-      return { version, blob, bytes, sha256, replicas, at, ...defined({ author, attributes, parts }) };
+    if (blob === undefined) {
+      const details = defined({ author, attributes, parts, changedAt: changedAt || undefined });
+      return { version, blob, bytes, sha256, replicas, at, ...details };
+    }
     const record = { version, blob, name, bytes, sha256, replicas, at, holders, changedAt, author, attributes, parts };
     return state.addBlob(record);
   });

@@ -8,6 +8,7 @@ const bucketPrefix = `${ownPrefix}bucket/`;
 
 /** The format level that the log must have before it takes this request. */
 export function levelOf(request: MetaRequest): number {
+  if (request.kind === 'advance' || ('restoredVersion' in request && request.restoredVersion !== undefined)) return 6;
   if ((request.kind === 'commit-put' || request.kind === 'annotate') && hasQuota(request)) return quotaLevel;
   if (request.kind === 'set-replicas') return 5;
   if (request.kind === 'forget-server') return 4;

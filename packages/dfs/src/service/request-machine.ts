@@ -345,6 +345,7 @@ function commandOf(request: MetaRequest, replicasDefault: number, wallMs: number
     case 'annotate':
     case 'forget-server':
     case 'set-replicas':
+    case 'advance':
       return request;
     default:
       return undefined;

@@ -320,8 +320,19 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   async remove(name: string, options?: RemoveFileOptions): Promise<{ readonly version: number }> {
     this.#assertName(name);
     const checked = optionsOf('remove', options, removeChecks);
-    const { requestId = blobIdFrom(this.#context.random), ifVersion, attributes, keep, erase, at } = checked;
-    const request = { kind: 'remove', name, requestId, ifVersion, attributes, keep, erase, at } as const;
+    const { ifVersion, attributes, keep, erase, at, restoredVersion } = checked;
+    const { requestId = blobIdFrom(this.#context.random) } = checked;
+    const request = {
+      kind: 'remove',
+      name,
+      requestId,
+      ifVersion,
+      attributes,
+      keep,
+      erase,
+      at,
+      restoredVersion,
+    } as const;
     const { version } = await this.#expect('committed', request, checked);
     return { version };
   }
@@ -405,10 +416,12 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     );
   }
 
-  #get(name: string, { known, version, range, verify, signal }: GetFileOptions, into?: GetRunOptions['into']): GetRun {
+  #get(name: string, options: GetFileOptions, into?: GetRunOptions['into']): GetRun {
+    const { known, version, range, verify, signal } = options;
+    const kept = options.isKept === true ? known : undefined;
     const isWhole = range === undefined && verify !== 'frames';
     const { config } = this.#context;
-    const get = { name, version, known, range, isWhole, prefer: this.#views.preferred(), config };
+    const get = { name, version, known, kept, range, isWhole, prefer: this.#views.preferred(), config };
     const servers = (): Promise<readonly FileServer[]> => this.#views.running();
     const run = new GetRun(this.#context, { get, into, servers, parts: this.#parts, ...this.#common(signal) });
     this.#views.keepCurrent();

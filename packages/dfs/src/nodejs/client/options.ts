@@ -53,7 +53,7 @@ export interface PutFileOptions
   extends
     WaitOptions,
     Conditions,
-    Pick<PutOptions, 'author' | 'attributes' | 'parts' | 'partsOf' | 'partsAt' | 'sha256' | 'at'> {
+    Pick<PutOptions, 'author' | 'attributes' | 'parts' | 'partsOf' | 'partsAt' | 'sha256' | 'at' | 'restoredVersion'> {
   /** Replication factor (default: that of the client). */
   readonly replicas?: number | undefined;
   /** How many versions to keep from now on, including this one. */
@@ -87,6 +87,8 @@ export interface GetFileOptions extends WaitOptions {
   readonly version?: number | undefined;
   /** The result of `stat`. The get then reads exactly this version, and needs no lookup of its own. */
   readonly known?: FoundReply | undefined;
+  /** For a backup: the holders in `known` keep the content, so the get continues if the version is deleted (default false). */
+  readonly isKept?: boolean | undefined;
   /** Reads `length` bytes from `offset` on, by default to the end. */
   readonly range?: { readonly offset: number; readonly length?: number | undefined } | undefined;
   /**
@@ -135,6 +137,8 @@ export interface RemoveFileOptions extends WaitOptions {
   readonly erase?: number;
   /** The time of the deletion marker in Unix ms, for a restore (default: now). */
   readonly at?: number;
+  /** For a restore: the number that the deletion marker had. */
+  readonly restoredVersion?: number;
 }
 
 /**
@@ -189,6 +193,7 @@ const changeChecks = {
   requestId: textOf(1, requestIdMax),
   keep: is.whole({ min: 1, max: keepsAll }),
   at: is.number({ min: 0, max: timeMax }),
+  restoredVersion: is.whole({ min: 1 }),
 };
 
 export const putChecks: OptionChecks<PutFileOptions> = {
@@ -220,6 +225,7 @@ export const getChecks: OptionChecks<GetFileOptions> = {
     const { manifest, holders } = value as Partial<FoundReply>;
     return Array.isArray(holders) && Array.isArray(manifest?.holders) && Number.isSafeInteger(manifest.bytes);
   }),
+  isKept: is.flag,
   range: is.options({ offset: is.whole(), length: is.whole({ max: Infinity }) }),
 };
 

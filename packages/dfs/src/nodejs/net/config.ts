@@ -13,7 +13,7 @@ export const transferConfig = defineConfig(
     transfersMax: setting(1_024, 'count', [1, 65_536]),
     /** A peer that does not continue within this time is disconnected, and its unfinished content deleted. */
     stallMs: setting(30_000, 'ms', [10, 3_600_000]),
-    /** Blobs that stay readable for running gets, also if they are deleted. Each needs about 0.1 KB. */
+    /** Blobs that stay readable for running gets, and deleted ones that stay readable for a backup. Each needs some memory. */
     keptBlobsMax: setting(500_000, 'count', [0, 100_000_000]),
     /** Time to connect and to receive the hello. Up to `stallMs`, if the server responds on other connections. */
     dialMs: setting(2_000, 'ms', [10, 60_000]),

@@ -230,6 +230,7 @@ async function answerHere(
   const refusal = refusalOf(request);
   if (refusal !== undefined) return refusal;
   if (request.kind === 'keep-blobs') return readers.keep(request);
+  if (request.kind === 'keep-all') return readers.keepAll(request);
   if (request.kind === 'commit-put' && request.content !== undefined) {
     const isGood = hash('sha256', request.content, 'hex') === request.sha256;
     return isGood ? answer(request) : altered;

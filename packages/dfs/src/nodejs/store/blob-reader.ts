@@ -111,6 +111,7 @@ export class BlobReader {
     const header = this.#header;
     const content = this.#content;
     const isLarge = header.kind === recordKinds.large;
+    content.first = undefined; // a backup can keep very many short blobs
     if (isLarge) this.close();
     return {
       open: async () => {
@@ -152,7 +153,7 @@ interface Content {
   readonly file: StoreFile;
   readonly from: number;
   /** The whole content of a short blob. */
-  readonly first: Buffer | undefined;
+  first: Buffer | undefined;
 }
 
 /** The header of a blob's record, and the content with it if that is short. */

@@ -269,6 +269,13 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     return this.#kept.keep([...blobs]);
   }
 
+  /** As `keep`, for all blobs that were stored in `epoch` or before, until `countMax` removed ones are kept. */
+  keepAll(epoch: number, countMax: number): () => void {
+    checkValue('store.keepAll', 'epoch', epoch, isEpoch);
+    checkValue('store.keepAll', 'countMax', countMax, isCount);
+    return this.#kept.keepAll({ epoch, countMax });
+  }
+
   has(blob: string): boolean {
     return this.#state.index.has(blob);
   }
@@ -324,7 +331,8 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     checkValue('store.remove', 'upToEpoch', upToEpoch, isCount);
     const state = this.#state;
     state.openLanes();
-    const reader = this.#kept.has(blob) && this.has(blob) ? await this.open(blob).catch(() => undefined) : undefined;
+    const stored = this.find(blob);
+    const reader = stored && this.#kept.wants(stored) ? await this.open(blob).catch(() => undefined) : undefined;
     const located = state.index.get(blob);
     if (located === undefined || located.epoch > upToEpoch) {
       reader?.close();
@@ -338,7 +346,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     };
     if (reader !== undefined) {
       users++;
-      this.#kept.add(blob, reader.outlive(state, freeFile));
+      this.#kept.add({ blob, epoch: located.epoch }, reader.outlive(state, freeFile));
     }
     state.index.delete(blob);
     state.segments.account(located.segment, { live: -located.recordBytes });
