@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { exportPlaces } from '../src/commands/dfs/backup.ts';
+import { exportPlaces } from '../src/commands/dfs/export.ts';
 
 test('a name is its path below the directory', () => {
   const places = exportPlaces('out');

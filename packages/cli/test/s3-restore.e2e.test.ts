@@ -7,7 +7,8 @@ import { s3Api } from '@grp/node/api';
 import { afterAll, expect, test } from 'vitest';
 import { TestClient, type Key } from '@grp/testkit/s3-client';
 import { NodeClient } from '../src/client/http-client.ts';
-import { backUpStore, restoreStore } from '../src/commands/dfs/backup.ts';
+import { backUpStore } from '../src/commands/dfs/backup.ts';
+import { restoreStore } from '../src/commands/dfs/restore.ts';
 import { putBytes } from '../src/commands/dfs/files.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-s3-restore-'));
@@ -96,19 +97,21 @@ test('clients know the same version ids, ETags, times and parts after a restore,
   const stored = Math.floor(Date.now() / 1_000);
   await expect.poll(() => Math.floor(Date.now() / 1_000)).toBeGreaterThan(stored);
 
+  const before = await known(first, key);
   const second = await moved(first, () =>
     s3.send('PUT', '/plain/b', { body: 'new', headers: { 'x-amz-meta-m': '1' } }),
   );
-  expect(await known(second, key)).toEqual(await known(first, key));
+  expect(await known(second, key)).toEqual(before);
   expect(JSON.stringify(await known(second, key))).toMatch(
-    /draft 3.*draft 0.*without an id.*not from S3.*the end.*new/,
+    /draft 3.*draft 0.*without an id.*not from S3.*the end.*old/,
   );
 
   const later = new TestClient(second.port, key);
-  // A new object, because an old version of another one may have had this number in the first store.
+  // An id that the first store has given out after its backup must not name other content.
+  const lostId = (await s3.send('PUT', '/docs/later', { body: 'lost' })).headers.get('x-amz-version-id') ?? '';
   const id = (await later.send('PUT', '/docs/later', { body: 'later' })).headers.get('x-amz-version-id') ?? '';
-  expect(id).toMatch(/^\d+-[\da-f]{8}$/);
-  const unknown = await later.send('GET', '/docs/later', { query: { versionId: String(Number.parseInt(id, 10)) } });
+  expect(Number(id)).toBeGreaterThan(Number(lostId) + 1_000_000);
+  const unknown = await later.send('GET', '/docs/later', { query: { versionId: lostId } });
   expect(unknown.all('Code')).toEqual(['NoSuchVersion']);
   await later.send('PUT', '/docs/a', { body: 'later' });
   expect((await later.send('PUT', '/plain/c', { body: new Uint8Array(1_572_862) })).all('Code')).toEqual([

@@ -6,6 +6,8 @@ export const dfsServerConfig = defineConfig({
   transfersMax: setting(64, 'count', [1, 4_096]),
   /** A client that makes no progress for this time is disconnected. Longer than the timeout of the file store. */
   transferStallMs: setting(35_000, 'ms', [100, 3_600_000]),
+  /** A backup whose client reads nothing for this time ends, so that deleted content is freed. */
+  backupStallMs: setting(600_000, 'ms', [100, 86_400_000]),
   /** Pause between two checks of all stored content. Reads find corrupt content, too. */
   dfsScrubIntervalMs: setting(3_600_000, 'ms', [100, 2_147_483_647]),
   /** Speed of this check: a terabyte takes half a day. */

@@ -105,6 +105,7 @@ export class DfsPart {
   readonly s3: S3Server | undefined;
   /** Accepts the names of all objects. */
   readonly objects: DfsSource;
+  readonly replicas: OwnReplicas;
   readonly #inline: InlineWriter;
   readonly #newDisk: NewDisk;
   readonly #context: DfsContext;
@@ -167,6 +168,7 @@ export class DfsPart {
     });
     this.client = this.#openClient();
     this.objects = { client: this.#openClient({ anyNames: true }), group: this.group };
+    this.replicas = new OwnReplicas({ node: name, store, clock, stallMs: clientConfig.resolve(own.client).stallMs });
     const objects = guardingQuotas(this.#openObjectStore(), levels);
     // S3 clients sign their requests, and most cannot send a certificate.
     const listener = context.clients.listener('s3', { asksCertificate: false });
@@ -330,10 +332,8 @@ export class DfsPart {
 
   #openObjectStore(): ReturnType<typeof objectStore> {
     const differs = (): boolean => this.group.consistency.check.isAside;
-    const { name: node, clock, own } = this.#context;
-    const { stallMs } = clientConfig.resolve(own.client);
-    const replicas = new OwnReplicas({ node, store: this.store, clock, stallMs });
-    return objectStore({ ...this.objects, meta: this.meta, differs, replicas, clock });
+    const { meta, replicas } = this;
+    return objectStore({ ...this.objects, meta, differs, replicas, clock: this.#context.clock });
   }
 
   #openLocalClient(): DfsClient {

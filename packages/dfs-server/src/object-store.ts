@@ -97,7 +97,8 @@ async function read(
     return content.subarray(offset, offset + length);
   }
   // With a range, the client checks neither the SHA-256 of the whole file nor the replica of a second server.
-  const { stream, found } = client.get(name, { version, known, range: range ?? { offset: 0 }, signal });
+  const wanted = { offset: range?.offset ?? 0, length: range?.length };
+  const { stream, found } = client.get(name, { version, known, range: wanted, signal });
   stream.on('error', () => {}); // `found` or the reader of the stream reports it
   await found;
   return stream;

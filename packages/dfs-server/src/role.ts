@@ -9,6 +9,7 @@ import { LimitedState } from '@grp/host/raft';
 import { hasRight, type Access } from '@grp/s3';
 import { swim } from '@grp/swim-server';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { backupRoutes } from './backup/routes.ts';
 import { dfsServerConfig } from './config.ts';
 import { forget, obstaclesTo, retire } from './departure.ts';
 import { DfsPart, type DfsContext } from './dfs-part.ts';
@@ -174,7 +175,9 @@ export function dfsRoutes(app: FastifyInstance, part: DfsPart, context: RouteCon
   const { config, clock, logger, recorder, userOf } = context;
   serve(app, dfsApi, new DfsRequests(part, context), clock);
   inventoryRoute(app, part, clock);
-  fileRoutes(app, { part, transfers: new Transfers(config), clock, logger, recorder, userOf });
+  const transfers = new Transfers(config);
+  fileRoutes(app, { part, transfers, clock, logger, recorder, userOf });
+  if (userOf === undefined) backupRoutes(app, { part, transfers, config, clock, logger });
 }
 
 /**

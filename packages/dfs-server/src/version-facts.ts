@@ -1,5 +1,6 @@
 import { defined, type GrpError } from '@grp/core';
 import { dfsError, type DfsMeta, type Manifest } from '@grp/dfs';
+import type { BlobRecord, VersionRecord } from '@grp/dfs/internal';
 import { isoTime } from '@grp/host/api';
 import { restoredAttributes, versionIdOf, type BackedUpVersion, type Bucket } from '@grp/s3';
 
@@ -23,11 +24,30 @@ export function factsOf({ version, bytes, sha256, replicas, at, blob, parts }: V
 }
 
 /** The same with all that a restore needs. @param bucket undefined: the file is in none */
-export function wholeFactsOf(version: Version, bucket: Bucket | undefined, { state }: DfsMeta) {
+export function wholeFactsOf(version: Version, bucket: Bucket | undefined, meta: DfsMeta) {
+  return factsWithParts(version, bucket, partsOf(version, meta));
+}
+
+/** The parts that a version has now. */
+export function partsOf({ parts }: Version, { state }: DfsMeta): readonly BlobRecord[] {
+  const names = parts === undefined ? [] : [...state.namesWith(parts.prefix, parts.prefix)];
+  return names.map((name) => state.newest(name)).filter(hasContent);
+}
+
+/** False for a deletion marker. */
+export function hasContent(version: VersionRecord | undefined): version is BlobRecord {
+  return version?.blob !== undefined;
+}
+
+/** As `wholeFactsOf`, for a version that may be deleted by now. */
+export function factsWithParts(
+  version: Version,
+  bucket: Pick<Bucket, 'restored'> | undefined,
+  owned: readonly Version[],
+) {
   const { attributes, author, parts } = version;
   const lengths: [bytes: number, count: number][] = [];
-  for (const name of parts === undefined ? [] : state.namesWith(parts.prefix, parts.prefix)) {
-    const bytes = state.newest(name)?.bytes ?? 0;
+  for (const { bytes } of owned) {
     const last = lengths.at(-1);
     if (last?.[0] === bytes) last[1]++;
     else lengths.push([bytes, 1]);
@@ -64,19 +84,25 @@ export function detailsIn(name: string, headerOf: (header: string) => string | u
   const attributes = decoded('grp-attributes', headerOf, (text) => text);
   const restored = decoded('grp-restored', headerOf, (text) => Object(JSON.parse(text)) as Restored);
   if (restored === undefined) return defined({ attributes });
+  if (!isRestorable(restored)) throw invalid('grp-restored');
+  const { author } = restored;
+  return defined({ attributes: restoredAttributes({ ...restored, name, attributes }), author, at: timeOf(restored) });
+}
+
+/** The time of a version in a backup, in Unix ms. Undefined: the backup has none. */
+export function timeOf({ at }: Restored): number | undefined {
+  return typeof at === 'string' ? Date.parse(at) : undefined;
+}
+
+/** Whether the facts from a client have the right types. */
+export function isRestorable(restored: Restored): boolean {
   const { version, sha256, id = '', author = '', partBytes = [] } = restored;
-  const at = typeof restored.at === 'string' ? Date.parse(restored.at) : undefined;
   const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;
   const areParts =
     Array.isArray(partBytes) &&
     partBytes.every((run) => Array.isArray(run) && isCount(run[0]) && isCount(run[1]) && run[1] <= 10_000);
-  if (
-    ![version, at ?? 0].every(isCount) ||
-    ![sha256, id, author].every((text) => typeof text === 'string') ||
-    !areParts
-  )
-    throw invalid('grp-restored');
-  return defined({ attributes: restoredAttributes({ ...restored, name, attributes }), author: restored.author, at });
+  const areTexts = [sha256, id, author].every((text) => typeof text === 'string');
+  return [version, timeOf(restored) ?? 0].every(isCount) && areTexts && areParts;
 }
 
 function decoded<Value>(

@@ -26,7 +26,8 @@ import { transfer, writeToStdout, openTarget } from '../../frame/transfer.ts';
 import { argument, optionalArgument, text, toggle, duration } from '../../frame/flags.ts';
 import { parseWhole } from '../../frame/values.ts';
 import { document } from '../../frame/output.ts';
-import type { ExportReport } from './backup.ts';
+import { Flags } from '../../frame/oclif.ts';
+import type { ExportReport } from './export.ts';
 import { commandOf, flagsOf } from '../../frame/route-command.ts';
 
 /** Converts `0-99`, `100-` or `-100` to a range of HTTP: `bytes=…`. @throws GrpError DFS_RANGE */
@@ -163,7 +164,7 @@ function hasNoFiles(answer: { readonly files?: readonly unknown[] }): boolean {
 
 const DfsBackup = command(DfsCommand, {
   summary: 'Back up all files of a running file store',
-  description: `Contains everything that was acknowledged before the command started. People can continue to work. If a version is deleted meanwhile, the backup has the newest one.
+  description: `Contains the files of one instant, with everything that was acknowledged before the command started. Clients can write and delete meanwhile.
 To check the backup: grp dfs restore FILE --check
 Exit code 1: some files could not be read. The command lists them; all others are in the backup.`,
   examples: {
@@ -173,11 +174,12 @@ Exit code 1: some files could not be read. The command lists them; all others ar
   args: { file: argument('file to write, or - for stdout') },
   async run({ args, flags }) {
     if (args.file === '-' && this.jsonEnabled()) throw cliError('DFS_STDOUT_TAKEN');
-    const { saveFiles } = await import('../backup/save.ts');
+    const { saveFiles } = await import('./backup.ts');
     const { kind: _kind, path, ...report } = await saveFiles(this, await this.clients(flags), args.file);
     if (report.missing.length > 0) process.exitCode = 1;
     const text = [
-      `${path}: ${plural(report.files, 'file')}, ${bytesText(report.bytes)}, complete and checked.`,
+      `${path}: ${plural(report.files, 'file')}, ${bytesText(report.bytes)}, ${report.missing.length === 0 ? 'complete and checked' : 'NOT complete'}.`,
+      ...report.notes,
       ...report.missing.map(({ name, problem }) => `MISSING ${sanitizeText(name, { lengthMax: 1_100 })}: ${problem}`),
     ].join('\n');
     if (args.file !== '-') return this.show(document('grp.dfs.backup/1', { path, ...report }), () => text);
@@ -199,7 +201,7 @@ Exit code 1: some files are missing.`,
   flags: { prefix: text('only files whose names start with this', 'PREFIX') },
   async run({ args, flags }) {
     const { dir } = args;
-    const { exportFiles } = await import('./backup.ts');
+    const { exportFiles } = await import('./export.ts');
     const clients = await this.clients(flags);
     const leftover = () =>
       ['some files are not written', `Those in ${dir} are whole. Export again for the rest.`] as const;
@@ -393,60 +395,44 @@ function putText({ name, version, bytes, sha256, replicas }: PutDocument, order:
   return `${sanitizeText(name)}: version ${version}, ${bytesText(bytes)}${sanitizeText(where)}\nsha256 ${sanitizeText(sha256)}${place}`;
 }
 
+/** A flag that may be given several times. Names can contain commas. */
+function several(description: string, helpValue: string) {
+  return Flags.string({
+    description: `${description}; can be repeated`,
+    helpValue,
+    multiple: true,
+    multipleNonGreedy: true,
+  });
+}
+
 const DfsRestore = command(DfsCommand, {
   summary: 'Restore a backup into a running file store, or check it',
-  description: `Start a new store first: grp node start --role dfs …
-Every version is stored again, with its time and a new number. S3 clients see the same version ids and ETags as before. Other files of the store do not change. If the command is interrupted, repeat it: it continues.
-Exit code 1: the store has another file with the same name, or the backup lacks files. The command lists them.`,
+  description: `Versions return with their numbers, times, attributes and S3 ids. No file of the store is overwritten. If the command is interrupted, repeat it: it continues.
+Afterwards, release 0.3.0 cannot open the store's data.
+Exit code 1: the store has other versions of a file, or the backup lacks files. The command lists them.`,
   examples: {
     'Check the backup': 'grp dfs restore files.backup --check',
     'Through a node on another host': 'grp dfs restore files.backup --node http://10.0.0.1:7953',
+    'See what would return of one directory': 'grp dfs restore files.backup --prefix reports/ --dry-run',
   },
   args: { file: argument('a file that "dfs backup" wrote') },
-  flags: { check: toggle('only check the file') },
-  async run({ args, flags }) {
-    const { file } = args;
-    const { checkStoreBackup, restoreStore } = await import('./backup.ts');
-    const leftover = () => ['some files are not restored', 'Run the same command again: it continues.'] as const;
-    if (flags.check) {
-      const { result } = await transfer(this, { label: file, leftover }, ({ progress }) =>
-        checkStoreBackup(file, (count) => progress.add(count)),
-      );
-      const { files, versions, bytes, at, missing } = result;
-      return this.show(
-        document('grp.dfs.backup-check/1', { file, files, versions, bytes, at, missing }),
-        () =>
-          `${file} is whole: ${plural(files, 'file')} in ${plural(versions, 'version')}, ${bytesText(bytes)}, taken at ${at}.`,
-      );
-    }
-    const clients = await this.clients(flags);
-    const { result: report } = await transfer(this, { label: file, leftover }, ({ signal, progress }) =>
-      restoreStore({
-        path: file,
-        clients,
-        signal,
-        onBytes: (bytes) => progress.add(bytes),
-        onHead: ({ bytes }) => (progress.total = bytes),
-      }),
-    );
-    const { put, present, conflicts, missing } = report;
-    if (conflicts.length + missing.length > 0) process.exitCode = 1;
-    const shown = (name: string): string => sanitizeText(name, { lengthMax: 1_100 });
-    return this.show(document('grp.dfs.restore/1', { file, ...report }), () =>
-      [
-        `${plural(put, 'version')} restored${present === 0 ? '' : `, ${present} were there already`}.`,
-        ...conflicts.map((name) => `UNCHANGED ${shown(name)}: the store has other versions of it, or has removed it.`),
-        ...(conflicts.length === 0 ? [] : [conflictHint()]),
-        ...missing.map(({ name }) => `MISSING ${shown(name)}: it was lost before the backup.`),
-      ].join('\n'),
-    );
+  flags: {
+    check: toggle('only check the file'),
+    // Not --name, because GRP_NAME is the name of the node on many hosts.
+    only: several('restore the file with this name', 'NAME'),
+    prefix: several('restore the files whose names start with this', 'PREFIX'),
+    bucket: several('restore this bucket, with its settings', 'NAME'),
+    's3-keys': toggle('also restore S3 keys, even revoked ones (default: only with all files, into a new store)'),
+    'dry-run': toggle('compare, and list what would be restored'),
+  },
+  async run({ args: { file }, flags }) {
+    const { checkFiles, restoreFiles } = await import('./restore-report.ts');
+    if (flags.check) return checkFiles(this, file);
+    const { only: names = [], prefix: prefixes = [], bucket: buckets = [], 's3-keys': withKeys } = flags;
+    const choice = { names, prefixes, buckets, withKeys };
+    return restoreFiles(this, { path: file, clients: await this.clients(flags), choice, dryRun: flags['dry-run'] });
   },
 });
-
-function conflictHint(): string {
-  const grp = `${invocation()} dfs`;
-  return `To undo a removal or a put, use "${grp} versions NAME" and "${grp} restore-version NAME VERSION". To take the file from the backup, run "${grp} rm --erase NAME", which deletes its versions in the store, and restore again.`;
-}
 
 function removeCommand(verb: string, summary: string) {
   return command(DfsCommand, {

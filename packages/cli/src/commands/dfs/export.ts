@@ -1,0 +1,154 @@
+// Copies the newest versions of files into a directory, also from a store without a majority.
+import { dirname, join } from 'node:path';
+import { GrpError } from '@grp/core';
+import { dfsApi, type ListDocument } from '@grp/node/api';
+import type { NodeClient } from '../../client/http-client.ts';
+import { openTarget, type Target } from '../../frame/transfer.ts';
+import { makeFolder } from '../cluster/state.ts';
+import { fetchFile, type Found } from './files.ts';
+
+/** The directory for files whose names cannot be paths. */
+const otherFolder = 'grp-renamed';
+
+/**
+ * Chooses a path in a directory for each name in a store. Names that some file systems do not distinguish (`A` and `a`,
+ * `a//b` and `a/b`), that are no path inside the directory, and a file with the name of a directory (`a` and `a/b`), get a number instead, on every system.
+ */
+export function exportPlaces(dir: string) {
+  /** The files whose names cannot be their paths. */
+  const renamed: { readonly name: string; readonly path: string }[] = [];
+  const files = new Set<string>();
+  const folders = new Set<string>([otherFolder]);
+  const claim = (name: string): boolean => {
+    const parts = name.normalize('NFC').toLowerCase().split('/');
+    // S3 clients can store `a/../../b`. A backslash separates directories on some systems, and no system supports longer parts.
+    const isPath = parts.every((part) => !/^\.{0,2}$|[\\\0]/.test(part) && Buffer.byteLength(part) <= 255);
+    const whole = parts.join('/');
+    const above = parts.slice(1).map((_, index) => parts.slice(0, index + 1).join('/'));
+    if (!isPath || files.has(whole) || folders.has(whole)) return false;
+    if (above[0] === otherFolder || above.some((folder) => files.has(folder))) return false;
+    files.add(whole);
+    for (const folder of above) folders.add(folder);
+    return true;
+  };
+  /** Call it once for each name. */
+  const pathOf = (name: string): string => {
+    if (claim(name)) return join(dir, ...name.split('/'));
+    const path = join(dir, otherFolder, String(renamed.length + 1));
+    renamed.push({ name, path });
+    return path;
+  };
+  return { renamed, pathOf };
+}
+
+/** How many files are written at the same time, because small ones mostly wait for the disk. */
+const filesAtOnce = 8;
+const pageFiles = 1_000;
+
+/**
+ * The result of an export. `missing` files could not be read, and `renamed` ones have names that cannot be paths, such as `a` if
+ * there is also `a/b`. `local`: there was no majority, so the names come from one node's own replica of the metadata.
+ */
+export type ExportReport = Awaited<ReturnType<typeof exportFiles>>;
+
+interface ExportOptions {
+  readonly clients: readonly NodeClient[];
+  readonly prefix: string;
+  readonly dir: string;
+  readonly signal: AbortSignal;
+  readonly onBytes: (bytes: number) => void;
+}
+
+/** Writes the newest version of every file that can still be read. Others are listed in the result. */
+export async function exportFiles(options: ExportOptions) {
+  const { clients, prefix, dir, signal } = options;
+  await makeFolder(dir, { isPlain: true });
+  const { client, local } = await findSource(clients, prefix);
+  const done = { files: 0, bytes: 0 };
+  const missing: { name: string; version: number; bytes: number; problem: string }[] = [];
+  const places = exportPlaces(dir);
+  const files = listed(client, prefix, local);
+  const work = async (): Promise<void> => {
+    for await (const file of files) {
+      signal.throwIfAborted();
+      const { name, version, bytes } = file;
+      const written = await exportFile(options, file, places.pathOf(name), local || file.replicas.length === 0);
+      if (typeof written === 'string') missing.push({ name, version, bytes, problem: written });
+      else if (written !== undefined) {
+        done.files++;
+        done.bytes += written.bytes;
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: filesAtOnce }, work));
+  return { ...done, missing: missing.toSorted((a, b) => (a.name < b.name ? -1 : 1)), renamed: places.renamed, local };
+}
+
+/** The first node that can read from the store. Without a majority, the first that responds from its own replica. */
+async function findSource(clients: readonly NodeClient[], prefix: string) {
+  let problem: unknown;
+  for (const local of [false, true])
+    for (const client of clients) {
+      try {
+        await client.ask(dfsApi.ls, { prefix, limit: 1, local: local || undefined });
+        return { client, local };
+      } catch (cause) {
+        problem = cause;
+        const mayWork = cause instanceof GrpError && (cause.kind === 'no-quorum' || cause.kind === 'unreachable');
+        if (!mayWork) throw cause;
+      }
+    }
+  throw problem;
+}
+
+type ListedFile = ListDocument['files'][number];
+
+/** All workers share this generator, and each one takes the next file. */
+async function* listed(client: NodeClient, prefix: string, local: boolean): AsyncGenerator<ListedFile> {
+  for (let after: string | undefined; ;) {
+    const page = await client.ask(dfsApi.ls, { prefix, after, limit: pageFiles, local: local || undefined });
+    yield* page.files;
+    if (page.next === undefined) return;
+    after = page.next;
+  }
+}
+
+/** Writes one file. Returns the problem, or what was written. Undefined: the file was removed since it was listed. */
+async function exportFile(
+  { clients, signal, onBytes }: ExportOptions,
+  { name, version }: ListedFile,
+  path: string,
+  local: boolean,
+): Promise<Found | string | undefined> {
+  let target: Target | undefined;
+  try {
+    const found = await fetchFile({
+      // If there is a newer version meanwhile, the listed one may be deleted.
+      version: local ? version : undefined,
+      clients,
+      name,
+      local,
+      signal,
+      onFound: async () => {
+        await makeFolder(dirname(path), { isPlain: true });
+        target = await openTarget(path, name, { isPrivate: true, isNameGiven: false });
+      },
+      write: async (bytes) => {
+        await target?.write(bytes);
+        onBytes(bytes.length);
+      },
+      freesPieces: true,
+    });
+    await target?.finish();
+    return found;
+  } catch (cause) {
+    await target?.discard();
+    signal.throwIfAborted();
+    if (!local && cause instanceof GrpError && cause.code === 'DFS_NOT_FOUND') return undefined;
+    // An error of the local disk ends the export, because the next file would fail, too.
+    if (!(cause instanceof GrpError) || cause.code === 'DFS_TARGET_UNWRITABLE') throw cause;
+    return cause.code === 'DFS_CUT_SHORT' || cause.kind === 'unreachable'
+      ? 'no server provides a replica'
+      : cause.message;
+  }
+}

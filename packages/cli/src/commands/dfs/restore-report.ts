@@ -1,0 +1,94 @@
+// What `grp dfs restore` shows: its progress, its result, and the next steps.
+import { dirname } from 'node:path';
+import { plural, sanitizeText } from '@grp/core';
+import type { MissingVersion } from '@grp/dfs/internal';
+import { bytesText } from '@grp/node/api';
+import type { GrpCommand } from '../../frame/base.ts';
+import { invocation } from '../../frame/errors.ts';
+import { document } from '../../frame/output.ts';
+import { transfer } from '../../frame/transfer.ts';
+import { whileRestoring } from '../backup/restore-mark.ts';
+import { checkStoreBackup } from './backup.ts';
+import { bucketPrefix, isWhole, keyPrefix, restoreStore, type StoreRestoreOptions } from './restore.ts';
+
+const unchanged = () => ['nothing was changed', 'Run the command again.'] as const;
+const unfinished = () => ['some files are not restored', 'Run the same command again: it continues.'] as const;
+
+function shown(name: string): string {
+  const text = sanitizeText(name, { lengthMax: 1_100 });
+  if (name.startsWith(bucketPrefix)) return `the bucket ${text.slice(bucketPrefix.length)}`;
+  return name.startsWith(keyPrefix) ? `the S3 key ${text.slice(keyPrefix.length)}` : text;
+}
+
+function missingLine({ name, version }: MissingVersion): string {
+  return `MISSING ${shown(name)}: the backup could not read version ${version}.`;
+}
+
+/** `--check` */
+export async function checkFiles(grp: GrpCommand, file: string) {
+  const { result } = await transfer(grp, { label: file, leftover: unchanged }, ({ signal, progress }) =>
+    checkStoreBackup(file, (count) => {
+      signal.throwIfAborted();
+      progress.add(count);
+    }),
+  );
+
+  const { files, versions, bytes, at, missing } = result;
+  if (missing.length > 0) process.exitCode = 1;
+  const content = `${plural(files, 'file')} in ${plural(versions, 'version')}, ${bytesText(bytes)}, taken at ${at}`;
+  return grp.show(document('grp.dfs.backup-check/1', { file, files, versions, bytes, at, missing }), () =>
+    [`${file} is ${missing.length === 0 ? 'whole' : 'NOT complete'}: ${content}.`, ...missing.map(missingLine)].join(
+      '\n',
+    ),
+  );
+}
+
+/** A restore, or its dry run. */
+export async function restoreFiles(
+  grp: GrpCommand,
+  options: Omit<StoreRestoreOptions, 'signal' | 'onHead' | 'onBytes'>,
+) {
+  const { path: file, dryRun = false } = options;
+  const restore = () =>
+    transfer(grp, { label: file, leftover: dryRun ? unchanged : unfinished }, ({ signal, progress }) =>
+      restoreStore({
+        ...options,
+        signal,
+        onBytes: (bytes) => progress.add(bytes),
+        onHead({ bytes }) {
+          progress.restart();
+          progress.total = bytes;
+        },
+      }),
+    );
+  const isLastStep = isWhole(options.choice);
+  const { result: report } = await (dryRun ? restore() : whileRestoring(dirname(file), restore, { isLastStep }));
+
+  if (report.conflicts.length + report.missing.length + report.unmatched.length > 0) process.exitCode = 1;
+  return grp.show(document('grp.dfs.restore/1', { file, dryRun, ...report }), () => reportText(report, dryRun));
+}
+
+function reportText(report: Awaited<ReturnType<typeof restoreStore>>, dryRun: boolean): string {
+  const { put, present, restored, conflicts, missing, unmatched, skippedKeys, renumbered, loweredFrom } = report;
+  const dfs = `${invocation()} dfs`;
+  const isBucket = (name: string): boolean => name.startsWith(bucketPrefix);
+  const why = (name: string): string =>
+    isBucket(name) ? 'other settings for it' : 'other versions of it, or has removed it';
+  return [
+    ...restored.map((name) => `${dryRun ? 'Would restore' : 'Restored'} ${shown(name)}`),
+    `${plural(put, 'version')} ${dryRun ? 'would be ' : ''}restored${present === 0 ? '' : `, ${present} ${present === 1 ? 'was' : 'were'} there already`}.`,
+    renumbered !== undefined &&
+      `The versions get NEW numbers, so links in chat messages do not find them. The reason: ${shown(renumbered)}`,
+    loweredFrom !== undefined &&
+      `Too few file servers run, so the files get a lower replication factor. When more have joined: ${dfs} setrep ${loweredFrom}`,
+    skippedKeys.length > 0 &&
+      `Left out S3 keys that may have been revoked: ${skippedKeys.map(shown).join(', ')}. To restore all, add --s3-keys; for one: --only ${keyPrefix}ID`,
+    ...conflicts.map((name) => `UNCHANGED ${shown(name)}: the store has ${why(name)}.`),
+    !conflicts.every(isBucket) &&
+      `To undo a removal or a put, use "${dfs} versions NAME" and "${dfs} restore-version NAME VERSION". To take the file from the backup, run "${dfs} rm --erase NAME", which deletes its versions in the store, and restore again with --only NAME.`,
+    ...missing.map(missingLine),
+    ...unmatched.map((typed) => `MISSING ${shown(typed)}: the backup has no such file, prefix or bucket.`),
+  ]
+    .filter(Boolean)
+    .join('\n');
+}

@@ -1,0 +1,375 @@
+// Decides which versions of a backup return to a running store.
+import { stat } from 'node:fs/promises';
+import { isDeepStrictEqual } from 'node:util';
+import { parseRecord, type GrpError } from '@grp/core';
+import type { RestoreLookup, SavedVersion, StoreFacts } from '@grp/dfs/internal';
+import { keepsAll, ownPrefix, writeQuorumOf } from '@grp/dfs/protocol';
+import type { NodeClient } from '../../client/http-client.ts';
+import { counted, isNodeLost, openStoreBackup, sha256Of, unlessDiscarded } from './backup.ts';
+import { fetchFile, lookAlikes } from './files.ts';
+import {
+  advance,
+  storeAsSaved,
+  storeRenumbered,
+  targetAt,
+  versionsIn,
+  type Numbers,
+  type Target,
+} from './restore-target.ts';
+
+export const keyPrefix = `${ownPrefix}key/`;
+export const bucketPrefix = `${ownPrefix}bucket/`;
+
+/** Versions up to this size are in memory, so that one request can store many. */
+const smallBytesMax = 4_194_304;
+const batchBytesMax = 8_388_608;
+const batchVersionsMax = 1_000;
+
+/** The part of a backup that returns. Without names, prefixes and buckets: all of it. */
+interface Choice {
+  readonly names: readonly string[];
+  readonly prefixes: readonly string[];
+  readonly buckets: readonly string[];
+  /** S3 keys return, although the store may have revoked them. */
+  readonly withKeys: boolean;
+}
+
+const everything: Choice = { names: [], prefixes: [], buckets: [], withKeys: false };
+
+/** Whether all files are chosen. */
+export function isWhole({ names, prefixes, buckets }: Choice = everything): boolean {
+  return names.length + prefixes.length + buckets.length === 0;
+}
+
+/** The names, prefixes and buckets of a choice that ask for this file. */
+function askingFor({ names, prefixes, buckets }: Choice, name: string): readonly string[] {
+  const formsOf = (typed: string) => [typed, ...lookAlikes(typed)];
+  return [
+    ...names.filter((one) => formsOf(one).includes(name)),
+    ...prefixes.filter((one) => !name.startsWith(ownPrefix) && formsOf(one).some((form) => name.startsWith(form))),
+    ...buckets.filter((one) => name === bucketPrefix + one || name.startsWith(`${one}/`)),
+  ];
+}
+
+function isChosen(choice: Choice, name: string): boolean {
+  return isWhole(choice) || askingFor(choice, name).length > 0 || (choice.withKeys && name.startsWith(keyPrefix));
+}
+
+/** Whether this is the bucket of chosen files. If the store lacks it, it returns, because files in no bucket are open to all. */
+function isNeededBucket({ names, prefixes }: Choice, name: string): boolean {
+  if (!name.startsWith(bucketPrefix)) return false;
+  const folder = `${name.slice(bucketPrefix.length)}/`;
+  return (
+    [...names, ...prefixes].some((one) => one.startsWith(folder)) || prefixes.some((one) => folder.startsWith(one))
+  );
+}
+
+/** What to restore, and where. */
+export interface StoreRestoreOptions {
+  readonly path: string;
+  readonly clients: readonly NodeClient[];
+  readonly choice?: Choice;
+  /** Changes nothing, and reports what a restore would do. */
+  readonly dryRun?: boolean | undefined;
+  readonly signal: AbortSignal;
+  /** Called each time that the backup is read from its start. */
+  readonly onHead: (facts: StoreFacts) => void;
+  readonly onBytes: (bytes: number) => void;
+}
+
+/** What a restore has done, through all nodes that it has used. */
+interface Tally {
+  put: number;
+  present: number;
+  /** Only for a dry run or a part, because a store can have millions of names. */
+  readonly restored: Set<string>;
+  readonly conflicts: Set<string>;
+  readonly skippedKeys: Set<string>;
+  readonly unmatched: Set<string>;
+  /** The highest replication factor for which the store has too few servers. */
+  loweredFrom?: number;
+  /** Why the versions have new numbers. */
+  renumbered?: string;
+}
+
+type StoredVersion = RestoreLookup['files'][number][number];
+
+/** The file whose versions are being read. */
+interface CurrentFile {
+  readonly name: string;
+  /** Its versions in the store before the restore, oldest first. */
+  readonly stored: readonly StoredVersion[];
+  /** So many of them, from the oldest one, have been passed. */
+  passed: number;
+  /** The number of its newest version, with those that the restore has sent. */
+  newest: number;
+}
+
+/** One pass through the backup, with one node. */
+interface Run extends StoreRestoreOptions {
+  readonly choice: Choice;
+  readonly head: StoreFacts;
+  readonly target: Target;
+  readonly tally: Tally;
+  numbers: Numbers;
+  file?: CurrentFile;
+}
+
+/**
+ * Stores the chosen versions in a running store, and overwrites nothing. `present` versions were there before. Names in
+ * `conflicts` have other versions in the store, and are not changed. The backup itself lacks the `missing` versions, and has
+ * nothing for the `unmatched` names, prefixes and buckets. If a node fails, the next one continues.
+ */
+export async function restoreStore(options: StoreRestoreOptions) {
+  const { path, clients, choice = everything, signal } = options;
+  const unmatched = new Set([...choice.names, ...choice.prefixes, ...choice.buckets]);
+  const tally: Tally = {
+    put: 0,
+    present: 0,
+    restored: new Set(),
+    conflicts: new Set(),
+    skippedKeys: new Set(),
+    unmatched,
+  };
+  let backup = await openStoreBackup(path);
+  let hadKeys: boolean | undefined;
+
+  try {
+    for (const [index, client] of clients.entries()) {
+      let target: Target | undefined;
+      try {
+        target = await targetAt(client);
+        hadKeys ??= target.hadKeys;
+        const { head, versions } = backup;
+        options.onHead(head);
+        await restoreAll(
+          { ...options, choice, head, tally, target: { ...target, hadKeys }, numbers: { position: 0 } },
+          versions,
+        );
+        break;
+      } catch (cause) {
+        if (signal.aborted || !isNodeLost(cause) || index === clients.length - 1) throw cause;
+        if (target === undefined) continue;
+        if (!(await stat(path)).isFile()) throw cause;
+
+        backup.close();
+        backup = await openStoreBackup(path);
+        if (options.dryRun === true) tally.put = 0;
+        tally.present = 0 - tally.put; // the next pass finds these in the store
+      }
+    }
+  } finally {
+    backup.close();
+  }
+
+  return {
+    ...tally,
+    present: Math.max(0, tally.present),
+    restored: [...tally.restored].filter((name) => !tally.conflicts.has(name)),
+    conflicts: [...tally.conflicts],
+    skippedKeys: [...tally.skippedKeys],
+    unmatched: [...unmatched],
+    missing: backup.missing.filter(({ name }) => isChosen(choice, name)),
+  };
+}
+
+/** Reads and compares the next batch while the node stores the last one. */
+async function restoreAll(run: Run, versions: AsyncIterable<SavedVersion>): Promise<void> {
+  let storing = Promise.resolve();
+  try {
+    for await (const batch of batchesOf(run, versions)) {
+      const due = await dueIn(run, batch);
+      await storing;
+      storing = store(run, due);
+      storing.catch(() => {}); // thrown when its turn comes
+      // The content of a large version comes directly from the backup.
+      if (batch.some(isLarge)) await storing;
+    }
+    await storing;
+    endFile(run);
+  } finally {
+    await storing.catch(() => {});
+  }
+}
+
+function isLarge({ facts }: SavedVersion): boolean {
+  return facts.bytes > smallBytesMax;
+}
+
+/** The chosen versions: many small ones, or one large one. If the backup is corrupt, those before that place still come. */
+async function* batchesOf(run: Run, versions: AsyncIterable<SavedVersion>): AsyncGenerator<readonly SavedVersion[]> {
+  const { choice, tally, signal, onBytes } = run;
+  let batch: SavedVersion[] = [];
+  let bytes = 0;
+  try {
+    for await (const saved of versions) {
+      signal.throwIfAborted();
+      const { name } = saved.file;
+      for (const typed of askingFor(choice, name)) tally.unmatched.delete(typed);
+      if (!isChosen(choice, name) && !isNeededBucket(choice, name)) {
+        onBytes(saved.facts.bytes);
+        continue;
+      }
+
+      if (batch.length > 0 && (isLarge(saved) || batch.length === batchVersionsMax || bytes >= batchBytesMax)) {
+        yield batch;
+        [batch, bytes] = [[], 0];
+      }
+      const pieces = counted(saved.content, (count) => {
+        signal.throwIfAborted();
+        onBytes(count);
+      });
+      if (isLarge(saved)) yield [{ ...saved, content: pieces }];
+      else {
+        const content = await copied(pieces).catch(unlessDiscarded);
+        if (content !== undefined) batch.push({ ...saved, content });
+        bytes += saved.facts.bytes;
+      }
+    }
+  } catch (cause) {
+    if (!signal.aborted) yield batch;
+    throw cause;
+  }
+  yield batch;
+}
+
+/** A piece of the backup would keep the memory of its neighbours in use. */
+async function copied(content: AsyncIterable<Uint8Array>): Promise<readonly Uint8Array[]> {
+  const pieces: Uint8Array[] = [];
+  for await (const piece of content) pieces.push(Buffer.from(piece));
+  return pieces;
+}
+
+/** The versions of a batch that must be stored, each with its condition and its replication factor. */
+async function dueIn(run: Run, batch: readonly SavedVersion[]): Promise<readonly SavedVersion[]> {
+  const { target, tally } = run;
+  const names = [...new Set(batch.map(({ file }) => file.name))].filter((name) => name !== run.file?.name);
+  const found = await versionsIn(target, names);
+  const storedOf = new Map(names.map((name, index) => [name, found[index]]));
+
+  const due: SavedVersion[] = [];
+  for (const saved of batch) {
+    const { name } = saved.file;
+    if (run.file?.name !== name) {
+      endFile(run);
+      const stored = storedOf.get(name) ?? [];
+      run.file = { name, stored, passed: 0, newest: stored.at(-1)?.version ?? 0 };
+    }
+    if ((await isDue(run, run.file, saved).catch(unlessDiscarded)) !== true) continue;
+
+    const { replicas: wanted, version } = saved.facts;
+    const replicas = target.serverCount > 0 && target.serverCount < writeQuorumOf(wanted) ? target.serverCount : wanted;
+    if (replicas < wanted) tally.loweredFrom = Math.max(tally.loweredFrom ?? 0, wanted);
+    due.push({ ...saved, file: { ...saved.file, ifVersion: run.file.newest }, facts: { ...saved.facts, replicas } });
+    run.file.newest = version;
+  }
+  return due;
+}
+
+/**
+ * Whether a version must be stored. Invariant: a restore only continues a history that ends with a version of the backup. For
+ * example, the backup has a, b, c. A store with a, b gets c. A store with a, x or with a, b, c, x has a conflict.
+ * @throws Discarded
+ */
+async function isDue(run: Run, file: CurrentFile, saved: SavedVersion): Promise<boolean> {
+  const { choice, target, tally } = run;
+  const { name, stored } = file;
+  if (tally.conflicts.has(name) || (stored.length > 0 && !isChosen(choice, name))) return false;
+
+  if (file.passed < stored.length) {
+    const index = await indexOfSame(run, file, saved);
+    // The store drops a deletion marker that has become the oldest version.
+    const isDropped = saved.facts.deleted === true && saved.file.keep < keepsAll && file.passed === 0;
+    if (index !== undefined) {
+      file.passed = index + 1;
+      tally.present++;
+    } else if (!isDropped) tally.conflicts.add(name);
+    return false;
+  }
+
+  if (name.startsWith(keyPrefix) && target.hadKeys && !choice.withKeys && !choice.names.includes(name)) {
+    tally.skippedKeys.add(name.slice(keyPrefix.length));
+    return false;
+  }
+
+  const { version } = saved.facts;
+  const isBlocked = (await keepsNumber(run, version)) && version <= file.newest;
+  if (isBlocked) tally.conflicts.add(name);
+  return !isBlocked;
+}
+
+/** A file has a conflict if the store has a version after those of the backup. */
+function endFile({ file, choice, tally }: Run): void {
+  if (file !== undefined && file.passed < file.stored.length && isChosen(choice, file.name))
+    tally.conflicts.add(file.name);
+}
+
+/** The next version in the store that has the same content. Reads the content of `saved`. @throws Discarded */
+async function indexOfSame(
+  { target, signal }: Run,
+  { name, stored, passed }: CurrentFile,
+  { facts, content }: SavedVersion,
+) {
+  const sha256 = await sha256Of(content);
+  const isSame = async (one: StoredVersion): Promise<boolean> => {
+    if (one.deleted === true || facts.deleted === true) return one.deleted === facts.deleted;
+    if (one.attributes !== undefined) return isDeepStrictEqual(settingsOf(one), settingsOf(facts));
+    if (one.bytes !== facts.bytes) return false;
+    if (one.sha256 === sha256 || one.sha256 === facts.sha256) return true;
+    if (one.parts !== true) return false;
+
+    // The store knows only a digest of the parts, which depends on where the content was cut.
+    const read = { clients: [target.client], name, version: one.version, signal, onFound() {}, write: async () => {} };
+    const found = await fetchFile(read).catch((cause: GrpError) => {
+      if (cause.code !== 'DFS_NOT_FOUND') throw cause;
+    });
+    return found?.sha256 === sha256;
+  };
+
+  // Of several versions with equal content, the one with the same number counts.
+  let first = passed;
+  while ((stored[first]?.version ?? Infinity) < facts.version) first++;
+  if (stored[first]?.version !== facts.version || stored[first]?.at !== facts.at) first = passed;
+  for (let index = first; index < stored.length; index++)
+    if (await isSame(stored[index] as StoredVersion)) return index;
+  return undefined;
+}
+
+function settingsOf({ attributes = '{}' }: StoredVersion): object {
+  const { createdAt: _createdAt, restored: _restored, ...settings } = parseRecord(attributes) ?? {};
+  return settings;
+}
+
+/** Moves the store's position before the first version that needs it. So a restore that stores nothing changes nothing. */
+async function keepsNumber(run: Run, version: number): Promise<boolean> {
+  const { target, head, numbers } = run;
+  const mayAsk = run.dryRun !== true || target.isOlder;
+  if (mayAsk && numbers.problem === undefined && version > numbers.position)
+    run.numbers = await advance(target, Math.max(version, head.position ?? 0), head.at);
+
+  if (run.numbers.problem !== undefined) run.tally.renumbered = run.numbers.problem;
+  return run.numbers.problem === undefined;
+}
+
+async function store(run: Run, due: readonly SavedVersion[]): Promise<void> {
+  const { target, tally, signal, dryRun = false } = run;
+  if (due.length === 0) return;
+
+  const send = dryRun ? readOnly : run.numbers.problem === undefined ? storeAsSaved : storeRenumbered;
+  const done = await send(target, due, signal).catch(unlessDiscarded);
+  if (done === undefined) {
+    // Only a large version is discarded so late, and it is alone in its batch.
+    if (run.file !== undefined) run.file.newest = due[0]?.file.ifVersion ?? 0;
+    return;
+  }
+
+  tally.put += done.stored;
+  for (const name of done.refused) tally.conflicts.add(name);
+  if (dryRun || !isWhole(run.choice)) for (const { file } of due) tally.restored.add(file.name);
+}
+
+/** Finds out whether the backup has the content. */
+const readOnly: typeof storeAsSaved = async (_target, versions) => {
+  for (const { content } of versions.filter(isLarge)) await sha256Of(content);
+  return { stored: versions.length, refused: [] };
+};

@@ -1,0 +1,264 @@
+import { randomBytes } from 'node:crypto';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { BackupEncoder, createNode, type Node, type NodeOptions } from '@grp/node';
+import { dfsApi, s3Api } from '@grp/node/api';
+import { TestClient } from '@grp/testkit/s3-client';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
+import { expect, onTestFinished, test } from 'vitest';
+import { NodeClient } from '../src/client/http-client.ts';
+import { backUpByCopies, type StoreBackupOptions } from '../src/commands/dfs/backup-by-copies.ts';
+import { backUpStore, sha256Of } from '../src/commands/dfs/backup.ts';
+import { filePath, getBytes, objectHeaders, putBytes, repairOf } from '../src/commands/dfs/files.ts';
+import { restoreStore } from '../src/commands/dfs/restore.ts';
+import { grp } from './support/run.ts';
+
+const { signal } = new AbortController();
+const mebibyte = 1_048_576;
+/** More than the buffers between a node and a paused backup take. */
+const ballast = randomBytes(32 * mebibyte);
+
+async function start(options: Partial<NodeOptions>): Promise<Node> {
+  const free = { bind: '127.0.0.1:0', http: '127.0.0.1:0', s3: '127.0.0.1:0' };
+  const node = await createNode({ ...free, roles: ['dfs'], dataDir: await temporaryFolder(), ...options });
+  onTestFinished(() => node.stop({ leave: false }));
+  await node.start();
+  return node;
+}
+
+async function storeOf(count: 1 | 3, options: Partial<NodeOptions> = {}) {
+  const head = await start({ name: 'a', ...(count === 1 ? { dfsReplicas: 1 } : { expect: 3 }), ...options });
+  const seeds = [`127.0.0.1:${head.status().ports['swim']}`];
+  const others = ['b', 'c'].slice(0, count - 1).map((name) => start({ name, expect: 3, join: seeds }));
+  const nodes = [head, ...(await Promise.all(others))];
+  await expect.poll(() => nodes.flatMap((node) => node.status().notReady)).toEqual([]);
+
+  const client = NodeClient.local(head.http, 60_000);
+  return {
+    nodes,
+    client,
+    put: (name: string, content: string | Buffer) => putBytes([client], name, Buffer.from(content)),
+    get: async (name: string) => (await getBytes([client], name)).content,
+    erase: (name: string) => client.delete(filePath(name, { erase: true })),
+    dfs: (...args: string[]) => grp('dfs', ...args, '--node', head.http),
+    async withBucket(name: string) {
+      const key = await client.ask(s3Api.key, { user: 'ann' });
+      await client.ask(s3Api.bucket, { name, owner: 'ann' });
+      return { key, s3: new TestClient(head.status().ports.s3 ?? 0, key) };
+    },
+    /** All facts of all versions, except their replication factor. */
+    async inventory() {
+      const answer = await client.download('/v1/dfs/inventory', { headers: objectHeaders });
+      const lines = Buffer.concat(await answer.toArray())
+        .toString()
+        .replaceAll(/"replicas":\d+/g, '');
+      return lines.split('\n').slice(1).toSorted();
+    },
+  };
+}
+
+/** Makes a backup, which waits after its first bytes until `meanwhile` has ended. */
+async function saved(
+  client: NodeClient,
+  meanwhile = async (): Promise<unknown> => undefined,
+  backUp: (options: StoreBackupOptions) => Promise<{ readonly missing: readonly unknown[] }> = backUpStore,
+): Promise<string> {
+  const pieces: Uint8Array[] = [];
+  const write = async (bytes: Uint8Array): Promise<void> => {
+    if (pieces.push(Buffer.from(bytes)) === 1) await meanwhile();
+  };
+  expect((await backUp({ clients: [client], signal, write, onHead() {} })).missing).toEqual([]);
+  return written(pieces);
+}
+
+async function written(pieces: readonly Uint8Array[]): Promise<string> {
+  const path = join(await temporaryFolder(), 'files.backup');
+  writeFileSync(path, Buffer.concat(pieces));
+  return path;
+}
+
+async function putInParts(s3: TestClient, path: string, content: Buffer, cutAt: number): Promise<void> {
+  const [uploadId = ''] = (await s3.send('POST', path, { query: { uploads: '' } })).all('UploadId');
+  let parts = '';
+  for (const [index, body] of [content.subarray(0, cutAt), content.subarray(cutAt)].entries()) {
+    const { headers } = await s3.send('PUT', path, { query: { uploadId, partNumber: `${index + 1}` }, body });
+    parts += `<Part><PartNumber>${index + 1}</PartNumber><ETag>${headers.get('etag')}</ETag></Part>`;
+  }
+  const body = `<CompleteMultipartUpload>${parts}</CompleteMultipartUpload>`;
+  expect((await s3.send('POST', path, { query: { uploadId }, body })).status).toBe(200);
+}
+
+/** A backup with these records. A text is content. */
+function encoded(...records: readonly (object | string)[]): Uint8Array[] {
+  const encoder = new BackupEncoder();
+  const piecesOf = (one: object | string) =>
+    typeof one === 'string' ? [encoder.headOf(Buffer.from(one)), Buffer.from(one)] : [encoder.facts(one)];
+  return [encoder.begin(), ...records.flatMap(piecesOf), encoder.end()];
+}
+
+async function factsOf(version: number, content: string) {
+  const sha256 = await sha256Of([Buffer.from(content)]);
+  return { version, bytes: content.length, sha256, replicas: 1, at: '2020-01-01T00:00:00.000Z' };
+}
+
+test('with one of three servers down, a backup has the files of its instant, and one host restores them', async () => {
+  const old = await storeOf(3);
+  const { s3 } = await old.withBucket('docs');
+  await old.put('ballast', ballast);
+  // More files than the node reads ahead.
+  const names = Array.from({ length: 100 }, (_, index) => `file ${index}`);
+  await Promise.all(names.map((name, index) => old.put(name, randomBytes(300 * index))));
+  const object = randomBytes(5 * mebibyte + 9);
+  await putInParts(s3, '/docs/parts', object, 5 * mebibyte);
+  await old.put('history', 'first');
+  await old.client.delete(filePath('history'));
+  await old.nodes[2]?.stop({ leave: false });
+  await old.put('history', 'only in the log');
+  const before = await old.inventory();
+
+  const path = await saved(old.client, async () => {
+    await Promise.all([...names, 'ballast', 'history', 'docs/parts'].map(old.erase));
+    await old.put('too new', 'x');
+    await expect.poll(async () => (await repairOf([old.client])).deletionsPending).toBe(0);
+  });
+
+  const fresh = await storeOf(1);
+  expect(await fresh.dfs('restore', path, '--check')).toMatchObject({ code: 0 });
+  expect(await fresh.dfs('restore', path)).toMatchObject({ code: 0, stdout: expect.stringContaining('setrep 3') });
+  expect(await fresh.inventory()).toEqual(before);
+  expect((await fresh.get('docs/parts')).equals(object)).toBe(true);
+  expect(await fresh.dfs('restore', path, '--json')).toMatchObject({ code: 0, lines: [{ put: 0, present: 107 }] });
+});
+
+test('a part returns to the running store with its numbers, overwrites nothing, and revives no key', async () => {
+  const store = await storeOf(1);
+  const { s3, key } = await store.withBucket('docs');
+  const object = randomBytes(5 * mebibyte + 9);
+  for (const name of ['same', 'other']) await putInParts(s3, `/docs/${name}`, object, 5 * mebibyte);
+  await s3.send('PUT', '/docs/gone', { body: 'gone' });
+  const { version } = await store.put('a,b', 'old');
+  for (const name of ['logs/1', 'logs/2', 'unasked']) await store.put(name, 'old');
+  const path = await saved(store.client);
+  const restore = (...flags: string[]) => store.dfs('restore', path, '--json', ...flags);
+
+  await putInParts(s3, '/docs/same', object, 5 * mebibyte + 1);
+  await putInParts(s3, '/docs/other', randomBytes(object.length), 5 * mebibyte);
+  await Promise.all(['a,b', 'logs/1', 'unasked', 'docs/gone'].map(store.erase));
+  await store.put('logs/2', 'new');
+  await store.dfs('revoke', key.id);
+
+  const before = await store.inventory();
+  const part = ['--only', 'a,b', '--prefix', 'logs/', '--bucket', 'docs', '--only', 'typo'];
+  const report = {
+    put: 3,
+    restored: ['docs/gone', 'a,b', 'logs/1'],
+    conflicts: ['docs/other', 'logs/2'],
+    unmatched: ['typo'],
+  };
+  expect(await restore(...part, '--dry-run')).toMatchObject({ code: 1, lines: [report] });
+  expect(await store.inventory()).toEqual(before);
+  expect(await restore(...part)).toMatchObject({ code: 1, lines: [report] });
+  expect(await getBytes([store.client], 'a,b')).toMatchObject({ version });
+  expect(String(await store.get('logs/2'))).toBe('new');
+  expect((await store.put('later', 'x')).version).toBeLessThan(10_000);
+
+  await store.client.ask(s3Api.bucket, { name: 'docs', versions: 'on' });
+  expect(await restore('--only', 'docs/gone')).toMatchObject({ code: 0 });
+  const conflicts = ['/s3/bucket/docs', ...report.conflicts];
+  expect((await restore()).lines).toMatchObject([{ put: 1, skippedKeys: [key.id], conflicts }]);
+  expect((await s3.send('GET', '/docs/gone')).status).toBe(403);
+  expect((await restore('--s3-keys')).lines).toMatchObject([{ put: 1, skippedKeys: [] }]);
+  expect((await s3.send('GET', '/docs/gone')).text).toBe('gone');
+});
+
+test('a restore continues at the next node, and a backup that loses its only node fails', async () => {
+  const old = await storeOf(1);
+  await old.put('small', 'x');
+  await old.put('ballast', ballast);
+  const [path, before] = [await saved(old.client), await old.inventory()];
+  await expect(saved(old.client, async () => old.nodes[0]?.stop({ leave: false }))).rejects.toMatchObject({
+    kind: 'unreachable',
+  });
+
+  const fresh = await storeOf(3);
+  const failing = fresh.nodes[2] as Node;
+  let read = 0;
+  const onBytes = (bytes: number): void => {
+    if ((read += bytes) > mebibyte) void failing.stop({ leave: false });
+  };
+  const clients = [old.client, NodeClient.local(failing.http, 60_000), fresh.client];
+  expect(await restoreStore({ path, clients, signal, onHead() {}, onBytes })).toMatchObject({ conflicts: [] });
+  expect(await fresh.inventory()).toEqual(before);
+});
+
+test('the backup for nodes of older releases has a file that is renamed meanwhile', async () => {
+  const store = await storeOf(1);
+  await store.put('inbox', 'scan');
+  const path = await saved(
+    store.client,
+    () => store.put('done', 'scan').then(() => store.erase('inbox')),
+    backUpByCopies,
+  );
+
+  await store.erase('done');
+  expect(await store.dfs('restore', path)).toMatchObject({ code: 0 });
+  expect(String(await store.get('done'))).toBe('scan');
+});
+
+test('an interrupted restore of a backup without a position continues, and what the backup lacks is an error', async () => {
+  const large = { ...(await factsOf(800, '')), bytes: 5 * mebibyte };
+  const file = { type: 'file', name: 'a', keep: 5 };
+  const path = await written(
+    encoded(
+      { kind: 'dfs', files: 1, bytes: 6, at: new Date().toISOString() },
+      { ...file, versions: [await factsOf(700, 'one'), large] },
+      { type: 'version', index: 0 },
+      'one',
+      { type: 'version', index: 1 },
+      'cut',
+      { type: 'discard' },
+      { type: 'missing', name: 'a', version: 800, problem: 'lost' },
+      { ...file, versions: [await factsOf(9e9, 'two')], continues: true },
+      { type: 'version', index: 0 },
+      'two',
+    ),
+  );
+  const store = await storeOf(1);
+  expect(await store.dfs('restore', path, '--check')).toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining('MISSING a'),
+  });
+
+  expect((await store.dfs('restore', await written([readFileSync(path).subarray(0, -30)]))).code).toBe(1);
+  const report = { put: 1, present: 1, conflicts: [], missing: [{ version: 800 }] };
+  expect(await store.dfs('restore', path, '--json')).toMatchObject({ code: 1, lines: [report] });
+  expect((await store.client.ask(dfsApi.versions, { name: 'a' })).versions).toMatchObject([
+    { version: 9e9 },
+    { version: 700 },
+  ]);
+});
+
+test('a node stores no version whose description is wrong', async () => {
+  const store = await storeOf(1);
+  const facts = await factsOf(1, 'one');
+  const send = (...pieces: Uint8Array[]) =>
+    store.client.upload('/v1/dfs/restore-batch', Readable.from(pieces), {
+      headers: { 'content-type': 'application/octet-stream' },
+    });
+  const sendWith = (wrong: object) =>
+    send(
+      ...encoded(
+        { type: 'file', name: 'a', keep: 5, versions: [{ ...facts, ...wrong }] },
+        { type: 'version', index: 0 },
+        'one',
+      ),
+    );
+
+  for (const wrong of [{ bytes: 2 }, { bytes: 4 }, { version: 0 }, { at: 'never' }, { replicas: 99 }, { partBytes: 1 }])
+    await expect(sendWith(wrong)).rejects.toMatchObject({ code: 'DFS_REQUEST_INVALID' });
+  await expect(sendWith({ sha256: '0'.repeat(64) })).rejects.toMatchObject({ code: 'DFS_SOURCE_CHANGED' });
+  await expect(send(ballast)).rejects.toMatchObject({ code: 'STORAGE_NO_BACKUP' });
+  expect(await sendWith({ version: 9e9 })).toMatchObject({ stored: 0, refused: ['a'] });
+  expect(await store.inventory()).toEqual(['']);
+});

@@ -1,0 +1,235 @@
+// Writes an instant of the store as a backup.
+import { once } from 'node:events';
+import type { Writable } from 'node:stream';
+import { setImmediate as turn } from 'node:timers/promises';
+import { defined, GrpError, sleep, type Clock } from '@grp/core';
+import { settlesWithin } from '@grp/core/edge';
+import { dfsError } from '@grp/dfs';
+import {
+  BackupEncoder,
+  backupPartBytesMax,
+  recordsBefore,
+  type BlobRecord,
+  type FileFacts,
+  type PartFacts,
+  type StoreFacts,
+  type StoreRecord,
+  type VersionFacts,
+} from '@grp/dfs/internal';
+import { readCurrent } from '../asked.ts';
+import type { DfsPart } from '../dfs-part.ts';
+import { bucketNameOf, factsWithParts, hasContent } from '../version-facts.ts';
+import { heldContent, type Instant } from './instant.ts';
+
+/** So many versions of at most this size are read while earlier ones are written: 16 MiB. */
+const aheadMax = 64;
+const aheadBytesMax = 262_144;
+/** Short pieces are sent together. */
+const gatheredBytes = 262_144;
+/** While the node waits for content, it sends something this often, so that its client waits, too. */
+const aliveMs = 500;
+/** Leaves room for the name. */
+const recordBytesMax = backupPartBytesMax - 16_384;
+/** After these errors, only the content of one version is missing. */
+const lossCodes: readonly string[] = ['DFS_NOT_FOUND', 'DFS_UNREADABLE', 'DFS_CORRUPT'];
+
+interface Saving {
+  readonly part: DfsPart;
+  readonly instant: Instant;
+  readonly clock: Clock;
+  /** Aborts when the response has ended. */
+  readonly signal: AbortSignal;
+  /** How long the client may read nothing. */
+  readonly stallMs: number;
+}
+
+/** A version, and its place in the backup. */
+interface Entry {
+  readonly file: FileFacts;
+  readonly index: number;
+  readonly facts: VersionFacts;
+  readonly parts: readonly PartFacts[];
+  /** Its content. */
+  readonly blobs: readonly BlobRecord[];
+}
+
+/** Writes the whole backup. It names the versions whose content is lost. After any other error, it gets no end. */
+export async function writeBackup(saving: Saving, target: Writable): Promise<void> {
+  const { instant, signal } = saving;
+  const output = new Output(target, saving);
+  output.record(instant.facts);
+
+  const ahead: (() => Promise<void>)[] = [];
+  for await (const entry of entriesOf(instant)) {
+    signal.throwIfAborted();
+    const content = entry.facts.bytes <= aheadBytesMax ? readEarly(contentOf(saving, entry)) : contentOf(saving, entry);
+    ahead.push(() => writeVersion(saving, output, entry, content));
+    if (ahead.length >= aheadMax) await ahead.shift()?.();
+  }
+  for (const write of ahead) await write();
+
+  output.end();
+}
+
+async function* entriesOf({ files, buckets, partsOf }: Instant): AsyncGenerator<Entry> {
+  let last: string | undefined;
+  for (const { name, keep, versions } of files) {
+    const bucket = buckets.get(bucketNameOf(name));
+    const records: Omit<Entry, 'file' | 'index'>[][] = [];
+    let room = 0;
+    for (const version of versions) {
+      const owned = await partsOf(version);
+      const facts = factsWithParts(version, bucket, owned);
+      const isWhole = lengthOf(owned) === facts.bytes;
+      const parts = (isWhole ? owned : []).map(({ name: whole, bytes, sha256, attributes }) => {
+        return { name: whole.slice(version.parts?.prefix.length), bytes, sha256, ...defined({ attributes }) };
+      });
+      const blobs = hasContent(version) && version.parts === undefined ? [version] : owned;
+
+      const size = Buffer.byteLength(JSON.stringify(facts)) + 1;
+      if (size > room) {
+        records.push([]);
+        room = recordBytesMax;
+      }
+      room -= size;
+      records.at(-1)?.push({ facts, parts, blobs });
+    }
+
+    for (const entries of records) {
+      const listed = entries.map(({ facts }) => facts);
+      const file = { type: 'file', name, keep, versions: listed, ...(name === last && { continues: true }) } as const;
+      last = name;
+      for (const [index, entry] of entries.entries()) yield { ...entry, file, index };
+    }
+  }
+}
+
+function lengthOf(blobs: readonly BlobRecord[]): number {
+  return blobs.reduce((sum, { bytes }) => sum + bytes, 0);
+}
+
+async function* contentOf(
+  { part, instant, signal }: Saving,
+  { file, facts, blobs }: Entry,
+): AsyncGenerator<Uint8Array> {
+  if (lengthOf(blobs) !== facts.bytes) {
+    const context = { name: file.name, version: facts.version, problem: 'some of its parts were deleted' };
+    throw dfsError('DFS_UNREADABLE', { context });
+  }
+  for (const blob of blobs) yield* heldContent(part, instant, blob, signal);
+}
+
+/** Begins to read at once. An error waits for the reader. */
+function readEarly(content: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+  const pieces: Uint8Array[] = [];
+  const reading = (async () => {
+    for await (const piece of content) pieces.push(piece);
+  })();
+  reading.catch(() => {});
+  return piecesAfter(reading, pieces);
+}
+
+async function* piecesAfter(reading: Promise<void>, pieces: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
+  await reading;
+  yield* pieces;
+}
+
+async function writeVersion(
+  { part, clock }: Saving,
+  output: Output,
+  { file, index, facts, parts }: Entry,
+  content: AsyncIterable<Uint8Array>,
+): Promise<void> {
+  if (index === 0) output.record(file);
+  for (const record of recordsBefore(index, parts)) output.record(record);
+
+  try {
+    for await (const piece of content) {
+      output.content(piece);
+      await output.room();
+    }
+  } catch (cause) {
+    if (!(cause instanceof GrpError) || !lossCodes.includes(cause.code)) throw cause;
+    // If this node is cut off, the content is not lost, and another node must make the backup.
+    await readCurrent(part.group, clock, () => undefined);
+    const isDeleted = cause.code === 'DFS_NOT_FOUND';
+    const problem = isDeleted ? 'It was deleted during the backup, and no running server has kept it.' : cause.message;
+    output.record({ type: 'discard' });
+    output.record({ type: 'missing', name: file.name, version: facts.version, problem });
+  }
+  await output.room();
+}
+
+/** Encodes a backup into a stream. */
+class Output {
+  readonly #target: Writable;
+  readonly #saving: Saving;
+  readonly #encoder = new BackupEncoder();
+  #gathered = [this.#encoder.begin()];
+  /** Since the last wait for room. */
+  #bytes = 0;
+
+  constructor(target: Writable, saving: Saving) {
+    this.#target = target;
+    this.#saving = saving;
+    void this.#keepAlive();
+  }
+
+  record(record: StoreFacts | StoreRecord): void {
+    this.#add(this.#encoder.facts(record));
+  }
+
+  content(bytes: Uint8Array): void {
+    for (let from = 0; from < bytes.length; from += backupPartBytesMax) {
+      const piece = bytes.subarray(from, from + backupPartBytesMax);
+      this.#add(this.#encoder.headOf(piece));
+      this.#add(piece);
+    }
+  }
+
+  /** Resolves when more may be added. */
+  async room(): Promise<void> {
+    const { clock, signal, stallMs } = this.#saving;
+    if (this.#bytes < gatheredBytes) return;
+    this.#bytes = 0;
+    this.#flush();
+
+    await turn(); // a fast client would keep the node busy
+    if (this.#target.writableNeedDrain) {
+      const drained = once(this.#target, 'drain', { signal }).catch(() => {});
+      if (!(await settlesWithin(clock, drained, { ms: stallMs })))
+        throw new Error(`the client has read nothing for ${stallMs} ms`);
+    }
+    signal.throwIfAborted();
+  }
+
+  end(): void {
+    this.#add(this.#encoder.end());
+    this.#flush();
+    this.#target.end();
+  }
+
+  #add(bytes: Uint8Array): void {
+    this.#bytes += bytes.length;
+    if (bytes.length < gatheredBytes) return void this.#gathered.push(bytes);
+    this.#flush();
+    this.#target.write(bytes);
+  }
+
+  #flush(): void {
+    if (this.#gathered.length > 0) this.#target.write(Buffer.concat(this.#gathered));
+    this.#gathered = [];
+  }
+
+  /** Content of length 0 may stand anywhere after the first record. */
+  async #keepAlive(): Promise<void> {
+    const { clock, signal } = this.#saving;
+    for (;;) {
+      await sleep(clock, aliveMs, signal);
+      if (signal.aborted || !this.#target.writable) return;
+      if (this.#target.writableLength > 0) continue;
+      this.#add(this.#encoder.headOf(new Uint8Array(0)));
+      this.#flush();
+    }
+  }
+}
