@@ -448,11 +448,11 @@ test('a token that may read gets no secret of an S3 key', async () => {
     );
 });
 
-test("a client that offers HTTP/2 and HTTP/1.1, as curl does, gets HTTP/1.1 on etcd's port", async () => {
+test("a client that offers HTTP/2 and HTTP/1.1, as proxies do, gets HTTP/2 on etcd's port", async () => {
   const socket = connectTls({ port: ports.kv, host: 'localhost', ...trusted, ALPNProtocols: ['h2', 'http/1.1'] });
   onTestFinished(() => void socket.destroy());
   await once(socket, 'secureConnect');
-  expect(socket.alpnProtocol).toBe('http/1.1');
+  expect(socket.alpnProtocol).toBe('h2');
 });
 
 test('refusals are counted, changes name their token, and the log has no secret', async () => {
