@@ -75,7 +75,7 @@ export async function openKvRole(
   const limits = new AgreedLimits(
     context,
     { machine, table: kvConfig, group: kvGroup, given, wasGivenBefore: true },
-    { servesClients: true, clientRole: 'kv', checked: checkedStore(machine), sized: machine.sized },
+    { servesClients: true, clientRole: 'kv', isBesideApi: true, checked: checkedStore(machine), sized: machine.sized },
   );
   const { group } = limits;
   const streams = encrypted(context, context.network().streams);
