@@ -1,5 +1,5 @@
 // `propose` and `read` of a server of `openRaft`, and its `raft`.
-import { causeText, GrpError, jsonCodec, type Clock, type Events, type Logger, type Millis } from '@grp/core';
+import { causeText, jsonCodec, type Clock, type Events, type GrpError, type Logger, type Millis } from '@grp/core';
 import { checkOptions, mayRetry, retryUntil } from '@grp/core/edge';
 import {
   answerTimeoutMs,
