@@ -10,8 +10,8 @@ export type { FoundingPorts, FoundingResult, FoundingAnswer, FoundingEffect } fr
 export type { FoundingInput, FoundingMemory, FoundingOptions, FoundingPeer } from './managed/founding.ts';
 export type { FoundingQuestion, FoundingRound, FoundingRules } from './managed/founding.ts';
 export { GroupLevel } from './managed/level/group-level.ts';
-export type { LeveledState } from './managed/level/rules.ts';
-export { levelEntry, levelInEntry, type LevelFacts, type LevelQuestion } from './managed/level/rules.ts';
+export type { LeveledState, LevelFacts, LevelQuestion } from './managed/level/rules.ts';
+export { hasValidLevels, levelEntry, levelInEntry } from './managed/level/rules.ts';
 export { MemoryStorage } from './server/memory-storage.ts';
 export { movedSteps } from './managed/older-releases.ts';
 export type { Message } from './protocol/messages.ts';
@@ -40,6 +40,7 @@ export type { Command, Configuration, Entry, HardState, LogIndex, LogPosition } 
 export type { Payload, RoleName, ServerId, SnapshotInfo, Term } from './protocol/types.ts';
 export { decodeMessage, encodeMessage } from './protocol/messages.ts';
 export { PayloadCodec } from './protocol/payload.ts';
+export { isGroupMemory, isPeerFacts, isPeerQuestion } from './managed/group/facts.ts';
 export type { GroupMemory, PeerAnswer, PeerFacts, PeerQuestion, Verdict } from './managed/group/facts.ts';
 export type { GroupAdvice, GroupConflict } from './managed/group/conflict.ts';
 export { forkedMemory } from './managed/group/identity.ts';
@@ -55,5 +56,6 @@ export { machineOfState, type StateFunctions } from './state/state-functions.ts'
 export { checkVersioned, valueMachine, type AnswerFormat } from './state/value-machine.ts';
 export { digestsOfMap, sizedMap } from './state/map-state-machine.ts';
 export { refuseLoss } from './server/lone-server.ts';
-export type { Loss } from './server/loss.ts';
+export { lossText, type Loss } from './server/loss.ts';
 export { Budget, budgetOf, memoryCheck, sizedValues } from './managed/budget.ts';
+export { GroupKeeper, JoiningNetwork, Overseer, type KeeperPorts, type OverseenState } from './managed/older-names.ts';

@@ -28,14 +28,36 @@ const idleHeapBytes = 32 * mebibyte;
 /** All memory of such a node. */
 const idleBytes = 160 * mebibyte;
 
+/** The limits of a process as release 0.2.0 has them. `memoryLimits` has these fields and those of `MemorySize`. */
+interface OlderLimits {
+  readonly heapBytes: number;
+  readonly containerBytes?: number | undefined;
+}
+
+/** For `memoryLimits`, the size also counts as one number, with which programs of release 0.2.0 calculate. */
+export function budgetOf(limits: MemorySize & Required<OlderLimits>): MemorySize & number;
 /**
  * The size of all states together that a process can hold. A server that gets a snapshot has its state twice. The rest is for
  * history, requests and garbage, of which more piles up outside the heap.
  * @param givenBytes the setting `memoryBudgetBytes`
  */
-export function budgetOf({ heapBytes, memoryBytes }: MemorySize, givenBytes = 0): MemorySize {
+export function budgetOf(limits: MemorySize, givenBytes?: number): MemorySize;
+/** Without `memoryBytes`, the budget is one number, and all data counts against a third of the heap. */
+export function budgetOf(limits: OlderLimits): number;
+export function budgetOf(limits: OlderLimits & Partial<MemorySize>, givenBytes = 0): MemorySize | number {
   if (givenBytes > 0) return { heapBytes: givenBytes, memoryBytes: givenBytes };
-  const atLeast = (bytes: number): number => Math.max(mebibyte, Math.floor(bytes));
+
+  const { heapBytes, containerBytes = Infinity, memoryBytes = containerBytes } = limits;
+  const size = sizeWithin({ heapBytes, memoryBytes });
+  const bytes = Math.min(atLeast((heapBytes - idleHeapBytes) / 3), size.memoryBytes);
+
+  if (limits.memoryBytes === undefined) return bytes;
+  return Object.defineProperty(size, Symbol.toPrimitive, { value: () => bytes });
+}
+
+const atLeast = (bytes: number): number => Math.max(mebibyte, Math.floor(bytes));
+
+function sizeWithin({ heapBytes, memoryBytes }: MemorySize): MemorySize {
   return {
     heapBytes: atLeast(0.4 * (heapBytes - idleHeapBytes)),
     // A container below the requirements still holds a small state.
@@ -67,8 +89,8 @@ interface BudgetPorts {
   readonly group: string;
   /** The name of this server in errors. */
   readonly name: string;
-  /** The size of this state that this server can hold now. */
-  readonly ownBytes: () => MemorySize;
+  /** The size of this state that this server can hold now. A number limits both the heap and all memory. */
+  readonly ownBytes: () => MemorySize | number;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Nobody reads the logger, so a loss of history is a warning of the process. */
@@ -80,7 +102,7 @@ interface Peers {
   servers(): readonly ServerId[];
   peer(
     id: ServerId,
-  ): { readonly facts: object | undefined; readonly reach: string; readonly heardAt: Millis } | undefined;
+  ): { readonly facts: object | undefined; readonly reach?: string; readonly heardAt?: Millis } | undefined;
 }
 
 /** What a server tells the others. Release 0.1.0 tells nothing, and 0.2.0 knows only `budgetBytes`. */
@@ -159,7 +181,7 @@ export class Budget {
   }
 
   get facts(): BudgetFacts {
-    const [used, { heapBytes, memoryBytes }] = [this.used, this.#ports.ownBytes()];
+    const [used, { heapBytes, memoryBytes }] = [this.used, this.#own];
     const budgetBytes = Math.min(memoryBytes, Math.floor(heapBytes + used.memoryBytes - used.heapBytes));
     return { budgetBytes, heapBudgetBytes: heapBytes, memoryBudgetBytes: memoryBytes };
   }
@@ -176,7 +198,8 @@ export class Budget {
     let [heap, memory] = [unlimited, unlimited];
     for (const id of others) {
       const peer = peers.peer(id);
-      const isDown = peer === undefined || (peer.reach !== 'answers' && clock.now() - peer.heardAt > downMs);
+      const isDown =
+        peer === undefined || (peer.reach !== 'answers' && clock.now() - (peer.heardAt ?? Infinity) > downMs);
       if (isDown && learners.includes(id)) continue;
       const told = (peer?.facts ?? {}) as Partial<Record<keyof BudgetFacts | 'node', unknown>>;
       // The directory of the server may have moved to another node.
@@ -230,8 +253,13 @@ export class Budget {
     );
   }
 
+  get #own(): MemorySize {
+    const own = this.#ports.ownBytes();
+    return typeof own === 'number' ? { heapBytes: own, memoryBytes: own } : own;
+  }
+
   get #max(): MemorySize {
-    const [own, { heap, memory }] = [this.#ports.ownBytes(), this.#smallestPeers];
+    const [own, { heap, memory }] = [this.#own, this.#smallestPeers];
     return {
       heapBytes: Math.min(own.heapBytes, heap.maxBytes),
       memoryBytes: Math.min(own.memoryBytes, memory.maxBytes),
@@ -292,7 +320,9 @@ export class Budget {
 
   #tidy(): void {
     if (this.#isTidying || this.#state.tidying === undefined) return;
-    const [max, factor] = [this.#max, historyFactors[this.#isAlone ? 'alone' : 'withPeers']];
+    // A program that gives one number expects its state to get that number, as in release 0.2.0.
+    const isNumber = typeof this.#ports.ownBytes() === 'number';
+    const [max, factor] = [this.#max, isNumber ? 1 : historyFactors[this.#isAlone ? 'alone' : 'withPeers']];
     const command = this.#state.tidying(factor * max.memoryBytes, factor * max.heapBytes);
     if (command === undefined || this.#server?.replica.status().role !== 'leader') return;
     this.#isTidying = true;
