@@ -21,8 +21,7 @@ import { swimCommands } from './commands/swim/index.ts';
 import { Top } from './commands/top/index.ts';
 import { trackerCommands } from './commands/tracker/index.ts';
 
-/** All commands, by noun and verb. Large modules are imported inside `run`, so that help and errors stay fast. */
-export const COMMANDS = {
+const commands = {
   ...nodeCommands,
   ...clusterCommands,
   ...swimCommands,
@@ -46,3 +45,30 @@ export const COMMANDS = {
   demo: Demo,
   completion: Completion,
 } satisfies Record<string, Command.Class>;
+
+/** TypeScript does not see the names of commands that are made from routes. Released types have these. */
+type FromRoutes = {
+  'swim:join': Command.Class;
+  'swim:bandwidth': Command.Class;
+  'swim:reset': Command.Class;
+  'swim:rtt': Command.Class;
+  'swim:query': Command.Class;
+  'raft:status': Command.Class;
+  'raft:promote': Command.Class;
+  'raft:remove': Command.Class;
+  'raft:transfer': Command.Class;
+  'raft:snapshot': Command.Class;
+  'dfs:ls': Command.Class;
+  'dfs:store': Command.Class;
+  'dfs:versions': Command.Class;
+  'dfs:stat': Command.Class;
+  'tracker:groups': Command.Class;
+  'tracker:members': Command.Class;
+  'tracker:metrics': Command.Class;
+  'tracker:kick': Command.Class;
+  'tracker:ban': Command.Class;
+  'tracker:invite': Command.Class;
+};
+
+/** All commands, by noun and verb. Large modules are imported inside `run`, so that help and errors stay fast. */
+export const COMMANDS = commands as typeof commands & FromRoutes;
