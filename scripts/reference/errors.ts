@@ -24,6 +24,12 @@ const meanings: Readonly<Record<string, string>> = {
   TRACKER_FAILED: 'Has the reason that the tracker has given.',
 };
 
+/** For the errors whose kind alone does not decide the exit code. */
+const exitCodes: Readonly<Record<string, string>> = {
+  CLI_INTERRUPTED: '130, 143', // like a process that the signal has killed
+  KV_UNAVAILABLE: '7; 5 if no node responds, 3 if it lacks the role',
+};
+
 const codePattern = /^[A-Z][A-Z\d]*(?:_[A-Z\d]+)+$/;
 
 /** The entries of all tables of errors, and the errors that are made without a table and have a code of their own. */
@@ -58,8 +64,7 @@ export async function errorsPage(): Promise<readonly string[]> {
   const rowOf = (entry: ErrorEntry): readonly string[] => {
     const kind = kinds[entry.kind];
     if (kind === undefined) throw new Error(`${entry.code} has the unknown kind ${entry.kind}.`);
-    // The command ends like a process that the signal has killed.
-    const exitCode = entry.code === 'CLI_INTERRUPTED' ? '130, 143' : String(kind[0]);
+    const exitCode = exitCodes[entry.code] ?? String(kind[0]);
     return [code(entry.code), exitCode, meanings[entry.code] ?? textOf(entry.message), textOf(entry.hint || kind[2])];
   };
   return [
