@@ -11,11 +11,11 @@ import {
   type ProjectReflection,
   type Reflection,
 } from 'typedoc';
+import { isCovered } from '../surface/surface.ts';
 import { tiers } from './tiers.ts';
 
 /** As `docs/compatibility.md` has them. */
 const lowLevel = /\/(?:protocol|wire|edge|compat|checkers|conformance|levels|runs|trace)$/;
-const internal = /\/(?:api|internal|host\/raft|host\/recovery|core\/cluster-file|core\/judgement|core\/metrics)$/;
 
 /** Options that mean the same in every package, so that their sources need no comment. */
 const commonOptions: ReadonlyMap<string, string> = new Map([
@@ -28,7 +28,7 @@ const commonOptions: ReadonlyMap<string, string> = new Map([
   ['timeoutMs', 'How long the call may wait, in milliseconds.'],
 ]);
 
-const isStable = (entry: string): boolean => !lowLevel.test(entry) && !internal.test(entry);
+const isHighLevel = (entry: string): boolean => !lowLevel.test(entry) && isCovered(entry);
 const folderOf = (entry: string): string => entry.split('/')[1] ?? '';
 const text = (words: string): CommentDisplayPart[] => [{ kind: 'text', text: words }];
 
@@ -36,7 +36,7 @@ const text = (words: string): CommentDisplayPart[] => [{ kind: 'text', text: wor
 export function compareEntries(one: string, other: string): number {
   const folders = tiers.flatMap((tier) => tier.folders);
   const rank = (entry: string): number =>
-    (isStable(entry) ? 0 : lowLevel.test(entry) ? 1 : 2) * folders.length + folders.indexOf(folderOf(entry));
+    (isHighLevel(entry) ? 0 : lowLevel.test(entry) ? 1 : 2) * folders.length + folders.indexOf(folderOf(entry));
   return rank(one) - rank(other) || one.localeCompare(other);
 }
 
@@ -50,7 +50,7 @@ function mainNames({ comment, children = [] }: DeclarationReflection): readonly 
 export function unexplainedEntries({ children = [] }: ProjectReflection): readonly string[] {
   return children
     .filter((entry) =>
-      isStable(entry.name) ? mainNames(entry).length === 0 : !entry.comment && !internal.test(entry.name),
+      isHighLevel(entry.name) ? mainNames(entry).length === 0 : !entry.comment && isCovered(entry.name),
     )
     .map(({ name }) => `${name} needs a head comment with @module; a stable entry links to its main names there`);
 }
@@ -66,7 +66,7 @@ export function undescribedOptions(
   const hasComment = (option: DeclarationReflection): boolean =>
     option.hasComment() || (borrowedSummary(option) ?? optionSummary(option)) !== undefined;
   return children
-    .filter(({ name }) => isStable(name))
+    .filter(({ name }) => isHighLevel(name))
     .flatMap(({ name: entry, children: exported = [] }) =>
       exported
         .filter((type) => type.name.endsWith('Options') && !type.isDeprecated() && !isLeftOut(entry, type.name))
@@ -83,15 +83,15 @@ export function guideReaders(project: ProjectReflection): void {
     Object.assign(new ReflectionGroup(title, project), { children: entries.filter(({ name }) => isIn(name)) });
   project.groups = [
     ...tiers.map(({ title, folders }) =>
-      entryGroup(title, (name) => isStable(name) && folders.includes(folderOf(name))),
+      entryGroup(title, (name) => isHighLevel(name) && folders.includes(folderOf(name))),
     ),
     entryGroup('Low-level entries', (name) => lowLevel.test(name)),
-    entryGroup('Internal entries', (name) => internal.test(name)),
+    entryGroup('Internal entries', (name) => !isCovered(name)),
   ];
   project.comment = new Comment(
     text(
       'Each entry begins with the names that most programs need. The parts get installed with the packages above them. ' +
-        'A release can change low-level and internal entries. Deprecated names are left out: your editor names their successors.',
+        'A release can change internal entries. Deprecated names are left out: your editor names their successors.',
     ),
   );
   for (const entry of entries) {
@@ -122,8 +122,9 @@ function describeEntry(entry: DeclarationReflection, entries: readonly Declarati
     const target = entries.find(({ name }) => part.text === `\`${name}\``);
     return target === undefined ? part : { kind: 'inline-tag', tag: '@linkcode', text: target.name, target };
   });
-  if (internal.test(entry.name)) comment.summary.push(...text("Only grp's own packages may use this entry."));
-  if (lowLevel.test(entry.name)) comment.summary.push(...text('\n\nThis entry is low-level: a release can change it.'));
+  if (!isCovered(entry.name)) comment.summary.push(...text("Only grp's own packages may use this entry."));
+  if (lowLevel.test(entry.name))
+    comment.summary.push(...text('\n\nThis entry is low-level: most programs do not need it.'));
 }
 
 function fillComment(one: Reflection, summary: readonly CommentDisplayPart[] | undefined): void {

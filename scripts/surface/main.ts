@@ -3,13 +3,13 @@
 //
 //   npm run surface [-- --release] [CHECKOUT]
 //
-// With --release, it also keeps the types of the release, in surface/released/COMMIT.br.
+// With --release, it also keeps the types and signatures of the release, in surface/released/COMMIT.br.
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { replacementsIn } from './deprecations.ts';
-import { isLasting, surfaceOf } from './surface.ts';
+import { isPromised, surfaceOf } from './surface.ts';
 import { packTypes, typesOf } from './types.ts';
 
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { release: { type: 'boolean' } } });
@@ -19,7 +19,7 @@ const known = readFileSync(record, 'utf8').trimEnd().split('\n');
 const offered = await surfaceOf(checkout);
 const replacements = new Set(replacementsIn(checkout).map(({ entry, name }) => `${entry} ${name}`));
 const lines = [
-  ...new Set([...known, ...offered.filter((entry) => isLasting(entry) || isReplacement(entry))]),
+  ...new Set([...known, ...offered.filter((entry) => isPromised(entry) || isReplacement(entry))]),
 ].toSorted();
 writeFileSync(record, `${lines.join('\n')}\n`);
 process.stdout.write(`${lines.length} entries, ${lines.length - known.length} of them new\n`);

@@ -33,12 +33,26 @@ export async function surfaceOf(root: string): Promise<readonly string[]> {
   return [...new Set(lines)].toSorted();
 }
 
-/** Sub-paths that are not named here are for other packages of grp, and a field whose type is not known promises nothing. */
-export function isLasting(entry: string): boolean {
-  return (
-    !/^export @grp\/[\w-]+\/(?!(?:node|etcd|socket\.io|cluster-file|testing) )/.test(entry) &&
-    !entry.endsWith(' anything')
-  );
+/** Only grp's own packages may use these entries, so they can change. docs/compatibility.md has the same list. */
+export const ownEntries: readonly string[] = [
+  '/api',
+  '/internal',
+  '@grp/host/raft',
+  '@grp/host/recovery',
+  '@grp/core/cluster-file',
+  '@grp/core/judgement',
+  '@grp/core/metrics',
+];
+
+/** Whether programs can rely on an entry, such as `@grp/raft/protocol`. */
+export function isCovered(entry: string): boolean {
+  return !ownEntries.some((end) => entry.endsWith(end));
+}
+
+/** Whether a line belongs in the record. A field whose type is not known promises nothing. */
+export function isPromised(line: string): boolean {
+  const [kind, entry = ''] = line.split(' ');
+  return kind === 'export' ? isCovered(entry) : !line.endsWith(' anything');
 }
 
 /** The names of every entry that a package has in its `exports`: a name may move to a sub-path as long as the old entry keeps it. */
@@ -57,7 +71,7 @@ export function exportedNames(root: string): readonly string[] {
 }
 
 /** What a module exports, as `value name` or `type name`; modules that it passes on whole are read too. */
-function namesIn(file: string): readonly string[] {
+export function namesIn(file: string): readonly string[] {
   const text = readFileSync(file, 'utf8').replaceAll(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '');
   const passedOn = [...text.matchAll(/^export \* from '(\.[^']+)'/gm)].flatMap(([, path = '']) =>
     namesIn(join(dirname(file), path)),
@@ -73,7 +87,7 @@ function namesIn(file: string): readonly string[] {
       }),
   );
   const declared = [
-    ...text.matchAll(/^export (?:declare )?(?:async )?(const|function\*?|class|enum|type|interface) (\w+)/gm),
+    ...text.matchAll(/^export (?:declare )?(?:async |abstract )?(const|function\*?|class|enum|type|interface) (\w+)/gm),
   ].map(([, kind = '', name = '']) => `${['type', 'interface'].includes(kind) ? 'type' : 'value'} ${name}`);
   return [...passedOn, ...own, ...declared];
 }

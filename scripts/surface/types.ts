@@ -13,7 +13,9 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib';
+import { TypeScript as ts } from 'typedoc';
 import { installedFolder, publicPackages } from '../workspace/packages.ts';
+import { breaksOf, type Comparison, type Exceptions, type Flow } from './compare.ts';
 import { exportedNames } from './surface.ts';
 
 /** The types of a version of all packages. */
@@ -70,8 +72,7 @@ async function runTypeScript(root: string, settings: string): Promise<void> {
 }
 
 /**
- * Without comments, and without private members: TypeScript takes two classes that have some for different ones. The texts and
- * figures of a settings table may change.
+ * Without comments and private members. The texts and figures of a settings table may change.
  */
 function publicPart(text: string): string {
   return text
@@ -104,110 +105,83 @@ export function unpackTypes(bytes: Buffer): Types {
 }
 
 /**
- * Gives the exports of a release that programs cannot use any more as they did, each with what TypeScript says. A value of
- * today must do wherever the released one did, so a function may take more and give more. A type must fit in one direction:
- * whether programs make such values or get them, the functions tell.
+ * By release, what its programs cannot use any more as they did. A value flows out of grp, so a function may take more and
+ * give more. A type must fit in one direction: whether programs make such values or get them, the functions tell.
  */
-export async function changedTypes(root: string, released: Types, today: Types): Promise<readonly string[]> {
+export function changedTypes(
+  root: string,
+  releases: Readonly<Record<string, Types>>,
+  today: Types,
+  exceptionsOf: (release: string) => Exceptions,
+): Readonly<Record<string, readonly string[]>> {
   const cache = join(root, 'node_modules', '.cache');
   mkdirSync(cache, { recursive: true });
   const work = mkdtempSync(join(cache, 'surface-'));
   try {
-    writeTree(root, join(work, 'released'), released);
-    writeTree(root, join(work, 'today'), today);
-    const entries = [...new Set(released.names.map((line) => line.split(' ')[1] as string))];
-    const checks = released.names.flatMap((line, index) => checksOf(line, index, { entries, released }));
-    for (const side of ['released', 'today']) {
-      const text = entries.map((entry, index) => `export * as e${index} from '${entry}';\n`).join('');
-      writeFileSync(join(work, side, 'all.ts'), text);
-    }
-    const lines = checks.map(({ text }) => text);
-    writeFileSync(
-      join(work, 'checks.ts'),
-      `import * as released from './released/all.ts';\nimport * as today from './today/all.ts';\n${lines.join('\n')}\n`,
-    );
-    const compilerOptions = {
-      noEmit: true,
-      noUnusedLocals: false,
-      allowImportingTsExtensions: true,
+    linkDependencies(root, work);
+    const files = Object.entries({ ...releases, today }).map(([side, types]) => writeTree(join(work, side), types));
+    const program = ts.createProgram(files, {
+      strict: true,
+      exactOptionalPropertyTypes: true,
+      module: ts.ModuleKind.NodeNext,
+      lib: ['lib.esnext.d.ts'],
+      types: ['node'],
       typeRoots: [join(root, 'node_modules', '@types')],
+    });
+    const checker = program.getTypeChecker();
+    const exported = (module: ts.Symbol | undefined, name: string): ts.Symbol | undefined => {
+      const symbol = module && checker.tryGetMemberInModuleExports(name, module);
+      const target = symbol && symbol.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol;
+      return target?.declarations === undefined ? undefined : target;
     };
-    writeFileSync(
-      join(work, 'tsconfig.json'),
-      JSON.stringify({ extends: join(root, 'tsconfig.base.json'), compilerOptions, files: ['checks.ts'] }),
-    );
-    const problems = new Map<number, string>();
-    await runTypeScript(root, join(work, 'tsconfig.json')).catch((error: Error) => {
-      for (const [, line, text = ''] of error.message.matchAll(
-        /^.*checks\.ts\((\d+),\d+\): error \w+: (.*(?:\n .*)*)/gm,
-      ))
-        problems.set(Number(line) - 3, text.replaceAll(/import\("[^"]*\/(released|today)\/[^"]*"\)/g, '$1'));
-      if (problems.size === 0) throw error;
+    const find = (side: string, entry: string, name: string): ts.Symbol | undefined => {
+      const all = checker.getSymbolAtLocation(program.getSourceFile(join(work, side, 'all.mts')) as ts.SourceFile);
+      return exported(exported(all, entry), name);
+    };
+
+    const results = Object.entries(releases).map(([release, { names }]) => {
+      const comparison: Comparison = { ...exceptionsOf(release), checker, known: new Map() };
+      const problems = names.flatMap((line) => {
+        const [, entry = '', kind, name = ''] = line.split(' ');
+        const [old, now] = [find(release, entry, name), find('today', entry, name)];
+        if (old === undefined) throw new Error(`The types of ${release} lack ${name} of ${entry}.`);
+        if (now === undefined) return `${name} of ${entry} is gone`;
+        return exportBreaks(old, now, { comparison, name, isValue: kind === 'value' });
+      });
+      return [release, [...new Set(problems)]] as const;
     });
-    return released.names.flatMap((name) => {
-      const own = checks.flatMap((check, index) => (check.name === name ? [problems.get(index)] : []));
-      const [first] = own;
-      return own.length === 0 || first === undefined || own.includes(undefined) ? [] : [`${name}: ${first}`];
-    });
+    return Object.fromEntries(results);
   } finally {
     rmSync(work, { recursive: true, force: true });
   }
 }
 
-interface Check {
-  readonly name: string;
-  readonly text: string;
+function exportBreaks(
+  old: ts.Symbol,
+  now: ts.Symbol,
+  { comparison, name, isValue }: { readonly comparison: Comparison; readonly name: string; readonly isValue: boolean },
+): readonly string[] {
+  const { checker, unchecked } = comparison;
+  const typeOf = (one: ts.Symbol): ts.Type =>
+    isValue ? checker.getTypeOfSymbol(one) : checker.getDeclaredTypeOfSymbol(one);
+  const breaks = (flow: Flow): readonly string[] => breaksOf(typeOf(old), typeOf(now), { comparison, flow, name });
+  return unchecked.includes(name) || (!isValue && breaks('in').length === 0) ? [] : breaks('out');
 }
 
-/** One assignment for a value, and one in each direction for a type. */
-function checksOf(
-  line: string,
-  index: number,
-  { entries, released: { files } }: { readonly entries: readonly string[]; readonly released: Types },
-): readonly Check[] {
-  const [, entry = '', kind, name = ''] = line.split(' ');
-  const module = `e${entries.indexOf(entry)}`;
-  if (kind === 'value') {
-    const text = `export const v${index}: typeof released.${module}.${name} = today.${module}.${name};`;
-    return [{ name: line, text }];
-  }
-  const [scope, folder] = entry.split('/');
-  const own = Object.entries(files).filter(([file]) => file.startsWith(`${scope}/${folder}/`));
-  const parameters = typeParameters(
-    name,
-    own.map(([, text]) => text),
-  );
-  const of = (side: string): string => `${side}.${module}.${name}${parameters}`;
-  return [
-    { name: line, text: `export const r${index}: ${of('released')} = {} as ${of('today')};` },
-    { name: line, text: `export const t${index}: ${of('today')} = {} as ${of('released')};` },
-  ];
-}
-
-/** `<any, any>` for a type that takes two. */
-function typeParameters(name: string, files: readonly string[]): string {
-  const declaration = new RegExp(`\\b(?:interface|type|class) ${name}<`);
-  const text = files.find((one) => declaration.test(one));
-  if (text === undefined) return '';
-  let depth = 1;
-  let count = 1;
-  const rest = text.slice((declaration.exec(text)?.index ?? 0) + (declaration.exec(text)?.[0].length ?? 0));
-  for (const [position, character] of rest.split('').entries()) {
-    if ('<({['.includes(character)) depth++;
-    if ('>)}]'.includes(character) && rest[position - 1] !== '=') depth--;
-    if (depth === 0) break;
-    if (depth === 1 && character === ',') count++;
-  }
-  return `<${Array.from({ length: count }, () => 'any').join(', ')}>`;
-}
-
-/** The packages, and links to those of others that their types use. */
-function writeTree(root: string, to: string, { files }: Types): void {
+/** Writes the packages, and returns the path of a module that exports each entry under its name. */
+function writeTree(to: string, { files, names }: Types): string {
   for (const [name, text] of Object.entries(files)) {
     const file = join(to, 'node_modules', name);
     mkdirSync(dirname(file), { recursive: true });
     writeFileSync(file, name.endsWith('.d.ts') ? withLists(text) : text);
   }
+  const entries = [...new Set(names.map((line) => line.split(' ')[1]))];
+  writeFileSync(join(to, 'all.mts'), entries.map((entry) => `export * as '${entry}' from '${entry}';\n`).join(''));
+  return join(to, 'all.mts');
+}
+
+/** Links the packages of others that our types use. */
+function linkDependencies(root: string, to: string): void {
   for (const installed of globSync(join(root, 'packages/*/node_modules/{@*/*,[^@.]*}'))) {
     const name = installed.slice(installed.lastIndexOf('node_modules/') + 'node_modules/'.length);
     const link = join(to, 'node_modules', name);
