@@ -2,12 +2,15 @@
 // empty home directory and no other tool of Node.js on the PATH. Then makes the next version in a copy of the repository,
 // and publishes it to a registry on loopback.
 //
-//   npm run soak -- release [--node VERSION,…] [--npm VERSION,…] [--only STEP,…] [--release COMMIT] [--tests REGEX] [--keep]
+//   npm run soak -- release [--node VERSION,…] [--npm VERSION,…] [--only STEP,…] [--release COMMIT] [--tests NAME,…] [--keep]
 //
 // STEP: links, clone, tarball, git, library, pnpm, examples, readmes, versions. Each Node runs with the first npm, and the first Node with each
 // further npm.
 // These steps try the last release (or COMMIT) against today's packages, once: old-settings accepts every setting that it accepted,
-// old-readmes runs the programs of its READMEs, old-tests its tests (those whose path matches REGEX).
+// old-readmes runs the programs of its READMEs, old-tests its tests. --tests runs only that step, for these packages or files:
+//
+//   npm run soak -- release --tests swim,raft/test/budget.test.ts
+//
 // One JSON document on stdout, progress on stderr. Exit code 0, or 8 when something does not work; 2: usage.
 import { execFileSync } from 'node:child_process';
 import {
@@ -29,7 +32,8 @@ import { parseArgs } from 'node:util';
 import { publicPackages, readManifest } from '../../workspace/packages.ts';
 import { guides, importsOf, installedBy, programsOf, withFreePorts } from '../../release/readme-programs.ts';
 import { deadLinks } from '../support/markdown-links.ts';
-import { checkSettings, checkTests, exportCommit, lastRelease } from './support/last-release.ts';
+import { checkSettings, exportCommit, lastRelease } from './support/last-release.ts';
+import { checkTests } from './support/old-tests.ts';
 import { runCommand } from './support/run-command.ts';
 import { openTrialRegistry } from './support/trial-registry.ts';
 
@@ -56,7 +60,7 @@ async function main(): Promise<number> {
     },
   });
   const steps = Object.keys(releaseSteps) as Step[];
-  const wanted = values.only?.split(',') ?? steps;
+  const wanted = values.only?.split(',') ?? (values.tests === undefined ? steps : ['old-tests']);
   const unknown = wanted.find((step) => !steps.includes(step as Step));
   if (unknown !== undefined) {
     process.stderr.write(`There is no step ${unknown}; there are ${steps.join(', ')}.\n`);
@@ -64,8 +68,10 @@ async function main(): Promise<number> {
   }
   const nodes = values.node.split(',');
   const npms = values.npm.split(',');
-  const { code, output } = await runCommand('node', ['scripts/run.mjs', 'pack'], { timeoutMs: commandMs });
-  if (code !== 0) throw new Error(`npm run pack ended with ${code ?? 'its time'}: ${output}`);
+  if (wanted.some((step) => !['old-tests', 'old-settings'].includes(step))) {
+    const { code, output } = await runCommand('node', ['scripts/run.mjs', 'pack'], { timeoutMs: commandMs });
+    if (code !== 0) throw new Error(`npm run pack ended with ${code ?? 'its time'}: ${output}`);
+  }
   const folder = mkdtempSync(join(tmpdir(), 'grp-release-'));
   const results: Result[] = [];
   try {
@@ -74,7 +80,7 @@ async function main(): Promise<number> {
         for (const step of steps.filter((one) => wanted.includes(one))) {
           if (/^(?:old-|links|clone|versions)/.test(step) && results.some((one) => one.step === step)) continue;
           const machine = plainMachine(node, npm, join(folder, `${node}-${npm}-${step}`));
-          results.push(await runStep(step, machine, { commit: values.release, only: values.tests }));
+          results.push(await runStep(step, machine, { commit: values.release, only: values.tests?.split(',') }));
         }
       }
     }
@@ -90,7 +96,7 @@ async function main(): Promise<number> {
 /** The release that the steps `old-…` try, and which of its tests. */
 interface Earlier {
   readonly commit: string;
-  readonly only: string | undefined;
+  readonly only: readonly string[] | undefined;
 }
 
 async function runStep(step: Step, machine: Machine, earlier: Earlier): Promise<Result> {
@@ -304,15 +310,7 @@ function plainMachine(node: string, npm: string, folder: string): Machine {
   const work = join(folder, 'work');
   const tools = join(folder, 'tools');
   const prefix = join(folder, 'global');
-  for (const one of [home, work, tools, prefix]) mkdirSync(one, { recursive: true });
-  const own = {
-    node: brought(`node ${node}`),
-    npm: join(brought(`npm ${npm}`), 'bin', 'npm-cli.js'),
-    npx: join(brought(`npm ${npm}`), 'bin', 'npx-cli.js'),
-  };
-  for (const [name, file] of Object.entries(own)) symlinkSync(file, join(tools, name));
-  for (const name of readdirSync('/usr/bin').filter((one) => !foreign.test(one)))
-    symlinkSync(join('/usr/bin', name), join(tools, name));
+  for (const one of [home, work, prefix]) mkdirSync(one, { recursive: true });
   const env = {
     ...Object.fromEntries(Object.entries(process.env).filter(([name]) => kept.test(name))),
     HOME: home,
@@ -326,12 +324,25 @@ function plainMachine(node: string, npm: string, folder: string): Machine {
     home,
     work,
     async run(command, args, cwd = work) {
+      if (!existsSync(tools)) linkTools(node, npm, tools);
       const { code, stdout, output } = await runCommand(command, args, { cwd, env, timeoutMs: commandMs });
       if (code === 0) return stdout;
       const how = code === null ? `did not end within ${commandMs / 60_000} minutes` : `ended with exit code ${code}`;
       throw new Error(`${command} ${args.join(' ')} ${how}. Its last output:\n${output.slice(-1_500)}`);
     },
   };
+}
+
+function linkTools(node: string, npm: string, tools: string): void {
+  mkdirSync(tools);
+  const own = {
+    node: brought(`node ${node}`),
+    npm: join(brought(`npm ${npm}`), 'bin', 'npm-cli.js'),
+    npx: join(brought(`npm ${npm}`), 'bin', 'npx-cli.js'),
+  };
+  for (const [name, file] of Object.entries(own)) symlinkSync(file, join(tools, name));
+  for (const name of readdirSync('/usr/bin').filter((one) => !foreign.test(one)))
+    symlinkSync(join('/usr/bin', name), join(tools, name));
 }
 
 /** The path of a version that npm brings once: of the program `node`, or the directory of another package. */
