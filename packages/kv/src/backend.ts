@@ -45,6 +45,8 @@ export interface WatchedRange {
   readonly fromRevision?: number | undefined;
   /** Include each key's previous version. */
   readonly prevKv?: boolean | undefined;
+  /** False: the backend need not report how far the store has come while the range is quiet (default true). */
+  readonly reportsProgress?: boolean | undefined;
 }
 
 /** The changes of one or more revisions, in order. */

@@ -91,7 +91,7 @@ const texts = {
     kind: 'failure',
     traits: { isLocal: true, mayBeDone: false },
     message: 'This server has reached its limit of $max watchers.',
-    hint: 'Watch a range instead of many keys, or ask another server.',
+    hint: 'Watch a range instead of many keys, ask another server, or raise the setting kv.watchersMax.',
   },
   KV_OVERLOADED: {
     kind: 'failure',

@@ -57,7 +57,8 @@ export {
   type TransportOptions,
 } from './http/transport.ts';
 export { connectKv, type KvClientOptions } from './http/connect.ts';
-export { answerKvRequest, kvRequestNames, watchLines, type JsonObject } from './http/documents.ts';
+export { answerKvRequest, kvRequestNames, type JsonObject } from './http/documents.ts';
+export { watchLines } from './http/watch-lines.ts';
 export { KvMachine, type AppliedCommand } from './kv-machine.ts';
 export type { ReplicatedLog } from './backend.ts';
 export { eventOf, KvService, type KvServiceOptions } from './service.ts';

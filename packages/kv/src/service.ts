@@ -132,6 +132,10 @@ export class KvService implements KvBackend {
     return Math.min(config.stateBytesMax - store.liveBytes, this.#log.freeBytes?.() ?? Infinity) < smallestEntryBytes;
   }
 
+  get watchersMax(): number {
+    return this.#config.watchersMax;
+  }
+
   get watcherCount(): number {
     return this.#watchers.size;
   }
@@ -246,9 +250,7 @@ export class KvService implements KvBackend {
       fromRevision = this.revision + 1;
     }
     // Before the first line, because HTTP cannot report an error after it: the client would only connect again.
-    this.#watchers.checkCopy();
-    this.store.checkWatchable(fromRevision);
-    const watcher = this.openWatcher({ ...range, fromRevision });
+    const watcher = this.beginWatcher({ ...range, fromRevision });
     // Not `anySignal`, whose weak references are slow: each waiter for a lock opens a watch.
     const ends = signal === undefined ? [this.#over.signal] : [shareSignal(signal), this.#over.signal];
     let wakeUp: () => void = () => {};
@@ -273,6 +275,15 @@ export class KvService implements KvBackend {
   /** Reads changes without a promise for each one, for servers of other protocols. @throws GrpError KV_WATCHERS_FULL */
   openWatcher({ key, rangeEnd, fromRevision = this.revision + 1 }: WatchedRange): Watcher {
     return this.#watchers.open(key, rangeEnd, fromRevision);
+  }
+
+  /** Like `openWatcher`, but it fails now and not at the first read. @throws GrpError as `watch` */
+  beginWatcher(range: WatchedRange): Watcher {
+    this.#watchers.checkCopy();
+    this.store.checkWatchable(range.fromRevision ?? this.revision + 1);
+    const watcher = this.openWatcher(range);
+    watcher.skipQuiet();
+    return watcher;
   }
 
   /** Returns the remaining time of a lease on this server. */

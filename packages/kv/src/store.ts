@@ -25,6 +25,9 @@ const versionBytes = 200;
 /** What it takes in the heap, as measured with Node.js 24. A value that is an array adds the second figure. */
 const [versionHeapBytes, arrayHeapBytes] = [150, 180];
 
+/** Versions that `changedBetween` looks at before it gives up. */
+const boundStepsMax = 1_000;
+
 /** A version in memory. */
 export class StoredVersion implements Version {
   readonly key: string;
@@ -203,23 +206,51 @@ export class Store {
 
   /**
    * Returns the changes of a range from this revision on. It stops after the revision in which there are at least
-   * `countMax` changes.
+   * `countMax` changes, or `bytesMax` bytes with their previous values.
    * @throws GrpError KV_COMPACTED
    */
   changesWithin(
     range: KeyRange,
     from: number,
     countMax: number,
+    bytesMax = Infinity,
   ): { readonly found: StoredVersion[]; readonly next: number } {
     this.checkWatchable(from);
     const found: StoredVersion[] = [];
-    for (let at = this.#indexOf(from); at < this.#changes.length; at++) {
+    const { first, last } = this.changedBetween(range, from);
+    let bytes = 0;
+    for (let at = this.#indexOf(first); at < this.#changes.length; at++) {
       const change = this.#changes[at] as StoredVersion;
-      const isFull = found.length >= countMax && change.revision !== found.at(-1)?.revision;
+      if (change.revision > last) break;
+      const isFull = (found.length >= countMax || bytes >= bytesMax) && change.revision !== found.at(-1)?.revision;
       if (isFull) return { found, next: change.revision };
-      if (isWithin(range, change.key)) found.push(change);
+      if (!isWithin(range, change.key)) continue;
+      found.push(change);
+      bytes += sizeOf(change) + (change.previous?.content.length ?? 0);
     }
     return { found, next: Math.max(from, this.revision + 1) };
+  }
+
+  /**
+   * Bounds for the revisions from `from` on in which a range has changed; `first` is infinite if there are none. It
+   * looks at the keys if they are fewer than the changes, so that 10,000 quiet watches do not each read the history.
+   */
+  changedBetween(range: KeyRange, from: number): { readonly first: number; readonly last: number } {
+    const bounds = { first: Infinity, last: 0 };
+    if (from > this.revision) return bounds;
+
+    const unknown = { first: from, last: Infinity };
+    let stepsLeft = from === this.revision ? 0 : Math.min(boundStepsMax, this.#changes.length - this.#indexOf(from));
+    if (stepsLeft === 0) return unknown;
+    for (const [, tip] of this.#tips.range(range.from, range.to)) {
+      for (let version: StoredVersion | undefined = tip; version !== undefined; version = version.previous) {
+        if (stepsLeft-- === 0) return unknown;
+        if (version.revision < from) break;
+        bounds.first = Math.min(bounds.first, version.revision);
+        bounds.last = Math.max(bounds.last, version.revision);
+      }
+    }
+    return bounds;
   }
 
   /** Removes all revisions before this one, which must exist. */
@@ -366,6 +397,15 @@ export class Store {
 
   /** The index of the first change of this revision, or of the next one with changes. */
   #indexOf(revision: number): number {
+    // Most watchers ask for the newest change.
+    const last = this.#changes.length - 1;
+    if (
+      last > this.#start &&
+      this.#changes[last]?.revision === revision &&
+      this.#changes[last - 1]?.revision !== revision
+    )
+      return last;
+
     let low = this.#start;
     let high = this.#changes.length;
     while (low < high) {

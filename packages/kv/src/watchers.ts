@@ -11,7 +11,9 @@ export interface ChangeBatch {
   readonly revision: number;
 }
 
+/** A batch ends with the revision in which it reaches one of these sizes. */
 const batchChanges = 1_000;
+const batchBytes = 524_288;
 
 /** Watches one key or a range. It has no queue, because it reads the store's history from its own position on. */
 export class Watcher {
@@ -41,13 +43,21 @@ export class Watcher {
     if (this.#isIdle) return undefined;
     this.#watchers.checkCopy();
     while (this.#next <= store.revision) {
-      const { found, next } = store.changesWithin(this.range, this.#next, batchChanges);
+      const { found, next } = store.changesWithin(this.range, this.#next, batchChanges, batchBytes);
       invariant(next >= this.#next, 'a watcher never reads a change twice');
       this.#next = next;
       if (found.length > 0) return { changes: found, revision: next - 1 };
     }
     this.#isIdle = true;
     return undefined;
+  }
+
+  /** Passes over the revisions before the range's next change, so that their compaction does not end this watcher. */
+  skipQuiet(): void {
+    const { store } = this.#machine.state;
+    const { first } = store.changedBetween(this.range, this.#next);
+    this.#isIdle = first === Infinity;
+    this.#next = Math.max(this.#next, Math.min(first, store.revision + 1));
   }
 
   /** For `Watchers`: the range has changed, for the first time since `nextRevision`. */
@@ -64,12 +74,35 @@ export class Watcher {
   }
 }
 
-/** All watchers of one server. For each change, only the watchers of its key and all ranges are checked. */
+/** The start that all keys of a range have in common. It may be empty. */
+function prefixOf({ from, to = '' }: KeyRange): string {
+  let length = 0;
+  while (length < from.length && from[length] === to[length]) length++;
+  // All keys from `a/` to `a0` begin with `a/`.
+  const isNext = to.length === length + 1 && to.charCodeAt(length) === from.charCodeAt(length) + 1;
+  return from.slice(0, isNext ? length + 1 : length);
+}
+
+type Index = Map<string, Set<Watcher>>;
+
+function addTo(index: Index, key: string, watcher: Watcher): Index {
+  return index.set(key, (index.get(key) ?? new Set<Watcher>()).add(watcher));
+}
+
+function deleteFrom(index: Index | undefined, key: string, watcher: Watcher): boolean {
+  const watching = index?.get(key);
+  if (watching?.delete(watcher) !== true) return false;
+  if (watching.size === 0) index?.delete(key);
+  return true;
+}
+
+/** All watchers of one server. For each change, only the watchers of its key and of its prefixes are checked. */
 export class Watchers {
   readonly #machine: KvMachine;
   readonly #max: number;
-  readonly #byKey = new Map<string, Set<Watcher>>();
-  readonly #ranges = new Set<Watcher>();
+  readonly #byKey: Index = new Map();
+  /** The watchers of ranges, by the length of their prefix and then by the prefix. */
+  readonly #ranges = new Map<number, Index>();
   size = 0;
   /** Idle watchers have seen everything up to this revision. */
   seenRevision: number;
@@ -91,21 +124,19 @@ export class Watchers {
     this.size++;
     const range = rangeOf(key, rangeEnd);
     const watcher = new Watcher(this.#machine, this, range ?? onlyKey(keyOf(key)), fromRevision);
-    if (range !== undefined) this.#ranges.add(watcher);
+    if (range === undefined) addTo(this.#byKey, watcher.range.from, watcher);
     else {
-      const watching = this.#byKey.get(watcher.range.from) ?? new Set();
-      this.#byKey.set(watcher.range.from, watching.add(watcher));
+      const prefix = prefixOf(range);
+      this.#ranges.set(prefix.length, addTo(this.#ranges.get(prefix.length) ?? new Map(), prefix, watcher));
     }
     return watcher;
   }
 
   close(watcher: Watcher): void {
-    const { from } = watcher.range;
-    const watching = this.#byKey.get(from);
-    if (watching?.delete(watcher) === true) {
-      if (watching.size === 0) this.#byKey.delete(from);
-      this.size--;
-    } else if (this.#ranges.delete(watcher)) this.size--;
+    const prefix = prefixOf(watcher.range);
+    const ranges = this.#ranges.get(prefix.length);
+    if (deleteFrom(this.#byKey, watcher.range.from, watcher) || deleteFrom(ranges, prefix, watcher)) this.size--;
+    if (ranges?.size === 0) this.#ranges.delete(prefix.length);
   }
 
   #tell(changes: readonly Version[]): void {
@@ -114,7 +145,9 @@ export class Watchers {
     const { revision } = first;
     for (const { key } of this.size > 0 ? changes : []) {
       for (const watcher of this.#byKey.get(key) ?? []) watcher.wake(revision);
-      for (const watcher of this.#ranges) if (isWithin(watcher.range, key)) watcher.wake(revision);
+      for (const [length, ranges] of this.#ranges)
+        for (const watcher of ranges.get(key.slice(0, length)) ?? [])
+          if (isWithin(watcher.range, key)) watcher.wake(revision);
     }
     this.seenRevision = revision;
   }
@@ -125,6 +158,7 @@ export class Watchers {
     const { revision } = this.#machine.state.store;
     if (revision < next) return;
     this.seenRevision = revision;
-    for (const watching of [...this.#byKey.values(), this.#ranges]) for (const watcher of watching) watcher.wake(next);
+    for (const index of [this.#byKey, ...this.#ranges.values()])
+      for (const watching of index.values()) for (const watcher of watching) watcher.wake(next);
   }
 }

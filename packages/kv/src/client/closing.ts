@@ -49,7 +49,8 @@ export class FinishingBackend implements KvBackend {
   }
 
   watch(range: WatchedRange, options?: WatchOptions) {
-    return this.#backend.watch(range, options);
+    // `Kv` passes on only changes, and thousands of quiet watches should not wake up for each heartbeat.
+    return this.#backend.watch({ ...range, reportsProgress: false }, options);
   }
 
   async leaseRoute() {

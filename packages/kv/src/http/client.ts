@@ -4,7 +4,6 @@ import {
   failoverDefaults,
   FailoverServers,
   GrpError,
-  sleep,
   systemClock,
   systemRandom,
   type Clock,
@@ -13,7 +12,7 @@ import {
   type Setback,
 } from '@grp/core';
 import { anySignal, sharedAbortController } from '@grp/core/compat';
-import { mayRetry } from '@grp/core/edge';
+import { mayRetry, warn, within } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
 import type {
   Carried,
@@ -22,33 +21,27 @@ import type {
   KvMember,
   LeaseRoute,
   ReadOptions,
-  WatchedEvents,
   WatchedRange,
   WatchOptions,
 } from '../backend.ts';
 import { Batcher, carriedOf as answerOf, hasLongAnswer, isReadOnly } from '../batcher.ts';
+import { codeOf } from '../client/following.ts';
+import { lateError } from '../client/options.ts';
 import { encodeCommand, type CommandRequest } from '../codec.ts';
-import { kvError, wentBackError } from '../errors.ts';
-import {
-  DeleteRangeRequest,
-  LeaseTimeToLiveRequest,
-  LeaseTimeToLiveResponse,
-  RangeRequest,
-  RangeResponse,
-} from '../messages.ts';
+import { kvError } from '../errors.ts';
+import { LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, RangeRequest, RangeResponse } from '../messages.ts';
 import {
   carriedOf,
   commandDocument,
   messageOf,
   revisionOf,
-  signOfLifeMs,
-  signOfLifeMsBefore,
-  watchedEventsOf,
   jsonOf,
   type JsonObject,
   type WatchLine,
 } from './documents.ts';
+import { RequestQueue } from './request-queue.ts';
 import { jsonFrom, type KvTransport, type TransportOptions } from './transport.ts';
+import { refusesLists, WatchStreams, type OpenedStream } from './watch-streams.ts';
 
 interface KvHttpOptions {
   /** As `host:port`. */
@@ -73,9 +66,14 @@ interface StatusDocument {
 const timeoutMsDefault = 10_000;
 /** If a watch has not begun after this time, another server is asked, too. */
 const beginMs = 5_000;
-/** A watch checks this often whether it has heard from its server, which may miss one heartbeat. */
-const lookMs = 1_000;
-const looksMax = (everyMs: Millis): number => 1 + Math.ceil((2.5 * everyMs) / lookMs);
+/** More watches than this, each on its own connection, could fill the port of a server of 0.3.0. */
+const aloneWatchesMax = 100;
+/** So their list is offered to each server, and so many times more, because a load balancer may have newer ones. */
+const listOffers = 4;
+const fullWarningMs = 60_000;
+/** Concurrent requests. Renewals of leases, and reads that need no majority, do not wait behind the others. */
+const runningMax = { usual: 64, local: 32, renewal: 8 } as const;
+type Lane = keyof typeof runningMax;
 /** A renewal or the start of a watch is sent again after so long, because its connection may be dead. It doubles each time. */
 const silentMs = failoverDefaults.silentMs;
 const silentMsMax = 16_000;
@@ -107,8 +105,12 @@ export class KvHttpClient implements KvBackend {
   readonly #timeoutMs: number;
   readonly #over = sharedAbortController();
   readonly #batcher: Batcher;
+  readonly #renewals: Batcher;
+  readonly #queues: Readonly<Record<Lane, RequestQueue>>;
+  readonly #watches: WatchStreams;
   readonly #options: KvHttpOptions;
   #learntAt = -Infinity;
+  #warnedAt = -Infinity;
   /** The greatest revision in any response. */
   #newest = 0;
   /** Until then, each command is sent alone. */
@@ -122,14 +124,35 @@ export class KvHttpClient implements KvBackend {
     this.#clock = clock;
     this.#random = random;
     this.#timeoutMs = timeoutMs;
-    this.#batcher = new Batcher({
+    this.#batcher = this.#newBatcher('usual');
+    this.#renewals = this.#newBatcher('renewal');
+    const queueOf = (lane: Lane) => new RequestQueue(clock, runningMax[lane]);
+    this.#queues = { usual: queueOf('usual'), local: queueOf('local'), renewal: queueOf('renewal') };
+    this.#watches = new WatchStreams({
       clock,
+      closed: this.#over.signal,
+      open: (watches, signal) => this.#open(watches, signal),
+      revision: async (signal) => {
+        const request = create(RangeRequest, { key: new Uint8Array(1), countOnly: true });
+        return (await this.range(request, { signal, timeoutMs: Infinity })).revision;
+      },
+      onFull: (error) => {
+        if (clock.now() - this.#warnedAt < fullWarningMs) return;
+        this.#warnedAt = clock.now();
+        warn(error, `Watches of this client wait for room. ${error.hint ?? ''}`);
+      },
+    });
+  }
+
+  #newBatcher(lane: Lane): Batcher {
+    return new Batcher({
+      clock: this.#clock,
       newRequestId: () => this.#newId(),
       entryBytesMax: batchBytesMax,
       waitingBytesMax,
       propose: async (batch) => {
         const commands = Buffer.from(batch.buffer, batch.byteOffset, batch.length).toString('base64');
-        const { answers } = (await this.#ask('batch', { commands })) as { readonly answers: string };
+        const { answers } = (await this.#ask('batch', { commands }, {}, lane)) as { readonly answers: string };
         return Buffer.from(answers, 'base64');
       },
     });
@@ -140,21 +163,30 @@ export class KvHttpClient implements KvBackend {
     { requestId, signal, timeoutMs }: ExecuteOptions = {},
   ): Promise<Carried<Request>> {
     const isAlone = requestId !== undefined || signal !== undefined || timeoutMs !== undefined;
-    if (!isAlone && isShared(request) && this.#clock.now() >= this.#aloneUntil) {
+    const lane = request.case === 'leaseKeepAlive' ? 'renewal' : 'usual';
+    // Each lock has a lease. A program with thousands of them could not renew them one by one.
+    const isCrowded = lane === 'renewal' && requestId === undefined && this.#queues.renewal.isBusy;
+    if ((isCrowded || (!isAlone && isShared(request))) && this.#clock.now() >= this.#aloneUntil) {
       try {
-        return this.#noted(answerOf<Request>(await this.#batcher.add(encodeCommand(request), hasLongAnswer(request))));
+        const command = encodeCommand(request);
+        const answer = isCrowded
+          ? within({ signal, timeoutMs }, { clock: this.#clock, timedOut: lateError }, () =>
+              this.#renewals.add(command),
+            )
+          : this.#batcher.add(command, hasLongAnswer(request));
+        return this.#noted(answerOf<Request>(await answer));
       } catch (cause) {
         if (!(cause instanceof GrpError && cause.code === unknownRoute)) throw cause;
         this.#aloneUntil = this.#clock.now() + aloneMs;
       }
     }
     const [name, body] = commandDocument(request, requestId ?? this.#newId());
-    const isUrgent = request.case === 'leaseKeepAlive';
-    return this.#noted(carriedOf(request, await this.#ask(name, body, { signal, timeoutMs }, isUrgent)));
+    return this.#noted(carriedOf(request, await this.#ask(name, body, { signal, timeoutMs }, lane)));
   }
 
   async range(request: RangeRequest, options?: ReadOptions) {
-    const document = await this.#ask('range', jsonOf(RangeRequest, request), options);
+    const lane = request.serializable ? 'local' : 'usual';
+    const document = await this.#ask('range', jsonOf(RangeRequest, request), options, lane);
     return this.#noted({
       revision: revisionOf(document),
       value: messageOf(RangeResponse, withoutHead(document), true),
@@ -182,42 +214,8 @@ export class KvHttpClient implements KvBackend {
     });
   }
 
-  async *watch({ key, rangeEnd, prevKv = false, fromRevision }: WatchedRange, { signal }: WatchOptions = {}) {
-    const range = jsonOf(DeleteRangeRequest, create(DeleteRangeRequest, { key, rangeEnd, prevKv }));
-    const over = this.#untilClosed(signal);
-    let next = fromRevision;
-    // A revision that the store is known to have had. A watch may also begin at one that is yet to come.
-    let seen = Math.min((fromRevision ?? 1) - 1, this.#newest);
-    let hasBegun = false;
-    while (!over.aborted) {
-      const connection = new AbortController();
-      const end = anySignal([over, connection.signal]);
-      const body = { ...range, ...(next !== undefined && { fromRevision: next }) };
-      try {
-        const [server, lines] = await this.#open(body, end);
-        const isSilent = (): void => {
-          this.#servers.failed(server);
-          connection.abort();
-        };
-        let isFirst = true;
-        for await (const { revision, events, newest } of this.#heard(lines, isSilent, end)) {
-          if (newest !== undefined && newest < seen) await this.#checkHas(seen, end);
-          seen = Math.max(seen, isFirst ? Math.min(revision, newest ?? 0) : revision);
-          next = revision + 1;
-          const told: WatchedEvents =
-            isFirst && hasBegun ? { revision, events, isResumed: true } : { revision, events };
-          isFirst = false;
-          hasBegun = true;
-          yield told;
-        }
-      } catch (cause) {
-        if (over.aborted) return;
-        if (cause instanceof GrpError) throw cause;
-        await sleep(this.#clock, failoverDefaults.backoffMinMs, over);
-      } finally {
-        connection.abort();
-      }
-    }
+  watch(range: WatchedRange, { signal }: WatchOptions = {}) {
+    return this.#watches.watch(range, this.#newest, signal);
   }
 
   async leaseRoute(): Promise<LeaseRoute | undefined> {
@@ -237,35 +235,71 @@ export class KvHttpClient implements KvBackend {
     return answer;
   }
 
-  /** A server's replica may only be behind, so a majority must say it. @throws GrpError KV_COMPACTED */
-  async #checkHas(seen: number, signal: AbortSignal): Promise<void> {
-    const request = create(RangeRequest, { key: new Uint8Array(1), countOnly: true });
-    const { revision } = await this.range(request, { signal, timeoutMs: Infinity });
-    if (revision < seen) throw wentBackError(seen, revision);
-  }
-
   /** The response of the first server that has one: a request may reach several, and takes effect once. */
   #ask(
     name: string,
     body: object,
     { signal, timeoutMs = this.#timeoutMs }: ReadOptions = {},
-    isUrgent = false,
+    lane: Lane = 'usual',
   ): Promise<object> {
-    const ask = async (server: string, over: AbortSignal): Promise<object> => {
-      const lines = await this.#transport.post(server, `/v1/kv/${name}`, body, { signal: over, timeoutMs });
-      const answer = await jsonFrom(lines);
-      void this.#learn(server);
-      return answer;
-    };
-    return this.#call(signal, timeoutMs, isUrgent ? this.#impatient(ask) : ask);
+    return this.#queues[lane].run(signal, timeoutMs, (leftMs) => {
+      const ask = async (server: string, over: AbortSignal): Promise<object> => {
+        const lines = await this.#transport.post(server, `/v1/kv/${name}`, body, { signal: over, timeoutMs: leftMs });
+        const answer = await jsonFrom(lines);
+        void this.#learn(server);
+        return answer;
+      };
+      return this.#call(signal, leftMs, lane === 'renewal' ? this.#impatient(ask) : ask);
+    });
   }
 
-  #open(body: object, signal: AbortSignal): Promise<readonly [server: string, lines: AsyncIterable<string>]> {
-    const open = this.#impatient(
-      async (server, over) =>
-        [server, await this.#transport.post(server, '/v1/kv/watch', body, { signal: over })] as const,
-    );
-    return this.#call(signal, Infinity, (server) => open(server, signal));
+  /**
+   * Opens a stream at the first server that accepts it. A single watch is sent in the form that all releases know.
+   * @throws GrpError if the servers are full or take no lists
+   */
+  async #open(watches: readonly JsonObject[], signal: AbortSignal): Promise<OpenedStream> {
+    const isList = watches.length > 1;
+    const body = isList ? { watches } : (watches[0] as JsonObject);
+    const begin = this.#impatient(async (server, over) => {
+      const response = await this.#transport.post(server, '/v1/kv/watch', body, { signal: over });
+      const lines = response[Symbol.asyncIterator]();
+      return { lines, first: JSON.parse((await lines.next()).value ?? '') as WatchLine };
+    });
+
+    const unused = new Set<AbortController>();
+    const hasMany = this.#watches.count > aloneWatchesMax;
+    let offersLeft = this.#servers.all.length + (hasMany ? listOffers : 0);
+    const attempt = async (server: string) => {
+      const connection = new AbortController();
+      unused.add(connection);
+      try {
+        return { server, connection, ...(await begin(server, connection.signal)) };
+      } catch (cause) {
+        unused.delete(connection);
+        connection.abort();
+        offersLeft--;
+        const isFull = codeOf(cause) === 'KV_WATCHERS_FULL';
+        if (!isFull && !(isList && refusesLists(cause))) throw cause;
+        // After an error without a code, the next server is asked at once.
+        if (offersLeft > 0 && (isFull || hasMany)) throw new Error(causeText(cause), { cause });
+        return cause as GrpError;
+      }
+    };
+
+    try {
+      const outcome = await this.#call(signal, Infinity, attempt);
+      if (outcome instanceof GrpError) throw outcome;
+      const { server, connection, first, lines } = outcome;
+      unused.delete(connection);
+      const close = (isSilent = false): void => {
+        if (isSilent) this.#servers.failed(server);
+        connection.abort();
+        lines.return?.().catch(() => {});
+      };
+      return { first, lines, close };
+    } finally {
+      for (const connection of unused) connection.abort();
+    }
   }
 
   /** Gives up an attempt that gets no response, so that even a client with one server tries a new connection. */
@@ -345,43 +379,6 @@ export class KvHttpClient implements KvBackend {
 
   async #status(server: string, options: TransportOptions): Promise<StatusDocument> {
     return jsonFrom(await this.#transport.get(server, '/v1/kv/status', options));
-  }
-
-  /**
-   * Calls `isSilent` when no line comes for too long. Counts looks, so that neither a reader that takes its time nor a process
-   * that was paused blames the server.
-   */
-  async *#heard(
-    lines: AsyncIterable<string>,
-    isSilent: () => void,
-    signal: AbortSignal,
-  ): AsyncGenerator<WatchLine, void, void> {
-    let looks = 0;
-    let max = looksMax(signOfLifeMsBefore);
-    const look = (): void => {
-      if (++looks >= max) isSilent();
-      else cancel = this.#clock.wakeAt(this.#clock.now() + lookMs, look);
-    };
-    let cancel = this.#clock.wakeAt(this.#clock.now() + lookMs, look);
-    // A reader that never asks again does not reach `finally`.
-    const stop = (): void => cancel();
-    signal.addEventListener('abort', stop, { once: true });
-    try {
-      for await (const line of lines) {
-        const told = watchedEventsOf(line);
-        looks = -Infinity;
-        if (typeof told === 'number') max = looksMax(told);
-        else {
-          // `observe` begins a new watch after each change, so it may never get a sign of life.
-          if (told.newest !== undefined) max = looksMax(signOfLifeMs);
-          yield told;
-        }
-        looks = 0;
-      }
-    } finally {
-      signal.removeEventListener('abort', stop);
-      stop();
-    }
   }
 
   #newId(): Uint8Array<ArrayBuffer> {

@@ -1,6 +1,6 @@
-import { type Clock, type Millis, sleep } from '@grp/core';
+import type { GrpErrorInit, Millis } from '@grp/core';
 import { type Shape, create, type Field } from '@grp/core/wire';
-import type { Carried, ExecuteOptions, KvBackend, WatchedEvents, WatchOptions } from '../backend.ts';
+import type { Carried, ExecuteOptions, KvBackend } from '../backend.ts';
 import type { CommandRequest } from '../codec.ts';
 import { kvError } from '../errors.ts';
 import * as kv from '../messages.ts';
@@ -25,7 +25,8 @@ const requestIdBytes = 16;
 export const signOfLifeMs = 1_500;
 /** For servers of earlier versions, which do not say it. */
 export const signOfLifeMsBefore = 5_000;
-const leaderLookMs = 500;
+/** Most watches in one request. */
+export const streamWatchesMax = 20_000;
 /** Calls that rely on a leader end when there was none for so long, so that their clients ask another server. */
 export const leaderlessMs = 3_000;
 
@@ -76,88 +77,29 @@ export function carriedOf<Request extends CommandRequest>(request: Request, docu
   return { revision: Number(revision), value: messageOf(response, rest, true) } as unknown as Carried<Request>;
 }
 
-/**
- * Changes as lines of JSON, and now and then lines that show that the server works and how far the store has come. Ends if `hasLeader` returns false for 3
- * seconds.
- * @throws GrpError KV_UNAVAILABLE if there is no leader at the start, and as `KvService.watch`
- */
-export async function* watchLines(
-  backend: KvBackend,
-  body: JsonObject,
-  {
-    clock,
-    signal,
-    hasLeader = () => true,
-  }: WatchOptions & { readonly clock: Clock; readonly hasLeader?: () => boolean },
-): AsyncGenerator<string, void, void> {
-  const { fromRevision, ...rest } = body;
-  if (fromRevision !== undefined && !(Number.isSafeInteger(fromRevision) && Number(fromRevision) >= 0))
-    throw invalid('fromRevision must be a whole number');
-  if (!hasLeader()) throw kvError('KV_UNAVAILABLE', { context: { problem: 'this server knows no leader' } });
-  const { key, rangeEnd, prevKv } = messageOf(kv.DeleteRangeRequest, rest);
-  const from = fromRevision === undefined ? {} : { fromRevision: Number(fromRevision) };
-  const changes = backend.watch({ key, rangeEnd, prevKv, ...from }, { signal })[Symbol.asyncIterator]();
-  const over = new AbortController();
-  const look = (): Promise<undefined> => sleep(clock, leaderLookMs, over.signal).then(() => undefined);
-  try {
-    let next = changes.next();
-    let silence = look();
-    let toldAt = -Infinity;
-    let ledAt = clock.now();
-    let reported: number | undefined;
-    /** The store's revision at the last look. If `next` has brought nothing since, the watch has come this far. */
-    let passed: number | undefined;
-    for (;;) {
-      const result = await Promise.race([next, silence]);
-      if (result === undefined) {
-        const now = clock.now();
-        if (hasLeader()) ledAt = now;
-        if (now - ledAt >= leaderlessMs) return;
-        if (now - toldAt >= signOfLifeMs) {
-          toldAt = now;
-          yield `${JSON.stringify({ signOfLifeMs })}\n`;
-          if (passed !== undefined && passed > (reported ?? Infinity)) {
-            reported = passed;
-            yield `${JSON.stringify({ revision: passed, events: [] })}\n`;
-          }
-        }
-        passed = backend.revision;
-        silence = look();
-        continue;
-      }
-      if (result.done === true) return;
-      const newest = reported === undefined ? backend.revision : undefined;
-      reported = result.value.revision;
-      passed = undefined;
-      yield `${JSON.stringify({ ...eventsDocument(result.value), newest })}\n`;
-      next = changes.next();
-    }
-  } finally {
-    over.abort();
-    void changes.return?.();
-  }
-}
-
-function eventsDocument({ revision, events }: WatchedEvents): object {
-  return { revision, events: events.map((event) => jsonOf(kv.Event, event)) };
-}
-
-/** A line of `watchLines` with changes, or with none. */
-export interface WatchLine extends WatchedEvents {
+/** A line of the response to `/v1/kv/watch`. Watches are named by their position in the request. */
+export interface WatchLine {
+  /** All changes up to this revision were reported. */
+  readonly revision?: number | undefined;
+  readonly events?: readonly object[];
   /** In the first line: the revision of the server's replica. Earlier versions do not send it. */
-  readonly newest: number | undefined;
+  readonly newest?: number | undefined;
+  /** In the first line: the watches that have not begun. */
+  readonly refused?: readonly WatchRefusal[];
+  /** The watches that have these events, or that have `ended`. */
+  readonly watches?: number[];
+  /** The history no longer has their next changes. */
+  readonly ended?: boolean;
+  /** In a line without events: the watches for which `revision` does not hold. */
+  readonly behind?: readonly number[];
+  /** The server works, and says so again after this time. */
+  readonly signOfLifeMs?: Millis;
 }
 
-/** A line of `watchLines`. A number: the server works, and says so again after this time. */
-export function watchedEventsOf(line: string): WatchLine | Millis {
-  const document = JSON.parse(line) as {
-    readonly events?: readonly object[];
-    readonly signOfLifeMs?: Millis;
-    readonly newest?: number;
-  };
-  if (document.events === undefined) return document.signOfLifeMs ?? signOfLifeMsBefore;
-  const events = document.events.map((event) => messageOf(kv.Event, event, true));
-  return { revision: revisionOf(document), events, newest: document.newest };
+/** Watches that cannot begin for the same reason. */
+export interface WatchRefusal {
+  readonly watches: number[];
+  readonly error: GrpErrorInit;
 }
 
 /** @throws GrpError KV_REQUEST_INVALID */
@@ -180,7 +122,7 @@ function idOf(text: unknown): Uint8Array<ArrayBuffer> | undefined {
   return new Uint8Array(key);
 }
 
-function invalid(problem: string) {
+export function invalid(problem: string) {
   return kvError('KV_REQUEST_INVALID', { context: { problem } });
 }
 

@@ -1,0 +1,82 @@
+import type { Clock, Millis } from '@grp/core';
+import { shareSignal, withResolvers } from '@grp/core/compat';
+import { kvError } from '../errors.ts';
+
+/**
+ * Limits the concurrent requests of a client, because each takes a connection. After a failover, 10,000 calls of
+ * `observe` all read their keys again. The queue holds only calls for which the program waits.
+ */
+export class RequestQueue {
+  readonly #clock: Clock;
+  readonly #waiting = new Set<() => void>();
+  #freeCount: number;
+  #answeredAt: Millis = -Infinity;
+
+  constructor(clock: Clock, runningMax: number) {
+    this.#clock = clock;
+    this.#freeCount = runningMax;
+  }
+
+  /** Whether a further request would wait. */
+  get isBusy(): boolean {
+    return this.#freeCount === 0;
+  }
+
+  /**
+   * Sends a request when it is its turn. Its time in the queue counts towards `timeoutMs` only since the last response,
+   * so a long queue that moves fails nothing.
+   * @throws GrpError KV_UNAVAILABLE; the reason of the signal; what `send` throws
+   */
+  async run<Answer>(
+    signal: AbortSignal | undefined,
+    timeoutMs: Millis,
+    send: (leftMs: Millis) => Promise<Answer>,
+  ): Promise<Answer> {
+    let leftMs = timeoutMs;
+    if (this.isBusy) leftMs = await this.#turn(signal && shareSignal(signal), timeoutMs);
+    else this.#freeCount--;
+
+    try {
+      const answer = await send(leftMs);
+      this.#answeredAt = this.#clock.now();
+      return answer;
+    } finally {
+      const [next] = this.#waiting;
+      if (next === undefined) this.#freeCount++;
+      else next();
+    }
+  }
+
+  /** Resolves with the time that is left. */
+  #turn(signal: AbortSignal | undefined, timeoutMs: Millis): Promise<Millis> {
+    signal?.throwIfAborted();
+    const clock = this.#clock;
+    const { promise, resolve, reject } = withResolvers<Millis>();
+    const queuedAt = clock.now();
+    const deadline = (): Millis => Math.max(queuedAt, this.#answeredAt) + timeoutMs;
+
+    const leave = (): void => {
+      this.#waiting.delete(begin);
+      signal?.removeEventListener('abort', giveUp);
+      cancel?.();
+    };
+    const begin = (): void => {
+      leave();
+      resolve(Math.max(1, deadline() - clock.now()));
+    };
+    const giveUp = (): void => {
+      leave();
+      const problem = 'the earlier requests of this client have got no response';
+      reject(signal?.aborted === true ? signal.reason : kvError('KV_UNAVAILABLE', { context: { problem } }));
+    };
+    const look = (): void => {
+      if (clock.now() >= deadline()) giveUp();
+      else cancel = clock.wakeAt(deadline(), look);
+    };
+
+    let cancel = timeoutMs === Infinity ? undefined : clock.wakeAt(deadline(), look);
+    signal?.addEventListener('abort', giveUp);
+    this.#waiting.add(begin);
+    return promise;
+  }
+}
