@@ -1,7 +1,7 @@
 import { ChatMachine, createChatServer, stateConfig, type ChatServer, type LocalChat } from '@grp/chat';
 import { defined, formatAddress } from '@grp/core';
 import type { Registry, RoleContext, RoleStop, Router, RunningRole } from '@grp/host';
-import type { OfflineState } from '@grp/host/internal';
+import { isVouchedFor, type OfflineState } from '@grp/host/internal';
 import { AgreedLimits, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/raft';
 import { ClosedAccounts } from './closed-accounts.ts';
 import { forwardingLog, takesForwarded } from './forwarding-log.ts';
@@ -52,6 +52,7 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
     machine,
     log,
     forwardingLog: forwarding,
+    trustsVisitor: (visitor, peer) => isVouchedFor(context, visitor, peer),
     invitedOnly: own.invitedOnly,
     config: defined({ textBytesMax: own.limits?.textBytesMax, ...defined(own.config ?? {}) }),
     clock,

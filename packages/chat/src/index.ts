@@ -14,7 +14,7 @@ export { clientConfig, type ClientConfig } from './config.ts';
 export { parseClusterFile, type ClusterServer } from './cluster-file.ts';
 export { stateConfig, type StateConfig } from './config.ts';
 export { chatError } from './errors.ts';
-export type { ForwardingLog, LocalChat, PasswordHasher, ReplicatedLog } from './ports.ts';
+export type { ChatVisitor, ForwardingLog, LocalChat, PasswordHasher, ReplicatedLog } from './ports.ts';
 export { addressKey, LoginLimits } from './server/login-limits.ts';
 export { serverConfig, type ServerConfig } from './config.ts';
 export { createPasswordHasher } from './server/passwords.ts';

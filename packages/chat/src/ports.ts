@@ -70,9 +70,23 @@ export interface StreamCall {
 export interface LocalChat {
   /** Whether it can carry out all requests now. */
   isReady(): boolean;
-  unary(method: MethodName, request: Uint8Array, token: string | undefined, signal: AbortSignal): Promise<Uint8Array>;
+  unary(
+    method: MethodName,
+    request: Uint8Array,
+    token: string | undefined,
+    signal: AbortSignal,
+    visitor?: ChatVisitor,
+  ): Promise<Uint8Array>;
   /** @throws GrpError if it refuses the stream */
   converse(call: StreamCall): CallHandlers;
   /** What a client on the network would get for this error. */
   statusOf(cause: unknown): GrpcStatus;
+}
+
+/** The person for whom a front end, such as the web page, sends a request. */
+export interface ChatVisitor {
+  /** The IP address by which servers count wrong passwords and new accounts. */
+  readonly address: string;
+  /** For `trustsVisitor` of a server in another process. */
+  readonly proof?: string | undefined;
 }

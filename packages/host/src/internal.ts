@@ -25,6 +25,7 @@ export {
   type Query,
 } from './http/serve.ts';
 export { isLoopback, listenError, refuseSlow, refuseUnreadable } from './http/sockets.ts';
+export { isVouchedFor, vouchFor } from './http/visitors.ts';
 export { cpuSecondsOf, load, machineOf, percentile, round } from './health/measuring.ts';
 export {
   addressesOfRole,

@@ -22,17 +22,19 @@ import {
 } from '../messages.ts';
 import { connect } from 'node:net';
 import { knownError, specialHint } from '../errors.ts';
-import { trailers } from '../server/status.ts';
+import type { ChatVisitor } from '../ports.ts';
+import { trailers, visitorHeader } from '../server/status.ts';
 
 /** A stream to a server, in both directions. */
 export type ConverseStream = ClientDuplexStream<ConverseRequest, ConverseResponse>;
 
 /** A request for one server. Missing fields are empty. */
-interface Question<Name extends MethodName> {
+export interface Question<Name extends MethodName> {
   readonly server: string;
   readonly method: Name;
   readonly request: Partial<RequestOf<Name>>;
   readonly token: string | undefined;
+  readonly visitor?: ChatVisitor | undefined;
 }
 
 /** How the connection to one server is secured. */
@@ -55,7 +57,7 @@ export class Channels {
 
   /** Sends a request to one server. If another server may succeed, the result is a setback. Other errors are thrown. */
   async unary<Name extends MethodName>(
-    { server, method, request, token }: Question<Name>,
+    { server, method, request, token, visitor }: Question<Name>,
     { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal },
   ): Promise<ResponseOf<Name> | Setback> {
     const connection = this.#connection(server);
@@ -73,7 +75,7 @@ export class Channels {
         (message: RequestOf<Name>) => Buffer.from(encodeShape(requestShape, message)),
         (bytes) => read(responseShape, bytes),
         create(requestShape, request),
-        metadataOf(token),
+        metadataOf(token, visitor),
         { deadline: Date.now() + timeoutMs }, // a point in wall-clock time
         (error, response) => {
           signal.removeEventListener('abort', onAbort);
@@ -160,9 +162,10 @@ function unreached(server: string, problem: string): Setback {
   return { type: 'setback', outcome: 'unreached', problem: `${server}: ${problem}` };
 }
 
-function metadataOf(token: string | undefined): Metadata {
+function metadataOf(token: string | undefined, visitor?: ChatVisitor): Metadata {
   const metadata = new Metadata();
   if (token !== undefined) metadata.set('authorization', `Bearer ${token}`);
+  if (visitor !== undefined) metadata.set(visitorHeader, `${visitor.address} ${visitor.proof ?? ''}`.trim());
   return metadata;
 }
 

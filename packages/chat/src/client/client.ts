@@ -27,7 +27,7 @@ import {
 import type { MethodName, RequestOf, ResponseOf } from '../messages.ts';
 import { Channels, type Security } from './channels.ts';
 import { localFirst, type Ways } from './local.ts';
-import type { LocalChat } from '../ports.ts';
+import type { ChatVisitor, LocalChat } from '../ports.ts';
 import { chatError } from '../errors.ts';
 import { clientConfig, type ClientConfig } from '../config.ts';
 import { ChannelCredentials } from '@grpc/grpc-js';
@@ -101,6 +101,7 @@ function numberOf(value: number | bigint | string): number {
 
 const countCheck = wholeLike(is.whole());
 const limitCheck = wholeLike(is.whole({ max: Infinity }));
+const wordCheck = is.such('ASCII without spaces', (word) => typeof word === 'string' && /^[!-~]{0,256}$/.test(word));
 const pemCheck = is.either(is.string, is.bytes);
 
 const clientChecks: OptionChecks<ChatClientOptions> = {
@@ -158,6 +159,7 @@ const pageMax = 1_000;
 export class ChatClient {
   readonly #shared: ReturnType<typeof sharedParts>;
   #token: string | undefined;
+  #visitor: ChatVisitor | undefined;
   /** Ends the watches of this client. */
   #closing = sharedAbortController();
   readonly #parent: ChatClient | undefined;
@@ -176,9 +178,17 @@ export class ChatClient {
 
   /**
    * Returns a client for another session, or for none, with the same connections. So one process can serve many users.
+   * @param visitor counts instead of this process's address at the `local` server, and at servers that trust it
    */
-  as(token: string | undefined): ChatClient {
-    return new ChatClient({ servers: [], token }, this);
+  as(token: string | undefined, visitor?: ChatVisitor): ChatClient {
+    const client = new ChatClient({ servers: [], token }, this);
+    // As a callback of `map`, this method gets an index here.
+    if (typeof visitor === 'object' && visitor !== null)
+      client.#visitor = checkOptions('ChatClient.as', visitor, {
+        address: required(wordCheck),
+        proof: secret(wordCheck),
+      });
+    return client;
   }
 
   /** The token of the session. Keep it secret like a password. */
@@ -464,7 +474,7 @@ export class ChatClient {
         : errorAfter(timeoutMs)(givenUp);
     return callServers<ResponseOf<Name>>(
       async (server, over) => {
-        const question = { server, method, request, token };
+        const question = { server, method, request, token, visitor: this.#visitor };
         const answer = await this.#shared.channels.unary(question, { timeoutMs: attemptMs, signal: over });
         if (!isSetback(answer) || answer.outcome === 'refused') this.#shared.directory.reached(server);
         if (isSetback(answer) && answer.isCause === true) lackOfUpgrade = answer.problem;

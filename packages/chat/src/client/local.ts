@@ -13,7 +13,7 @@ import {
   type ResponseOf,
 } from '../messages.ts';
 import type { LocalChat } from '../ports.ts';
-import { setbackOrError, type Channels, type ConverseStream } from './channels.ts';
+import { setbackOrError, type Channels, type ConverseStream, type Question } from './channels.ts';
 
 /** How a client reaches the servers. */
 export type Ways = Pick<Channels, 'unary' | 'converse' | 'close'>;
@@ -29,11 +29,7 @@ export function localFirst(local: LocalChat, network: Ways): Ways {
 
 async function ask<Name extends MethodName>(
   local: LocalChat,
-  {
-    method,
-    request,
-    token,
-  }: { readonly method: Name; readonly request: Partial<RequestOf<Name>>; readonly token: string | undefined },
+  { method, request, token, visitor }: Question<Name>,
   { signal }: { readonly signal: AbortSignal },
 ): Promise<ResponseOf<Name> | Setback> {
   const [, asked, answered] = methods[method] as unknown as readonly [
@@ -42,7 +38,7 @@ async function ask<Name extends MethodName>(
     Shape<ResponseOf<Name>>,
   ];
   try {
-    const response = await local.unary(method, encodeShape(asked, create(asked, request)), token, signal);
+    const response = await local.unary(method, encodeShape(asked, create(asked, request)), token, signal, visitor);
     return decodeShape(answered, response) as ResponseOf<Name>;
   } catch (cause) {
     if (signal.aborted) return { type: 'setback', outcome: 'unknown', problem: 'not asked any more' };

@@ -42,14 +42,14 @@ import {
   type RequestOf,
   type ResponseOf,
 } from '../messages.ts';
-import type { ForwardingLog, LocalChat, PasswordHasher, ReplicatedLog, StreamCall } from '../ports.ts';
+import type { ChatVisitor, ForwardingLog, LocalChat, PasswordHasher, ReplicatedLog, StreamCall } from '../ports.ts';
 import { schema } from '../gen/schema.ts';
 import { AttemptWindows, addressKey, LoginLimits } from './login-limits.ts';
 import { serverConfig, type ServerConfig } from '../config.ts';
 import { Conversation } from './conversation.ts';
 import { ChatOperations, type Caller, type RoomFacts, type LabelledMessage } from './operations.ts';
 import { createPasswordHasher } from './passwords.ts';
-import { grpcError } from './status.ts';
+import { grpcError, visitorHeader } from './status.ts';
 import { Upkeep } from './upkeep.ts';
 
 /** The certificate of a server, in PEM. */
@@ -71,6 +71,8 @@ export interface ChatServerOptions {
   readonly forwardingLog?: ForwardingLog | undefined;
   /** Whether a new account needs an invitation (default false). */
   readonly invitedOnly?: boolean | undefined;
+  /** Whether the client at `peer` may name this visitor, whose address then counts in the limits (default: none may). */
+  readonly trustsVisitor?: ((visitor: ChatVisitor, peer: string) => boolean) | undefined;
   readonly config?: Partial<ServerConfig>;
 }
 
@@ -85,6 +87,7 @@ const optionChecks: OptionChecks<ChatServerOptions> = {
   listener: is.objectWith('listen'),
   forwardingLog: is.objectWith('propose', 'readBarrier', 'leader'),
   invitedOnly: is.boolean,
+  trustsVisitor: is.function,
   config: is.anything,
 };
 
@@ -158,7 +161,7 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
     requestBytesMax: config.messageBytesMax,
     connectionsMax: connectionsPerStream * config.streamsMax,
     methods: new Map([
-      ...unaryMethods(unary),
+      ...unaryMethods(unary, options.trustsVisitor),
       [`/${serviceName}/Converse`, (call) => converse(streamCallOf(call))],
       ...health.methods,
       ...reflection([schema]),
@@ -178,7 +181,8 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
     reads: operations,
     local: {
       isReady: () => log.serving && forwardingLog?.reachesLeader !== false,
-      unary: (method, request, token, signal) => own.unary(method, request, { token, signal }, 'local'),
+      unary: (method, request, token, signal, visitor) =>
+        own.unary(method, request, { token, signal }, addressKey(visitor?.address ?? 'local')),
       converse: own.converse,
       statusOf: (cause) => statusOf(cause, 'local', log, logger),
     },
@@ -305,13 +309,19 @@ function unaryAnswers(log: ReplicatedLog, unary: UnaryHandlers): UnaryAnswer {
 }
 
 /** The methods with one request and one response, by path. */
-function unaryMethods(answer: UnaryAnswer): GrpcMethods {
+function unaryMethods(answer: UnaryAnswer, trusts: ChatServerOptions['trustsVisitor']): GrpcMethods {
+  const addressOf = ({ metadata, peer }: GrpcCall): string => {
+    const [address, proof] = metadata.get(visitorHeader)?.slice(0, 513).split(' ') ?? [];
+    const isTrusted = address !== undefined && callNow('trustsVisitor', () => trusts?.({ address, proof }, peer));
+    return addressKey(isTrusted === true ? address : peer);
+  };
+
   return new Map(
     (Object.keys(methods) as MethodName[]).map((key): [string, GrpcMethod] => [
       `/${serviceName}/${methods[key][0]}`,
       (call) =>
         serveUnary(call, async (bytes, gone) => [
-          await answer(key, bytes, { token: tokenOf(call), signal: gone() }, addressKey(call.peer)),
+          await answer(key, bytes, { token: tokenOf(call), signal: gone() }, addressOf(call)),
         ]),
     ]),
   );

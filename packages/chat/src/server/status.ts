@@ -51,3 +51,6 @@ export function grpcError(cause: unknown, leader: string | undefined): GrpcStatu
   if (retryAfterMs !== undefined) more[trailers.retryAfterMs] = String(retryAfterMs);
   return { code, details: known?.message ?? 'The server failed to respond; its log says why.', trailers: more };
 }
+
+/** The metadata of a request with the address of a `ChatVisitor`, a space, and its proof. */
+export const visitorHeader = 'grp-visitor';
