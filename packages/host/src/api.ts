@@ -26,13 +26,13 @@ export { httpModule } from '@grp/core/edge';
 export { readWhole } from './http/client.ts';
 export {
   EventHub,
-  jsonLines,
   streamEvents,
   type EventSink,
   type HubStyle,
   type NodeEventBody,
   type Subscription,
 } from './http/events.ts';
+export { HttpStreams, jsonLines, serverSentEvents, streamsOf } from './http/streams.ts';
 export type { HttpReply, HttpRequest, Router } from './http/router.ts';
 export { bucketBounds, byLabel, Histogram, Registry, type Sample } from '@grp/core/metrics';
 export { healthTraits, notReadyCodes, warningCodes, type NotReadyCode } from './health/codes.ts';

@@ -15,8 +15,12 @@ export const hostConfig = defineConfig(
     peersWriteMs: setting(10_000, 'ms', [100, 3_600_000]),
     /** Enough for a list of a few hundred addresses. */
     bodyBytesMax: setting(65_536, 'bytes', [1_024, 16_777_216]),
-    /** HTTP is for operators and monitoring, not for much traffic. */
+    /** Connections that each HTTP port keeps for requests. It accepts those for streamsMax in addition. */
     connectionsMax: setting(256, 'count', [4, 65_536]),
+    /** Open streams at each HTTP port: watches of clients, events, and browsers in the chat. */
+    streamsMax: setting(2_500, 'count', [1, 1_000_000]),
+    /** With --web-behind-proxy: the proxies in a row that add to X-Forwarded-For, such as 2 for a CDN and nginx. */
+    webProxyHops: setting(1, 'count', [1, 16]),
     /** A client must send its request within this time. */
     requestTimeoutMs: setting(10_000, 'ms', [100, 600_000]),
     /** Event streams at the same time. Each can use eventBufferBytesMax. */

@@ -51,6 +51,7 @@ export function openHttpRole(context: RoleContext): RunningRole<HttpApi> {
       if (port !== parseAddress(membership.self.address).port + httpOffset)
         announcePort(membership, 'http', port, logger);
     },
+    capacities: () => [server.streams.capacity()],
     close: () => server.close(graceMs),
   };
 }

@@ -3,7 +3,7 @@ import { AjvCompiler, type BuildCompilerFromPool } from '@fastify/ajv-compiler';
 import { defineErrors, formatAddress, GrpError, httpStatuses, type Clock, type HostPort, type Logger } from '@grp/core';
 import { callbackError, settlesWithin, type ClientListener, type ClientPort, type Report } from '@grp/core/edge';
 import type { HostConfig } from '@grp/host';
-import { httpError } from '@grp/host/api';
+import { httpError, HttpStreams } from '@grp/host/api';
 import { listenError, refuseSlow, refuseUnreadable } from '@grp/host/internal';
 import { fastify, type FastifyError, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 
@@ -175,8 +175,8 @@ interface ServerOptions {
   readonly report?: Report;
   /** Adds the checks that all requests must pass. */
   readonly guard?: (app: FastifyInstance) => void;
-  /** A proxy in front of the server sends the client's address and the host name. */
-  readonly trustProxy?: boolean;
+  /** So many proxies in front of the server send the client's address and the host name (default 0). */
+  readonly proxyHops?: number;
 }
 
 /** Creates the server, with strictly checked JSON bodies, uniform errors and limits. */
@@ -203,13 +203,18 @@ export function createServer(options: ServerOptions) {
     const { method, routeOptions } = request;
     logger.log('debug', 'node.http', { method, route: routeOptions.url ?? '', status: reply.statusCode });
   });
-  app.server.maxConnections = config.connectionsMax;
+
+  const streams = new HttpStreams(clock, config);
+  app.decorate('grpStreams', streams);
+  // The client of a stream usually keeps a second connection for its requests.
+  app.server.maxConnections = config.connectionsMax + 2 * streams.max;
   app.server.headersTimeout = config.requestTimeoutMs;
   timeBodies(app, config.requestTimeoutMs);
 
   let closing: Promise<void> | undefined;
   return {
     app,
+    streams,
     /** Finishes the current responses within `graceMs`, then closes all connections. Further calls do nothing. */
     close(graceMs: number): Promise<void> {
       closing ??= (async () => {
@@ -226,10 +231,10 @@ export function createServer(options: ServerOptions) {
   };
 }
 
-function build({ config, trustProxy = false }: ServerOptions): FastifyInstance {
+function build({ config, proxyHops = 0 }: ServerOptions): FastifyInstance {
   const common = {
     bodyLimit: config.bodyBytesMax,
-    trustProxy,
+    trustProxy: proxyHops > 0 && ((_address: string, hop: number) => hop < proxyHops),
     // Uploads of files have no time limit. So the server limits only the time for headers, and `timeBodies` that for
     // other bodies.
     requestTimeout: 0,

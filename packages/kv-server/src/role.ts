@@ -113,7 +113,10 @@ export async function openKvRole(
     },
     notReady: () => group.notReady() ?? limits.notReady(),
     warning: () => limits.warning(),
-    capacities: () => storeCapacities(machine, group),
+    capacities: () => [
+      ...storeCapacities(machine, group),
+      { name: 'watches', used: service.watcherCount, max: service.watchersMax, wayOut: 'raise kv.watchersMax' },
+    ],
     async stop(how) {
       if (how.leave) await group.handOver().catch(() => {});
       service.close();

@@ -1,13 +1,11 @@
-import { Readable } from 'node:stream';
 import { GrpError, type Clock } from '@grp/core';
-import { asDocument, type Router } from '@grp/host/api';
-import { goneSignal, patienceOf } from '@grp/host/internal';
+import { asDocument, streamsOf, type Router } from '@grp/host/api';
+import { patienceOf } from '@grp/host/internal';
 import type { HostedGroup } from '@grp/host/raft';
 import {
   answerKvRequest,
   kvError,
   kvRequestNames,
-  watchLines,
   type JsonObject,
   type KvMachine,
   type KvMember,
@@ -15,6 +13,7 @@ import {
 } from '@grp/kv';
 import { etcdAddress } from './etcd.ts';
 import type { KvLog } from './kv-log.ts';
+import { serveWatches } from './watch-route.ts';
 
 interface KvRouteOptions {
   readonly service: KvService;
@@ -86,12 +85,11 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
       }
     });
   }
-  app.post<{ Body: JsonObject | null }>('/v1/kv/watch', { config: { right: 'read' } }, async ({ body }, reply) => {
+  const watching = { bodyLimit, config: { right: 'read' } } as const;
+  app.post<{ Body: JsonObject | null }>('/v1/kv/watch', watching, async ({ body }, reply) => {
     if (log.differs()) throw kvError('KV_UNAVAILABLE', { context: { problem: log.notReady() ?? '' } });
     const hasLeader = (): boolean => log.leaderTerm() !== undefined;
-    const lines = watchLines(service, body ?? {}, { clock, signal: goneSignal(reply), hasLeader });
-    const first = await lines.next(); // an invalid request can still get an error status
-    return reply.type('application/x-ndjson').send(Readable.from(following(first, lines)));
+    await serveWatches(streamsOf(reply), reply, body ?? {}, { service, clock, hasLeader });
   });
   app.get('/v1/kv/status', { config: { right: 'metrics' } }, async () => {
     const { store, leases } = machine.state;
@@ -105,10 +103,4 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
     const numbers = { revision, compactedRevision, keys, bytes, leases: leases.size, watchers: service.watcherCount };
     return asDocument('kv.status', { ...numbers, notReady: group.notReady()?.reason ?? null, servers });
   });
-}
-
-async function* following(first: IteratorResult<string, void>, rest: AsyncGenerator<string, void, void>) {
-  if (first.done === true) return;
-  yield first.value;
-  yield* rest;
 }

@@ -7,7 +7,6 @@ import { rm } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { pipeline } from 'node:stream/promises';
 import {
   causeText,
   GrpError,
@@ -19,7 +18,7 @@ import {
   type OpenOptions,
 } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
-import { readWhole } from '@grp/host/api';
+import { HttpStreams, readWhole } from '@grp/host/api';
 import { readOwnText, writeAtomically } from '@grp/host/internal';
 import {
   answerKvRequest,
@@ -27,12 +26,12 @@ import {
   httpTransport,
   Kv,
   kvError,
-  watchLines,
   type KvService,
   type KvTransport,
   type LeaseRoute,
 } from '@grp/kv';
 import type { SharedTarget } from './lease-shared.ts';
+import { serveWatches } from './watch-route.ts';
 
 /** A server in this process that holds the data directory. */
 export interface OwnServer {
@@ -200,8 +199,9 @@ class Share {
     const { clock, settings } = this.#options;
     const secret = randomBytes(24).toString('base64url');
     const others = new Set<ServerResponse>();
+    const streams = new HttpStreams(clock);
     const server = process.getBuiltinModule('node:http').createServer({ keepAliveTimeout: 0 }, (request, response) => {
-      answer({ service: own.service, clock, secret, others }, request, response).catch((cause: unknown) =>
+      answer({ service: own.service, clock, secret, others, streams }, request, response).catch((cause: unknown) =>
         refuse(response, cause),
       );
     });
@@ -267,13 +267,14 @@ interface Answering {
   readonly secret: string;
   /** The open requests to `presencePath`. */
   readonly others: Set<ServerResponse>;
+  readonly streams: HttpStreams;
 }
 
 /**
  * Responds to the requests of `connectKv`. The node's own HTTP API may need certificates that a program does not have.
  */
 async function answer(
-  { service, clock, secret, others }: Answering,
+  { service, clock, secret, others, streams }: Answering,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
@@ -305,10 +306,7 @@ async function answer(
     const timeoutMs = Math.min(0.8 * Number(headers['grp-timeout-ms'] ?? Infinity), requestMsMax);
     return void response.end(JSON.stringify(await answerKvRequest(service, { name, body }, { signal, timeoutMs })));
   }
-  const lines = watchLines(service, body, { clock, signal });
-  const first = await lines.next(); // an invalid request can still get an error status
-  response.write(first.value ?? '');
-  return pipeline(lines, response);
+  return serveWatches(streams, { raw: response }, body, { service, clock });
 }
 
 function refuse(response: ServerResponse, cause: unknown): void {

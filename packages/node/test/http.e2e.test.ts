@@ -104,13 +104,16 @@ test('a client that is too slow with its request is cut off', async () => {
 });
 
 test('one connection too many is closed, and the others go on', async () => {
-  const node = await openBareNode({ config: { connectionsMax: 4 } });
-  const streams = await Promise.all(Array.from({ length: 4 }, () => openEvents(node)));
+  // Each stream makes room for two more connections.
+  const node = await openBareNode({ config: { connectionsMax: 4, streamsMax: 1 } });
+  const others = Array.from({ length: 6 }, () => connect(Number(new URL(node.http).port), '127.0.0.1'));
+  for (const other of others) onTestFinished(() => void other.destroy());
+  await Promise.all(others.map((other) => once(other, 'connect')));
   const socket = connect(Number(new URL(node.http).port), '127.0.0.1');
   socket.on('error', () => {});
   socket.write('GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n');
   expect(await readAll(socket).catch(() => '')).toBe('');
-  streams[0]?.destroy();
+  others[0]?.destroy();
   await expect.poll(async () => (await get(node, '/livez').catch(() => undefined))?.status, soon).toBe(200);
 });
 

@@ -1,5 +1,6 @@
+import { isIP } from 'node:net';
 import { ChatClient, type ChatClientOptions } from '@grp/chat';
-import type { Clock } from '@grp/core';
+import { tryParseAddress, type Clock } from '@grp/core';
 import { httpError } from '@grp/host/api';
 import type { PageSession } from './session.ts';
 
@@ -10,6 +11,8 @@ interface ChatAccessOptions {
   readonly local: () => ChatClientOptions['local'];
   /** For the other servers. */
   readonly tls: () => ChatClientOptions['tls'];
+  /** Proves to the other servers that a visitor's address comes from a node. */
+  readonly vouch: (address: string) => string;
   readonly clock: Clock;
 }
 
@@ -24,20 +27,29 @@ const whoAmITimeoutMs = 2_000;
 export type ChatAccess = ReturnType<typeof createChatAccess>;
 
 /** Sends the requests of all users of the page to the chat, over shared connections. */
-export function createChatAccess({ servers, local, tls, clock }: ChatAccessOptions) {
+export function createChatAccess({ servers, local, tls, vouch, clock }: ChatAccessOptions) {
   const trusted = new Map<string, { readonly name: string; readonly until: number }>();
   let shared: ChatClient | undefined;
   /** The client with the previous TLS files, whose requests and streams continue. */
   let previous: ChatClient | undefined;
 
-  /** Returns a client for one session, or for the login. @throws GrpError NODE_WEB_NO_CHAT */
-  function as(session: PageSession | undefined): ChatClient {
+  /**
+   * Returns a client for one session, or for the login.
+   * @param ip of the visitor, by which the chat counts wrong passwords
+   * @throws GrpError NODE_WEB_NO_CHAT
+   */
+  function as(session: PageSession | undefined, ip?: string): ChatClient {
     if (shared === undefined) {
       const known = servers();
       if (known.length === 0) throw httpError('NODE_WEB_NO_CHAT');
       shared = new ChatClient({ servers: known, local: local(), tls: tls(), clock });
     }
-    return shared.as(session?.token);
+    if (ip === undefined) return shared.as(session?.token);
+
+    // Some proxies add the port, which would make each connection another visitor.
+    const host = isIP(ip) === 0 ? (tryParseAddress(ip, 0)?.host ?? '') : ip;
+    const address = isIP(host) === 0 ? 'unknown' : host;
+    return shared.as(session?.token, { address, proof: vouch(address) });
   }
 
   return {

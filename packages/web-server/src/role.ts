@@ -1,17 +1,19 @@
 import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { ChatClientOptions, LocalChat } from '@grp/chat';
-import { formatAddress, GrpError, parseAddress, tryParseAddress } from '@grp/core';
+import { formatAddress, GrpError, parseAddress, tryParseAddress, type Logger } from '@grp/core';
 import type { ClientListener, Membership, RoleContext, RunningRole } from '@grp/host';
 import { httpError, portOfRole } from '@grp/host/api';
-import { announcePort, tlsNameIn, isWildcard, reachableHost } from '@grp/host/internal';
+import { announcePort, tlsNameIn, isWildcard, reachableHost, vouchFor } from '@grp/host/internal';
 import { PageFiles, pageRoutes } from '@grp/http-server/api';
 import { createServer, isCrossSite, isLink, isLivenessProbe, isSameOrigin, listen } from '@grp/http-server/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { createChatAccess } from './chat-access.ts';
-import { messageStream, roomRoutes, sessionRoutes } from './chat-routes.ts';
 import { fileScope } from './file-routes.ts';
+import { messageStream } from './message-stream.ts';
 import type { WebPageOptions } from './options.ts';
+import { roomRoutes } from './room-routes.ts';
+import { sessionRoutes } from './session-routes.ts';
 
 /**
  * Accepts requests of this page and links to it. Requests from other origins are refused, also from other ports of this
@@ -35,6 +37,18 @@ function recordRefusals(app: FastifyInstance, listener: ClientListener<Socket>):
   });
 }
 
+/** With more proxies than `hops`, all visitors would share the address of one of them. */
+function warnOfLongerChain(app: FastifyInstance, hops: number, logger: Logger): void {
+  let hasWarned = false;
+  app.addHook('onRequest', async ({ headers, ip }) => {
+    const entries = hasWarned ? 0 : String(headers['x-forwarded-for'] ?? '').split(',').length;
+    if (entries <= hops) return;
+    hasWarned = true;
+    const hint = 'If this address belongs to a proxy of yours, raise the setting host.webProxyHops.';
+    logger.log('warn', 'web.proxy-chain', { entries, hops, address: ip.slice(0, 64), hint });
+  });
+}
+
 const closeGraceMs = 500;
 const othersMax = 16;
 
@@ -47,9 +61,11 @@ export function openWebRole(context: RoleContext, own: WebPageOptions): RunningR
   const scheme = tls === undefined ? 'http' : 'https';
   // Users of the page have no client certificates.
   const listener = context.clients.listener('web', { asksCertificate: false });
-  const server = createServer({ config, clock, logger, report, guard: guardPage, trustProxy: behindProxy });
+  const proxyHops = behindProxy ? config.webProxyHops : 0;
+  const server = createServer({ config, clock, logger, report, guard: guardPage, proxyHops });
   const { app } = server;
   recordRefusals(app, listener);
+  if (behindProxy) warnOfLongerChain(app, proxyHops, logger);
   // For browsers whose node has stopped.
   const others = () =>
     othersWith(membership, 'web')
@@ -63,7 +79,6 @@ export function openWebRole(context: RoleContext, own: WebPageOptions): RunningR
   pageRoutes(app, new PageFiles(own.page), { page: 'web.html', others });
   sessionRoutes(app, {
     chat,
-    clock,
     isSecure: tls !== undefined || behindProxy,
     files: hasCommon,
     roomFiles: routes !== undefined,
@@ -94,6 +109,7 @@ export function openWebRole(context: RoleContext, own: WebPageOptions): RunningR
       if (cert?.equals(next.cert) === false) chat.renew();
       ({ cert } = next);
     },
+    capacities: () => [server.streams.capacity()],
     async close() {
       await server.close(closeGraceMs);
       chat.close();
@@ -124,6 +140,7 @@ function chatWays(context: RoleContext): Parameters<typeof createChatAccess>[0] 
     servers: () => chatServers(context),
     local: () => (context.host.roles.get('chat') as { readonly local?: LocalChat } | undefined)?.local,
     tls: () => chatTls(context),
+    vouch: (address) => vouchFor(context, address),
     clock: context.clock,
   };
 }

@@ -1,10 +1,9 @@
-import type { ServerResponse } from 'node:http';
-import { constants, createGzip } from 'node:zlib';
 import type { Cancel, Clock } from '@grp/core';
 import { isoTime } from '../api/documents.ts';
 import type { HostConfig } from '../config.ts';
 import { httpError } from '../errors.ts';
 import type { HttpReply } from './router.ts';
+import { blockedBeatsMax, serverSentEvents, streamsOf, type StreamFormat } from './streams.ts';
 
 /** The output of an event stream: an HTTP response, or a test. */
 export interface EventSink {
@@ -14,37 +13,6 @@ export interface EventSink {
   /** Ends the stream and drops buffered text. */
   destroy(): void;
 }
-
-/** The format of a stream of JSON texts. */
-interface StreamFormat {
-  readonly contentType: string;
-  /** Text before the first event. */
-  readonly opening: string;
-  readonly frame: (json: string) => string;
-  /** A text without meaning that shows that the stream still works; empty if the format has none. */
-  readonly ping: string;
-}
-
-/** Server-sent events, which browsers can read. */
-const serverSentEvents: StreamFormat = {
-  contentType: 'text/event-stream; charset=utf-8',
-  // Tells the reader that it gets all events from now on, and that it should connect again after a second if the stream
-  // breaks.
-  opening: ': open\nretry: 1000\n\n',
-  frame: (json) => `data: ${json}\n\n`,
-  ping: ': ping\n\n',
-};
-
-/** One JSON text per line. */
-export const jsonLines: StreamFormat = {
-  contentType: 'application/x-ndjson; charset=utf-8',
-  opening: '',
-  frame: (json) => `${json}\n`,
-  ping: '',
-};
-
-// A reader that has read nothing for this many pings is disconnected.
-const silentPingsMax = 4;
 
 /** An event without schema and time, which the hub adds. */
 export interface NodeEventBody {
@@ -178,11 +146,11 @@ export class EventHub {
     reader.isBlocked = !isFree;
   }
 
-  /** Shows proxies and readers that the stream still works. */
+  /** Shows that the stream still works, also to readers that do not come over HTTP. */
   #ping(reader: Reader): void {
     const { ping } = this.#style.format;
     if (reader.isBlocked) {
-      if (++reader.silentPings >= silentPingsMax) reader.sink.destroy();
+      if (++reader.silentPings >= blockedBeatsMax) reader.sink.destroy();
     } else if (ping !== '') reader.isBlocked = !reader.sink.write(ping);
   }
 
@@ -213,30 +181,11 @@ interface EventStreamOptions {
 /** Responds with a stream of events. @throws GrpError NODE_EVENTS_FULL */
 export function streamEvents(reply: HttpReply, options: EventStreamOptions): void {
   const { subscribe, max, format = serverSentEvents, isGzipped = false } = options;
-  const { raw } = reply;
-  // Each event is sent at once, not only when a block is full.
-  const out = isGzipped ? createGzip({ flush: constants.Z_SYNC_FLUSH }) : raw;
-  const reader = subscribe({ write: (text) => out.write(text), end: () => out.end(), destroy: () => raw.destroy() });
+  const stream = streamsOf(reply).open(reply, format, isGzipped);
+  const reader = subscribe(stream);
   if (reader === undefined) throw httpError('NODE_EVENTS_FULL', { context: { max } });
-  reply.hijack(); // from here on, the server leaves the response to this function
-  out.on('drain', () => reader.drained());
-  raw.on('close', () => {
-    reader.cancel();
-    out.destroy();
-  });
-  raw.on('error', () => reader.cancel());
-  writeHead(raw, format, isGzipped);
-  if (out !== raw) out.pipe(raw);
-  if (format.opening !== '') out.write(format.opening);
-}
 
-function writeHead(raw: ServerResponse, { contentType }: StreamFormat, isGzipped: boolean): void {
-  if (isGzipped) raw.setHeader('content-encoding', 'gzip');
-  raw.writeHead(200, {
-    'content-type': contentType,
-    'cache-control': 'no-store',
-    'x-content-type-options': 'nosniff',
-    'x-accel-buffering': 'no', // otherwise nginx buffers the events
-  });
-  raw.flushHeaders(); // tells the reader that it gets all events from now on
+  stream.onDrain(() => reader.drained());
+  stream.onGone(() => reader.cancel());
+  stream.begin();
 }

@@ -1,0 +1,28 @@
+import { GrpError, type Clock } from '@grp/core';
+import { jsonLines, type HttpReply, type HttpStreams } from '@grp/host/api';
+import { kvError, watchLines, type JsonObject, type KvService } from '@grp/kv';
+
+interface WatchParts {
+  readonly service: KvService;
+  readonly clock: Clock;
+  readonly hasLeader?: () => boolean;
+}
+
+const format = { ...jsonLines, contentType: 'application/x-ndjson' };
+
+/** Responds to `POST /v1/kv/watch`. @throws GrpError before the first line, as `watchLines` */
+export async function serveWatches(
+  streams: HttpStreams,
+  reply: Pick<HttpReply, 'raw'>,
+  body: JsonObject,
+  { service, ...options }: WatchParts,
+): Promise<void> {
+  try {
+    const stream = streams.open(reply, format);
+    await stream.send(watchLines(service, body, { ...options, signal: stream.signal, inPieces: true }));
+  } catch (cause) {
+    if (!(cause instanceof GrpError) || cause.code !== 'NODE_EVENTS_FULL') throw cause;
+    // With this code, the clients of all releases ask another server.
+    throw kvError('KV_WATCHERS_FULL', { context: cause.context, hint: cause.hint });
+  }
+}

@@ -1,0 +1,86 @@
+import type { ChatClient } from '@grp/chat';
+import { defined } from '@grp/core';
+import { checkQuery, goneSignal, wholeOf, type Query } from '@grp/host/internal';
+import type { FastifyInstance } from 'fastify';
+import { changeOptions, type ChatAccess } from './chat-access.ts';
+import { invitation, name, neededRoom, pageMessage, withBody, type BodyOf, type Fields } from './fields.ts';
+import { sessionOf } from './session.ts';
+
+const sequenceMax = Number.MAX_SAFE_INTEGER;
+const messagesMax = 200;
+const searchedMax = 200;
+const dayMs = 86_400_000;
+const room = { type: 'string', maxLength: 128 } as const;
+const sequence = { type: 'integer', minimum: 1, maximum: sequenceMax } as const;
+
+/** `/api/rooms`, `/api/messages`, `/api/users`, `/api/invitations`: the chat for the web page. */
+export function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
+  const post = <Given extends Fields>(
+    path: string,
+    fields: Given,
+    run: (client: ChatClient, body: BodyOf<Given>) => Promise<object | void>,
+  ): void => {
+    server.post(path, withBody(fields), async (request) => {
+      return (await run(chat.as(sessionOf(request)), request.body as BodyOf<Given>)) ?? {};
+    });
+  };
+  const get = (
+    path: string,
+    known: readonly string[],
+    run: (client: ChatClient, query: Query, options: { readonly signal: AbortSignal }) => Promise<object>,
+  ): void => {
+    server.get<{ Querystring: Query }>(path, async (request, reply) => {
+      checkQuery(request.query, known);
+      return run(chat.as(sessionOf(request)), request.query, { signal: goneSignal(reply) });
+    });
+  };
+  const app = { get, post };
+
+  app.get('/api/rooms', [], async (client, _query, options) => ({
+    rooms: await client.rooms({ ...options, ...changeOptions }),
+  }));
+  app.get('/api/rooms/people', ['room'], (client, query, options) =>
+    client.describeRoom(neededRoom(query), { ...options, ...changeOptions }),
+  );
+  app.post('/api/rooms/join', { room, invitation: { ...invitation, default: '' } }, (client, body) =>
+    client.join(body.room, { invitation: body.invitation }),
+  );
+  app.post('/api/rooms/leave', { room }, (client, body) => client.leave(body.room));
+  app.post('/api/rooms/create', { room }, (client, body) => client.createRoom(body.room, changeOptions));
+  app.post('/api/rooms/delete', { room }, (client, body) => client.deleteRoom(body.room, changeOptions));
+  app.post('/api/rooms/read', { room, sequence }, (client, body) => client.markRead(body.room, body.sequence));
+  for (const [change, method] of Object.entries({ add: 'addMember', remove: 'removeMember' } as const))
+    app.post(`/api/rooms/${change}`, { room, name }, (client, body) =>
+      client[method](body.room, body.name, changeOptions),
+    );
+
+  const days = { type: 'integer', minimum: 1, maximum: 365 } as const;
+  app.post('/api/invitations', { room, days }, async (client, body) => {
+    const expiresAt = Date.now() + body.days * dayMs;
+    return { invitation: await client.invite(body.room, expiresAt, changeOptions), expiresAt };
+  });
+  app.post('/api/invitations/end', { id: invitation }, (client, body) => client.uninvite(body.id));
+
+  app.get('/api/messages', ['room', 'from', 'limit'], async (client, query, options) => {
+    const from = wholeOf(query, 'from', 1, sequenceMax);
+    const limit = wholeOf(query, 'limit', 1, messagesMax) ?? messagesMax;
+    const messages = await client.history(neededRoom(query), { ...defined({ from }), limit, ...options });
+    return { messages: messages.map(pageMessage) };
+  });
+  app.get('/api/search', ['text'], async (client, { text = '' }, options) => {
+    const { messages, more } = await client.search(text.slice(0, searchedMax), options);
+    return { messages: messages.map(pageMessage), more };
+  });
+  // A message that is sent again with the same id is stored only once.
+  const id = { type: 'string', pattern: '^[0-9a-f]{32}$' } as const;
+  const text = { type: 'string', minLength: 1, maxLength: 65_536 } as const;
+  app.post('/api/messages', { room, text, id }, async (client, body) =>
+    pageMessage(await client.send(body.room, body.text, { requestId: Buffer.from(body.id, 'hex') })),
+  );
+  app.post('/api/messages/delete', { room, sequence }, (client, body) =>
+    client.deleteMessage(body.room, body.sequence),
+  );
+  app.get('/api/users', ['pattern'], async (client, { pattern = '*' }, options) => ({
+    users: await client.users(pattern, options),
+  }));
+}

@@ -1,0 +1,95 @@
+import { goneSignal } from '@grp/host/internal';
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import { changeOptions, type ChatAccess } from './chat-access.ts';
+import { invitation, name, withBody, type BodyOf } from './fields.ts';
+import { proofOf, sessionIn, sessionOf, setSession, type PageSession } from './session.ts';
+
+interface SessionRouteParts {
+  readonly chat: ChatAccess;
+  /** Whether browsers use TLS. */
+  readonly isSecure: boolean;
+  /** Whether the page also shows the files that belong to everybody. */
+  readonly files: boolean;
+  /** Whether people can put files into rooms. */
+  readonly roomFiles: boolean;
+  /** The addresses of this page on other nodes. */
+  readonly others: () => readonly string[];
+}
+
+const password = { type: 'string', maxLength: 4_096 } as const;
+const login = { name, password };
+const invited = { ...login, invitation };
+const findable = { invitation };
+const passwords = { old: password, new: password };
+
+/**
+ * `/api/session`: GET returns the logged-in user, POST logs in, DELETE logs out. `/api/account` creates an account for
+ * an invited person, and `/api/password` changes the password.
+ */
+export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): void {
+  const { chat, isSecure, others, ...offers } = parts;
+  const describe = ({ name: user, token }: PageSession) => {
+    return { name: user, ...offers, others: others(), proof: proofOf(token) };
+  };
+
+  // The page asks who is logged in right after such a refusal.
+  app.addHook('onError', async (request, _reply, { code }) => {
+    const session = sessionIn(request);
+    if (code === 'CHAT_NOT_LOGGED_IN' && session !== undefined) chat.forget(session);
+  });
+
+  app.get('/api/session', async (request, reply) => {
+    const session = sessionIn(request);
+    if (session === undefined) return { name: null };
+    try {
+      return describe({ ...session, name: await chat.check(session) });
+    } catch (cause) {
+      if ((cause as { readonly code?: unknown }).code !== 'CHAT_NOT_LOGGED_IN') throw cause;
+      setSession(reply, undefined, isSecure);
+      return { name: null };
+    }
+  });
+
+  const logIn = async (request: FastifyRequest<{ Body: BodyOf<typeof login> }>, reply: FastifyReply) => {
+    const user = request.body.name.trim();
+    const client = chat.as(undefined, request.ip);
+    const signal = goneSignal(reply);
+    const token = await client.login(user, request.body.password, { signal });
+    // Uses the spelling of the registration, because the user may have typed `ann` for `Ann`.
+    const [registered = user] = await client.users(user, { signal });
+    const session = { token, name: registered };
+    setSession(reply, session, isSecure);
+    return { client, answer: describe(session) };
+  };
+  app.post<{ Body: BodyOf<typeof login> }>('/api/session', withBody(login), async (request, reply) => {
+    return (await logIn(request, reply)).answer;
+  });
+
+  app.post<{ Body: BodyOf<typeof invited> }>('/api/account', withBody(invited), async (request, reply) => {
+    const { body } = request;
+    await chat.as(undefined).findInvitation(body.invitation);
+    await chat.as(undefined, request.ip).register(body.name.trim(), body.password, { invitation: body.invitation });
+    const { client, answer } = await logIn(request, reply);
+    await client.join('', { invitation: body.invitation });
+    return answer;
+  });
+  // The token is in no URL, because URLs are logged.
+  app.post<{ Body: BodyOf<typeof findable> }>('/api/invitations/find', withBody(findable), ({ body }) =>
+    chat.as(undefined).findInvitation(body.invitation, changeOptions),
+  );
+
+  app.post<{ Body: BodyOf<typeof passwords> }>('/api/password', withBody(passwords), async (request) => {
+    const { body, ip } = request;
+    await chat.as(sessionOf(request), ip).changePassword(body.old, body.new);
+    return {};
+  });
+
+  app.delete('/api/session', async (request, reply) => {
+    const session = sessionIn(request);
+    setSession(reply, undefined, isSecure);
+    if (session === undefined) return {};
+    chat.forget(session);
+    await chat.as(session).logout(changeOptions);
+    return {};
+  });
+}
