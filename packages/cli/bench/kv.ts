@@ -52,6 +52,7 @@ const allCells: readonly Cell[] = [
   { what: 'lock', clients: 1, name: 'hand over a lock' },
   { what: 'txn', clients: 16, name: 'transaction of 100 puts' },
   { what: 'connectKv', clients: 64, name: 'put with connectKv' },
+  { what: 'kv.watch', clients: 1, name: 'put with 1,000 watches of connectKv or etcd3' },
 ];
 const wantedRows = values.rows?.split(',').map(Number);
 const cells = allCells.filter((_, index) => wantedRows?.includes(index) ?? true);
@@ -107,7 +108,7 @@ function leaderOf(bases: readonly number[]): Promise<ServerDocument> {
 }
 
 function loadOf({ leader, http, pids }: Omit<Servers, 'stop'>, what: Cell['what'], clients: number): Load {
-  const target = what === 'connectKv' ? http : leader;
+  const target = what === 'connectKv' || what === 'kv.watch' ? http : leader;
   const valueBytes = what === 'txn' ? 100 : 256; // a transaction must fit into a frame of HTTP/2
   return { script, plan: { what, clients, target, valueBytes, watchers: 1_000 }, pids };
 }
@@ -124,9 +125,10 @@ await report({ name: 'kv', version: 3, isJson: values.json, dir: values.dir, pla
     const own = loadOf(grp, what, clients);
     if (what === 'connectKv')
       return { grp: own, 'gRPC client': loadOf(grp, 'put', clients), NATS: await nats?.load('kv.put', clients) };
+    const theirs = what === 'kv.watch' ? 'etcd3.watch' : what;
     return {
       grp: own,
-      etcd: etcd && loadOf({ leader: etcd.endpoints[await etcd.leader()] as string, pids: etcd.pids }, what, clients),
+      etcd: etcd && loadOf({ leader: etcd.endpoints[await etcd.leader()] as string, pids: etcd.pids }, theirs, clients),
       NATS: what === 'put' || what === 'get' ? await nats?.load(what, clients) : undefined,
     };
   };
@@ -135,7 +137,7 @@ await report({ name: 'kv', version: 3, isJson: values.json, dir: values.dir, pla
   const table: Figure[] = [];
   for (const { what, clients, name } of cells) {
     // These run other code on the server than a put over gRPC does.
-    if (what === 'connectKv' || what === 'lock')
+    if (what === 'connectKv' || what === 'kv.watch' || what === 'lock')
       await measureLoads({ turns: 0, seconds: 4 }, { grp: loadOf(grp, what, 1) });
     const turns = await measureLoads(plan, await loadsOf(what, clients));
     rows.push(...writeRowsOf({ servers: 3, clients }, turns, {}).map((row) => ({ what, ...row })));

@@ -43,6 +43,38 @@ async function watched(clientOf: (index: number) => Http2Client, plan: KvLoadPla
   };
 }
 
+/** The same as `watched`, through the client that a program would use. */
+async function watchedByProgram({ what, target, watchers, valueBytes }: KvLoadPlan): Promise<LoadWrite> {
+  const [key, value] = [`key-${process.pid}`, 'x'.repeat(valueBytes)];
+  let missing = watchers;
+  let onComplete = (): void => {};
+  const heard = (): void => {
+    if (--missing === 0) onComplete();
+  };
+
+  let write: () => Promise<unknown>;
+  if (what === 'kv.watch') {
+    const kv = connectKv({ servers: [target] });
+    const fromRevision = (await kv.put(key, value)) + 1;
+    const follow = async (): Promise<void> => {
+      for await (const _ of kv.watch(key, { fromRevision })) heard();
+    };
+    for (let count = 0; count < watchers; count++) void follow();
+    write = () => kv.put(key, value);
+  } else {
+    const { Etcd3 } = await import('etcd3');
+    const client = new Etcd3({ hosts: target });
+    for (let count = 0; count < watchers; count++) (await client.watch().key(key).create()).on('put', heard);
+    write = () => client.put(key).value(value).exec();
+  }
+
+  return (done) => {
+    missing = watchers;
+    onComplete = () => done(true);
+    write().catch(() => done(false));
+  };
+}
+
 /** Two clients take turns: one waits for the lock while the other has it. */
 async function handedOver(client: Http2Client): Promise<LoadWrite> {
   const grant = encodeShape(LeaseGrantRequest, { TTL: leaseTtl, ID: 0n });
@@ -87,6 +119,7 @@ async function writesOf(plan: KvLoadPlan): Promise<readonly LoadWrite[]> {
       );
     });
   }
+  if (what === 'kv.watch' || what === 'etcd3.watch') return [await watchedByProgram(plan)];
   const clientOf = connectAll(target, connections);
   if (what === 'watch') return [await watched(clientOf, plan)];
   if (what === 'lock') return [await handedOver(clientOf(0))];
