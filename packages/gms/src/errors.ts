@@ -92,13 +92,13 @@ export const gmsError = defineErrors({
   },
   GMS_ADAPTER_SERVER_LOST: {
     kind: 'unreachable',
-    message: 'The Socket.IO server $member has gone from the group without io.close().',
+    message: 'The Socket.IO server $member has gone from the group without a clean stop.',
     hint: 'It has crashed, is paused or is cut off. Until it returns, no broadcast passes between it and this server.',
   },
   GMS_ADAPTER_UNSENT: {
     kind: 'unreachable',
     message: 'The last $messages of this Socket.IO server may not have reached the other servers, because $reason.',
-    hint: 'To stop a server, await io.close() and then group.leave(). If that needs more time, raise leaveTimeoutMs.',
+    hint: 'Close the Socket.IO server first, wait for that, and then leave the group. If it needs more time, raise leaveTimeoutMs.',
   },
   GMS_BUG: { kind: 'violated', message: 'This member has stopped because of a bug in grp: $reason.' },
   GMS_CLOSED: {
