@@ -29,6 +29,13 @@ test.each(['agreed', 'safe'] as const)('%s: chaos breaks no property of group co
   expect(report.failures).toEqual([]);
 });
 
+test('groups of one to four members empty full queues, and keep a member that pauses just below the timeout', () => {
+  for (let seed = 1; seed <= scaled(8); seed++) {
+    const { violations } = runGmsScenario('limits', { seed, nodeCount: 4, durationMs: 4_000 });
+    expect(violations, `seed ${seed}`).toEqual([]);
+  }
+});
+
 test.each(gmsScenarios)('the scenario %s runs by name, and twice the same', (scenario) => {
   const options = { seed: 7, nodeCount: 5, durationMs: 3_000, loss: 0.02 };
   const first = runGmsScenario(scenario, options);

@@ -62,10 +62,11 @@ const subjects: Readonly<Record<string, Subject>> = {
 function protocol(name: string, firstOfTen: number, options: (seed: number) => Omit<ScenarioOptions, 'seed'>): Subject {
   const simulated = simProtocols[name] as SimProtocol;
   const { scenarios } = simulated;
+  const stride = scenarios.length % 5 === 0 ? 10 : 2; // else the first scenario would always take the turns of the same others
   return {
     seeds: 10_000,
     scenarios,
-    run(seed, scenario = scenarios[seed % 10 < firstOfTen ? 0 : (seed >> 1) % scenarios.length] ?? '') {
+    run(seed, scenario = scenarios[seed % 10 < firstOfTen ? 0 : Math.floor(seed / stride) % scenarios.length] ?? '') {
       const { violations, figures, counts, traceHash } = simulated.run(scenario, { seed, ...options(seed) });
       // The same figure of different scenarios is not the same figure.
       const named = Object.entries(figures).map(([figure, value]) => [`${scenario}.${figure}`, value] as const);

@@ -1,4 +1,5 @@
 import { below, chance, sample } from '@grp/core';
+import { heartbeatConfig } from '@grp/gms';
 import type { Checker, World } from '@grp/sim';
 import { groupCheckers, type GroupEvent } from '@grp/sim/checkers';
 import { anyNode, chaos, cut, kindsOf, partition, type Faults } from '../engine/chaos.ts';
@@ -231,6 +232,45 @@ export function gmsChaosRun(options: GmsRunOptions): RunReport {
       }
     },
   });
+  run.settle();
+  return run.finish();
+}
+
+/** So small that a thousand messages fill the send queue, and every window. */
+const smallWindows = { sendQueueBytes: 8_192, sendWindowBytes: 4_096, paceBytes: 4_096, ackBytes: 1_024 };
+
+/**
+ * The limits of normal operation, with 1 to `nodeCount` members: a sender fills its queue while a member pauses for just
+ * less than the timeout. All messages must arrive without further traffic, and the view must stay.
+ */
+export function gmsLimitsRun(options: GmsRunOptions): RunReport {
+  const heartbeat = heartbeatConfig.defaults;
+  const nodeCount = 1 + (Number(options.seed) % options.nodeCount);
+  const delivery = Math.floor(Number(options.seed) / options.nodeCount) % 2 === 0 ? 'agreed' : 'safe';
+  const run = new GmsRun({ ...options, nodeCount, delivery, heartbeat, config: smallWindows });
+  const { world, random } = run;
+  run.figure('joinMs', run.converge(20_000));
+  const viewId = (): number | undefined => world.node('n1').group.view?.id;
+  const firstViewId = viewId();
+
+  for (const endsAt = world.now + options.durationMs; world.now < endsAt;) {
+    const sender = world.node(anyNode(run));
+    while (sender.post()) run.count('burst');
+    world.runFor(below(random, 5));
+
+    // A member's silence begins with its last heartbeat, up to one interval before the pause.
+    const paused = anyNode(run);
+    world.pause(paused);
+    world.runFor(heartbeat.suspectMs - heartbeat.intervalMs - 50 - below(random, 200));
+    world.resume(paused);
+
+    run.converge(20_000);
+    if (!run.isWhole()) run.violate('progress', statusesOf(world));
+    world.runFor(below(random, 3_000));
+  }
+
+  const isLossy = (options.network?.loss ?? 0) > 0; // a lost heartbeat makes the silence longer
+  if (!isLossy && viewId() !== firstViewId) run.violate('accuracy', `A pause changed the view: ${statusesOf(world)}`);
   run.settle();
   return run.finish();
 }
