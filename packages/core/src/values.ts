@@ -144,6 +144,19 @@ export function checkedLevel(value: unknown, format: Format): number {
   return checkedLevel(value, format);
 }
 
+/**
+ * For the snapshot of a group without format levels. It refuses what `jsonCodec` would write without its content, such as a
+ * typed array, so that Raft keeps its log.
+ * @throws GrpError VALUE_NOT_JSON
+ */
+export function checkPlainState(state: unknown): void {
+  const format = { level: typedArrayLevel, isQuiet: true };
+  if (checkedLevel(state, format) < typedArrayLevel) return;
+
+  const walk = newWalk(format, typedArrayLevel);
+  throw notJson(state, new TypeError(lossText(lossIn(state, walk, 0), walk)));
+}
+
 /** Names the first part of a checked state that needs this format level. It warns once for each level. */
 export function warnOfLevel(state: unknown, level: number): void {
   if (!isFirstWarning(`VALUE_RAISES_LEVEL ${level}`)) return;

@@ -6,7 +6,8 @@ import { digestOf } from '@grp/core/wire';
 import * as fc from 'fast-check';
 import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { versionEntry } from '../src/managed/level/rules.ts';
-import { valueMachine } from '../src/state/value-machine.ts';
+import { copyOfResult } from '../src/state/callbacks.ts';
+import { typedStateMachine, valueMachine } from '../src/state/value-machine.ts';
 
 /** A value, what it returns as, and the format level that it needs. */
 interface Sample {
@@ -168,4 +169,19 @@ test('warnings name the data that a snapshot cannot keep', async () => {
   await roundTrip('of one value', [new Wallet(), Object.assign(new Map(), { limit: 1 })], 6);
   expect(warnings).toContainEqual(expect.stringMatching(/Wallet has no fields.*WeakMap.*will be lost/));
   expect(warnings).toContainEqual(expect.stringContaining('a Map with the field limit'));
+});
+
+test('without format levels, a snapshot fails if it would lose a typed array or private fields', () => {
+  const snapshotOf = (value: unknown) =>
+    typedStateMachine({ apply() {}, snapshot: () => ({ value }), restore() {} }, jsonCodec).snapshot();
+  expect(() => snapshotOf(Uint8Array.of(1))).toThrow(/value.* a Uint8Array/);
+  expect(() => snapshotOf(new Private())).toThrow('only private fields');
+  expect(snapshotOf([Buffer.of(1), Number.NaN])).toEqual(jsonCodec.encode({ value: [Buffer.of(1), null] }));
+});
+
+test.each(arrayTypes)('a read returns a copy of a %o', (Type) => {
+  const state = new Type(2);
+  const copy = copyOfResult(state);
+  expect(copy).toStrictEqual(state);
+  expect(copy.buffer).not.toBe(state.buffer);
 });

@@ -13,5 +13,5 @@ export { later, list, message, nested, oneof, optional, text, texts, uint, uint6
 export { wholeFieldsBytes } from './fields.ts';
 export type { Field, Shape, ValueOf } from './fields.ts';
 export { decodeState, encodeOlderState, encodeState, levelOfState, stateLevelAt } from './state-json.ts';
-export { extendedLevel, typedArrayLevel } from '../values.ts';
+export { checkPlainState, extendedLevel, typedArrayLevel } from '../values.ts';
 export { TokenBucket, type BucketRate } from './token-bucket.ts';

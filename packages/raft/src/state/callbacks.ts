@@ -183,7 +183,8 @@ function copied(value: unknown, known: Map<object, unknown>): unknown {
   const keep = <Copy>(copy: Copy): Copy => (known.set(value, copy), copy);
   const tag = tagOf(value);
   const prototype = Object.getPrototypeOf(value) as object | null;
-  if (tag === 'Uint8Array') return keep(copyOfBytes(value as Uint8Array));
+  const isBuiltInArray = ArrayBuffer.isView(value) && tag !== 'DataView' && prototype?.constructor.name === tag;
+  if (tag === 'Uint8Array' || isBuiltInArray) return keep(copyOfBytes(value as Uint8Array));
   if (prototype !== null && (prototype.constructor?.name !== tag || !copiedTags.has(tag))) return value;
   if (tag === 'Date') return keep(new (value.constructor as DateConstructor)(value as Date));
   if (tag === 'Array') {

@@ -54,7 +54,7 @@ const decoder = new TextDecoder();
 
 /**
  * Turns a state machine for values into one for bytes, which servers need. Only `openRaft` and roles can store a `Map`,
- * `Set` or `bigint` with `jsonCodec`; here, such a snapshot fails.
+ * `Set`, `bigint` or typed array with `jsonCodec`; here, such a snapshot fails.
  * @throws GrpError ARGUMENT_INVALID
  */
 export function typedStateMachine<Command, Answer, Query = Command, Result = Answer>(

@@ -2,7 +2,15 @@
 import { jsonCodec, type Codec } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { isThenable, tagOf } from '@grp/core/edge';
-import { decodeState, encodeState, extendedLevel, levelOfState, stateLevelAt, typedArrayLevel } from '@grp/core/wire';
+import {
+  checkPlainState,
+  decodeState,
+  encodeState,
+  extendedLevel,
+  levelOfState,
+  stateLevelAt,
+  typedArrayLevel,
+} from '@grp/core/wire';
 import { decoded, encoded, failureOf } from './callbacks.ts';
 import { raftError } from '../errors.ts';
 import type { GroupLevel } from '../managed/level/group-level.ts';
@@ -64,7 +72,10 @@ export class ValueSnapshots {
   write(state: unknown): Uint8Array | SnapshotPieces {
     const { codec, levels } = this.#ports;
     const { level, version } = this.#numbers;
-    if (levels === undefined) return encoded(state, codec);
+    if (levels === undefined) {
+      if (codec === jsonCodec) checkPlainState(state);
+      return encoded(state, codec);
+    }
 
     const parts = partsOf(state);
     if (parts !== undefined || version > 1) return this.#writeParts(state, parts);
