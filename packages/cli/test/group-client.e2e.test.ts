@@ -116,3 +116,17 @@ test.each(['leader', 'follower'])('frozen nodes do not delay a request that a %s
   const { code } = await runGrp('raft', 'transfer', '--group', 'kv', '--node', named, '--timeout', '1h');
   expect(code).toBe(0);
 });
+
+test.each(['RAFT_LOW_ON_SPACE', 'RAFT_OVERLOADED'])('a follower that is asked later does not hide %s', async (code) => {
+  const [leader, follower] = [await begin(), await begin()];
+  const servers = [leader, follower].map(({ url }) => ({ leader: url === leader.url, http: new URL(url).host }));
+  for (const node of [leader, follower]) node.answer('GET /v1/raft/status', { status: 200, body: { servers } });
+  leader.answer('POST /v1/raft/map', { status: 500, body: { error: { ...notLeader.error, code } } });
+  follower.answer('POST /v1/raft/map', (response) => {
+    leader.answer('POST /v1/raft/map', () => {});
+    response.writeHead(409).end(JSON.stringify(notLeader));
+  });
+  const request = { isRepeatable: true, timeoutMs: 2_000 };
+  const answer = groupOf(leader.url).ask((client) => client.post('/v1/raft/map', {}), request);
+  await expect(answer).rejects.toMatchObject({ code });
+});

@@ -121,6 +121,7 @@ export class GroupClient {
   ): Promise<Document> {
     let last: unknown;
     let noLeader: GrpError | undefined;
+    let exhausted: GrpError | undefined;
     const attempt = async (server: string, signal: AbortSignal): Promise<Document | Setback> => {
       const client = this.#at(server);
       try {
@@ -128,6 +129,7 @@ export class GroupClient {
       } catch (cause) {
         last = signal.aborted ? last : cause;
         if (cause instanceof GrpError && cause.code === 'RAFT_NO_LEADER') noLeader = cause;
+        if (cause instanceof GrpError && /^RAFT_(?:LOW_ON_SPACE|OVERLOADED)$/.test(cause.code)) exhausted = cause;
         return this.#setback(client, cause, group);
       }
     };
@@ -141,7 +143,9 @@ export class GroupClient {
       random: this.#random,
       errorOf: ({ reason }) => {
         // The response of a running node says more than the silence of those that are down.
-        const told = (reason === 'no-quorum' && noLeader) || last;
+        // The leader's reason says more than a follower that only points to it.
+        const isPointer = last instanceof GrpError && last.code === 'RAFT_NOT_LEADER';
+        const told = (reason === 'no-quorum' && noLeader) || (isPointer && exhausted) || last;
         return told instanceof Error
           ? told
           : cliError('CLI_NODE_TIMEOUT', { context: { url: this.#first.url, timeoutMs } });
