@@ -100,6 +100,8 @@ describe('values that nobody has typed', () => {
     [{ role: 'chat,kv,gms', group: 'kv' }, ['group']],
     [{ role: ['kv', 'gms'], group: 'chat' }, []],
     [{ join: 'a', group: 'workers' }, []],
+    [{ join: 'a', group: 'dfs-meta' }, ['group']],
+    [{ role: 'chat,dfs,gms', group: 'dfs-meta' }, ['group']],
   ])('of the file %j, a backup takes %j', (given, names) => {
     const all = [...nodeFlags, 'data-dir', 'join'];
     expect(Object.keys(valuesFor('raft:backup', { ...read, nodeFlags: all, values: given }))).toEqual(names);
@@ -124,6 +126,11 @@ describe('values that nobody has typed', () => {
     vi.stubEnv('GRP_WATCH', 'sure');
     expect((await grp('node', 'start')).stderr).toMatch(/neither true nor false.*GRP_CHAT_INVITED_ONLY/s);
     expect((await grp('cluster', 'status', '--dir', folder)).stderr).toContain('GRP_WATCH is neither true nor false');
+  });
+
+  test('a restore does not begin if it may be meant as a dry run', async () => {
+    vi.stubEnv('GRP_DRY_RUN', 'ture');
+    expect((await grp('dfs', 'restore', 'missing')).stderr).toContain('--dry-run comes from the variable GRP_DRY_RUN');
   });
 
   test('an error names the variable or the file that has the value', async () => {

@@ -1,5 +1,6 @@
 // Values for flags that nobody has typed: which ones a command takes from a node's config file, and where they come from.
 import { GrpError } from '@grp/core';
+import { groupOfRole, roleOfGroup } from '@grp/core/judgement';
 import { envName, nearest, type FileValues } from './values.ts';
 
 /** The flags of a node that mean the same in other commands. `timeout`, `group` and `allow`, for example, do not. */
@@ -24,7 +25,6 @@ const sharedFlags: readonly string[] = [
 const otherMeanings: Readonly<Record<string, string>> = { messenger: 'data-dir', 'swim:keys': 'key-file' };
 /** Few commands have these flags, and most nodes do. */
 const networkFlags: readonly string[] = ['bind', 'advertise', 'allow'];
-const raftGroups: readonly string[] = ['chat', 'dfs', 'kv', 'raft'];
 
 /** A config file, as a command that starts no node reads it. */
 interface ReadFile {
@@ -67,7 +67,8 @@ function isEndlessJoin(flag: string, values: FileValues): boolean {
 function namesRaftGroup({ group, role }: FileValues): boolean {
   const roles = role === undefined ? undefined : String(role).split(/\s*,\s*/);
   if (roles?.includes('gms') === false) return true;
-  return raftGroups.includes(String(group)) && (roles?.includes(String(group)) ?? true);
+  const owner = roleOfGroup(String(group));
+  return groupOfRole(owner) !== undefined && (roles?.includes(owner) ?? true);
 }
 
 /** Those of the flags for which the file has a value that `valuesFor` has not taken, and that the user may miss. */

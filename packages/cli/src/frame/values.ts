@@ -85,6 +85,7 @@ const protections: ReadonlySet<string> = new Set([
   'chat-invited-only',
   'check',
   'disk',
+  'dry-run',
   'if-absent',
   'keep-files',
   'kv-clock-revisions',
