@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
+import { Worker } from 'node:worker_threads';
 import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -59,5 +60,36 @@ describe.runIf(process.platform === 'linux')('clients are sent to the port that 
     await forward(outer + chat, inner + chat);
     for (const node of [a, b])
       await expect.poll(() => leaderAddressAt(node), patient).toBe(`127.0.0.3:${outer + chat}`);
+  });
+
+  test('and not to the same port of another node, while clients connect to this one', async () => {
+    const [inner = 0, outer = 0] = await freePorts(2, 9);
+    await forward(outer + raft, inner + raft);
+    // In a thread, because the node sees all connections that its own thread accepts.
+    const program = `
+      const [net, { parentPort, workerData: port }] = [require('node:net'), require('node:worker_threads')];
+      const visit = () => net.connect(port, '127.0.0.2').on('error', () => {});
+      net.createServer((socket) => {
+        socket.resume().on('close', () => parentPort.postMessage('tested'));
+        visit().end(); // a health check
+        visit().write('PRI');
+      }).listen(port, '127.0.0.3');`;
+    const otherNode = new Worker(program, { eval: true, workerData: inner + chat });
+    onTestFinished(async () => void (await otherNode.terminate()));
+    const tested = once(otherNode, 'message');
+
+    const [bind, advertise] = [`127.0.0.2:${inner}`, `127.0.0.3:${outer}`];
+    const a = await startNode({ name: 'a', roles: ['chat'], bind, advertise, dataDir: await temporaryFolder() });
+    await tested;
+    expect(await leaderAddressAt(a)).toBe(`127.0.0.3:${outer + chat}`);
+  });
+
+  test("except for etcd's port, if it listens beside an HTTP API that is not behind the NAT", async () => {
+    const [inner = 0, outer = 0] = await freePorts(2, 10);
+    const [bind, advertise, http] = [`127.0.0.2:${inner}`, `127.0.0.3:${outer}`, `127.0.0.2:${inner + 7}`];
+    const a = await startNode({ name: 'a', roles: ['kv'], bind, advertise, http, dataDir: await temporaryFolder() });
+    const etcd = `127.0.0.2:${a.status().ports['kv']}`;
+    const members = async () => (await fetch(`http://${etcd}/v3/cluster/member/list`, { method: 'POST' })).text();
+    await expect.poll(members, patient).toContain(etcd);
   });
 });

@@ -8,6 +8,7 @@ import type { Membership } from '../roles/membership.ts';
 import { advertisedPort } from './ports.ts';
 
 const dialMs: Millis = 2_000;
+const silenceMs: Millis = 500;
 /** The pause between tests doubles, because the forwarding may begin after the node, or change while it runs. */
 const pauseMs = { first: 1_000, max: 60_000 } as const;
 /** Node.js reports each accepted connection here. */
@@ -16,26 +17,37 @@ const accepted = 'net.server.socket';
 /** `arrived`: a port of this process has got the connection. `open`: something has accepted it. */
 type Outcome = 'arrived' | 'open' | 'closed';
 
-/** Opens a connection, and sends nothing. @param ownPort where the connection should arrive */
+/**
+ * Opens a connection, and sends nothing. A NAT hides its source, so it is known by its silence: a client that arrives at the
+ * same time sends bytes, and a health check closes at once.
+ * @param ownPort where the connection should arrive
+ */
 function dial(to: HostPort, ownPort?: number): Promise<Outcome> {
   return new Promise((resolve) => {
-    let [isOpen, hasArrived] = [false, false];
+    let isOpen = false;
+    let arrivals: Socket[] = [];
     const socket = connect({ host: to.host, port: to.port, timeout: dialMs }).unref();
     const onAccepted = (message: unknown): void => {
-      hasArrived ||= (message as { readonly socket: Socket }).socket.localPort === ownPort;
-      if (isOpen && hasArrived) socket.destroy();
+      const arrival = (message as { readonly socket: Socket }).socket;
+      if (arrival.localPort === ownPort && arrivals.push(arrival) === 1) socket.setTimeout(silenceMs);
     };
     if (ownPort !== undefined) subscribe(accepted, onAccepted);
 
     socket.on('connect', () => {
       isOpen = true;
-      if (ownPort === undefined || hasArrived) socket.destroy();
+      if (ownPort === undefined) socket.destroy();
     });
-    socket.on('timeout', () => socket.destroy());
+    socket.on('timeout', () => {
+      // After a stall of the process, timers run before the sockets are read.
+      setImmediate(() => {
+        arrivals = arrivals.filter(({ readable }) => readable);
+        socket.destroy();
+      });
+    });
     socket.on('error', () => {});
     socket.on('close', () => {
       unsubscribe(accepted, onAccepted);
-      if (isOpen) resolve(hasArrived ? 'arrived' : 'open');
+      if (isOpen) resolve(arrivals.some(({ bytesRead }) => bytesRead === 0) ? 'arrived' : 'open');
       else resolve('closed');
     });
   });
