@@ -1,6 +1,6 @@
 // One command per task, from a fresh clone, on any Node ≥ 20: brings what is missing (`set-up.mjs`), then runs the task on
 // Node 24. Dependency-free on purpose: nothing is installed when it starts.
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { basename } from 'node:path';
@@ -78,7 +78,15 @@ function checkFilters(args) {
   if (words.includes('--since')) process.env.TURBO_SCM_BASE = words.splice(words.indexOf('--since'), 2)[1];
   const flags = words.filter((word) => word.startsWith('-'));
   const names = words.filter((word) => !flags.includes(word)).map((name) => `--filter=...@grp/${basename(name)}`);
+  if (names.length === 0) requireChange(process.env.TURBO_SCM_BASE ?? 'main');
   return [...flags, ...(names.length === 0 ? ['--affected'] : ['--filter=//', ...names])];
+}
+
+/** Without a change, as after a commit on `main`, turbo would check nothing and report success. */
+function requireChange(since) {
+  const git = (...args) => spawnSync('git', args, { cwd: root, encoding: 'utf8' });
+  if (git('diff', '--quiet', '--merge-base', since).status === 0 && git('status', '--porcelain').stdout === '')
+    fail(`Nothing differs from ${since}. Name a package or a commit: npm run check -- swim, or -- --since HEAD~1`, 2);
 }
 
 function run(command, args) {
