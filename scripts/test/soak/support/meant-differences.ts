@@ -68,6 +68,18 @@ export const changedLines: Readonly<Record<string, readonly ChangedLine[]>> = {
       after: 'run(6_500); // the first renewal',
       why: 'The renewal after a slow response came too late. The test must cut the holder off before it.',
     },
+    {
+      file: 'raft/test/golden/state.test.ts',
+      before: "[new Map([['a', Uint8Array.of(1)]]), ",
+      after: '[',
+      why: 'A typed array was refused because it would be lost. It returns whole now, with format level 6.',
+    },
+    ...['3 of 3', '1 of 3'].map((count) => ({
+      file: 'node/test/planted-faults.e2e.test.ts',
+      before: `${count} servers running\\\\. `,
+      after: `${count} servers running\\\\. Reads fail.* `,
+      why: 'The text for people has a further sentence about reads.',
+    })),
   ],
 };
 
@@ -99,6 +111,11 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
       'cli/test/demo-width.test.ts',
       'the story fits 80 columns, and its lines end between words',
     ),
+    ...because(
+      'The doctor tries 1,200 bytes instead of 1,400. A path that drops even these is a problem, not a warning.',
+      'cli/test/doctor.e2e.test.ts',
+      'a path that carries short datagrams alone is found',
+    ),
     ...because('The doctor warns only of a smaller MTU.', 'cli/test/doctor.test.ts', 'a link of 1280 bytes: warning'),
     ...because(
       'It does not know the help topic commands.',
@@ -113,6 +130,7 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
       'errors grp swim,members,--node,http://host/path exits 2 with CLI_VALUE',
       'errors help for what is no command is an error too',
     ),
+    ...because('There are further commands.', 'cli/test/every-command.e2e.test.ts', 'the script has every command'),
     ...because(
       'It names the seed of a lesson, and another seed shows the same now.',
       'cli/test/lab.test.ts',
@@ -128,6 +146,22 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
       'cli/test/output.test.ts',
       'tables are cut to the terminal, the widest column first',
       'tables count the columns that letters take, not their code units',
+    ),
+    ...because(
+      'The help is shorter, and shows these flags with --all.',
+      'cli/test/own-roles.e2e.test.ts',
+      'the help of node start groups the flags by role',
+      'the help of cluster up groups the flags by role',
+    ),
+    ...because(
+      'It expects a line of grp top for people, which has other words.',
+      'cli/test/system-pages.e2e.test.ts',
+      'on hosts (needs root, ip, nft and unshare; all pages: npm run soak -- long-tests) every command of README.md does what the page says',
+    ),
+    ...because(
+      'A PEM file in UTF-16 was refused, and is read now.',
+      'cli/test/tls-settings.e2e.test.ts',
+      'an authority that is UTF-16 is named, with the flag',
     ),
     ...because(
       'The line for people has other words.',
@@ -282,5 +316,11 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
       'what peers are told must be said when no interface has one',
     ),
   ],
-  a8d621e: [],
+  a8d621e: [
+    ...because(
+      'Proxies offer both and need HTTP/2 for gRPC. curl now gets the same responses over HTTP/2.',
+      'node/test/access.e2e.test.ts',
+      "a client that offers HTTP/2 and HTTP/1.1, as curl does, gets HTTP/1.1 on etcd's port",
+    ),
+  ],
 };
