@@ -252,7 +252,8 @@ export const groupSubjects: readonly Subject[] = [
   {
     entry: createHeartbeatDetector,
     args: async (scene) => [{ links: await links(scene), id: 'ann' }],
-    methods: { watch: [[]], hint: ['bob'], onSuspect: [nothing], onTrust: [nothing], close: [] },
+    methods: { watch: [[]], hint: ['bob', 'silent'], onSuspect: [nothing], onTrust: [nothing], close: [] },
+    lenient: { 'hint 1': 'Programs pass hint to forEach, which adds an index.' },
   },
   ...stateSubjects(
     'state',
