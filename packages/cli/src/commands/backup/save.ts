@@ -6,7 +6,7 @@ import { filesGroup } from '@grp/core/judgement';
 import { checkedBackup, raftFactsOf } from '@grp/node';
 import { unreachable } from '../../client/failure.ts';
 import { withQuery, type NodeClient } from '../../client/http-client.ts';
-import { backUpStore } from '../dfs/backup.ts';
+import { saveFiles } from '../dfs/backup.ts';
 import type { GrpCommand } from '../../frame/base.ts';
 import { cliError } from '../../frame/errors.ts';
 import { openBackupTarget, transfer } from '../../frame/transfer.ts';
@@ -55,17 +55,6 @@ export async function saveGroup(grp: GrpCommand, { client, group, file, timeoutM
     },
   );
   return { ...facts, path };
-}
-
-/** Writes the backup of the file store. */
-export async function saveFiles(grp: GrpCommand, clients: readonly NodeClient[], file: string, label = file) {
-  const { result, path } = await transfer(
-    grp,
-    { label, open: () => openBackupTarget(file), leftover },
-    ({ signal, progress, write }) =>
-      backUpStore({ clients, signal, write, onHead: ({ bytes }) => (progress.total = bytes) }),
-  );
-  return { ...result, path };
 }
 
 /** Any server of a group has its whole state, so the next one is asked if one cannot give it. Returns the one that did. */
@@ -119,7 +108,7 @@ async function savePart(
   const missing = files.missing.map(
     ({ name, version, problem }) => `version ${version} of the file ${name}: ${problem}`,
   );
-  return { part: await partFrom(holders), missing, notes: [] };
+  return { part: await partFrom(holders), missing, notes: files.notes };
 }
 
 /** The nodes in the last backup of this cluster. */
