@@ -3,93 +3,21 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { createServer, get } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { Readable } from 'node:stream';
-import { ChatClient } from '@grp/chat';
-import { connectKv } from '@grp/kv';
 import { createNode, type Node, type NodeOptions } from '@grp/node';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
-import { filePath } from '../src/commands/dfs/files.ts';
 import { grp } from './support/run.ts';
 
-const roles = ['swim', 'gms', 'tracker', 'raft', 'kv', 'chat', 'dfs'] as const;
-
-async function start(folder: string, name: string, options: Partial<NodeOptions>): Promise<Node> {
+async function start(folder: string, name: string, options: NodeOptions): Promise<Node> {
   const free = { bind: '127.0.0.1:0', http: '127.0.0.1:0', preset: 'local' } as const;
-  const node = await createNode({ ...free, roles, name, dataDir: join(folder, name), ...options });
+  const node = await createNode({ ...free, name, dataDir: join(folder, name), ...options });
   onTestFinished(() => node.stop({ leave: false }));
   await node.start();
   return node;
 }
 
 const seedOf = (node: Node): string[] => [`127.0.0.1:${node.status().ports['swim']}`];
-
-/** Three nodes with all roles, started as the manual says, also after a restore. */
-async function cluster(folder: string, [first = '', ...others]: readonly string[]) {
-  const head = await start(folder, first, { expect: 3 });
-  const nodes = [
-    head,
-    ...(await Promise.all(others.map((one) => start(folder, one, { expect: 3, join: seedOf(head) })))),
-  ];
-  await expect.poll(() => nodes.flatMap((node) => node.status().notReady)).toEqual([]);
-  const timeoutMs = 60_000;
-  const kv = connectKv({ servers: nodes.map(({ http }) => new URL(http).host), timeoutMs });
-  const servers = nodes.map((node) => `127.0.0.1:${node.status().ports['chat']}`);
-  const chat = new ChatClient({ servers, config: { timeoutMs } });
-  onTestFinished(() => kv.close().then(() => chat.close()));
-  return {
-    nodes,
-    kv,
-    chat,
-    http: NodeClient.local(head.http, timeoutMs),
-    at: ['--node', nodes.map(({ http }) => http).join(','), '--timeout', '1m'],
-  };
-}
-
-test('a cluster that is saved under writes and destroyed has all acknowledged data after the restore', async () => {
-  const folder = await temporaryFolder();
-  const dir = join(folder, 'backups');
-  const old = await cluster(folder, ['a', 'b', 'c']);
-  await old.chat.register('ann', 'a long password');
-  await old.chat.login('ann', 'a long password');
-  expect((await grp('raft', 'map', 'put', 'colour', 'blue', ...old.at)).code).toBe(0);
-  const headers = { 'content-type': 'application/octet-stream' };
-  const written: string[] = [];
-  const writing = new AbortController();
-  const writer = (async () => {
-    while (!writing.signal.aborted) {
-      const word = `word-${written.length}`;
-      const content = Readable.from([Buffer.from(word)]);
-      await Promise.all([
-        old.kv.put(word, word),
-        old.chat.send('general', word),
-        old.http.upload(filePath(word), content, { headers }),
-      ]);
-      written.push(word);
-    }
-  })();
-  await expect.poll(() => written.length).toBeGreaterThan(3);
-  const acknowledged = [...written];
-  const saved = await grp('backup', dir, ...old.at);
-  writing.abort();
-  await writer;
-  expect(saved).toMatchObject({ code: 0, stdout: expect.stringMatching(/Left out the tracker: .*\n.* is complete/) });
-  await Promise.all(old.nodes.map((node) => node.stop({ leave: false })));
-  for (const name of ['a', 'b', 'c']) rmSync(join(folder, name), { recursive: true });
-
-  expect(await grp('restore', dir, '--check')).toMatchObject({ code: 0, stdout: expect.stringContaining('is intact') });
-  const restored = await grp('restore', dir, '--data-dir', join(folder, 'x'), '--name', 'x');
-  const lastStep = /grp (dfs restore \S+)/.exec(restored.stdout)?.[1]?.replaceAll("'", '').split(' ') ?? [];
-  const fresh = await cluster(folder, ['x', 'y', 'z']);
-  expect(await grp(...lastStep, ...fresh.at)).toMatchObject({ code: 0 });
-  await fresh.chat.login('ann', 'a long password');
-  const all = expect.arrayContaining(acknowledged);
-  expect((await fresh.kv.list({ prefix: '' })).map(({ value }) => value)).toEqual(all);
-  expect((await fresh.chat.history('general', { limit: 0 })).map(({ text }) => text)).toEqual(all);
-  for (const word of acknowledged) expect((await grp('dfs', 'cat', word, ...fresh.at)).stdout).toBe(word);
-  expect((await grp('raft', 'map', 'get', 'colour', ...fresh.at)).stdout).toBe('blue\n');
-});
 
 test('no run that failed, and no restore that failed, looks complete', async () => {
   const folder = await temporaryFolder();

@@ -64,7 +64,7 @@ export async function startWebNode(options: Start): Promise<WebNode> {
 }
 
 /** Creates an account, as people do it, by the command. */
-export async function register(name: string, { chat }: WebNode): Promise<void> {
+export async function register(name: string, { chat }: Pick<WebNode, 'chat'>): Promise<void> {
   const child = spawn(
     process.execPath,
     [...grpArgs, 'chat', 'register', name, '--servers', chat, '--password-stdin', '--timeout', '60s'],
