@@ -1,7 +1,7 @@
 // The table of `docs/speed.md`: every headline figure beside the peers that are installed.
 // `npm run bench -- all [SECTION…] [--long] [--turns 5] [--alone] [--json] [--page FILE] [--save FILE] [--compare FILE]`
 //   SECTION    a name from `sections.ts`; without one, all but the long sections run, in at most 20 minutes
-//   --long     also the long sections: a million keys under load, restarts with much data, a refill, and a network, which needs root
+//   --long     also the long sections: a million keys under load, restarts with much data, a refill, a backup, and a network, which needs root
 //   --alone    measures no peer
 //   --page     also writes the table between the two markers of this page
 //   --save     also writes the JSON document, which has the value of every turn, to this file
@@ -29,6 +29,7 @@ const peers = {
   corosync: ['corosync', '-v'],
   ngircd: ['ngircd', '--version'],
   Ceph: ['ceph-osd', '--version'],
+  rclone: ['rclone', '--version'],
 } as const;
 
 const { values, positionals } = parseArgs({

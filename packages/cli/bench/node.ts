@@ -6,7 +6,7 @@ import { execFile, execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs, promisify } from 'node:util';
 import { systemClock } from '@grp/core';
@@ -15,6 +15,7 @@ import { connectKv } from '@grp/kv';
 import { openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
 import { cpuSecondsOf } from '@grp/testkit/bench/measuring';
+import { packedCommand } from '@grp/testkit/bench/packed-command';
 import { figureOf, inTurns, tableText, turnOptions, type Figure } from '@grp/testkit/bench/turns';
 import { readState, type ClusterNode } from '../src/commands/cluster/state.ts';
 
@@ -42,7 +43,7 @@ const idlePercentMax = 15;
 const folder = mkdtempSync(join(tmpdir(), 'grp-bench-node-'));
 const table: Figure[] = [];
 try {
-  const command = values.command ?? packedCommand();
+  const command = values.command ?? packedCommand(folder);
   if (fileCount === 0) await measureKeys(command);
   else {
     table.push(await startFigure(command));
@@ -78,17 +79,6 @@ async function measureAlone(
   const results = await inTurns(turns, { grp: turn });
   for (const [index, quantity] of quantities.entries())
     table.push(figureOf({ ...quantity, isLessBetter: true }, results, (result) => result[index] as number));
-}
-
-/** The command as users install it. From sources, Node.js also needs memory and time for the types. */
-function packedCommand(): string {
-  const root = resolve(import.meta.dirname, '../../..');
-  const pack = ['scripts/run.mjs', 'pack', 'cli', '--to', folder];
-  execFileSync(process.execPath, pack, { cwd: root, stdio: ['ignore', 'ignore', 'inherit'] });
-  const packed = readdirSync(folder).find((name) => name.endsWith('.tgz')) ?? '';
-  execFileSync('tar', ['xzf', join(folder, packed), '-C', folder]);
-  const { bin } = JSON.parse(readFileSync(join(folder, 'package/package.json'), 'utf8')) as { bin: { grp: string } };
-  return join(folder, 'package', bin.grp);
 }
 
 async function startFigure(command: string): Promise<Figure> {

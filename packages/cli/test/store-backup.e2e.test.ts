@@ -1,9 +1,11 @@
 import { randomBytes } from 'node:crypto';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { BackupEncoder, createNode, type Node, type NodeOptions } from '@grp/node';
 import { dfsApi, s3Api } from '@grp/node/api';
+import { isLong } from '@grp/testkit/long';
+import { recordingLogger } from '@grp/testkit/recording-logger';
 import { TestClient } from '@grp/testkit/s3-client';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
@@ -172,7 +174,7 @@ test('a part returns to the running store with its numbers, overwrites nothing, 
   expect((await s3.send('GET', '/docs/gone')).text).toBe('gone');
 });
 
-test('a restore continues at the next node, and a backup that loses its only node fails', async () => {
+test.runIf(isLong)('a restore continues at the next node, and a backup that loses its only node fails', async () => {
   const old = await storeOf(1);
   await old.put('small', 'x');
   await old.put('ballast', ballast);
@@ -190,6 +192,52 @@ test('a restore continues at the next node, and a backup that loses its only nod
   const clients = [old.client, NodeClient.local(failing.http, 60_000), fresh.client];
   expect(await restoreStore({ path, clients, signal, onHead() {}, onBytes })).toMatchObject({ conflicts: [] });
   expect(await fresh.inventory()).toEqual(before);
+});
+
+test.runIf(isLong)(
+  'while a server is down, a file returns with a new number, but a new store waits for it',
+  async () => {
+    const store = await storeOf(3);
+    for (const name of ['a', 'b']) await store.put(name, 'old');
+    const path = await saved(store.client);
+    await store.erase('a');
+    await store.nodes[2]?.stop({ leave: false });
+
+    expect(await store.dfs('restore', path)).toMatchObject({ code: 0, stdout: expect.stringContaining('NEW numbers') });
+    expect(String(await store.get('a'))).toBe('old');
+
+    await Promise.all(['a', 'b'].map(store.erase));
+    expect((await store.dfs('restore', path)).stderr).toContain('format level 6');
+    expect(await store.inventory()).toEqual(['']);
+  },
+);
+
+test('a node ends the backup of a client that reads nothing', async () => {
+  const logger = recordingLogger();
+  const store = await storeOf(1, { logger, roleOptions: { dfs: { config: { backupStallMs: 100 } } } });
+  await store.put('ballast', ballast);
+  const untilEnded = () => expect.poll(() => logger.events()).toContain('dfs.backup-failed');
+  await expect(saved(store.client, untilEnded)).rejects.toMatchObject({ kind: 'unreachable' });
+});
+
+test('a backup names lost content, and has all other files, also one whose facts exceed a record', async () => {
+  const dataDir = await temporaryFolder();
+  const store = await storeOf(1, { dataDir });
+  const headers = { ...objectHeaders, 'content-type': 'text/plain', 'grp-attributes': 'x'.repeat(15_000) };
+  await store.put('lost', ballast);
+  for (let count = 0; count < 75; count++)
+    await store.client.upload(filePath('long', { keep: 100 }), Readable.from(['same']), { headers });
+  const before = (await store.inventory()).filter((line) => !line.includes('"lost"'));
+  for (const file of readdirSync(join(dataDir, 'dfs/large'))) rmSync(join(dataDir, 'dfs/large', file));
+
+  const path = join(await temporaryFolder(), 'files.backup');
+  expect(await store.dfs('backup', path, '--json')).toMatchObject({
+    code: 1,
+    lines: [{ missing: [{ name: 'lost' }] }],
+  });
+  await Promise.all(['lost', 'long'].map(store.erase));
+  expect(await store.dfs('restore', path, '--json')).toMatchObject({ code: 1, lines: [{ put: 75, conflicts: [] }] });
+  expect(await store.inventory()).toEqual(before);
 });
 
 test('the backup for nodes of older releases has a file that is renamed meanwhile', async () => {
