@@ -178,6 +178,7 @@ test.runIf(isLong)('a restore continues at the next node, and a backup that lose
   const old = await storeOf(1);
   await old.put('small', 'x');
   await old.put('ballast', ballast);
+  await old.client.ask(dfsApi.setrep, { replicas: 3, prefix: '' }); // with one replica, a put fails with its server
   const [path, before] = [await saved(old.client), await old.inventory()];
   await expect(saved(old.client, async () => old.nodes[0]?.stop({ leave: false }))).rejects.toMatchObject({
     kind: 'unreachable',

@@ -1,5 +1,6 @@
 // For other packages of grp. These names can change in any release.
-export { BackupEncoder, backupPartBytesMax } from '@grp/storage';
+export { backupPartBytesMax } from '@grp/storage';
+export { NativeBackupEncoder as BackupEncoder } from '@grp/storage/internal';
 export { contentOfParts, Discarded, recordsBefore, savedVersions } from './backup-format.ts';
 export type { FileFacts, MissingVersion, PartFacts, SavedVersion } from './backup-format.ts';
 export type { RestoreLookup, StoreFacts, StoreRecord, VersionFacts } from './backup-format.ts';

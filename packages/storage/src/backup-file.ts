@@ -22,8 +22,13 @@ const kinds = { facts: 1, bytes: 2, end: 3 } as const;
 const headBytes = 12;
 const endBytes = 16;
 
+/** A subclass can use the faster CRC-32 of its platform. */
+const portableCrc = (bytes: Uint8Array, seed: number): number => crc32(bytes, 0, bytes.length, seed);
+
 /** Encodes the parts of a backup. */
 export class BackupEncoder {
+  protected static readonly crc = portableCrc;
+  readonly #crc = (this.constructor as typeof BackupEncoder).crc;
   #count = 0;
   #contentBytes = 0;
 
@@ -68,18 +73,21 @@ export class BackupEncoder {
     const view = viewOf(head);
     view.setUint32(0, kind, true);
     view.setUint32(4, body.length, true);
-    view.setUint32(8, checksumOf(head, body, this.#count++), true);
+    view.setUint32(8, checksumOf(head, body, this.#count++, this.#crc), true);
     return head;
   }
 }
 
 /** Reads and checks a backup from pieces of any size. */
 export class BackupDecoder {
+  protected static readonly crc = portableCrc;
+  readonly #crc = (this.constructor as typeof BackupDecoder).crc;
   readonly #file: string;
   readonly #reading = this.#read();
-  /** Received bytes that are not read yet. */
-  #chunks: Uint8Array[] = [];
-  #size = 0;
+  /** The caller's bytes that are not read yet. Empty between calls, because the caller may fill them again. */
+  #input: Uint8Array = new Uint8Array(0);
+  /** What has arrived of the next head or body. */
+  #begun: Uint8Array = new Uint8Array(0);
   /** The offset of the current part. */
   #offset = 0;
   #isEnded = false;
@@ -92,8 +100,7 @@ export class BackupDecoder {
   /** Returns the complete parts so far. @throws GrpError STORAGE_NO_BACKUP, STORAGE_NEWER, STORAGE_BACKUP_DAMAGED */
   push(bytes: Uint8Array): readonly BackupPart[] {
     checkValue('backup.push', 'bytes', bytes, is.bytes);
-    this.#chunks.push(Uint8Array.prototype.slice.call(bytes)); // a copy, also of a Buffer, which the caller may fill again
-    this.#size += bytes.length;
+    this.#input = bytes;
     const parts: BackupPart[] = [];
     for (;;) {
       const { value } = this.#reading.next();
@@ -104,9 +111,9 @@ export class BackupDecoder {
 
   /** Call this after the last byte. @throws GrpError STORAGE_NO_BACKUP, STORAGE_BACKUP_INCOMPLETE */
   finish(): void {
-    if (this.#offset === 0) this.#checkPreamble(joined(this.#chunks));
+    if (this.#offset === 0) this.#checkPreamble(this.#begun);
     if (this.#isEnded) return;
-    const context = { file: this.#file, bytes: this.#offset + this.#size };
+    const context = { file: this.#file, bytes: this.#offset + this.#begun.length };
     throw storageError('STORAGE_BACKUP_INCOMPLETE', { context });
   }
 
@@ -121,7 +128,8 @@ export class BackupDecoder {
       const length = view.getUint32(4, true);
       if (length > backupPartBytesMax) throw this.#damaged('the length of a part is impossible');
       const body = yield* this.#take(length);
-      if (view.getUint32(8, true) !== checksumOf(head, body, count)) throw this.#damaged('a checksum does not match');
+      if (view.getUint32(8, true) !== checksumOf(head, body, count, this.#crc))
+        throw this.#damaged('a checksum does not match');
       const kind = view.getUint32(0, true);
       if (kind === kinds.facts) yield { type: 'facts', facts: this.#parsed(body) };
       else if (kind === kinds.bytes) {
@@ -139,12 +147,24 @@ export class BackupDecoder {
     throw this.#damaged('something follows its end');
   }
 
+  /** Each byte is copied once, and each result has memory of its own. */
   *#take(count: number): Generator<undefined, Uint8Array> {
-    while (this.#size < count) yield;
-    const all = joined(this.#chunks);
-    this.#chunks = [all.subarray(count)];
-    this.#size -= count;
-    return all.subarray(0, count);
+    if (this.#input.length >= count) return Uint8Array.prototype.slice.call(this.#next(count));
+
+    const all = new Uint8Array(count);
+    for (let size = 0; ; yield) {
+      const piece = this.#next(count - size);
+      all.set(piece, size);
+      size += piece.length;
+      this.#begun = all.subarray(0, size);
+      if (size === count) return all;
+    }
+  }
+
+  #next(countMax: number): Uint8Array {
+    const piece = this.#input.subarray(0, countMax);
+    this.#input = this.#input.subarray(piece.length);
+    return piece;
   }
 
   #parsed(body: Uint8Array): unknown {
@@ -174,6 +194,7 @@ export class BackupDecoder {
 /**
  * The checksum covers kind, length and body. It starts with the number of the part, to detect parts in the wrong order.
  */
-function checksumOf(head: Uint8Array, body: Uint8Array, number: number): number {
-  return crc32(body, 0, body.length, crc32(head, 0, 8, number));
+function checksumOf(head: Uint8Array, body: Uint8Array, number: number, crc: typeof portableCrc): number {
+  const seed = crc32(head, 0, 8, number);
+  return body.length === 0 ? seed : crc(body, seed);
 }

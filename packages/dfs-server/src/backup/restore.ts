@@ -150,7 +150,7 @@ async function storeVersion(part: DfsPart, saved: SavedVersion, signal: AbortSig
 
   const sha256 = facts.parts === true || facts.sha256 === '' ? undefined : facts.sha256;
   const source = Symbol.iterator in content ? Buffer.concat([...content]) : streamOf(content);
-  return client.put(name, source, { ...options, sha256, bytesHint: facts.bytes });
+  return client.put(name, source, { ...options, sha256, bytesHint: facts.bytes, freesPieces: true });
 }
 
 /** A put copies the pieces of an iterable, but not those of a stream. */

@@ -1,4 +1,5 @@
 // Writes a snapshot as a backup, and reads backups. It loads no protocol, because commands check backups with it.
+import { crc32 } from 'node:zlib';
 import { checkValue, guarded, is, warn } from '@grp/core/edge';
 import { BackupDecoder, BackupEncoder, type BackupPart } from '../backup-file.ts';
 import type { SnapshotReader } from '../snapshots.ts';
@@ -20,6 +21,15 @@ export interface RaftBackupFacts {
   readonly firstLimits?: object;
 }
 
+/** An encoder with the CRC-32 of zlib, for much content. */
+export class NativeBackupEncoder extends BackupEncoder {
+  protected static override readonly crc = crc32;
+}
+
+class NativeBackupDecoder extends BackupDecoder {
+  protected static override readonly crc = crc32;
+}
+
 const readBytes = 262_144;
 
 const chunksCheck = is.such(
@@ -30,7 +40,7 @@ const chunksCheck = is.such(
 function decoderOf(call: string, chunks: unknown, file: string): BackupDecoder {
   checkValue(call, 'chunks', chunks, chunksCheck);
   checkValue(call, 'file', file ?? '', is.either(is.string, is.objectWith('toJSON')));
-  return new BackupDecoder(file);
+  return new NativeBackupDecoder(file);
 }
 
 /** Nobody waits for the promise of a callback, so its rejection becomes a warning. */

@@ -8,6 +8,7 @@ export {
   checkedBackup,
   contentOf,
   firstPart,
+  NativeBackupEncoder,
   raftBackup,
   raftFactsIn,
   type RaftBackupFacts,

@@ -24,6 +24,7 @@ const lossCodes: readonly string[] = ['DFS_NOT_FOUND', 'DFS_UNREADABLE', 'DFS_CO
 export interface StoreBackupOptions {
   readonly clients: readonly NodeClient[];
   readonly signal: AbortSignal;
+  /** The bytes are valid until it resolves. */
   readonly write: (bytes: Uint8Array) => Promise<void>;
   readonly onHead: (facts: StoreFacts) => void;
 }

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
-import { GrpError, plural } from '@grp/core';
+import { freeMemory, GrpError, plural } from '@grp/core';
 import { mayRetry } from '@grp/core/edge';
 import {
   contentOfParts,
@@ -93,37 +93,44 @@ export async function backUpStore(options: StoreBackupOptions) {
   };
 }
 
-/** Each write has about this length. */
+/** Each write has this length. */
 const writtenBytes = 1_048_576;
 
-/** The body of a response in long pieces. The time in which the caller writes them does not count as silence of the node. */
+/**
+ * The body of a response in long pieces, which all use the same memory. The time in which the caller writes them does not count
+ * as silence of the node.
+ */
 async function* received({ url }: NodeClient, answer: IncomingMessage): AsyncGenerator<Uint8Array> {
   const { socket } = answer;
   const { timeout = 0 } = socket;
-  let held: Buffer[] = [];
+  const memory = Buffer.allocUnsafe(writtenBytes);
   let bytes = 0;
   try {
     for await (const piece of answer as AsyncIterable<Buffer>) {
-      held.push(piece);
-      bytes += piece.length;
-      if (bytes < writtenBytes) continue;
+      for (let from = 0; from < piece.length;) {
+        const count = piece.copy(memory, bytes, from);
+        from += count;
+        bytes += count;
+        if (bytes < writtenBytes) continue;
 
-      socket.setTimeout(0);
-      yield Buffer.concat(held);
-      socket.setTimeout(timeout);
-      [held, bytes] = [[], 0];
+        socket.setTimeout(0);
+        yield memory;
+        socket.setTimeout(timeout);
+        bytes = 0;
+      }
+      freeMemory(piece);
     }
   } catch (cause) {
     throw cause instanceof GrpError ? cause : unreachable(url, cause as Error, true);
   }
-  yield Buffer.concat(held);
+  yield memory.subarray(0, bytes);
 }
 
 async function copyInstant(body: AsyncIterable<Uint8Array>, { write, onHead }: StoreBackupOptions) {
   let head: StoreFacts | undefined;
   const missing: MissingVersion[] = [];
   const checked = checkedBackup(body, 'The response of the node', (part) => {
-    if (part.type !== 'facts') return;
+    if (part.type !== 'facts') return freeMemory(part.bytes);
     if (head === undefined) onHead((head = part.facts as StoreFacts));
     const record = part.facts as StoreRecord;
     if (record.type === 'missing')

@@ -221,7 +221,7 @@ async function* batchesOf(run: Run, versions: AsyncIterable<SavedVersion>): Asyn
       });
       if (isLarge(saved)) yield [{ ...saved, content: pieces }];
       else {
-        const content = await copied(pieces).catch(unlessDiscarded);
+        const content = await gathered(pieces).catch(unlessDiscarded);
         if (content !== undefined) batch.push({ ...saved, content });
         bytes += saved.facts.bytes;
       }
@@ -233,10 +233,9 @@ async function* batchesOf(run: Run, versions: AsyncIterable<SavedVersion>): Asyn
   yield batch;
 }
 
-/** A piece of the backup would keep the memory of its neighbours in use. */
-async function copied(content: AsyncIterable<Uint8Array>): Promise<readonly Uint8Array[]> {
+async function gathered(content: AsyncIterable<Uint8Array>): Promise<readonly Uint8Array[]> {
   const pieces: Uint8Array[] = [];
-  for await (const piece of content) pieces.push(Buffer.from(piece));
+  for await (const piece of content) pieces.push(piece);
   return pieces;
 }
 
