@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { orderingSteps, sequencerSteps } from '../src/ordering/scenarios.ts';
 import { runOrderingScenario, type OrderingScenario } from '../src/protocols.ts';
 import { runTextbookIsis } from './support/textbook-isis.ts';
-import { uniformViews } from '../src/ordering/run.ts';
+import { deliveredOrReported, uniformViews } from '../src/ordering/run.ts';
 
 const faults = ['crash', 'leave', 'join', 'exclude.false', 'pause', 'partition', 'drop.loss', 'duplicate', 'reorder'];
 
@@ -14,7 +14,7 @@ test.each<[OrderingScenario, number, readonly string[]]>([
   ['chaos', 60, [...faults, 'flush', 'resend', 'gap']],
   ['crash', 30, ['crash', 'exit', 'flush']],
   ['join', 30, ['join', 'flush']],
-  ['fifo', 40, ['crash', 'flush', 'resend']],
+  ['fifo', 40, ['unsettled', 'crash', 'flush', 'resend']],
   ['causal', 40, ['crash', 'flush', 'resend']],
   ['link', 30, ['crash', 'leave', 'flush']],
   ['step', 48, orderingSteps.map((step) => `step.${step}`)],
@@ -58,6 +58,19 @@ test('whatever the links do, it is total: only FIFO order and causal order suffe
     for (const { checker } of runTextbookIsis({ seed, links: 'unordered' })) found.add(checker);
   expect(found).toContain('FIFO order');
   expect([...found].filter((checker) => checker !== 'FIFO order' && checker !== 'causal order')).toEqual([]);
+});
+
+test('delivered or reported: a message that only its excluded sender has delivered is found', () => {
+  const view = { id: 1, members: ['a', 'b'] };
+  const events: GroupEvent[] = [
+    { type: 'install', at: 1, node: 'a', view },
+    { type: 'install', at: 1, node: 'b', view },
+    { type: 'send', at: 2, node: 'a', message: 'm' },
+    { type: 'deliver', at: 2, node: 'a', message: 'm', sender: 'a', view: 1 },
+    { type: 'exclude', at: 3, node: 'a' },
+  ];
+  expect(checkEvents(events, deliveredOrReported(new Set()))).toMatchObject([{ node: 'a' }]);
+  expect(checkEvents(events, deliveredOrReported(new Set(['m'])))).toEqual([]);
 });
 
 test('uniform views: a survivor that goes past a view of a dead member is found', () => {

@@ -64,9 +64,16 @@ export interface InstalledView {
   readonly isFresh: boolean;
   /**
    * Own messages that were not settled when this member was excluded from a view or missed one. The other members may
-   * have delivered them. They are not sent again.
+   * have delivered them. They are not sent again. The event `unsettled` has named them.
    */
   readonly unknownCount: number;
+}
+
+/** An own message that not all members have acknowledged. All, some or none of them may have delivered it. */
+export interface UnsettledMessage<Payload = Uint8Array> {
+  /** As in `Delivery`. */
+  readonly sequence: number;
+  readonly payload: Payload;
 }
 
 /** Messages of a sender that are missing here while later ones wait. */
@@ -91,8 +98,10 @@ export interface OrderingEvents {
   readonly flush: { readonly number: number };
   readonly excluded: { readonly number: number };
   readonly gap: Gap;
-  /** Everything sent so far has been delivered by every member. */
+  /** Every member has delivered the own messages up to this one, except those that `unsettled` has named. */
   readonly settled: { readonly sequence: number };
+  /** The group has continued without this member, which does not send these messages again. `excluded` or `view` follows. */
+  readonly unsettled: { readonly messages: readonly UnsettledMessage[] };
   /** A bug in grp. This member has stopped. */
   readonly failed: { readonly cause: unknown };
 }
@@ -117,6 +126,8 @@ export interface OrderingStatistics {
   readonly position: number;
   /** Own messages that wait to be sent. */
   readonly outbox: { readonly messages: number; readonly bytes: number };
+  /** Own messages that not all members have acknowledged, including those that wait. */
+  readonly unsettled: number;
   /** Received but not delivered. */
   readonly holdBack: {
     readonly rounds: number;
@@ -178,6 +189,8 @@ export interface Ordering {
    * @throws GrpError ORDERING_EXCLUDED, ORDERING_CLOSED, ORDERING_TIMEOUT
    */
   settled(options?: WaitOptions): Promise<void>;
+  /** The own messages that still wait for acknowledgements, oldest first. After `close`, those that may be lost. */
+  unsettled(): readonly UnsettledMessage[];
   statistics(): OrderingStatistics;
   /** Ends at once; the links stay open. Idempotent. */
   close(): void;

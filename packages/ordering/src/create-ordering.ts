@@ -46,6 +46,7 @@ import type {
   OrderingStatus,
   OrderingView,
   OrderingViewInput,
+  UnsettledMessage,
 } from './api.ts';
 import { orderingConfig, type OrderingConfig } from './config.ts';
 import { commonEvents, Listeners } from './listeners.ts';
@@ -100,7 +101,8 @@ export function createOrdering(options: OrderingOptions): Ordering {
   return new OrderingNode(checkOptions('createOrdering', options, orderingChecks), 'copied');
 }
 
-type NodeEffect = Effect | { readonly type: 'end' };
+/** `end` follows the effects of each step. */
+type NodeEffect = Effect | { readonly type: 'end'; readonly lastSettled: number };
 
 /** The views whose members `setView` remembers. */
 const usedViewsMax = 64;
@@ -113,6 +115,8 @@ export class OrderingNode implements Ordering {
   readonly #ending = new Ending();
   readonly closed: Promise<Error | undefined> = this.#ending.closed;
   readonly #copies: boolean;
+  /** A turn has ended already when a deferred step runs: what it sends need not wait for the next one. */
+  readonly #flushes: boolean;
   readonly #links: Links;
   readonly #clock: Clock;
   readonly #report: Report;
@@ -129,6 +133,8 @@ export class OrderingNode implements Ordering {
   readonly #waiting = new Set<{ sequence: number; resolve: () => void; reject: (cause: Error) => void }>();
   /** Messages that `send` has accepted. The machine gets them with its next step. */
   #sentCount = 0;
+  /** The last of them, until all members have acknowledged them. The outbox and the window limit their number. */
+  readonly #unsettled: Uint8Array[] = [];
   #queuedBytes = 0;
   #settledSequence = 0;
   /** An input was added during this step, so another step follows at once. */
@@ -145,6 +151,7 @@ export class OrderingNode implements Ordering {
     this.self = { ...self } as OrderingMember;
     this.order = order;
     this.#copies = payloads === 'copied';
+    this.#flushes = defer !== undefined;
     this.#links = links;
     this.#clock = clock;
     this.#logger = logger;
@@ -153,9 +160,9 @@ export class OrderingNode implements Ordering {
     this.#report = reporterOf({ onError, logger }, 'ordering.listener');
     this.#config = orderingConfig.resolve(config);
     this.#machine = new OrderingMachine({ self: { ...this.self }, order, sequencer, config });
-    this.#events = new Listeners(['deliver', ...commonEvents], this.#report);
+    this.#events = new Listeners(['deliver', 'unsettled', ...commonEvents], this.#report);
     this.#driver = drive<Input, NodeEffect>({
-      machine: this.#watched(defer !== undefined && links.flush !== undefined),
+      machine: this.#watched(),
       clock,
       perform: (effect) => this.#perform(effect),
       onFatal: (cause) => this.#fail(cause),
@@ -188,10 +195,14 @@ export class OrderingNode implements Ordering {
     if (lastSequence === this.#sentCount) this.#queuedBytes = 0;
     const messages = outbox.messages + this.#sentCount - lastSequence;
     if (!hasRoom(this.#config, messages, outbox.bytes + this.#queuedBytes + bytes)) return false;
+
+    const kept = this.#copies ? new Uint8Array(payload) : payload;
     this.#sentCount++;
+    this.#unsettled.push(kept);
     this.#queuedBytes += bytes;
-    if (this.#push({ type: 'send', payload: this.#copies ? new Uint8Array(payload) : payload })) return true;
+    if (this.#push({ type: 'send', payload: kept })) return true;
     this.#sentCount--;
+    this.#unsettled.pop();
     return false;
   }
 
@@ -240,8 +251,19 @@ export class OrderingNode implements Ordering {
     }
   }
 
+  unsettled(): readonly UnsettledMessage[] {
+    const first = this.#sentCount - this.#unsettled.length + 1;
+    return this.#unsettled.map((payload, index) => ({ sequence: first + index, payload: new Uint8Array(payload) }));
+  }
+
+  /** Drops the own messages up to this one. */
+  #forget(sequence: number): void {
+    const count = this.#unsettled.length - (this.#sentCount - sequence);
+    if (count > 0) this.#unsettled.splice(0, count);
+  }
+
   statistics(): OrderingStatistics {
-    return { ...this.#machine.statistics(), status: this.status };
+    return { ...this.#machine.statistics(), status: this.status, unsettled: this.#unsettled.length };
   }
 
   close(): void {
@@ -275,7 +297,8 @@ export class OrderingNode implements Ordering {
   #perform(effect: NodeEffect): void {
     switch (effect.type) {
       case 'end':
-        return this.#isStepDue ? undefined : this.#links.flush?.();
+        this.#forget(effect.lastSettled);
+        return this.#flushes && !this.#isStepDue ? this.#links.flush?.() : undefined;
       case 'transmit':
         return this.#transmit(effect.to, effect.message);
       case 'deliver':
@@ -299,6 +322,11 @@ export class OrderingNode implements Ordering {
         const { number, peer, difference } = effect;
         return this.#warn(orderingError('ORDERING_MEMBERS_DISAGREE', { context: { number, peer, difference } }));
       }
+      case 'unsettled': {
+        const messages = this.unsettled().filter(({ sequence }) => sequence >= effect.from && sequence <= effect.to);
+        this.#forget(effect.to);
+        return this.#events.emit('unsettled', { messages });
+      }
       case 'settled':
         return this.#settle(effect.sequence);
     }
@@ -309,8 +337,7 @@ export class OrderingNode implements Ordering {
     return this.#driver.push(input);
   }
 
-  /** @param flushes a turn has ended already when a deferred step runs: what it sends need not wait for the next one */
-  #watched(flushes: boolean): Machine<Input, NodeEffect> {
+  #watched(): Machine<Input, NodeEffect> {
     const machine = this.#machine;
     let before: number | undefined;
     const describe = (): Stall | undefined => {
@@ -325,7 +352,7 @@ export class OrderingNode implements Ordering {
         if (progress !== before) this.#stalls.progress();
         before = progress;
         this.#stalls.set(describe, progress !== undefined);
-        return flushes ? [...effects, { type: 'end' }] : effects;
+        return [...effects, { type: 'end', lastSettled: machine.lastSettled }];
       },
       nextDeadline: () => machine.nextDeadline(),
     };
@@ -339,6 +366,7 @@ export class OrderingNode implements Ordering {
 
   #settle(sequence: number): void {
     this.#settledSequence = sequence;
+    this.#forget(sequence);
     for (const waiter of this.#waiting) {
       if (waiter.sequence > sequence) continue;
       this.#waiting.delete(waiter);

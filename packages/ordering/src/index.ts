@@ -10,7 +10,7 @@ export { createOrdering, type OrderingOptions } from './create-ordering.ts';
 export { orderingConfig, type OrderingConfig } from './config.ts';
 export type { Delivery, Gap, InstalledView, Order, Ordering, OrderingEvents, OrderingMember } from './api.ts';
 export type { OrderingMemberInput, OrderingStatistics, OrderingStatus, OrderingView } from './api.ts';
-export type { OrderingEvent, OrderingViewInput, Links } from './api.ts';
+export type { OrderingEvent, OrderingViewInput, Links, UnsettledMessage } from './api.ts';
 
 export {
   /** @deprecated Import it from `@grp/ordering/protocol`. */

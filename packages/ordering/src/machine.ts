@@ -7,7 +7,7 @@ import { catchUp, onFull, onWritable, resendDue, tellStable } from './sending.ts
 import { hasRoom, submitAgain } from './sequencer.ts';
 import { MemberState, refuse, type Effect, type Epoch, type Input, type TimerName } from './state.ts';
 import { onTerms } from './terms.ts';
-import { dropEarly, loseOwn, receiveOrdered, settle } from './views.ts';
+import { dropEarly, lastSettled, loseOwn, receiveOrdered, settle } from './views.ts';
 
 /** Options of `OrderingMachine`. */
 export interface OrderingMachineOptions {
@@ -45,6 +45,11 @@ export class OrderingMachine implements Machine<Input, Effect> {
   /** The number of the last own message. */
   get lastSequence(): number {
     return this.#state.lastSequence;
+  }
+
+  /** All members have acknowledged the own messages up to this number, except those reported as `unsettled`. */
+  get lastSettled(): number {
+    return lastSettled(this.#state);
   }
 
   /** Own messages that wait to be sent. */
@@ -185,6 +190,7 @@ function statisticsOf(state: MemberState, status: OrderingStatus): OrderingStati
       messages: outbox.length + sum(epoch?.submissions?.underWay ?? [], ({ payloads }) => payloads.length),
       bytes: state.outboxBytes,
     },
+    unsettled: state.lastSequence - lastSettled(state),
     holdBack: {
       rounds,
       messages: sum(held, (each) => each.messages),

@@ -325,5 +325,7 @@ export type Effect =
   | { readonly type: 'gap'; readonly gap: Gap }
   /** A peer has other members or settings for this view. `difference` is the rest of a sentence about the peer. */
   | { readonly type: 'disagreement'; readonly number: number; readonly peer: Address; readonly difference: string }
-  /** All own messages up to this one have been delivered by all members. */
+  /** The own messages with these sequences, both included, may be lost. They are not sent again. */
+  | { readonly type: 'unsettled'; readonly from: number; readonly to: number }
+  /** All own messages up to this one have been delivered by all members, or were reported as `unsettled`. */
   | { readonly type: 'settled'; readonly sequence: number };

@@ -27,12 +27,24 @@ export function install(state: MemberState, { view, prepare, plan, isFresh }: St
   for (const { from, message } of early) receiveOrdered(state, from, message);
 }
 
-/** The group continues without this member. The others may or may not have delivered its messages. */
+/**
+ * The sequence of the last own message that needs no further acknowledgement. The own delivery proves nothing: in FIFO
+ * order, a member without a network still delivers to itself. Messages of earlier views were in a cut, or were reported.
+ */
+export function lastSettled({ epoch, lastSequence, outbox }: MemberState): number {
+  if (epoch?.submissions !== undefined) return epoch.submissions.settled;
+  const oldest = epoch?.own.get(epoch.stable + 1);
+  return oldest === undefined ? lastSequence - outbox.length : oldest.firstSequence - 1;
+}
+
+/** The group continues without this member. Each own message is now either acknowledged by all members, or reported. */
 export function loseOwn(state: MemberState): void {
-  const { epoch, lastSequence, outbox } = state;
+  const { epoch, lastSequence } = state;
   if (epoch === undefined) return;
-  const settled = epoch.submissions?.settled;
-  state.unknownCount += settled === undefined ? epoch.own.heldBack().messages + outbox.length : lastSequence - settled;
+
+  const settled = lastSettled(state);
+  if (settled < lastSequence) state.effects.push({ type: 'unsettled', from: settled + 1, to: lastSequence });
+  state.unknownCount += lastSequence - settled;
   state.outbox = [];
   state.outboxBytes = 0;
 }

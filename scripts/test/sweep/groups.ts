@@ -140,7 +140,7 @@ export const orderingSubject = subject<Opened<typeof openOrdering>, Opened<typeo
     send: ['tea'],
     hold: [false],
     settled: [wait],
-    ...without('statistics', 'close'),
+    ...without('unsettled', 'statistics', 'close'),
   },
   lenient: { 'setView 0': 'A view of the tracker has further fields.' },
 });

@@ -48,6 +48,8 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
   readonly authority: ReturnType<typeof authorityOf>;
   protected readonly checkers: readonly Checker<GroupEvent>[];
   readonly #random: Random;
+  /** The messages that their senders have reported as possibly lost. */
+  readonly #reported = new Set<string>();
   #isLoaded = true;
   /** The latest view that any member has installed. */
   #latestView = 0;
@@ -56,7 +58,11 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
     super();
     const { seed, nodeCount, order = 'total', sequencer, below: under = 'bare', network, config, trace } = options;
     this.#random = seededRandom(seed).fork('ordering');
-    this.checkers = [...groupCheckers({ orders: ordersOf[order], quorum: 'none', withinMs: 20_000 }), uniformViews()];
+    this.checkers = [
+      ...groupCheckers({ orders: ordersOf[order], quorum: 'none', withinMs: 20_000 }),
+      uniformViews(),
+      deliveredOrReported(this.#reported),
+    ];
     this.world = createWorld<OrderingSubject>({
       seed,
       trace,
@@ -71,6 +77,10 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
           config: { ...shortTimes, ...config },
           now: () => this.world.now,
           record: (event) => this.observe(event),
+          report: (message) => {
+            this.#reported.add(message);
+            this.count('unsettled');
+          },
         }),
     });
     this.authority = authorityOf(this.world, this.random.fork('authority'));
@@ -207,9 +217,9 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
   #isQuiet(): boolean {
     const { number } = this.authority.view;
     return this.world.names.every((name) => {
-      const { view, outbox, holdBack, unstable, status } = this.world.node(name).group.statistics();
+      const { view, outbox, unsettled, holdBack, unstable, status } = this.world.node(name).group.statistics();
       const isCurrent = view === number && status === 'active';
-      return isCurrent && outbox.messages === 0 && holdBack.rounds === 0 && unstable.rounds === 0;
+      return isCurrent && outbox.messages === 0 && unsettled === 0 && holdBack.rounds === 0 && unstable.rounds === 0;
     });
   }
 
@@ -298,6 +308,8 @@ interface OrderingSubjectOptions {
   /** In the world's time. */
   readonly now: () => number;
   readonly record: (event: GroupEvent) => void;
+  /** Gets each own message that may be lost. */
+  readonly report?: (message: string) => void;
 }
 
 /** One process of one member in the simulator. It sends numbered messages and records its events. */
@@ -389,6 +401,9 @@ export class OrderingSubject {
         this.#record({ type: 'deliver', message, payload: message, sender, view, ...sequence });
       }
     });
+    group.on('unsettled', ({ messages }) => {
+      for (const { payload } of messages) this.#options.report?.(new TextDecoder().decode(payload));
+    });
     group.on('failed', ({ cause }) => this.faults.push(cause instanceof Error ? (cause.stack ?? cause.message) : '?'));
   }
 
@@ -425,6 +440,47 @@ function bareLinks(transport: Transport): Links {
     onWritable: never,
     onReset: never,
   };
+}
+
+/**
+ * Delivered or reported: a sender that neither crashes nor leaves reports each message, or delivers it in some view. Then
+ * each member of that view delivers it, too, unless this member crashes, leaves or learns of its exclusion in that view.
+ */
+export function deliveredOrReported(reported: ReadonlySet<string>): Checker<GroupEvent> {
+  const findings = new Findings('delivered or reported');
+  const sent = new Map<
+    string,
+    { readonly node: string; readonly readers: Set<string>; owed?: Set<string> | undefined }
+  >();
+  /** By view, the members that have installed it and have not ended in it. */
+  const stayers = new Map<number, Set<string>>();
+  /** By member, the entry of its view. */
+  const current = new Map<string, Set<string>>();
+  const gone = new Set<string>();
+
+  const observe = (event: GroupEvent): void => {
+    if (event.type === 'send') sent.set(event.message, { node: event.node, readers: new Set() });
+    else if (event.type === 'install') {
+      const members = (stayers.get(event.view.id) ?? new Set<string>()).add(event.node);
+      stayers.set(event.view.id, members);
+      current.set(event.node, members);
+    } else if (event.type === 'deliver') {
+      const message = sent.get(event.message);
+      message?.readers.add(event.node);
+      if (message?.node === event.node) message.owed = current.get(event.node);
+    } else if (event.type === 'exclude' || event.type === 'crash' || event.type === 'leave') {
+      current.get(event.node)?.delete(event.node);
+      if (event.type !== 'exclude') gone.add(event.node);
+    }
+  };
+  return findings.checker(observe, () => {
+    for (const [message, { node, readers, owed = [node] }] of sent) {
+      if (gone.has(node) || reported.has(message)) continue;
+      const without = [...owed].filter((member) => !readers.has(member));
+      if (without.length > 0)
+        findings.add(`${message} never reached ${without.join(', ')}, and was not reported.`, { node });
+    }
+  });
 }
 
 /**

@@ -33,11 +33,20 @@ import {
   reporterOf,
   waitChecks,
   within,
+  type Report,
 } from '@grp/core/edge';
 import { openLinks, type OpenLinksOptions } from '@grp/link/node';
 import { resolveAddress } from '@grp/transport-udp';
 import { checkOpenOptions, keysCheck } from '@grp/transport-udp/internal';
-import type { Delivery, Order, Ordering, OrderingEvents, OrderingMemberInput, Typed } from '../api.ts';
+import type {
+  Delivery,
+  Order,
+  Ordering,
+  OrderingEvents,
+  OrderingMemberInput,
+  Typed,
+  UnsettledMessage,
+} from '../api.ts';
 import {
   isMember,
   orderingChecks,
@@ -65,8 +74,9 @@ export interface OpenOrderingOptions
 }
 
 /** The events of `Ordering`, with one decoded `message` in place of each delivery. */
-export interface OpenedOrderingEvents<Message> extends Omit<OrderingEvents, 'deliver'> {
+export interface OpenedOrderingEvents<Message> extends Omit<OrderingEvents, 'deliver' | 'unsettled'> {
   readonly message: Omit<Delivery, 'payload'> & { readonly payload: Message };
+  readonly unsettled: { readonly messages: readonly UnsettledMessage<Message>[] };
 }
 
 /** An event as `events()` gives it, with its name in `type`. */
@@ -74,7 +84,10 @@ export type OpenedOrderingEvent<Message = unknown> = Typed<OpenedOrderingEvents<
 
 /** A member with its own socket, whose messages are values. */
 export interface OpenedOrdering<Message = unknown>
-  extends Omit<Ordering, 'send' | 'setView' | 'on' | 'events' | keyof Closable>, Closable, AsyncDisposable {
+  extends
+    Omit<Ordering, 'send' | 'setView' | 'unsettled' | 'on' | 'events' | keyof Closable>,
+    Closable,
+    AsyncDisposable {
   /** As `Ordering.send`. Also throws the errors of the codec. */
   send(message: Message): boolean;
   /**
@@ -85,6 +98,8 @@ export interface OpenedOrdering<Message = unknown>
     view: { readonly number: number; readonly members: readonly OpenedOrderingMember[] },
     options?: WaitOptions,
   ): Promise<void>;
+  /** As `Ordering.unsettled`. A message that the codec cannot read goes to `onError` instead. */
+  unsettled(): readonly UnsettledMessage<Message>[];
   on<Name extends keyof OpenedOrderingEvents<Message>>(
     event: Name,
     listener: (value: OpenedOrderingEvents<Message>[Name]) => void,
@@ -178,7 +193,7 @@ function withValues<Message>(group: Ordering, options: ValueOptions): OpenedOrde
   const { codec, logger, onError, clock, release } = options;
   const report = reporterOf({ onError, logger }, 'ordering.listener');
   const listeners = new Listeners<OpenedOrderingEvents<Message>, OpenedOrderingEvent<Message>>(
-    ['message', ...commonEvents],
+    ['message', 'unsettled', ...commonEvents],
     report,
   );
   const ending = new Ending();
@@ -189,6 +204,8 @@ function withValues<Message>(group: Ordering, options: ValueOptions): OpenedOrde
     }, error);
   group.closed.then(end).catch(() => {}); // `closed` has the error
   for (const name of commonEvents) group.on(name, (value) => listeners.emit(name, value));
+  const decoded = (messages: readonly UnsettledMessage[]) => decodeOwn<Message>(messages, codec, report);
+  group.on('unsettled', ({ messages }) => listeners.emit('unsettled', { messages: decoded(messages) }));
   const undecodedCount = decodeEach<Message>(group, options, (message) => listeners.emit('message', message));
   return {
     self: group.self,
@@ -221,6 +238,7 @@ function withValues<Message>(group: Ordering, options: ValueOptions): OpenedOrde
     events: (given) => listeners.iterate(given),
     hold: (isHeld) => group.hold(isHeld),
     settled: (given) => group.settled(given),
+    unsettled: () => decoded(group.unsettled()),
     statistics() {
       const [statistics, undecoded] = [group.statistics(), undecodedCount()];
       return undecoded === 0 ? statistics : { ...statistics, refused: { ...statistics.refused, undecoded } };
@@ -229,6 +247,21 @@ function withValues<Message>(group: Ordering, options: ValueOptions): OpenedOrde
     closed: ending.closed,
     [Symbol.asyncDispose]: () => end(),
   };
+}
+
+function decodeOwn<Message>(
+  messages: readonly UnsettledMessage[],
+  codec: Codec,
+  report: Report,
+): UnsettledMessage<Message>[] {
+  return messages.flatMap(({ sequence, payload }) => {
+    try {
+      return [{ sequence, payload: callNow('codec.decode', () => codec.decode(payload)) as Message }];
+    } catch (cause) {
+      report(callbackError(`codec.decode of the unsettled message ${sequence}`, cause));
+      return [];
+    }
+  });
 }
 
 /** Returns a function that counts the messages that the codec could not read. */
