@@ -67,8 +67,18 @@ export type MessengerEvent<Message = string> =
   | { readonly type: 'path'; readonly group: string; readonly nick: string; readonly path: PeerPath }
   | { readonly type: 'motd'; readonly text: string }
   | { readonly type: 'tracker'; readonly state: 'lost' | 'back'; readonly reason: string }
-  /** With `MESSENGER_UNKNOWN_FATE`, the text says how many own messages may be lost. They are not sent again. */
-  | { readonly type: 'trouble'; readonly group: string; readonly code: string; readonly text: string };
+  /**
+   * `MESSENGER_UNKNOWN_FATE`: own messages may be lost, and are not sent again. `MESSENGER_GAP`: this member was out of
+   * the group, and may have missed messages.
+   */
+  | {
+      readonly type: 'trouble';
+      readonly group: string;
+      readonly code: string;
+      readonly text: string;
+      /** With `MESSENGER_UNKNOWN_FATE`: the texts of these messages, oldest first. */
+      readonly messages?: readonly string[];
+    };
 
 /** How messages reach another member: directly, through the tracker, or not at all. */
 export type PeerPath = 'direct' | 'relay' | 'none';
@@ -155,7 +165,7 @@ export interface StopOptions {
   readonly reason?: string | undefined;
   /**
    * How long to wait until all members have the own messages (default 50 ms). After that, members that have them pass
-   * them on.
+   * them on, and the event `trouble` names them.
    */
   readonly drainMs?: Millis | undefined;
 }
@@ -194,6 +204,8 @@ export interface GroupView<Message = string> {
   readonly state: GroupState;
   readonly peers: readonly PeerInfo[];
   readonly ordering: OrderingStatistics;
+  /** The number of own messages that not all members have acknowledged yet. */
+  readonly unsettled: number;
   readonly metrics: GroupMetricsReport;
   readonly history: readonly ChatMessage<Message>[];
   markRead(): void;

@@ -1,6 +1,6 @@
 import { defined, drive, type NodeId, causeText } from '@grp/core';
 import { utf8 } from '@grp/core/wire';
-import { createOrdering, type Delivery, type InstalledView } from '@grp/ordering';
+import { createOrdering, type Delivery, type InstalledView, type UnsettledMessage } from '@grp/ordering';
 import { verifyTicket, type GroupReport, type JoinedGroup, type TrackerEvent, type TrackerMember } from '@grp/tracker';
 import {
   AgreementMachine,
@@ -77,6 +77,7 @@ export function openGroup(shared: Shared, joined: JoinedGroup, self: NodeId, pas
   });
   ordering.on('deliver', (deliveries) => deliveries.forEach((delivery) => onDelivery(group, delivery)));
   ordering.on('view', (installed) => onInstalled(group, installed));
+  ordering.on('unsettled', ({ messages }) => reportUnknownFate(group, takeUnreported(group, messages)));
   ordering.on('flush', () => setStatus(group, 'flushing'));
   ordering.on('failed', ({ cause }) => trouble(group, 'MESSENGER_ORDERING', String(cause)));
   group.ordering = ordering;
@@ -101,13 +102,15 @@ export function openGroup(shared: Shared, joined: JoinedGroup, self: NodeId, pas
   return group;
 }
 
-export function closeGroup(group: GroupState): void {
+/** Returns the own messages that may be lost, for `reportUnknownFate`. */
+export function closeGroup(group: GroupState): readonly Uint8Array[] {
   endAsking(group, []);
   group.agreement.stop();
-  group.outgoing.close();
+  const unsent = group.outgoing.close();
   group.ordering.close();
   closePeers(group);
   group.shared.channels.forget(group.folded);
+  return [...takeUnreported(group, group.ordering.unsettled()), ...unsent];
 }
 
 /** How members authenticate each other in this group, and what they send then. */
@@ -175,8 +178,31 @@ function trouble({ shared, group }: GroupState, code: string, text: string): voi
   shared.emit({ type: 'trouble', group, code, text });
 }
 
-export function reportUnknownFate(group: GroupState, count: number): void {
-  if (count > 0) trouble(group, 'MESSENGER_UNKNOWN_FATE', `${count} of your messages may not have been delivered`);
+export function reportUnknownFate({ shared, group }: GroupState, payloads: readonly Uint8Array[]): void {
+  if (payloads.length === 0) return;
+  const messages = payloads.map((payload) => decodePayload(payload, shared.config.textBytesMax)?.text ?? '');
+  const text = `${messages.length} of your messages may not have been delivered`;
+  shared.emit({ type: 'trouble', group, code: 'MESSENGER_UNKNOWN_FATE', text, messages });
+}
+
+function takeUnreported(group: GroupState, messages: readonly UnsettledMessage[]): readonly Uint8Array[] {
+  const unreported = messages.filter(({ sequence }) => sequence > group.lastReported);
+  group.lastReported = unreported.at(-1)?.sequence ?? group.lastReported;
+  return unreported.map(({ payload }) => payload);
+}
+
+/**
+ * The ordering learns from the other members that the group has continued without this one. If they have left, only the
+ * tracker's views show it. Example: Ann is cut off and writes a line. Bob writes one, too, and quits. Ann returns to a
+ * view of her own, in which no acknowledgement is missing.
+ */
+function noteAbsence(group: GroupState, { isFresh, joined, left }: Extract<TrackerEvent, { type: 'view' }>): void {
+  if (group.installed === 0) return;
+  group.hasMissedViews ||= isFresh || joined.some(({ member }) => member.id === group.self);
+  if (!group.hasMissedViews || left.every(({ member }) => member.id === group.self)) return;
+
+  group.past.hasGap = true;
+  reportUnknownFate(group, takeUnreported(group, group.ordering.unsettled()));
 }
 
 /** Sets a view from the tracker, or one that the members have agreed on. */
@@ -200,6 +226,7 @@ export function setView(group: GroupState, event?: Extract<TrackerEvent, { type:
     group.came.push(member.nick);
     shared.emit({ type: 'joined', group: group.group, nick: member.nick, isBack });
   }
+  if (event !== undefined) noteAbsence(group, event);
   setPeers(group, members);
   // Members of later views may already be known.
   shared.channels.forget(folded, ({ id, view }) => view <= number && !group.peers.has(id));
@@ -258,11 +285,6 @@ export async function settled({ outgoing, ordering }: GroupState): Promise<void>
   await ordering.settled().catch(() => {});
 }
 
-/** The number of own messages that may not be delivered if this session ends now. */
-export function unsettledCount({ outgoing, ordering }: GroupState): number {
-  return outgoing.count + ordering.statistics().outbox.messages;
-}
-
 /** A longer latency is ignored, because the clock was changed or the sender is wrong. */
 const latencyMsMax = 3_600_000;
 
@@ -280,7 +302,10 @@ function onDelivery(group: GroupState, { view, sender, sequence, position, paylo
     if (Math.abs(latencyMs) <= latencyMsMax) past.latency.record(Math.max(0, latencyMs));
   }
   // Drops messages of members that may not speak.
-  if (!maySpeak(group, sender)) return shared.refusals.count('muted');
+  if (!maySpeak(group, sender)) {
+    if (isOwn) reportUnknownFate(group, [payload]);
+    return shared.refusals.count('muted');
+  }
   const message: ChatMessage = {
     type: 'message',
     group: group.group,
@@ -302,9 +327,6 @@ function onDelivery(group: GroupState, { view, sender, sequence, position, paylo
 /** Adds a message to the history, and shows it unless its sender is ignored. */
 function show({ past, shared }: GroupState, message: ChatMessage): void {
   const { historyMax: max } = shared.config;
-  const isSame = ({ fromId, sequence }: ChatMessage): boolean =>
-    sequence === message.sequence && fromId === message.fromId;
-  if (message.isReplay && past.history.some(isSame)) return; // this member had it before it was away
   // A new member asks for the messages before its first view. Meanwhile, there are newer ones.
   past.history.push({ ...message }); // listeners get the original
   if (past.history.length >= 3 * max) past.history.splice(0, past.history.length - 2 * max);
@@ -313,7 +335,7 @@ function show({ past, shared }: GroupState, message: ChatMessage): void {
   shared.emit(message);
 }
 
-function onInstalled(group: GroupState, { view, isFresh, unknownCount }: InstalledView): void {
+function onInstalled(group: GroupState, { view, isFresh }: InstalledView): void {
   const { shared, nicks, came: joined, went: left, self } = group;
   const { number } = view;
   const members = view.members.map(({ id }) => nicks.get(id) ?? id);
@@ -321,7 +343,11 @@ function onInstalled(group: GroupState, { view, isFresh, unknownCount }: Install
   group.went = [];
   shared.emit({ type: 'view', group: group.group, number, members, joined, left });
   setStatus(group, group.isBlocked ? 'blocked' : 'active');
-  reportUnknownFate(group, unknownCount);
+
+  if (group.past.hasGap || (isFresh && group.installed > 0))
+    trouble(group, 'MESSENGER_GAP', 'you were out of the group, and may have missed messages');
+  group.past.hasGap = group.hasMissedViews = false;
+
   group.installed = number;
   const due = group.asks.filter((ask) => ask.view <= number);
   group.asks = group.asks.filter((ask) => ask.view > number);
@@ -362,7 +388,22 @@ function askDonor(group: GroupState): void {
 function endAsking(group: GroupState, messages: readonly ChatMessage[]): void {
   group.asking?.cancel();
   group.asking = undefined;
-  for (const message of [...messages, ...group.held.splice(0)]) show(group, message);
+  for (const message of [...unseen(group.past, messages), ...group.held.splice(0)]) show(group, message);
+}
+
+/**
+ * Leaves out the messages that this member had before it was away. In total order, the number does not identify them: a
+ * sequencer that is cut off gives numbers that the group then gives to other messages.
+ */
+function unseen({ history }: Past, replayed: readonly ChatMessage[]): readonly ChatMessage[] {
+  const keyOf = ({ fromId, order, sequence, wallMs, text }: ChatMessage): string =>
+    `${fromId} ${order === 'total' ? '' : sequence} ${wallMs} ${text}`;
+  const seen = history.map(keyOf);
+  return replayed.filter((message) => {
+    const index = seen.indexOf(keyOf(message));
+    if (index >= 0) seen.splice(index, 1); // a sender may repeat a text
+    return index < 0;
+  });
 }
 
 function onHistory(group: GroupState, from: NodeId, body: Uint8Array): void {
@@ -409,11 +450,13 @@ export function stateOf(group: GroupState): ShownGroup {
 }
 
 export function viewOf(group: GroupState): GroupView {
-  const { past, shared, ordering } = group;
+  const { past, shared, outgoing } = group;
+  const ordering = group.ordering.statistics();
   return {
     state: stateOf(group),
     peers: [...group.peers.values()].map((peer) => peerInfo(shared, peer)),
-    ordering: ordering.statistics(),
+    ordering,
+    unsettled: outgoing.count + ordering.unsettled,
     metrics: metricsOf(group),
     history: lastOf(past.history, shared.config.historyMax).map((message) => ({ ...message })),
     markRead: () => {

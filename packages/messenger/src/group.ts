@@ -78,6 +78,10 @@ export class GroupState {
   isIsis = false;
   /** The last installed view. */
   installed = 0;
+  /** Since then, the tracker has made views that this member has not seen. */
+  hasMissedViews = false;
+  /** The sequence of the last own message that was reported as possibly lost. */
+  lastReported = 0;
   /** Members that want the history before a view that is not installed here. */
   asks: { readonly from: NodeId; readonly view: number; readonly count: number }[] = [];
   /** Set while this member waits for the history. New messages wait in `held`. */
@@ -100,6 +104,8 @@ export class Past {
   /** The last messages, in the group's order. */
   readonly history: ChatMessage[] = [];
   unread = 0;
+  /** This member may have missed messages, and reports that with its next view. */
+  hasGap = false;
   readonly startedAt: Millis;
   sent = 0;
   received = 0;
@@ -280,12 +286,14 @@ export function pacedQueue(
     async emptied(): Promise<void> {
       if (waiting.length > 0) await new Promise<void>((resolve) => onEmpty.push(resolve));
     },
-    /** Drops the waiting messages. */
-    close(): void {
+    /** Drops the waiting messages, and returns them. */
+    close(): readonly Uint8Array[] {
+      const dropped = waiting;
       cancel?.();
       waiting = [];
       waitingBytes = 0;
       tellEmpty();
+      return dropped;
     },
   };
 }

@@ -12,7 +12,6 @@ import {
   type EventNamed,
   type IterateOptions,
   type Logger,
-  type Millis,
   type NodeId,
   type OpenOptions,
   type Random,
@@ -29,6 +28,7 @@ import {
   is,
   reporterOf,
   required,
+  settlesWithin,
   waitChecks,
   type OptionChecks,
   type Report,
@@ -267,7 +267,7 @@ class MessengerNode implements Messenger<unknown> {
     const wait = checkOptions('messenger.leave', options, waitChecks);
     wait.signal?.throwIfAborted();
     const { group } = state;
-    await untilOrAfter(this.#shared.clock, groups.settled(state), linkCloseMs);
+    await settlesWithin(this.#shared.clock, groups.settled(state), { ms: linkCloseMs });
     await this.#reportMetrics([state]);
     try {
       await this.tracker.request('leave', { group, ...(reason !== undefined && { reason }) }, wait);
@@ -332,7 +332,7 @@ class MessengerNode implements Messenger<unknown> {
 
   async #stop({ reason = '', drainMs = linkCloseMs }: StopOptions): Promise<void> {
     const all = [...this.#groups.values()];
-    await untilOrAfter(this.#shared.clock, Promise.all(all.map((group) => groups.settled(group))), drainMs);
+    await settlesWithin(this.#shared.clock, Promise.all(all.map((group) => groups.settled(group))), { ms: drainMs });
     await this.#reportMetrics(all);
     await this.tracker.close({ reason, timeoutMs: goodbyeMs });
     for (const group of all) this.#end(group);
@@ -423,12 +423,12 @@ class MessengerNode implements Messenger<unknown> {
   /** Replaces the state of a group, because this member has a new id. Its history stays, but unsent messages are lost. */
   #renew(group: GroupState): void {
     this.#seen = undefined; // reports the address again
-    const count = groups.unsettledCount(group);
+    group.past.hasGap ||= group.installed > 0;
     this.#groups.delete(group.folded);
-    groups.closeGroup(group);
+    const unsettled = groups.closeGroup(group);
     const joined = this.tracker.group(group.group);
     if (joined !== undefined) this.#open(joined, group.past);
-    groups.reportUnknownFate(group, count);
+    groups.reportUnknownFate(group, unsettled);
   }
 
   #onRemoved({ group: name, reason, by, text }: Extract<TrackerEvent, { type: 'removed' }>): void {
@@ -451,7 +451,7 @@ class MessengerNode implements Messenger<unknown> {
     this.#groups.delete(group.folded);
     this.#past.push(groups.metricsOf(group));
     if (this.#past.length > pastMax) this.#past.shift();
-    groups.closeGroup(group);
+    groups.reportUnknownFate(group, groups.closeGroup(group));
   }
 
   #find(call: string, name: string): GroupState {
@@ -544,16 +544,4 @@ export function withValue(codec: Codec | undefined, message: ChatMessage, report
     if (message.isOwn) report?.(callbackError('codec.decode of an own message', cause));
     return message;
   }
-}
-
-/** Resolves when the promise settles, or after `ms`. */
-function untilOrAfter(clock: Clock, promise: Promise<unknown>, ms: Millis): Promise<void> {
-  return new Promise((resolve) => {
-    const cancel = clock.wakeAt(clock.now() + ms, resolve);
-    const done = (): void => {
-      cancel();
-      resolve();
-    };
-    promise.then(done, done);
-  });
 }
