@@ -1,5 +1,5 @@
 // The line editor of the chat and the messenger.
-import { clearScreenDown, createInterface, cursorTo, moveCursor, type Interface } from 'node:readline';
+import { clearScreenDown, createInterface, cursorTo, moveCursor, type Interface, type Key } from 'node:readline';
 
 /** The prompt is drawn at most once in this time. */
 const redrawMs = 30;
@@ -7,23 +7,37 @@ const historySize = 200;
 /** With more lines in the queue, the input is not read. So a long paste waits, and nothing of it is lost. */
 export const linesWaitingMax = 1_000;
 
+/** Bracketed paste: while it is on, the terminal puts `start` and `end` around pasted text. */
+const paste = { on: '\u001B[?2004h', off: '\u001B[?2004l', start: '\u001B[200~', end: '\u001B[201~' };
+
+/** How a line was entered. */
+export interface Entry {
+  /** Its beginning was pasted, so it is no command. */
+  readonly isPasted: boolean;
+  /** An earlier line was not done yet, so the person has not seen its result. */
+  readonly isAhead: boolean;
+}
+
 export interface LineEditorOptions {
   readonly input: NodeJS.ReadableStream;
-  readonly output: NodeJS.WritableStream;
+  readonly output: NodeJS.WritableStream & { readonly isTTY?: boolean };
   readonly prompt: () => string;
   /** Default: a tab is text. */
   readonly complete?: (line: string) => [string[], string];
   /** Gets one line at a time, in order. Must not reject. */
-  readonly onLine: (line: string) => Promise<void> | void;
+  readonly onLine: (line: string, entry: Entry) => Promise<void> | void;
+  /** Whether an entered line stays on the screen. Default: no, because it comes back as a message. */
+  readonly stays?: (line: string, entry: Entry) => boolean;
   /** Ctrl-C on an empty line. Also Ctrl-D, when all earlier lines are done. */
   readonly onEnd: () => void;
 }
 
 export interface LineEditor {
-  /** Writes a text above the typed line, which is then drawn again with its cursor. */
+  /** Writes a text above the typed line, which is then drawn again with its cursor. Also works after `close`. */
   readonly print: (text: string) => void;
   /** Draws the prompt again. */
   readonly refresh: () => void;
+  /** Names the entered lines that still wait. */
   readonly close: () => void;
 }
 
@@ -31,7 +45,7 @@ export interface LineEditor {
 export function openLineEditor(options: LineEditorOptions): LineEditor {
   const { input, output, prompt, complete: completer, onEnd } = options;
   const editor = createInterface({ input, output, terminal: true, historySize, prompt: prompt(), completer });
-  const release = keepPastedTabs(editor, input);
+  const keys = watchKeys(editor, options);
   let waiting = '';
   let timer: NodeJS.Timeout | undefined;
   let state: 'editing' | 'ending' | 'closed' = 'editing';
@@ -49,14 +63,27 @@ export function openLineEditor(options: LineEditorOptions): LineEditor {
   const refresh = (): void => {
     if (state !== 'closed') timer ??= setTimeout(draw, redrawMs);
   };
+  const print = (text: string): void => {
+    waiting += `${text}\n`;
+    if (state === 'closed') draw();
+    else refresh();
+  };
 
   let done = Promise.resolve();
-  let waitingCount = 0;
+  let openCount = 0;
+  /** Entered lines that `onLine` has not got yet. */
+  const queued: string[] = [];
   editor.on('line', (line) => {
-    if (++waitingCount === linesWaitingMax) input.pause();
+    const entry = { isPasted: keys.isPasted(), isAhead: openCount > 0 };
+    if (options.stays?.(line, entry) === true) print(`${editor.getPrompt()}${line}`);
+    moveCursor(output, 0, -1); // readline has begun a new row below the erased line
+    editor.prompt();
+
+    queued.push(line);
+    if (++openCount === linesWaitingMax) input.pause();
     done = done.then(async () => {
-      if (state !== 'closed') await options.onLine(line);
-      if (--waitingCount === 0 && state === 'editing') input.resume();
+      if (queued.shift() !== undefined) await options.onLine(line, entry);
+      if (--openCount === 0 && state === 'editing') input.resume();
       refresh();
     });
     refresh();
@@ -68,7 +95,7 @@ export function openLineEditor(options: LineEditorOptions): LineEditor {
   });
   editor.on('SIGCONT', refresh); // after Ctrl-Z, readline waits for the next prompt
   editor.on('close', () => {
-    release();
+    keys.release();
     if (state === 'closed') return;
     erase(editor, output);
     state = 'ending';
@@ -76,33 +103,62 @@ export function openLineEditor(options: LineEditorOptions): LineEditor {
   });
   editor.prompt();
   return {
-    print(text) {
-      waiting += `${text}\n`;
-      refresh();
-    },
+    print,
     refresh,
     close() {
       if (state === 'closed') return;
       if (state === 'editing') erase(editor, output);
       state = 'closed';
       draw();
+      for (const line of queued.splice(0)) if (line.trim() !== '') print(`Not sent: ${line}`);
       editor.close();
     },
   };
 }
 
-/** Only a tab that arrives alone was typed. readline knows this rule, but only for the first editor of an input. */
-function keepPastedTabs(editor: Interface, input: NodeJS.ReadableStream): () => void {
-  let isTyped = true;
-  const onData = (chunk: Buffer | string): void => void (isTyped = chunk.length === 1);
-  const onKey = (): void => void Object.assign(editor, { isCompletionEnabled: isTyped });
+/** Sees each key before readline does. Tells pasted text from typed keys, and erases a line when it is entered. */
+function watchKeys(editor: Interface, { input, output }: LineEditorOptions) {
+  let isAlone = true;
+  let isInPaste = false;
+  let isPasted = false;
+  let lastName: string | undefined;
+  const setMode = (mode: string): void => void (output.isTTY === true && output.write(mode));
+
+  const onData = (chunk: Buffer | string): void => void (isAlone = chunk.length === 1);
+  const onKey = (text: string | undefined, key: Key): void => {
+    const { name, sequence, ctrl = false, meta = false } = key;
+    const isEnter = !meta && (name === 'return' || (name === 'enter' && lastName !== 'return'));
+    lastName = name;
+    // Only a tab that arrives alone was typed. readline knows this rule, but only for the first editor of an input.
+    Object.assign(editor, { isCompletionEnabled: isAlone && !isInPaste });
+
+    if (sequence === paste.start || sequence === paste.end) isInPaste = sequence === paste.start;
+    else if (isEnter) {
+      erase(editor, output);
+      Object.assign(editor, { cursor: editor.line.length });
+    } else if (text !== undefined && !ctrl && name !== 'backspace') {
+      if (editor.line.slice(0, editor.cursor).trim() === '') isPasted = isInPaste;
+    } else if (isInPaste && !isAlone) Object.assign(key, { ctrl: true, name: 'none' }); // readline ignores this key
+    else if (ctrl && name === 'z') setMode(paste.off);
+    else if (editor.line === '' || name === 'up' || name === 'down') isPasted = false;
+  };
+
   input.prependListener('data', onData).prependListener('keypress', onKey);
-  return () => void input.off('data', onData).off('keypress', onKey);
+  editor.on('SIGCONT', () => setMode(paste.on));
+  setMode(paste.on);
+  return {
+    isPasted: () => isPasted,
+    release(): void {
+      input.off('data', onData).off('keypress', onKey);
+      setMode(paste.off);
+    },
+  };
 }
 
 /** Removes the prompt and the typed line from the screen, even if they have several rows. */
 function erase(editor: Interface, output: NodeJS.WritableStream): void {
-  const { rows } = editor.getCursorPos();
+  const { rows, cols } = editor.getCursorPos();
+  if (rows > 0 && cols === 0) output.write(' '); // after a full row, a terminal wraps only with the next character
   if (rows > 0) moveCursor(output, 0, -rows);
   cursorTo(output, 0);
   clearScreenDown(output);

@@ -1,4 +1,4 @@
-import { spawn, type ChildProcess } from 'node:child_process';
+import { spawn, type ChildProcess, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -31,7 +31,11 @@ export interface Talker {
 
 export function startTalker(nick: string, tracker: string, ...more: readonly string[]): Talker {
   const argv = ['messenger', '--tracker', tracker, '--nick', nick, '--group', 'tea', '--json', ...more];
-  const child = spawn(process.execPath, [...grpArgs, ...argv], { stdio: ['pipe', 'pipe', 'pipe'] });
+  return talkerOf(nick, spawn(process.execPath, [...grpArgs, ...argv]));
+}
+
+/** Reads the output of a process of `messenger --json`. */
+export function talkerOf(nick: string, child: ChildProcessWithoutNullStreams): Talker {
   const lines: Line[] = [];
   const transcript: string[] = [];
   let rest = '';

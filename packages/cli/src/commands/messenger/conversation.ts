@@ -14,13 +14,20 @@ import { foldName, type GroupInfo, type ListedMember } from '@grp/tracker';
 import { GrpError, tryParseAddress, type Address, type NodeId, type WaitOptions } from '@grp/core';
 import { isLoopback } from '@grp/core/edge';
 import { usageError } from '../../frame/errors.ts';
+import type { Entry } from '../../frame/line-editor.ts';
 
 /** An output of the client: a line of JSON or a text. */
 export type Output =
   | ChatMessage
   | Extract<MessengerEvent, { type: 'view' }>
-  /** Other events. `code` is for programs, `text` for people. */
-  | { readonly type: 'notice'; readonly code: string; readonly group?: string; readonly text: string }
+  /** Other events. `code` is for programs, `text` for people. `line` is an own text that may not have arrived. */
+  | {
+      readonly type: 'notice';
+      readonly code: string;
+      readonly group?: string;
+      readonly text: string;
+      readonly line?: string;
+    }
   | {
       readonly type: 'groups';
       readonly groups: readonly (GroupInfo & { readonly isJoined: boolean; readonly unread: number })[];
@@ -58,6 +65,8 @@ const busyMs = 2;
 const membersPagesMax = 10;
 /** How long a command waits for the tracker if it can also do without. */
 const patienceMs = 2_000;
+/** How long a person who leaves waits for the acknowledgements of the last lines. */
+export const drainMs = 2_000;
 
 interface ConversationOptions {
   readonly messenger: Messenger;
@@ -75,14 +84,14 @@ interface ConversationOptions {
 
 /** Carries out the lines that a person or a program writes. */
 export class Conversation {
-  /** The group that lines go to. */
+  /** The group that lines go to. Only a command changes it: after a kick, lines are refused and go nowhere else. */
   current: string | undefined;
   /** Set after a command to quit. */
   quit: StopOptions | undefined;
-  /** How many texts could not be sent. */
-  refusedCount = 0;
-  /** How many texts were sent but not delivered yet. */
-  waitingCount = 0;
+  /** How many texts were not sent, or possibly not delivered. */
+  unsaidCount = 0;
+  /** The group of a `!j` or `!w` that has failed. Lines that were typed ahead are meant for it. */
+  #meant: string | undefined;
   readonly #options: ConversationOptions;
   readonly #ignored = new Set<string>();
 
@@ -90,9 +99,9 @@ export class Conversation {
     this.#options = options;
     options.messenger.on((event) => {
       const output = outputOf(event);
-      if (event.type === 'message' && event.isOwn && !event.isReplay) this.waitingCount--;
-      if (event.type === 'removed' && event.group === this.current) this.#leaveCurrent();
       if (output !== undefined) this.#show(output);
+      if (event.type === 'trouble')
+        for (const line of event.messages ?? []) this.#name('possibly-not-delivered', line, event.group);
       options.screen.refresh?.();
     });
   }
@@ -114,18 +123,49 @@ export class Conversation {
   }
 
   /** Carries out one line. Never rejects, but shows errors. */
-  async line(text: string): Promise<void> {
+  async line(text: string, entry?: Entry): Promise<void> {
+    const typed = this.#options.parse?.(text) ?? parseLine(text, entry);
+    if (entry?.isAhead !== true) this.#meant = undefined;
     try {
-      await this.#line(text);
+      await this.#line(typed);
     } catch (cause) {
       if (!(cause instanceof GrpError)) throw cause;
       this.#show({ type: 'error', error: cause.toJSON() });
+      if (typed.type === 'text') this.drop(typed.text);
+      else if (typed.type === 'command' && (typed.name === 'join' || typed.name === 'write'))
+        [this.#meant] = typed.words;
     }
     this.#options.screen.refresh?.();
   }
 
-  async #line(line: string): Promise<void> {
-    const typed = (this.#options.parse ?? parseLine)(line);
+  /** Names a line that is not sent. */
+  drop(line: string): void {
+    if (line.trim() !== '') this.#name('not-sent', line);
+  }
+
+  #name(code: 'not-sent' | 'possibly-not-delivered', line: string, group = ''): void {
+    this.unsaidCount++;
+    this.#show({ ...notice(code, group, `${code.replaceAll('-', ' ')}: ${line}`), line });
+  }
+
+  /** How many own texts not all members have acknowledged, in one group or in all. */
+  unsettledCount(only?: string): number {
+    const { messenger } = this.#options;
+    const states = messenger.groups().filter(({ group }) => group === (only ?? group));
+    return states.reduce((sum, { group }) => sum + messenger.group(group).unsettled, 0);
+  }
+
+  /** Waits for the acknowledgements of the own texts, as long as one arrives within `progressMs`. */
+  async settled(progressMs: number, only?: string): Promise<void> {
+    let [count, since] = [this.unsettledCount(only), performance.now()];
+    while (count > 0 && performance.now() - since < progressMs) {
+      await sleep(10);
+      const left = this.unsettledCount(only);
+      if (left !== count) [count, since] = [left, performance.now()];
+    }
+  }
+
+  async #line(typed: Typed): Promise<void> {
     if (typed.type === 'nothing') return;
     if (typed.type === 'unknown') {
       const what = `There is no command !${typed.word.slice(0, 40)}.`;
@@ -140,14 +180,9 @@ export class Conversation {
   async #say(text: string): Promise<void> {
     for (;;) {
       try {
-        this.#options.messenger.send(this.#group(), text);
-        this.waitingCount++;
-        return;
+        return this.#options.messenger.send(this.#group(this.#meant), text);
       } catch (cause) {
-        if (!(cause instanceof GrpError) || cause.code !== 'MESSENGER_BUSY') {
-          this.refusedCount++;
-          throw cause;
-        }
+        if (!(cause instanceof GrpError) || cause.code !== 'MESSENGER_BUSY') throw cause;
         await sleep(busyMs);
       }
     }
@@ -213,7 +248,11 @@ export class Conversation {
     write: (group) => this.#write(need(group, 'write')),
     exit: async (group, ...reason) => {
       const { messenger } = this.#options;
-      const name = messenger.group(this.#group(group)).state.group;
+      const wanted = this.#group(group);
+      if (wanted === this.current && this.#tracker.group(wanted) === undefined) return this.#leaveCurrent(); // removed before
+
+      const name = messenger.group(wanted).state.group;
+      await this.settled(drainMs, name);
       const timeoutMs = this.#tracker.state === 'ready' ? patienceMs : 0;
       await messenger
         .leave(name, reason.length === 0 ? undefined : reason.join(' '), { timeoutMs })
@@ -348,6 +387,7 @@ export class Conversation {
   #write(group: string): void {
     if (this.current !== undefined) this.#markRead(this.current); // its messages were shown, so they count as read
     this.current = this.#options.messenger.group(group).state.group;
+    this.#meant = undefined;
     this.#markRead(this.current);
   }
 
@@ -439,7 +479,7 @@ export function outputOf(event: MessengerEvent): Output | undefined {
   return (outputs[event.type] as ((event: MessengerEvent) => Output | undefined) | undefined)?.(event);
 }
 
-function notice(code: string, group: string, text: string): Output {
+function notice(code: string, group: string, text: string): Extract<Output, { type: 'notice' }> {
   return { type: 'notice', code, ...(group !== '' && { group }), text };
 }
 
@@ -509,13 +549,13 @@ export function parsePipedLine(line: string, signs: CommandSigns = 'bang'): Type
 
 /**
  * Parses a typed line. `!j tea` and `/join tea` are commands. A text that starts with `!` or `/` needs this sign twice.
- * A line with `!` and no letter after it, such as `!?`, is a text.
+ * A line with `!` and no letter after it, such as `!?`, is a text. So is a pasted line.
  */
-export function parseLine(line: string): Typed {
+export function parseLine(line: string, entry?: Entry): Typed {
   const trimmed = line.trim();
   if (trimmed === '') return { type: 'nothing' };
   const [sign] = trimmed;
-  if (sign !== '!' && sign !== '/') return { type: 'text', text: line };
+  if (entry?.isPasted === true || (sign !== '!' && sign !== '/')) return { type: 'text', text: line };
   if (trimmed.startsWith(`${sign}${sign}`)) return { type: 'text', text: trimmed.slice(1) };
   const [word = '', ...words] = trimmed.slice(1).split(/\s+/);
   if (!/^[a-z]/i.test(word)) return { type: 'text', text: line };

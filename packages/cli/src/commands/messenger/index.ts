@@ -12,7 +12,7 @@ export const Messenger = command(GrpCommand, {
   description: `Lines go to everybody in the channel (group). !h lists the commands: !g groups, !lm members, !j join, !w write to, !e exit, !q quit, !p peers, !o order, !s statistics, !t topic, !a away, !i ignore. / works like !.
 With --order total, everybody reads the same messages in the same order, which the oldest member decides. With isis, all members agree on this order. With fifo, the messages of each person keep their order.
 
-Without a terminal, or with --plain or --json, the command reads lines from stdin and ends with them. Messages go to stdout, notices and the final metrics to stderr; with --json everything goes to stdout. Only lines that start with ! are commands, or none with --commands none. If a line is too long, nothing is sent. Exit code 1: a message did not reach the channel.`,
+Without a terminal, or with --plain or --json, the command reads lines from stdin and ends with them. Messages go to stdout, notices and the final metrics to stderr; with --json everything goes to stdout. Only lines that start with ! are commands, or none with --commands none. If a line is too long, nothing is sent. Exit code 1: a line was not sent, or possibly not delivered; a notice names it.`,
   examples: {
     'Give a name, and see the channels': 'grp messenger',
     'Chat in a channel with total order': 'grp messenger --tracker 127.0.0.1:7949 --nick ann --order total --group tea',
@@ -82,10 +82,9 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
       const options = this.terminal;
       const screen = await lineScreen(this, options);
       const { commands: signs = 'bang', stay } = flags;
-      const { stop, unsaidCount } = isTerminal
-        ? { stop: await run.converseOnTerminal({ ...common, text: options }), unsaidCount: 0 }
-        : await run.converse({ ...common, screen, input: process.stdin, stay, signs });
-      await opened.close(stop);
+      let unsaidCount = 0;
+      if (isTerminal) await run.converseOnTerminal({ ...common, text: options });
+      else unsaidCount = await run.converse({ ...common, screen, input: process.stdin, stay, signs });
       const metrics = messenger.metrics();
       if (flags['metrics-out'] !== undefined) await run.writeMetrics(flags['metrics-out'], metrics);
       // In a pipe, stdout has only messages and the responses to commands.

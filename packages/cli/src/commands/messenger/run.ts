@@ -14,7 +14,6 @@ import {
   messengerConfig,
   type Messenger,
   type MessengerMetrics,
-  type StopOptions,
 } from '@grp/messenger';
 import { readKeyFile } from '@grp/node';
 import type { Terminal } from '@grp/node/api';
@@ -25,13 +24,15 @@ import {
   commandTable,
   type Screen,
   Conversation,
+  drainMs,
+  parseLine,
   parsePipedLine,
   type CommandSigns,
 } from './conversation.ts';
 import type { TlsMaterial } from '../../client/tls.ts';
 import { withDefaultPort } from '../../frame/values.ts';
 import { dirOf } from '../../frame/base.ts';
-import { openLineEditor, type LineEditorOptions } from '../../frame/line-editor.ts';
+import { linesWaitingMax, openLineEditor, type LineEditorOptions } from '../../frame/line-editor.ts';
 import { isAlive, readState, userStateDir } from '../cluster/state.ts';
 import { secretOf, readTextFile, pipedLines } from '../../frame/input.ts';
 import { cliError } from '../../frame/errors.ts';
@@ -225,10 +226,12 @@ export async function identityOf(
 }
 
 /**
- * At the end of the input, the client waits for texts that are not delivered yet, as long as one of them is delivered
- * within this time.
+ * At the end of the input, the client waits for acknowledgements, as long as one arrives within this time. It is longer
+ * than the 8 s in which the tracker removes a crashed member, who would never acknowledge.
  */
-const progressMs = 5_000;
+const progressMs = 12_000;
+/** How often the prompt counts the lines that wait for acknowledgements. */
+const unsettledEveryMs = 500;
 /** How long a line may take to follow a `!q`. */
 const afterQuitMs = 10;
 const lineBytesMax = messengerConfig.table.textBytesMax.default;
@@ -252,30 +255,31 @@ interface PlainOptions extends RunOptions {
 }
 
 /**
- * Reads lines until `!q`, the end of the input or the signal. Returns how many texts were not delivered.
+ * Reads lines until `!q`, the end of the input or the signal, and closes the messenger. Returns how many texts were not
+ * sent, or possibly not delivered; 0 after the signal.
  * @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG
  */
-export async function converse(
-  options: PlainOptions,
-): Promise<{ readonly stop: StopOptions; readonly unsaidCount: number }> {
-  const { signal, stay, signs } = options;
+export async function converse(options: PlainOptions): Promise<number> {
+  const { messenger, signal, stay, signs } = options;
   const conversation = new Conversation({ ...options, parse: (line) => parsePipedLine(line, signs) });
   await conversation.begin();
-  const aborted = signal.aborted ? Promise.resolve() : once(signal, 'abort').then(() => undefined);
-  const leftCount = await Promise.race([aborted, readLines(options.input, conversation, signs)]);
-  if (leftCount === undefined) return { stop: {}, unsaidCount: 0 };
-  if (stay && conversation.quit === undefined) await aborted;
-  else await Promise.race([aborted, untilHeard(conversation)]);
-  const unsaidCount = conversation.refusedCount + conversation.waitingCount + leftCount;
-  return { stop: conversation.quit ?? {}, unsaidCount: signal.aborted ? 0 : unsaidCount };
+
+  const aborted = signal.aborted ? Promise.resolve() : once(signal, 'abort');
+  try {
+    await Promise.race([aborted, readLines(options.input, conversation, signs)]);
+    if (stay && conversation.quit === undefined) await aborted;
+    else if (!signal.aborted) await Promise.race([aborted, conversation.settled(progressMs)]);
+  } finally {
+    await messenger.close({ ...conversation.quit, drainMs });
+  }
+  return signal.aborted ? 0 : conversation.unsaidCount;
 }
 
-/** Resolves with 1 if a text follows `!q`, because it is not sent any more. */
 async function readLines(
   input: AsyncIterable<Uint8Array>,
   conversation: Conversation,
   signs: CommandSigns,
-): Promise<number> {
+): Promise<void> {
   const isLast = (text: string): boolean => {
     const typed = parsePipedLine(text, signs);
     return typed.type === 'command' && typed.name === 'quit';
@@ -283,22 +287,17 @@ async function readLines(
   const lines = pipedLines(input, { lineBytesMax, isLast });
   for (let line = await lines.next(); line.done !== true; line = await lines.next()) {
     await conversation.line(line.value.text);
-    if (conversation.quit === undefined) continue;
-    const next = lines.next();
-    next.catch(() => {}); // not awaited any more
-    const following = await Promise.race([next, sleep(afterQuitMs)]);
-    return (following?.value?.text.trim() ?? '') === '' ? 0 : 1;
+    if (conversation.quit !== undefined) return dropRest(lines, conversation);
   }
-  return 0;
 }
 
-async function untilHeard(conversation: Conversation): Promise<void> {
-  let waiting = conversation.waitingCount;
-  let since = performance.now();
-  while (waiting > 0 && performance.now() - since < progressMs) {
-    await sleep(10);
-    if (conversation.waitingCount === waiting) continue;
-    [waiting, since] = [conversation.waitingCount, performance.now()];
+/** Names the lines that follow `!q` at once. Their number is limited, because a pipe may never end. */
+async function dropRest(lines: ReturnType<typeof pipedLines>, conversation: Conversation): Promise<void> {
+  const late = sleep(afterQuitMs);
+  for (let count = 0; count < linesWaitingMax; count++) {
+    const line = await Promise.race([lines.next(), late]);
+    if (line === undefined || line.done === true) return;
+    conversation.drop(line.value.text);
   }
 }
 
@@ -315,53 +314,67 @@ export function askName(signal: AbortSignal): Promise<string | undefined> {
   });
 }
 
-/** Runs a conversation with a line editor, until `!q`, Ctrl-C, Ctrl-D or the signal. */
+/** Runs a conversation with a line editor, until `!q`, Ctrl-C, Ctrl-D or the signal, and closes the messenger. */
 export async function converseOnTerminal({
   messenger,
   signal,
   text,
   ...rest
-}: RunOptions & { readonly text: Printer }): Promise<StopOptions> {
+}: RunOptions & { readonly text: Printer }): Promise<void> {
   const { promise: ended, resolve: end } = withResolvers<void>();
   signal.addEventListener('abort', () => end(), { once: true });
   const begun = withResolvers<void>(); // lines that are typed before the groups are joined must wait
   let conversation: Conversation | undefined; // the screen may need the group before the conversation exists
+  let [counted, overdue] = [0, 0];
   const screen = terminalScreen({
     input: process.stdin,
     output: process.stdout,
     text,
-    prompt: () => promptText(messenger, conversation?.current, text),
+    prompt: () => promptText(messenger, conversation?.current, overdue, text),
     complete: (line) => complete(messenger, conversation?.current, line),
-    async onLine(line) {
+    stays: (line, entry) => ['command', 'unknown'].includes(parseLine(line, entry).type),
+    async onLine(line, entry) {
       await begun.promise;
-      if (conversation?.quit === undefined) await conversation?.line(line);
+      if (conversation?.quit === undefined) await conversation?.line(line, entry);
+      else conversation.drop(line);
       if (conversation?.quit !== undefined) end();
     },
     onEnd: () => end(),
   });
   conversation = new Conversation({ messenger, screen, ...rest });
+
+  // A line is overdue at its second count, so that the prompt does not flicker with each line.
+  const counting = setInterval(() => {
+    const count = conversation.unsettledCount();
+    if (Math.min(counted, count) !== overdue) screen.refresh?.();
+    [counted, overdue] = [count, Math.min(counted, count)];
+  }, unsettledEveryMs);
+
   try {
     await conversation.greet();
     await conversation.begin();
     begun.resolve();
     await ended;
   } finally {
+    clearInterval(counting);
     screen.close();
   }
-  return conversation.quit ?? {};
+  await messenger.close({ ...conversation.quit, drainMs });
 }
 
 /**
- * The prompt, such as `tea>`. Before it are the number of unread messages, and while the tracker is lost, the number of
- * members with a path.
+ * The prompt, such as `tea>`. Before it are the numbers of unread messages and of own lines without acknowledgement, and
+ * while the tracker is lost, the number of members with a path.
  */
-function promptText(messenger: Messenger, current: string | undefined, { colours }: Printer): string {
+function promptText(messenger: Messenger, current: string | undefined, overdue: number, { colours }: Printer): string {
   const states = messenger.groups();
   const state = states.find(({ group }) => group === current);
   const notes: string[] = [];
   if (messenger.tracker.state === 'lost')
     notes.push(`tracker lost, peers ${state?.reached ?? 0}/${state?.others ?? 0}`);
   if (state?.status === 'blocked') notes.push('blocked');
+  if (current !== undefined && state === undefined) notes.push('not a member');
+  if (overdue > 0) notes.push(`${overdue} not acknowledged`);
   const unread = states.filter((one) => one.group !== current && one.unread > 0);
   if (unread.length > 0) notes.push(unread.map((one) => `${one.group} ${one.unread}`).join(', '));
   const note = notes.length === 0 ? '' : colours.yellow(`[${notes.join('; ')}] `);

@@ -1,0 +1,52 @@
+// Where the lines of a conversation go.
+import { openMessenger } from '@grp/messenger';
+import { openTracker } from '@grp/tracker/node';
+import { expect, onTestFinished, test } from 'vitest';
+import { Conversation, type Output } from '../src/commands/messenger/conversation.ts';
+
+/** Ann is in board and lobby, and writes to board, which Bob owns. */
+async function meet() {
+  const tracker = await openTracker({ bind: '127.0.0.1:0' });
+  const open = (nick: string) => openMessenger({ tracker: tracker.address, nick });
+  const [ann, bob] = await Promise.all([open('ann'), open('bob')]);
+  onTestFinished(async () => {
+    for (const one of [ann, bob, tracker]) await one.close();
+  });
+  for (const { messenger } of [ann, bob]) await messenger.start();
+  await bob.messenger.join('board');
+
+  const shown: string[] = [];
+  const show = (output: Output): void => {
+    if (output.type === 'message') shown.push(`${output.group}: ${output.text}`);
+    else if (output.type === 'notice' && output.line !== undefined) shown.push(output.text);
+  };
+  const { messenger } = ann;
+  const conversation = new Conversation({ messenger, screen: { show }, order: 'fifo', groups: ['board', 'lobby'] });
+  await conversation.begin();
+  const result = (): Promise<string[]> => conversation.settled(20_000).then(() => shown);
+  return { ann: messenger, bob: bob.messenger, conversation, result };
+}
+
+test('after a kick, a line is named and goes nowhere, until !e changes the channel', async () => {
+  const { ann, bob, conversation, result } = await meet();
+  const removed = new Promise((resolve) => ann.on('removed', resolve));
+  await bob.tracker.request('kick', { group: 'board', nick: 'ann' });
+  await removed;
+  for (const line of ['secret', '!e', 'hello']) await conversation.line(line);
+  expect(await result()).toEqual(['not sent: secret', 'lobby: hello']);
+});
+
+test('a line that was typed ahead of a failed !w does not go to the old channel', async () => {
+  const { conversation, result } = await meet();
+  await conversation.line('!w loby');
+  await conversation.line('secret', { isPasted: false, isAhead: true });
+  await conversation.line('hello', { isPasted: false, isAhead: false });
+  expect(await result()).toEqual(['not sent: secret', 'board: hello']);
+});
+
+test('pasted lines are sent unchanged', async () => {
+  const { conversation, result } = await meet();
+  const lines = ['/exit', '// a comment', '!q'];
+  for (const line of lines) await conversation.line(line, { isPasted: true, isAhead: true });
+  expect(await result()).toEqual(lines.map((line) => `board: ${line}`));
+});
