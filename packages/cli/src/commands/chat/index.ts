@@ -89,15 +89,21 @@ interface Talk {
   readonly room: string;
   /** Ends the talk. */
   readonly signal: AbortSignal;
-  /** Called for a line that was not sent. The next ones are still sent. */
+  /** Gets the report about a line that was not sent. The next ones are still sent. */
   readonly onRefused: (text: string) => void;
 }
 
 async function sendLine({ client, room, signal, onRefused }: Talk, text: string): Promise<void> {
   if (text === '') return;
-  await client.send(room, text).catch((cause: Error) => {
-    if (!signal.aborted) onRefused(sanitizeText(cause.message));
+  await client.send(room, text).catch((cause: Error & { readonly kind?: string }) => {
+    if (signal.aborted) return;
+    const isRefused = ['usage', 'denied', 'not-found'].includes(cause.kind ?? '');
+    onRefused(`${sanitizeText(cause.message)}\n${isRefused ? 'Not sent' : 'Possibly not sent'}: ${shownLine(text)}`);
   });
+}
+
+function shownLine(text: string): string {
+  return sanitizeText(text, { lengthMax: lineBytesMax });
 }
 
 /** Sends the lines of a pipe, in order. @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG */
@@ -112,14 +118,23 @@ async function talkPiped(talk: Talk): Promise<void> {
 
 /** Sends what a person types. The editor is on stderr if stdout is for a program. */
 function talkTyped(talk: Omit<Talk, 'onRefused'>, output: NodeJS.WriteStream, onEnd: () => void): LineEditor {
-  const onRefused = (text: string): void => editor.print(`Not sent: ${text}`);
-  const editor = openLineEditor({
+  let sending = '';
+  const editor: LineEditor = openLineEditor({
     input: process.stdin,
     output,
-    prompt: () => `${sanitizeText(talk.room)}> `,
-    onLine: (text) => sendLine({ ...talk, onRefused }, text),
+    prompt: () => `${sending === '' ? '' : '[sending] '}${sanitizeText(talk.room)}> `,
+    stays: () => output !== process.stdout,
+    async onLine(text) {
+      sending = text;
+      await sendLine({ ...talk, onRefused: editor.print }, text);
+      sending = '';
+    },
     onEnd,
   });
+  const nameUnanswered = (): void => {
+    if (sending !== '') editor.print(`Possibly not sent: ${shownLine(sending)}`);
+  };
+  talk.signal.addEventListener('abort', nameUnanswered, { once: true });
   return editor;
 }
 
