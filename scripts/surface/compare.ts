@@ -39,6 +39,9 @@ export function breaksOf(old: ts.Type, now: ts.Type, place: Place): readonly str
   if (taken.flags & (TypeFlags.Any | TypeFlags.Unknown | TypeFlags.Void)) return [];
 
   if (old.isUnion() || now.isUnion()) return unionBreaks(old, now, place);
+  // A listener for one name gets `Events[Name]`, and never the value of a new event.
+  const [oldTable, table] = [tableOf(old), tableOf(now)];
+  if (place.flow === 'out' && oldTable !== undefined && table !== undefined) return breaksOf(oldTable, table, place);
   if (isGeneric(old) || isGeneric(now)) {
     if (place.flow === 'out' && !isGeneric(now)) return changed(old, now, place);
     // A program that knows no type parameter gets its default.
@@ -59,6 +62,12 @@ export function breaksOf(old: ts.Type, now: ts.Type, place: Place): readonly str
 
 function changed(old: ts.Type, now: ts.Type, { name, comparison: { checker } }: Place): readonly string[] {
   return [`${name} had ${checker.typeToString(old)}, and has ${checker.typeToString(now)}`];
+}
+
+/** The `Table` of `Table[Name]`. */
+function tableOf(type: ts.Type): ts.Type | undefined {
+  const table = type.flags & TypeFlags.IndexedAccess ? (type as ts.IndexedAccessType).objectType : undefined;
+  return table !== undefined && isObject(table) ? table : undefined;
 }
 
 function isGeneric(type: ts.Type): boolean {
