@@ -37,7 +37,14 @@ export interface Census {
 }
 
 /** A node of `--node` that has responded. */
-export type AskedNode = Awaited<ReturnType<typeof askNode>>;
+export interface AskedNode {
+  readonly client: NodeClient;
+  readonly status: NodeStatusDocument;
+  readonly groups: readonly string[];
+  readonly peers: ClusterNodes['nodes'];
+  readonly members: MembersDocument['members'];
+  readonly logs: readonly RaftStatusDocument[];
+}
 
 /** For `catch`: a node lacks the routes of the roles that it does not run. */
 function unlessNoRoute(cause: unknown): undefined {
@@ -50,7 +57,7 @@ export function groupStatus(client: NodeClient, group: string): Promise<RaftStat
   return client.get<RaftStatusDocument>(withQuery('/v1/raft/status', { group })).catch(() => undefined);
 }
 
-async function askNode(client: NodeClient) {
+async function askNode(client: NodeClient): Promise<AskedNode> {
   const status = await client.get<NodeStatusDocument>('/v1/node/status');
   const groups = raftGroupsOf(status);
   const [cluster, swim, logs] = await Promise.all([
