@@ -22,7 +22,7 @@ export class Watcher {
   readonly #watchers: Watchers;
   #next: number;
   #isIdle = false;
-  /** Called once when there are new changes after `read` has returned nothing. */
+  /** Called once when there are new changes after `read` has returned all earlier ones. */
   onReady: () => void = () => {};
 
   constructor(machine: KvMachine, watchers: Watchers, range: KeyRange, from: number) {
@@ -30,6 +30,11 @@ export class Watcher {
     this.#machine = machine;
     this.#watchers = watchers;
     this.#next = from;
+  }
+
+  /** Whether it has read all changes, so that `onReady` announces the next one. */
+  get isIdle(): boolean {
+    return this.#isIdle;
   }
 
   /** The first revision with possibly unread changes. */
@@ -46,6 +51,7 @@ export class Watcher {
       const { found, next } = store.changesWithin(this.range, this.#next, batchChanges, batchBytes);
       invariant(next >= this.#next, 'a watcher never reads a change twice');
       this.#next = next;
+      this.#isIdle = next > store.revision;
       if (found.length > 0) return { changes: found, revision: next - 1 };
     }
     this.#isIdle = true;

@@ -196,15 +196,15 @@ export interface KvChanges {
 /** One key, all keys with a prefix, or the keys from `from` on without `to`. */
 export type KvKeys = string | { readonly prefix: string } | { readonly from: string; readonly to: string };
 
-export function entryOf({ key, value, lease, ...numbers }: KeyValue): KvEntry {
+export function entryOf({ key, value, lease, modRevision, createRevision, version }: KeyValue): KvEntry {
   return {
     key: textOf(key),
     value: textOf(value),
     // A server in this process gives its own bytes.
     bytes: Uint8Array.prototype.slice.call(value),
-    revision: Number(numbers.modRevision),
-    createdRevision: Number(numbers.createRevision),
-    version: Number(numbers.version),
+    revision: Number(modRevision),
+    createdRevision: Number(createRevision),
+    version: Number(version),
     lease,
   };
 }

@@ -200,7 +200,7 @@ export class WatchStream {
     const { changes, revision } = batch;
     const wanted = unwanted.size === 0 ? changes : changes.filter((change) => !unwanted.has(unwantedTypeOf(change)));
     if (wanted.length > 0) this.#writeEvents(watch, wanted, revision);
-    return true;
+    return !watcher.isIdle;
   }
 
   /** Cuts between revisions, and inside of one only for clients that put such parts together. */

@@ -35,6 +35,7 @@ interface Batch {
 /** The changes of one watch, as a `Watcher` gives them. */
 interface Feed {
   read(): Batch | undefined;
+  readonly isIdle?: boolean;
   onReady: () => void;
   close(): void;
 }
@@ -247,7 +248,7 @@ function readReady({ ready }: Stream, isList: boolean): Line[] {
       lines.push({ head: { watches: [id], ended: true } });
     }
     if (batch === undefined) continue;
-    ready.add(watch);
+    if (feed.isIdle !== true) ready.add(watch);
 
     const { revision, changes } = batch;
     const last = lines.at(-1);
