@@ -160,11 +160,11 @@ export class Watchers {
 
   /** A snapshot has replaced the state. Watchers that were up to date must read the changes in between. */
   #restored(): void {
-    const next = this.seenRevision + 1;
     const { revision } = this.#machine.state.store;
-    if (revision < next) return;
-    this.seenRevision = revision;
+    if (revision <= this.seenRevision) return;
+    // Each from its own position: after a failover, a watcher may be ahead of this server.
     for (const index of [this.#byKey, ...this.#ranges.values()])
-      for (const watching of index.values()) for (const watcher of watching) watcher.wake(next);
+      for (const watching of index.values()) for (const watcher of watching) watcher.wake(watcher.nextRevision);
+    this.seenRevision = revision;
   }
 }

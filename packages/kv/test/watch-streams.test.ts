@@ -80,7 +80,7 @@ function connected(config: Partial<KvServiceConfig> = {}) {
     })().catch(({ code }) => seen.push(code));
     return { seen, end: () => void watch.return() };
   };
-  return { clock, service, net, kv, direct, put, follow };
+  return { clock, machine, service, net, kv, direct, put, follow };
 }
 
 function revisionsOf({ changes }: KvChanges): number[] {
@@ -213,6 +213,18 @@ test('a watch that falls behind the history on a slow connection ends alone', as
   const last = await put('quiet');
   await clock.advance(1_000);
   expect([busy.seen, quiet.seen]).toEqual([[first, 'KV_COMPACTED'], [last]]);
+});
+
+test('a watch that is ahead of its server gets the changes in the snapshot with which the server catches up', async () => {
+  const [leader, follower] = [connected(), connected()];
+  await leader.put('a');
+  const revision = await leader.put('a');
+  const { seen } = follower.follow('a', revision);
+  await settle();
+
+  follower.machine.restore(Buffer.concat([...leader.machine.snapshot()]), { isFirst: true, isLast: true });
+  await settle();
+  expect(seen).toEqual([revision]);
 });
 
 test('a watch beyond the limit warns with the setting, and begins when another one ends', async () => {
