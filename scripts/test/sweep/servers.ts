@@ -197,7 +197,7 @@ export const chatClientSubject = subject<chat.ChatClient, string>({
     await client.send('general', 'tea?');
   },
   methods: {
-    as: ['token'],
+    as: ['token', { address: '192.0.2.1' }],
     register: () => [fresh(), password, wait],
     login: async (client) => [await client.whoAmI(), password, wait],
     changePassword: withAccount([password, password, wait]),

@@ -183,7 +183,7 @@ export class ChatClient {
   as(token: string | undefined, visitor?: ChatVisitor): ChatClient {
     const client = new ChatClient({ servers: [], token }, this);
     // As a callback of `map`, this method gets an index here.
-    if (typeof visitor === 'object' && visitor !== null)
+    if (visitor !== undefined && !Number.isInteger(visitor))
       client.#visitor = checkOptions('ChatClient.as', visitor, {
         address: required(wordCheck),
         proof: secret(wordCheck),
