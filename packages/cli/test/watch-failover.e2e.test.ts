@@ -60,11 +60,12 @@ async function startServers(first: Release) {
 }
 
 /** Runs the configuration of the manual, and returns a client. It uses TLS, so it cannot go around nginx. */
-async function behindNginx(addresses: readonly string[]): Promise<Kv> {
+async function behindNginx(addresses: readonly string[], buffering: 'on' | 'off'): Promise<Kv> {
   const [folder, address] = [await temporaryFolder(), await freeAddress()];
   const [, manual = ''] = /```nginx\n(.*?)```/s.exec(await readFile(join(root, 'docs/kv.md'), 'utf8')) ?? [];
   const site = manual
     .replaceAll(/10\.0\.0\.(\d):7953/g, (_, number: string) => addresses[Number(number) - 1] as string)
+    .replace('proxy_buffering off', `proxy_buffering ${buffering}`)
     .replace('listen 443', `listen ${address}`)
     .replaceAll('/etc/grp', folder);
   const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
@@ -121,7 +122,7 @@ test.skipIf(nginx === undefined)(
   'watches share streams, and miss and repeat nothing when the leader crashes, also behind nginx',
   async () => {
     const servers = await startServers(today);
-    await using proxied = await behindNginx(servers.addresses);
+    await using proxied = await behindNginx(servers.addresses, 'on');
     const load = await underWrites(proxied);
     const leader = Number((await proxied.members()).find((member) => member.leader)?.name.slice(1) ?? 0);
     await using direct = connectKv({ servers: servers.addresses.slice(leader, leader + 1), timeoutMs });
@@ -148,7 +149,7 @@ test.runIf(isLong && nginx !== undefined)(
         ? packRelease('a8d621eb', join(tmpdir(), 'grp-releases'))
         : releaseIn('a8d621eb', checkout),
     );
-    await using proxied = await behindNginx(servers.addresses);
+    await using proxied = await behindNginx(servers.addresses, 'off');
     await using direct = connectKv({ servers: servers.addresses, timeoutMs });
     const load = await underWrites(direct);
     for (const at of [0, 1, 2]) {

@@ -260,7 +260,10 @@ export class KvHttpClient implements KvBackend {
   async #open(watches: readonly JsonObject[], signal: AbortSignal): Promise<OpenedStream> {
     const isList = watches.length > 1;
     const body = isList ? { watches } : (watches[0] as JsonObject);
+    const unavailable = new Set<string>();
     const begin = this.#impatient(async (server, over) => {
+      // nginx gives a server that has failed one request in 10 seconds, until one has ended well. A stream does not end.
+      if (unavailable.delete(server)) await this.#status(server, { signal: over }).catch(() => {});
       const response = await this.#transport.post(server, '/v1/kv/watch', body, { signal: over });
       const lines = response[Symbol.asyncIterator]();
       return { lines, first: JSON.parse((await lines.next()).value ?? '') as WatchLine };
@@ -278,6 +281,7 @@ export class KvHttpClient implements KvBackend {
         unused.delete(connection);
         connection.abort();
         offersLeft--;
+        if (codeOf(cause) === 'KV_UNAVAILABLE') unavailable.add(server);
         const isFull = codeOf(cause) === 'KV_WATCHERS_FULL';
         if (!isFull && !(isList && refusesLists(cause))) throw cause;
         // After an error without a code, the next server is asked at once.
