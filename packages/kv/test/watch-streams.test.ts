@@ -352,3 +352,12 @@ test('requests that wait for their turn keep to their signal, and to the timeout
   await clock.advance(10_000);
   expect(await waiting).toMatchObject([{ reason: { code: 'KV_UNAVAILABLE' } }, { reason: 'enough' }]);
 });
+
+test('a lock whose request waits in the client for longer than its time to live is not lost', async () => {
+  const { clock, net, kv } = connected();
+  net.delayMs = () => 200;
+  for (let count = 0; count < 640; count++) void kv.get('a');
+  const lock = kv.lock('report', { ttlMs: 2_000 });
+  await clock.advance(5_000);
+  expect((await lock).isHeld).toBe(true);
+});

@@ -49,6 +49,8 @@ export const defaultTtl = 10;
 /** The client gives up a lease earlier than the server, by this share of its time. */
 const marginPart = 0.1;
 const renewalsPerTtl = 3;
+/** A lease whose creation has taken this share of its time is renewed before it is used. */
+const latePart = 2 / 3;
 const revokeTimeoutMs = 2_000;
 
 /** Creates a lease that is not renewed automatically. @throws GrpError if the store refuses it */
@@ -107,8 +109,20 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
 
   /** @throws GrpError if the store refuses it */
   static async open(client: Client, ttl: number, options: ReadOptions, name?: string): Promise<KvLease> {
-    const askedAt = client.clock.now();
-    return new KvLease(client, { ...(await grantLease(client.backend, ttl, options)), askedAt, name });
+    const { backend, clock } = client;
+    let askedAt = clock.now();
+    const granted = await grantLease(backend, ttl, options);
+
+    // The request may have waited behind thousands of others. Its time counts, so the lease would be lost at once.
+    const grantedAt = clock.now();
+    if (grantedAt - askedAt > granted.ttl * 1_000 * latePart) {
+      const value = create(LeaseKeepAliveRequest, { ID: granted.id });
+      const leftMs = Math.max(0, askedAt + (options.timeoutMs ?? Infinity) - grantedAt);
+      const wait = { signal: options.signal, timeoutMs: Math.min(granted.ttl * 1_000, leftMs) };
+      const renewed = await backend.execute({ case: 'leaseKeepAlive', value }, wait).catch(() => undefined);
+      if (renewed !== undefined && renewed.value.TTL > 0n) askedAt = grantedAt;
+    }
+    return new KvLease(client, { ...granted, askedAt, name });
   }
 
   /** Resolves when the lease has ended: with `undefined` after `close`, and otherwise with the reason. */
