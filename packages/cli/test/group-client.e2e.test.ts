@@ -54,6 +54,15 @@ test('a node that has just started is asked again until it has the address of th
   expect(await answer).toEqual({ done: true });
 });
 
+test('a request continues if an election begins between the refusal and the question for the leader', async () => {
+  const [follower, next] = [await begin(), await begin()];
+  const servers = [follower, next].map(({ url }) => ({ leader: false, http: new URL(url).host }));
+  follower.answer('POST /v1/raft/add', { status: 409, body: notLeader });
+  follower.answer('GET /v1/raft/status', { status: 200, body: { servers } });
+  next.answer('POST /v1/raft/add', { status: 200, body: { done: true } });
+  expect(await groupOf(follower.url).ask((client) => client.post('/v1/raft/add', {}), change)).toEqual({ done: true });
+});
+
 test('a node of an older version that does not lead says so itself', async () => {
   const follower = await begin();
   follower.answer('POST /v1/raft/add', { status: 409, body: notLeader });

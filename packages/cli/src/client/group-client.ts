@@ -179,7 +179,8 @@ export class GroupClient {
     const leader = server?.http ?? undefined;
     // A node that has just started may not have the leader's address yet. A node of an older version never has it.
     const isHopeless = leader === undefined && server?.answeredAt !== null && this.#clients.size === 1;
-    if (code === 'RAFT_NOT_LEADER' && isHopeless) throw cause;
+    const isElecting = server === undefined && servers.length > 0;
+    if (code === 'RAFT_NOT_LEADER' && isHopeless && !isElecting) throw cause;
     return { type: 'setback', outcome: 'refused', problem, leader, noQuorum: code === 'RAFT_NO_LEADER' };
   }
 
