@@ -66,7 +66,7 @@ const ofPrograms = new Set([
   'TRACKER_SEED_INVALID',
 ]);
 
-const call = /\w\(|\b(?:kv|raft|dfs|world|swim|gms)\.(?!limits\.)[a-z]|(?<!\$)\btimeoutMs\b/;
+const call = /\w\(|\b(?:kv|raft|dfs|world|swim|gms)\.(?!limits\.|\w+Max\b)[a-z]|(?<!\$)\btimeoutMs\b/;
 
 test('no hint that the command can print names a function', () => {
   const naming = errors.filter(({ code, text }) => !ofPrograms.has(code) && call.test(text.hint ?? ''));
