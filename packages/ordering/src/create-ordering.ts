@@ -200,7 +200,7 @@ export class OrderingNode implements Ordering {
     this.#sentCount++;
     this.#unsettled.push(kept);
     this.#queuedBytes += bytes;
-    if (this.#push({ type: 'send', payload: kept })) return true;
+    if (this.#push({ type: 'send', payload: kept, isAccepted: true })) return true;
     this.#sentCount--;
     this.#unsettled.pop();
     return false;

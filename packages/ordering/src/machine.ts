@@ -90,7 +90,7 @@ function take(state: MemberState, input: Input | Wake): void {
   const { epoch } = state;
   switch (input.type) {
     case 'send':
-      return send(state, input.payload);
+      return send(state, input.payload, input.isAccepted);
     case 'receive':
       return receive(state, input);
     case 'view':
@@ -112,9 +112,9 @@ function take(state: MemberState, input: Input | Wake): void {
   }
 }
 
-function send(state: MemberState, payload: Uint8Array): void {
+function send(state: MemberState, payload: Uint8Array, isAccepted = false): void {
   const bytes = state.outboxBytes + payload.length;
-  if (!hasRoom(state.config, state.outbox.length, bytes)) return refuse(state, 'outbox-full');
+  if (!isAccepted && !hasRoom(state.config, state.outbox.length, bytes)) return refuse(state, 'outbox-full');
   state.outbox.push(payload);
   state.outboxBytes = bytes;
   state.lastSequence++;

@@ -300,8 +300,11 @@ export function arm({ timers }: MemberState, timer: TimerName, at: Millis): void
 
 /** The inputs of the machine. */
 export type Input =
-  /** The application sends a message. It is refused if the queue is full. */
-  | { readonly type: 'send'; readonly payload: Uint8Array }
+  /**
+   * The application sends a message. It is refused if the queue is full, except with `isAccepted`: the queue had room when
+   * the caller asked, and a view change may have put messages back into it since.
+   */
+  | { readonly type: 'send'; readonly payload: Uint8Array; readonly isAccepted?: boolean }
   | { readonly type: 'receive'; readonly from: Address; readonly message: Message | Malformed }
   /** The application has set a new view. */
   | { readonly type: 'view'; readonly view: OrderingView }

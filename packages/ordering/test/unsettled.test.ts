@@ -84,3 +84,39 @@ describe.each([
     expect([textsOf(a.unsettled()), a.statistics().unsettled]).toEqual([['2 one', '3 two'], 2]);
   });
 });
+
+test('an accepted message is delivered even if a view change fills the outbox before its step', async () => {
+  const world = createWorld<Ordering>({
+    seed: 1,
+    nodes: ['a', 'b'],
+    start(host) {
+      const { clock, random, name: id } = host;
+      const links = createLinks({ transport: host.transport(7_000), clock, random });
+      const defer = (step: () => void): void => void clock.wakeAt(clock.now(), step);
+      return createOrdering({
+        order: 'total',
+        sequencer: true,
+        self: { id, address: links.self },
+        links,
+        clock,
+        defer,
+      });
+    },
+  });
+  const [a, b] = [world.node('a'), world.node('b')];
+  for (const member of [a, b]) member.setView({ number: 1, members: [b.self, a.self] });
+  await world.run(1_000);
+
+  let accepted = 0;
+  const fill = (): void => {
+    while (a.send(Uint8Array.of(1))) accepted++;
+  };
+  world.network.partition(['a'], ['b']);
+  fill();
+  await world.run(100);
+  a.setView({ number: 2, members: [a.self] }); // takes back the messages that the sequencer never got
+  fill();
+  await world.run(3_000);
+
+  expect(a.statistics()).toMatchObject({ delivered: accepted, unsettled: 0 });
+});
