@@ -30,7 +30,7 @@ async function cluster(options: GroupOptions = { quorum: 'none' }, seed = 1, nam
     const addresses = names.map((other) => addressOf(world, other));
     void group.join(addresses, { expect: 1 });
     const emit = (...values: unknown[]): void => adapter.serverSideEmit(values);
-    return { name, group, heard, errors, emit, close, codes: () => errors.map(({ code }) => code) };
+    return { name, adapter, group, heard, errors, emit, close, codes: () => errors.map(({ code }) => code) };
   });
   await world.run(10_000);
   type Server = (typeof servers)[number];
@@ -76,6 +76,19 @@ test('a clean stop sends more than the queue of the group holds, and nobody repo
 
   expect(ann.heard).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
   expect(servers.flatMap(({ errors }) => errors)).toEqual([]);
+});
+
+test('a closed namespace still sends, and no server waits for it', async () => {
+  const { world, ann, bob } = await cluster();
+  await outcome(world, bob.close());
+  bob.emit('goodbye');
+  await world.run(1_000);
+  expect([ann.heard, await ann.adapter.serverCount()]).toEqual([['goodbye'], 2]);
+
+  await outcome(world, bob.group.leave());
+  await world.run(100);
+  bob.emit('too late');
+  expect([ann.codes(), bob.codes()]).toEqual([[], [unsent]]);
 });
 
 test('a stop without a majority reports the rest once, after leaveTimeoutMs', async () => {

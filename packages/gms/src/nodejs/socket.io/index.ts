@@ -19,7 +19,7 @@ import {
 import type { Group, ViewChange } from '../../api.ts';
 import { gmsError } from '../../errors.ts';
 import { decodeValue, isPart, Joiner } from './codec.ts';
-import { Gaps, type Numbered } from './gaps.ts';
+import { Gaps, isCounted, type Numbered } from './gaps.ts';
 import { Publisher } from './publisher.ts';
 
 /** Settings of `gmsAdapter`. */
@@ -214,6 +214,11 @@ class GmsAdapter extends ClusterAdapterWithHeartbeat {
 
   protected override doPublish(message: ClusterMessage): Promise<string> {
     if (!this.isClosed) this.#ports.send(message);
+    else if (isCounted(message)) {
+      // Listeners of `disconnect` can run after the namespace has closed. The others must not think that it is back.
+      this.#ports.send(message);
+      this.#ports.send({ type: MessageType.ADAPTER_CLOSE, uid: this.uid, nsp: this.#namespace });
+    }
     return Promise.resolve('');
   }
 
