@@ -27,6 +27,7 @@ test.each([
   ],
   ['a typed command may have a pasted argument', `!j ${pasted('tea\r!q\r')}`, ['typed !j tea', 'pasted !q']],
   ['a paste that was erased does not count', `${pasted('text')}\u0015!q\r`, ['typed !q']],
+  ['a paste is inserted at the cursor', `ab\u001B[D${pasted('1\t2')}\r`, ['typed a1\t2b']],
   ['pasted control characters are no keys', pasted('\u0004a\u0003\tb\u007F\u001B[Ac\r'), ['pasted a\tbc']],
 ])('%s', async (_, keys, expected) => {
   const { input, lines } = open();
@@ -44,6 +45,12 @@ test.each([1, 14, 15, 16, 35, 50])(
     await expect.poll(() => output.rows).toEqual(['above', 'tea> !h', 'tea> ']);
   },
 );
+
+test('a letter of several bytes shows at the cursor, and hides no other one', async () => {
+  const { input, output } = open();
+  input.write('ab\u001B[Dü');
+  await expect.poll(() => output.rows).toEqual(['tea> aüb']);
+});
 
 test('`close` names the lines that still wait, and later texts are printed', async () => {
   let isBegun = false;

@@ -129,8 +129,12 @@ function watchKeys(editor: Interface, { input, output }: LineEditorOptions) {
     const { name, sequence, ctrl = false, meta = false } = key;
     const isEnter = !meta && (name === 'return' || (name === 'enter' && lastName !== 'return'));
     lastName = name;
-    // Only a tab that arrives alone was typed. readline knows this rule, but only for the first editor of an input.
-    Object.assign(editor, { isCompletionEnabled: isAlone && !isInPaste });
+
+    // Only a tab that arrives alone was typed. Without its name, readline takes it as text.
+    const isTyped = isAlone && !isInPaste;
+    if (name === 'tab' && !isTyped) key.name = undefined;
+    // Without completion, readline inserts much faster, but correctly only at the end of the line.
+    Object.assign(editor, { isCompletionEnabled: isTyped || editor.cursor < editor.line.length });
 
     if (sequence === paste.start || sequence === paste.end) isInPaste = sequence === paste.start;
     else if (isEnter) {
