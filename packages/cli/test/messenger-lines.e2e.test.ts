@@ -3,6 +3,7 @@ import { openMessenger } from '@grp/messenger';
 import { openTracker } from '@grp/tracker/node';
 import { expect, onTestFinished, test } from 'vitest';
 import { Conversation, type Output } from '../src/commands/messenger/conversation.ts';
+import { membersOf, startTalker, until } from './support/talker.ts';
 
 /** Ann is in board and lobby, and writes to board, which Bob owns. */
 async function meet() {
@@ -43,6 +44,27 @@ test('a line that was typed ahead of a failed !w does not go to the old channel'
   await conversation.line('hello', { isPasted: false, isAhead: false });
   expect(await result()).toEqual(['not sent: secret', 'board: hello']);
 });
+
+test.each(['!w board', '!e loby'])('in a pipe, the lines between a failed !w and %s go nowhere', async (command) => {
+  const { conversation, result } = await meet();
+  for (const line of ['!w loby', 'secret', command, 'hello']) await conversation.line(line);
+  expect(await result()).toEqual(['not sent: secret', 'board: hello']);
+});
+
+test('in a pipe, !e waits until the tracker has removed a crashed member', async () => {
+  const tracker = await openTracker({ bind: '127.0.0.1:0' });
+  const [ann, bob] = [startTalker('ann', tracker.address), startTalker('bob', tracker.address)];
+  onTestFinished(async () => {
+    for (const { child } of [ann, bob]) child.kill('SIGKILL');
+    await tracker.close();
+  });
+  await until(() => membersOf(ann).length === 2, 'both are in the channel');
+
+  bob.child.kill('SIGKILL');
+  await bob.ended;
+  ann.type('hello', '!e', '!q');
+  expect(await ann.ended).toBe(0);
+}, 90_000);
 
 test('pasted lines are sent unchanged', async () => {
   const { conversation, result } = await meet();

@@ -78,6 +78,8 @@ interface ConversationOptions {
   /** The groups to join at the start. Lines go to the first one. */
   readonly groups: readonly string[];
   readonly key?: string | undefined;
+  /** How long `!e` waits for the next acknowledgement (default `drainMs`). */
+  readonly progressMs?: number | undefined;
   /** Parses a line (default `parseLine`). */
   readonly parse?: ((line: string) => Typed) | undefined;
 }
@@ -90,7 +92,7 @@ export class Conversation {
   quit: StopOptions | undefined;
   /** How many texts were not sent, or possibly not delivered. */
   unsaidCount = 0;
-  /** The group of a `!j` or `!w` that has failed. Lines that were typed ahead are meant for it. */
+  /** The group of a `!j` or `!w` that has failed. Lines that were typed ahead or come from a pipe are meant for it. */
   #meant: string | undefined;
   readonly #options: ConversationOptions;
   readonly #ignored = new Set<string>();
@@ -125,7 +127,7 @@ export class Conversation {
   /** Carries out one line. Never rejects, but shows errors. */
   async line(text: string, entry?: Entry): Promise<void> {
     const typed = this.#options.parse?.(text) ?? parseLine(text, entry);
-    if (entry?.isAhead !== true) this.#meant = undefined;
+    if (entry?.isAhead === false) this.#meant = undefined;
     try {
       await this.#line(typed);
     } catch (cause) {
@@ -249,10 +251,11 @@ export class Conversation {
     exit: async (group, ...reason) => {
       const { messenger } = this.#options;
       const wanted = this.#group(group);
+      if (wanted === this.#meant) this.#meant = undefined;
       if (wanted === this.current && this.#tracker.group(wanted) === undefined) return this.#leaveCurrent(); // removed before
 
       const name = messenger.group(wanted).state.group;
-      await this.settled(drainMs, name);
+      await this.settled(this.#options.progressMs ?? drainMs, name);
       const timeoutMs = this.#tracker.state === 'ready' ? patienceMs : 0;
       await messenger
         .leave(name, reason.length === 0 ? undefined : reason.join(' '), { timeoutMs })

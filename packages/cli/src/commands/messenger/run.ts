@@ -261,7 +261,7 @@ interface PlainOptions extends RunOptions {
  */
 export async function converse(options: PlainOptions): Promise<number> {
   const { messenger, signal, stay, signs } = options;
-  const conversation = new Conversation({ ...options, parse: (line) => parsePipedLine(line, signs) });
+  const conversation = new Conversation({ ...options, progressMs, parse: (line) => parsePipedLine(line, signs) });
   await conversation.begin();
 
   const aborted = signal.aborted ? Promise.resolve() : once(signal, 'abort');
