@@ -14,12 +14,18 @@ async function directory() {
   const onDeleted = (path: string): void => void deleted.push(path);
   let today = 20_000;
   /** Starts a run, and returns the function that finishes it. */
-  const begin = async ({ day = today++, keep = 1, origin = 'x', bytes = 100, groups = ['kv'], lacks = false } = {}) => {
+  const begin = async ({ day = today++, keep = 1, origin = 'x', bytes = 100, groups = ['kv'], lacks = '' } = {}) => {
     const draft = await beginRun(dir, day * dayMs, onDeleted);
     const parts = groups.map((group) => ({ group, file: fileOfGroup(group), bytes, origin }));
     for (const { file } of parts) writeFileSync(join(draft.path, file), Buffer.alloc(bytes));
     return async () => {
-      const backup = await draft.finish({ roles: [], parts, missing: lacks ? ['a file'] : [], notes: [], nodes: [] });
+      const backup = await draft.finish({
+        roles: [],
+        parts,
+        missing: lacks ? lacks.split('\n') : [],
+        notes: [],
+        nodes: [],
+      });
       await draft.close();
       return { path: backup.path, kept: await prune(dir, backup, keep, onDeleted) };
     };
@@ -33,7 +39,7 @@ describe('a run', () => {
     ['with other groups', { groups: ['raft'] }, 'other-origin'],
     ['with fewer groups', { groups: ['kv'] }, 'more-data'],
     ['of less than half the size', { bytes: 49 }, 'more-data'],
-    ['that is incomplete', { lacks: true }, 'more-data'],
+    ['that is incomplete', { lacks: 'a file' }, 'more-data'],
   ])('%s never deletes the earlier one, and a restore names that', async (_, how, reason) => {
     const { dir, save } = await directory();
     const groups = ['chat', 'kv'];
@@ -46,12 +52,20 @@ describe('a run', () => {
   test('keeps the last N complete runs of its origin', async () => {
     const { deleted, save } = await directory();
     const first = await save();
-    const partly = await save({ keep: 2, lacks: true });
+    const partly = await save({ keep: 2, lacks: 'a file' });
     await save({ origin: 'y' });
     await save({ keep: 2, bytes: 50 });
     expect(deleted).toEqual([]);
     await save({ keep: 2, groups: ['chat', 'kv'] });
     expect(deleted).toEqual([first.path, partly.path]);
+  });
+
+  test('deletes an incomplete run only if it lacks nothing else, whatever the reasons are', async () => {
+    const { deleted, save } = await directory();
+    const first = await save({ lacks: 'a node: refused' });
+    const { path } = await save({ lacks: 'a node: timed out' });
+    const { kept } = await save({ lacks: 'a node: refused\nversion 7 of the file a: corrupt' });
+    expect([deleted, kept]).toEqual([[first.path], [{ path, reason: 'more-data' }]]);
   });
 
   test('is the newest one, whether the clock runs ahead, goes back or stands still', async () => {

@@ -26,7 +26,7 @@ export interface Manifest {
   /** The roles of the nodes that were asked. */
   readonly roles: readonly string[];
   readonly parts: readonly SavedPart[];
-  /** What the run should have saved but could not, for people. Empty: the backup is complete. */
+  /** What the run should have saved but could not, each as `what: why`. Empty: the backup is complete. */
   readonly missing: readonly string[];
   /** Which guarantees the nodes could not give, for people. */
   readonly notes: readonly string[];
@@ -71,8 +71,8 @@ export function compareOrigins(one: Origins, other: Origins): 'same' | 'unknown-
 }
 
 /**
- * Undefined: `newer` can stand in for `older`. It has the same origin and all its groups, and is complete if that one is. A
- * group that has shrunk to less than half may have lost its data.
+ * Undefined: `newer` can stand in for `older`. It has the same origin and all its groups, and lacks only what that one lacks.
+ * A group that has shrunk to less than half may have lost its data.
  */
 export function differenceOf(newer: Manifest, older: Manifest | undefined): Difference | undefined {
   if (older === undefined) return 'unreadable';
@@ -82,7 +82,13 @@ export function differenceOf(newer: Manifest, older: Manifest | undefined): Diff
   const hasAll = older.parts.every(({ group, bytes }) =>
     newer.parts.some((part) => part.group === group && part.bytes * 2 >= bytes),
   );
-  return hasAll && (newer.missing.length === 0 || older.missing.length > 0) ? undefined : 'more-data';
+  const lackedBefore = new Set(lackedBy(older));
+  return hasAll && lackedBy(newer).every((what) => lackedBefore.has(what)) ? undefined : 'more-data';
+}
+
+/** Without the reasons, which can differ from run to run. */
+function lackedBy({ missing }: Manifest): readonly string[] {
+  return missing.map((line) => line.replace(/: .*/s, ''));
 }
 
 /**
