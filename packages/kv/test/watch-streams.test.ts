@@ -30,6 +30,8 @@ function connected(config: Partial<KvServiceConfig> = {}) {
   const net = {
     streams: new Set<AbortController>(),
     isOld: false,
+    /** The whole response to the next watch. */
+    nextResponse: '',
     delayMs: () => 0,
     bytes: 0,
     running: 0,
@@ -47,6 +49,12 @@ function connected(config: Partial<KvServiceConfig> = {}) {
       return;
     }
     if (net.isOld && 'watches' in body) throw kvError('KV_REQUEST_INVALID');
+    const { nextResponse } = net;
+    net.nextResponse = '';
+    if (nextResponse !== '') {
+      yield nextResponse;
+      return;
+    }
 
     const cut = new AbortController();
     net.streams.add(cut);
@@ -339,7 +347,8 @@ test('a burst of reads takes few connections, fails nothing while it moves, and 
   await clock.advance(13_000);
   expect(await reads).toHaveLength(800);
   expect(leases.filter(({ isLost }) => isLost)).toEqual([]);
-  expect(net.runningMax).toBeLessThanOrEqual(64 + 8 + 1);
+  // Reads, single renewals, batches of the other renewals, and the status.
+  expect(net.runningMax).toBeLessThanOrEqual(64 + 8 + 2 + 1);
 });
 
 test('requests that wait for their turn keep to their signal, and to the timeout if no server responds', async () => {
@@ -360,4 +369,51 @@ test('a lock whose request waits in the client for longer than its time to live 
   const lock = kv.lock('report', { ttlMs: 2_000 });
   await clock.advance(5_000);
   expect((await lock).isHeld).toBe(true);
+});
+
+test('200 leases that are renewed at different times survive a latency of 300 ms', async () => {
+  const { clock, net, kv } = connected();
+  const leases = [];
+  for (let count = 0; count < 200; count++) {
+    leases.push(await kv.lease({ ttlMs: 10_000 }));
+    await clock.advance(16);
+  }
+  net.delayMs = () => 300;
+  await clock.advance(25_000);
+  expect(leases.filter(({ isLost }) => isLost).length).toBe(0);
+});
+
+test.each([{}, { timeoutMs: 8_000 }])('a burst of puts does not outlast their time to live (%j)', async (wait) => {
+  const { clock, net, kv } = connected();
+  net.delayMs = () => 300;
+  const puts = Promise.allSettled(
+    Array.from({ length: 800 }, (_, at) => kv.put(`${at}`, '', { ttlMs: 2_000, ...wait })),
+  );
+  await clock.advance(8_000);
+  expect((await puts).filter(({ status }) => status === 'rejected').length).toBe(0);
+});
+
+test('a write whose timeout passes in the queue is never sent, but the release of a lock is', async () => {
+  const { clock, net, kv, direct } = connected();
+  const leases = await Promise.all(Array.from({ length: 250 }, () => kv.lease({ ttlMs: 60_000 })));
+  await direct.put('lock', '', { lease: leases.at(-1)?.id });
+  net.delayMs = () => 900;
+  for (const lease of leases) void Promise.all([kv.get('a'), lease.close()]);
+  const late = kv.put('late', '', { timeoutMs: 1_500 }).catch(({ code }) => code);
+  await clock.advance(5_000);
+  expect([await late, await direct.get('late'), await direct.get('lock')]).toEqual([
+    'KV_UNAVAILABLE',
+    undefined,
+    undefined,
+  ]);
+});
+
+test('a watch gets no old changes if an older server loses its leader before the watch has begun', async () => {
+  const { clock, net, kv, put } = connected();
+  await put('a');
+  net.nextResponse = '{"signOfLifeMs":1500}\n';
+  const first = kv.watch('a').next();
+  await clock.advance(1_000);
+  const revision = await put('a');
+  expect((await first).value?.revision).toBe(revision);
 });

@@ -71,8 +71,11 @@ const aloneWatchesMax = 100;
 /** So their list is offered to each server, and so many times more, because a load balancer may have newer ones. */
 const listOffers = 4;
 const fullWarningMs = 60_000;
-/** Concurrent requests. Renewals of leases, and reads that need no majority, do not wait behind the others. */
-const runningMax = { usual: 64, local: 32, renewal: 8 } as const;
+/**
+ * Concurrent requests. Reads that need no majority do not wait behind the others, nor do writes whose lease is running
+ * out meanwhile. Further renewals do not wait at all, but are sent together.
+ */
+const runningMax = { usual: 64, local: 32, leased: 64, renewal: 8 } as const;
 type Lane = keyof typeof runningMax;
 /** A renewal or the start of a watch is sent again after so long, because its connection may be dead. It doubles each time. */
 const silentMs = failoverDefaults.silentMs;
@@ -93,6 +96,11 @@ function isShared(request: CommandRequest): boolean {
   return sharedKinds.includes(request.case ?? '') || (request.case === 'txn' && !isReadOnly(request.value));
 }
 const sharedKinds: readonly string[] = ['put', 'deleteRange', 'leaseKeepAlive'];
+
+function laneOf(request: CommandRequest): Lane {
+  if (request.case === 'leaseKeepAlive') return 'renewal';
+  return request.case === 'leaseRevoke' || (request.case === 'put' && request.value.lease !== 0n) ? 'leased' : 'usual';
+}
 
 const unreached = 'Check the addresses of the servers, and that they run. An unanswered write may still take effect.';
 
@@ -127,7 +135,12 @@ export class KvHttpClient implements KvBackend {
     this.#batcher = this.#newBatcher('usual');
     this.#renewals = this.#newBatcher('renewal');
     const queueOf = (lane: Lane) => new RequestQueue(clock, runningMax[lane]);
-    this.#queues = { usual: queueOf('usual'), local: queueOf('local'), renewal: queueOf('renewal') };
+    this.#queues = {
+      usual: queueOf('usual'),
+      local: queueOf('local'),
+      leased: queueOf('leased'),
+      renewal: queueOf('renewal'),
+    };
     this.#watches = new WatchStreams({
       clock,
       closed: this.#over.signal,
@@ -163,7 +176,7 @@ export class KvHttpClient implements KvBackend {
     { requestId, signal, timeoutMs }: ExecuteOptions = {},
   ): Promise<Carried<Request>> {
     const isAlone = requestId !== undefined || signal !== undefined || timeoutMs !== undefined;
-    const lane = request.case === 'leaseKeepAlive' ? 'renewal' : 'usual';
+    const lane = laneOf(request);
     // Each lock has a lease. A program with thousands of them could not renew them one by one.
     const isCrowded = lane === 'renewal' && requestId === undefined && this.#queues.renewal.isBusy;
     if ((isCrowded || (!isAlone && isShared(request))) && this.#clock.now() >= this.#aloneUntil) {
@@ -236,13 +249,9 @@ export class KvHttpClient implements KvBackend {
   }
 
   /** The response of the first server that has one: a request may reach several, and takes effect once. */
-  #ask(
-    name: string,
-    body: object,
-    { signal, timeoutMs = this.#timeoutMs }: ReadOptions = {},
-    lane: Lane = 'usual',
-  ): Promise<object> {
-    return this.#queues[lane].run(signal, timeoutMs, (leftMs) => {
+  #ask(name: string, body: object, options: ReadOptions = {}, lane: Lane = 'usual'): Promise<object> {
+    const { signal, timeoutMs = this.#timeoutMs } = options;
+    const send = (leftMs: Millis): Promise<object> => {
       const ask = async (server: string, over: AbortSignal): Promise<object> => {
         const lines = await this.#transport.post(server, `/v1/kv/${name}`, body, { signal: over, timeoutMs: leftMs });
         const answer = await jsonFrom(lines);
@@ -250,7 +259,15 @@ export class KvHttpClient implements KvBackend {
         return answer;
       };
       return this.#call(signal, leftMs, lane === 'renewal' ? this.#impatient(ask) : ask);
-    });
+    };
+
+    // A batcher paces itself. In a queue, its batches would be many and small, and each would wait for a round trip.
+    const queue = this.#queues[lane];
+    if (name === 'batch' || (lane === 'renewal' && queue.isBusy)) return send(timeoutMs);
+
+    // A late revocation still frees a lock. Any other request is dropped when its caller has given up.
+    const isStrict = options.timeoutMs !== undefined && name !== 'lease-revoke';
+    return queue.run({ signal, timeoutMs, isStrict }, send);
   }
 
   /**
@@ -266,7 +283,11 @@ export class KvHttpClient implements KvBackend {
       if (unavailable.delete(server)) await this.#status(server, { signal: over }).catch(() => {});
       const response = await this.#transport.post(server, '/v1/kv/watch', body, { signal: over });
       const lines = response[Symbol.asyncIterator]();
-      return { lines, first: JSON.parse((await lines.next()).value ?? '') as WatchLine };
+      // Servers of 0.3.0 and earlier send heartbeats while they wait for a majority. The watch has not begun then.
+      for (;;) {
+        const first = JSON.parse((await lines.next()).value ?? '') as WatchLine;
+        if (first.events !== undefined) return { lines, first };
+      }
     });
 
     const unused = new Set<AbortController>();

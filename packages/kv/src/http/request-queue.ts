@@ -2,6 +2,13 @@ import type { Clock, Millis } from '@grp/core';
 import { shareSignal, withResolvers } from '@grp/core/compat';
 import { kvError } from '../errors.ts';
 
+interface Wait {
+  readonly signal: AbortSignal | undefined;
+  readonly timeoutMs: Millis;
+  /** False: time in the queue counts only since the last response, so a long queue that moves fails nothing. */
+  readonly isStrict: boolean;
+}
+
 /**
  * Limits the concurrent requests of a client, because each takes a connection. After a failover, 10,000 calls of
  * `observe` all read their keys again. The queue holds only calls for which the program waits.
@@ -23,17 +30,12 @@ export class RequestQueue {
   }
 
   /**
-   * Sends a request when it is its turn. Its time in the queue counts towards `timeoutMs` only since the last response,
-   * so a long queue that moves fails nothing.
+   * Sends a request when it is its turn.
    * @throws GrpError KV_UNAVAILABLE; the reason of the signal; what `send` throws
    */
-  async run<Answer>(
-    signal: AbortSignal | undefined,
-    timeoutMs: Millis,
-    send: (leftMs: Millis) => Promise<Answer>,
-  ): Promise<Answer> {
-    let leftMs = timeoutMs;
-    if (this.isBusy) leftMs = await this.#turn(signal && shareSignal(signal), timeoutMs);
+  async run<Answer>(wait: Wait, send: (leftMs: Millis) => Promise<Answer>): Promise<Answer> {
+    let leftMs = wait.timeoutMs;
+    if (this.isBusy) leftMs = await this.#turn(wait);
     else this.#freeCount--;
 
     try {
@@ -48,12 +50,12 @@ export class RequestQueue {
   }
 
   /** Resolves with the time that is left. */
-  #turn(signal: AbortSignal | undefined, timeoutMs: Millis): Promise<Millis> {
+  #turn({ signal, timeoutMs, isStrict }: Wait): Promise<Millis> {
     signal?.throwIfAborted();
     const clock = this.#clock;
     const { promise, resolve, reject } = withResolvers<Millis>();
     const queuedAt = clock.now();
-    const deadline = (): Millis => Math.max(queuedAt, this.#answeredAt) + timeoutMs;
+    const deadline = (): Millis => (isStrict ? queuedAt : Math.max(queuedAt, this.#answeredAt)) + timeoutMs;
 
     const leave = (): void => {
       this.#waiting.delete(begin);
@@ -66,7 +68,7 @@ export class RequestQueue {
     };
     const giveUp = (): void => {
       leave();
-      const problem = 'the earlier requests of this client have got no response';
+      const problem = 'this client still waits for the responses to its earlier requests';
       reject(signal?.aborted === true ? signal.reason : kvError('KV_UNAVAILABLE', { context: { problem } }));
     };
     const look = (): void => {
@@ -75,7 +77,7 @@ export class RequestQueue {
     };
 
     let cancel = timeoutMs === Infinity ? undefined : clock.wakeAt(deadline(), look);
-    signal?.addEventListener('abort', giveUp);
+    if (signal !== undefined) shareSignal(signal).addEventListener('abort', giveUp);
     this.#waiting.add(begin);
     return promise;
   }
