@@ -40,8 +40,14 @@ export const jsonLines: StreamFormat = {
 
 /** A client that has read nothing for this many heartbeats is disconnected. */
 export const blockedBeatsMax = 4;
-/** The streams of one port take at most this share of the open files, so that requests still get a descriptor. */
-const descriptorShare = 0.25;
+/**
+ * The streams of one port, and those of the whole process, take at most these shares of the open files. Both are below
+ * the limits of `ConnectionGuard`, so requests still find room: of 1,024 files, it allows 512 connections, and 384 of
+ * them may be streams.
+ */
+const portStreamsMax = Math.floor((processLimits.descriptors ?? Infinity) / 4);
+const processStreamsMax = Math.floor(((processLimits.descriptors ?? Infinity) * 3) / 8);
+const inProcess = { count: 0 };
 
 /** The part of a reply that a stream needs. A plain `node:http` server has no `hijack`. */
 type StreamReply = Pick<HttpReply, 'raw'> & Partial<Pick<HttpReply, 'hijack'>>;
@@ -164,7 +170,7 @@ class HttpStream {
 /** The streams of one HTTP server. The server must accept more than `max` connections, so that requests find room. */
 export class HttpStreams {
   readonly max: number;
-  readonly #wayOut: string;
+  readonly #wanted: number;
   readonly #clock: Clock;
   readonly #beatMs: number;
   readonly #open = new Set<HttpStream>();
@@ -172,18 +178,20 @@ export class HttpStreams {
 
   constructor(clock: Clock, { streamsMax, connectionsMax, eventPingMs }: HostConfig = hostConfig.resolve()) {
     // Configurations for 0.3.0 raise only `connectionsMax` to get more streams.
-    const wanted = streamsMax === hostConfig.resolve().streamsMax ? Math.max(streamsMax, connectionsMax) : streamsMax;
-    this.max = Math.min(wanted, Math.floor((processLimits.descriptors ?? Infinity) * descriptorShare));
-    this.#wayOut =
-      this.max < wanted
-        ? 'raise the limit of open files: ulimit -n, or LimitNOFILE'
-        : 'raise the setting host.streamsMax';
+    this.#wanted = streamsMax === hostConfig.resolve().streamsMax ? Math.max(streamsMax, connectionsMax) : streamsMax;
+    this.max = Math.min(this.#wanted, portStreamsMax);
     this.#clock = clock;
     this.#beatMs = eventPingMs;
   }
 
   capacity(): Capacity {
-    return { name: 'streams', used: this.#open.size, max: this.max, wayOut: this.#wayOut };
+    const used = this.#open.size;
+    const max = Math.min(this.max, used + processStreamsMax - inProcess.count);
+    const wayOut =
+      max < this.#wanted
+        ? 'raise the limit of open files: ulimit -n, or LimitNOFILE'
+        : 'raise the setting host.streamsMax';
+    return { name: 'streams', used, max, wayOut };
   }
 
   /**
@@ -192,15 +200,18 @@ export class HttpStreams {
    * @throws GrpError NODE_EVENTS_FULL
    */
   open(reply: StreamReply, format: StreamFormat, isGzipped = false): HttpStream {
-    if (this.#open.size >= this.max) {
+    const { used, max, wayOut } = this.capacity();
+    if (used >= max) {
       // Otherwise, refused clients would keep the connections that are meant for requests.
       reply.raw.setHeader('connection', 'close');
-      throw httpError('NODE_EVENTS_FULL', { context: { max: this.max }, hint: `Close one, or ${this.#wayOut}.` });
+      throw httpError('NODE_EVENTS_FULL', { context: { max }, hint: `Close one, or ${wayOut}.` });
     }
 
     const stream = new HttpStream(reply, format, isGzipped);
     if (this.#open.add(stream).size === 1) this.#beatLater();
+    inProcess.count++;
     stream.onGone(() => {
+      inProcess.count--;
       this.#open.delete(stream);
       if (this.#open.size === 0) this.#cancelBeat?.();
     });
