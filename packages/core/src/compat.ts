@@ -69,25 +69,70 @@ export function sharedAbortController(): AbortController {
   return controller;
 }
 
+/** The controllers that abort with one signal, and stand in for it. */
+interface Relays {
+  readonly source: AbortSignal;
+  readonly all: Set<WeakRef<AbortController>>;
+  readonly abortAll: () => void;
+  newest?: WeakRef<AbortController>;
+}
+
+/** How often one signal or relay is passed to `AbortSignal.any`. */
+const usesMax = 64;
+const usesOf = new WeakMap<AbortSignal, number>();
+const relaysOf = new WeakMap<AbortSignal, Relays>();
+/** Invariant: a relay lives as long as a result of `anySignal` depends on it, also through other results. */
+const keptBy = new WeakMap<AbortSignal, readonly AbortController[]>();
+const collected = new FinalizationRegistry<readonly [Relays, WeakRef<AbortController>]>(([relays, relay]) => {
+  relays.all.delete(relay);
+  if (relays.all.size === 0) relays.source.removeEventListener('abort', relays.abortAll);
+});
+
 /**
- * The same as `AbortSignal.any`. On Node.js 20, that leaves 70 bytes in each of `signals` for as long as it lives, so a
- * server's signal would grow with each request. This removes what is left, as later versions do.
+ * The same as `AbortSignal.any`. That leaves bytes in each of `signals` for as long as it lives: 70 on Node.js 20, and 180
+ * on 22.20. So the signal of a client would grow with each request. Here, short-lived relays stand in for a signal that is
+ * used often, and the bytes are freed with them.
+ *
+ * Remove your listeners from the result, or it stays in memory. If you pass it to `AbortSignal.any`, keep a reference to it.
  */
 export function anySignal(signals: AbortSignal[]): AbortSignal {
+  const kept: AbortController[] = [];
+  const sources = Array.from(signals, (signal) => {
+    const relay = relayFor(signal);
+    kept.push(...(relay === undefined ? (keptBy.get(signal) ?? []) : [relay]));
+    return relay?.signal ?? signal;
+  });
+
   // oxlint-disable-next-line no-restricted-properties -- all others call this function
-  const any = shareSignal(AbortSignal.any(signals));
-  if (nodeProcess()?.versions?.node?.startsWith('20.') !== true) return any;
-  for (const source of linksOf(any, 'kSourceSignals')) {
-    const dependants = linksOf(source.deref(), 'kDependantSignals');
-    if (dependants.size === 0 || dependants.size % 1_024 !== 0) continue;
-    for (const link of dependants) if (link.deref() === undefined) dependants.delete(link);
-  }
+  const any = shareSignal(AbortSignal.any(sources));
+  if (kept.length > 0) keptBy.set(any, kept);
   return any;
 }
 
-/** One of the internal sets with which Node.js 20 connects signals. That version does not change any more. */
-function linksOf(signal: AbortSignal | undefined, name: string): Set<WeakRef<AbortSignal>> {
-  const key = Object.getOwnPropertySymbols(signal ?? {}).find(({ description }) => description === name);
-  const links = key && (signal as unknown as Record<symbol, Set<WeakRef<AbortSignal>> | undefined>)[key];
-  return links ?? new Set();
+/** Counts a use. Undefined: the signal needs no relay. */
+function relayFor(source: AbortSignal): AbortController | undefined {
+  const uses = usesOf.get(source) ?? 0;
+  usesOf.set(source, uses + 1);
+  if (uses < usesMax || source.aborted) return undefined;
+
+  const relays = relaysOf.get(source) ?? beginRelays(source);
+  const newest = relays.newest?.deref();
+  if (newest !== undefined && uses % usesMax !== 0) return newest;
+
+  const relay = new AbortController();
+  if (relays.all.size === 0) source.addEventListener('abort', relays.abortAll, { once: true });
+  relays.newest = new WeakRef(relay);
+  relays.all.add(relays.newest);
+  collected.register(relay, [relays, relays.newest]);
+  return relay;
+}
+
+function beginRelays(source: AbortSignal): Relays {
+  const all: Relays['all'] = new Set();
+  const abortAll = (): void => {
+    for (const relay of all) relay.deref()?.abort(source.reason);
+  };
+  const relays = { source, all, abortAll };
+  relaysOf.set(source, relays);
+  return relays;
 }

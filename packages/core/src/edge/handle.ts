@@ -1,8 +1,8 @@
 // What all openers and handles have in common.
-import { withResolvers } from '../compat.ts';
+import { withResolvers, type Resolvers } from '../compat.ts';
 import type { GrpError } from '../errors.ts';
 import type { AnyLogger } from '../logger.ts';
-import type { Clock } from '../ports.ts';
+import type { Cancel, Clock } from '../ports.ts';
 import { is, type OptionChecks } from './checks.ts';
 
 /** The options that every opener takes. */
@@ -94,9 +94,36 @@ export async function opening<Handle extends { close(): unknown }>(
   throw signal.reason;
 }
 
+type Waiter = Pick<Resolvers<never>, 'resolve' | 'reject'>;
+
+/** The waiters of each pending promise. */
+const waitersOf = new WeakMap<Promise<unknown>, Set<Waiter>>();
+
+/**
+ * A `then` that can be cancelled. A pending promise keeps every callback of `then` and of `Promise.race`, so all its
+ * waiters share one. Example: a health check calls `host.ready({ timeoutMs })` each second, on a host without a majority.
+ */
+function waitFor(promise: Promise<unknown>, waiter: Waiter): Cancel {
+  const waiters = waitersOf.get(promise) ?? beginWaiting(promise);
+  waiters.add(waiter);
+  return () => void waiters.delete(waiter);
+}
+
+function beginWaiting(promise: Promise<unknown>): Set<Waiter> {
+  const waiters = new Set<Waiter>();
+  const tell = (how: keyof Waiter) => (outcome: unknown) => {
+    waitersOf.delete(promise);
+    for (const waiter of waiters) waiter[how](outcome as never);
+  };
+  waitersOf.set(promise, waiters);
+  promise.then(tell('resolve'), tell('reject'));
+  return waiters;
+}
+
 /**
  * Gives `{ signal, timeoutMs }` to a call that takes only a signal, or neither. It rejects with the reason of the
- * signal, or with the error of `timedOut`. The signal that `work` gets aborts with the same reason.
+ * signal, or with the error of `timedOut`. The signal that `work` gets aborts with the same reason. Unlike
+ * `Promise.race`, it leaves nothing behind in a promise that stays pending.
  */
 export async function within<Result>(
   { signal, timeoutMs = Infinity }: WaitOptions,
@@ -106,18 +133,23 @@ export async function within<Result>(
   if (signal === undefined && timeoutMs === Infinity) return work(undefined);
   signal?.throwIfAborted();
   const controller = new AbortController();
-  const ended = withResolvers<never>();
+  const outcome = withResolvers<Result>();
   const end = (reason: unknown): void => {
-    ended.reject(reason);
+    // A result that is there already wins. An error with which `work` reacts to the abort does not.
+    void Promise.resolve().then(() => outcome.reject(reason));
     controller.abort(reason);
   };
   const onAbort = (): void => end(signal?.reason);
   signal?.addEventListener('abort', onAbort, { once: true });
   const cancel =
     timeoutMs === Infinity ? undefined : clock.wakeAt(clock.now() + timeoutMs, () => end(timedOut(timeoutMs)));
+
+  let stopWaiting: Cancel | undefined;
   try {
-    return await Promise.race([ended.promise, work(controller.signal)]);
+    stopWaiting = waitFor(Promise.resolve(work(controller.signal)), outcome);
+    return await outcome.promise;
   } finally {
+    stopWaiting?.();
     cancel?.();
     signal?.removeEventListener('abort', onAbort);
   }
@@ -133,10 +165,15 @@ export async function settlesWithin(
   { ms = Infinity, signal }: { readonly ms?: number; readonly signal?: AbortSignal | undefined },
 ): Promise<boolean> {
   let isSettled = false;
-  const note = (): void => void (isSettled = true);
-  const settled = work.then(note, note);
+  const settled = withResolvers<void>();
+  const note = (): void => {
+    isSettled = true;
+    settled.resolve();
+  };
+  const stopWaiting = waitFor(work, { resolve: note, reject: note });
   const limits = { clock, timedOut: () => new Error('timeout') };
-  await within({ timeoutMs: ms, signal }, limits, () => settled).catch(() => {});
+  await within({ timeoutMs: ms, signal }, limits, () => settled.promise).catch(() => {});
+  stopWaiting();
 
   if (isSettled) await work;
   return isSettled;
