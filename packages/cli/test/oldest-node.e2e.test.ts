@@ -45,8 +45,7 @@ describe(`on Node ${version}`, () => {
     expect(files.length).toBeGreaterThan(30);
   });
 
-  // Later versions free the memory by themselves, at a time of their choice.
-  test.runIf(version.startsWith('20.'))('a shared signal neither warns nor grows', async () => {
+  test('a shared signal neither warns nor grows', async () => {
     const program = `
       import { setImmediate } from 'node:timers/promises';
       import { anySignal, sharedAbortController } from '@grp/core/compat';
@@ -54,9 +53,9 @@ describe(`on Node ${version}`, () => {
       const heapAfter = async (requests) => {
         for (let count = 1; count <= requests; count++) {
           anySignal([new AbortController().signal, server.signal]);
-          if (count % 2_000 === 0) await setImmediate().then(gc);
+          if (count % 2_000 === 0) await setImmediate().then(() => gc());
         }
-        await setImmediate().then(gc).then(setImmediate).then(gc);
+        for (let round = 0; round < 10; round++) await setImmediate().then(() => gc());
         return process.memoryUsage().heapUsed;
       };
       for (let count = 0; count < 20; count++) server.signal.addEventListener('abort', () => {});
@@ -93,6 +92,33 @@ describe(`on Node ${version}`, () => {
     const cwd = join(root, 'packages/cli');
     const { stdout } = await run(node, ['--input-type=module', '-e', program], { ...options, cwd });
     expect(stdout).toBe('blue 200\n');
+  });
+
+  test('a node forgets the writes of a client that sends its timeout', async () => {
+    const program = `
+      import { once } from 'node:events';
+      import { request } from 'node:http';
+      import { queryObjects } from 'node:v8';
+      import { createNode } from '@grp/node';
+      const place = { bind: '127.0.0.1:0', http: '127.0.0.1:0', dataDir: ${JSON.stringify(join(dir, 'files'))} };
+      const node = await createNode({ roles: ['dfs'], dfsReplicas: 1, ...place });
+      await node.start();
+      await node.ready();
+      const signalsAfter = async (writes) => {
+        for (let count = 0; count < writes; count++) {
+          const put = request(node.http + '/v1/dfs/files/a', { method: 'PUT', headers: { 'grp-timeout-ms': 60_000 } });
+          const [response] = await once(put.end('text'), 'response');
+          const body = await response.toArray();
+          if (response.statusCode >= 300) throw new Error(body.join(''));
+        }
+        return queryObjects(AbortSignal, { format: 'count' });
+      };
+      const before = await signalsAfter(1);
+      console.log((await signalsAfter(60)) - before);
+      await node.stop();`;
+    const cwd = join(root, 'packages/cli');
+    const { stdout } = await run(node, ['--input-type=module', '-e', program], { ...options, cwd });
+    expect(JSON.parse(stdout)).toBeLessThan(30);
   });
 
   test.runIf(process.env['GRP_TEST_NODE'] !== undefined)(

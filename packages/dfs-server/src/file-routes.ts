@@ -4,6 +4,7 @@ import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { causeText, defined, GrpError, type Cancel, type Clock, type Logger } from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
 import type { ByteRange, ConditionalRequest, Validators } from '@grp/core/edge';
 import { dfsError, type Manifest } from '@grp/dfs';
 import { inlineBytesMax, keepsAll, nameFromBytes, type FoundReply } from '@grp/dfs/protocol';
@@ -434,14 +435,16 @@ function sourceOf({ part, request, takesObjects }: Ask<'get'>): DfsSource {
 
 async function told<Value>({ part, patience }: Ask<keyof typeof fileQuery>, run: () => Promise<Value>): Promise<Value> {
   // The store also has a timeout, but it may be in a pause between two attempts.
-  const givenUp = new Promise<never>((_resolve, reject) => {
-    patience.signal.addEventListener('abort', () => reject(dfsError('DFS_ABORTED')), { once: true });
-  });
+  const givenUp = withResolvers<never>();
+  const giveUp = (): void => givenUp.reject(dfsError('DFS_ABORTED'));
+  patience.signal.addEventListener('abort', giveUp);
   try {
-    return await Promise.race([run(), givenUp]);
+    return await Promise.race([run(), givenUp.promise]);
   } catch (cause) {
     const context = { timeoutMs: patience.ms, problem: 'the client waits no longer' };
     throw noQuorumOr(part, isLate(cause, patience) ? dfsError('DFS_META_UNREACHABLE', { cause, context }) : cause);
+  } finally {
+    patience.signal.removeEventListener('abort', giveUp);
   }
 }
 

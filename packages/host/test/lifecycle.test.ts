@@ -1,4 +1,5 @@
 import { GrpError } from '@grp/core';
+import { collectGarbage } from '@grp/testkit/garbage';
 import { expect, test } from 'vitest';
 import { Lifecycle, type Lifetime } from '../src/lifecycle/lifecycle.ts';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
@@ -196,4 +197,19 @@ test('whoever waits for both hears of the stop before its wait is refused', asyn
   await settle();
   expect(order[0]).toBe('stopped');
   expect(order.toSorted()).toEqual(['ready', 'start', 'stopped']);
+});
+
+test('onStopped frees a cancelled listener, and calls each other one once, also after the stop', async () => {
+  const { cycle } = lifecycle();
+  const told: string[] = [];
+  const cancelled = new WeakRef(() => void told.push('cancelled'));
+  cycle.onStopped(cancelled.deref()!)();
+  cycle.onStopped(() => void told.push('early'));
+  await collectGarbage();
+  expect(cancelled.deref()).toBeUndefined();
+
+  await cycle.stop();
+  cycle.onStopped(() => void told.push('late'));
+  await settle();
+  expect(told).toEqual(['early', 'late']);
 });

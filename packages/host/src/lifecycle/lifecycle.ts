@@ -43,6 +43,7 @@ export class Lifecycle {
   /** Rejects after `#stopped` has told its listeners. */
   readonly #ended = withResolvers<never>();
   readonly #stopped = withResolvers<GrpError | undefined>();
+  readonly #stopListeners = new Set<{ readonly listener: (cause: GrpError | undefined) => void }>();
   readonly #hurry = new AbortController();
   state: NodeState = 'starting';
   #starting: Promise<void> | undefined;
@@ -51,6 +52,7 @@ export class Lifecycle {
 
   constructor(options: LifecycleOptions) {
     this.#options = options;
+    this.#tellWhenStopped();
     for (const waiting of [this.#ready, this.#joined]) {
       this.#ended.promise.catch((cause: unknown) => waiting.reject(cause));
       waiting.promise.catch(() => {}); // nobody may be waiting for it
@@ -106,11 +108,20 @@ export class Lifecycle {
   }
 
   onStopped(listener: (cause: GrpError | undefined) => void): Cancel {
-    let wanted = true;
-    void this.#stopped.promise.then((cause) => (wanted ? listener(cause) : undefined));
-    return () => {
-      wanted = false;
+    const entry = { listener };
+    this.#stopListeners.add(entry);
+    if (this.state === 'stopped') this.#tellWhenStopped();
+    return () => void this.#stopListeners.delete(entry);
+  }
+
+  #tellWhenStopped(): void {
+    const tell = (cause: GrpError | undefined): void => {
+      for (const entry of this.#stopListeners) {
+        this.#stopListeners.delete(entry);
+        entry.listener(cause);
+      }
     };
+    void this.#stopped.promise.then(tell);
   }
 
   async #start(): Promise<void> {

@@ -101,9 +101,12 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     this.ttlMs = granted.ttl * 1_000;
     this.#validUntil = this.#endOf(granted.askedAt);
     this.#watchTime();
-    const { signal } = this;
-    backend.closed?.addEventListener('abort', () => this.lose(kvError('KV_CLOSED')), { once: true, signal });
-    if (backend.closed?.aborted === true) this.lose(kvError('KV_CLOSED'));
+
+    // Not the option `signal` of `addEventListener`: after a garbage collection, Node.js removes only the newest listener.
+    const onClosed = (): void => this.lose(kvError('KV_CLOSED'));
+    backend.closed?.addEventListener('abort', onClosed);
+    this.signal.addEventListener('abort', () => backend.closed?.removeEventListener('abort', onClosed), { once: true });
+    if (backend.closed?.aborted === true) onClosed();
     void this.#renew(granted.askedAt);
   }
 
