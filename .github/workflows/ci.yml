@@ -94,6 +94,7 @@ jobs:
             hosts,
             seeds,
             years,
+            ageing,
             systems,
           ]
     env:

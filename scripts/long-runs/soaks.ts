@@ -69,6 +69,11 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
   },
   'Size and time': {
     years: { what: 'full stores, and steady use', judges: stores, minutes: 30 },
+    ageing: {
+      what: 'handles that stay open do not grow, on a fast clock',
+      judges: ['node', 'kv', 'jobs', 'chat', 'gms', 'messenger'],
+      minutes: 3,
+    },
     'large-state': { what: 'a large snapshot causes no election', judges: ['raft', 'storage'], minutes: 3 },
     objects: { what: '300,000 objects in a bucket', judges: ['dfs', 's3'], minutes: 15, onDemand: 'it measures' },
     memory: { what: 'no process grows', judges: [...stores, 'swim', 'gms'], minutes: 60, onDemand: 'it takes an hour' },
