@@ -288,6 +288,22 @@ test('an interrupted restore of a backup without a position continues, and what 
   ]);
 });
 
+test('a restore that is interrupted and repeated brings all keys, wherever the backup has them', async () => {
+  const old = await storeOf(1);
+  await old.withBucket('docs');
+  await old.put('large', ballast.subarray(0, 5 * mebibyte));
+  await old.client.ask(s3Api.key, { user: 'bob' });
+  const path = await saved(old.client, undefined, backUpByCopies);
+
+  const fresh = await storeOf(1);
+  const interruption = new AbortController();
+  const options = { path, clients: [fresh.client], onHead() {}, onBytes: () => interruption.abort() };
+  await expect(restoreStore({ ...options, signal: interruption.signal })).rejects.toThrow(/abort/);
+
+  expect(await fresh.dfs('restore', path, '--json')).toMatchObject({ code: 0, lines: [{ skippedKeys: [] }] });
+  expect(await fresh.inventory()).toEqual(await old.inventory());
+});
+
 test('a node stores no version whose description is wrong', async () => {
   const store = await storeOf(1);
   const facts = await factsOf(1, 'one');

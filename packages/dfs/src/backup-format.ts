@@ -9,6 +9,8 @@ export interface StoreFacts {
   readonly at: string;
   /** The position of the log. Backups of releases up to 0.3.0 have none. */
   readonly position?: number;
+  /** The S3 keys come before all other files. Releases up to 0.3.0 list them anywhere. */
+  readonly keysFirst?: boolean;
 }
 
 /** A version in a backup. */

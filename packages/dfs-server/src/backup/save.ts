@@ -57,7 +57,7 @@ interface Entry {
 export async function writeBackup(saving: Saving, target: Writable): Promise<void> {
   const { instant, signal } = saving;
   const output = new Output(target, saving);
-  output.record(instant.facts);
+  output.record({ ...instant.facts, keysFirst: true });
 
   const ahead: (() => Promise<void>)[] = [];
   for await (const entry of entriesOf(instant)) {

@@ -138,7 +138,8 @@ async function copyInstant(body: AsyncIterable<Uint8Array>, { write, onHead }: S
   });
 
   for await (const bytes of checked) await write(bytes);
-  return { ...(head as StoreFacts), missing };
+  const { keysFirst: _keysFirst, ...facts } = head as StoreFacts;
+  return { ...facts, missing };
 }
 
 /** Begins to read a backup. `missing` grows while `versions` is read. @throws GrpError BACKUP_OTHER_KIND, and as `readBackup` */

@@ -142,9 +142,10 @@ export async function restoreStore(options: StoreRestoreOptions) {
         hadKeys ??= target.hadKeys;
         const { head, versions } = backup;
         options.onHead(head);
+        const sortsKeys = !hadKeys && isWhole(choice) && head.keysFirst !== true && (await stat(path)).isFile();
         await restoreAll(
           { ...options, choice, head, tally, target: { ...target, hadKeys }, numbers: { position: 0 } },
-          versions,
+          sortsKeys ? withKeysFirst(versions, options) : versions,
         );
         break;
       } catch (cause) {
@@ -171,6 +172,33 @@ export async function restoreStore(options: StoreRestoreOptions) {
     unmatched: [...unmatched],
     missing: backup.missing.filter(({ name }) => isChosen(choice, name)),
   };
+}
+
+/**
+ * Keys return only into a store that never had any. So a repeated restore would leave out those that the interrupted one has not
+ * reached. To find them all first, this reads the backup twice.
+ */
+async function* withKeysFirst(
+  versions: AsyncIterable<SavedVersion>,
+  { path, signal }: StoreRestoreOptions,
+): AsyncGenerator<SavedVersion> {
+  const keys = new Set<string>();
+  const ahead = await openStoreBackup(path);
+  try {
+    for await (const saved of ahead.versions) {
+      if (signal.aborted) break;
+      if (!saved.file.name.startsWith(keyPrefix)) continue;
+      keys.add(saved.file.name);
+      yield saved;
+    }
+  } catch {
+    // The second pass reports a corrupt place, after the files before it.
+  } finally {
+    ahead.close();
+  }
+
+  signal.throwIfAborted();
+  for await (const saved of versions) if (!keys.has(saved.file.name)) yield saved;
 }
 
 /** Reads and compares the next batch while the node stores the last one. */
