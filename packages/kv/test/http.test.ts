@@ -50,6 +50,26 @@ test('a client asks the next server, and a request that reaches two takes effect
   await expect(kv.renewLease(5n)).rejects.toMatchObject({ code: 'KV_LEASE_NOT_FOUND' });
 });
 
+test('watches work behind a proxy that finds their list too large', async () => {
+  const { service, clock } = oneServer();
+  let refusedCount = 0;
+  const server = createServer(async (request, response) => {
+    const body = (await json(request).catch(() => ({}))) as Parameters<typeof watchLines>[1];
+    if (request.url !== '/v1/kv/watch') response.end('{}');
+    else if ('watches' in body) response.writeHead(413).end(`<html>${++refusedCount}</html>`);
+    else for await (const line of watchLines(service, body, { clock })) response.write(line);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+  await service.execute({ case: 'put', value: create(PutRequest, { key: utf8('a'), value: utf8('1') }) });
+
+  await using kv = connectKv({ servers: [`127.0.0.1:${(server.address() as AddressInfo).port}`] });
+  const firsts = await Promise.all(
+    [1, 2, 3].map(() => kv.watch('a', { fromRevision: 1 })[Symbol.asyncIterator]().next()),
+  );
+  expect([refusedCount, ...firsts.map(({ done }) => done)]).toEqual([1, false, false, false]);
+});
+
 test('requests share connections, and what a server refuses keeps its code and its hint', async () => {
   const { service } = oneServer();
   const tokens = new Set<string | undefined>();

@@ -103,7 +103,9 @@ function refusalOf(status: number, body: unknown): GrpError {
   const { error } = (body ?? {}) as { readonly error?: Partial<Record<string, string>> };
   const kinds = Object.keys(httpStatuses) as ErrorKind[];
   const kind = kinds.find((one) => httpStatuses[one] === status) ?? (status === 401 ? 'denied' : 'failure');
-  const { code = 'KV_UNAVAILABLE', message = `The server responded with status ${status}.`, hint } = error ?? {};
+  // A proxy names no code. It would refuse a body that is too large at every attempt.
+  const proxyCode = status === 413 ? 'NODE_BODY_TOO_LARGE' : 'KV_UNAVAILABLE';
+  const { code = proxyCode, message = `The server responded with status ${status}.`, hint } = error ?? {};
   return new GrpError({ code, kind, message, hint, traits: isKvErrorCode(code) ? kvError(code).traits : undefined });
 }
 
