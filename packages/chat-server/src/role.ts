@@ -52,7 +52,7 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
     machine,
     log,
     forwardingLog: forwarding,
-    trustsVisitor: (visitor, peer) => isVouchedFor(context, visitor, peer),
+    trustsVisitor: (visitor, peer) => isVouchedFor(context, visitor, { peer, role: 'web' }),
     invitedOnly: own.invitedOnly,
     config: defined({ textBytesMax: own.limits?.textBytesMax, ...defined(own.config ?? {}) }),
     clock,

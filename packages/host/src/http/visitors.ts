@@ -17,17 +17,17 @@ export function vouchFor({ options }: Context, address: string): string {
   return key === undefined ? '' : digestOf(key, address).toString('base64url');
 }
 
-/** Checks the result of `vouchFor`. Without a key, `peer` must be the host of another member with the web page. */
+/** Checks the result of `vouchFor`. Without a key, `peer` must be the host of another member that runs `role`. */
 export function isVouchedFor(
   { options, membership }: Context,
   { address, proof = '' }: { readonly address: string; readonly proof?: string | undefined },
-  peer: string,
+  { peer, role }: { readonly peer: string; readonly role: string },
 ): boolean {
   const given = Buffer.from(proof, 'base64url');
   const digests = options.keyring?.keys().map((key) => digestOf(key, address));
   if (digests !== undefined) return digests.some((one) => one.length === given.length && timingSafeEqual(one, given));
 
   const host = peer.replace(/^::ffff:/, '');
-  const pages = (membership?.members() ?? []).filter(({ tags }) => portOfRole(tags['ports'], 'web') !== undefined);
+  const pages = (membership?.members() ?? []).filter(({ tags }) => portOfRole(tags['ports'], role) !== undefined);
   return pages.some((member) => member.id !== membership?.self.id && parseAddress(member.address).host === host);
 }
