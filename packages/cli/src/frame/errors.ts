@@ -119,7 +119,7 @@ export const cliError = defineErrors({
   },
   MESSENGER_UNSAID: {
     kind: 'failure',
-    message: 'Lines that did not reach the group: $count.',
+    message: 'Lines that may not have reached the group: $count.',
     hint: 'The errors above give the reasons. Lines after !q are not sent; with --commands none, !q is text, too.',
   },
   GMS_WORKERS_DIVERGED: {

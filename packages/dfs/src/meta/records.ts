@@ -19,6 +19,7 @@ export interface VersionRecord extends Details {
   readonly changedAt?: number;
 }
 
+/** A file in the metadata, with its versions. */
 export interface FileRecord {
   readonly name: string;
   /** Oldest first; never empty. */
