@@ -1,4 +1,5 @@
 // What can fill up in a node, and the warning that comes before it does.
+import { readFileSync } from 'node:fs';
 import type { Logger, Millis } from '@grp/core';
 import type { BudgetStatus } from '@grp/core/edge';
 import { bytesText } from '../api/text.ts';
@@ -79,5 +80,14 @@ export class CapacityLog {
       if (!this.#seenAt.has(key)) this.#logger.log('warn', 'node.limit', { role, limit, reason });
       this.#seenAt.set(key, now);
     }
+  }
+}
+
+/** The limit of open files. Undefined: the system does not tell, or there is no limit. */
+export function descriptorsMax(): number | undefined {
+  try {
+    return Number(/^Max open files\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1]) || undefined;
+  } catch {
+    return undefined; // not on Linux
   }
 }

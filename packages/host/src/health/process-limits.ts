@@ -1,18 +1,9 @@
 // The limits that the system and Node.js set for this process.
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { memoryLimits } from '@grp/storage/node';
-import type { Capacity } from './capacity.ts';
-
-/** Undefined: the system does not tell, or there is no limit. */
-function descriptorsMax(): number | undefined {
-  try {
-    return Number(/^Max open files\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1]) || undefined;
-  } catch {
-    return undefined; // not on Linux
-  }
-}
+import { descriptorsMax, type Capacity } from './capacity.ts';
 
 /** These do not change while the process runs. */
 export const processLimits = { ...memoryLimits, descriptors: descriptorsMax() };

@@ -6,8 +6,7 @@ import { constants, createGzip } from 'node:zlib';
 import type { Cancel, Clock } from '@grp/core';
 import { hostConfig, type HostConfig } from '../config.ts';
 import { httpError } from '../errors.ts';
-import type { Capacity } from '../health/capacity.ts';
-import { processLimits } from '../health/process-limits.ts';
+import { descriptorsMax, type Capacity } from '../health/capacity.ts';
 import type { HttpReply } from './router.ts';
 
 /** The format of a stream of JSON texts. */
@@ -45,8 +44,8 @@ export const blockedBeatsMax = 4;
  * the limits of `ConnectionGuard`, so requests still find room: of 1,024 files, it allows 512 connections, and 384 of
  * them may be streams.
  */
-const portStreamsMax = Math.floor((processLimits.descriptors ?? Infinity) / 4);
-const processStreamsMax = Math.floor(((processLimits.descriptors ?? Infinity) * 3) / 8);
+const portStreamsMax = Math.floor((descriptorsMax() ?? Infinity) / 4);
+const processStreamsMax = Math.floor(((descriptorsMax() ?? Infinity) * 3) / 8);
 const inProcess = { count: 0 };
 
 /** The part of a reply that a stream needs. A plain `node:http` server has no `hijack`. */
