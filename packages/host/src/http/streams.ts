@@ -177,7 +177,7 @@ export class HttpStreams {
 
   constructor(clock: Clock, { streamsMax, connectionsMax, eventPingMs }: HostConfig = hostConfig.resolve()) {
     // Configurations for 0.3.0 raise only `connectionsMax` to get more streams.
-    this.#wanted = streamsMax === hostConfig.resolve().streamsMax ? Math.max(streamsMax, connectionsMax) : streamsMax;
+    this.#wanted = streamsMax === hostConfig.defaults.streamsMax ? Math.max(streamsMax, connectionsMax) : streamsMax;
     this.max = Math.min(this.#wanted, portStreamsMax);
     this.#clock = clock;
     this.#beatMs = eventPingMs;
