@@ -152,9 +152,9 @@ export async function openStoreBackup(path: string) {
     throw recoveryError('BACKUP_OTHER_KIND', { context });
   }
 
-  const missing: MissingVersion[] = [];
+  const missing: (MissingVersion & { readonly type: 'missing' })[] = [];
   const versions = savedVersions(pieces, {
-    onMissing: (one) => void missing.push(one),
+    onMissing: (one) => void missing.push({ ...one, type: 'missing' }),
     invalid: (name) => altered(path, name),
   });
   return { head, missing, versions, close: () => void pieces.return(undefined).catch(() => {}) };
