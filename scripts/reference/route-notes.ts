@@ -111,7 +111,7 @@ export const routeNotes: Readonly<Record<string, RouteNote>> = {
   'PUT /v1/dfs/files/NAME': { summary: 'Upload a new version of a file.', document: 'dfs.put' },
   'DELETE /v1/dfs/files/NAME': { summary: 'Delete a file.', document: 'dfs.rm' },
   'GET /v1/dfs/inventory': { summary: 'List all versions of all files.' },
-  'GET /v1/dfs/backup': { summary: 'Download a backup of all files at one instant.' },
+  'GET /v1/dfs/backup': { summary: 'Download a backup of all files at one instant.', document: '' },
   'POST /v1/dfs/restore-lookup': { summary: 'For `grp dfs restore`: list the versions of up to 1,000 files.' },
   'POST /v1/dfs/restore-position': { summary: "For `grp dfs restore`: move the store's position beyond a backup's." },
   'PUT /v1/dfs/restore-batch': { summary: 'For `grp dfs restore`: store versions with their old numbers.' },

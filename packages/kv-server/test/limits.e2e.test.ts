@@ -109,7 +109,9 @@ test('a restore writes limits to the log that were not in it, and the backup lea
     await host.start();
     await host.ready();
     await host.service(kv)?.put('short', 'x');
-    await writeFile(file, await (await fetch(`${host.status().http}/v1/raft/backup?group=kv`)).bytes());
+    const backup = await fetch(`${host.status().http}/v1/raft/backup?group=kv`);
+    if (!backup.ok) throw new Error(await backup.text());
+    await writeFile(file, await backup.bytes());
   }
   await restoreGroup({ file, dataDir: first.dataDir, name: 'restored' }, [kv]);
   await using restored = await openKv({ ...first, name: 'restored' });
