@@ -88,9 +88,29 @@ function because(why: string, file: string, ...titles: readonly [string, ...stri
   return titles.map((title) => ({ file, title, why }));
 }
 
+/** Both 0.2.0 and 0.3.0 have these tests. */
+const beforeStreamsAndInstants = [
+  ...because(
+    'It takes the setting kv.watchersMax in a hint for a function.',
+    'cli/test/error-texts.test.ts',
+    'no hint that the command can print names a function',
+  ),
+  ...because(
+    'It expects a backup to have a write that came after its start. A backup is one instant now.',
+    'cli/test/s3-restore.e2e.test.ts',
+    'clients know the same version ids, ETags, times and parts after a restore, and after a second one',
+  ),
+  ...because(
+    'It expects open streams to keep /livez from responding. Streams have their own limit now.',
+    'node/test/http.e2e.test.ts',
+    'one connection too many is closed, and the others go on',
+  ),
+];
+
 /** By release, oldest first, the tests that may fail. They run all the same, and one that passes must leave this list. */
 export const meantDifferences: Readonly<Record<string, readonly MeantDifference[]>> = {
   cd3d4ef: [
+    ...beforeStreamsAndInstants,
     ...because(
       'It lists the fields of the message, which has the further field invitation.',
       'chat/test/messages.test.ts',
@@ -317,6 +337,22 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
     ),
   ],
   a8d621e: [
+    ...beforeStreamsAndInstants,
+    ...because(
+      'It calls the private function beginRun, which has another result now.',
+      'cli/test/backup.e2e.test.ts',
+      'a restore learns of the earlier backup that the newest one has not replaced',
+    ),
+    ...because(
+      "It reads the entries from the release's manifests, from which this check removes them. Today's version of it runs.",
+      'cli/test/oldest-node.e2e.test.ts',
+      'on Node 20.19.0 every entry of every package can be imported, without a warning',
+    ),
+    ...because(
+      'It lists all routes, and the file store has four more for backups.',
+      'node/test/access.e2e.test.ts',
+      'each port, route and method has a row',
+    ),
     ...because(
       'Proxies offer both and need HTTP/2 for gRPC. curl now gets the same responses over HTTP/2.',
       'node/test/access.e2e.test.ts',
