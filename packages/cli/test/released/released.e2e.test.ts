@@ -83,10 +83,11 @@ describe.each(releases)('the data folders of three nodes of release %s', (releas
   }, 300_000);
   test('are described by documents with all fields that the release had', async () => {
     const http = (await readState(folder))?.nodes[0]?.http ?? '';
-    expect(
-      changedFields(fields, await readFields(http)),
-      'Scripts and programs read these fields. Keep each with its type, and add a new name beside it',
-    ).toEqual([]);
+    const message = 'Scripts and programs read these fields. Keep each with its type, and add a new name beside it';
+    // A node has `earlierPositions` only after it has served for five seconds.
+    await expect
+      .poll(async () => changedFields(fields, await readFields(http)), { message, interval: 1_000 })
+      .toEqual([]);
     expect(Object.keys(fields).length).toBeGreaterThan(10);
   });
 });
