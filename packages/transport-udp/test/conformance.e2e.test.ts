@@ -39,7 +39,12 @@ for (const { family, host, bind } of hosts) {
     describe.skipIf(family === 'IPv6' && !hasIpv6)(`${family}${family === 'IPv6' ? noIpv6 : ''}, ${name}`, () => {
       let silent: SilentPeer;
       beforeAll(async () => {
-        silent = await silentPeer(host, { fill: true });
+        // Vitest gives a hook no second try.
+        silent = await silentPeer(host, { fill: true }).catch((cause: unknown) => {
+          if (process.env['GRP_NO_RETRY']) throw cause;
+          console.warn('The silent peer needs a second try:', cause);
+          return silentPeer(host, { fill: true });
+        });
       });
       afterAll(() => silent.close());
 

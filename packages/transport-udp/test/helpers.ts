@@ -101,7 +101,11 @@ export async function silentPeer(host: string, { fill }: { readonly fill: boolea
     const filler = connect({ host, port });
     filler.on('error', () => {});
     fillers.push(filler);
-    await Promise.race([once(filler, 'connect'), pass(100)]);
+    await Promise.race([once(filler, 'connect'), pass(100)]).catch((cause: unknown) => {
+      const state = child.signalCode ?? child.exitCode ?? 'running';
+      child.kill('SIGKILL');
+      throw new Error(`The stopped listener (${state}) has refused connection ${count}.`, { cause });
+    });
   }
   return {
     address: formatAddress(host, port),
