@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { hardLimitOf } from '../src/nodejs/memory.ts';
+import { cgroupLimitOf, hardLimitOf } from '../src/nodejs/memory.ts';
 
 const limitsIn = (folder: string) => ({
   '/proc/self/cgroup': '5:cpu:/\n4:memory:/docker/1f\n',
@@ -14,4 +14,35 @@ test.each<[string, Record<string, string>, number, number]>([
   ['a limit of cgroup v2', { '/proc/self/cgroup': '0::/\n' }, 128, 128],
 ])('the hard limit is found if Node.js reports %s', (_, files, reported, hard) => {
   expect(hardLimitOf(reported, (file) => files[file] ?? '')).toBe(hard);
+});
+
+const v2 = '0::/apps.slice/grp.service\n';
+const v1 = '4:memory:/apps/grp\n0::/\n';
+const v1Unlimited = '9223372036854771712\n';
+
+test.each<[string, string, Record<string, string>, number]>([
+  ['v2: on the slice', v2, { 'apps.slice/memory.max': '512\n', 'apps.slice/grp.service/memory.max': 'max\n' }, 512],
+  ['v2: on both', v2, { 'apps.slice/memory.max': '512\n', 'apps.slice/grp.service/memory.max': '256\n' }, 256],
+  ['v2: as memory.high', v2, { 'apps.slice/memory.max': '512\n', 'apps.slice/memory.high': '400\n' }, 400],
+  ['v2: on the container around a service', v2, { 'memory.max': '512\n' }, 512],
+  ['v2: only on a sibling', v2, { 'apps.slice/other.service/memory.max': '512\n' }, Infinity],
+  ['v2: on a root that the process has left', '0::/../other\n', { 'memory.max': '512\n' }, Infinity],
+  [
+    'v1: on the parent',
+    v1,
+    { 'memory/apps/memory.limit_in_bytes': '512\n', 'memory/apps/grp/memory.limit_in_bytes': v1Unlimited },
+    512,
+  ],
+  [
+    'v1: on a parent that a container cannot see',
+    v1,
+    { 'memory/memory.limit_in_bytes': v1Unlimited, 'memory/memory.stat': 'rss 1\nhierarchical_memory_limit 512\n' },
+    512,
+  ],
+  ['v1: only as a soft limit', v1, { 'memory/apps/memory.soft_limit_in_bytes': '128\n' }, Infinity],
+  ['no cgroups', '', {}, Infinity],
+])('the smallest limit of the own cgroup and its parents counts (%s)', (_, own, files, bytes) => {
+  const read = (file: string): string =>
+    file === '/proc/self/cgroup' ? own : (files[file.replace('/sys/fs/cgroup/', '')] ?? '');
+  expect(cgroupLimitOf(read)).toBe(bytes);
 });

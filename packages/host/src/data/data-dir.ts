@@ -1,5 +1,5 @@
 import { createReadStream, lstatSync } from 'node:fs';
-import { rm, stat, statfs, writeFile } from 'node:fs/promises';
+import { rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import {
   decodeText,
@@ -341,7 +341,7 @@ export class DataDisk {
 }
 
 async function checkDisk(dataDir: DataDir): Promise<Measured> {
-  const { blocks, bavail, bsize } = await statfs(dataDir.folder);
+  const space = await (await import('@grp/storage/internal')).diskSpace(dataDir.folder);
   await writeFile(dataDir.file(checkFile), 'ok\n', { mode: 0o600, flush: true });
-  return { bytes: blocks * bsize, freeBytes: bavail * bsize };
+  return space;
 }

@@ -14,3 +14,4 @@ export {
   type RaftBackupFacts,
 } from './backups.ts';
 export { replaceFile } from './replace-file.ts';
+export { diskSpace } from './disk-space.ts';

@@ -24,17 +24,48 @@ function readSystemFile(file: string): string {
   }
 }
 
+/** The directories of the process's memory cgroup and of its parents, as far as the process can see them. */
+function cgroupsOf(read: (file: string) => string): { readonly version: 1 | 2; readonly folders: readonly string[] } {
+  const own = read('/proc/self/cgroup');
+  const v1 = /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m.exec(own)?.[1];
+  const names = (v1 ?? /^0::(.*)$/m.exec(own)?.[1] ?? '').split('/').filter((name) => name !== '');
+
+  // A container sees its own group at the root.
+  const folders = [v1 === undefined ? '/sys/fs/cgroup' : '/sys/fs/cgroup/memory'];
+  for (const name of names) folders.unshift(`${folders[0]}/${name}`);
+  // A path with `..` leads to a group that is not below that root.
+  return { version: v1 === undefined ? 2 : 1, folders: names.includes('..') ? [] : folders };
+}
+
 /**
  * With cgroup v1, Node.js reports the soft limit if it is the smaller one. That is a reservation, which a process may exceed.
  * @param read gives the text of a file, or an empty one
  */
 export function hardLimitOf(reportedBytes: number, read: (file: string) => string): number {
-  const path = /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m.exec(read('/proc/self/cgroup'))?.[1] ?? '';
-  // A container sees its own group at the root.
-  const folder = [`/sys/fs/cgroup/memory${path}`, '/sys/fs/cgroup/memory'].find(
+  const folder = cgroupsOf(read).folders.find(
     (one) => Number(read(`${one}/memory.soft_limit_in_bytes`)) === reportedBytes,
   );
   return (folder !== undefined && Number(read(`${folder}/memory.limit_in_bytes`))) || reportedBytes;
+}
+
+/**
+ * The smallest limit of the process's cgroup and of its parents, or Infinity. Node.js reads only the own one, which has no
+ * limit if `MemoryMax` is set on a slice of systemd.
+ */
+export function cgroupLimitOf(read: (file: string) => string): number {
+  const { version, folders } = cgroupsOf(read);
+  const limitsIn = (folder: string): readonly (string | undefined)[] =>
+    version === 2
+      ? [read(`${folder}/memory.max`), read(`${folder}/memory.high`)]
+      : [
+          read(`${folder}/memory.limit_in_bytes`),
+          // This figure includes the parents that a container cannot see.
+          /^hierarchical_memory_limit (\d+)$/m.exec(read(`${folder}/memory.stat`))?.[1],
+        ];
+
+  // `max` and a missing file give no positive number.
+  const limits = folders.flatMap(limitsIn).map(Number);
+  return Math.min(...limits.filter((bytes) => bytes > 0));
 }
 
 interface MemoryLimits {
@@ -48,7 +79,8 @@ interface MemoryLimits {
 
 function readLimits(): MemoryLimits {
   const reported = process.constrainedMemory();
-  const memoryBytes = Math.min(reported > 0 ? hardLimitOf(reported, readSystemFile) : Infinity, totalmem());
+  const own = reported > 0 ? hardLimitOf(reported, readSystemFile) : Infinity;
+  const memoryBytes = Math.min(own, cgroupLimitOf(readSystemFile), totalmem());
   // The heap of Bun grows as long as there is memory. The limit that it reports is none.
   const heapBytes = process.versions['bun'] === undefined ? heapBytesMax() : memoryBytes;
   return { heapBytes, containerBytes: memoryBytes < totalmem() ? memoryBytes : undefined, memoryBytes };

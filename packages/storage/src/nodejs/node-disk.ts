@@ -4,6 +4,7 @@ import { promisify } from 'node:util';
 import { GrpError, invariant, InvariantError, type Disk, unlessMissing } from '@grp/core';
 import { checkOptions, checkValue, is, type Check } from '@grp/core/edge';
 import { wholeCheck } from '../checks.ts';
+import { diskSpace } from './disk-space.ts';
 import { renameFile, whenReleased } from './file-names.ts';
 import { translated, isLockFile, lockFolder } from './folder-lock.ts';
 import { makeFolder, OpenFiles, syncFolder, type OpenFile } from './open-files.ts';
@@ -126,8 +127,7 @@ function diskIn(path: string, { sync = 'background' }: NodeDiskOptions): NodeDis
     freeBytes: () =>
       does('freeBytes', '', async () => {
         await makeFolder(folder);
-        const { bavail, bsize } = await fs.promises.statfs(folder);
-        return bavail * bsize;
+        return (await diskSpace(folder)).freeBytes;
       }),
     lock: () => does('lock', '', () => lockFolder(folder)),
   };

@@ -1,4 +1,4 @@
-import { readFile, open, rm, stat, statfs } from 'node:fs/promises';
+import { readFile, open, rm, stat } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isIPv6 } from 'node:net';
 import { randomUUID } from 'node:crypto';
@@ -128,8 +128,7 @@ async function timeWrites(file: string): Promise<readonly number[]> {
 }
 
 async function freeSpace(folder: string): Promise<Finding> {
-  const { bavail, bsize } = await statfs(folder);
-  const free = bavail * bsize;
+  const { freeBytes: free } = await (await import('@grp/storage/internal')).diskSpace(folder);
   const text = `${(free / 1e9).toFixed(1)} GB are free below ${folder}.`;
   if (free >= freeBytesWanted) return ok('disk-space', text);
   return warning('disk-space', text, 'Free some space: a server with a full disk accepts no writes.');
