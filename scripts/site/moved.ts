@@ -41,7 +41,7 @@ const moved: Readonly<Record<string, string>> = {
   'docs/packages/swim.md#list-members-and-watch-for-failures': 'docs/systems/membership.md#watch-for-failures',
   'docs/packages/tracker.md': 'docs/systems/messenger.md#run-a-tracker',
   'docs/packages/transport-udp.md': 'docs/parts.md#datagrams-and-streams',
-  'docs/previews.md': 'docs/upgrading.md#upgrade-from-a-preview',
+  'docs/previews.md': 'CHANGELOG.md#upgrade-from-a-preview',
   'docs/questions.md': 'docs/comparison.md#common-questions',
   'docs/s3-compatibility.md': 'docs/s3.md#supported-features',
   'docs/service-discovery.md': 'docs/service.md#service-discovery',
