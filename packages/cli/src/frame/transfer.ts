@@ -34,17 +34,19 @@ export interface Target {
  * and its other names. If it is a link, the file behind the link gets the content. If it is a directory, the file in it gets
  * the last part of `name`, and this must not be a link. Devices and pipes are written directly.
  * @param options isPrivate: only the owner may read the file. isNameGiven: false if the name of the file comes from the store,
- *   so anybody may have chosen it; a link with this name is refused, because it may lead out of the directory
+ *   so anybody may have chosen it; a link with this name is refused, because it may lead out of the directory. isNew: nothing
+ *   may have this name, also not when the content is complete
  * @throws GrpError DFS_TARGET_UNWRITABLE, DFS_TARGET_NAME
  */
 export async function openTarget(
   given: string,
   name: string,
-  { isPrivate = false, isNameGiven = true } = {},
+  { isPrivate = false, isNameGiven = true, isNew = false } = {},
 ): Promise<Target> {
   const isFolder = given.endsWith('/') || (await stat(given).catch(() => undefined))?.isDirectory() === true;
   const path = isFolder ? placeIn(given, name) : resolve(given);
   try {
+    if (isNew && (await lstat(path).catch(unlessMissing)) !== undefined) throw taken(path);
     if ((isFolder || !isNameGiven) && (await isLink(path))) throw new Error('it is a link');
     // Other errors count: for example, the system may refuse to follow links of other users in /tmp.
     const there = await stat(path).catch(unlessMissing);
@@ -56,7 +58,7 @@ export async function openTarget(
     const mode = (there?.mode ?? 0o666) & (isPrivate ? 0o600 : 0o777);
     // Nobody else may read the temporary file if they could perhaps not read the old one.
     const handle = await open(draft, 'wx', there === undefined ? mode : 0o600);
-    return fileTarget({ path, file, draft, handle, there, mode });
+    return fileTarget({ path, file, draft, handle, there, mode, isNew });
   } catch (cause) {
     throw cause instanceof GrpError ? cause : unwritable(path, cause);
   }
@@ -74,7 +76,8 @@ async function isLink(path: string): Promise<boolean> {
 function placeIn(given: string, name: string): string {
   // Only the last part of the name is used, so the file is always in this directory.
   const last = name.split(/[/\\]/).at(-1) ?? '';
-  if (last === '' || last === '.' || last === '..')
+  // On Windows, `D:a` is on another drive.
+  if (last === '' || last === '.' || last === '..' || dirname(resolve(given, last)) !== resolve(given))
     throw cliError('DFS_TARGET_NAME', { context: { folder: given, name } });
   return resolve(given, last);
 }
@@ -88,6 +91,7 @@ interface Replacement {
   /** The file that is replaced. */
   readonly there: Stats | undefined;
   readonly mode: number;
+  readonly isNew: boolean;
 }
 
 function fileTarget(replacement: Replacement): Target {
@@ -102,9 +106,11 @@ function fileTarget(replacement: Replacement): Target {
         const resembles = await resembleOld(replacement);
         await handle.sync();
         await handle.close();
+        // A rename would replace a file that has appeared meanwhile, so an empty one takes the name first.
+        if (replacement.isNew) await (await open(path, 'wx')).close();
         isReplaced = resembles && (await replaced(draft, file));
       } catch (cause) {
-        throw unwritable(path, cause);
+        throw systemErrorCode(cause) === 'EEXIST' ? taken(path) : unwritable(path, cause);
       }
       if (!isReplaced) await copyInto(replacement);
       isOver = true;
@@ -169,6 +175,11 @@ async function writeAll(handle: FileHandle, bytes: Uint8Array, path: string): Pr
   } catch (cause) {
     throw unwritable(path, cause);
   }
+}
+
+function taken(file: string): Error {
+  const hint = 'It is unchanged. To replace it, or to choose another name, add the path to write to.';
+  return cliError('DFS_TARGET_UNWRITABLE', { context: { file, problem: 'it exists already' }, hint });
 }
 
 function unwritable(file: string, cause: unknown, hint?: string): Error {

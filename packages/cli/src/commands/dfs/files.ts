@@ -30,15 +30,17 @@ export function filePath(name: string, query: Readonly<Record<string, unknown>> 
 }
 
 /**
- * The name for a put. A file that is put into a directory, such as `backup/`, keeps its own name there, as with `cp`.
- * @throws GrpError DFS_SOURCE_NAMELESS for a pipe
+ * The name for a put. A file keeps its own name if no other is given, and in a directory such as `backup/`, as with `cp`.
+ * @throws GrpError DFS_SOURCE_NAMELESS or CLI_ARGUMENT for a pipe
  */
-export async function nameOfPut(source: string, given: string): Promise<string> {
-  if (!given.endsWith('/')) return given;
+export async function nameOfPut(source: string, given: string | undefined): Promise<string> {
+  if (given !== undefined && !given.endsWith('/')) return given;
   const found = source === '-' ? undefined : await stat(source).catch(() => 'missing' as const);
   const isNameless = found === undefined || (found !== 'missing' && !found.isFile() && !found.isDirectory());
-  if (isNameless) throw cliError('DFS_SOURCE_NAMELESS', { context: { folder: given } });
-  return given + basename(source);
+  if (!isNameless) return (given ?? '') + basename(resolve(source));
+
+  if (given !== undefined) throw cliError('DFS_SOURCE_NAMELESS', { context: { folder: given } });
+  throw cliError('CLI_ARGUMENT', { context: { what: 'The argument NAME is missing: a pipe has no name of its own.' } });
 }
 
 /**
@@ -80,7 +82,7 @@ export async function openSource(path: string): Promise<Source> {
     await handle?.close();
     const problem = problemOf(cause);
     const folder = shellWord(basename(resolve(path)));
-    const archived = `To store it as one file: tar c ${shellWord(path)} | ${invocation()} dfs put - ${folder}.tar`;
+    const archived = `To store its files, add -r. To store it as one file: tar c ${shellWord(path)} | ${invocation()} dfs put - ${folder}.tar`;
     const hint = systemErrorCode(cause) === 'EISDIR' ? archived : undefined;
     throw cliError('DFS_SOURCE_UNREADABLE', { context: { file: path, problem }, hint, cause });
   }

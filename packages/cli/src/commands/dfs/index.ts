@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { stat } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fromUtf8 } from '@grp/core/wire';
@@ -16,8 +17,8 @@ import {
   type RepairDocument,
   type Route,
 } from '@grp/node/api';
-import { cliError, invocation } from '../../frame/errors.ts';
-import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
+import { cliError, invocation, usageError } from '../../frame/errors.ts';
+import { command, dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { GroupClient } from '../../client/group-client.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import { lookUp, makeFolder } from '../cluster/state.ts';
@@ -227,13 +228,17 @@ function reportText(dir: string, { files, bytes, missing, renamed }: ExportRepor
 const DfsGet = command(DfsCommand, {
   summary: 'Save a file from the store',
   description: `Gets the newest acknowledged version, or the one in --version. DST is replaced only when the content is complete and its SHA-256 is right. It keeps its permissions and its owner.
+Without DST, the file gets the last part of NAME in the current directory, and nothing is overwritten.
 To save all files of a directory: grp dfs export DIR --prefix logs/`,
   examples: {
-    'The newest version': 'grp dfs get reports/2026/report.pdf report.pdf',
+    'The newest version': 'grp dfs get reports/2026/report.pdf',
     'An older one': 'grp dfs get config.json old.json --version 42',
     'The first kilobyte': 'grp dfs get logs/a.txt head.txt --range 0-1023 --json',
   },
-  args: { name: argument('name in the store'), dst: argument('file or directory to write, or - for stdout') },
+  args: {
+    name: argument('name in the store'),
+    dst: optionalArgument('file or directory to write, or - for stdout (default: a new file here)'),
+  },
   flags: {
     ...flagsOf(fileQuery.get),
     range: text('only these bytes: 0-99, 100-, or -100 for the last hundred', 'FROM-TO'),
@@ -252,7 +257,7 @@ To save all files of a directory: grp dfs export DIR --prefix logs/`,
     const leftover = () => ['nothing was saved', 'What was there before is unchanged. Get it again.'] as const;
     const { result, path } = await transfer(
       this,
-      { label: name, open: () => openTarget(args.dst, name), leftover },
+      { label: name, open: () => openTarget(args.dst ?? '.', name, { isNew: args.dst === undefined }), leftover },
       ({ signal, progress, write }) =>
         fetchFile({
           ...common,
@@ -332,21 +337,53 @@ If the store keeps fewer than N versions, the command saves all of them. It keep
 });
 
 const DfsPut = command(DfsCommand, {
-  summary: 'Store a file on several nodes',
-  description:
-    'Creates a new version. Returns when a majority of the replicas is on disk. If the command is interrupted, nothing is stored.',
+  summary: 'Store a file or a directory on several nodes',
+  description: `Creates a new version. Returns when a majority of the replicas is on disk. A file is stored whole or not at all.
+With -r, stores all files below a directory; DIR/. leaves the directory's own name out. It skips and lists links, devices and empty directories. Exit code 1: it could not store some files, and lists them.`,
   examples: {
-    'A file': 'grp dfs put report.pdf reports/2026/report.pdf',
+    'A file': 'grp dfs put report.pdf',
+    'Under another name': 'grp dfs put report.pdf reports/2026/first.pdf',
     'Into a directory, under its own name': 'grp dfs put report.pdf reports/2026/',
+    'A directory': 'grp dfs put -r photos',
     'From a pipe': 'grp dfs put - backups/home.tar',
     'Only if nobody has changed it since version 42': 'grp dfs put config.json config.json --if-version 42 --json',
   },
   args: {
     src: argument('file to read, or - for stdin'),
-    name: argument('name in the store: up to 1,024 bytes, such as logs/a.txt; or a directory, such as logs/'),
+    name: optionalArgument(
+      'name in the store, of up to 1,024 bytes, or a directory, such as logs/ (default: that of SRC)',
+    ),
   },
-  flags: flagsOf(fileQuery.put),
+  flags: {
+    recursive: Flags.boolean({ char: 'r', description: 'store a directory with all files below it' }),
+    ...flagsOf(fileQuery.put),
+  },
   async run({ args, flags }) {
+    const conditions = { ifAbsent: flags['if-absent'], replicas: flags.replicas, keep: flags.keep };
+    if (flags.recursive && args.src !== '-' && (await stat(args.src).catch(() => undefined))?.isDirectory()) {
+      if (flags['if-version'] !== undefined)
+        throw usageError(
+          '--if-version is for a single file.',
+          'To keep the files that the store has, use --if-absent.',
+        );
+      const { leftoverOfPut, prefixOfPut, putDirectory, putReportText } = await import('./put-directory.ts');
+      const place = { dir: args.src, prefix: await prefixOfPut(args.src, args.name) };
+      const storedName = (name: string) => this.storedName(flags, name);
+      const options = {
+        ...place,
+        clients: await this.clients(flags),
+        clusterDir: dirOf(flags),
+        conditions,
+        storedName,
+      };
+      const { result } = await transfer(this, { label: args.src, leftover: leftoverOfPut }, ({ signal, progress }) =>
+        putDirectory({ ...options, signal, progress }),
+      );
+      if (result.missing.length > 0) process.exitCode = 1;
+      const report = document('grp.dfs.put-directory/1', { ...place, ...result });
+      return this.show(report, () => putReportText(place.prefix, result));
+    }
+
     const name = await this.storedName(flags, await nameOfPut(args.src, args.name));
     const clients = await this.clients(flags);
     const source = await openSource(args.src);
@@ -368,9 +405,7 @@ const DfsPut = command(DfsCommand, {
           source,
           signal,
           ifVersion: flags['if-version'],
-          ifAbsent: flags['if-absent'],
-          replicas: flags.replicas,
-          keep: flags.keep,
+          ...conditions,
           onBytes: (bytes) => progress.add(bytes),
           onRestart: () => progress.restart(),
           onSent: () => (isSent = true),

@@ -1,0 +1,200 @@
+// `dfs put -r`, and `put` and `get` without a second name.
+import { execFileSync, spawnSync } from 'node:child_process';
+import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { killClusterNow } from '../src/commands/cluster/control.ts';
+import { getBytes, putBytes } from '../src/commands/dfs/files.ts';
+import { prefixOfPut, putDirectory } from '../src/commands/dfs/put-directory.ts';
+import { NodeClient } from '../src/client/http-client.ts';
+import { cliError } from '../src/frame/errors.ts';
+import { openTarget, TransferProgress } from '../src/frame/transfer.ts';
+import { clientsOf } from './support/files.ts';
+import { grpArgs, runGrp } from './support/process.ts';
+
+const root = mkdtempSync(join(tmpdir(), 'grp-directories-'));
+const cluster = join(root, 'project', '.grp');
+/** Root reads every file, unless it gives up this right. */
+const asUser = process.getuid?.() === 0 ? ['setpriv', '--bounding-set=-dac_override,-dac_read_search'] : [];
+
+beforeAll(async () => {
+  const up = await runGrp(
+    'cluster',
+    'up',
+    '-n',
+    '3',
+    '--role',
+    'dfs',
+    '--base-port',
+    '0',
+    '--detach',
+    '--dir',
+    cluster,
+  );
+  if (up.code !== 0) throw new Error(`cluster up: ${JSON.stringify(up)}`);
+}, 120_000);
+afterAll(() => killClusterNow(cluster));
+
+function folderWith(name: string, files: Readonly<Record<string, string>>): string {
+  mkdirSync(join(root, name), { recursive: true });
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(root, name, path)), { recursive: true });
+    writeFileSync(join(root, name, path), text);
+  }
+  return join(root, name);
+}
+
+/** Runs `grp dfs … --json` in a directory. */
+function dfs(cwd: string, argv: readonly string[], wrapper: readonly string[] = []) {
+  const [program = '', ...args] = [...wrapper, process.execPath, ...grpArgs, 'dfs', ...argv];
+  const { status, stdout } = spawnSync(program, [...args, '--json', '--dir', cluster], { cwd, encoding: 'utf8' });
+  return { code: status, ...(JSON.parse(stdout) as object) };
+}
+
+async function stored(name: string): Promise<string> {
+  return (await getBytes(await clientsOf(cluster), name)).content.toString();
+}
+
+async function put(dir: string, clients: readonly NodeClient[], signal = new AbortController().signal) {
+  const progress = new TransferProgress({ name: '', progress: { show() {}, close() {} }, total: undefined });
+  const [prefix, storedName] = [await prefixOfPut(dir, undefined), async (name: string) => name];
+  const options = { clients, dir, prefix, clusterDir: cluster, conditions: {}, storedName, signal, progress };
+  return { ...(await putDirectory(options)), shown: progress.text() };
+}
+
+const manyFiles = Object.fromEntries(Array.from({ length: 40 }, (_, index) => [`${index}.txt`, `file ${index}`]));
+
+test.each([
+  ['a/photos', undefined, 'photos/'],
+  ['a/photos/', undefined, 'photos/'],
+  ['a/photos', 'old', 'old/'],
+  ['a/photos', 'old/', 'old/photos/'],
+  ['a/photos/.', 'old/', 'old/'],
+  ['.', undefined, ''],
+])('the directory %s with the name %s is stored below "%s"', async (dir, name, prefix) => {
+  expect(await prefixOfPut(dir, name)).toBe(prefix);
+});
+
+test('put -r stores a tree that export writes again, and lists what a store cannot hold', () => {
+  const files = { 'a b%.txt': 'a', '-r': '', '.hidden/deep/ü?#\n.txt': 'b', large: 'c'.repeat(2_000_000) };
+  const dir = folderWith('tree', files);
+  mkdirSync(join(dir, 'empty'));
+  symlinkSync('..', join(dir, 'loop'));
+  symlinkSync('large', join(dir, 'link'));
+  execFileSync('mkfifo', [join(dir, 'pipe')]);
+
+  expect(dfs(root, ['put', '-r', 'tree'])).toEqual({
+    code: 0,
+    schema: 'grp.dfs.put-directory/1',
+    dir: 'tree',
+    prefix: 'tree/',
+    files: 4,
+    bytes: 2_000_002,
+    existing: 0,
+    missing: [],
+    skipped: [
+      { path: 'tree/empty', reason: 'an empty directory' },
+      { path: 'tree/link', reason: 'a symbolic link' },
+      { path: 'tree/loop', reason: 'a symbolic link' },
+      { path: 'tree/pipe', reason: 'a pipe, socket or device' },
+    ],
+  });
+  expect(dfs(root, ['export', 'out', '--prefix', 'tree/'])).toMatchObject({ code: 0, files: 4 });
+  const differs = ([name, text]: [string, string]) => readFileSync(join(root, 'out', 'tree', name), 'utf8') !== text;
+  expect(Object.entries(files).filter(differs)).toEqual([]);
+});
+
+test.runIf(process.platform === 'linux')('put -r stores all that it can, lists the rest, and exits with 1', () => {
+  const dir = folderWith('odd', { good: 'a', secret: 'b', 'closed/c': 'c', '..\\up': 'd' });
+  writeFileSync(Buffer.concat([Buffer.from(`${dir}/latin`), Buffer.from([0xe4])]), 'e');
+  for (const name of ['secret', 'closed']) chmodSync(join(dir, name), 0);
+
+  const result = dfs(root, ['put', 'odd', '-r'], asUser);
+  chmodSync(join(dir, 'closed'), 0o700);
+  expect(result).toMatchObject({
+    code: 1,
+    files: 1,
+    missing: [
+      { path: 'odd/..\\up', problem: expect.stringContaining('a part . or ..') },
+      { path: 'odd/closed', problem: expect.stringContaining('permission') },
+      { path: 'odd/latin\uFFFD', problem: expect.stringContaining('UTF-8') },
+      { path: 'odd/secret', problem: expect.stringContaining('permission') },
+    ],
+  });
+});
+
+test('put -r leaves out the local cluster, and with --if-absent the names that the store has', async () => {
+  const dir = folderWith('project', { first: 'new', second: 'new' });
+  await putBytes(await clientsOf(cluster), 'first', Buffer.from('old'));
+
+  const skipped = [{ path: '.grp', reason: 'the directory of the local cluster' }];
+  expect(dfs(dir, ['put', '-r', '.', '--if-absent'])).toMatchObject({ code: 0, files: 1, existing: 1, skipped });
+  expect([await stored('first'), await stored('second')]).toEqual(['old', 'new']);
+  expect(dfs(dir, ['put', '-r', '.', '--if-version', '1'])).toMatchObject({ code: 2, error: { code: 'CLI_USAGE' } });
+});
+
+test.runIf(process.platform === 'linux')('two files whose names look alike stay two files', async () => {
+  await putBytes(await clientsOf(cluster), 'alike/\u00E4', Buffer.from('old'));
+  folderWith('alike', { '\u00E4': 'one', 'a\u0308': 'two' });
+
+  expect(dfs(root, ['put', '-r', 'alike'])).toMatchObject({ code: 0, files: 2 });
+  expect([await stored('alike/\u00E4'), await stored('alike/a\u0308')]).toEqual(['one', 'two']);
+});
+
+test('only the files that have begun try a node that has failed', async () => {
+  const [client] = (await clientsOf(cluster)) as [NodeClient];
+  let tries = 0;
+  const failed = NodeClient.local(client.url, 40_000);
+  failed.upload = async () => {
+    tries++;
+    throw cliError('CLI_NODE_UNREACHABLE', { context: { url: client.url, reason: 'it has crashed' } });
+  };
+
+  const report = await put(folderWith('failover', manyFiles), [failed, client]);
+  expect(report).toMatchObject({ files: 40, missing: [], shown: expect.stringContaining('100%') });
+  expect(tries).toBeLessThanOrEqual(8);
+});
+
+test('an error of the store ends the work, and says how many files it has', async () => {
+  const [client] = (await clientsOf(cluster)) as [NodeClient];
+  const upload = client.upload.bind(client);
+  let tries = 0;
+  client.upload = async (...args) => {
+    if (++tries <= 10) return upload(...args);
+    throw cliError('CLI_NODE_UNREACHABLE', { context: { url: client.url, reason: 'it has crashed' } });
+  };
+
+  await expect(put(folderWith('cut', manyFiles), [client])).rejects.toMatchObject({
+    code: 'CLI_NODE_UNREACHABLE',
+    message: expect.stringContaining('The store has 10 of the 40 files.'),
+    hint: expect.stringContaining('--if-absent'),
+  });
+  expect(tries).toBeLessThanOrEqual(18);
+});
+
+test('put and get need no second name, and such a get overwrites nothing', () => {
+  const [from, to] = [folderWith('from', { 'sub/plan.txt': 'stored' }), folderWith('to', {})];
+  expect(dfs(from, ['put', 'sub/plan.txt'])).toMatchObject({ code: 0, name: 'plan.txt' });
+  expect(dfs(from, ['put', '-'])).toMatchObject({ code: 2, error: { code: 'CLI_ARGUMENT' } });
+  expect(dfs(to, ['get', 'plan.txt'])).toMatchObject({ code: 0, bytes: 6 });
+  expect(readFileSync(join(to, 'plan.txt'), 'utf8')).toBe('stored');
+
+  writeFileSync(join(to, 'plan.txt'), 'edited');
+  const error = { message: expect.stringContaining('exists already') };
+  expect(dfs(to, ['get', 'plan.txt'])).toMatchObject({ code: 1, error });
+  expect([readdirSync(to), readFileSync(join(to, 'plan.txt'), 'utf8')]).toEqual([['plan.txt'], 'edited']);
+});
+
+test('a new target stays in its directory, and keeps a link, and a file that appears during the transfer', async () => {
+  const dir = folderWith('race', {});
+  symlinkSync(join(root, 'nowhere'), join(dir, 'link'));
+  await expect(openTarget(dir, 'a/link', { isNew: true })).rejects.toThrow('exists already');
+
+  const target = await openTarget(dir, 'bucket/../../late', { isNew: true });
+  await target.write(Buffer.from('stored'));
+  writeFileSync(join(dir, 'late'), 'own');
+  await expect(target.finish()).rejects.toThrow('exists already');
+  await target.discard();
+  expect([readdirSync(dir), readFileSync(join(dir, 'late'), 'utf8')]).toEqual([['late', 'link'], 'own']);
+});
