@@ -23,7 +23,8 @@ interface Known {
   state: 'stored' | 'removed' | 'unsure';
 }
 
-export async function storeRuns(seed: number): Promise<SeedOutcome> {
+/** @param writesAgain removed blobs are also stored again */
+export async function storeRuns(seed: number, writesAgain = false): Promise<SeedOutcome> {
   const world = createWorld<BlobStore>({ seed, disk: { capacityBytes: 64 * 1_048_576 } });
   const { random } = world;
   const known = new Map<string, Known>();
@@ -74,11 +75,14 @@ export async function storeRuns(seed: number): Promise<SeedOutcome> {
 
   async function work(opened: BlobStore, own: Random): Promise<void> {
     const mine: string[] = [];
+    const removed: string[] = [];
     const { clock } = world.host('n');
     for (;;) {
       await new Promise<void>((resolve) => clock.wakeAt(clock.now() + below(own, 5), resolve));
       const victim = chance(own, 0.4) ? pick(own, mine) : undefined;
-      const blob = victim ?? Array.from({ length: 4 }, () => own.nextU32().toString(16).padStart(8, '0')).join('');
+      const again = writesAgain && victim === undefined && chance(own, 0.5) ? removed.pop() : undefined;
+      const blob =
+        victim ?? again ?? Array.from({ length: 4 }, () => own.nextU32().toString(16).padStart(8, '0')).join('');
       const one = known.get(blob) ?? { bytes: pick(own, sizes) as number, state: 'unsure' };
       known.set(blob, one);
       one.state = 'unsure';
@@ -88,7 +92,8 @@ export async function storeRuns(seed: number): Promise<SeedOutcome> {
         one.state = victim === undefined ? 'stored' : 'removed';
         if (victim === undefined) mine.push(blob);
         else mine.splice(mine.indexOf(blob), 1);
-        count(one.state);
+        if (victim !== undefined) removed.push(blob);
+        count(again === undefined ? one.state : 'stored again');
       } catch (cause) {
         const { code } = cause as { readonly code?: string };
         count(code ?? String(cause));

@@ -9,10 +9,18 @@ import { storeRuns } from './store-runs.ts';
 import { store } from './store-support.ts';
 
 test('a store keeps what it has acknowledged, and nothing that was removed comes back', async () => {
-  const report = await runSeeds({ from: 1, to: scaled(8), repeatEvery: 8, run: storeRuns });
+  const report = await runSeeds({ from: 1, to: scaled(8), repeatEvery: 8, run: (seed) => storeRuns(seed, true) });
   expect(report.failures).toEqual([]);
   assertSeeds(report, {
-    mustHappen: ['stored', 'removed', 'host', 'process', 'compactions', ...(isLong ? ['DFS_DISK_FULL'] : [])],
+    mustHappen: [
+      'stored',
+      'stored again',
+      'removed',
+      'host',
+      'process',
+      'compactions',
+      ...(isLong ? ['DFS_DISK_FULL'] : []),
+    ],
   });
 }, 120_000);
 

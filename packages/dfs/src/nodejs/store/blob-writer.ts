@@ -6,7 +6,10 @@ import { storeError } from './errors.ts';
 import type { StoreFile } from './files.ts';
 import type { Frame, FrameBuffer } from './frame-buffers.ts';
 import { encodeCrcs, largeFolder, largeName, recordKinds, type RecordHeader } from './record.ts';
-import type { Lane, StoreState } from './segments.ts';
+import type { StoreState } from './segments.ts';
+
+/** What the header of a record says about the content. */
+type RecordContent = Pick<RecordHeader, 'kind' | 'sha256' | 'table'> & { readonly of?: number };
 
 /**
  * Writes a blob. Up to `logBlobBytesMax`, it stays in memory until it is finished. A larger one is written to its own
@@ -107,12 +110,11 @@ export class BlobWriter {
   }
 
   async #finishInLog(sha256: string): Promise<void> {
-    const { small, bulk } = this.#state.openLanes();
-    const lane = this.bytes <= this.#state.config.smallBlobBytesMax ? small : bulk;
-    const header = this.#header({ kind: recordKinds.blob, sha256, table: this.#frames.map(({ crc }) => crc) });
+    const content = { kind: recordKinds.blob, sha256, table: this.#frames.map(({ crc }) => crc) };
     const buffers = this.#frames.flatMap(({ buffer }) => buffer ?? []);
     const payload = this.#frames.flatMap(({ parts }) => parts);
-    await this.#record(lane, header, payload, buffers.length === this.#frames.length ? buffers : undefined);
+    const whole = buffers.length === this.#frames.length ? buffers : undefined;
+    await this.#state.inTurn(this.blob, () => this.#record(content, payload, whole));
   }
 
   async #finishFile(large: LargeFileWriter, sha256: string): Promise<void> {
@@ -122,11 +124,11 @@ export class BlobWriter {
     } catch (cause) {
       throw this.#state.told(cause);
     }
-    const header = this.#header({ kind: recordKinds.large, sha256, table: [tableCrc], of: large.number });
-    await this.#record(this.#state.openLanes().small, header, []);
+    const content = { kind: recordKinds.large, sha256, table: [tableCrc], of: large.number };
+    await this.#state.inTurn(this.blob, () => this.#record(content, []));
   }
 
-  #header(given: Pick<RecordHeader, 'kind' | 'sha256' | 'table'> & { readonly of?: number }): RecordHeader {
+  #header(given: RecordContent): RecordHeader {
     const { kind } = given;
     const payloadBytes = kind === recordKinds.blob ? this.bytes : 0;
     const sequence = ++this.#state.sequence;
@@ -136,11 +138,15 @@ export class BlobWriter {
   }
 
   async #record(
-    lane: Lane,
-    header: RecordHeader,
+    content: RecordContent,
     payload: readonly Uint8Array[],
     buffers?: readonly FrameBuffer[],
   ): Promise<void> {
+    this.#check('finishing');
+    const { small, bulk } = this.#state.openLanes();
+    const header = this.#header(content);
+    const lane = header.payloadBytes <= this.#state.config.smallBlobBytesMax ? small : bulk;
+
     let location: Location;
     try {
       location = await lane.append(header, payload, buffers);
@@ -169,13 +175,11 @@ function noteStored({ index, segments }: StoreState, header: RecordHeader, locat
   const { kind, blob, sequence, epoch, bytes, of } = header;
   const file = kind === recordKinds.large ? of : undefined;
   segments.account(location.segment, { total: location.recordBytes, live: location.recordBytes });
-  const newest = Math.max(epoch, index.get(blob)?.epoch ?? 0); // two writes may have run at the same time
-  const before = index.set(blob, { ...location, sequence, epoch: newest, bytes, file });
+  const before = index.set(blob, { ...location, sequence, epoch, bytes, file });
   if (before === undefined) return undefined;
   segments.account(before.segment, { live: -before.recordBytes });
   if (before.segment !== location.segment) index.shadow(blob, before.segment);
-  // The next start takes the record with the highest sequence.
-  return before.sequence < sequence ? before.file : undefined;
+  return before.file;
 }
 
 /** Writes a large blob to its file. The blob exists only when a record names the file. */

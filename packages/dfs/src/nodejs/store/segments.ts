@@ -45,6 +45,8 @@ export class StoreState {
   onFailed: (error: Error) => void = () => {};
   /** Called when nothing more is appended to a segment. */
   onSealed: () => void = () => {};
+  /** The last change of each blob that has one in progress. */
+  readonly #changes = new Map<string, Promise<unknown>>();
 
   constructor(folder: StoreFolder, config: StoreConfig, logger: Logger) {
     this.folder = folder;
@@ -92,8 +94,25 @@ export class StoreState {
   }
 
   /**
+   * Runs a change of a blob after its earlier changes have ended, or at once if there are none.
+   *
+   * Invariant: the index knows all records of a blob when the next one gets its sequence. The next start takes the record with
+   * the highest sequence. For example, write 7 waits for its fsync, and the index still has write 3. A removal that meant 3
+   * would get 8, and would end 7, too.
+   */
+  async inTurn<Result>(blob: string, change: () => Promise<Result>): Promise<Result> {
+    const changing = this.#changes.get(blob)?.then(change, change) ?? change();
+    this.#changes.set(blob, changing);
+    try {
+      return await changing;
+    } finally {
+      if (this.#changes.get(blob) === changing) this.#changes.delete(blob);
+    }
+  }
+
+  /**
    * Appends a removal record for a blob. It names the segment with the blob's record, and is needed as long as that
-   * segment exists.
+   * segment exists. While blobs are written, call it `inTurn`.
    * @throws the error of the system
    */
   async appendRemoval({ blob, epoch }: Pick<RecordHeader, 'blob' | 'epoch'>, of: number): Promise<void> {

@@ -1,0 +1,152 @@
+import { unlessMissing } from '@grp/core';
+import { recordKinds } from './record.ts';
+import { recordsOf, type FoundRecord } from './recovery.ts';
+import type { Segment, StoreState } from './segments.ts';
+
+/** The copy of a blob that was removed or replaced while it was copied. */
+interface OutdatedCopy {
+  readonly blob: string;
+  readonly epoch: number;
+  readonly segment: number;
+}
+
+/** Rewrites segments that are lost or mostly deleted, one at a time. */
+export class Compaction {
+  readonly #state: StoreState;
+  readonly #outdated = new Set<OutdatedCopy>();
+  #running: Promise<void> | undefined;
+  isStopped = false;
+  /** Why the last attempt has failed. */
+  problem: Error | undefined;
+  /** How many segments were rewritten so far. */
+  doneCount = 0;
+
+  constructor(state: StoreState) {
+    this.#state = state;
+  }
+
+  /** Looks for segments to rewrite, unless it does so already. */
+  start(): void {
+    if (this.isStopped || this.#running !== undefined) return;
+    if (this.#next() === undefined) return;
+    this.#running = this.#run().finally(() => {
+      this.#running = undefined;
+    });
+  }
+
+  /** Resolves when no segment is being rewritten. */
+  async idle(): Promise<void> {
+    while (this.#running !== undefined) await this.#running;
+  }
+
+  /** Stops after the current segment. */
+  async stop(): Promise<void> {
+    this.isStopped = true;
+    await this.idle();
+  }
+
+  resume(): void {
+    this.isStopped = false;
+  }
+
+  #next(): Segment | undefined {
+    const { segments, config, failure } = this.#state;
+    if (failure !== undefined) return undefined;
+    const all = segments.all().filter(({ isSealed }) => isSealed);
+    const oldest = Math.min(...segments.all().map(({ name }) => name.number));
+    const lost = all.find(({ isLost }) => isLost);
+    return (
+      lost ??
+      all.find((segment) => {
+        // Records that remove blobs of other segments are needed as long as older segments exist.
+        const needed = segment.name.number === oldest ? 0 : segment.removalBytes;
+        const garbage = segment.totalBytes - segment.liveBytes - needed;
+        return garbage > 0 && garbage * 100 >= segment.totalBytes * config.garbagePercent;
+      })
+    );
+  }
+
+  async #run(): Promise<void> {
+    for (let segment = this.#next(); segment !== undefined && !this.isStopped; segment = this.#next()) {
+      try {
+        await this.#rewrite(segment);
+        this.doneCount++;
+      } catch (cause) {
+        const error = this.#state.told(cause); // if the disk is full, the next removal starts another attempt
+        this.problem = error;
+        this.#state.logger.log('warn', 'dfs.compaction-failed', { problem: error.message });
+        return;
+      }
+    }
+  }
+
+  async #rewrite(segment: Segment): Promise<void> {
+    const { segments, folder } = this.#state;
+    const { number, salt } = segment.name;
+    const moves: Promise<void>[] = [];
+    // If the file is missing, its blobs count as corrupt.
+    const file = await segments.retain(number).catch(unlessMissing);
+    try {
+      for await (const found of file === undefined ? [] : recordsOf(file, salt)) {
+        const move = this.#move(segment, found);
+        move.catch(() => {}); // it may fail before it is awaited
+        moves.push(move);
+        if (moves.length >= 64) await Promise.all(moves.splice(0));
+      }
+    } finally {
+      file?.release();
+    }
+    await Promise.all(moves);
+    if (this.isStopped && segments.get(number) === undefined) return;
+    if (segment.liveBytes > 0) {
+      // Corrupt blobs stay in the old segment. A client that reads them gets an error.
+      segment.totalBytes = segment.liveBytes;
+      segment.removalBytes = 0; // they were copied
+      segments.giveUp(segment);
+      return;
+    }
+    for (const copy of this.#outdated) await this.#disown(copy); // the disk was full at the first attempt
+    await segments.remove(number);
+    await folder.sync();
+  }
+
+  async #move(segment: Segment, { header, offset, payload }: FoundRecord): Promise<void> {
+    const state = this.#state;
+    const { number } = segment.name;
+    if (header.kind === recordKinds.removed) {
+      if (header.of === number || state.segments.get(header.of) === undefined) return;
+      const { segment: to, recordBytes: size } = await state.openLanes().small.append(header, []);
+      state.segments.account(to, { total: size, removal: size });
+      return;
+    }
+    const isHere = (): boolean => {
+      const located = state.index.get(header.blob);
+      return located?.segment === number && located.offset === offset;
+    };
+    if (!isHere()) return;
+    const { small, bulk } = state.openLanes();
+    const lane = header.payloadBytes <= state.config.smallBlobBytesMax ? small : bulk;
+    // Copied with its checksums, even if it is corrupt. The corruption is found when a client reads it.
+    const location = await lane.append(header, header.payloadBytes > 0 ? [await payload()] : []);
+    state.segments.account(location.segment, { total: location.recordBytes });
+    const located = state.index.get(header.blob);
+    if (!isHere() || located === undefined) {
+      const copy = { blob: header.blob, epoch: header.epoch, segment: location.segment };
+      this.#outdated.add(copy);
+      return this.#disown(copy);
+    }
+    state.index.set(header.blob, { ...located, ...location });
+    state.segments.account(location.segment, { live: location.recordBytes });
+    state.segments.account(number, { live: -located.recordBytes });
+  }
+
+  /** Without a removal record, the copy would return when the original segment is deleted. */
+  async #disown(copy: OutdatedCopy): Promise<void> {
+    const state = this.#state;
+    await state.inTurn(copy.blob, async () => {
+      if (state.index.has(copy.blob)) state.index.shadow(copy.blob, copy.segment);
+      else await state.appendRemoval(copy, copy.segment);
+    });
+    this.#outdated.delete(copy);
+  }
+}
