@@ -15,6 +15,8 @@ let ended: GrpError | undefined;
 process.on('exit', (code) => {
   writeFileSync(exitFile, `${JSON.stringify({ pid: process.pid, code, error: ended })}\n`);
 });
+const { guardAgainstHangs } = await import('./frame/hangs.ts');
+await guardAgainstHangs(['node', 'start']);
 const { runNode } = await import('./commands/node/run.ts');
 try {
   const readLogLevel = async () => (JSON.parse(readFileSync(optionsFile, 'utf8')) as NodeSpec).logLevel;

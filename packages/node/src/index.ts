@@ -39,7 +39,7 @@ export {
 } from '@grp/host/recovery';
 export { BackupEncoder } from '@grp/storage';
 export { nodeConfig, type NodeConfig } from './config.ts';
-export { createLogger, type LoggerOptions, type NodeLogger } from './logging.ts';
+export { createLogger, type CountingLogger, type LoggerOptions, type NodeLogger } from './logging.ts';
 export { createNode, openKv, serveKvThread, type Node, type OpenKvOptions } from './node.ts';
 export type { NodeOptions, RoleName, RoleOptions } from './options.ts';
 export { forkGroups, goOnFromSurvivor, readRaftLog, restoreGroup, setAside } from './recovery.ts';

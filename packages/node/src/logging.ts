@@ -1,9 +1,8 @@
-import { closeSync, openSync, writeSync } from 'node:fs';
 import { styleText } from 'node:util';
-import { problemOf, sanitizeText, type LogFields, type Logger, type LogLevel } from '@grp/core';
+import { sanitizeText, type LogFields, type Logger, type LogLevel } from '@grp/core';
 import { checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
-import { nodeError } from '@grp/host/api';
 import { pino, stdTimeFunctions, type DestinationStream } from 'pino';
+import { fileOutput, standardOutput } from './log-output.ts';
 
 /** The options of a log. */
 export interface LoggerOptions {
@@ -11,7 +10,7 @@ export interface LoggerOptions {
   readonly format?: 'pretty' | 'json' | undefined;
   /** Less important lines are left out (default `info`). */
   readonly level?: LogLevel | 'silent' | undefined;
-  /** The stream for the lines (default: stderr, written at once, so that the last lines before a crash are kept). */
+  /** The stream for the lines (default: stderr). */
   readonly stream?: DestinationStream | undefined;
   /** Appends the lines to this file instead. Only its owner can read it (mode 0600). */
   readonly file?: string | undefined;
@@ -29,6 +28,12 @@ export interface NodeLogger extends Logger {
   reopen(): void;
 }
 
+/** What `createLogger` returns. */
+export interface CountingLogger extends NodeLogger {
+  /** How many lines were dropped, because stderr or the file hung, or refused them. */
+  droppedLines(): number;
+}
+
 const isLevel = is.oneOf('trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent');
 const loggerChecks: OptionChecks<LoggerOptions> = {
   format: is.oneOf('pretty', 'json'),
@@ -42,13 +47,21 @@ const loggerChecks: OptionChecks<LoggerOptions> = {
 /**
  * Creates a `Logger` that uses pino. In `pretty` lines, all texts are safe to print, because names and payloads come
  * from other nodes. In JSON, control characters are escaped; sanitise the fields before you print them.
+ *
+ * Lines go to stderr or the file at once. If that hangs, they are buffered, and then dropped and counted. At its exit, the
+ * process waits up to 2 seconds for them.
  * @throws GrpError NODE_LOG_UNWRITABLE
  */
-export function createLogger(given: LoggerOptions = {}): NodeLogger {
+export function createLogger(given: LoggerOptions = {}): CountingLogger {
   const options = checkOptions('createLogger', given, loggerChecks);
   const { format = 'pretty', level = 'info', fields = {} } = options;
-  const file = options.file === undefined ? undefined : openLogFile(options.file);
-  const stream = file ?? options.stream ?? stderr();
+  const textOf = format === 'json' ? (json: string) => json : prettyText(options);
+  const note = (count: number): string =>
+    textOf(`${JSON.stringify({ level: 'warn', time: new Date(), ...fields, count, event: 'log.dropped' })}\n`);
+  const file = options.file === undefined ? undefined : fileOutput(options.file, note);
+  const output = file ?? (options.stream === undefined ? standardOutput(2, note) : undefined);
+  const stream = output ?? (options.stream as DestinationStream);
+
   const log = pino(
     {
       level,
@@ -57,7 +70,7 @@ export function createLogger(given: LoggerOptions = {}): NodeLogger {
       timestamp: stdTimeFunctions.isoTime,
       formatters: { level: (label) => ({ level: label }) },
     },
-    format === 'json' ? stream : prettyStream(stream, options),
+    format === 'json' ? stream : { write: (json) => stream.write(textOf(json)) },
   );
   return {
     log(lineLevel, event, lineFields) {
@@ -67,32 +80,24 @@ export function createLogger(given: LoggerOptions = {}): NodeLogger {
       checkValue('logger.setLevel', 'level', next, isLevel);
       log.level = next;
     },
-    reopen: () => file?.reopen(),
+    reopen: () => file?.reopen(options.file as string),
+    droppedLines: () => output?.dropped ?? 0,
   };
 }
 
-function stderr(): DestinationStream {
-  // If stderr is closed (`2>&1 | head`), lines are dropped and the node continues.
-  const destination = pino.destination({ dest: 2, sync: true });
-  destination.on('error', () => {});
-  return destination;
-}
-
-function prettyStream(stream: DestinationStream, options: LoggerOptions): DestinationStream {
+function prettyText(options: LoggerOptions): (json: string) => string {
   const isStderr = options.stream === undefined && options.file === undefined;
   const terminal = isStderr && process.stderr.isTTY && process.env['NO_COLOR'] === undefined;
   const isColored = options.color ?? terminal;
-  return {
-    write(text) {
-      const line = JSON.parse(text) as Record<string, unknown>;
-      const level = line['level'] as LogLevel;
-      const label = level.toUpperCase();
-      const message = plainLine(line);
-      const both = isColored
-        ? `${styleText(colorOf[level], label, always)}: ${styleText('cyan', message, always)}`
-        : `${label}: ${message}`;
-      stream.write(`[${timeOfDay(new Date(String(line['time'])))}] ${both}\n`);
-    },
+  return (json) => {
+    const line = JSON.parse(json) as Record<string, unknown>;
+    const level = line['level'] as LogLevel;
+    const label = level.toUpperCase();
+    const message = plainLine(line);
+    const both = isColored
+      ? `${styleText(colorOf[level], label, always)}: ${styleText('cyan', message, always)}`
+      : `${label}: ${message}`;
+    return `[${timeOfDay(new Date(String(line['time'])))}] ${both}\n`;
   };
 }
 
@@ -116,34 +121,4 @@ function plainLine(line: Record<string, unknown>): string {
 function shown(value: unknown): string {
   const text = sanitizeText(typeof value === 'string' ? value : JSON.stringify(value), { lengthMax: 1_024 });
   return /^[^\s"=]+$/.test(text) ? text : JSON.stringify(text);
-}
-
-/** A file for log lines that only its owner can read. @throws GrpError NODE_LOG_UNWRITABLE */
-function openLogFile(file: string) {
-  let descriptor = open(file);
-  return {
-    /** If the disk is full, the line is dropped, so that the node continues. */
-    write(text: string): void {
-      try {
-        // Written at once, so that the last lines before a crash are kept.
-        writeSync(descriptor, text);
-      } catch {
-        // There is no better place to report it: the state of the disk is in the status and the metrics.
-      }
-    },
-    /** Opens the file by its name again, after a program that rotates logs has renamed it. */
-    reopen(): void {
-      const next = open(file);
-      closeSync(descriptor);
-      descriptor = next;
-    },
-  };
-}
-
-function open(file: string): number {
-  try {
-    return openSync(file, 'a', 0o600);
-  } catch (cause) {
-    throw nodeError('NODE_LOG_UNWRITABLE', { context: { file, problem: problemOf(cause) }, cause });
-  }
 }

@@ -275,7 +275,7 @@ export const hostSubjects: readonly Subject[] = [
   {
     entry: node.createLogger,
     args: () => [{ level: 'silent' }],
-    methods: { setLevel: ['silent'], reopen: [], log: 'It is the port Logger, which grp calls.' },
+    methods: { setLevel: ['silent'], reopen: [], droppedLines: [], log: 'It is the port Logger, which grp calls.' },
   },
   plain(node.writeAtomically, (scene) => [`${scene.folder()}/file`, 'text', {}]),
   ...[node.readKeyFile, node.readTokenFile].map((entry) => ({

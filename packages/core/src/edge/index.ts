@@ -31,4 +31,4 @@ export { mayRetry, retryUntil, sharedTraits, type RetryAbilities, type RetryOpti
 export type { Allowance, BudgetStatus, MemorySize, Shortfall, SizedState } from './sized-state.ts';
 export { Stalls, warnThrough, type Stall } from './stalls.ts';
 export { checkJson, jsonText } from '../values.ts';
-export { ownThreadOptions } from './threads.ts';
+export { exitWithoutThreads, ownThreadOptions } from './threads.ts';

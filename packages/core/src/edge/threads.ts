@@ -42,3 +42,31 @@ function only(words: readonly string[], names: readonly RegExp[]): string[] {
     return names.some((name) => name.test(flag ?? ''));
   });
 }
+
+/**
+ * Ends the process although a thread hangs in a system call. `process.exit` would wait for the thread, so this replaces the
+ * process with a program that only exits. Node.js cannot do that before 22.15, and on Windows.
+ * @param listener the calling listener of the event `exit`; the later ones are called first
+ * @param otherwise what to do then: return, or end with SIGKILL instead of the exit code
+ */
+export function exitWithoutThreads(
+  code: number,
+  listener: (code: number) => void,
+  otherwise: 'return' | 'kill' = 'return',
+): void {
+  const { process } = globalThis;
+  const { execve } = process as { execve?: (file: string, argv: readonly string[], env: object) => never };
+  const canReplace = execve !== undefined && process.platform !== 'win32' && !('permission' in process);
+  if (!canReplace && otherwise === 'return') return;
+
+  const listeners = process.listeners('exit');
+  for (const later of listeners.slice(listeners.indexOf(listener) + 1)) later(code);
+
+  if (canReplace) {
+    const status = Number(process.exitCode ?? code) & 255;
+    const hasShell = process.getBuiltinModule('node:fs').existsSync('/bin/sh');
+    if (hasShell) execve('/bin/sh', ['sh', '-c', `exit ${status}`], {});
+    execve(process.execPath, ['node', '-e', `process.exit(${status})`], {});
+  }
+  process.kill(process.pid, 'SIGKILL');
+}

@@ -24,6 +24,8 @@ interface NodeMetricsOptions {
   readonly handshakes?: () => HandshakeReport | undefined;
   readonly eventClients: () => number;
   readonly eventsDropped: () => number;
+  /** Undefined: the logger does not count them. */
+  readonly logLinesDropped?: () => number | undefined;
 }
 
 /**
@@ -89,6 +91,12 @@ export function createMetrics(options: NodeMetricsOptions, registry = new Regist
     grp_node_events_dropped_total: [
       'Events that readers of event streams were too slow for.',
       ({ eventsDropped }) => eventsDropped(),
+    ],
+  });
+  registry.add(() => options.logLinesDropped?.(), {
+    grp_node_log_dropped_total: [
+      'Lines of the log that were dropped, because its device hung or refused them.',
+      (count) => count,
     ],
   });
   processMetrics(registry);

@@ -173,6 +173,7 @@ export class OpenHost {
       handshakes: () => options.keyring && options.handshakes.meter.report(),
       eventClients: () => this.#events.clientCount,
       eventsDropped: () => this.#events.droppedCount,
+      logLinesDropped: () => (options.given.logger as { droppedLines?(): number } | undefined)?.droppedLines?.(),
     };
     createMetrics(facts, this.#registry);
   }
