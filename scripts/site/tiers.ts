@@ -5,7 +5,8 @@ export interface Tier {
   readonly folders: readonly string[];
 }
 
-const seven: Tier = {
+/** The packages that each implement one protocol. */
+export const seven: Tier = {
   title: 'The seven packages',
   folders: ['gms', 'ordering', 'tracker', 'transport-udp', 'raft', 'swim', 'dfs'],
 };

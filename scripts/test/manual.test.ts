@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { publicPackages, readManifest } from '../workspace/packages.ts';
 import { movedTo } from '../site/moved.ts';
 import { fragmentsIn, readPages } from '../site/pages.ts';
-import { tiers, withPlaceInGrp } from '../site/tiers.ts';
+import { seven, tiers, withPlaceInGrp } from '../site/tiers.ts';
 
 const root = join(import.meta.dirname, '../..');
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
@@ -100,4 +100,24 @@ test('on npm, a part says below its title that it is one, and every package name
   expect(onNpm('link')).toMatch(/^# @grp\/link\n\n> This is a part /);
   expect(onNpm('gms')).not.toContain('This is a part');
   expect(onNpm('gms')).toContain('**The seven packages:** `@grp/gms`, `@grp/ordering`');
+});
+
+test.each(seven.folders)(
+  'the README of %s has three guarantees, an example, its calls, and then its limits',
+  (folder) => {
+    const [first = '', ...sections] = read(`packages/${folder}/README.md`).split('\n## ');
+    const titles = sections.map((section) => section.split('\n', 1)[0]);
+
+    expect(first.match(/^- \*\*/gm)).toHaveLength(3);
+    expect([...titles.slice(0, 2), ...titles.slice(-2)]).toEqual(['Example', 'Calls', 'Limits', 'More']);
+  },
+);
+
+test('each published package has keywords of its own', () => {
+  const lists = publicPackages(root).map(({ folder }) => {
+    const { keywords } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as { keywords: string[] };
+    return keywords.toSorted().join();
+  });
+
+  expect(lists.filter((list, index) => lists.indexOf(list) !== index)).toEqual([]);
 });

@@ -2,18 +2,16 @@
 import { jsonCodec } from '@grp/core';
 import { openGroup } from '@grp/gms/node';
 
-interface Greeting {
-  readonly text: string;
-}
-
-const open = (name: string) => openGroup<Greeting>({ name, bind: '127.0.0.1:0', codec: jsonCodec });
-const [ann, bob, eve] = [await open('ann'), await open('bob'), await open('eve')];
-eve.on('message', ({ sequence, payload }) => console.log(sequence, payload.text));
+const bind = '127.0.0.1:0'; // port 0: a free port
+const ann = await openGroup({ name: 'ann', bind, codec: jsonCodec });
+const bob = await openGroup({ name: 'bob', bind, codec: jsonCodec });
+const eve = await openGroup({ name: 'eve', bind, codec: jsonCodec });
+eve.on('message', ({ sequence, payload }) => console.log(sequence, payload));
 
 await ann.join(); // no seeds: ann creates the group
 await Promise.all([bob.join([ann.self.address]), eve.join([ann.self.address])]);
-await Promise.all([ann, bob, eve].map((group) => group.multicast({ text: `hello from ${group.self.name}` })));
-await eve.multicast({ text: 'goodbye' });
+for (const member of [ann, bob, eve]) await member.multicast(`hello from ${member.self.name}`);
+await eve.multicast('goodbye');
 
-await Promise.all([ann, bob, eve].map((group) => group.leave()));
+await Promise.all([ann, bob, eve].map((member) => member.leave()));
 console.log('same order everywhere:', ann.delivered.orderHash === eve.delivered.orderHash);

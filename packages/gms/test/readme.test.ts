@@ -4,6 +4,6 @@ import { expect, test } from 'vitest';
 const read = (name: string): string => readFileSync(new URL(`../${name}`, import.meta.url), 'utf8');
 
 test('the README shows the example as it is', () => {
-  const code = /```ts\n([\s\S]*?)```/.exec(read('README.md'))?.[1];
+  const code = /```js\n([\s\S]*?)```/.exec(read('README.md'))?.[1];
   expect(code).toBe(read('examples/hello.ts'));
 });
