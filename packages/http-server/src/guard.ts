@@ -29,14 +29,15 @@ export type Gate = Pick<ClientListener<Socket>, 'tokens' | 'refused'>;
 /**
  * Checks every request, also to unknown routes. Other web pages in the operator's browser must not reach the node. So
  * requests from other origins are refused (Origin and Sec-Fetch-Site), and on loopback also requests with another host
- * name (DNS rebinding). With tokens, each route needs its right. Without them, pages in a browser can only read.
+ * name and no valid token (DNS rebinding). With tokens, each route needs its right. Without them, pages in a browser can
+ * only read.
  * @param host on which HTTP listens, as given
  */
 export function guardApi(app: FastifyInstance, host: string, gate: Gate, logger: Logger): void {
   const checkHost = isLoopback(host);
   app.addHook('onRequest', async (request, reply) => {
     const { headers } = request;
-    if (checkHost && !isLocalName(headers.host)) throw httpError('NODE_HOST_REFUSED');
+    if (checkHost && !isLocalName(headers.host) && !isNoRebinding(request, gate)) throw httpError('NODE_HOST_REFUSED');
     const isForeignLink = isCrossSite(headers['sec-fetch-site']) && !isLink(request);
     if ((isForeignLink || !isSameOrigin(headers.origin, headers.host)) && !isLivenessProbe(request))
       throw httpError('NODE_ORIGIN_REFUSED');
@@ -111,6 +112,15 @@ function changeOf(request: FastifyRequest, gate: Gate, fields: readonly string[]
 function isLocalName(header: string | undefined): boolean {
   const parsed = header === undefined ? undefined : tryParseAddress(header, 80);
   return parsed !== undefined && isLoopback(parsed.host);
+}
+
+/**
+ * Whether a request cannot come from a foreign page, whatever its host name. Such a page has no token, unlike the
+ * client of a proxy. And browsers always send `Host`, unlike the health check of a load balancer.
+ */
+function isNoRebinding(request: FastifyRequest, { tokens }: Gate): boolean {
+  const isProbe = request.headers.host === undefined && ['/livez', '/readyz'].includes(request.routeOptions.url ?? '');
+  return isProbe || (tokens.isNeeded && tokens.nameOf(sentToken(request)) !== undefined);
 }
 
 /** Whether a request comes from a page of this host and port, or not from a page. */
