@@ -107,6 +107,7 @@ export class ArchiveReader {
   push(line: string): void {
     checkValue('ArchiveReader.push', 'line', line, is.either(is.string, is.bytes));
     this.#lineNumber++;
+    if (this.#isEnded && /^\s*$/.test(line)) return; // editors add blank lines
     const fields = this.#parsed(line);
     if (this.#isEnded) throw this.#invalid('something follows the end');
     if (this.#lineNumber === 1) return this.#head(fields);

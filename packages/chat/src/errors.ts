@@ -29,8 +29,8 @@ const texts = {
   CHAT_NOT_LOGGED_IN: { kind: 'denied', message: 'The session is unknown or has ended.', hint: 'Log in again.' },
   CHAT_PASSWORD_SIZE: {
     kind: 'usage',
-    message: 'A password must have $min to $max bytes.',
-    hint: 'Choose a shorter or longer password.',
+    message: 'The password is too $size: it must have $min to $max bytes.',
+    hint: 'Choose another one. A few words are easy to remember.',
   },
   CHAT_PASSWORD_CHANGED: { kind: 'denied', message: 'The password has just been changed.', hint: 'Log in again.' },
   CHAT_ROOM_INVALID: {

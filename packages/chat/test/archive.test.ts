@@ -87,6 +87,12 @@ describe('an export of the chat', () => {
       expect(codeOf(lines.slice(0, count))).toBe('CHAT_ARCHIVE_INCOMPLETE');
   });
 
+  test('may have blank lines after its end, but nothing else', () => {
+    const lines = linesOf(story());
+    expect(codeOf([...lines, '', ' \r'])).toBe(codeOf(lines));
+    expect(codeOf([...lines, '', '{}'])).toBe('CHAT_ARCHIVE_INVALID');
+  });
+
   test('is refused when a line is missing, doubled or altered, and when it is newer', () => {
     const lines = linesOf(story());
     for (let at = 1; at < lines.length; at++) {

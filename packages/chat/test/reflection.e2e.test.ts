@@ -1,5 +1,5 @@
 // Clients that have no schema, such as grpcurl, ask the server for it.
-import { fromBinary } from '@bufbuild/protobuf';
+import { createFileRegistry, fromBinary } from '@bufbuild/protobuf';
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestServer } from './calls.ts';
@@ -27,9 +27,10 @@ async function ask(version: string, request: Buffer): Promise<Buffer> {
   return response;
 }
 
-test.each(['v1', 'v1alpha'])('reflection %s names the chat service', async (version) => {
+test.each(['v1', 'v1alpha'])('reflection %s names the chat and the health service', async (version) => {
   const request = field(7, '*');
-  const services = field(6, field(1, field(1, 'grp.chat.v1.Chat').toString()).toString());
+  const names = ['grp.chat.v1.Chat', 'grpc.health.v1.Health'].map((name) => field(1, field(1, name).toString()));
+  const services = field(6, names.join(''));
   expect(await ask(version, request)).toEqual(Buffer.concat([field(2, request.toString()), services]));
 });
 
@@ -45,6 +46,20 @@ test.each([
   const descriptor = fromBinary(FileDescriptorProtoSchema, file.subarray(6));
   expect([file[0], file[3]]).toEqual([4 * 8 + 2, 10]);
   expect(descriptor.service.map(({ name, method }) => [name, method.length])).toEqual([['Chat', 25]]);
+});
+
+test('the schema of the health service is complete', async () => {
+  const request = field(4, 'grpc.health.v1.Health');
+  const file = (await ask('v1', request)).subarray(2 + request.length + 6);
+  const registry = createFileRegistry(fromBinary(FileDescriptorProtoSchema, file), () => undefined);
+
+  const methods = registry.getService('grpc.health.v1.Health')?.methods ?? [];
+  expect(methods.map(({ name, methodKind, output }) => [name, methodKind, output.fields[0]?.fieldKind])).toEqual([
+    ['Check', 'unary', 'enum'],
+    ['List', 'unary', 'map'],
+    ['Watch', 'server_streaming', 'enum'],
+  ]);
+  expect(registry.getEnum('grpc.health.v1.HealthCheckResponse.ServingStatus')?.value[1]?.name).toBe('SERVING');
 });
 
 test('what the schema does not have is an answer, and the stream goes on', async () => {

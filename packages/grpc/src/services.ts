@@ -2,6 +2,7 @@ import { invariant } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
 import { blob, blobs, decodeShape, encodeShape, list, message, nested, optional, text, uint } from '@grp/core/wire';
 import { type GrpcCall, serveUnary } from './call.ts';
+import { healthSchema } from './health-schema.ts';
 import type { GrpcMethods } from './server.ts';
 import { status, StatusError } from './status.ts';
 
@@ -28,6 +29,11 @@ export class Health {
       ['/grpc.health.v1.Health/List', (call) => serveUnary(call, async () => [this.#list()])],
       ['/grpc.health.v1.Health/Watch', (call) => this.#watch(call)],
     ]);
+  }
+
+  /** The schema of this service, for `reflection`. */
+  get schema(): Uint8Array {
+    return healthSchema();
   }
 
   set(isServing: boolean): void {

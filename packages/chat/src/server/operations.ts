@@ -594,7 +594,8 @@ export class ChatOperations {
   #checkPassword(password: string): void {
     const { passwordBytesMin: min, passwordBytesMax: max } = this.#options.config;
     const size = Buffer.byteLength(password);
-    if (size < min || size > max) throw chatError('CHAT_PASSWORD_SIZE', { context: { min, max } });
+    const context = { min, max, size: size < min ? 'short' : 'long' };
+    if (size < min || size > max) throw chatError('CHAT_PASSWORD_SIZE', { context });
   }
 
   async #propose(requestId: Uint8Array, change: Command['change'], caller: Caller): Promise<void> {

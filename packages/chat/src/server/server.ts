@@ -164,7 +164,7 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
       ...unaryMethods(unary, options.trustsVisitor),
       [`/${serviceName}/Converse`, (call) => converse(streamCallOf(call))],
       ...health.methods,
-      ...reflection([schema]),
+      ...reflection([schema, health.schema]),
     ]),
     errorOf(cause, method, peer) {
       if (cause instanceof GrpError && cause.kind === 'denied') listener?.refused(peer, 'denied', cause.code);
