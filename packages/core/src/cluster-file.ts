@@ -54,6 +54,30 @@ export function parseClusterFile(text: string): readonly ClusterServer[] {
   return servers;
 }
 
+/** What a valid cluster file says in vain: a name that is there twice, and a misspelt `peer`. */
+export function clusterFileWarnings(text: string): readonly string[] {
+  const doubled = doubledKeys(text).map((key) => `${key} is there twice, and only the last one counts`);
+  const unknown = Object.entries(serversOf(text)).flatMap(([id, value]) => {
+    const key = isRecord(value) && !('peer' in value) ? Object.keys(value).find((one) => one !== 'client') : undefined;
+    return key === undefined ? [] : `${id} has ${JSON.stringify(key)}, which is ignored; did you mean "peer"?`;
+  });
+  return [...doubled, ...unknown];
+}
+
+/** The keys that an object of valid JSON has twice, with their quotes. `JSON.parse` drops the first in silence. */
+function doubledKeys(json: string): readonly string[] {
+  const open: Set<string>[] = [];
+  const doubled = new Set<string>();
+  for (const [token, key = '', colon] of json.matchAll(/("(?:[^"\\]|\\.)*")(\s*:)?|[{}]/g)) {
+    if (token === '{') open.push(new Set());
+    else if (token === '}') open.pop();
+    else if (colon === undefined) continue;
+    else if (open.at(-1)?.has(key) === true) doubled.add(key);
+    else open.at(-1)?.add(key);
+  }
+  return [...doubled];
+}
+
 function serversOf(text: string): Readonly<Record<string, unknown>> {
   let value: unknown;
   try {

@@ -14,3 +14,17 @@ test('a cluster file that was saved as UTF-16 is followed as any other', async (
   await watch.look();
   expect([watch.servers().map(({ client }) => client), logger.events()]).toEqual([['h:1'], []]);
 });
+
+test.each([
+  ['{"servers": {"a": "h:1", "b": "h:2", "a": "h:3"}}', ['"a" is there twice, and only the last one counts']],
+  ['{"servers": {"a": {"client": "h:1", "per": "h:2"}}}', ['a has "per", which is ignored; did you mean "peer"?']],
+  ['{"a": "{\\"a\\":", "servers": {"a": {"client": "h:1", "peer": "h:2", "rack": "a"}, "b": {"client": "h:3"}}}', []],
+])('the cluster file %s is used, and the log names what it says in vain', async (text, problems) => {
+  const file = join(await temporaryFolder(), 'cluster_config.json');
+  await writeFile(file, text);
+  const logged: unknown[] = [];
+  const watch = followClusterFile(file, systemClock(), { log: (_level, _event, fields) => void logged.push(fields) });
+  await watch.look();
+  expect(watch.servers()).not.toEqual([]);
+  expect(logged).toEqual(problems.map((problem) => ({ file, problem })));
+});

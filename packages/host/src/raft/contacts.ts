@@ -10,7 +10,7 @@ import {
   type Logger,
   type Millis,
 } from '@grp/core';
-import { parseClusterFile, type ClusterServer } from '@grp/core/cluster-file';
+import { clusterFileWarnings, parseClusterFile, type ClusterServer } from '@grp/core/cluster-file';
 import { addressesOfRole, defaultPort, livingMembers } from '../roles/membership.ts';
 import type { RaftContext } from '../options/options.ts';
 import { raftPort } from '../network/ports.ts';
@@ -44,6 +44,8 @@ export function followClusterFile(file: string, clock: Clock, logger: Logger) {
         const isFirst = text === undefined;
         text = found; // before it is parsed, so that an invalid file is reported once
         servers = parseClusterFile(found);
+        for (const problem of clusterFileWarnings(found))
+          logger.log('warn', 'raft.cluster-file-doubtful', { file, problem });
         if (!isFirst) logger.log('info', 'raft.cluster-file', { file, servers: servers.length });
       } catch (cause) {
         const problem = causeText(cause);
