@@ -108,7 +108,7 @@ test.skipIf(python === undefined)(
     await eve.sees(() => shown().split('Your name').length === 3, 'the question again, because the name is taken');
     eve.type('eve\r');
     await eve.sees(() => /garden +total +open +1 of 256/.test(shown()), 'the groups');
-    expect(shown()).toContain('Hello, eve. !j NAME joins or creates a group, and !h lists the commands.');
+    expect(shown()).toContain('Hello, eve. !j NAME joins or creates a channel, and !h lists the commands.');
     eve.type('!j garden\r!o\r');
     await eve.sees(() => shown().includes('[garden] members: cid, eve') && shown().includes('gaps:'), 'the members');
     expect(shown()).toContain('you are in; order total');
@@ -126,5 +126,5 @@ test('in a pipe, stdout has only the messages, and the metrics go to stderr', ()
     encoding: 'utf8',
   });
   expect(stdout).toBe('[pipe] joe: one\n');
-  expect(stderr).toMatch(/GROUP +ORDER +SENT/);
+  expect(stderr).toMatch(/CHANNEL +ORDER +SENT/);
 });

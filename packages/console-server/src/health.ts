@@ -421,7 +421,10 @@ function memberFindings(rows: Rows, model: ClusterModel): readonly Finding[] {
   tell('notice', suspect, 'slow to respond', verdict);
   const [asked, unknown] = [namesOf(awaited), namesOf(unseen)];
   if (asked.length > 0)
-    found.push({ level: 'notice', what: `${listText(asked)} ${is(asked)} asked for the first time` });
+    found.push({
+      level: 'notice',
+      what: `${listText(asked)} ${asked.length === 1 ? 'has' : 'have'} not responded yet`,
+    });
   if (unknown.length > 0)
     found.push({
       level: 'notice',

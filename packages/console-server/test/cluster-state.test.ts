@@ -319,7 +319,7 @@ test('one slow answer changes nothing; three seconds of silence do', () => {
       now,
     );
   const seen = ({ rows }: ClusterModel) => [rows[1]?.state, rows[1]?.changedAt];
-  expect(texts(look('silent', 1_000))).toEqual(['n2 is asked for the first time.']);
+  expect(texts(look('silent', 1_000))).toEqual(['n2 has not responded yet.']);
   expect(seen(look('ok', 2_000))).toEqual(['alive', undefined]);
   const slow = look('silent', 4_900);
   expect([...seen(slow), slow.rows[1]?.roles]).toEqual(['alive', undefined, ['raft']]);
@@ -332,7 +332,7 @@ test('one slow answer changes nothing; three seconds of silence do', () => {
 test('a member that has not answered yet does not count as working', () => {
   const late = { ...node('n2', { reach: 'silent' }), documents: {} };
   const model = new Answers().take({ nodes: [node('n1'), late, node('n10')] }, now);
-  expect(texts(model)).toEqual(['n2 is asked for the first time.']);
+  expect(texts(model)).toEqual(['n2 has not responded yet.']);
 });
 
 test('a problem with which a node still works is a notice, unless it is over in a moment', () => {

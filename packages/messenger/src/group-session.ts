@@ -345,7 +345,7 @@ function onInstalled(group: GroupState, { view, isFresh }: InstalledView): void 
   setStatus(group, group.isBlocked ? 'blocked' : 'active');
 
   if (group.past.hasGap || (isFresh && group.installed > 0))
-    trouble(group, 'MESSENGER_GAP', 'you were out of the group, and may have missed messages');
+    trouble(group, 'MESSENGER_GAP', 'you were out of the channel, and may have missed messages');
   group.past.hasGap = group.hasMissedViews = false;
 
   group.installed = number;

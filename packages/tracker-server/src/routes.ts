@@ -34,7 +34,7 @@ export const trackerApi = {
       groups.length === 0
         ? 'There are no channels yet; the first who joins one makes it.'
         : table(groups, [
-            { title: 'GROUP', text: (one) => one.group },
+            { title: 'CHANNEL', text: (one) => one.group },
             { title: 'ORDER', text: orderWord },
             { title: 'POLICY', text: policyWords },
             { title: 'MEMBERS', align: 'right', text: ({ members, limit }) => `${members} of ${limit}` },
@@ -77,7 +77,7 @@ export const trackerApi = {
       if (groups.length === 0) return head;
       const ms = (value: number | undefined): string => (value === undefined ? '-' : `${value.toFixed(2)} ms`);
       const rows = table(groups, [
-        { title: 'GROUP', text: (one) => one.group },
+        { title: 'CHANNEL', text: (one) => one.group },
         { title: 'MEMBERS', align: 'right', text: ({ members }) => String(members) },
         { title: 'REPORTS', align: 'right', text: ({ reports }) => String(reports) },
         { title: 'SENT', align: 'right', text: ({ sent }) => String(sent) },

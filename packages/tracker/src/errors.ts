@@ -47,8 +47,8 @@ const table = {
   TRACKER_GROUP_FULL: { kind: 'conflict', message: '$group is full.', hint: 'Its owner can raise the limit.' },
   TRACKER_GROUP_INVALID: {
     kind: 'usage',
-    message: 'This channel name is not valid ($problem).',
-    hint: 'One to 32 letters and digits of one script, and . _ - after the first.',
+    message: 'This channel name is not valid.',
+    hint: 'Use 1 to 32 letters and digits of one script. After the first one, . _ and - are allowed, too.',
   },
   TRACKER_GROUP_KEY: { kind: 'denied', message: 'Wrong key for $group.', hint: 'Ask a member for it.' },
   TRACKER_GROUP_TAKEN: {
@@ -117,8 +117,8 @@ const table = {
   },
   TRACKER_NICK_INVALID: {
     kind: 'usage',
-    message: 'This nick is not valid ($problem).',
-    hint: 'One to 32 letters and digits of one script, and . _ - after the first.',
+    message: 'This nick is not valid.',
+    hint: 'Use 1 to 32 letters and digits of one script. After the first one, . _ and - are allowed, too.',
   },
   TRACKER_NICK_OWNED: {
     kind: 'conflict',

@@ -56,7 +56,7 @@ export function spaceTimeLegend(unicode = true): string {
     `${sign('arrival')} arrives, without effect yet`,
     `${sign('view')} new view`,
     `${sign('crash')} crash`,
-    `${sign('suspect')} detector speaks`,
+    `${sign('suspect')} suspects a crash`,
   ].join(' · ');
 }
 

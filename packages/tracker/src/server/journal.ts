@@ -157,7 +157,8 @@ export class Journal {
       isWhole = false;
     }
     if (!isWhole) {
-      const hint = 'It was corrupt, removed or replaced. The tracker writes it again. Check the disk for errors.';
+      const hint =
+        'The file was corrupt, missing, or not the one that the tracker wrote. The tracker writes it again. Check the disk for errors.';
       logger.log('error', 'tracker.damage', { file, hint });
       await this.#compact();
     }

@@ -308,7 +308,8 @@ class TrackerServer implements Tracker {
   #watchFiles(restoreKeys: () => Promise<readonly string[]>, count = 1): void {
     const look = async (): Promise<void> => {
       this.#journal?.check(count % looksPerScrub === 0 ? 'content' : 'size');
-      const hint = 'It was corrupt, removed or replaced. The tracker has written it again.';
+      const hint =
+        'The file was corrupt, missing, or not the one that the tracker wrote. The tracker has written it again.';
       // After an error, the next look tries again.
       for (const file of await restoreKeys().catch(() => []))
         this.#logger.log('error', 'tracker.damage', { file, hint });

@@ -111,7 +111,7 @@ export class Conversation {
   /** Tells a person how to begin. If no group was named, also lists the groups. @throws GrpError TRACKER_* */
   async greet(): Promise<void> {
     const { messenger, groups } = this.#options;
-    const first = groups.length === 0 ? '!j NAME joins or creates a group, and ' : '';
+    const first = groups.length === 0 ? '!j NAME joins or creates a channel, and ' : '';
     this.#note('welcome', `Hello, ${messenger.nick}. ${first}!h lists the commands.`);
     if (groups.length === 0) await this.#commands.groups();
   }
@@ -211,7 +211,11 @@ export class Conversation {
         return infos;
       };
       const known = this.#tracker.groups().map(({ info, view }) => ({ ...info, members: view.members.length }));
-      const infos = await this.#orKnown(ask, known.length === 0 ? undefined : known, 'these are only your own groups');
+      const infos = await this.#orKnown(
+        ask,
+        known.length === 0 ? undefined : known,
+        'these are only your own channels',
+      );
       const groups = infos.map((info) => ({
         ...info,
         isJoined: own.has(info.group),
@@ -270,7 +274,7 @@ export class Conversation {
       const [word = ''] = words;
       const named = words.length === 1 ? this.#tracker.group(word)?.info.group : undefined;
       if (named !== undefined && groups.length > 1)
-        throw usageError('!q leaves all your groups.', `To leave only this one: !e ${named}. To end: !q.`);
+        throw usageError('!q leaves all your channels.', `To leave only this one: !e ${named}. To end: !q.`);
       this.quit = { reason: named === undefined ? words.join(' ') : '' };
     },
     statistics: () => this.#show({ type: 'metrics', ...this.#options.messenger.metrics() }),
@@ -383,7 +387,7 @@ export class Conversation {
     const { messenger, order: wanted } = this.#options;
     const { topic, group: name, ...state } = await messenger.join(group, { order: wanted, key });
     const order = state.isis === true ? 'isis' : state.order;
-    const other = wanted === undefined || order === wanted ? '' : `, not ${wanted}: the group has its order already`;
+    const other = wanted === undefined || order === wanted ? '' : `, not ${wanted}: the channel has its order already`;
     this.#note('you-joined', `you are in; order ${order}${other}${topic === '' ? '' : `; the topic: ${topic}`}`, name);
   }
 
@@ -403,7 +407,7 @@ export class Conversation {
     const group = word ?? this.current;
     if (group !== undefined) return group;
     const hint = 'Join one: !j NAME. See all: !g.';
-    throw usageError('You are in no group.', hint);
+    throw usageError('You are in no channel.', hint);
   }
 
   #markRead(group: string): void {
@@ -444,6 +448,17 @@ const reasons: Readonly<Record<string, string>> = {
   agreed: 'does not respond; the others continue without it',
 };
 
+/** The same reasons, told to the person who is gone. */
+const ownReasons: typeof reasons = {
+  leave: 'you have left',
+  quit: 'you have quit',
+  lost: 'your connection was lost',
+  kick: 'you were removed',
+  ban: 'you were banned',
+  reclaimed: 'the owner of your nick has taken it back',
+  agreed: 'the others could not reach you',
+};
+
 const outputs: {
   readonly [Type in MessengerEvent['type']]?: (
     event: Extract<MessengerEvent, { readonly type: Type }>,
@@ -459,9 +474,9 @@ const outputs: {
     notice('policy', group, `the policy is now ${access}${moderated ? ', moderated' : ''}`),
   invite: ({ group, by }) => notice('invite', group, `${by} invites you: !j ${group}`),
   removed: ({ group, reason, text }) =>
-    notice('removed', group, `you are no longer in the group: ${gone(reason, text)}`),
+    notice('removed', group, `you are no longer in the channel: ${gone(reason, text, ownReasons)}`),
   status({ group, status }) {
-    const text = 'blocked: the tracker does not respond, and only a minority of the group does';
+    const text = 'blocked: the tracker does not respond, and only a minority of the channel does';
     return status === 'blocked' ? notice('blocked', group, text) : undefined;
   },
   // The prompt shows members without a path. Members that do not return are removed from the view.
@@ -486,8 +501,8 @@ function notice(code: string, group: string, text: string): Extract<Output, { ty
   return { type: 'notice', code, ...(group !== '' && { group }), text };
 }
 
-function gone(reason: string, text: string): string {
-  const said = reasons[reason] ?? reason;
+function gone(reason: string, text: string, texts = reasons): string {
+  const said = texts[reason] ?? reason;
   return text === '' ? said : `${said} (${text})`;
 }
 
@@ -500,15 +515,15 @@ type Typed =
 
 /** All commands, with their short name, other names, arguments and meaning. */
 export const commandTable = {
-  groups: { short: 'g', takes: '', does: 'groups of this tracker' },
-  members: { short: 'lm', takes: '[GROUP]', does: 'members of a group' },
-  join: { short: 'j', takes: 'GROUP [KEY]', does: 'join a group, or make it' },
-  write: { short: 'w', takes: 'GROUP', does: 'write to another of your groups' },
-  exit: { short: 'e', takes: '[GROUP] [REASON…]', does: 'leave a group' },
-  quit: { short: 'q', takes: '[REASON…]', does: 'leave all groups and end' },
+  groups: { short: 'g', takes: '', does: 'channels (groups) of this tracker' },
+  members: { short: 'lm', takes: '[CHANNEL]', does: 'members of a channel' },
+  join: { short: 'j', takes: 'CHANNEL [KEY]', does: 'join a channel, or create it' },
+  write: { short: 'w', takes: 'CHANNEL', does: 'write to another of your channels' },
+  exit: { short: 'e', takes: '[CHANNEL] [REASON…]', does: 'leave a channel' },
+  quit: { short: 'q', takes: '[REASON…]', does: 'leave all channels and end' },
   help: { short: 'h', takes: '', does: 'this list' },
-  peers: { short: 'p', takes: '[GROUP]', does: 'how you reach the others: directly or through the tracker' },
-  order: { short: 'o', takes: '[GROUP]', does: 'the order of messages: numbers, and what waits' },
+  peers: { short: 'p', takes: '[CHANNEL]', does: 'how you reach the others: directly or through the tracker' },
+  order: { short: 'o', takes: '[CHANNEL]', does: 'the order of messages: numbers, and what waits' },
   statistics: { short: 's', takes: '', does: 'what was sent, received, how fast' },
   topic: { short: 't', takes: '[TEXT…]', does: 'read or set the topic; - removes it' },
   away: { short: 'a', takes: '[TEXT…]', does: 'be away, or back' },

@@ -58,9 +58,9 @@ const texts: {
     ]),
   groups: ({ groups }, { table }) =>
     groups.length === 0
-      ? 'There are no groups yet: make one with !j NAME.'
+      ? 'There are no channels yet: create one with !j NAME.'
       : table(groups, [
-          { title: 'GROUP', text: ({ group, isJoined }) => (isJoined ? `${group} *` : group) },
+          { title: 'CHANNEL', text: ({ group, isJoined }) => (isJoined ? `${group} *` : group) },
           { title: 'ORDER', text: ({ order, isis }) => (isis === true ? 'isis' : order) },
           {
             title: 'POLICY',
@@ -98,11 +98,11 @@ const texts: {
     return `${rows}\n${state.reached} of ${state.others} reached`;
   },
   metrics({ groups }, { table }) {
-    if (groups.length === 0) return 'Nothing was measured: you were in no group.';
+    if (groups.length === 0) return 'Nothing was measured: you were in no channel.';
     const ms = (value: number | undefined): string =>
       value === undefined ? '-' : `${value.toFixed(value < 10 ? 2 : 0)} ms`;
     return table(groups, [
-      { title: 'GROUP', text: ({ group }) => group },
+      { title: 'CHANNEL', text: ({ group }) => group },
       { title: 'ORDER', text: ({ order, isis }) => (isis === true ? 'isis' : order) },
       { title: 'SENT', ...right, text: ({ sent }) => String(sent) },
       { title: 'RECEIVED', ...right, text: ({ received }) => String(received) },
@@ -129,7 +129,7 @@ function orderText({ group, ordering, nicks, isis }: Extract<Output, { type: 'or
   const { order, status, position, sent, delivered, outbox, holdBack, numbers, gaps, waitingFor } = ordering;
   const lines = [
     `[${safe(group)}] ${order === 'total' ? 'total order: everybody reads the same messages in the same order' : 'FIFO: the messages of each sender in its order'}`,
-    `${status}; ${position} delivered in the group, ${delivered} here, ${sent} sent here`,
+    `${status}; ${position} delivered in the channel, ${delivered} here, ${sent} sent here`,
     `waiting to be sent ${outbox.messages}; held back ${holdBack.messages} (${holdBack.undeliverableRounds} undeliverable rounds, at most ${holdBack.roundsMax} at any time)`,
     ...(order === 'total'
       ? [`${isis === true ? 'ISIS: ' : ''}last number proposed here ${numbers.proposed}, agreed ${numbers.agreed}`]
