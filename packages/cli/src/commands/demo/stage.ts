@@ -1,4 +1,4 @@
-import { membersText, timeText, type MembersDocument } from '@grp/node/api';
+import { membersText, timeText, type MembersDocument, type Terminal } from '@grp/node/api';
 import type { GrpCommand } from '../../frame/base.ts';
 import { terminalOf, textWidth, type Progress } from '../../frame/output.ts';
 import { depthOf, swatch } from '../gms/wall/terminal.ts';
@@ -84,7 +84,13 @@ export function tellerOf(grp: Pick<GrpCommand, 'colours' | 'terminal' | 'print'>
     members: (list: MembersDocument) => {
       const { colours, width } = grp.terminal;
       const narrower = terminalOf({ colours, width: width && width - indent.length });
-      print(membersText(list, narrower).replaceAll(/^/gm, indent));
+      // The nodes of the demo have only the tags in which they tell each other their ports.
+      const table: Terminal['table'] = (rows, columns) =>
+        narrower.table(
+          rows,
+          columns.filter(({ title }) => title !== 'TAGS'),
+        );
+      print(membersText(list, { ...narrower, table }).replaceAll(/^/gm, indent));
     },
     /** One row for each node, with its last colours, oldest first. */
     colours: (rows: readonly { readonly node: string; readonly colours: readonly string[] }[]) => {

@@ -595,7 +595,9 @@ async function talkAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
   try {
     for (const one of all) await untilTalker(one, 'three members', () => one.members === 3, signal);
     let killedAt = 0;
+    const countOfCid = (): number => ann.transcript.filter((line) => line.startsWith('cid: ')).length;
     for (let round = 0; round < rounds; round++) {
+      if (round === lastRound) await untilTalker(ann, 'a message of cid', () => countOfCid() > 0, signal);
       for (const { nick, say } of all)
         say(Array.from({ length: linesPerRound }, (_, index) => `${nick} ${round * linesPerRound + index + 1}`));
       await sleep(20, undefined, { signal });
@@ -610,13 +612,8 @@ async function talkAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
     const afterMs = performance.now() - killedAt;
     for (const { say } of survivors) say(['!q']);
     const exits = await Promise.all(survivors.map(({ ended }) => ended));
-    const ofCid = ann.transcript.length - survivors.length * linesEach;
     tell.line(`ann and bob have received the same ${ann.transcript.length} messages in the same order:`);
-    tell.line(
-      ofCid === 0
-        ? 'all of their own. None of cid reached the group before the crash.'
-        : `all of their own, and the ${ofCid} that cid had sent to the group before the crash.`,
-    );
+    tell.line(`all of their own, and the first ${countOfCid()} of cid, which was killed.`);
     const length = Math.max(ann.transcript.length, bob.transcript.length);
     const pairs = Array.from({ length }, (_, index) => [ann.transcript[index], bob.transcript[index]] as const);
     return {
