@@ -116,6 +116,9 @@ async function talkPiped(talk: Talk): Promise<void> {
   }
 }
 
+/** The lines with which people leave other chats. They are text if they are pasted or come from a pipe. */
+const leavingLines: readonly string[] = ['/quit', '/exit', '!q'];
+
 /** Sends what a person types. The editor is on stderr if stdout is for a program. */
 function talkTyped(talk: Omit<Talk, 'onRefused'>, output: NodeJS.WriteStream, onEnd: () => void): LineEditor {
   let sending = '';
@@ -124,7 +127,9 @@ function talkTyped(talk: Omit<Talk, 'onRefused'>, output: NodeJS.WriteStream, on
     output,
     prompt: () => `${sending === '' ? '' : '[sending] '}${sanitizeText(talk.room)}> `,
     stays: () => output !== process.stdout,
-    async onLine(text) {
+    async onLine(text, { isPasted }) {
+      if (talk.signal.aborted) return editor.print(`Not sent: ${shownLine(text)}`);
+      if (!isPasted && leavingLines.includes(text.trim())) return onEnd();
       sending = text;
       await sendLine({ ...talk, onRefused: editor.print }, text);
       sending = '';
@@ -485,6 +490,8 @@ Exit code 7: no majority within --timeout (10s). Exit code 5: no server responde
       });
       const last = messages.at(-1);
       if (last === undefined) throw usageError('There was nothing on stdin.');
+      if (messages[0]?.sequence === 1 && !args.room.startsWith('@'))
+        this.say(`The room ${sanitizeText(args.room)} is new: this is its first message.`);
       const from = sanitizeText(last.from);
       return this.show(document('grp.chat.send/1', { ...messageFields(last), count: messages.length }), () =>
         messages.length === 1
@@ -528,7 +535,7 @@ With --local, the server in --node responds from its own replica. This works wit
   'chat:watch': command(ChatCommand, {
     summary: 'Show new messages of a room until Ctrl-C',
     description:
-      'Starts with the messages after --after (default: only new ones). Shows each message once and in order, even if servers fail. With --talk, sends what you type, or the lines of stdin; Ctrl-D ends. With --json, prints one document per line.',
+      'Starts with the messages after --after (default: only new ones). Shows each message once and in order, even if servers fail. With --talk, sends what you type, or the lines of stdin; in a terminal, /quit or Ctrl-D ends. With --json, prints one document per line.',
     examples: {
       'Listen and talk': 'grp chat watch general --talk',
       'The next hundred messages, from the first on': 'grp chat watch general --after 0 --count 100 --json',
@@ -544,7 +551,8 @@ With --local, the server in --node responds from its own replica. This works wit
       const { signal } = this.armSignals();
       await this.withChat(flags, async (client, name) => {
         const after = flags.after ?? (await client.history(args.room, { limit: 1 })).at(-1)?.sequence ?? 0;
-        if (flags.talk) this.say(`You write as ${sanitizeText(name)}.`);
+        const leaving = process.stdin.isTTY ? ' /quit or Ctrl-D leaves.' : '';
+        if (flags.talk) this.say(`You write as ${sanitizeText(name)}.${leaving}`);
         const mark = readMark(client, args.room);
         const over = new AbortController();
         const either = anySignal([signal, over.signal]);

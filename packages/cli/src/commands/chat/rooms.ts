@@ -207,11 +207,13 @@ export const roomCommands = {
   'chat:search': command(ChatCommand, {
     summary: 'Find messages in all rooms that you can read',
     description: 'Shows the newest 100 messages that contain all the words.',
-    examples: { 'Two words': "grp chat search 'invoice march'", 'For a script': 'grp chat search invoice --json' },
+    examples: { 'Two words': 'grp chat search invoice march', 'For a script': 'grp chat search invoice --json' },
     args: { words: argument('the words to find') },
+    usage: 'chat search WORDS... [FLAGS]',
+    strict: false,
     flags: sessionFlags,
-    async run({ args: { words }, flags }) {
-      const { messages, more } = await this.withChat(flags, (client) => client.search(words));
+    async run({ argv, flags }) {
+      const { messages, more } = await this.withChat(flags, (client) => client.search(argv.join(' ')));
       const lines = messages.map((message) => `${sanitizeText(message.room)}  ${messageText(message, this.colours)}`);
       if (more) lines.push('There are more: add a word to find older messages.');
       return this.show(
