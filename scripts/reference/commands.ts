@@ -1,3 +1,4 @@
+import { argumentName } from '../../packages/cli/src/frame/values.ts';
 import { readManifest } from '../workspace/packages.ts';
 import { code, linkTo, plain, sentence, table } from './markdown.ts';
 import { constant, root } from './sources.ts';
@@ -88,7 +89,7 @@ function sectionOf(words: readonly string[], command: Command): readonly string[
   const usage = [
     name,
     ...args.map(([key, { required, multiple }]) => {
-      const word = key.toUpperCase() + (multiple === true ? '…' : '');
+      const word = argumentName(key) + (multiple === true ? '…' : '');
       return required === true ? word : `[${word}]`;
     }),
     ...(flags.length === 0 ? [] : ['[FLAGS]']),
@@ -108,7 +109,7 @@ function sectionOf(words: readonly string[], command: Command): readonly string[
       .map(paragraphOf),
     table(
       ['Argument', 'Meaning'],
-      args.map(([key, one]) => [code(key.toUpperCase()), meaningOf(one)]),
+      args.map(([key, one]) => [code(argumentName(key)), meaningOf(one)]),
     ),
     flagTable(flags),
     examples.length === 0 ? '' : `\`\`\`sh\n${filled(examples.join('\n'))}\n\`\`\``,

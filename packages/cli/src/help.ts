@@ -6,7 +6,8 @@ import { globalFlags } from './frame/flags.ts';
 import { wrap } from './frame/output.ts';
 import { cliError, invocation } from './frame/errors.ts';
 import { readConfigFile } from './frame/config-file.ts';
-import { nearest } from './frame/values.ts';
+import { argumentName } from './frame/values.ts';
+import { unknownCommand } from './guesses.ts';
 import { loadGivenRoles, startCommands } from './roles/given.ts';
 import { otherRolesIn } from './roles/names.ts';
 
@@ -103,7 +104,7 @@ function commandPage(command: Command.Loadable, { bin, width, usual }: PageOptio
   const id = command.id.replaceAll(':', ' ');
   const args = Object.entries(command.args).filter(([, { hidden }]) => hidden !== true);
   const words = args.map(([name, { required }]) =>
-    required === true ? name.toUpperCase() : `[${name.toUpperCase()}]`,
+    required === true ? argumentName(name) : `[${argumentName(name)}]`,
   );
   const usages = [command.usage ?? [id, ...words, '[FLAGS]'].join(' ')].flat();
   const examples = (command.examples ?? []).slice(0, usual === undefined ? undefined : 2).flatMap((example) => {
@@ -122,7 +123,7 @@ function commandPage(command: Command.Loadable, { bin, width, usual }: PageOptio
       return `${heading}\n${rowsText(rows.map(flagRow), width)}`;
     });
   const argumentRows = args.map(([name, { description = '', options }]): Rows[number] => [
-    name.toUpperCase(),
+    argumentName(name),
     options === undefined ? description : `${description}: ${options.join(', ')}`,
   ]);
   const more = usual === undefined ? '' : `More flags and examples: ${bin} ${id} --help --all\n`;
@@ -158,8 +159,10 @@ export class GrpHelp extends Help {
     const topic =
       words.length === 1 && Object.hasOwn(helpTopics, words[0] as string) ? helpTopics[words[0] as string] : undefined;
     if (topic === undefined) {
-      await super.showHelp(argv);
-      return;
+      return super.showHelp(argv).catch((cause: Error) => {
+        const [, id] = /^Command (\S+) not found\.$/.exec(cause.message) ?? [];
+        throw id === undefined ? cause : unknownCommand(id, listedIds(this.config));
+      });
     }
     const closing = topic.closing === undefined ? '' : `\n\n${wrap(topic.closing, pageWidth)}`;
     this.log(`${topic.title}\n${rowsText(topic.rows)}${closing}`);
@@ -299,50 +302,15 @@ function rowsText(rows: Rows, lineWidth = pageWidth): string {
     .join('\n');
 }
 
-/** Verbs of other tools, each with the words that grp uses for it. */
-const synonyms: Readonly<Record<string, readonly string[]>> = {
-  stop: ['down', 'kill'],
-  halt: ['down'],
-  create: ['up', 'register', 'put'],
-  run: ['up', 'start'],
-  start: ['up'],
-  set: ['put'],
-  write: ['put', 'send'],
-  add: ['put', 'join'],
-  upload: ['put'],
-  read: ['get', 'history'],
-  cat: ['get'],
-  download: ['get'],
-  delete: ['rm', 'remove'],
-  remove: ['rm'],
-  del: ['rm'],
-  rm: ['remove'],
-  unset: ['rm'],
-  list: ['ls', 'rooms', 'get', 'members'],
-  ls: ['rooms', 'get', 'members'],
-  show: ['status', 'get', 'view'],
-  ps: ['status'],
-  info: ['status'],
-  nodes: ['members', 'status'],
-  peers: ['members'],
-  log: ['logs'],
-  publish: ['mcast', 'send'],
-  broadcast: ['mcast'],
-  leader: ['elect', 'status'],
-  acquire: ['lock'],
-};
-
-function synonymOf([noun = '', verb = '']: readonly string[], known: readonly string[]): string | undefined {
-  const verbs = Object.hasOwn(synonyms, verb) ? (synonyms[verb] ?? []) : [];
-  return verbs.map((one) => `${noun}:${one}`).find((id) => known.includes(id));
+function listedIds({ commands }: Interfaces.Config): readonly string[] {
+  return commands.filter(({ hidden }) => !hidden).map(({ id }) => id);
 }
 
-/** Refuses an unknown command, and suggests the most similar one. */
+/** Refuses an unknown command. */
 export const commandNotFound: Hook<'command_not_found'> = async ({ id, config }) => {
   if (id.startsWith('-')) throw cliError('CLI_UNKNOWN_FLAG', { context: { flags: id } });
   const words = id.split(':');
-  const known = config.commands.filter((command) => !command.hidden).map((command) => command.id);
-  const command = words.join(' ');
+  const known = listedIds(config);
   for (let length = words.length - 1; length > 0; length--) {
     const prefix = words.slice(0, length).join(':');
     if (!known.includes(prefix)) continue;
@@ -352,16 +320,5 @@ export const commandNotFound: Hook<'command_not_found'> = async ({ id, config })
       hint: `See what it takes with: ${invocation()} ${shown} --help`,
     });
   }
-  // Also "cluster kil n3": the words after the verb are arguments.
-  const near =
-    (['status', 'health', 'ps'].includes(id) ? 'top' : undefined) ??
-    synonymOf(words, known) ??
-    nearest(id, known) ??
-    nearest(words.slice(0, 2).join(':'), known) ??
-    nearest(words[0] as string, known) ??
-    known.find((one) => one.endsWith(`:${words[0]}`)); // "grp lock" instead of "grp kv lock"
-  throw cliError('CLI_UNKNOWN_COMMAND', {
-    context: { command },
-    hint: near === undefined ? undefined : `Did you mean: ${invocation()} ${near.replaceAll(':', ' ')}?`,
-  });
+  throw unknownCommand(id, known);
 };

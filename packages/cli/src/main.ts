@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { homedir, userInfo } from 'node:os';
 import type { GrpError } from '@grp/core';
 import { isOn, wantsJson } from './frame/values.ts';
-import { jsonText } from './frame/output.ts';
+import { jsonText, tableWidth, wrapAdvice } from './frame/output.ts';
 import { otherRolesIn } from './roles/names.ts';
 import { exitCodeOf, toGrpError } from './frame/exit.ts';
 
@@ -118,8 +118,9 @@ function printError(error: GrpError, json: boolean): void {
     process.stdout.write(`${jsonText({ error: error.toJSON() })}\n`);
     return;
   }
-  const hint = error.hint === undefined ? '' : `  ${error.hint}\n`;
-  process.stderr.write(`grp: ${error.message}\n${hint}`);
+  const width = tableWidth(process.stderr);
+  const hint = error.hint === undefined ? '' : `${wrapAdvice('  ', error.hint, width)}\n`;
+  process.stderr.write(`${wrapAdvice('grp: ', error.message, width, '     ')}\n${hint}`);
 }
 
 /** Ends without an error if the reader of a pipe has ended, as in `grp … | head`. */

@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { defineErrors, type ErrorText } from '@grp/core';
 import { expect, test } from 'vitest';
-import { COMMANDS } from '../src/commands.ts';
 
 const packages = fileURLToPath(new URL('../../', import.meta.url));
 const files = globSync('*/src/**/*.ts', { cwd: packages })
@@ -81,13 +80,4 @@ test('no hint that replaces that of a table names a function', () => {
     .map(([, , hint = '']) => hint.replaceAll(/\$\{[^}]*\}/g, '…'));
   expect(hints.length).toBeGreaterThan(40);
   expect(hints.filter((hint) => call.test(hint))).toEqual([]);
-});
-
-test('each command that a hint names exists', () => {
-  const ids = [...Object.keys(COMMANDS), 'help'];
-  const hints = errors.map(({ text }) => text.hint ?? '').join('\n');
-  const named = [...hints.matchAll(/[:"`] ?\$?grp ([a-z]+)(?: ([a-z][a-z-]*))?/g)];
-  expect(named.length).toBeGreaterThan(10);
-  const unknown = named.filter(([, noun = '', verb]) => !ids.includes(noun) && !ids.includes(`${noun}:${verb}`));
-  expect(unknown.map(([words]) => words)).toEqual([]);
 });

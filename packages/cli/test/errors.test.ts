@@ -12,7 +12,7 @@ describe('errors', () => {
   test.each([
     [['swm', 'members'], 2, 'CLI_UNKNOWN_COMMAND', 'grp swim members'],
     [['swim', 'membrs'], 2, 'CLI_UNKNOWN_COMMAND', 'grp swim members'],
-    [['cluster', 'kil', 'n3'], 2, 'CLI_UNKNOWN_COMMAND', 'grp cluster kill'],
+    [['cluster', 'kil', 'n3'], 2, 'CLI_UNKNOWN_COMMAND', 'down, heal, kill'],
     [['lock', 'report'], 2, 'CLI_UNKNOWN_COMMAND', 'grp kv lock'],
     [['kv', 'list'], 2, 'CLI_UNKNOWN_COMMAND', 'grp kv ls'],
     [['cluster', 'stop'], 2, 'CLI_UNKNOWN_COMMAND', 'grp cluster down'],

@@ -7,8 +7,8 @@ export const nodeError = defineErrors({
   NODE_ROLE_UNKNOWN: { kind: 'usage', message: 'There is no role $role.', hint: 'Available roles: $available.' },
   NODE_ROLE_UNAVAILABLE: {
     kind: 'usage',
-    message: 'This version does not have the role $role.',
-    hint: 'Available roles: $available.',
+    message: 'The $role is a program for people, and no role of a node.',
+    hint: 'Start a tracker with "grp node start --role tracker". Then each person runs "grp messenger".',
   },
   NODE_ROLE_INVALID: {
     kind: 'usage',
@@ -248,7 +248,7 @@ export const httpError = defineErrors({
   NODE_HOST_REFUSED: {
     kind: 'denied',
     message: 'The Host header is not an address of this machine.',
-    hint: 'Use 127.0.0.1, [::1] or localhost in the URL. Other names are refused to protect the node from web pages.',
+    hint: 'Use 127.0.0.1, [::1] or localhost in the URL, or send a token of the node. This check protects the node from web pages.',
   },
   NODE_ORIGIN_REFUSED: {
     kind: 'denied',

@@ -46,7 +46,7 @@ test('roles come once each and in the order of the table', () => {
 
 test.each([
   [[], 'NODE_ROLES_EMPTY', 'Try --role swim.'],
-  [['swim', 'messenger'], 'NODE_ROLE_UNAVAILABLE', expect.stringMatching(/^Available roles: swim, /)],
+  [['swim', 'messenger'], 'NODE_ROLE_UNAVAILABLE', expect.stringContaining('"grp messenger"')],
   [['toString'], 'NODE_ROLE_UNKNOWN', expect.stringMatching(/^Available roles: swim, /)],
 ])('roles %j are refused: %s', async (names, code, hint) => {
   await expect(resolve({ roles: names as RoleName[] })).rejects.toMatchObject({ code, hint, kind: 'usage' });

@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import { GrpError, parseAddress, sanitizeText, systemErrorCode, type HostPort } from '@grp/core';
 import { healthTraits } from '@grp/host/api';
 import type { NodeStatus } from '@grp/node';
-import { cliError } from '../frame/errors.ts';
+import { cliError, startCommandOf } from '../frame/errors.ts';
 import { refusalOf, speaksTls, tlsNeeded, tlsTrouble, type TlsMaterial, type TlsTrouble } from './tls.ts';
 
 /** The protocols of a node's ports for clients, each with the first bytes that its server sends, in hexadecimal. */
@@ -68,7 +68,7 @@ export async function explainFailure(attempt: Attempt, cause: Error): Promise<Gr
   if (told !== undefined) return running(url, told, cause);
   const place = placeOf(url);
   const found = await listenerAt(place);
-  if (found instanceof Error) return unreachable(url, found, true);
+  if (found instanceof Error) return absent(attempt, found);
   if (found === 'silent') return cliError('CLI_NODE_TIMEOUT', { context: { url, timeoutMs }, cause });
   if (found === 'other' && (await speaksTls(place.host, place.port))) {
     const trouble = tls === undefined ? tlsNeeded : await refusalOf(place, tls);
@@ -78,8 +78,26 @@ export async function explainFailure(attempt: Attempt, cause: Error): Promise<Gr
   const reason =
     found === 'other' ? 'it closes the connection, or speaks another protocol' : 'it speaks another protocol';
   const allowed = found === 'other' ? ' If this is the right port, the node may not allow this host as a client.' : '';
-  const hint = `Give --node the node's host, or its address in --join.${allowed}`;
+  const hint = `${portHints[protocol]}${allowed}`;
   return cliError('CLI_NODE_UNREACHABLE', { context: { url, reason, isConnected: true }, hint, cause });
+}
+
+const portHints: Readonly<Record<Protocol, string>> = {
+  http: "Give --node the node's host, or its address in --join.",
+  chat: "Give --node the node's host, or its address in --join.",
+  tracker: "Give --tracker the tracker's host, and its port if that is not 7949.",
+};
+
+/** Nothing listens. The users of the chat and the tracker do not need the HTTP API, so the hint leaves it out. */
+function absent({ url, protocol }: Attempt, cause: Error): GrpError {
+  const error = unreachable(url, cause, true);
+  if (protocol === 'http') return error;
+
+  const [server, flag] = protocol === 'chat' ? ['chat server', '--node'] : ['tracker', '--tracker'];
+  return reworded(error, {
+    message: `No ${server} responds at ${url} (${reasonOf(cause)}).`,
+    hint: `Start one with "${startCommandOf(protocol)}", or name one with ${flag} HOST.`,
+  });
 }
 
 /**
@@ -140,9 +158,12 @@ const reasons: Readonly<Record<string, string>> = {
 
 /** The error for a connection that was not made, or has broken. @param isConnected the request may have arrived */
 export function unreachable(url: string, cause: Error, isConnected: boolean): GrpError {
-  const code = (cause as NodeJS.ErrnoException).code;
-  const reason = reasons[code ?? ''] ?? code ?? cause.message;
-  return cliError('CLI_NODE_UNREACHABLE', { context: { url, reason, isConnected }, cause });
+  return cliError('CLI_NODE_UNREACHABLE', { context: { url, reason: reasonOf(cause), isConnected }, cause });
+}
+
+/** Why a connection has failed, in a few words. */
+export function reasonOf({ code, message }: NodeJS.ErrnoException): string {
+  return reasons[code ?? ''] ?? code ?? message;
 }
 
 const noTls: TlsTrouble = { reason: 'it does not use TLS', hint: 'Leave out --tls-ca and the other flags for TLS.' };

@@ -5,7 +5,7 @@ import type { Interfaces, Config } from '@oclif/core';
 import { GroupClient, leadingNode, liveNode, type GroupRequest, type NodeClients } from '../client/group-client.ts';
 import { hasRaft, isAlive, readState, type ClusterNode } from '../commands/cluster/state.ts';
 import { Command } from './oclif.ts';
-import { cliError } from './errors.ts';
+import { cliError, noNodeHint } from './errors.ts';
 import { droppedFlags, misspeltVariables, sourcesOf, valuesFor, withSources, type ValueSource } from './sources.ts';
 import {
   type FileValues,
@@ -16,7 +16,7 @@ import {
   wantsJson,
   refuseTypographicFlags,
 } from './values.ts';
-import { type ConfigTable, readConfigFile, type Section, settingsOf } from './config-file.ts';
+import { type ConfigTable, readConfigFile, refuseClusterFile, type Section, settingsOf } from './config-file.ts';
 import { sectionFlags } from '../roles/flags.ts';
 import { type GivenRoles, loadGivenRoles, noRoles, startCommands } from '../roles/given.ts';
 import { otherRolesIn } from '../roles/names.ts';
@@ -126,6 +126,7 @@ export abstract class GrpCommand extends Command {
   }
 
   #valuesOf(config: ConfigTable, argv: readonly string[], missing: readonly string[]): FileValues {
+    refuseClusterFile(config, Object.keys(this.ctor.flags));
     const known = this.#allFlags();
     // Other commands do not run the code of a role, so they cannot know its flags. Its node checks them.
     const hasRoleFlags = !this.#isStart && otherRolesIn([], process.env, config.table['role']).length > 0;
@@ -342,6 +343,8 @@ export abstract class GrpCommand extends Command {
     if (error.kind === 'denied') return withTokenFile(error, this.#tokenFile);
     const client = this.#asked.find(({ url }) => url === error.context['url']) ?? this.#asked[0];
     const [noun = ''] = (this.id ?? '').split(':');
+    if (error.hint?.startsWith(noNodeHint()) === true)
+      return reworded(error, { hint: noNodeHint(noun) + error.hint.slice(noNodeHint().length) });
     const isOfRole = ['dfs', 'chat', 'gms'].includes(noun);
     const needsQuorum = isOfRole || noun === 'raft' || noun === 'backup';
     if (client === undefined || !needsQuorum || !['CLI_NODE_TIMEOUT', 'RAFT_NOT_VERIFIED'].includes(error.code))

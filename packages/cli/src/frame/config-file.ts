@@ -1,5 +1,5 @@
 import { isRecord, type GrpError } from '@grp/core';
-import { cliError } from './errors.ts';
+import { cliError, clusterFileHint } from './errors.ts';
 import { globalFlags } from './flags.ts';
 import { readTextFile } from './input.ts';
 import { envName, type FileValues, givenFlags, nearest, readSwitch } from './values.ts';
@@ -54,6 +54,17 @@ function invalid(file: string, problems: string): Error {
 }
 
 /**
+ * Refuses `cluster_config.json` as a config file.
+ * @param flags those of the command
+ * @throws GrpError CLI_CONFIG_INVALID
+ */
+export function refuseClusterFile({ file, table }: ConfigTable, flags: readonly string[]): void {
+  if (!isRecord(table['servers'])) return;
+  const context = { file, problems: 'it is a cluster file' };
+  throw cliError('CLI_CONFIG_INVALID', { context, hint: clusterFileHint(flags) });
+}
+
+/**
  * The settings of a config file. Its keys are the names of flags of any command, and of roles. Values of flags are kept
  * as written: `label: 1.10` is the text 1.10.
  * @param known the names of all flags of all commands
@@ -73,9 +84,7 @@ export function settingsOf({ file, table }: ConfigTable, known: readonly string[
   for (const [key, value] of Object.entries(table)) {
     const flagNames = roles.get(key);
     if (flagNames !== undefined && value === null) continue; // an empty section
-    if (key === 'servers' && isRecord(value)) {
-      problems.push('it is a cluster file: give it to --cluster-config instead of --config');
-    } else if (flagNames !== undefined && isRecord(value)) {
+    if (flagNames !== undefined && isRecord(value)) {
       const settings = Object.entries(value).filter(([option]) => !Object.hasOwn(flagNames, option));
       for (const [option, flag] of Object.entries(flagNames))
         if (Object.hasOwn(value, option)) setFlag(flag, `${key}.${option}`, value[option]);

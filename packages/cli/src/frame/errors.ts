@@ -7,6 +7,26 @@ export function invocation(): string {
 
 const grp = invocation();
 
+/** The command that starts a first node with this role. */
+export function startCommandOf(role: string): string {
+  const keepsData = ['raft', 'chat', 'dfs', 'kv'].includes(role);
+  return `${invocation()} node start --role ${role}${keepsData ? ' --data-dir DIR' : ''}`;
+}
+
+/** What to do if nothing listens at the HTTP port. @param topic of the command; it may need a role of this name */
+export function noNodeHint(topic = ''): string {
+  const role = topic === 'raft' || topic === 'job' ? 'kv' : topic;
+  const hasRole = ['gms', 'tracker', 'chat', 'dfs', 'kv'].includes(role);
+  const [node, cluster] = hasRole ? [startCommandOf(role), ` --role ${role}`] : [`${grp} node start`, ''];
+  return `Start one with "${node}" or "${grp} cluster up${cluster}", or name one with --node HOST. A node on another host needs --http 0.0.0.0 and a token.`;
+}
+
+/** What to do with `cluster_config.json` in a command that has these flags. */
+export function clusterFileHint(flags: readonly string[]): string {
+  if (flags.includes('cluster-config')) return 'To use it, give it to --cluster-config instead of --config.';
+  return 'This command reads no cluster file. To ask one of its servers, use --node HOST.';
+}
+
 /** The errors of the command line. */
 export const cliError = defineErrors({
   CLI_USAGE: { kind: 'usage', message: '$what', hint: 'Add --help to see the usage.' },
@@ -63,7 +83,7 @@ export const cliError = defineErrors({
   CLI_NODE_UNREACHABLE: {
     kind: 'unreachable',
     message: 'No node responds at $url ($reason).',
-    hint: `Start one with "${grp} node start" or "${grp} cluster up", or name one with --node HOST. A node on another host needs --http 0.0.0.0 and a token.`,
+    hint: noNodeHint(),
   },
   CLI_NODE_TIMEOUT: {
     kind: 'unreachable',
@@ -119,7 +139,7 @@ export const cliError = defineErrors({
   },
   MESSENGER_UNSAID: {
     kind: 'failure',
-    message: 'Lines that may not have reached the group: $count.',
+    message: 'Lines that may not have reached the channel: $count.',
     hint: 'The errors above give the reasons. Lines after !q are not sent; with --commands none, !q is text, too.',
   },
   GMS_WORKERS_DIVERGED: {

@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { constants } from 'node:os';
 import { exitCodes, GrpError } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
-import { cliError, usageError } from './errors.ts';
-import { nearest } from './values.ts';
+import { cliError, clusterFileHint, usageError } from './errors.ts';
+import { argumentName, nearest } from './values.ts';
 
 export interface Interruption {
   /** Aborted by the first signal. */
@@ -121,19 +121,15 @@ function parserError(error: ParserError): GrpError | undefined {
     case 'FlagInvalidOptionError':
     case 'FailedFlagValidationError':
       return usageError(`${what}.`, 'Add --help to see the flags.');
-    case 'CLIError': {
-      const [, command] = /^Command (\S+) not found\.$/.exec(error.message) ?? [];
-      if (command !== undefined)
-        return cliError('CLI_UNKNOWN_COMMAND', { context: { command: command.replaceAll(':', ' ') } });
+    case 'CLIError':
       return usageError(`${what}.`, 'Add --help to see the usage.');
-    }
     default:
       return undefined;
   }
 }
 
 function missingArguments({ args = [] }: ParserError): GrpError {
-  const names = args.map(({ name }) => name.toUpperCase());
+  const names = args.map(({ name }) => argumentName(name));
   const what =
     names.length === 1 ? `The argument ${names[0]} is missing.` : `Arguments are missing: ${names.join(', ')}.`;
   return cliError('CLI_ARGUMENT', { context: { what } });
@@ -217,7 +213,10 @@ export const translations: readonly Translation[] = [
  */
 export function hintForForeignFlag(given: string, known: readonly string[]): string | undefined {
   const name = given.replace(/^--?/, '').split('=')[0]?.toLowerCase().replaceAll('_', '-') ?? '';
-  if (name === 'config-file' && known.includes('config')) return 'Use --config FILE.';
+  if (['config-file', 'cluster-config'].includes(name) && !known.includes('cluster-config')) {
+    const settings = name === 'config-file' ? 'Use --config FILE. It has values for flags. ' : '';
+    return `${settings}${clusterFileHint(known)}`;
+  }
   const { flags = [], takes = '' } = translations.find(({ names }) => names.includes(name)) ?? {};
   const flag = flags.find((one) => known.includes(one));
   return flag === undefined ? undefined : `Use --${flag} ${takes}.`;

@@ -175,6 +175,26 @@ export function wrap(prose: string, width: number, at = ' '): string {
   return lines.join('\n');
 }
 
+/** A command in a sentence: in quotes, or after a colon until the end of the line. */
+const commandInText = /\S*"(?:grp|npm|npx) [^"]*"\S*|(?<=: )(?:grp|npm|npx|pnpm|chmod) .*/;
+
+/** Like `wrap`, for lines with advice. A command stays on one line, so that people can copy it. */
+export function wrapAdvice(label: string, prose: string, width: number | undefined, indent = '  '): string {
+  if (width === undefined) return label + prose;
+  const word = new RegExp(`${commandInText.source}|\\S+`, 'g');
+  const lines: string[] = [];
+  for (const paragraph of prose.split('\n')) {
+    const [first = '', ...others] = paragraph.match(word) ?? [];
+    lines.push((lines.length === 0 ? label : indent) + first);
+    for (const one of others) {
+      const longer = `${lines.at(-1)} ${one}`;
+      if (textWidth(longer) <= width) lines[lines.length - 1] = longer;
+      else lines.push(indent + one);
+    }
+  }
+  return lines.join('\n');
+}
+
 /** A label and its text. In a terminal, the text is wrapped beside the label. */
 export function hanging(label: string, prose: string, width: number | undefined): string {
   if (width === undefined) return label + prose;

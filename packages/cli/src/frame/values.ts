@@ -301,3 +301,8 @@ export function parseNodeUrl(text: string): string {
     );
   }
 }
+
+/** The name of an argument in help and errors. `folder` is part of the released interface, but grp calls it a directory. */
+export function argumentName(name: string): string {
+  return name === 'folder' ? 'DIR' : name.toUpperCase();
+}

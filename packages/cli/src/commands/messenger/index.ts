@@ -2,14 +2,18 @@ import { GrpError } from '@grp/core';
 import type { JoinOptions, MessengerEvent, OpenedMessenger } from '@grp/messenger';
 import { withReason } from '../../client/failure.ts';
 import { serviceAddress } from '../../client/locate.ts';
+import { waitingText } from '../../client/waiting.ts';
 import { Flags } from '../../frame/oclif.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { choice, list, text, toggle } from '../../frame/flags.ts';
 import { cliError, usageError } from '../../frame/errors.ts';
 
+/** A tracker that runs has responded by then. */
+const slowMs = 1_000;
+
 export const Messenger = command(GrpCommand, {
   summary: 'Chat in channels without a server that forwards messages',
-  description: `Lines go to everybody in the channel (group). !h lists the commands: !g groups, !lm members, !j join, !w write to, !e exit, !q quit, !p peers, !o order, !s statistics, !t topic, !a away, !i ignore. / works like !.
+  description: `Lines go to everybody in the channel (group). !h lists the commands: !g channels, !lm members, !j join, !w write to, !e exit, !q quit, !p peers, !o order, !s statistics, !t topic, !a away, !i ignore. / works like !.
 With --order total, everybody reads the same messages in the same order, which the oldest member decides. With isis, all members agree on this order. With fifo, the messages of each person keep their order.
 
 Without a terminal, or with --plain or --json, the command reads lines from stdin and ends with them. Messages go to stdout, notices and the final metrics to stderr; with --json everything goes to stdout. Only lines that start with ! are commands, or none with --commands none. If a line is too long, nothing is sent. Exit code 1: a line was not sent, or possibly not delivered; a notice names it.`,
@@ -62,10 +66,14 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
       const identity = await run.identityOf(nick, flags['data-dir'], (warning) => process.stderr.write(`${warning}\n`));
       const opened = await openMessenger({ ...given, ...identity, nick });
       const cancel = opened.on((event) => (event.type === 'motd' || event.type === 'trouble') && early.push(event));
-      await opened.messenger.start({ timeoutMs, signal }).catch(async (cause: unknown) => {
+      const note = waitingText(`a tracker at ${given.tracker}`, timeoutMs);
+      const slow = setTimeout(() => process.stderr.isTTY && this.say(note), slowMs);
+      try {
+        await opened.messenger.start({ timeoutMs, signal }).finally(() => clearTimeout(slow));
+      } catch (cause) {
         await opened.close();
         throw await withReason(cause, [given.tracker], { protocol: 'tracker', tls: given.tls, timeoutMs });
-      });
+      }
       cancel();
       return opened;
     };

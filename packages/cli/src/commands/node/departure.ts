@@ -200,7 +200,7 @@ Exit code 6: the node still runs. Exit code 7: a Raft group may still have it; t
 const NodeSetAside = command(GrpCommand, {
   summary: 'Move the data of another Raft group out of a data directory',
   description: `Use this if a node is not ready because its directory has another Raft group than the cluster. Stop the node first. At its next start with --join, it joins as a new server.
-Nothing is deleted. To read the old data, start a node alone with the new directory as --data-dir, and read with --local.`,
+Nothing is deleted. To read the old data, start a node alone with the new directory as --data-dir, and read with --local, as in "grp dfs ls --local".`,
   examples: {
     'A node that was first tried alone': 'grp node set-aside --data-dir /var/lib/grp',
     'Only its key-value store': 'grp node set-aside --data-dir /var/lib/grp --group kv',

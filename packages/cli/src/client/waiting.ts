@@ -1,0 +1,54 @@
+// Clients with failover try until their time is over. Meanwhile, a command says what it waits for.
+import { GrpError, systemErrorCode } from '@grp/core';
+import type { KvTransport } from '@grp/kv';
+import { reasonOf } from './failure.ts';
+
+/** The note for a command that has begun to wait. @param what such as `a tracker at 127.0.0.1:7949` */
+export function waitingText(what: string, timeoutMs: number): string {
+  return `Waiting up to ${timeoutMs / 1_000} s for ${what}.`;
+}
+
+/** A transport that knows whether a node may have got one of its requests. */
+export interface WatchedTransport extends KvTransport {
+  /** False: every attempt has failed before it had a connection. */
+  readonly mayHaveSent: () => boolean;
+}
+
+/**
+ * Watches the attempts of a client of the store.
+ * @param onWait called once, if none of the servers has accepted a connection at its first attempt
+ */
+export function watchTransport(
+  transport: KvTransport,
+  servers: readonly string[],
+  onWait: (what: string) => void,
+): WatchedTransport {
+  const untried = new Set(servers);
+  /** Attempts that have not failed for lack of a connection, or not yet. */
+  let sentCount = 0;
+
+  const watch = async <Response>(server: string, send: () => Promise<Response>): Promise<Response> => {
+    sentCount++;
+    try {
+      return await send();
+    } catch (cause) {
+      if (!isUnconnected(cause)) throw cause;
+      sentCount--;
+      if (untried.delete(server) && untried.size === 0)
+        onWait(`a node at ${servers.join(' or ')} (${reasonOf(cause)})`);
+      throw cause;
+    }
+  };
+  return {
+    post: (server, ...rest) => watch(server, () => transport.post(server, ...rest)),
+    get: (server, ...rest) => watch(server, () => transport.get(server, ...rest)),
+    mayHaveSent: () => sentCount > 0,
+  };
+}
+
+/** A name with several addresses, such as `localhost`, has an error for each. */
+function isUnconnected(cause: unknown): cause is Error {
+  if (cause instanceof AggregateError) return cause.errors.every(isUnconnected);
+  if (cause instanceof GrpError || systemErrorCode(cause) === undefined) return false;
+  return ['connect', 'getaddrinfo'].includes((cause as NodeJS.ErrnoException).syscall ?? '');
+}

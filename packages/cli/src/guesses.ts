@@ -1,0 +1,132 @@
+// The reply to a command that does not exist: what was probably meant, and which commands its topic has.
+import type { GrpError } from '@grp/core';
+import { cliError, invocation, startCommandOf } from './frame/errors.ts';
+import { nearest } from './frame/values.ts';
+
+/** Verbs of other tools, each with the words that grp uses for it. The first one that the topic has is meant. */
+const synonyms: ReadonlyMap<string, readonly string[]> = new Map(
+  Object.entries({
+    stop: ['down'],
+    halt: ['down'],
+    create: ['up', 'put'],
+    signup: ['register'],
+    run: ['up', 'start'],
+    start: ['up', 'run'],
+    up: ['start'],
+    set: ['put'],
+    write: ['put', 'send', 'mcast'],
+    add: ['put', 'join'],
+    upload: ['put'],
+    cp: ['put'],
+    read: ['get', 'history', 'tail'],
+    cat: ['get'],
+    download: ['get'],
+    list: ['ls', 'rooms', 'groups', 'members', 'view', 'status'],
+    ls: ['rooms', 'groups', 'members', 'view', 'status'],
+    channels: ['groups', 'rooms'],
+    show: ['status', 'get', 'view'],
+    ps: ['status'],
+    info: ['status', 'stat', 'view'],
+    status: ['view', 'store', 'members'],
+    members: ['view', 'status'],
+    nodes: ['members', 'status', 'view'],
+    peers: ['members', 'status', 'view'],
+    log: ['logs'],
+    logs: ['log', 'events'],
+    send: ['mcast', 'event'],
+    post: ['send', 'mcast'],
+    say: ['send', 'mcast'],
+    publish: ['mcast', 'send', 'event'],
+    broadcast: ['mcast', 'event'],
+    multicast: ['mcast'],
+    watch: ['tail', 'events'],
+    tail: ['watch', 'logs', 'events'],
+    listen: ['tail', 'watch', 'events'],
+    leader: ['status', 'view', 'elect'],
+    acquire: ['lock'],
+  }),
+);
+
+/** Words that people take for a topic, with the topic of grp. */
+const topicSynonyms: ReadonlyMap<string, string> = new Map(
+  Object.entries({ file: 'dfs', files: 'dfs', fs: 'dfs', s3: 'dfs', group: 'gms', cron: 'job', agent: 'node' }),
+);
+
+/** First words that mean one command, although several topics or none have them. */
+const shortForms: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    status: 'top',
+    health: 'top',
+    ps: 'top',
+    ui: 'console',
+    dashboard: 'console',
+    members: 'swim members',
+    nodes: 'swim members',
+    start: 'node start',
+    run: 'node start',
+    serve: 'node start',
+    server: 'node start',
+    agent: 'node start',
+    init: 'node start',
+    join: 'node start --join HOST',
+    version: '--version',
+  }),
+);
+
+/** After the name of a role, these verbs ask for a node with this role. */
+const startVerbs: readonly string[] = ['start', 'serve', 'server', 'run', 'up', 'init'];
+const roleTopics: readonly string[] = ['swim', 'gms', 'tracker', 'raft', 'chat', 'dfs', 'kv'];
+
+const destructiveVerb =
+  /^(?:kill|stop|pause|partition|leave|kick|ban|drop|rm|remove|delete|close|revoke|uninvite|forget|retire|set-aside|demote|recover|fork|refill|restore|compact|reset|retention)(?:-|$)/;
+
+/** Whether a command, such as `gms:kill`, removes data, a member or a right. People may run a suggestion unread. */
+function isDestructive(id: string): boolean {
+  return destructiveVerb.test(id.split(':').at(-1) ?? '');
+}
+
+/**
+ * The error for words that are no command.
+ * @param id the words with colons between them, including arguments: `cluster:kil:n3`
+ * @param known the ids of the commands that the help lists
+ */
+export function unknownCommand(id: string, known: readonly string[]): GrpError {
+  const grp = invocation();
+  const words = id.split(':');
+  const [noun = '', verb = ''] = words.map((word) => word.toLowerCase());
+  const topics = [...new Set(known.filter((one) => one.includes(':')).map(topicOf))];
+  const error = (...lines: readonly (string | undefined)[]): GrpError => {
+    const hint = lines.filter((line) => line !== undefined).join('\n  ') || undefined;
+    return cliError('CLI_UNKNOWN_COMMAND', { context: { command: words.join(' ') }, hint });
+  };
+  const suggestion = (ids: readonly string[]): string | undefined => {
+    const lines = ids.filter((one) => !isDestructive(one)).map((one) => `${grp} ${one.replace(':', ' ')}`);
+    return lines.length === 0 ? undefined : `Did you mean: ${lines.join(', or ')}?`;
+  };
+
+  // A verb without its topic: "grp lock report".
+  const owners = topics.includes(noun) ? [] : known.filter((one) => one.endsWith(`:${noun}`));
+  const short = noun === 'agent' && verb !== '' ? undefined : shortForms.get(noun);
+  if (short !== undefined) return error(suggestion([short]));
+  if (owners.length > 0)
+    return error(suggestion(owners) ?? `These topics have such a command: ${owners.map(topicOf).join(', ')}.`);
+
+  // "swm" is as near to "sim" as to "swim", so the topics that have the verb come first.
+  const fitting = topics.filter((topic) => known.includes(`${topic}:${verb}`));
+  const first = topicSynonyms.get(noun) ?? nearest(noun, [...fitting, ...known.map(topicOf)]);
+  if (first === undefined) return error();
+  if (!topics.includes(first)) return error(suggestion([first]));
+
+  const verbs = known.filter((one) => one.startsWith(`${first}:`)).map((one) => one.slice(first.length + 1));
+  const list = `The commands of "${grp} ${first}" are: ${verbs.toSorted().join(', ')}.`;
+  if (roleTopics.includes(first) && startVerbs.includes(verb))
+    return error(`A node runs this role: ${startCommandOf(first)}`, list);
+  const meant = verbs.includes(verb)
+    ? verb
+    : (synonyms.get(verb)?.find((one) => verbs.includes(one)) ?? (verb === '' ? undefined : nearest(verb, verbs)));
+  return error(meant && suggestion([`${first}:${meant}`]), list);
+}
+
+function topicOf(id: string): string {
+  return id.split(':')[0] ?? id;
+}
