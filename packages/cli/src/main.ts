@@ -2,6 +2,7 @@ import { fileURLToPath } from 'node:url';
 import { readFileSync } from 'node:fs';
 import { homedir, userInfo } from 'node:os';
 import type { GrpError } from '@grp/core';
+import { guardAgainstHangs } from './frame/hangs.ts';
 import { isOn, wantsJson } from './frame/values.ts';
 import { jsonText, tableWidth, wrapAdvice } from './frame/output.ts';
 import { otherRolesIn } from './roles/names.ts';
@@ -25,6 +26,7 @@ export async function runCli(given: readonly string[], { root, pjson }: CliOptio
   const argv = await wordsFirst(given);
   // A starting node must not end when logs are rotated. Later it has its own listener.
   if (argv[0] === 'node' && argv[1] === 'start') process.on('SIGHUP', ignore);
+  const restoreStreams = await guardAgainstHangs(argv);
   // These load oclif's plugins, which would warn of Node.js 20 although they work there.
   if (['completion', 'autocomplete', 'help'].includes(argv[0] ?? '')) process.env['OCLIF_DISABLE_ENGINE_WARNING'] = '1';
   const restoreColours = colourChoice(argv);
@@ -48,6 +50,7 @@ export async function runCli(given: readonly string[], { root, pjson }: CliOptio
     process.exitCode = exitCodeBefore;
     await flushed(process.stdout);
     await flushed(process.stderr);
+    restoreStreams();
   }
 }
 
