@@ -87,6 +87,7 @@ export class DfsRequests {
         return { name, version, bytes, replicas: holders, at: isoTime(at) };
       }),
       ...(more && last !== undefined && { next: last }),
+      ...(last === undefined && prefix !== '' && after === undefined && { unmatchedPrefix: prefix }),
       ...(asking.local && { local: true }),
     });
   }

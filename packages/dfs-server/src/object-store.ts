@@ -3,7 +3,7 @@ import { defined, type Clock } from '@grp/core';
 import type { DfsMeta, Manifest, MetaRequest } from '@grp/dfs';
 import type { DfsClient, GetFileOptions } from '@grp/dfs/node';
 import { answerLocally, inlineBytesMax, keepsAll, type FoundReply } from '@grp/dfs/protocol';
-import type { ByteRange, ObjectStore, StoredVersion } from '@grp/s3';
+import type { BucketSpace, ByteRange, ObjectStore, StoredVersion } from '@grp/s3';
 import { asked, orUndefined, readCurrent, type DfsSource } from './asked.ts';
 import type { OwnReplicas } from './own-replicas.ts';
 
@@ -74,7 +74,10 @@ export function objectStore(options: StoreOptions): ObjectStore {
     },
     put: (name, content, { keepsAll: isAll, length, ...put }) =>
       client.put(name, content, { ...put, keep: isAll === true ? keepsAll : 1, bytesHint: length, freesPieces: true }),
-    bytesIn: (folder) => readCurrent(options.group, clock, () => options.meta.state.bytesIn(folder)),
+    async space(bucket, mayLag) {
+      const own = (): BucketSpace => options.meta.state.spaceOf(bucket);
+      return mayLag && !differs() ? own() : readCurrent(options.group, clock, own);
+    },
     async annotate({ name, version }, attributes) {
       const request = { kind: 'annotate', name, version, attributes } as const;
       await asked(options, { request, kind: 'committed', clock });

@@ -31,6 +31,12 @@ export const fileQuery = {
   },
 };
 
+function unmatchedText(prefix: string): string {
+  const found = `No files whose names begin with ${JSON.stringify(prefix)}.`;
+  const isPath = /^(?:\/|\.\.?(?:\/|$))/.test(prefix);
+  return isPath ? `${found} Names have no leading "/" or "./"; "grp dfs ls" lists all files.` : found;
+}
+
 /** `/v1/dfs/…`, except the content of files and the inventory, which are streams. */
 export const dfsApi = {
   ls: get('/v1/dfs/ls', {
@@ -50,8 +56,8 @@ export const dfsApi = {
       after: anyText('only names after this one', 'FILE'),
     },
     answer: (dfs: DfsRequests, input, { signal }) => dfs.list({ ...input, signal }),
-    text: ({ files, next }, { table }) => {
-      if (files.length === 0) return 'No files.';
+    text: ({ files, next, unmatchedPrefix }, { table }) => {
+      if (files.length === 0) return unmatchedPrefix === undefined ? 'No files.' : unmatchedText(unmatchedPrefix);
       const drawn = table(files, [
         { title: 'NAME', text: (file) => file.name },
         { title: 'VERSION', text: ({ version }) => String(version), align: 'right' },

@@ -16,9 +16,9 @@ async function counted(refusal: () => Error | undefined): Promise<{ result: unkn
     return error === undefined ? query() : Promise.reject(error);
   };
   const group = { server: { read } } as unknown as HostedGroup;
-  const meta = { state: { bytesIn: () => 600 } } as unknown as DfsMeta;
+  const meta = { state: { spaceOf: () => 600 } } as unknown as DfsMeta;
   const store = objectStore({ client: undefined as never, clock, meta, group });
-  const ended = Promise.resolve(store.bytesIn?.('photos/'))
+  const ended = Promise.resolve(store.space?.('photos', false))
     .catch((cause: unknown) => cause)
     .then((result) => ({ result, seconds: Math.floor((clock.now() - begun) / 1_000) }));
   await settle();

@@ -311,8 +311,11 @@ export const replyShape = union({
    * servers in `valid` still count.
    */
   'stale-epoch': [4, message({ view: nested(1, viewShape), valid: texts(2) })],
-  /** The blob was abandoned before this commit, so nothing has changed. Send the content again with a new id. */
-  tombstoned: [5, nothing],
+  /**
+   * The blob was abandoned or deleted before this commit, so nothing has changed. Send the content again with a new id.
+   * `forgottenTo`: the log may have forgotten the outcomes of requests up to this position.
+   */
+  tombstoned: [5, message({ forgottenTo: optional(uint(1)) })],
   /** This node does not lead. Ask `leader`, if it is known. */
   'not-leader': [6, message({ leader: optional(text(1)) })],
   /**

@@ -232,6 +232,27 @@ describe('a copy', () => {
 });
 
 describe('reports', () => {
+  test('count under the new names of all servers, while the log still counts the old ones', () => {
+    const master = new Master(3);
+    master.put(1, 1, 2, 3);
+    master.give({ type: 'lead', leading: false, wallMs: 0 }, { type: 'lead', leading: true, wallMs: 0 });
+    master.up(4, 5, 6);
+
+    for (const number of [4, 5, 6]) {
+      const node = `n${number}`;
+      master.log.one(joinOf(node));
+      master.beat(number);
+      const incarnation = master.log.meta.state.position;
+      const blobs = [{ blob: blobId(1), epoch: 3, bytes: 100, sha256 }];
+      master.ask({ kind: 'hold-report', node, incarnation, asOf: incarnation, blobs });
+      master.wait(100);
+    }
+
+    master.wait(5_000);
+    expect(master.log.meta.state.blobs.get(blobId(1))?.holders).toEqual(['n4', 'n5', 'n6']);
+    expect([...master.of('copy'), ...master.of('delete')]).toEqual([]);
+  });
+
   const held = { epoch: 4, bytes: 100, sha256 };
 
   test('of an incarnation that is over tell the server to join again, but not by a master that is behind', () => {
@@ -283,10 +304,11 @@ describe('reports', () => {
       master.beat(number);
     }
     master.ask(report);
-    expect(master.of('propose')).toEqual([]);
+    master.wait(100);
+    expect(master.log.meta.state.blobs.get(blobId(1))?.holders).toEqual(['n1', 'n2', 'n3', 'n4']);
+    expect(master.of('delete')).toEqual([]);
     master.beat(3);
-    master.ask(report);
-    expect(master.of('delete')).toMatchObject([{ order: { at: { id: 'n4' }, items: [{ blob: blobId(1) }] } }]);
+    expect(master.of('delete')).toMatchObject([{ order: { items: [{ blob: blobId(1) }] } }]);
   });
 
   test('are answered when the log knows the copies, so that the server can repeat them', () => {
@@ -475,6 +497,25 @@ describe('a removed file', () => {
     master.log.do({ kind: 'remove', name: `f${blob}`, requestId: `remove-${blob}`, at });
     master.give({ type: 'applied' });
   }
+
+  test('that is not due does not keep the parts of a deleted object', () => {
+    const master = new Master(3, { rebalanceIntervalMs: 1_000 });
+    for (let blob = 1; blob <= 150; blob++) remove(master, blob, 1);
+    const [nodes, prefix] = [['n1', 'n2', 'n3'], '/s3/part/p/'];
+    master.log.put('b/film', 200, nodes, { parts: { prefix, bytes: 0 } });
+    for (let part = 1; part <= 1_000; part++) master.log.put(`${prefix}${part}`, 200 + part, nodes);
+
+    master.log.do({ kind: 'remove', name: 'b/film', requestId: 'erase', at: 1, erase: 0 });
+    master.wait(2_000);
+    expect(master.log.meta.state.blobs.size).toBe(150);
+  });
+
+  test('is purged together with 999 others within two seconds after its time', () => {
+    const master = new Master(3, { removedKeepMs: 1_000, rebalanceIntervalMs: 1_000 });
+    for (let blob = 1; blob <= 1_000; blob++) remove(master, blob, 1);
+    master.wait(3_000);
+    expect(master.log.meta.state.files.size).toBe(0);
+  });
 
   test('is kept for its time and then purged, whatever the clock said at its removal', () => {
     const master = new Master(3, { removedKeepMs: 160_000, rebalanceIntervalMs: 1_000 });

@@ -4,7 +4,7 @@ import { callNow, checkOptions, checkValue, is } from '@grp/core/edge';
 import { bucketChecks, isBucket, isClock, isRight, isRightOrList, isStore, limitChecks } from './checks.ts';
 import { S3Error } from './errors.ts';
 import { infoOf, type CannedAcl } from './attributes.ts';
-import { bytesIn, filesWith, versionsWith, type ObjectStore, type StoredVersion } from './ports.ts';
+import { bytesIn, filesWith, versionsWith, type BucketSpace, type ObjectStore, type StoredVersion } from './ports.ts';
 
 export const bucketNameRule =
   'It has 3 to 63 lower-case letters, digits, hyphens and dots, begins and ends with a letter or digit, and is no IP address.';
@@ -58,16 +58,6 @@ export interface Bucket {
   readonly quota?: number | undefined;
   /** The bucket comes from a backup. The ids of versions that are stored afterwards end with this text. */
   readonly restored?: string | undefined;
-}
-
-/** How much a bucket contains. */
-export interface BucketSpace {
-  readonly objects: number;
-  readonly bytes: number;
-  /** Of versions that are not the newest ones. */
-  readonly olderBytes: number;
-  /** Of multipart uploads that were not completed. */
-  readonly uploadBytes: number;
 }
 
 /** What a key must not do, whichever rights its user has. */
@@ -262,6 +252,8 @@ export class Access {
 
   async space(bucket: string): Promise<BucketSpace> {
     checkValue('space', 'bucket', bucket, is.string);
+    if (this.#store.space !== undefined) return this.#store.space(bucket, true);
+
     let objects = 0;
     let bytes = 0;
     let olderBytes = 0;
@@ -301,9 +293,7 @@ export class Access {
     const others = this.#storing.get(name) ?? 0;
     this.#storing.set(name, others + bytes);
     try {
-      let used = others + (await bytesIn(this.#store, `${name}/`));
-      for (const { parts } of await filesWith(this.#store, `${uploadPrefix}${name}/`))
-        if (parts !== undefined) used += await bytesIn(this.#store, parts.prefix);
+      const used = others + (await this.#usedBytes(name));
       if (used + bytes > quota) {
         const freed = (replaced === undefined ? undefined : await this.#store.find(replaced))?.bytes ?? 0;
         if (bytes > freed && used - freed + bytes > quota) {
@@ -317,6 +307,17 @@ export class Access {
       if (left > 0) this.#storing.set(name, left);
       else this.#storing.delete(name);
     }
+  }
+
+  /** The length of all versions and unfinished uploads of a bucket. */
+  async #usedBytes(bucket: string): Promise<number> {
+    const space = await this.#store.space?.(bucket, false);
+    if (space !== undefined) return space.bytes + space.olderBytes + space.uploadBytes;
+
+    let bytes = await bytesIn(this.#store, `${bucket}/`);
+    for (const { parts } of await filesWith(this.#store, `${uploadPrefix}${bucket}/`))
+      if (parts !== undefined) bytes += await bytesIn(this.#store, parts.prefix);
+    return bytes;
   }
 
   /** Its objects become ordinary files; S3 only deletes buckets without objects. */

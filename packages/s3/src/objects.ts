@@ -267,7 +267,7 @@ async function getVersion(s3: S3, call: Call): Promise<Answer> {
   if (partNumber !== undefined && call.headers.range !== undefined)
     throw new S3Error('InvalidRequest', 'A request has either Range or partNumber.');
   const part = partNumber === undefined ? undefined : await partFor(s3, version, partNumber);
-  const range = part ?? rangeFor(call, version);
+  const range = part === undefined ? rangeFor(call, version) : { offset: part.offset, length: part.length };
   const checksum = part?.checksum ?? (range === undefined || range.length === bytes ? info.checksum : undefined);
   const headers: Record<string, string> = {
     ...headersOf(version),

@@ -83,6 +83,16 @@ export interface StoreRemoval extends StoreCondition {
   readonly attributes?: string | undefined;
 }
 
+/** How much a bucket contains. */
+export interface BucketSpace {
+  readonly objects: number;
+  readonly bytes: number;
+  /** Of versions that are not the newest ones. */
+  readonly olderBytes: number;
+  /** Of multipart uploads that were not completed. */
+  readonly uploadBytes: number;
+}
+
 /**
  * The store of files that the server needs. Every call sees all changes that were confirmed before. Errors are
  * `GrpError`s: of kind `conflict` if a condition does not hold.
@@ -112,6 +122,11 @@ export interface ObjectStore {
    * put into a bucket with a quota lists the bucket.
    */
   bytesIn?(folder: string): Promise<number>;
+  /**
+   * What a bucket takes. With this function, `bytesIn` is not needed. Without it, each such put also lists the unfinished uploads.
+   * @param mayLag the result may lack the last changes
+   */
+  space?(bucket: string, mayLag: boolean): Promise<BucketSpace>;
 }
 
 /** The newest version of a file that fulfils a condition. */

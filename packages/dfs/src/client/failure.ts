@@ -6,6 +6,8 @@ import type { MetaReply } from '../messages.ts';
 export interface Failure {
   readonly code: DfsErrorCode;
   readonly context: LogFields;
+  /** Replaces the usual hint of the code. */
+  readonly hint?: string;
 }
 
 /**

@@ -12,12 +12,15 @@ import { writeQuorumOf } from '../meta/records.ts';
 import type { MetaReply, RequestOf, Conditions, MetaRequest } from '../messages.ts';
 import { placeReplicas } from '../placement.ts';
 import { finalFailure, type Failure } from './failure.ts';
+import { PutStreams, type StreamProblem } from './put-streams.ts';
 import type { ClientConfig } from '../config.ts';
 
 type Phase = 'idle' | 'inline' | 'placing' | 'streaming' | 'committing' | 'settling' | 'trailing' | 'closed';
 
 const restartsMax = 3;
 const joinPatienceMs = 5_000;
+/** A commit that takes longer may have reached the log several times, far apart, because the failover repeats it. */
+const promptMs = 1_000;
 
 /**
  * One put: sends the bytes to as many servers as replicas are wanted, all at once, and commits the version when a
@@ -32,6 +35,10 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #blob: BlobId = '';
   /** Sent inside a commit that the leader refused. The same commit may have reached another leader before, or reach it later. */
   #inlineBlob: BlobId = '';
+  /** A position at which the log had not applied the commit of that blob. */
+  #inlineEpoch = 0;
+  /** From this time on, a reply may be that of a repetition of the commit. */
+  #inDoubtAt: Millis = Infinity;
   /** Reported as soon as it is sure that nothing was stored. */
   #failure: Failure | undefined;
   #epoch = 0;
@@ -131,6 +138,8 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#compare(sha256);
     if (this.#phase !== 'inline') return;
     this.#blob = blobIdFrom(this.#options.random);
+    this.#inlineEpoch = this.#options.view?.epoch ?? 0;
+    this.#inDoubtAt = this.#now + promptMs;
     this.#ask();
   }
 
@@ -204,20 +213,24 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #askAgain(problem: string): void {
     this.#lastProblem = problem;
     this.#awaited = 0;
+    this.#inDoubtAt = this.#now;
     this.#askAgainAt = this.#now + this.#backoff.next();
   }
 
   #onReply(reply: MetaReply): void {
     this.#awaited = 0;
     if (this.#phase === 'settling') return this.#onSettled(reply);
+    const epochBefore = this.#phase === 'inline' ? this.#inlineEpoch : this.#epoch;
+    if (this.#now >= this.#inDoubtAt && isForgotten(reply, epochBefore)) return this.#failUnknown();
+
     const failure = finalFailure(reply);
     const isOver = failure !== undefined || reply.kind === 'stale-epoch' || reply.kind === 'tombstoned';
     if (this.#phase === 'inline' && isOver) {
-      if (reply.kind === 'stale-epoch') this.#inlineBlob = this.#blob;
+      if (reply.kind === 'stale-epoch') [this.#inlineBlob, this.#inlineEpoch] = [this.#blob, reply.view.epoch];
       this.#blob = ''; // no server has received content
       return failure === undefined ? this.#begin() : this.#fail(failure);
     }
-    if (failure !== undefined) return this.#fail(failure);
+    if (failure !== undefined) return this.#failUnlessStored(failure);
     if (reply.kind === 'placement' && this.#phase === 'placing') {
       const { targets, blob, epoch } = reply;
       if (targets.length < this.#quorum) return this.#tooFew(targets.length);
@@ -253,6 +266,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
 
   #commit(): void {
     this.#phase = 'committing';
+    this.#inDoubtAt = this.#now + promptMs;
     this.#backoff.reset();
     this.#ask();
   }
@@ -383,6 +397,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
       return this.#abandon();
     }
     if (reply?.kind === 'done') return this.#askForOutcome();
+    if (isForgotten(reply, this.#inlineEpoch)) return this.#failUnknown();
     const { putTimeoutMs: timeoutMs } = this.#options.config;
     const unknown = { code: 'DFS_META_UNREACHABLE', context: { timeoutMs, problem: this.#lastProblem } } as const;
     const isRefused = reply?.kind === 'tombstoned' || reply?.kind === 'stale-epoch' || reply?.kind === 'conflict';
@@ -399,6 +414,14 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     const request = { kind: 'commit-put', ...put, blob: this.#inlineBlob, epoch: this.#epoch, acks: [] } as const;
     this.#awaited = ++this.#call;
     this.#effects.push({ type: 'request', call: this.#awaited, request });
+  }
+
+  #failUnknown(): void {
+    const problem =
+      'the outcome is unknown, because the response was lost, and the store no longer remembers the request';
+    const hint = 'The put may have created a version that is deleted by now. Read the file before you put it again.';
+    const timeoutMs = Math.round(this.#now - this.#progressAt);
+    this.#fail({ code: 'DFS_META_UNREACHABLE', context: { timeoutMs, problem }, hint });
   }
 
   #fail(failure: Failure): void {
@@ -425,165 +448,12 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   }
 }
 
-interface Source {
-  readonly bytes: number;
-  readonly ended: boolean;
-}
-
-/** A stalled server is replaced after this many stall times, because an fsync on a busy disk can take several. */
-const replaceStalls = 5;
-
-/** The streams of one put: how much each server has stored, which ones are slow, and how far the source may be read. */
-class PutStreams {
-  readonly #config: ClientConfig;
-  readonly #quorum: number;
-  readonly #streams = new Map<number, PutStream>();
-  readonly #failed = new Set<ServerId>();
-  #number: number;
-  #replacedAt: Millis = -Infinity;
-  /** Servers that refused before they received content: another server can replace them at no cost. */
-  #refusedEarly = 0;
-
-  constructor(config: ClientConfig, quorum: number, before?: PutStreams) {
-    this.#config = config;
-    this.#quorum = quorum;
-    this.#number = before === undefined ? 0 : before.#number;
-  }
-
-  open(to: FileServer, now: Millis): number {
-    const stream = ++this.#number;
-    const still = { moved: 0, movedAt: now, blockedMs: 0, isBlocking: false, countedAt: now, ack: undefined };
-    this.#streams.set(stream, { stream, to, ...still });
-    return stream;
-  }
-
-  moved(number: number, bytes: number, now: Millis): boolean {
-    const stream = this.#streams.get(number);
-    if (stream === undefined || bytes <= stream.moved) return false;
-    stream.moved = bytes;
-    stream.movedAt = now;
-    return true;
-  }
-
-  /** Streams that have everything so far get more now. */
-  resumed(source: Source, now: Millis): void {
-    for (const stream of this.#streams.values()) if (stream.moved >= source.bytes) stream.movedAt = now;
-  }
-
-  stored(number: number, ack: Ack, now: Millis): boolean {
-    const stream = this.#streams.get(number);
-    if (stream === undefined || stream.to.id !== ack.node) return false;
-    stream.ack = ack;
-    stream.movedAt = now;
-    return true;
-  }
-
-  failed(number: number, problem: StreamProblem): void {
-    const stream = this.#streams.get(number);
-    if (stream === undefined || stream.ack !== undefined) return;
-    if (stream.moved === 0 && problem !== 'not-replayable') this.#refusedEarly++;
-    this.#streams.delete(number);
-    this.#failed.add(stream.to.id);
-  }
-
-  /** Streams that have stored everything or may still do so. */
-  get hopeful(): number {
-    return this.#streams.size;
-  }
-
-  acks(): readonly Ack[] {
-    return [...this.#streams.values()].flatMap(({ ack }) => ack ?? []);
-  }
-
-  unfinished(): readonly number[] {
-    return [...this.#streams.values()].filter(({ ack }) => ack === undefined).map(({ stream }) => stream);
-  }
-
-  /** All servers that were tried, including those that failed. */
-  servers(): ReadonlySet<ServerId> {
-    return new Set([...[...this.#streams.values()].map(({ to }) => to.id), ...this.#failed]);
-  }
-
-  /** Ignores the acknowledgements of these servers, because the servers have restarted since. */
-  discard(servers: readonly ServerId[]): void {
-    for (const [number, { ack, to }] of this.#streams)
-      if (ack !== undefined && servers.includes(to.id)) this.#streams.delete(number);
-  }
-
-  forgetFailed(): void {
-    this.#failed.clear();
-  }
-
-  replaced(now: Millis): void {
-    this.#replacedAt = now;
-    this.#refusedEarly = 0;
-  }
-
-  /** The number of further servers needed: for the quorum, or to replace servers that refused at once. */
-  missing(source: Source, now: Millis, replicas: number): number {
-    const { stallMs } = this.#config;
-    const moving = [...this.#streams.values()].filter(
-      (stream) => stream.ack !== undefined || !this.#isStalled(stream, source, now, replaceStalls * stallMs),
-    );
-    if (moving.length < this.#quorum && now - this.#replacedAt >= replaceStalls * stallMs)
-      return this.#quorum - moving.length;
-    const early = Math.min(this.#refusedEarly, replicas - this.#streams.size);
-    return this.#streams.size < this.#quorum ? this.#quorum - this.#streams.size : Math.max(0, early);
-  }
-
-  /**
-   * The offset up to which the source may be read. The fastest servers that form a quorum set the pace. The streams of
-   * servers that fell too far behind are given up, and must be closed.
-   */
-  demand(source: Source, now: Millis): { readonly demand: number; readonly hopeless: readonly number[] } {
-    const { windowBytes, lagBytesMax, stallMs } = this.#config;
-    const sorted = [...this.#streams.values()].toSorted((a, b) => b.moved - a.moved);
-    const pace = sorted[Math.min(this.#quorum, sorted.length) - 1]?.moved ?? 0;
-    const hopeless: number[] = [];
-    let limit = pace + windowBytes;
-    for (const stream of sorted.slice(this.#quorum)) {
-      const own = stream.moved + lagBytesMax;
-      const isBlocking = stream.ack === undefined && !source.ended && source.bytes >= own && pace >= source.bytes;
-      this.#account(stream, isBlocking, now);
-      if (stream.blockedMs >= stallMs) {
-        this.#streams.delete(stream.stream);
-        this.#failed.add(stream.to.id);
-        hopeless.push(stream.stream);
-      } else if (stream.ack === undefined) limit = Math.min(limit, own);
-    }
-    return { demand: limit, hopeless };
-  }
-
-  /** At least one server has everything that was read so far, and the source has not ended. */
-  isCaughtUp(source: Source): boolean {
-    return !source.ended && [...this.#streams.values()].some(({ moved }) => moved >= source.bytes);
-  }
-
-  nextDeadline(now: Millis): Millis | undefined {
-    let at: Millis | undefined;
-    for (const { ack, movedAt, isBlocking, countedAt, blockedMs } of this.#streams.values()) {
-      if (ack !== undefined) continue;
-      const stalls = Math.max(movedAt, this.#replacedAt) + replaceStalls * this.#config.stallMs;
-      const blocks = isBlocking ? countedAt + this.#config.stallMs - blockedMs : Infinity;
-      for (const time of [stalls, blocks]) if (time > now && time < (at ?? Infinity)) at = time;
-    }
-    return at;
-  }
-
-  #isStalled({ moved, movedAt }: PutStream, source: Source, now: Millis, ms: Millis): boolean {
-    const hasWork = source.ended || source.bytes > moved;
-    return hasWork && now - movedAt >= ms;
-  }
-
-  /**
-   * Adds the time in which the quorum had nothing to do because of this server, and subtracts the time in which it worked. So
-   * a server that is at least half as fast keeps its replica. Otherwise, the repair would send it the whole file again.
-   */
-  #account(stream: PutStream, isBlocking: boolean, now: Millis): void {
-    stream.blockedMs = Math.max(0, stream.blockedMs + (stream.isBlocking ? 1 : -1) * (now - stream.countedAt));
-    stream.isBlocking = isBlocking;
-    stream.countedAt = now;
-  }
+/**
+ * Whether an earlier commit of the blob may have stored a version, which is deleted by now. For example, it was sent after
+ * position 100, and the log remembers only the outcomes after 120.
+ */
+function isForgotten(reply: MetaReply | undefined, epochBefore: number): boolean {
+  return reply?.kind === 'tombstoned' && (reply.forgottenTo ?? 0) > epochBefore;
 }
 
 /** Options of a put. */
@@ -621,8 +491,7 @@ export interface PutOptions extends Conditions, Omit<Details, 'attributes'> {
   readonly random: Random;
 }
 
-/** Why the stream of a put to one server has ended. */
-export type StreamProblem = 'unreachable' | 'refused' | 'full' | 'not-replayable';
+export type { StreamProblem };
 
 /** The inputs of the machine of a put. */
 export type PutInput =
@@ -669,16 +538,3 @@ export type PutEffect =
   | { readonly type: 'late'; readonly blob: BlobId; readonly ack: Ack }
   /** The last effect. */
   | { readonly type: 'closed' };
-
-/** One replica that is being written. */
-interface PutStream {
-  readonly stream: number;
-  readonly to: FileServer;
-  moved: number;
-  movedAt: number;
-  /** How much longer the quorum has waited for it than it has worked, until `countedAt`. */
-  blockedMs: Millis;
-  isBlocking: boolean;
-  countedAt: Millis;
-  ack: Ack | undefined;
-}

@@ -17,7 +17,7 @@ import {
 } from './context.ts';
 import { departureOf, intents } from './departure.ts';
 import { Repair, dropCopy, isSurplus } from './repair.ts';
-import type { BlobRecord, ServerRecord } from '../meta/records.ts';
+import type { BlobRecord, ServerRecord, VersionRecord } from '../meta/records.ts';
 
 /**
  * The master is the node that leads the metadata's log. It declares servers down after a long silence, has missing
@@ -42,6 +42,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   #reports = new Reports();
   #verifications = new Verifications();
   #rebalanceAt: Millis = 0;
+  #purgeAt: Millis = 0;
 
   constructor(options: MasterOptions) {
     this.#ages = new Ages(options.config.removedKeepMs);
@@ -227,11 +228,15 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     this.#repair.work(context);
     this.#deletions.work(context);
     dropExcess(context);
-    if (context.now < this.#rebalanceAt) return context.wakeAt(this.#rebalanceAt);
-    this.#rebalanceAt = context.now + context.config.rebalanceIntervalMs;
-    context.wakeAt(this.#rebalanceAt);
-    rebalance(context, this.#repair);
-    purgeRemoved(context, this.#ages);
+
+    const { now, config } = context;
+    if (now >= this.#rebalanceAt) {
+      this.#rebalanceAt = now + config.rebalanceIntervalMs;
+      rebalance(context, this.#repair);
+    }
+    if (now >= this.#purgeAt)
+      this.#purgeAt = now + (purgeRemoved(context, this.#ages) ? purgeAgainMs : config.rebalanceIntervalMs);
+    context.wakeAt(Math.min(this.#rebalanceAt, this.#purgeAt));
   }
 
   /**
@@ -337,10 +342,10 @@ class Reports {
     const server = state.servers.get(node);
     if (server === undefined || server.deletions.has(blob)) return false;
     const isYoung = epoch > (server.dropped.get(blob) ?? -1);
-    const isWanted = isGood && isYoung && record.holders.length < record.replicas;
-    if (isWanted) found.push({ blob, ack: { node, incarnation, epoch } });
-    // A good replica is kept until enough others are known to be there, although it does not count.
-    else if (!isGood || isSurplus(context, record, node)) dropCopy(context, { blob, node, incarnation });
+    // A good replica is kept until enough others are known to be there. The log may still count servers that will never return,
+    // such as this disk under its former name. Without a new epoch, the replica does not count.
+    if (!isGood || isSurplus(context, record, node)) dropCopy(context, { blob, node, incarnation });
+    else if (isYoung) found.push({ blob, ack: { node, incarnation, epoch } });
     return false;
   }
 
@@ -456,19 +461,32 @@ function fullestHolder({ state, retiring }: MasterContext, holders: readonly Ser
   )[0];
 }
 
-/** Deletes removed files after their versions were kept long enough. */
-function purgeRemoved(context: MasterContext, ages: Ages): void {
+const removedPerPass = 100;
+/** Each of them can have 100 parts or 1,000 versions. */
+const overduePerPass = 2;
+const purgeAgainMs = 50;
+
+/** Deletes what long deletions have left, and removed files whose versions were kept long enough. True: more may be due. */
+function purgeRemoved(context: MasterContext, ages: Ages): boolean {
   const { state } = context;
+  const purge = (name: string, { version }: VersionRecord): void =>
+    context.propose(`purge ${name}`, { kind: 'purge', name, version });
+
+  let overdue = 0;
+  for (const name of state.overdue) {
+    purge(name, state.newest(name) as VersionRecord);
+    if (++overdue === overduePerPass) break;
+  }
+
   let seen = 0;
   for (const name of state.removed) {
-    const newest = state.newest(name);
-    // To purge what a long deletion has left takes longer.
-    seen += newest?.at === 0 ? excessPerPass / 2 : 1;
-    if (seen > excessPerPass) return;
-    if (newest === undefined) continue;
-    if (newest.blob === undefined && newest.at !== 0 && !ages.isOld(newest.changedAt ?? newest.version)) continue;
-    context.propose(`purge ${name}`, { kind: 'purge', name, version: newest.version });
+    if (++seen > removedPerPass) return true;
+    if (state.overdue.has(name)) continue;
+    const marker = state.newest(name) as VersionRecord;
+    if (!ages.isOld(marker.changedAt ?? marker.version)) break; // the others were removed later
+    purge(name, marker);
   }
+  return overdue > 0;
 }
 
 /** Moves blobs from the fullest server to the emptiest one, as long as they differ by much. */

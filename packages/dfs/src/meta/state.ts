@@ -3,6 +3,7 @@ import type { BlobId, Manifest, Parts, ServerId } from '../model.ts';
 import type { CommandOf } from './commands.ts';
 import { BlobTable, type BlobCopies, type BlobGroup } from './blob-table.ts';
 import { Chunks, chunkSlots, hexAt, NameTable, Rings, SlotIndex, wordsOf, type Slot } from './tables.ts';
+import { FolderBytes, type FolderSpace } from './folder-bytes.ts';
 import { InlineContent } from './inline-content.ts';
 import {
   keepsAll,
@@ -27,15 +28,6 @@ const partsPerCommand = 100;
 /** Its files are deletion markers with the parts that are left. */
 const leftPrefix = `${ownPrefix}left/`;
 
-/** The first directory of a name; for the store's own files, the whole directory. */
-function folderOf(name: string): string {
-  return name.slice(0, 1 + (name.startsWith(ownPrefix) ? name.lastIndexOf('/') : name.indexOf('/')));
-}
-
-function lengthOf({ blob, bytes, parts }: VersionRecord): number {
-  return blob === undefined ? 0 : (parts?.bytes ?? bytes);
-}
-
 /** The replicated state and its indexes. The methods keep both consistent; `apply.ts` decides what is allowed. */
 export class MetaState {
   readonly config: MetaConfig;
@@ -56,12 +48,13 @@ export class MetaState {
   /** The total size of all versions. */
   bytes = 0;
   versionCount = 0;
-  /** The length of the content of all versions, by `folderOf` their names. */
-  readonly #folders = new Map<string, number>();
+  readonly #folders = new FolderBytes();
   deletionCount = 0;
   readonly inline = new InlineContent();
-  /** Files that the master has to purge: see `FileTable.isPurged`. */
+  /** Files that the master has to purge: see `FileTable.isPurged`. In the order of their last changes, or of a snapshot. */
   readonly removed = new Set<string>();
+  /** Those of them that need not wait: what a long deletion has left, and files with versions beyond the limit. */
+  readonly overdue = new Set<string>();
   /** Some version has, or had, attributes or parts. */
   hasDetails = false;
 
@@ -89,7 +82,11 @@ export class MetaState {
 
   /** The length of all versions in a directory at the top, such as `photos/`, or with the prefix of some parts. */
   bytesIn(folder: string): number {
-    return this.#folders.get(folder) ?? 0;
+    return this.#folders.bytesIn(folder);
+  }
+
+  spaceOf(bucket: string): FolderSpace {
+    return this.#folders.spaceOf(bucket);
   }
 
   newest(name: string): VersionRecord | undefined {
@@ -111,7 +108,8 @@ export class MetaState {
     );
     this.versionCount++;
     this.bytes += record.bytes;
-    this.#countInFolder(name, lengthOf(record));
+    this.#folders.add(name, record);
+    this.#folders.replaceNewest(name, this.newest(name), record);
     if ((record.attributes ?? record.parts) !== undefined) this.hasDetails = true;
     for (const version of this.files.add(name, record, keep)) this.#drop(name, version);
     this.#noteRemoval(name);
@@ -126,8 +124,10 @@ export class MetaState {
 
   /** Adds a file from a snapshot, or further versions of one. */
   extendFile(file: FileRecord): void {
+    const before = this.newest(file.name);
     this.files.extend(file);
-    for (const version of file.versions) this.#countInFolder(file.name, lengthOf(version));
+    this.#folders.replaceNewest(file.name, before, file.versions.at(-1) ?? before);
+    for (const version of file.versions) this.#folders.add(file.name, version);
     this.#noteRemoval(file.name);
   }
 
@@ -138,7 +138,7 @@ export class MetaState {
     this.versionCount++;
     this.bytes += bytes;
     for (const node of holders) this.#count(node, bytes);
-    this.#countInFolder(name, bytes);
+    this.#folders.addPlain(name, bytes);
   }
 
   /** @param isEmptied its parts belong to another file now */
@@ -146,16 +146,19 @@ export class MetaState {
     if (this.files.countOf(name) > versionsPerCommand) return this.#leave(name);
     const file = this.files.get(name);
     if (file === undefined) return;
+    this.#folders.replaceNewest(name, file.versions.at(-1), undefined);
     for (const version of file.versions) this.#drop(name, version, isEmptied);
     this.files.delete(name);
-    this.removed.delete(name);
+    this.#noteRemoval(name);
   }
 
   /** Deletes one version. A file without versions is forgotten. */
   forgetVersion(name: string, version: number): void {
     const dropped = this.files.version(name, version);
     if (dropped === undefined) return;
+    const before = this.newest(name);
     if (!this.files.removeVersion(name, version)) return this.forgetFile(name);
+    this.#folders.replaceNewest(name, before, this.newest(name));
     this.#drop(name, dropped);
     this.#noteRemoval(name);
   }
@@ -240,6 +243,12 @@ export class MetaState {
     this.requests.add(requestId, outcome);
   }
 
+  /** Outcomes up to this position may be forgotten, because each later one has a position of its own. Undefined: none is. */
+  get forgottenTo(): number | undefined {
+    const { size } = this.requests;
+    return size < this.config.requestsMax ? undefined : this.position - size;
+  }
+
   addServer(server: Omit<ServerRecord, 'held'>): void {
     const held = (): Set<BlobId> => new Set([...this.heldBy(server.id)].map(({ blob }) => blob));
     this.servers.set(server.id, Object.defineProperty(server, 'held', { get: held }) as ServerRecord);
@@ -296,21 +305,18 @@ export class MetaState {
   }
 
   #noteRemoval(name: string): void {
-    if (this.files.isPurged(name)) this.removed.add(name);
-    else this.removed.delete(name);
-  }
+    this.removed.delete(name);
+    this.overdue.delete(name);
+    if (!this.files.isPurged(name)) return;
 
-  #countInFolder(name: string, length: number): void {
-    const folder = folderOf(name);
-    if (folder === '' || length === 0) return;
-    const sum = this.bytesIn(folder) + length;
-    if (sum === 0) this.#folders.delete(folder);
-    else this.#folders.set(folder, sum);
+    const { blob, at } = this.newest(name) as VersionRecord;
+    this.removed.add(name);
+    if (blob !== undefined || at === 0) this.overdue.add(name);
   }
 
   #drop(file: string, record: VersionRecord, isEmptied = false): void {
     const { blob, bytes, parts } = record;
-    this.#countInFolder(file, -lengthOf(record));
+    this.#folders.drop(file, record);
     this.versionCount--;
     this.bytes -= bytes;
     if (blob !== undefined) this.bury(blob, []);

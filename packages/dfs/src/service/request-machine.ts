@@ -5,6 +5,7 @@ import { decodeResults, encodeCommands, type Command, type Result } from '../met
 import type { DfsMeta } from '../meta/meta.ts';
 import { browse, listFiles, lookup, stat, versionsOf, viewOf, type FreeBytes } from '../meta/reads.ts';
 import { writeQuorumOf } from '../meta/records.ts';
+import type { MetaState } from '../meta/state.ts';
 import { failed, type MetaReply, type MetaRequest, type RequestOf } from '../messages.ts';
 import { type Ack, type ServerId, type ServerView, blobIdFrom } from '../model.ts';
 import { placeReplicas } from '../placement.ts';
@@ -162,7 +163,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     // Only the leader knows which servers can do this.
     if (!leading) return this.#give(ticket, failureReply('not-leader', leader));
     if (this.#refusal(request) !== undefined) return this.#queue(ticket, request, undefined);
-    const acks = this.#promisesFor(request);
+    const acks = this.#promisesFor(request) ?? (this.#isRepeated(request) ? [] : undefined);
     if (acks === undefined) return this.#give(ticket, this.#contentFirst());
     const promised = { ...request, acks, epoch: this.#state.position };
     this.#queue(ticket, request, commandOf(promised, this.#options.config.replicasDefault, wallMs));
@@ -253,9 +254,10 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   #finish({ ticket, request }: Waiter, result: Result | undefined, failure: LogFailure): void {
     if (request === undefined) return void this.#effects.push({ type: 'result', ticket, result });
     this.waitingCount--;
-    const reply = result === undefined ? undefined : replyOf(request, result, () => this.#view());
-    const changedAt = this.#state.serversChangedAt;
-    if (reply?.kind === 'committed') this.#give(ticket, { ...reply, serversChangedAt: changedAt });
+    const reply = result === undefined ? undefined : replyOf(request, result, this.#state, () => this.#view());
+    const { serversChangedAt, forgottenTo } = this.#state;
+    if (reply?.kind === 'committed') this.#give(ticket, { ...reply, serversChangedAt });
+    else if (reply?.kind === 'tombstoned' && forgottenTo !== undefined) this.#give(ticket, { ...reply, forgottenTo });
     else this.#give(ticket, reply ?? failureReply(failure, this.#leadership.leader));
   }
 
@@ -290,9 +292,14 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
 
   /** Undefined: the condition of the put holds in this replica of the metadata. */
   #refusal(request: RequestOf<'open-put' | 'commit-put'>): MetaReply | undefined {
-    // A put that succeeded and is repeated because its response was lost is recognized by the log.
-    if (this.#state.requests.has(request.requestId)) return undefined;
-    return conflictOf(this.#state, request.name, request);
+    return this.#isRepeated(request) ? undefined : conflictOf(this.#state, request.name, request);
+  }
+
+  /** A put whose response was lost gets its outcome from the log, which knows its id, or at least its blob. */
+  #isRepeated(request: RequestOf<'open-put' | 'commit-put'>): boolean {
+    const { requests, blobs, tombstones } = this.#state;
+    if (requests.has(request.requestId)) return true;
+    return request.kind === 'commit-put' && (blobs.has(request.blob) || tombstones.has(request.blob));
   }
 
   #place({ replicas, bytesHint = 0, avoid }: RequestOf<'open-put'>): MetaReply {
@@ -353,15 +360,21 @@ function commandOf(request: MetaRequest, replicasDefault: number, wallMs: number
 }
 
 /** `serversChangedAt` of a commit is filled in by the caller. */
-function replyOf(request: MetaRequest, result: Result, view: () => ServerView): MetaReply {
+function replyOf(request: MetaRequest, result: Result, state: MetaState, view: () => ServerView): MetaReply {
   switch (result.kind) {
     case 'conflict':
       if (request.kind !== 'remove' || (result.version > 0 && !result.deleted)) return result;
       return result.version === 0 ? { kind: 'not-found' } : { kind: 'not-found', deletedAt: result.version };
     case 'stale':
       return { kind: 'stale-epoch', view: view(), valid: result.valid };
-    case 'full':
-      return failed('DFS_FULL', result.problem);
+    case 'full': {
+      // Replicas compare their results, so the text in the result must stay the same in all releases.
+      const ofFiles = state.hasDetails ? 'objectsMax' : 'filesMax';
+      return failed(
+        'DFS_FULL',
+        `${result.problem} (dfs.limits.${result.problem.endsWith('files') ? ofFiles : 'quotaBytes'})`,
+      );
+    }
     case 'committed':
       return { ...result, serversChangedAt: 0 };
     default:

@@ -183,3 +183,17 @@ test('a get says within a second that no server has the content', () =>
     });
     expect(clock.now() - from).toBeLessThan(1_000);
   }));
+
+test.each([100, 3 * mebibyte])('read returns a range of a Blob of %i bytes', (bytes) =>
+  inStore(async ({ client }) => {
+    const content = randomBytes(bytes);
+    expect(await client.put('a', new Blob([content]))).toMatchObject({ bytes });
+
+    const read = async (offset: number, length?: number, into?: Uint8Array): Promise<Buffer> =>
+      Buffer.from(await client.read('a', { range: { offset, length }, into }));
+    expect(await read(10, 20)).toEqual(content.subarray(10, 30));
+    expect(await read(bytes - 5, 20, new Uint8Array(5))).toEqual(content.subarray(-5));
+    expect(await read(bytes - 5)).toEqual(content.subarray(-5));
+    expect(await read(bytes)).toHaveLength(0);
+  }),
+);

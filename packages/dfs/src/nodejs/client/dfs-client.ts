@@ -161,7 +161,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   }
 
   /**
-   * Stores bytes, or the content of a Node.js stream, a web stream or an async iterable, as the newest version of a file.
+   * Stores bytes, or the content of a `Blob`, a Node.js stream, a web stream or an async iterable, as the newest version of a file.
    * Resolves when the version is committed, with a majority of its replicas on disk. Before that, readers do not see it,
    * and bytes above 64 KiB must not change. A stream that was already read is refused. If the put fails, its stream stays
    * open and paused; only `signal` destroys it, unless it is the request of an HTTP server.
@@ -170,12 +170,16 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
    */
   async put(
     name: string,
-    from: Uint8Array | Readable | AsyncIterable<Uint8Array>,
+    from: Uint8Array | Blob | Readable | AsyncIterable<Uint8Array>,
     options?: PutFileOptions,
   ): Promise<PutFileResult> {
     this.#assertName(name);
     const checked = optionsOf('put', options, putChecks);
-    const put = this.#within('put', checked, (signal) => this.#put(name, from, checked, signal));
+    const put = this.#within('put', checked, (signal) =>
+      from instanceof Blob
+        ? this.#put(name, from.stream(), { ...checked, bytesHint: checked.bytesHint ?? from.size }, signal)
+        : this.#put(name, from, checked, signal),
+    );
     return this.#context.waits.during(put, `The put of ${name}`, is.bytes.holds(from) ? enoughServers : undefined);
   }
 
@@ -234,8 +238,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     this.#assertName(name);
     const checked = optionsOf('get', options, getChecks);
     const { known, version = known?.manifest.version, timeoutMs } = checked;
-    const range = checked.range && { offset: checked.range.offset ?? 0, length: checked.range.length ?? undefined };
-    const run = this.#get(name, { ...checked, version, range });
+    const run = this.#get(name, { ...checked, version });
     if (timeoutMs !== undefined) {
       const ended = (): Promise<unknown> => new Promise((resolve) => run.stream.once('close', resolve));
       this.#within('get', { timeoutMs }, ended).catch((cause: unknown) => run.fail(cause));
@@ -245,7 +248,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   }
 
   /**
-   * Reads all of a file into memory. For small files, this costs a fifth of a stream.
+   * Reads a file, or a range of it, into memory. For small files, this costs a fifth of a stream.
    * @throws GrpError as the stream of `get`
    */
   async read(name: string, options?: ReadFileOptions): Promise<Uint8Array> {
@@ -260,7 +263,8 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     return content;
   }
 
-  async #read(name: string, { version, verify, into }: ReadFileOptions, signal: Signal): Promise<Uint8Array> {
+  async #read(name: string, { version, verify, range, into }: ReadFileOptions, signal: Signal): Promise<Uint8Array> {
+    if (range !== undefined) return this.#gather(name, { version, range, signal }, into);
     this.#views.keepCurrent();
     const lookup = { kind: 'lookup', name, version, inlineMax: inlineBytesMax, readsParts: true } as const;
     const attempt = this.#named.attempt({ lookup, isWhole: verify !== 'frames', into, signal });
@@ -275,11 +279,16 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
         return this.#context.local === undefined ? reply.content : Buffer.from(reply.content);
     // A file with content in the response is found again, because this content is corrupt or must be copied.
     const known = reply?.kind === 'found' && reply.holders.length > 0 ? reply : undefined;
+    return this.#gather(name, { known, version, verify, signal }, into);
+  }
+
+  /** Runs a get into one piece of memory. */
+  async #gather(name: string, options: GetFileOptions, into: Uint8Array | undefined): Promise<Uint8Array> {
     let memory = into;
     // The length is sure only with the first bytes. Until then, a newer version can replace the one that was found.
     const memoryOf = (length: number): Uint8Array =>
       into ?? (memory = memory?.length === length ? memory : Buffer.allocUnsafe(length));
-    const run = this.#get(name, { known, version, verify, signal }, memoryOf);
+    const run = this.#get(name, options, memoryOf);
     let bytes = 0;
     // An iterator would join the pieces that wait into a copy.
     run.stream.on('data', (part: Uint8Array) => (bytes += part.length));
@@ -417,7 +426,8 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   }
 
   #get(name: string, options: GetFileOptions, into?: GetRunOptions['into']): GetRun {
-    const { known, version, range, verify, signal } = options;
+    const { known, version, verify, signal } = options;
+    const range = options.range && { offset: options.range.offset ?? 0, length: options.range.length ?? undefined };
     const kept = options.isKept === true ? known : undefined;
     const isWhole = range === undefined && verify !== 'frames';
     const { config } = this.#context;

@@ -87,6 +87,7 @@ export class MetaClient {
         errorOf: () => noAnswer,
       });
     } catch (cause) {
+      if (this.#servers.leader === undefined) this.#leader = undefined; // it was silent for too long
       if (cause === noAnswer || over.aborted) return undefined;
       throw cause;
     }
@@ -160,10 +161,10 @@ export class MetaClient {
  * signal.
  */
 export function failureOf(
-  { code, context, cause: given }: Failure & { readonly cause?: unknown },
+  { code, context, hint, cause: given }: Failure & { readonly cause?: unknown },
   name?: string,
   signal?: AbortSignal,
 ): GrpError {
   const cause: unknown = code === 'DFS_ABORTED' && signal?.aborted === true ? signal.reason : given;
-  return dfsError(code, { context: name === undefined ? context : { ...context, name }, cause });
+  return dfsError(code, { context: name === undefined ? context : { ...context, name }, hint, cause });
 }

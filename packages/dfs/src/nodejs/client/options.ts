@@ -100,7 +100,7 @@ export interface GetFileOptions extends WaitOptions {
 }
 
 /** Options of `read`. */
-export interface ReadFileOptions extends WaitOptions, Pick<GetFileOptions, 'version' | 'verify'> {
+export interface ReadFileOptions extends WaitOptions, Pick<GetFileOptions, 'version' | 'verify' | 'range'> {
   /**
    * Memory for the content, which the result is then a part of. It must be long enough. New memory often takes more time
    * than the transfer, so programs that read many large files should use the same memory again. After an error, it may have
@@ -218,6 +218,7 @@ export const removeChecks: OptionChecks<RemoveFileOptions> = {
 };
 
 const readingChecks = { ...waitChecks, version: is.whole(), verify: is.oneOf('whole', 'frames') };
+const rangeCheck = is.options({ offset: is.whole(), length: is.whole({ max: Infinity }) });
 
 export const getChecks: OptionChecks<GetFileOptions> = {
   ...readingChecks,
@@ -226,10 +227,10 @@ export const getChecks: OptionChecks<GetFileOptions> = {
     return Array.isArray(holders) && Array.isArray(manifest?.holders) && Number.isSafeInteger(manifest.bytes);
   }),
   isKept: is.flag,
-  range: is.options({ offset: is.whole(), length: is.whole({ max: Infinity }) }),
+  range: rangeCheck,
 };
 
-export const readChecks: OptionChecks<ReadFileOptions> = { ...readingChecks, into: is.bytes };
+export const readChecks: OptionChecks<ReadFileOptions> = { ...readingChecks, range: rangeCheck, into: is.bytes };
 
 export const versionsChecks: OptionChecks<VersionsOptions> = {
   ...waitChecks,

@@ -82,7 +82,7 @@ export function sourceOf(from: unknown, { name, frees, signal, crcs }: SourceOpt
     return streamSource(from, { frees, wasRead: false, onLeft });
   }
   if (typeof from !== 'object' || from === null || !(Symbol.asyncIterator in from)) {
-    const problem = 'the content is not a Uint8Array, a stream or an async iterable';
+    const problem = 'the content is not a Uint8Array, a Blob, a stream or an async iterable';
     throw dfsError('DFS_REQUEST_INVALID', { context: { name, problem }, hint: 'For a text, put Buffer.from(text).' });
   }
   try {

@@ -1,9 +1,10 @@
 import { randomInt } from 'node:crypto';
 import fs from 'node:fs';
-import { mkdir, readdir, stat, statfs, unlink } from 'node:fs/promises';
+import { mkdir, readdir, stat, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
 import { unlessMissing, type Millis } from '@grp/core';
+import { diskSpace } from '@grp/storage/internal';
 import { syncFolder } from '@grp/storage/node';
 import { codeOf } from './errors.ts';
 
@@ -117,10 +118,7 @@ export function systemFolder(path: string): StoreFolder {
     list: (below = '') => readdir(`${path}/${below}`),
     remove: (name) => unlink(`${path}/${name}`),
     sync: (below = '') => syncFolder(`${path}/${below}`),
-    async freeBytes() {
-      const { bavail, bsize } = await statfs(path);
-      return bavail * bsize;
-    },
+    freeBytes: async () => (await diskSpace(path)).freeBytes,
     now: () => performance.now(),
     defer: (callback) => void setImmediate(callback),
     randomU32: () => randomInt(0, 2 ** 32),
