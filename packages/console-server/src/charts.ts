@@ -73,6 +73,11 @@ export interface AlertDefinition {
 }
 
 const node = '{{ $labels.instance }}';
+// If the targets have a label `group`, Prometheus renames that of a metric to `exported_group`. Such groups of targets may
+// be different clusters, so no rule compares across them.
+const perCluster = 'job, group';
+const perLog = 'job, group, exported_group';
+const log = '{{ or $labels.exported_group $labels.group }}';
 
 /** The alerts for Prometheus. */
 export const alerts: readonly AlertDefinition[] = [
@@ -88,16 +93,16 @@ export const alerts: readonly AlertDefinition[] = [
     name: 'GrpNoLeader',
     for: '30s',
     severity: 'critical',
-    expr: 'max by (job, group) (grp_raft_has_leader) == 0',
-    summary: 'The log {{ $labels.group }} has no leader, so it accepts no writes.',
+    expr: `max by (${perLog}) (grp_raft_has_leader) == 0`,
+    summary: `The log ${log} has no leader, so it accepts no writes.`,
     action: 'A majority of its servers must run and reach each other. grp top names the missing ones.',
   },
   {
     name: 'GrpReplicasDiffer',
-    expr: 'max by (job, group) (grp_raft_replicas_differ) == 1',
+    expr: `max by (${perLog}) (grp_raft_replicas_differ) == 1`,
     for: '1m',
     severity: 'critical',
-    summary: 'The servers of {{ $labels.group }} have different data.',
+    summary: `The servers of ${log} have different data.`,
     action:
       'grp raft verify names the servers and the entry. Find out which replica is right before you refill a server.',
   },
@@ -111,15 +116,15 @@ export const alerts: readonly AlertDefinition[] = [
   },
   {
     name: 'GrpReplicaBehind',
-    expr: 'grp_raft_applied_index < on (job, group) group_left max by (job, group) (grp_raft_commit_index offset 1m)',
+    expr: `grp_raft_applied_index < on (${perLog}) group_left max by (${perLog}) (grp_raft_commit_index offset 1m)`,
     for: '2m',
     severity: 'warning',
-    summary: `The node ${node} stays behind in the log {{ $labels.group }}.`,
+    summary: `The node ${node} stays behind in the log ${log}.`,
     action: 'Check its disk, its CPU and the network to the leader. grp top shows the state.',
   },
   {
     name: 'GrpMemberBehind',
-    expr: 'grp_gms_sequence < on (job) group_left max by (job) (grp_gms_sequence offset 1m)',
+    expr: `grp_gms_sequence < on (${perCluster}) group_left max by (${perCluster}) (grp_gms_sequence offset 1m)`,
     for: '2m',
     severity: 'warning',
     summary: `The node ${node} does not deliver the messages of its multicast group.`,
@@ -161,7 +166,7 @@ export const alerts: readonly AlertDefinition[] = [
     name: 'GrpMembersDiffer',
     for: '5m',
     severity: 'warning',
-    expr: 'max by (job) (grp_swim_members{status="alive"}) != min by (job) (grp_swim_members{status="alive"})',
+    expr: `max by (${perCluster}) (grp_swim_members{status="alive"}) != min by (${perCluster}) (grp_swim_members{status="alive"})`,
     summary: 'The nodes do not agree about who is alive.',
     action: 'Check the network between the nodes: grp doctor --peer HOST:7946',
   },
@@ -178,7 +183,7 @@ export const alerts: readonly AlertDefinition[] = [
     for: '5m',
     severity: 'warning',
     expr: 'increase(grp_raft_leader_changes_total[15m]) > 3',
-    summary: 'The log {{ $labels.group }} changes its leader again and again.',
+    summary: `The log ${log} changes its leader again and again.`,
     action: 'A disk or the network is slow. Compare the charts of the nodes.',
   },
   {

@@ -23,13 +23,13 @@ const units: Readonly<Record<ChartDefinition['unit'], string>> = {
 };
 const panelHeight = 8;
 
-/** The query of a chart. `$job` is chosen in the dashboard. */
+/** The query of a chart. `$job` is chosen in the dashboard. Prometheus renames a label that the target has, too. */
 export function chartQuery({ metric, label, isRate, isShared }: ChartDefinition): string {
   const series = `${metric}{job="$job"}`;
   // Positions of a log are gauges, but only grow.
   const value = isRate ? `rate(${series}[$__rate_interval])` : series;
   if (!isShared) return value;
-  return label === undefined ? `max(${value})` : `max by (${label}) (${value})`;
+  return label === undefined ? `max(${value})` : `max by (${label}, exported_${label}) (${value})`;
 }
 
 /** The query of a histogram: how many durations of all nodes fall into each bucket. */
@@ -59,7 +59,11 @@ export function grafanaDashboard(): object {
         datasource,
         expr: chartQuery(chart),
         legendFormat:
-          chart.label === undefined ? (chart.isShared ? 'all nodes' : '{{instance}}') : `{{${chart.label}}}`,
+          chart.label === undefined
+            ? chart.isShared
+              ? 'all nodes'
+              : '{{instance}}'
+            : `{{${chart.label}}} {{exported_${chart.label}}}`,
       },
     ],
   }));
