@@ -8,9 +8,9 @@ import {
   type Address,
   type HostPort,
 } from '@grp/core';
-import { anySignal } from '@grp/core/compat';
-import { settlesWithin } from '@grp/core/edge';
-import type { GroupHandle } from '@grp/gms';
+import { anySignal, withResolvers } from '@grp/core/compat';
+import { resolveEarly, settlesWithin } from '@grp/core/edge';
+import type { GroupHandle, View } from '@grp/gms';
 import { addressesOfRole, defaultPort, isOwnHost, isWildcard, type HostContext } from '@grp/host/internal';
 import { gmsOffset } from './options.ts';
 
@@ -27,7 +27,7 @@ export class GroupJoiner {
   readonly #context: HostContext;
   readonly #group: GroupHandle;
   /** Returns possible addresses of members. Called every two seconds. */
-  readonly #seeds: () => Promise<GroupSeeds>;
+  readonly #seeds: FindSeeds;
   readonly #abort = new AbortController();
   /** Ends the running attempt, so that the next one may create the group. */
   #again = new AbortController();
@@ -37,7 +37,7 @@ export class GroupJoiner {
   /** It was given seeds that do not include itself, and no `expect`. So it creates no group by itself. */
   isJoinOnly: boolean;
 
-  constructor(context: HostContext, group: GroupHandle, seeds: () => Promise<GroupSeeds>) {
+  constructor(context: HostContext, group: GroupHandle, seeds: FindSeeds) {
     this.#context = context;
     this.#group = group;
     this.#seeds = seeds;
@@ -76,23 +76,11 @@ export class GroupJoiner {
 
   /** True: no further attempt is needed. @throws GrpError if another attempt cannot succeed */
   async #attempt(attempt: number): Promise<boolean> {
-    const { options, logger, noteReady } = this.#context;
-    const { expect = 1 } = options.given;
+    const { logger, noteReady } = this.#context;
     const { signal } = this.#abort;
     if (signal.aborted) return true;
     try {
-      const { addresses, given, nodes, isListed } = await this.#seeds();
-      this.isJoinOnly &&= !isListed;
-      this.#given = given;
-      this.#again = new AbortController();
-      const view = await this.#group.join(addresses, {
-        expect,
-        nodes,
-        joinOnly: this.isJoinOnly,
-        foundWith: given,
-        timeoutMs: patienceMs,
-        signal: anySignal([signal, this.#again.signal]),
-      });
+      const view = await this.#lookUpAndJoin();
       logger.log('info', 'gms.joined', { view: view.id, members: view.members.length, attempt });
       this.isJoined = true;
       noteReady();
@@ -106,11 +94,48 @@ export class GroupJoiner {
     }
   }
 
+  /**
+   * While a lookup is slow, the node asks the members that it knows. It creates no group meanwhile, because the late seeds
+   * may have one.
+   */
+  async #lookUpAndJoin(): Promise<View> {
+    const lookedUp = new AbortController();
+    const joined = withResolvers<View>();
+    let early: Promise<View> | undefined;
+    const seeds = this.#seeds((addresses) => {
+      if (addresses.length === 0 || this.#abort.signal.aborted) return;
+      if (early !== undefined) return this.#group.learn(addresses);
+      const signal = anySignal([this.#abort.signal, lookedUp.signal]);
+      early = this.#group.join(addresses, { timeoutMs: patienceMs, signal });
+      early.then(joined.resolve, () => {}); // the join with all seeds reports a lasting error
+    });
+    const first = await Promise.race([seeds, joined.promise]);
+    if (!('given' in first)) return first;
+    if (early !== undefined && this.#group.foundingId !== undefined) return early;
+    lookedUp.abort();
+
+    const { addresses, given, nodes, isListed } = first;
+    this.isJoinOnly &&= !isListed;
+    this.#given = given;
+    this.#again = new AbortController();
+    return this.#group.join(addresses, {
+      expect: this.#context.options.given.expect ?? 1,
+      nodes,
+      joinOnly: this.isJoinOnly,
+      foundWith: given,
+      timeoutMs: patienceMs,
+      signal: anySignal([this.#abort.signal, this.#again.signal]),
+    });
+  }
+
   async #look(): Promise<void> {
     const { signal } = this.#abort;
+    const onEarly = (addresses: readonly Address[]): void => {
+      if (!signal.aborted) this.#group.learn([...new Set([...addresses, ...this.#given])]);
+    };
     while (!signal.aborted) {
       await sleep(this.#context.clock, lookMs, signal);
-      const found = await this.#seeds().catch(() => undefined); // the name service may fail for some time
+      const found = await this.#seeds(onEarly).catch(() => undefined); // the name service may fail for some time
       if (found === undefined || signal.aborted) continue;
       this.#group.learn(found.addresses);
       // A platform may add this node or its seeds to the name service only after its start.
@@ -139,14 +164,29 @@ interface GroupSeeds {
   readonly isListed: boolean;
 }
 
+/** While the lookup of a seed is slow, `onEarly` gets all addresses that are known so far. */
+type FindSeeds = (onEarly: (addresses: readonly Address[]) => void) => Promise<GroupSeeds>;
+
 /**
  * Possible addresses of the group: members of swim with a group port, those that started first come first; the group
  * ports of seeds that swim does not know; and members from before the restart.
  */
-export async function groupSeeds(context: HostContext, former: RememberedPeers, self: Address): Promise<GroupSeeds> {
-  const { membership, options, parts } = context;
-  const { seeds } = options;
-  const bases = seeds.length === 0 ? [] : (await parts.resolveSeeds(seeds, { defaultPort })).addresses;
+export function groupSeeds(context: HostContext, former: RememberedPeers, self: () => Address): FindSeeds {
+  const { options, parts, clock } = context;
+  const resolve = (seeds: readonly string[]) => parts.resolveSeeds(seeds, { defaultPort });
+  return async (onEarly) => {
+    if (options.seeds.length === 0) return seedsAt([], context, former, self());
+    const early: Address[] = [];
+    const found = await resolveEarly({ resolve, clock }, options.seeds, ({ addresses }) => {
+      early.push(...addresses);
+      onEarly(seedsAt(early, context, former, self()).addresses);
+    });
+    return seedsAt(found.addresses, context, former, self());
+  };
+}
+
+function seedsAt(bases: readonly Address[], context: HostContext, former: RememberedPeers, self: Address): GroupSeeds {
+  const { membership, options } = context;
   const members = membership?.members() ?? [];
   const known = new Set(members.map(({ address }) => address));
   const guessed = [...bases, ...former.nodes].filter((base) => !known.has(base)).map((base) => shifted(base));

@@ -46,7 +46,11 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
   const others = () => group.view?.members.filter(({ id }) => id !== group.self.id) ?? [];
   const remembered = await rememberedPeers(context);
   const peers = openPeersFile(context, peersFileOf(context), others);
-  const joiner = new GroupJoiner(context, group, () => groupSeeds(context, remembered, group.self.address));
+  const joiner = new GroupJoiner(
+    context,
+    group,
+    groupSeeds(context, remembered, () => group.self.address),
+  );
   const counts: GmsCounts = { deliveries: 0, deliveredBytes: 0, views: 0, yields: 0 };
   const tail = new EventHub(clock, options.config, tailLines);
   const gone = watchGone(clock, group);

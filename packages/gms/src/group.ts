@@ -208,7 +208,7 @@ class GroupNode implements OpenedGroup<unknown> {
     this.#restores = new Restores(transfer);
     this.#comparisons = new Comparisons({ ...transfer, self: id, clock, patienceMs: config.stateTimeoutMs });
     const delay = (): JoinDelay => machine.joinDelay;
-    this.#joining = new Joining({ clock, config, push, resolve: ports.resolve, view: () => this.#view, delay });
+    this.#joining = new Joining({ clock, config, push, ports, machine, view: () => this.#view, delay });
     const describe = (): Stall | undefined => machine.stall;
     this.#driver = drive<Input, Effect>({
       machine: {

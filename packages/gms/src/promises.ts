@@ -1,5 +1,6 @@
 import type { Address, Cancel, Clock, GrpError } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
+import { resolveEarly, type EarlySeeds } from '@grp/core/edge';
 import type { JoinOptions, MulticastOptions, Receipt, SeedResolver, View } from './api.ts';
 import type { GmsConfig } from './config.ts';
 import type { Input, JoinFailure } from './state.ts';
@@ -96,7 +97,9 @@ interface JoiningOptions {
   readonly clock: Clock;
   readonly config: GmsConfig;
   readonly push: (input: Input) => void;
-  readonly resolve: SeedResolver | undefined;
+  readonly ports: { readonly resolve?: SeedResolver; readonly links: { readonly self: Address } };
+  /** It is in a group before the application has the view. */
+  readonly machine: { readonly foundingId: string | undefined };
   readonly view: () => View | undefined;
   readonly delay: () => JoinDelay;
 }
@@ -149,17 +152,42 @@ export class Joining {
       expect === undefined ? undefined : { expect: countOf(expect), nodes: countOf(nodes), joinOnly, foundWith };
     const ask = (addresses: readonly Address[]): void =>
       this.#options.push({ type: 'join', seeds: addresses, founding });
-    const { resolve } = this.#options;
+    const { resolve } = this.#options.ports;
     if (resolve === undefined || seeds.length === 0) ask(seeds as readonly Address[]);
     else
       void (async () => {
-        const { addresses, failures } = await resolve(seeds);
-        if (this.#join !== waiting) return;
+        const { addresses, failures } = await this.#lookUp(seeds, resolve, waiting);
+        if (this.#join !== waiting || this.#options.machine.foundingId !== undefined) return;
         if (addresses.length > 0) return ask(addresses);
         const problems = failures.map(({ seed, message }) => `${seed} (${message})`).join(', ');
         giveUp(gmsError('GMS_SEEDS_INVALID', { context: { problems } }));
       })().catch(giveUp);
     return waiting.promise;
+  }
+
+  /**
+   * While a lookup is slow, the member asks the seeds that it has. It creates no group meanwhile, because the late seeds
+   * may have one.
+   */
+  async #lookUp(seeds: readonly string[], resolve: SeedResolver, waiting: Resolvers<View>): ReturnType<SeedResolver> {
+    const { clock, push, ports, machine } = this.#options;
+    const early: Address[] = [];
+    const onEarly = ({ addresses }: EarlySeeds): void => {
+      const isFirst = early.length === 0;
+      if (this.#join === waiting) early.push(...addresses.filter((address) => address !== ports.links.self));
+      if (this.#join !== waiting || early.length === 0) return;
+      push(
+        isFirst
+          ? { type: 'join', seeds: [...early], founding: undefined }
+          : { type: 'contacts', addresses: [...early] },
+      );
+    };
+    const found = await resolveEarly({ resolve, clock }, seeds, onEarly);
+
+    if (early.length === 0) return found;
+    if (machine.foundingId !== undefined) push({ type: 'contacts', addresses: found.addresses });
+    else if (this.#join === waiting) push({ type: 'abandon' });
+    return found;
   }
 
   /** Always resolves. If nobody confirms the leave, the member ends as with `close()`. */

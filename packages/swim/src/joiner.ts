@@ -13,8 +13,8 @@ import {
   type WaitOptions,
 } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
-import { within, type Stall, type Stalls } from '@grp/core/edge';
-import type { JoinResult, Swim } from './api.ts';
+import { resolveEarly, within, type EarlySeeds, type Stall, type Stalls } from '@grp/core/edge';
+import type { JoinResult, Member, Swim } from './api.ts';
 import { swimError } from './errors.ts';
 import { checkJoined } from './requests.ts';
 
@@ -133,30 +133,45 @@ export class Joiner {
 
   /** Contacts the user's seeds that are not in the member list. Failures are not logged. */
   async #watch(): Promise<void> {
-    const { swim, seeds, clock, config, logger, logPrefix, resolve } = this.#options;
+    const { seeds, clock, config, resolve } = this.#options;
     const { signal } = this.#abort;
     const pauseMs = resolve === undefined ? config.joinRetryMaxMs : Math.min(lookMs, config.joinRetryMaxMs);
     while (seeds.length > 0 && this.#joined) {
       await sleep(clock, pauseMs, signal);
       if (signal.aborted) return;
-      const missing = await this.#missingSeeds();
-      if (missing.length === 0) continue;
-      const result = await swim.join(missing, { timeoutMs: config.joinTimeoutMs, signal }).catch(() => undefined);
-      for (const address of result?.contacted ?? []) this.#reached.add(address);
-      if (result !== undefined && result.contacted.length > 0)
-        logger.log('info', `${logPrefix}.rejoined`, { through: result.contacted.join(',') });
+      if (resolve === undefined) await this.#rejoin(this.#alive().length > 0 ? [] : seeds);
+      else {
+        const onEarly = ({ addresses }: EarlySeeds): void => void this.#rejoin(this.#missing(addresses));
+        const resolved = await resolveEarly({ resolve, clock }, seeds, onEarly).catch(() => undefined);
+        await this.#rejoin(this.#missing(resolved?.addresses ?? []));
+      }
     }
   }
 
-  async #missingSeeds(): Promise<readonly string[]> {
-    const { swim, seeds, resolve } = this.#options;
-    const [self, ...others] = swim.members();
-    const alive = others.filter(({ status }) => status === 'alive' || status === 'suspect');
-    if (resolve === undefined) return alive.length > 0 ? [] : seeds;
+  async #rejoin(missing: readonly string[]): Promise<void> {
+    const { swim, config, logger, logPrefix } = this.#options;
+    const { signal } = this.#abort;
+    if (missing.length === 0 || signal.aborted) return;
+
+    const result = await swim.join(missing, { timeoutMs: config.joinTimeoutMs, signal }).catch(() => undefined);
+    for (const address of result?.contacted ?? []) this.#reached.add(address);
+    if (result !== undefined && result.contacted.length > 0)
+      logger.log('info', `${logPrefix}.rejoined`, { through: result.contacted.join(',') });
+  }
+
+  #alive(): readonly Member[] {
+    const [, ...others] = this.#options.swim.members();
+    return others.filter(({ status }) => status === 'alive' || status === 'suspect');
+  }
+
+  #missing(addresses: readonly Address[]): readonly Address[] {
+    const alive = this.#alive();
     if (alive.length === 0) this.#reached.clear();
-    const known = new Set([...[self, ...alive].map((member) => member?.address), ...this.#reached]);
-    const resolved = await resolve(seeds).catch(() => undefined);
-    return resolved?.addresses.filter((address) => !known.has(address)).slice(0, looksMax) ?? [];
+    const known = new Set([
+      ...[this.#options.swim.members()[0], ...alive].map((member) => member?.address),
+      ...this.#reached,
+    ]);
+    return addresses.filter((address) => !known.has(address)).slice(0, looksMax);
   }
 
   /** A node without seeds stops looking for remembered addresses when there is another live member. */

@@ -1,5 +1,6 @@
 import { formatAddress, tryParseAddress, type Address, type Cancel, type Clock } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
+import { resolveEarly } from '@grp/core/edge';
 import type { JoinResult, KeyReport, QueryOptions, QueryResult } from './api.ts';
 import type { Effect, Input } from './effects.ts';
 import { swimError } from './errors.ts';
@@ -8,6 +9,22 @@ import type { ResolvedSeeds, SeedResolver } from './config.ts';
 const requestsMax = 1_024;
 /** The default port of memberlist, for seeds without one. */
 const defaultPort = 7_946;
+const silentNames = 'the name service has not responded';
+
+type Joined = Extract<Effect, { type: 'joined' }>;
+
+/** One call of `contact`. */
+interface Attempt {
+  readonly seeds: readonly string[];
+  readonly signal: AbortSignal | undefined;
+  failures: ResolvedSeeds['failures'];
+  /** The seeds whose lookup is slow. */
+  unresolved: readonly string[];
+  /** The addresses that were contacted meanwhile, and the tickets of these joins. */
+  readonly early: Address[];
+  readonly earlyTickets: number[];
+  hasJoinedEarly: boolean;
+}
 
 /** Promises of the application that wait for the machine. Each has a deadline, and their number is limited. */
 export class Requests {
@@ -15,8 +32,9 @@ export class Requests {
   /** False: too many inputs are waiting. */
   readonly #toMachine: (input: Input) => boolean;
   readonly #resolve: SeedResolver | undefined;
-  readonly #waiting = new Map<number, Resolvers<unknown>>();
+  readonly #waiting = new Map<number, Pick<Resolvers<unknown>, 'resolve' | 'reject'>>();
   #ticket = 0;
+  #isOver = false;
   #onLeft: () => void = () => {};
 
   constructor(clock: Clock, toMachine: (input: Input) => boolean, resolve: SeedResolver | undefined) {
@@ -29,26 +47,70 @@ export class Requests {
     return this.#waiting.size === 0;
   }
 
-  /** Contacts seeds that are addresses during this call, and names after a lookup. `timeoutMs` includes both. */
+  /**
+   * Contacts seeds that are addresses during this call, and names after a lookup. `timeoutMs` includes both. If a lookup
+   * is slow, the response of another seed ends the call, and the late seeds are still contacted.
+   */
   async contact(
     seeds: readonly string[],
     { timeoutMs, signal }: { timeoutMs: number; signal: AbortSignal | undefined },
   ) {
-    let failures: ResolvedSeeds['failures'] = [];
+    const attempt: Attempt = {
+      seeds,
+      signal,
+      failures: [],
+      unresolved: [],
+      early: [],
+      earlyTickets: [],
+      hasJoinedEarly: false,
+    };
     let cancelTimer: Cancel = () => {};
-    const joined = this.#ask<Extract<Effect, { type: 'joined' }>>((ticket) => {
-      cancelTimer = this.#clock.wakeAt(this.#clock.now() + timeoutMs, () => this.#endJoin(ticket, seeds, timeoutMs));
-      const dial = (resolved: ResolvedSeeds): void => {
-        failures = resolved.failures;
-        // The caller may have given up while names were resolved.
-        if (this.#waiting.has(ticket)) this.#push({ type: 'join', ticket, addresses: resolved.addresses });
-      };
-      if (this.#resolve === undefined) dial(resolveLiteral(seeds));
-      else void (async () => this.#resolve?.(seeds).then(dial))().catch((cause: Error) => this.fail(ticket, cause));
+    const joined = this.#ask<Joined>((ticket) => {
+      cancelTimer = this.#clock.wakeAt(this.#clock.now() + timeoutMs, () => this.#endJoin(ticket, attempt, timeoutMs));
+      if (this.#resolve === undefined) this.#dial(ticket, attempt, resolveLiteral(seeds));
+      else this.#lookUpAndDial(ticket, attempt, this.#resolve).catch((cause: Error) => this.fail(ticket, cause));
     }, signal);
+
     const { contacted, failed } = await joined.finally(cancelTimer);
     const unreached = failed.map(({ address, reason }) => ({ seed: address, code: 'SWIM_SEED', message: reason }));
-    return { contacted, failed: [...failures, ...unreached] };
+    const unresolved = attempt.unresolved.map((seed) => ({ seed, code: 'SEED_TIMEOUT', message: silentNames }));
+    return { contacted, failed: [...attempt.failures, ...unresolved, ...unreached] };
+  }
+
+  async #lookUpAndDial(ticket: number, attempt: Attempt, resolve: SeedResolver): Promise<void> {
+    const resolved = await resolveEarly({ resolve, clock: this.#clock }, attempt.seeds, ({ addresses, pending }) => {
+      attempt.unresolved = pending;
+      if (addresses.length > 0 && this.#isWanted(ticket, attempt)) this.#dialEarly(ticket, attempt, addresses);
+    });
+    this.#dial(ticket, attempt, resolved);
+  }
+
+  /** The caller may have given up while names were resolved. */
+  #isWanted(ticket: number, { hasJoinedEarly, signal }: Attempt): boolean {
+    return this.#waiting.has(ticket) || (hasJoinedEarly && signal?.aborted !== true && !this.#isOver);
+  }
+
+  #dial(ticket: number, attempt: Attempt, { addresses, failures }: ResolvedSeeds): void {
+    attempt.failures = failures;
+    attempt.unresolved = [];
+    if (!this.#isWanted(ticket, attempt)) return;
+    const rest = attempt.hasJoinedEarly ? addresses.filter((address) => !attempt.early.includes(address)) : addresses;
+    this.#push({ type: 'join', ticket, addresses: rest });
+  }
+
+  /** If none of these addresses responds, they are tried again with the others, so that the result has each failure. */
+  #dialEarly(ticket: number, attempt: Attempt, addresses: readonly Address[]): void {
+    attempt.early.push(...addresses);
+    const onJoined = (joined: Joined): void => {
+      if (joined.contacted.length === 0 || !this.#waiting.has(ticket)) return;
+      attempt.hasJoinedEarly = true;
+      this.settle(ticket, joined);
+    };
+
+    const own = ++this.#ticket;
+    attempt.earlyTickets.push(own);
+    this.#waiting.set(own, { resolve: (joined) => onJoined(joined as Joined), reject() {} }); // the call gets errors, too
+    this.#push({ type: 'join', ticket: own, addresses });
   }
 
   /** Resolves when the machine has told the other members, after `timeoutMs`, or when `signal` aborts. */
@@ -90,6 +152,7 @@ export class Requests {
   }
 
   failAll(error: Error): void {
+    this.#isOver = true;
     for (const { reject } of this.#waiting.values()) reject(error);
     this.#waiting.clear();
     this.#onLeft();
@@ -99,10 +162,13 @@ export class Requests {
    * The machine knows which seeds have responded. It reports nothing while names are looked up, or while it is unclear
    * whether another member has this node's name.
    */
-  #endJoin(ticket: number, seeds: readonly string[], timeoutMs: number): void {
+  #endJoin(ticket: number, attempt: Attempt, timeoutMs: number): void {
     const reason = `no response within ${timeoutMs} ms`;
-    this.#push({ type: 'end-join', ticket, reason });
-    this.fail(ticket, joinFailed(seeds.map((seed) => `${seed} (${reason})`)));
+    // One early address may have responded while another one is silent.
+    for (const one of [...attempt.earlyTickets, ticket]) this.#push({ type: 'end-join', ticket: one, reason });
+
+    const reasonOf = (seed: string): string => (attempt.unresolved.includes(seed) ? silentNames : reason);
+    this.fail(ticket, joinFailed(attempt.seeds.map((seed) => `${seed} (${reasonOf(seed)})`)));
   }
 
   /** Passes the ticket of a promise to `send`, which calls the machine now or later. */

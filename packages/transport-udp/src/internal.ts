@@ -9,6 +9,7 @@ export {
   isOwnHost,
   systemInterfaces,
 } from './host-address.ts';
+export { lookUp } from './lookup.ts';
 export { pathBytes } from './options.ts';
 export { helloOf } from './sealed/old-handshake.ts';
 export {

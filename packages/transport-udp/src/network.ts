@@ -15,7 +15,7 @@ import { bindPair, sharedPort } from './bind.ts';
 import { UdpTransport, type RefusingTransport } from './datagrams.ts';
 import { networkConfig, pathBytes, type NetworkOptions, type NetworkSettings } from './options.ts';
 import { TcpStreams } from './streams.ts';
-import { lookup } from 'node:dns/promises';
+import { lookUp } from './lookup.ts';
 import { isIP } from 'node:net';
 import { networkError, systemCode } from './errors.ts';
 
@@ -147,7 +147,7 @@ async function resolveHost(host: string, preferred: Family = 4): Promise<{ host:
   const canonical = canonicalHost(host);
   if (canonical !== undefined) return { host: canonical, family: isIP(canonical) as Family };
   try {
-    const found = await lookup(host, { all: true });
+    const found = await lookUp(host);
     const best = found.find(({ family }) => family === preferred) ?? found[0];
     if (best !== undefined) return { host: best.address, family: best.family as Family };
   } catch (cause) {

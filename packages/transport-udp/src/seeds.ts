@@ -1,10 +1,11 @@
-import { lookup, resolveSrv } from 'node:dns/promises';
+import { resolveSrv } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { defineErrors, formatAddress, sleep, systemClock, tryParseAddress, type Address, type Clock } from '@grp/core';
 import { checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
 import { clockCheck } from './edge.ts';
 import { canonicalHost, type Family } from './endpoints.ts';
 import { systemCode } from './errors.ts';
+import { lookUp } from './lookup.ts';
 
 /** One record of the response to an SRV query (RFC 2782). */
 export interface SrvRecord {
@@ -60,7 +61,7 @@ const seedChecks: OptionChecks<ResolveSeedsOptions> = {
 const seedsMax = 256;
 const addressesMax = 1_024;
 const srvTargetsMax = 32;
-const systemResolver: SeedResolver = { host: (name) => lookup(name, { all: true, verbatim: true }), srv: resolveSrv };
+const systemResolver: SeedResolver = { host: lookUp, srv: resolveSrv };
 
 /**
  * Looks up the addresses of seeds: `10.0.0.1:7946`, `[::1]:7946`, `node.example` (every address that it has),

@@ -28,6 +28,7 @@ export { isLoopback } from '../address.ts';
 export { keyBytes, keyCheck } from './keys.ts';
 export { PendingMap } from './pending-map.ts';
 export { mayRetry, retryUntil, sharedTraits, type RetryAbilities, type RetryOptions } from './retry.ts';
+export { lookupUsualMs, resolveEarly, type EarlySeeds } from './seeds.ts';
 export type { Allowance, BudgetStatus, MemorySize, Shortfall, SizedState } from './sized-state.ts';
 export { Stalls, warnThrough, type Stall } from './stalls.ts';
 export { checkJson, jsonText } from '../values.ts';

@@ -1,4 +1,4 @@
-import { defined, type Address, type Logger, type NodeId } from '@grp/core';
+import { defined, type Address, type Clock, type Logger, type NodeId } from '@grp/core';
 import { createLinks } from '@grp/link';
 import { createWorld, type World } from '@grp/sim';
 import {
@@ -7,6 +7,7 @@ import {
   type GroupHandle,
   type GroupOptions,
   type Links,
+  type SeedResolver,
 } from '../../src/index.ts';
 import { decode, encode } from '../../src/messages.ts';
 
@@ -41,6 +42,7 @@ export function groupWorld(
   seed = 1,
   streamAfterBytes?: number,
   warnings?: string[],
+  resolverOf?: (clock: Clock) => SeedResolver,
 ): World<GroupHandle> {
   return createWorld<GroupHandle>({
     seed,
@@ -54,7 +56,7 @@ export function groupWorld(
       const defer = (run: () => void): void => void clock.wakeAt(clock.now(), run);
       const own = name.startsWith('old') ? asReleased(detector.links) : detector.links;
       const ports = { links: own, detector, clock, random, logger: warnings ? warningsTo(warnings) : logger, defer };
-      return createGroup(ports, { name, id, ...options(name) });
+      return createGroup({ ...ports, ...defined({ resolve: resolverOf?.(clock) }) }, { name, id, ...options(name) });
     },
   });
 }

@@ -1,9 +1,10 @@
 // Debian and Ubuntu map the name of a host to 127.0.1.1 on that host, while other hosts resolve it to its real address.
 // So a name that resolves to loopback means this host, and says nothing about how the others reach it.
-import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
-import { formatAddress, parseAddress, systemErrorCode, tryParseAddress, type Logger } from '@grp/core';
+import { formatAddress, parseAddress, systemClock, systemErrorCode, tryParseAddress, type Logger } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
+import { settlesWithin } from '@grp/core/edge';
+import { lookUp } from '@grp/transport-udp/internal';
 import { nodeError } from '../errors.ts';
 import { isLoopback } from '../http/sockets.ts';
 import { defaultPort } from '../roles/membership.ts';
@@ -19,9 +20,15 @@ export interface NameParts {
 }
 
 const everywhere = '0.0.0.0';
+/** The start waits this long for the names of other nodes. */
+const othersMs = 2_000;
 
 const systemNames: NameParts = {
-  addressOf: async (name) => (await lookup(name, { order: 'ipv4first' })).address,
+  async addressOf(name) {
+    if (isIP(name) !== 0) return name;
+    const found = await lookUp(name);
+    return (found.find(({ family }) => family === 4) ?? found[0])?.address ?? name;
+  },
   reachable: async (others, dataDir) =>
     (await reachableHost(everywhere, { numeric: others, resolved: async () => others }, dataDir))?.host,
 };
@@ -61,7 +68,12 @@ export async function reachableAddresses(
   { addressOf, reachable }: NameParts = systemNames,
 ): Promise<Reachable> {
   const { bind, advertise } = given;
-  const cluster = await Promise.all(listed.map((server) => resolved(server, given.name, addressOf)));
+  const cluster = await Promise.all(
+    listed.map((server) => {
+      const looked = resolved(server, given.name, addressOf);
+      return server.id === given.name ? looked : inTime(looked, server);
+    }),
+  );
   const asGiven = { bind, advertise, cluster, listenAt: (host: string) => host };
   const found = (host: string): Promise<string | undefined> => addressOf(host).catch(() => undefined);
   const own = listed.find(({ id }) => id === given.name);
@@ -73,7 +85,7 @@ export async function reachableAddresses(
 
   const hosts = [...cluster.map(({ peer }) => peer), ...(given.join ?? [])].flatMap((one) => hostIn(one) ?? []);
   // A name that does not resolve is not one of this host.
-  const others = (await Promise.all(hosts.map(async (host) => (await found(host)) ?? host))).filter(
+  const others = (await Promise.all(hosts.map(async (host) => (await inTime(found(host), host)) ?? host))).filter(
     (host) => !isLoopback(host),
   );
   const hint =
@@ -107,6 +119,10 @@ export async function reachableAddresses(
     listenAt,
     ...(isLooping(advertise) || (advertise === undefined && isEverywhere) ? { advertiseReason: because } : {}),
   };
+}
+
+async function inTime<Value>(lookup: Promise<Value>, otherwise: Value): Promise<Value> {
+  return (await settlesWithin(systemClock(), lookup, { ms: othersMs })) ? lookup : otherwise;
 }
 
 async function resolved(

@@ -7,6 +7,7 @@ import {
   type Random,
   type Streams,
 } from '@grp/core';
+import { lookupUsualMs, settlesWithin } from '@grp/core/edge';
 import { fnv1a } from '@grp/core/wire';
 import { sealStreams, type Faults, type FaultSettings, type Network } from '@grp/transport-udp';
 import { isWildcard } from '@grp/transport-udp/internal';
@@ -106,7 +107,10 @@ export async function openNetworks(options: ResolvedOptions, parts: HostParts) {
   }
   const [first] = opened;
   const advertised = first && advertisedOf(options, chosen, ...first);
-  if (advertised !== undefined) await warnOfAdvertised(parseAddress(advertised.address).host, peers, options.logger);
+  if (advertised !== undefined) {
+    const warned = warnOfAdvertised(parseAddress(advertised.address).host, peers, options.logger);
+    await settlesWithin(parts.clock, warned, { ms: lookupUsualMs }); // a silent name server delays only the warning
+  }
   return {
     /** Undefined: all roles open their ports themselves. */
     advertised,

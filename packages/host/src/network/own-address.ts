@@ -139,7 +139,7 @@ export async function openAddressKeeper(
  * @throws GrpError NODE_BIND_NEEDED if the node has the default address, and all its seeds are on other hosts
  */
 export async function checkBind({ given, seeds, cluster }: ResolvedOptions, peers: NamedPeers): Promise<void> {
-  if (given.bind !== undefined || cluster.length > 0) return;
+  if (given.bind !== undefined || cluster.length > 0 || peers.numeric.some(isOwnHost)) return;
   const hosts = await peers.resolved();
   if (hosts.length === 0 || hosts.some(isOwnHost) || (await peers.hasUnknown())) return;
   const everywhere = hosts.some((host) => isIP(host) === 4) ? '0.0.0.0' : '[::]';
