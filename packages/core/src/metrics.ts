@@ -45,6 +45,9 @@ export class Histogram {
 
 type Histograms = () => readonly (readonly [labels: Sample[0], histogram: Histogram])[];
 
+/** The facts that one scrape has asked for, by the call of `add`. */
+type Scrape = Map<symbol, Promise<unknown>>;
+
 /** A scrape waits this long for one metric. Prometheus waits 10 s for all. */
 const readMs = 5_000;
 
@@ -71,7 +74,10 @@ function samplesIn(values: unknown): readonly Sample[] {
 /** The metrics of a node or a server in the text format of Prometheus 0.0.4. Their values are kept elsewhere and read at each scrape. */
 export class Registry {
   readonly contentType = 'text/plain; version=0.0.4; charset=utf-8';
-  readonly #metrics = new Map<string, { readonly help: string; readonly read: () => Promise<readonly Sample[]> }>();
+  readonly #metrics = new Map<
+    string,
+    { readonly help: string; readonly read: (scrape: Scrape) => Promise<readonly Sample[]> }
+  >();
   readonly #histograms = new Map<string, { readonly help: string; readonly read: Histograms }>();
   readonly #clock: Clock | undefined;
   readonly #report: Report;
@@ -84,16 +90,23 @@ export class Registry {
 
   /**
    * Names of counters end with `_total`; the others are gauges.
-   * @param facts called for each metric at each scrape. Undefined: there are no values now
+   * @param facts called once at each scrape, for all these metrics. Undefined: there are no values now
    */
   add<Facts>(facts: () => Facts | undefined | Promise<Facts | undefined>, metrics: Metrics<Facts>): void {
     checkValue('registry.add', 'facts', facts, is.function);
     checkValue('registry.add', 'metrics', metrics, isMetrics);
+    const id = Symbol('facts');
+    const ask = async (): Promise<Facts | undefined> => this.#inTime(facts());
+    const factsIn = (scrape: Scrape): ReturnType<typeof ask> => {
+      if (!scrape.has(id)) scrape.set(id, ask());
+      return scrape.get(id) as ReturnType<typeof ask>;
+    };
+
     for (const [name, [help, valuesOf]] of Object.entries(metrics)) {
       this.#requireNew(name);
-      const read = async (): Promise<readonly Sample[]> => {
+      const read = async (scrape: Scrape): Promise<readonly Sample[]> => {
         try {
-          const found = await this.#inTime(facts());
+          const found = await factsIn(scrape);
           return found === undefined ? [] : samplesIn(await this.#inTime(valuesOf(found)));
         } catch (cause) {
           this.#report(callbackError(`The metric ${name}`, cause));
@@ -145,12 +158,13 @@ export class Registry {
 
   /** The values of one metric; empty if the node does not have it. */
   async read(name: string): Promise<readonly Sample[]> {
-    return (await this.#metrics.get(name)?.read()) ?? [];
+    return (await this.#metrics.get(name)?.read(new Map())) ?? [];
   }
 
   async metrics(): Promise<string> {
+    const scrape: Scrape = new Map();
     const texts = [...this.#metrics].map(async ([name, { help, read }]) => {
-      const lines = (await read()).map(([labels, value]) => `${name}${labelText(labels)} ${valueText(value)}`);
+      const lines = (await read(scrape)).map(([labels, value]) => `${name}${labelText(labels)} ${valueText(value)}`);
       const type = name.endsWith('_total') ? 'counter' : 'gauge';
       return [`# HELP ${name} ${escaped(help)}`, `# TYPE ${name} ${type}`, ...lines, ''].join('\n');
     });

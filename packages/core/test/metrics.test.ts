@@ -1,6 +1,15 @@
 import { expect, test } from 'vitest';
 import { Histogram, Registry } from '@grp/core/metrics';
 
+test('metrics that share their facts get them once for each scrape', async () => {
+  const registry = new Registry();
+  let calls = 0;
+  registry.add(async () => ++calls, { one: ['One.', (value) => value], other: ['Other.', (value) => value] });
+  expect(await registry.metrics()).toMatch(/^one 1$[^]*^other 1$/m);
+  expect(await registry.metrics()).toMatch(/^one 2$[^]*^other 2$/m);
+  expect(await registry.read('other')).toEqual([[{}, 3]]);
+});
+
 test('metrics have the text format of Prometheus, whatever a label contains', async () => {
   const registry = new Registry();
   registry.add(() => 3, {
