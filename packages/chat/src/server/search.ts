@@ -1,4 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
+import { Deadlines } from '@grp/core';
 import { textOf } from '../fields.ts';
 import type { MessageList, MessageRecord } from '../model.ts';
 
@@ -25,33 +26,40 @@ export async function searchRooms(
   { text, max, bytesMax }: { readonly text: string; readonly max: number; readonly bytesMax: number },
 ): Promise<{ readonly found: readonly Found[]; readonly more: boolean }> {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
-  // Rooms with new messages first: their matches then spare the old messages of the others.
-  const newest = ({ messages }: SearchedRoom): number => messages.record(messages.length)?.index ?? 0;
-  let found: Found[] = [];
+  const found: Found[] = [];
   let read = 0;
-  let more = false;
-  for (const { label, messages } of words.length === 0 ? [] : rooms.toSorted((a, b) => newest(b) - newest(a))) {
-    const oldestWanted = found.length > max ? (found.at(-1)?.record.index ?? 0) : 0;
-    const matches: Found[] = [];
-    for (let sequence = messages.length; sequence > 0 && matches.length <= max; sequence--) {
-      const record = messages.record(sequence);
-      if (record === undefined || record.index < oldestWanted) break;
-      if (++read > readMax) {
-        more = true;
-        break;
-      }
-      if (read % sliceMessages === 0) await setImmediate();
-      const content = (textOf(record.text) ?? '').toLowerCase();
-      if (words.every((word) => content.includes(word))) matches.push({ label, record });
-    }
+  for (const one of words.length === 0 ? [] : newestFirst(rooms)) {
+    if (++read > readMax) break;
+    const content = (textOf(one.record.text) ?? '').toLowerCase();
+    if (words.every((word) => content.includes(word))) found.push(one);
     // One more than wanted shows that there are more.
-    found = [...found, ...matches].toSorted((a, b) => b.record.index - a.record.index).slice(0, max + 1);
-    if (read > readMax) break;
+    if (found.length > max) break;
+    if (read % sliceMessages === 0) await setImmediate();
   }
+
   let bytes = 0;
   const fits = found.slice(0, max).filter(({ label, record }) => {
     bytes += record.text.length + label.length + 128;
     return bytes <= bytesMax;
   });
-  return { found: fits, more: more || fits.length < found.length };
+  return { found: fits, more: read > readMax || fits.length < found.length };
+}
+
+/** The messages of all rooms in the reverse order of the log. They may be deleted or forgotten between two steps. */
+function* newestFirst(rooms: readonly SearchedRoom[]): Generator<Found, void, void> {
+  // As a priority queue: the room whose next message has the greatest index comes first.
+  const waiting = new Deadlines<SearchedRoom & { readonly sequence: number }>();
+  for (const { label, messages } of rooms) {
+    const newest = messages.record(messages.length);
+    if (newest !== undefined) waiting.set({ label, messages, sequence: newest.sequence }, -newest.index);
+  }
+
+  for (let room = waiting.takeDue(Infinity); room !== undefined; room = waiting.takeDue(Infinity)) {
+    const { label, messages } = room;
+    const otherIndex = -(waiting.earliest() ?? 0);
+    let record = messages.record(room.sequence);
+    for (; record !== undefined && record.index >= otherIndex; record = messages.record(record.sequence - 1))
+      yield { label, record };
+    if (record !== undefined) waiting.set({ label, messages, sequence: record.sequence }, -record.index);
+  }
 }

@@ -1,0 +1,48 @@
+import { expect, test } from 'vitest';
+import { textOf, utf8 } from '../src/fields.ts';
+import { MessageList, type MessageRecord } from '../src/model.ts';
+import { searchRooms } from '../src/server/search.ts';
+
+const limits = { max: 100, bytesMax: 1e6 };
+
+function recordOf(sequence: number, index: number, text: string): MessageRecord {
+  return { sequence, index, id: 'x'.repeat(16), from: utf8('ann'), text: utf8(text), atMs: 1, deleted: false };
+}
+
+/** @param texts by the log index of their messages */
+function roomOf(label: string, texts: Readonly<Record<number, string>>) {
+  const messages = new MessageList(label);
+  for (const [index, text] of Object.entries(texts))
+    messages.append(recordOf(messages.length + 1, Number(index), text));
+  return { label, messages };
+}
+
+/** A room with a million messages, at the even indexes. It counts how many are read. */
+function largeRoom() {
+  const green = recordOf(0, 0, 'green');
+  const record = (sequence: number) => (room.reads++, { ...green, sequence, index: 2 * sequence });
+  const room = { label: 'builds', messages: { length: 1e6, record } as MessageList, reads: 0 };
+  return room;
+}
+
+test('a search reads the newest 300,000 messages of all rooms together', async () => {
+  const team = roomOf('team', { 1_399_001: 'old invoice', 1_400_101: 'first invoice', 1_999_999: 'last invoice' });
+  const { found, more } = await searchRooms([largeRoom(), team], { ...limits, text: 'invoice' });
+  expect([found.map(({ record }) => textOf(record.text)), more]).toEqual([['last invoice', 'first invoice'], true]);
+});
+
+test('a search stops when it has enough', async () => {
+  const room = largeRoom();
+  const { found, more } = await searchRooms([room], { ...limits, text: 'green' });
+  expect([found.length, more, room.reads]).toEqual([100, true, 102]);
+});
+
+test('matches of several rooms come newest first, without forgotten messages', async () => {
+  const [a, b] = [roomOf('a', { 1: 'x', 3: 'x', 4: 'y', 6: 'x' }), roomOf('b', { 2: 'x', 5: 'x', 7: 'x' })];
+  a.messages.forget(1);
+  const { found, more } = await searchRooms([a, roomOf('empty', {}), b], { ...limits, text: 'X' });
+  expect([found.map(({ label, record }) => label + record.index), more]).toEqual([
+    ['b7', 'a6', 'b5', 'a3', 'b2'],
+    false,
+  ]);
+});
