@@ -3,18 +3,13 @@
 // - a date that the clocks skip counts as much later as they are advanced, so 02:30 becomes 03:30;
 // - a job with several fixed times an hour runs again when the clocks repeat this hour.
 import type { Millis } from '@grp/core';
-import {
-  periodOf,
-  readCalendar,
-  spanAt,
-  zoneOffsets,
-  type Calendar,
-  type ScheduleText,
-  type Span,
-} from './schedule.ts';
+import { periodOf, readCalendar, type Calendar, type ScheduleText } from './schedule.ts';
+import { zoneOf, type Span } from './zones.ts';
 
 /** No zone advances its clocks by more for daylight saving time. */
 const advanceMaxMs = 2 * 3_600_000;
+/** A change of the clocks can still matter for so long. */
+const recentMs = 2 * 864e5;
 const yearMs = 366 * 864e5;
 
 /**
@@ -22,11 +17,11 @@ const yearMs = 366 * 864e5;
  * than `at` after the clocks have skipped a run, which these hosts would otherwise do a second time.
  */
 export function earlierThrough({ cron, timeZone = 'UTC' }: ScheduleText, at: Millis): Millis {
-  const offsetOf = zoneOffsets(timeZone);
+  const { offsetOf, spanAt } = zoneOf(timeZone);
   if (offsetOf(at) <= offsetOf(at - advanceMaxMs) || periodOf(cron) !== undefined) return at;
   const calendar = readCalendar(cron);
   if (!calendar.isFixed) return at;
-  const span = spanAt(at, offsetOf);
+  const span = spanAt(at);
   return Math.max(at, (changedDates(calendar, span).at(-1) ?? -Infinity) - span.before);
 }
 
@@ -37,9 +32,10 @@ export function changeOfTimes({ cron, timeZone = 'UTC' }: ScheduleText, now: Mil
   const [day = '*', , weekday = '*'] = calendar.fields.slice(-3);
   if (day !== '*' && weekday !== '*' && (day.startsWith('*') || weekday.startsWith('*')))
     return 'both fields for days must fit, because one of them begins with *';
-  const offsetOf = zoneOffsets(timeZone);
-  for (let span = spanAt(now, offsetOf); span.from < now + yearMs; span = spanAt(span.to, offsetOf)) {
-    const change = changeAtStartOf(span, calendar);
+  const { spanAt } = zoneOf(timeZone);
+  for (let span = spanAt(now); span.from < now + yearMs; span = spanAt(span.to)) {
+    // A span may begin with a change of some weeks ago.
+    const change = span.from < now - recentMs ? undefined : changeAtStartOf(span, calendar);
     if (change !== undefined) return change;
   }
   return undefined;

@@ -40,8 +40,6 @@ interface Scheduled {
   readonly work: JobFunction;
   readonly timeLimitMs: Millis | undefined;
   abort?: AbortController;
-  /** Ends the renewal of the lease by the thread. */
-  release?: Cancel | undefined;
 }
 
 /** A function is reported if it has not returned so long after its signal aborted. Commands are killed after 10 s. */
@@ -62,6 +60,8 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   readonly #machine: JobsMachine;
   readonly #reporter: Reporter;
   readonly #jobs = new Map<string, Scheduled>();
+  /** For each job that runs here: ends the renewal of the lease by the thread. */
+  readonly #releases = new Map<string, Cancel | undefined>();
   readonly #inbox: JobsInput[] = [];
   readonly #closed = sharedAbortController();
   #isStepping = false;
@@ -252,10 +252,10 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     } finally {
       this.#isStepping = false;
     }
-    for (const [name, job] of this.#jobs) {
-      if (job.release === undefined || this.#machine.hasAttempt(name)) continue;
-      job.release();
-      job.release = undefined;
+    for (const [name, release] of this.#releases) {
+      if (this.#machine.hasAttempt(name)) continue;
+      release?.();
+      this.#releases.delete(name);
     }
     const time = this.#time();
     this.#cancelTimer();
@@ -318,8 +318,8 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     const cancelLimits = this.#limit(name, job.timeLimitMs, abort);
     let end: AttemptEnd = { result: 'ok' };
     try {
-      job.release?.();
-      job.release = await this.#keepWhileBlocked(name);
+      this.#releases.get(name)?.();
+      this.#releases.set(name, await this.#keepWhileBlocked(name));
       // Right after a pause of the process, the lease may be over before its timer runs.
       if (this.#lease?.isLost !== false) abort.abort(jobError('JOB_LOST', { context: { name } }));
       signal.throwIfAborted();

@@ -1,4 +1,4 @@
-import { invariant, type Millis } from '@grp/core';
+import { Deadlines, invariant, type Millis } from '@grp/core';
 import { isRunOfStart } from './crontab.ts';
 import { changeOfTimes } from './earlier-rules.ts';
 import {
@@ -120,8 +120,13 @@ const storedMs = 30_000;
 const noHostMs = 30_000;
 /** The hosts that wait for a run begin its next attempt at once. If none has after this time, they have all gone. */
 const abandonedMs = 5_000;
+/** A job whose run waits for a host is looked at this often. */
+const lookMs = 5_000;
+/** If the clocks have moved by more than this against the monotonic one, all jobs are looked at. */
+const jumpMs = 1_000;
 /** The value of `rules` in a record. */
 const rulesVersion = 2;
+const inputsForAll: readonly JobsInput['type'][] = ['session', 'clocks', 'went-back', 'drain', 'close'];
 
 interface Attempt {
   readonly token: number;
@@ -174,6 +179,9 @@ interface ClusterTime {
 /**
  * The jobs of one host. It compares the stored state with what this host runs, so a lost response or a restart needs no
  * special case: whatever the store says this host holds is run here, and nothing else.
+ *
+ * Invariant: a job that is neither changed nor due would do nothing in a step, so a step passes over it. What concerns
+ * all jobs, such as a new session or a clock that is set back, changes them all.
  */
 export class JobsMachine {
   readonly #host: string;
@@ -183,6 +191,14 @@ export class JobsMachine {
   #session: string | undefined;
   #phase: 'open' | 'draining' | 'closing' = 'open';
   #hasToldOfClock = false;
+  /** The jobs that the next step looks at. */
+  #changed = new Set<Job>();
+  readonly #deadlines = new Deadlines<Job>();
+  /** The jobs with an attempt or a write. */
+  readonly #active = new Set<Job>();
+  readonly #unregistered = new Set<Job>();
+  /** By how much the clocks were ahead of the monotonic one when all jobs were last looked at. */
+  #ahead = { cluster: NaN, own: NaN, isSet: false };
 
   constructor(host: string) {
     this.#host = host;
@@ -190,12 +206,12 @@ export class JobsMachine {
 
   /** Whether a function of this host has not returned yet. */
   get isWorking(): boolean {
-    return [...this.#jobs.values()].some(({ attempt }) => attempt !== undefined && attempt.end === undefined);
+    return [...this.#active].some(({ attempt }) => attempt !== undefined && attempt.end === undefined);
   }
 
   /** Whether nothing of this host is running or being written. */
   get isIdle(): boolean {
-    return [...this.#jobs.values()].every((job) => job.attempt === undefined && !job.isWriting);
+    return this.#active.size === 0;
   }
 
   /** Whether this host runs the job, or has not yet recorded how its attempt has ended. */
@@ -205,7 +221,7 @@ export class JobsMachine {
 
   /** Whether the store has all jobs of this host. */
   get isRegistered(): boolean {
-    return [...this.#jobs.values()].every(({ record }) => record?.value !== undefined);
+    return this.#unregistered.size === 0;
   }
 
   step(inputs: readonly JobsInput[], time: HostTime): readonly JobsEffect[] {
@@ -216,9 +232,40 @@ export class JobsMachine {
       this.#hasToldOfClock = true;
       effects.push({ type: 'notice', notice: { type: 'clock-unset', wall } });
     }
-    for (const job of this.#jobs.values())
-      effects.push(...this.#settle(job, { now: wall, latest: Math.max(wall, time.wall) }));
+
+    this.#noteClocks(wall, time);
+    const jobs = this.#changed;
+    this.#changed = new Set();
+    for (let job = this.#deadlines.takeDue(wall); job !== undefined; job = this.#deadlines.takeDue(wall)) jobs.add(job);
+    for (const job of jobs) {
+      const own = this.#settle(job, { now: wall, latest: Math.max(wall, time.wall) });
+      effects.push(...own);
+      if (own.length > 0) this.#changed.add(job);
+      this.#file(job);
+    }
     return effects;
+  }
+
+  #noteClocks(wall: Millis, time: HostTime): void {
+    const ahead = { cluster: wall - time.now, own: time.wall - time.now, isSet: wall >= clockMinMs };
+    const isSame = (clock: 'cluster' | 'own'): boolean => Math.abs(ahead[clock] - this.#ahead[clock]) <= jumpMs;
+    if (isSame('cluster') && isSame('own') && ahead.isSet === this.#ahead.isSet) return;
+    this.#ahead = ahead;
+    this.#changeAll();
+  }
+
+  #changeAll(): void {
+    this.#changed = new Set(this.#jobs.values());
+  }
+
+  /** Notes where a job stands after its step. */
+  #file(job: Job): void {
+    if (job.until === Infinity) this.#deadlines.delete(job);
+    else this.#deadlines.set(job, job.until);
+    if (job.attempt !== undefined || job.isWriting) this.#active.add(job);
+    else this.#active.delete(job);
+    if (job.record?.value === undefined) this.#unregistered.add(job);
+    else this.#unregistered.delete(job);
   }
 
   /**
@@ -241,10 +288,7 @@ export class JobsMachine {
 
   /** How long nothing happens without an input. */
   idleMs(time: HostTime): Millis {
-    const wall = this.clusterTime(time);
-    let next = Infinity;
-    for (const { until } of this.#jobs.values()) next = Math.min(next, until);
-    return Math.max(0, next - wall);
+    return Math.max(0, (this.#deadlines.earliest() ?? Infinity) - this.clusterTime(time));
   }
 
   /**
@@ -258,10 +302,14 @@ export class JobsMachine {
   }
 
   #take(input: JobsInput, { now, wall }: HostTime): void {
+    if (inputsForAll.includes(input.type)) this.#changeAll();
     switch (input.type) {
-      case 'define':
-        this.#jobs.set(input.job.name, newJob(input.job));
+      case 'define': {
+        const job = newJob(input.job);
+        this.#jobs.set(input.job.name, job);
+        this.#changed.add(job);
         return;
+      }
       case 'session':
         this.#session = input.session;
         return;
@@ -290,10 +338,11 @@ export class JobsMachine {
         return;
       case 'ended':
       case 'stuck': {
-        const attempt = this.#jobs.get(input.name)?.attempt;
-        if (attempt === undefined) return;
-        if (input.type === 'ended') attempt.end = input.end;
-        else attempt.problem = input.problem;
+        const job = this.#jobs.get(input.name);
+        if (job?.attempt === undefined) return;
+        if (input.type === 'ended') job.attempt.end = input.end;
+        else job.attempt.problem = input.problem;
+        this.#changed.add(job);
         return;
       }
       case 'view':
@@ -302,6 +351,7 @@ export class JobsMachine {
         if (job === undefined) return;
         if (input.type === 'written') job.isWriting = false;
         see(job, input.view);
+        this.#changed.add(job);
       }
     }
   }
@@ -331,7 +381,8 @@ export class JobsMachine {
     if (this.#phase !== 'open') return [];
     const step = this.#next(job, record, time);
     if (step.type === 'write') return [this.#write(job, step.record, step.takes ? 'take' : 'keep')];
-    job.until = step.until;
+    // A run that waits for a host may become too late.
+    job.until = job.needsHostSince === undefined ? step.until : Math.min(step.until, now + lookMs);
     return [];
   }
 

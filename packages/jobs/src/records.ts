@@ -2,6 +2,7 @@ import { isRecord, type Millis } from '@grp/core';
 import { checkOptions, checkValue, is, waitChecks } from '@grp/core/edge';
 import { jobError } from './errors.ts';
 import type { JobView, JobWrite } from './machine.ts';
+import { memo } from './memo.ts';
 import type { JobStore, JobStoreEntry, JobStoreOperation, JobStoreOptions } from './ports.ts';
 import { parseSchedule } from './schedule.ts';
 import { isOpen, overdueMs, throughOf, type JobRecord, type JobRun } from './state.ts';
@@ -14,6 +15,8 @@ const clockPrefix = `${statePrefix}clock/`;
 /** This many runs of each job are kept. */
 const runsMax = 100;
 const changeTriesMax = 20;
+/** The next times that `listJobs` keeps. They take about 150 bytes each. */
+const nextTimesMax = 50_000;
 
 const stateKey = (name: string): string => `${statePrefix}job/${name}`;
 const heldKey = (name: string): string => heldPrefix + name;
@@ -169,13 +172,20 @@ export async function listJobs(
 }
 
 function nextOf(record: JobRecord): Millis | undefined {
-  if (record.paused === true) return undefined;
+  return record.paused === true
+    ? undefined
+    : nextTime(JSON.stringify([record.cron, record.timeZone, throughOf(record)]));
+}
+
+/** Each scrape lists all jobs, and few of them have run since the last one. */
+const nextTime = memo(nextTimesMax, (key: string): Millis | undefined => {
+  const [cron, timeZone, through] = JSON.parse(key) as [string, string, Millis];
   try {
-    return parseSchedule(record).next(throughOf(record));
+    return parseSchedule({ cron, timeZone }).next(through);
   } catch {
     return undefined;
   }
-}
+});
 
 /** The last runs of a job, the newest first. At most 100 are kept. @throws GrpError JOB_NOT_FOUND; as the store */
 export async function listRuns(

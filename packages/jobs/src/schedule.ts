@@ -2,6 +2,7 @@ import type { Millis } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
 import { Cron } from 'croner';
 import { jobError } from './errors.ts';
+import { zoneOf, type Span, type Zone } from './zones.ts';
 
 /** When a job runs. */
 export interface ScheduleText {
@@ -27,11 +28,11 @@ const dayMs = 864e5;
 export function parseSchedule(text: ScheduleText): Schedule {
   checkValue('parseSchedule', 'the schedule', text, is.recordOf(is.anything));
   if (typeof text.cron !== 'string') throw wrong(typeof text.cron, 'the option cron must be a string');
-  const offsetOf = zoneOffsets(text.timeZone ?? 'UTC');
+  const zone = zoneOf(text.timeZone ?? 'UTC');
   const periodMs = periodOf(text.cron);
   const schedule: Schedule =
     periodMs === undefined
-      ? inZone(readCalendar(text.cron), offsetOf)
+      ? inZone(readCalendar(text.cron), zone)
       : { next: (after) => (Math.floor(after / periodMs) + 1) * periodMs };
   return {
     next(after) {
@@ -86,9 +87,14 @@ export function readCalendar(cron: string): Calendar {
   } catch (cause) {
     throw wrong(cron, (cause as Error).message.replace(/^CronPattern: /, '').replace(/\.$/, ''), cause);
   }
-  const nextDate = (after: Millis): Millis =>
+  // The search for a distant date asks for it once in each span on the way.
+  let last = { after: Infinity, date: Infinity };
+  const nextDate = (after: Millis): Millis => {
+    if (after >= last.after && after < last.date) return last.date;
     // oxlint-disable-next-line no-restricted-globals -- reads no clock
-    dates.nextRun(new Date(Math.floor(after / 1e3) * 1e3))?.getTime() ?? Infinity;
+    last = { after, date: dates.nextRun(new Date(Math.floor(after / 1e3) * 1e3))?.getTime() ?? Infinity };
+    return last.date;
+  };
   if (nextDate(0) === Infinity) throw wrong(cron, 'there is no such date');
   return { nextDate, isFixed: text !== '@hourly' && !minute.startsWith('*') && !hour.startsWith('*'), fields };
 }
@@ -97,31 +103,18 @@ function wrong(schedule: string, problem: string, cause?: unknown): Error {
   return jobError('JOB_SCHEDULE_INVALID', { context: { schedule: JSON.stringify(schedule), problem }, cause });
 }
 
-/** A time during which the clocks of a zone are not changed. */
-export interface Span {
-  readonly from: Millis;
-  readonly to: Millis;
-  readonly offset: Millis;
-  /** The offset before `from`. */
-  readonly before: Millis;
-}
-
 /**
  * Converts dates to points in time, as cron(8) does. If the clocks skip a fixed time, the job runs at the moment of the
  * change. If they show it twice, the first one counts. Other jobs follow the clocks.
  */
-function inZone(calendar: Calendar, offsetOf: (at: Millis) => Millis): Schedule {
-  // Finding a span is slow, and most calls need the one of the call before.
-  let span = spanAt(0, offsetOf);
+function inZone(calendar: Calendar, { spanAt }: Zone): Schedule {
   return {
     next(after) {
-      if (!(after >= span.from && after < span.to)) span = spanAt(after, offsetOf);
       let since = after;
-      while (since < after + searchMaxMs) {
+      for (let span = spanAt(after); since < after + searchMaxMs; span = spanAt(span.to)) {
         const first = firstIn(span, since, calendar);
         if (first !== undefined) return first;
         since = span.to - 1;
-        span = spanAt(span.to, offsetOf);
       }
       return undefined;
     },
@@ -146,55 +139,6 @@ function firstIn(
   const repeatsDates = isFixed && offset < before;
   const first = nextDate(repeatsDates ? Math.max(sinceDate, lastDateBefore) : sinceDate) - offset;
   return first < to ? first : undefined;
-}
-
-/** Clocks change at most this often. */
-const stepMs = 2 * dayMs;
-/** Without a change for so long, the span ends here, and the next one has the same offset. */
-const spanMaxMs = 400 * dayMs;
-
-/** The span around a time. */
-export function spanAt(at: Millis, offsetOf: (at: Millis) => Millis): Span {
-  const offset = offsetOf(at);
-  const edge = (direction: 1 | -1, max: Millis): Millis => {
-    let near = at;
-    while (Math.abs(near - at) < max) {
-      let far = near + direction * stepMs;
-      if (offsetOf(far) !== offset) {
-        // Offsets change at whole seconds.
-        while (Math.abs(far - near) > 1) {
-          const middle = Math.floor((near + far) / 2);
-          if (offsetOf(middle) === offset) near = middle;
-          else far = middle;
-        }
-        return direction === 1 ? far : near;
-      }
-      near = far;
-    }
-    return near;
-  };
-  // Only a change within the last days can still skip or repeat a date.
-  const from = edge(-1, stepMs);
-  return { from, to: edge(1, spanMaxMs), offset, before: offsetOf(from - 1) };
-}
-
-/** By how much the clocks of a zone are ahead of UTC. @throws GrpError JOB_TIME_ZONE_INVALID */
-export function zoneOffsets(timeZone: string): (at: Millis) => Millis {
-  if (timeZone === 'UTC') return () => 0;
-  const numeric = { year: 'numeric', month: 'numeric', day: 'numeric' } as const;
-  const time = { hour: 'numeric', minute: 'numeric', second: 'numeric', hourCycle: 'h23' } as const;
-  let format: Intl.DateTimeFormat;
-  try {
-    format = new Intl.DateTimeFormat('en-US', { timeZone, ...numeric, ...time });
-  } catch (cause) {
-    throw jobError('JOB_TIME_ZONE_INVALID', { context: { timeZone: JSON.stringify(timeZone) }, cause });
-  }
-  return (at) => {
-    const whole = Math.floor(at / 1e3) * 1e3;
-    const [month = 1, day, year = 0, hour, minute, second] = (format.format(whole).match(/\d+/g) ?? []).map(Number);
-    // oxlint-disable-next-line no-restricted-globals -- reads no clock
-    return Date.UTC(year, month - 1, day, hour, minute, second) - whole;
-  };
 }
 
 /** The last scheduled time from `first` until `now`. `first` is a scheduled time. */

@@ -1,0 +1,70 @@
+// An event or a list costs what it touches. These tests count steps.
+import { expect, test, vi } from 'vitest';
+import { listJobs } from '../src/index.ts';
+import { JobsMachine, type JobsInput } from '../src/machine.ts';
+import { policyOf } from '../src/options.ts';
+import { statePrefix } from '../src/records.ts';
+import type { JobRecord } from '../src/state.ts';
+
+const start = Date.UTC(2026, 5, 1);
+const hourMs = 3_600_000;
+const timeAt = (now: number, wall = start + now) => ({ now, wall });
+
+function viewOf(name: string, cron: string, more: Partial<JobRecord> = {}): JobsInput {
+  const value = { cron, timeZone: 'UTC', through: start, number: 0, rules: 2, ...more };
+  return { type: 'view', view: { name, revision: 1, record: { value, revision: 1 }, hold: { value: undefined } } };
+}
+
+/** A host with the job `often` and 100 daily ones. `seen` has the daily jobs whose next step it has calculated. */
+function withIdleJobs() {
+  const machine = new JobsMachine('a');
+  const seen = new Set<string>();
+  const inputsOf = (name: string, cron: string): JobsInput[] => {
+    const job = { name, cron, timeZone: 'UTC', mayRun: true, ...policyOf(name, { cron }) };
+    if (name !== 'often') Object.defineProperty(job, 'mayRun', { get: () => seen.add(name).size > 0 });
+    return [{ type: 'define', job }, viewOf(name, cron)];
+  };
+  const daily = Array.from({ length: 100 }, (_, at) => inputsOf(`daily-${at}`, '0 12 * * *')).flat();
+  const first: JobsInput[] = [
+    { type: 'session', session: '1' },
+    { type: 'clocks', walls: [] },
+  ];
+  machine.step([...first, ...daily, ...inputsOf('often', '* * * * *')], timeAt(0));
+  expect(seen.size).toBe(100);
+  seen.clear();
+  return { machine, seen };
+}
+
+test('a run, a change and the clock of another host leave the other jobs alone', () => {
+  const { machine, seen } = withIdleJobs();
+  expect(machine.step([{ type: 'clock', session: '2', wall: start + 10_020 }], timeAt(10_000))).toEqual([]);
+  expect(machine.step([viewOf('often', '* * * * *')], timeAt(20_000))).toEqual([]);
+  expect(machine.step([], timeAt(60_000))).toMatchObject([{ type: 'write', write: { name: 'often', hold: 'take' } }]);
+  expect(seen.size).toBe(0);
+});
+
+test('a clock that is set back concerns all jobs', () => {
+  const { machine } = withIdleJobs();
+  expect(machine.step([], timeAt(1_000, start - 2 * hourMs))).toHaveLength(101);
+});
+
+test('a list of jobs reads the rules of their time zone once, and the next list calculates nothing', async () => {
+  const entries = Array.from({ length: 100 }, (_, at) => {
+    const record = { cron: `${at % 60} 2 * * *`, timeZone: 'Europe/Lisbon', through: start + at, number: 0 };
+    return { key: `${statePrefix}job/report-${at}`, value: JSON.stringify(record), revision: 1 };
+  });
+  const store = { txn: async () => ({ succeeded: true, revision: 1, results: [{ entries }] }) };
+  const offsets = vi.spyOn(Date, 'UTC');
+
+  const jobs = await listJobs(store, { now: start });
+  expect(jobs[1]?.next).toBe(start + hourMs + 60_000);
+  const formats = vi.spyOn(Intl.DateTimeFormat.prototype, 'format', 'get');
+  for (const entry of entries) entry.value = entry.value.replace(' 2 ', ' 3 ');
+  await listJobs(store, { now: start });
+  expect(formats).not.toHaveBeenCalled();
+
+  offsets.mockClear();
+  await listJobs(store, { now: start });
+  expect(offsets).not.toHaveBeenCalled();
+  vi.restoreAllMocks();
+});
