@@ -15,6 +15,7 @@ interface KvLogOptions {
 
 /** The log of the store. It accepts commands on every server; followers send them to the leader. */
 export class KvLog implements ReplicatedLog {
+  readonly levels: NonNullable<ReplicatedLog['levels']>;
   readonly #options: KvLogOptions;
   readonly #own: ReturnType<typeof replicatedLog>;
   /**
@@ -25,7 +26,8 @@ export class KvLog implements ReplicatedLog {
   readonly #forwarding: Forwarding;
 
   constructor(options: KvLogOptions) {
-    const { group, clock } = options;
+    const { group, clock, level } = options;
+    this.levels = { risen: () => level.required, obtain: async (wanted) => (await level.obtain(wanted)) === undefined };
     this.#options = options;
     this.#forwarding = new Forwarding(options);
     this.#own = replicatedLog(group, { clock, leader: () => group.leaderClientAddress() });

@@ -127,6 +127,13 @@ export interface ReplicatedLog {
   differs?(): boolean;
   /** Makes sure that all servers read this format level. Only on the leader. Resolves with the reason if they do not. */
   raiseLevel?(level: number): Promise<string | undefined>;
+  /** The format level of the log. Without it, the store proposes only commands that 0.3.0 reads. */
+  readonly levels?: {
+    /** The level to which the servers have agreed. */
+    risen(): number;
+    /** Raises the level if needed, from any server. False: a server is down, or has an older release. */
+    obtain(level: number): Promise<boolean>;
+  };
   /** Why the time of this server must not become a revision. Undefined: the other servers have about the same. */
   clockDoubt?(): string | undefined;
   /** Whether the start has dropped last writes that may have been acknowledged. It is known once the log is `serving`. */

@@ -3,6 +3,7 @@ import type { Carried } from './backend.ts';
 import * as codec from './codec.ts';
 import { kvError } from './errors.ts';
 import type { RequestOp, TxnRequest } from './messages.ts';
+import { isPartial } from './reads.ts';
 
 export interface BatcherOptions {
   readonly clock: Clock;
@@ -164,6 +165,15 @@ function asksForValues(one: RequestOp['request']): boolean {
 
 export function operationsOf({ success, failure }: TxnRequest): readonly RequestOp[] {
   return [...success, ...failure];
+}
+
+/** Whether a transaction has a read that may return less than its whole range. */
+export function readsPartly(txn: TxnRequest): boolean {
+  return operationsOf(txn).some(({ request }) =>
+    request.case === 'requestTxn'
+      ? readsPartly(request.value)
+      : request.case === 'requestRange' && isPartial(request.value),
+  );
 }
 
 /** Whether a transaction changes nothing, so that it needs no entry in the log. */

@@ -1,5 +1,5 @@
 import { invariant, type GrpError } from '@grp/core';
-import { ByteReader, ByteWriter, decodeShape, encodeShape } from '@grp/core/wire';
+import { bool, ByteReader, ByteWriter, decodeShape, encodeShape, message, nested, uints } from '@grp/core/wire';
 import { borrowedBytes, contentAt, type Content } from './bytes.ts';
 import type { PlainPut, StoredVersion } from './store.ts';
 import { isKvErrorCode, kvError } from './errors.ts';
@@ -43,6 +43,8 @@ const commandTags = {
   deleteRange: bytesTag(3),
   txn: bytesTag(4),
   leaseKeepAlive: bytesTag(8),
+  leaseRelease: bytesTag(12),
+  countsReturned: varintTag(13),
 } as const;
 const answerTags = {
   revision: varintTag(1),
@@ -76,6 +78,35 @@ export function encodedCommand(kind: EncodedKind, request: Uint8Array): Uint8Arr
     .u8(commandTags[kind])
     .bytes(request)
     .finish();
+}
+
+/** The format level of `lease_release`, which older releases would skip, and of `counts_returned`. */
+export const growthLevel = 6;
+
+/** The `Command` of `log.proto` that has only `lease_release`. */
+const ReleaseCommand = message({ release: nested(12, message({ IDs: uints(1) })) });
+
+/** The command that ends abandoned leases. */
+export function encodeRelease(ids: readonly bigint[]): Uint8Array {
+  return encodeShape(ReleaseCommand, { release: { IDs: ids.map(Number) } });
+}
+
+/** The leases that such a command names. Undefined: it is another command. */
+export function readRelease(command: Uint8Array): readonly bigint[] | undefined {
+  if (command[0] !== commandTags.leaseRelease) return undefined;
+  return decodeShape(ReleaseCommand, command)?.release.IDs.map(BigInt);
+}
+
+const CountingCommand = message({ countsReturned: bool(13) });
+
+/** Whether a command has `counts_returned`. */
+export function countsReturned(command: Uint8Array): boolean {
+  return decodeShape(CountingCommand, command)?.countsReturned === true;
+}
+
+/** The same transaction, with `counts_returned`. */
+export function countingReturned(command: Uint8Array): Uint8Array {
+  return Buffer.concat([command, Uint8Array.of(commandTags.countsReturned, 1)]);
 }
 
 /** Whether an encoded request asks for the values before it. */

@@ -4,32 +4,32 @@ const texts = {
   KV_KEY_INVALID: {
     kind: 'usage',
     message: 'A key has 1 to $max bytes; this one has $bytes.',
-    hint: 'Use a shorter key.',
+    hint: 'Use a shorter key, or raise kv.limits.keyBytesMax.',
   },
   KV_VALUE_TOO_LARGE: {
     kind: 'usage',
     message: 'The value of $key has $bytes bytes; at most $max are allowed.',
-    hint: 'Store large content elsewhere, for example with the role dfs, and only its name here.',
+    hint: 'Store large content elsewhere, for example with the role dfs, and only its name here. The limit is kv.limits.valueBytesMax.',
   },
   KV_REQUEST_TOO_LARGE: {
     kind: 'usage',
     message: 'The request has $bytes bytes; at most $max are allowed.',
-    hint: 'Make several smaller ones.',
+    hint: 'Make several smaller ones. The limit is kv.commandBytesMax.',
   },
   KV_ANSWER_TOO_LARGE: {
     kind: 'usage',
     message: 'The response would have more than $max bytes.',
-    hint: 'Ask for fewer keys at a time: with a limit, or a smaller range.',
+    hint: 'Ask for fewer keys at a time: with a limit, or a smaller range. Each key counts 200 bytes more in kv.limits.answerBytesMax. In a transaction that writes, a limit needs format level 6: all servers must run, and be upgraded.',
   },
   KV_TXN_TOO_LONG: {
     kind: 'usage',
     message: 'The transaction has more than $max operations or comparisons in one list.',
-    hint: 'Make several smaller ones.',
+    hint: 'Make several smaller ones, or raise kv.limits.txnOpsMax.',
   },
   KV_TXN_TOO_DEEP: {
     kind: 'usage',
     message: 'Transactions are nested more than $max deep.',
-    hint: 'Put the inner comparisons into the outer transaction.',
+    hint: 'Put the inner comparisons into the outer transaction, or raise kv.limits.txnDepthMax.',
   },
   KV_KEY_TWICE: {
     kind: 'usage',
@@ -55,7 +55,7 @@ const texts = {
   KV_COMPACTED: {
     kind: 'not-found',
     message: 'Revision $revision was deleted; the oldest available one is $oldest.',
-    hint: 'Read the current state, and watch from the revision after it.',
+    hint: 'Read the current state, and watch from the revision after it. The history is limited by kv.limits.historyChangesMax and historyBytesMax.',
   },
   KV_REVISION_FUTURE: {
     kind: 'usage',
@@ -80,12 +80,12 @@ const texts = {
   KV_LEASE_TTL_INVALID: {
     kind: 'usage',
     message: 'The time to live is $ttl s; it must be 1 to $max s.',
-    hint: 'Choose another one.',
+    hint: 'Choose another one. The limit is kv.limits.leaseTtlMax.',
   },
   KV_LEASES_FULL: {
     kind: 'failure',
     message: 'The store has reached its limit of $max leases.',
-    hint: 'Use one lease for all keys of a process, and revoke leases that you do not need.',
+    hint: 'Use one lease for all keys of a process, revoke leases that you do not need, or raise kv.limits.leasesMax. Leases of replaced keys are released from format level 6 on: all servers must run, and be upgraded.',
   },
   KV_WATCHERS_FULL: {
     kind: 'failure',

@@ -6,6 +6,7 @@ import { applyClockCommand } from './clock-revisions.ts';
 import * as codec from './codec.ts';
 import { kvConfig, type KvConfig } from './config.ts';
 import { kvError } from './errors.ts';
+import { isAbandoned } from './leases.ts';
 import { type Command, SnapshotRecord } from './log-messages.ts';
 import { sizedStore } from './memory.ts';
 import { type AnswerBody, KvState } from './state.ts';
@@ -54,10 +55,12 @@ export class KvMachine {
     if (!(command instanceof Uint8Array)) checkValue('KvMachine.apply', 'command', command, is.bytes);
     const { state, requests } = this.#whole;
     if (applyClockCommand(state.store, command)) return codec.encodeAnswer(state.store.revision, { case: undefined });
+    const released = codec.readRelease(command);
+    if (released !== undefined) return this.#release(released);
     const batch = codec.commandsOfBatch(command);
     if (batch === undefined) {
       const decoded = codec.decodeCommand(command);
-      return answeredOnce(requests, decoded?.requestId, () => this.#carryOut(decoded));
+      return answeredOnce(requests, decoded?.requestId, () => this.#carryOut(command, decoded));
     }
     return answeredOnce(requests, codec.requestIdOf(command), () =>
       codec.encodeBatchAnswer(batch.map((one) => this.#carryOutPart(one))),
@@ -104,11 +107,25 @@ export class KvMachine {
     return this.#restored.on(listener);
   }
 
+  /**
+   * Invariant: a release deletes no key. The leader has chosen the leases earlier, so each is checked here. If a put has
+   * given another key the former lease of `session/7` meanwhile, that lease stays.
+   */
+  #release(ids: readonly bigint[]): Uint8Array {
+    const { store, leases } = this.#whole.state;
+    for (const lease of ids) {
+      if (!isAbandoned(leases.get(lease))) continue;
+      leases.remove(lease);
+      this.#applied.emit({ changes: [], lease });
+    }
+    return codec.encodeAnswer(store.revision, { case: undefined });
+  }
+
   #carryOutPart(command: Buffer): Uint8Array {
     const { state } = this.#whole;
     const plain = codec.readPlainPuts(command);
     const changes = plain && state.putAll(plain.puts);
-    if (changes === undefined) return this.#carryOut(codec.decodeCommand(command));
+    if (changes === undefined) return this.#carryOut(command, codec.decodeCommand(command));
     this.#applied.emit({ changes, lease: undefined });
     const { revision } = state.store;
     return plain?.isTxn === true
@@ -116,10 +133,10 @@ export class KvMachine {
       : codec.encodePutAnswer(revision);
   }
 
-  #carryOut(command: Command | undefined): Uint8Array {
+  #carryOut(encoded: Uint8Array, command: Command | undefined): Uint8Array {
     const { state } = this.#whole;
     const request = command?.request ?? { case: undefined };
-    const { answer, changes } = state.apply(request);
+    const { answer, changes } = state.apply(request, request.case === 'txn' && codec.countsReturned(encoded));
     const bytes = codec.encodeAnswer(state.store.revision, answer);
     this.#applied.emit({ changes, lease: leaseOf(request, answer) });
     return bytes;

@@ -71,10 +71,33 @@ export class Leases {
   }
 }
 
-/** A positive safe integer, because some JavaScript clients lose digits of larger ones. */
+// Ids are positive safe integers, because some JavaScript clients lose digits of larger ones. The upper 16 of their 53
+// bits say whether a put has created the lease for its key. This is part of the format.
+const keyLeaseMark = 0xe7b5n;
+const unmarkedBits = 37n;
+
+function randomId(random: Random): bigint {
+  return (BigInt(random.nextU32() >>> 11) << 32n) | BigInt(random.nextU32());
+}
+
+/** The id for a lease that a program asks for. */
 export function newLeaseId(random: Random): bigint {
-  const id = (BigInt(random.nextU32() >>> 11) << 32n) | BigInt(random.nextU32());
-  return id === 0n ? 1n : id;
+  const id = randomId(random);
+  return isKeyLease(id) ? id >> 1n : id || 1n;
+}
+
+/** The id for the lease of a put with a time to live. */
+export function newKeyLeaseId(random: Random): bigint {
+  return (keyLeaseMark << unmarkedBits) | BigInt.asUintN(Number(unmarkedBits), randomId(random));
+}
+
+export function isKeyLease(id: bigint): boolean {
+  return id !== 0n && id >> unmarkedBits === keyLeaseMark;
+}
+
+/** Whether a lease that a put has created has no key. A program that renews such a lease has made it its own. */
+export function isAbandoned(lease: Lease | undefined): boolean {
+  return lease !== undefined && lease.keys.size === 0 && lease.renewals === 0 && isKeyLease(lease.id);
 }
 
 /** The id of a lease in the form of etcd's tools. */

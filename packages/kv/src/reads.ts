@@ -9,45 +9,92 @@ import { sizeOf, type Store, type StoredVersion, type Version } from './store.ts
  */
 export function readRange(store: Store, request: RangeRequest, bytesMax: number): RangeResponse {
   const { countOnly, keysOnly } = request;
-  const limit = Number(request.limit);
-  const isSorted = needsSorting(request);
+  const versions = versionsOf(store, request);
+  const { shown, more, seen } = countOnly ? nothing : select(versions, request, bytesMax);
+  const { key, rangeEnd } = request;
+  const count = seen ?? store.count(rangeOf(key, rangeEnd) ?? onlyKey(keyOf(key)), revisionOf(request));
+  return { kvs: shown.map((version) => keyValueOf(version, keysOnly)), more, count: BigInt(count) };
+}
+
+/** The versions that a range request returns. */
+interface Selection {
+  readonly shown: readonly StoredVersion[];
+  /** Whether the limit has left some out. */
+  readonly more: boolean;
+  /** The number of all versions; undefined: they were not all read. */
+  readonly seen: number | undefined;
+}
+
+const nothing: Selection = { shown: [], more: false, seen: undefined };
+
+/** Applies the filters, the order and the limit of a request. @throws GrpError KV_ANSWER_TOO_LARGE */
+function select(versions: Iterable<StoredVersion>, request: RangeRequest, bytesMax: number): Selection {
+  const limit = request.limit > 0n ? Number(request.limit) : Infinity;
   const isWanted = filterOf(request);
+  const order = needsSorting(request) ? orderOf(request) : undefined;
+  let bytes = 0;
+  const mustFit = (version: StoredVersion): void => {
+    bytes += answerBytesOf(version, request);
+    if (bytes > bytesMax) throw kvError('KV_ANSWER_TOO_LARGE', { context: { max: bytesMax } });
+  };
+
   const found: StoredVersion[] = [];
-  const total = totalOf(store, request);
-  let count = 0;
-  let wanted = 0;
+  const isKnownAtOnce = order === undefined || limit === Infinity;
+  let seen = 0;
+  for (const version of versions) {
+    seen++;
+    if (!isWanted(version)) continue;
+    if (order === undefined && found.length === limit) return { shown: found, more: true, seen: undefined };
+    if (isKnownAtOnce) mustFit(version);
+    found.push(version);
+  }
+
+  if (order !== undefined) found.sort(order);
+  const shown = found.length > limit ? found.slice(0, limit) : found;
+  if (!isKnownAtOnce) for (const version of shown) mustFit(version);
+  return { shown, more: found.length > limit, seen };
+}
+
+function answerBytesOf(version: StoredVersion, { keysOnly }: RangeRequest): number {
+  return sizeOf(version) - (keysOnly ? version.content.length : 0);
+}
+
+/**
+ * An upper limit for the bytes that a range request of a transaction returns, without the keys that the transaction
+ * writes. Keys that earlier steps change do not use up the limit, because the next ones may move up: after a deletion of
+ * `a`, a read with the limit 1 returns `b`.
+ * @throws GrpError KV_COMPACTED, KV_REVISION_FUTURE
+ */
+export function bytesOfAnswer(store: Store, request: RangeRequest, isChanged: (key: string) => boolean): number {
+  function* unchanged(): Generator<StoredVersion, void, void> {
+    for (const version of versionsOf(store, request))
+      if (request.revision > 0n || !isChanged(version.key)) yield version;
+  }
+  return select(unchanged(), request, Infinity).shown.reduce((sum, one) => sum + answerBytesOf(one, request), 0);
+}
+
+/**
+ * The bytes of all keys and values of a range. It stops counting above `bytesMax`.
+ * @throws GrpError KV_COMPACTED, KV_REVISION_FUTURE
+ */
+export function bytesOfRange(
+  store: Store,
+  request: Pick<RangeRequest, 'key' | 'rangeEnd' | 'revision'>,
+  bytesMax: number,
+): number {
   let bytes = 0;
   for (const version of versionsOf(store, request)) {
-    if (total !== undefined && (countOnly || (!isSorted && found.length === limit && limit > 0))) break;
-    count++;
-    if (countOnly || !isWanted(version)) continue;
-    wanted++;
-    if (!isSorted && limit > 0 && wanted > limit) continue;
-    found.push(version);
-    bytes += isSorted && limit > 0 ? 0 : keysOnly ? sizeOf(version) - version.content.length : sizeOf(version);
-    if (bytes > bytesMax) throw kvError('KV_ANSWER_TOO_LARGE', { context: { max: bytesMax } });
+    bytes += sizeOf(version);
+    if (bytes > bytesMax) break;
   }
-  if (isSorted) found.sort(orderOf(request));
-  const shown = limit > 0 ? found.slice(0, limit) : found;
-  if (isSorted && !keysOnly && shown.reduce((sum, version) => sum + sizeOf(version), 0) > bytesMax)
-    throw kvError('KV_ANSWER_TOO_LARGE', { context: { max: bytesMax } });
-  const kvs = shown.map((version) => keyValueOf(version, keysOnly));
-  return { kvs, more: (total ?? wanted) > shown.length && !countOnly, count: BigInt(total ?? count) };
-}
-
-/** The number of keys that a request finds, if they need not be read for it. */
-function totalOf(store: Store, request: RangeRequest): number | undefined {
-  const { key, rangeEnd, revision, minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = request;
-  const range = rangeOf(key, rangeEnd);
-  const isFiltered = minModRevision + maxModRevision + minCreateRevision + maxCreateRevision > 0n;
-  return range === undefined || isFiltered || revision > 0n ? undefined : store.count(range);
-}
-
-/** An upper limit for the bytes that a range request reads. @throws GrpError KV_COMPACTED, KV_REVISION_FUTURE */
-export function bytesOfRange(store: Store, request: Pick<RangeRequest, 'key' | 'rangeEnd' | 'revision'>): number {
-  let bytes = 0;
-  for (const version of versionsOf(store, request)) bytes += sizeOf(version);
   return bytes;
+}
+
+/** Whether a request may return less than all keys and values of its range. */
+export function isPartial(request: RangeRequest): boolean {
+  const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision, limit } = request;
+  const bounds = [limit, minModRevision, maxModRevision, minCreateRevision, maxCreateRevision];
+  return !request.countOnly && (request.keysOnly || bounds.some((bound) => bound > 0n));
 }
 
 /** Converts a version for clients. A deletion has only the key and the revision. */
@@ -62,11 +109,15 @@ export function keyValueOf(version: Version, keysOnly = false): KeyValue {
   };
 }
 
+function revisionOf({ revision }: Pick<RangeRequest, 'revision'>): number | undefined {
+  return revision > 0n ? Number(revision) : undefined;
+}
+
 function versionsOf(
   store: Store,
   { key, rangeEnd, revision }: Pick<RangeRequest, 'key' | 'rangeEnd' | 'revision'>,
 ): Iterable<StoredVersion> {
-  const at = revision > 0n ? Number(revision) : undefined;
+  const at = revisionOf({ revision });
   if (at !== undefined) store.checkRevision(at);
   const range = rangeOf(key, rangeEnd);
   if (range !== undefined || at !== undefined) return store.range(range ?? onlyKey(keyOf(key)), at);

@@ -14,7 +14,7 @@ import type {
   WatchedRange,
   WatchOptions,
 } from './backend.ts';
-import { Batcher, carriedOf, hasLongAnswer, isReadOnly, operationsOf } from './batcher.ts';
+import { Batcher, carriedOf, hasLongAnswer, isReadOnly, operationsOf, readsPartly } from './batcher.ts';
 import { bytesOf, eventTypes } from './bytes.ts';
 import { clockCheck, randomCheck } from './client/options.ts';
 import { ClockStart, DroppedRevisions } from './clock-revisions.ts';
@@ -31,6 +31,7 @@ import {
   type TxnRequest,
 } from './messages.ts';
 import type { KvMachine } from './kv-machine.ts';
+import { LeaseReleaser } from './lease-releaser.ts';
 import { newLeaseId } from './leases.ts';
 import { keyValueOf, readRange } from './reads.ts';
 import { kvServiceConfig, type KvServiceConfig } from './config.ts';
@@ -73,6 +74,7 @@ export class KvService implements KvBackend {
   readonly #random: Random;
   readonly #config: KvServiceConfig;
   readonly #keeper: LeaseKeeper;
+  readonly #releaser: LeaseReleaser;
   readonly #watchers: Watchers;
   readonly #batcher: Batcher;
   readonly #clockStart: ClockStart | undefined;
@@ -104,6 +106,7 @@ export class KvService implements KvBackend {
     this.#watchers = new Watchers(machine, this.#config.watchersMax, () => {
       if (log.differs?.() === true) throw this.#unavailable();
     });
+    this.#releaser = new LeaseReleaser({ machine, log, clock });
     this.#keeper = new LeaseKeeper({
       machine,
       clock,
@@ -153,9 +156,11 @@ export class KvService implements KvBackend {
     const isWithoutId = asked.case === 'leaseGrant' && asked.value.ID === 0n;
     const request = isWithoutId ? { ...asked, value: { ...asked.value, ID: newLeaseId(this.#random) } } : asked;
     const isAlone = requestId !== undefined || signal !== undefined || timeoutMs !== undefined;
+    let command = codec.encodeCommand(request, isAlone ? (requestId ?? this.newRequestId()) : undefined);
+    if (request.case === 'txn' && this.#wantsCountsReturned(request.value)) command = await this.#counting(command);
     const bytes = isAlone
-      ? await this.#propose(codec.encodeCommand(request, requestId ?? this.newRequestId()), signal, timeoutMs)
-      : await this.#batcher.add(codec.encodeCommand(request), hasLongAnswer(request));
+      ? await this.#propose(command, signal, timeoutMs)
+      : await this.#batcher.add(command, hasLongAnswer(request));
     return carriedOf(bytes);
   }
 
@@ -174,7 +179,7 @@ export class KvService implements KvBackend {
     await this.mayRead({ serializable: isLocal }, options);
     for (const { request } of operationsOf(txn))
       if (request.case === 'requestRange') this.store.checkNotLost(Number(request.value.revision));
-    const { answer } = this.#machine.state.apply({ case: 'txn', value: txn });
+    const { answer } = this.#machine.state.apply({ case: 'txn', value: txn }, true);
     if (answer.case === 'refusal') throw codec.errorOfRefusal(answer.value);
     return { revision: this.revision, value: answer.value as TxnResponse };
   }
@@ -186,7 +191,20 @@ export class KvService implements KvBackend {
       return { revision, body: encodeShape(TxnResponse, value) };
     }
     const isLong = request !== undefined && hasLongAnswer({ case: 'txn', value: request });
-    return codec.encodedAnswerOf('txn', await this.#batcher.add(codec.encodedCommand('txn', encoded), isLong));
+    let command = codec.encodedCommand('txn', encoded);
+    if (request !== undefined && this.#wantsCountsReturned(request)) command = await this.#counting(command);
+    return codec.encodedAnswerOf('txn', await this.#batcher.add(command, isLong));
+  }
+
+  /** The format level rules out a downgrade, so it rises only for a transaction that would otherwise be refused. */
+  #wantsCountsReturned(txn: TxnRequest): boolean {
+    const { levels } = this.#log;
+    if (levels === undefined || !readsPartly(txn)) return false;
+    return levels.risen() >= codec.growthLevel || this.#machine.state.needsCountsReturned(txn);
+  }
+
+  async #counting(txn: Uint8Array): Promise<Uint8Array> {
+    return (await this.#log.levels?.obtain(codec.growthLevel)) === true ? codec.countingReturned(txn) : txn;
   }
 
   /** Like `execute`, for encoded requests. Neither the request nor the response is decoded here. */
@@ -324,6 +342,7 @@ export class KvService implements KvBackend {
   close(): void {
     this.#over.abort(kvError('KV_CLOSED'));
     this.#keeper.stop();
+    this.#releaser.stop();
   }
 
   #propose(command: Uint8Array, signal?: AbortSignal, timeoutMs?: number): Promise<Uint8Array> {

@@ -27,7 +27,7 @@ import type {
 } from './messages.ts';
 import type { Answer, Command, LeaseExpiry } from './log-messages.ts';
 import { Leases, type Lease } from './leases.ts';
-import { bytesOfRange, keyValueOf, readRange, compareBytes } from './reads.ts';
+import { bytesOfAnswer, bytesOfRange, keyValueOf, readRange, compareBytes } from './reads.ts';
 import { type PlainPut, type RestoredVersion, sizeOf, Store, type Version } from './store.ts';
 
 type Request = Command['request'];
@@ -36,6 +36,8 @@ export type AnswerBody = Answer['answer'];
 
 /** Why every release refuses a command without a kind. */
 export const unknownKind = 'its kind is unknown';
+
+const noBytes = new Uint8Array(0);
 
 /** Keys, history and leases. `apply` is the only way to change them. */
 export class KvState {
@@ -49,10 +51,16 @@ export class KvState {
     this.leases = new Leases(config);
   }
 
-  /** Carries out a command, or refuses it and changes nothing. */
-  apply(request: Request): { readonly answer: AnswerBody; readonly changes: readonly Version[] } {
+  /**
+   * Carries out a command, or refuses it and changes nothing.
+   * @param countsReturned as `counts_returned` in `log.proto`
+   */
+  apply(
+    request: Request,
+    countsReturned = false,
+  ): { readonly answer: AnswerBody; readonly changes: readonly Version[] } {
     try {
-      const answer = this.#execute(request);
+      const answer = this.#execute(request, countsReturned);
       return { answer, changes: this.store.commit() };
     } catch (cause) {
       if (!(cause instanceof GrpError)) throw cause;
@@ -83,6 +91,18 @@ export class KvState {
     return store.commit();
   }
 
+  /** Whether a transaction would be refused as too large now, but not with `counts_returned`. */
+  needsCountsReturned(txn: TxnRequest): boolean {
+    try {
+      checkTxn(txn, this.config);
+      const { ops } = planTxn(this.store, txn);
+      return !this.#answerFits(ops, false) && this.#answerFits(ops, true);
+    } catch (cause) {
+      if (cause instanceof GrpError) return false;
+      throw cause;
+    }
+  }
+
   /** @deprecated Use `putAll`. */
   put(key: string, value: Uint8Array): readonly Version[] | undefined {
     return this.putAll([{ key, value }]);
@@ -94,7 +114,7 @@ export class KvState {
     this.store.restore(version);
   }
 
-  #execute(request: Request): AnswerBody {
+  #execute(request: Request, countsReturned: boolean): AnswerBody {
     switch (request.case) {
       case 'put':
         return { case: 'put', value: this.#putAlone(plannedPut(request.value)) };
@@ -102,7 +122,7 @@ export class KvState {
         this.#check([{ type: 'delete', request: request.value }]);
         return { case: 'deleteRange', value: this.#delete(request.value) };
       case 'txn':
-        return { case: 'txn', value: this.#txn(request.value) };
+        return { case: 'txn', value: this.#txn(request.value, countsReturned) };
       case 'compact':
         return this.#compact(Number(request.value.revision));
       case 'leaseGrant':
@@ -124,10 +144,10 @@ export class KvState {
     return this.#put(op);
   }
 
-  #txn(request: TxnRequest): TxnResponse {
+  #txn(request: TxnRequest, countsReturned: boolean): TxnResponse {
     checkTxn(request, this.config);
     const plan = planTxn(this.store, request);
-    this.#check([{ type: 'txn', plan }]);
+    this.#check([{ type: 'txn', plan }], countsReturned);
     return this.#run(plan);
   }
 
@@ -143,31 +163,50 @@ export class KvState {
   }
 
   /** Checks all operations before the first one changes anything. */
-  #check(ops: readonly PlannedOp[]): void {
-    const needs = { added: 0, answer: 0, written: 0, reads: 0 };
+  #check(ops: readonly PlannedOp[], countsReturned = false): void {
+    let added = 0;
     for (const op of flat(ops)) {
-      if (op.type === 'put') needs.added += this.#checkPut(op);
+      if (op.type === 'put') added += this.#checkPut(op);
       else this.#checkKey(op.request.key);
-      if (op.type === 'put') needs.written += sizeOf({ key: '', content: op.request.value }) + op.request.key.length;
-      if (op.type === 'range') needs.reads++;
       if (op.type === 'range' && op.request.revision > 0n) this.store.checkRevision(Number(op.request.revision));
-      const isRead = op.type === 'range' ? !op.request.countOnly : op.request.prevKv;
-      if (isRead) needs.answer += this.#bytesRead(op);
     }
+
     const { answerBytesMax, stateBytesMax } = this.config;
-    // A transaction may also read what it writes.
-    if (needs.answer + needs.written * needs.reads > answerBytesMax)
+    if (!(countsReturned && this.#answerFits(ops, true)) && !this.#answerFits(ops, false))
       throw kvError('KV_ANSWER_TOO_LARGE', { context: { max: answerBytesMax } });
     const { liveBytes } = this.store;
-    if (needs.added > 0 && liveBytes + needs.added > stateBytesMax)
+    if (added > 0 && liveBytes + added > stateBytesMax)
       throw kvError('KV_FULL', { context: { bytes: liveBytes, max: stateBytesMax } });
   }
 
-  #bytesRead(op: Exclude<PlannedOp, { type: 'txn' }>): number {
-    if (op.type === 'range') return bytesOfRange(this.store, op.request);
-    const { key } = op.request;
-    const rangeEnd = op.type === 'delete' ? op.request.rangeEnd : new Uint8Array(0);
-    return bytesOfRange(this.store, { key, rangeEnd, revision: 0n });
+  #answerFits(ops: readonly PlannedOp[], countsReturned: boolean): boolean {
+    const { store, config } = this;
+    const changed: KeyRange[] = [];
+    const isChanged = (key: string): boolean => changed.some((range) => isWithin(range, key));
+    const needs = { answer: 0, written: 0, reads: 0 };
+
+    for (const op of flat(ops)) {
+      const { key } = op.request;
+      if (op.type === 'range') {
+        needs.reads++;
+        if (op.request.countOnly) continue;
+        needs.answer += countsReturned
+          ? bytesOfAnswer(store, op.request, isChanged)
+          : bytesOfRange(store, op.request, config.answerBytesMax);
+        continue;
+      }
+
+      const rangeEnd = op.type === 'delete' ? op.request.rangeEnd : noBytes;
+      if (op.type === 'put') needs.written += sizeOf({ key: '', content: op.request.value }) + key.length;
+      if (op.request.prevKv)
+        needs.answer += bytesOfRange(store, { key, rangeEnd, revision: 0n }, config.answerBytesMax);
+      if (!countsReturned) continue;
+      changed.push(rangeOf(key, rangeEnd) ?? onlyKey(keyOf(key)));
+      if (op.type === 'put' && op.request.ignoreValue) needs.written += store.get(op.name)?.content.length ?? 0;
+    }
+
+    // A transaction may also read what it writes.
+    return needs.answer + needs.written * needs.reads <= config.answerBytesMax;
   }
 
   /** Returns the number of added bytes. */

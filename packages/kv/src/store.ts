@@ -3,6 +3,7 @@ import type { MemorySize } from '@grp/core/edge';
 import { bytesOf, contentOf, isWithin, textBytesMax, type Content, type KeyRange } from './bytes.ts';
 import type { KvConfig } from './config.ts';
 import { kvError, skippedError } from './errors.ts';
+import { SortedMap } from './sorted-map.ts';
 
 /** The version of a key from one revision on. */
 export interface Version {
@@ -78,9 +79,9 @@ export type RestoredVersion = Omit<Version, 'previous'> | Omit<StoredVersion, 'p
  */
 export class Store {
   readonly #config: Pick<KvConfig, 'historyChangesMax' | 'historyBytesMax'>;
-  readonly #tips = new SortedMap<StoredVersion>();
-  /** Keys whose last version is a deletion. */
-  readonly #deleted = new SortedMap<true>();
+  /** The last version of each key is in one of these maps. Deletions are apart, so that reads need not pass over them. */
+  readonly #live = new SortedMap<StoredVersion>();
+  readonly #deleted = new SortedMap<StoredVersion>();
   /** All changes from `compactedRevision` on, oldest first. Those before `#start` are removed. */
   #changes: StoredVersion[] = [];
   #start = 0;
@@ -115,27 +116,52 @@ export class Store {
 
   /** The number of existing keys. */
   get keyCount(): number {
-    return this.#tips.size - this.#deleted.size;
+    return this.#live.size;
   }
 
-  /** The number of existing keys in a range. */
-  count({ from, to }: KeyRange): number {
-    return this.#tips.count(from, to) - this.#deleted.count(from, to);
+  /** The number of keys in a range at a revision (default: now). */
+  count(range: KeyRange, revision = Infinity): number {
+    let count = this.#live.count(range.from, range.to);
+    if (revision === Infinity) return count;
+
+    // Undoes the later changes, unless they are more than the keys.
+    const later = this.#indexOf(revision + 1);
+    if (this.#changes.length - later > count + this.#deleted.count(range.from, range.to))
+      return [...this.range(range, revision)].length;
+    for (const { key, version, previous } of this.#changes.slice(later))
+      if (isWithin(range, key)) count += Math.sign(previous?.version ?? 0) - Math.sign(version);
+    return count;
   }
 
   /** The current version of a key, including changes of the current command. */
   get(key: string): StoredVersion | undefined {
-    const tip = this.#tips.get(key);
-    return tip === undefined || tip.version === 0 ? undefined : tip;
+    return this.#live.get(key);
   }
 
   /** The keys of a range at a revision (default: now). */
-  *range({ from, to }: KeyRange, revision = Infinity): Generator<StoredVersion, void, void> {
-    for (const [, tip] of this.#tips.range(from, to)) {
+  *range(range: KeyRange, revision = Infinity): Generator<StoredVersion, void, void> {
+    const live = this.#live.range(range.from, range.to);
+    for (const [, tip] of revision === Infinity ? live : merged(live, this.#deletedAfter(range, revision))) {
       let version: StoredVersion | undefined = tip;
       while (version !== undefined && version.revision > revision) version = version.previous;
       if (version !== undefined && version.version > 0) yield version;
     }
+  }
+
+  /** At least the keys of a range that were deleted after a revision and do not exist now, in their order. */
+  #deletedAfter(range: KeyRange, revision: number): Iterable<Tip> {
+    const later = this.#indexOf(revision + 1);
+    if (this.#changes.length - later >= this.#deleted.count(range.from, range.to))
+      return this.#deleted.range(range.from, range.to);
+    return this.#changes
+      .slice(later)
+      .filter((change) => change.version === 0 && isWithin(range, change.key) && this.#tip(change.key) === change)
+      .toSorted((a, b) => (a.key < b.key ? -1 : 1))
+      .map((change) => [change.key, change]);
+  }
+
+  #tip(key: string): StoredVersion | undefined {
+    return this.#live.get(key) ?? this.#deleted.get(key);
   }
 
   /** @throws GrpError KV_COMPACTED, KV_REVISION_FUTURE */
@@ -174,7 +200,7 @@ export class Store {
   /** Writes a key. All changes before `commit` belong to the next revision. */
   put(key: string, content: Content, lease: bigint): void {
     const revision = this.revision + 1;
-    const previous = this.#tips.get(key);
+    const previous = this.#tip(key);
     invariant(previous === undefined || previous.revision <= this.revision, 'a command changes a key once');
     const isNew = previous === undefined || previous.version === 0;
     const createdRevision = isNew ? revision : previous.createdRevision;
@@ -185,7 +211,7 @@ export class Store {
   /** Deletes a key, which must exist. */
   delete(key: string): void {
     const revision = this.revision + 1;
-    const previous = this.#tips.get(key);
+    const previous = this.#tip(key);
     invariant(previous !== undefined && previous.version > 0, 'only an existing key is deleted');
     invariant(previous.revision <= this.revision, 'a command changes a key once');
     this.#add(new StoredVersion({ key, revision, createdRevision: 0, version: 0, content: '', lease: 0n }, previous));
@@ -242,7 +268,7 @@ export class Store {
     const unknown = { first: from, last: Infinity };
     let stepsLeft = from === this.revision ? 0 : Math.min(boundStepsMax, this.#changes.length - this.#indexOf(from));
     if (stepsLeft === 0) return unknown;
-    for (const [, tip] of this.#tips.range(range.from, range.to)) {
+    for (const [, tip] of merged(this.#live.range(range.from, range.to), this.#deleted.range(range.from, range.to))) {
       for (let version: StoredVersion | undefined = tip; version !== undefined; version = version.previous) {
         if (stepsLeft-- === 0) return unknown;
         if (version.revision < from) break;
@@ -299,14 +325,14 @@ export class Store {
    */
   capture(): { readonly versions: Iterable<StoredVersion>; readonly release: () => void } {
     invariant(!this.#hasChanged, 'a snapshot is taken between two commands');
-    const tips = this.#tips.copy();
+    const [live, deleted] = [this.#live.copy(), this.#deleted.copy()];
     const changes = this.#changes.slice(this.#start);
     const compacted = this.compactedRevision;
     this.#captures++;
     let isReleased = false;
     return {
       versions: (function* () {
-        for (const [, tip] of tips.range('')) {
+        for (const [, tip] of merged(live.range(''), deleted.range(''))) {
           // There may be older ones, which another snapshot still needs.
           let oldest: StoredVersion | undefined = tip;
           while (oldest !== undefined && oldest.revision >= compacted) oldest = oldest.previous;
@@ -327,7 +353,7 @@ export class Store {
 
   /** The keys that exist now, without their history. They can be read while the store changes. */
   *live(): Generator<Version> {
-    for (const [, tip] of this.#tips.copy().range('')) if (tip.version > 0) yield tip;
+    for (const [, tip] of this.#live.copy().range('')) yield tip;
   }
 
   restoreHead(revision: number, compacted: number): void {
@@ -337,7 +363,7 @@ export class Store {
 
   restore(version: RestoredVersion): void {
     const stored = 'content' in version ? version : { ...version, content: contentOf(version.value) };
-    this.#add(new StoredVersion(stored, this.#tips.get(version.key)));
+    this.#add(new StoredVersion(stored, this.#tip(version.key)));
     this.#hasChanged = false;
     if (version.version === 0 && version.createdRevision > 0)
       this.#lost.push({ first: version.createdRevision, last: version.revision });
@@ -352,11 +378,12 @@ export class Store {
     if (added.version > 0) {
       this.#countLive(added, 1);
       if (previous?.version === 0) this.#deleted.delete(key);
+      this.#live.set(key, added);
     } else {
       this.#countHistory(added, 1);
-      this.#deleted.set(key, true);
+      this.#live.delete(key);
+      this.#deleted.set(key, added);
     }
-    this.#tips.set(key, added);
     if (added.revision >= this.compactedRevision) this.#changes.push(added);
     this.#hasChanged = true;
   }
@@ -374,8 +401,7 @@ export class Store {
   /** Removes the version before a change when it can no longer be read. */
   #forget(change: StoredVersion): void {
     if (change.previous !== undefined) this.#countHistory(change.previous, -1);
-    if (change.version === 0 && this.#tips.get(change.key) === change) {
-      this.#tips.delete(change.key);
+    if (change.version === 0 && this.#deleted.get(change.key) === change) {
       this.#deleted.delete(change.key);
       this.#countHistory(change, -1);
     }
@@ -417,6 +443,20 @@ export class Store {
   }
 }
 
+/** A key with its last version. */
+type Tip = readonly [string, StoredVersion];
+
+/** Merges two sequences that are in the order of their keys. */
+function* merged(one: Iterable<Tip>, other: Iterable<Tip>): Generator<Tip, void, void> {
+  const others = other[Symbol.iterator]();
+  let next = others.next();
+  for (const tip of one) {
+    for (; next.done !== true && next.value[0] < tip[0]; next = others.next()) yield next.value;
+    yield tip;
+  }
+  for (; next.done !== true; next = others.next()) yield next.value;
+}
+
 /** Adds the memory that a version really takes to a sum, or subtracts it. */
 export function addMemory(
   sum: { heapBytes: number; memoryBytes: number },
@@ -432,153 +472,4 @@ export function addMemory(
 /** The size of a version in the limits of the log. */
 export function sizeOf({ key, content }: Pick<StoredVersion, 'key' | 'content'>): number {
   return key.length + content.length + versionBytes;
-}
-
-/** Entries of one page. A change copies at most one page while a copy of the map is in use. */
-const pageMax = 256;
-
-interface Page<Value> {
-  readonly keys: string[];
-  readonly values: Value[];
-  /** The map that can change this page. After `copy`, no map can. */
-  owner: object;
-}
-
-/**
- * A map in the order of its keys, which are compared by their UTF-16 code units. `copy` needs only one reference for
- * each page, and the copy never changes. So a snapshot can be read from it while the map changes.
- */
-export class SortedMap<Value> {
-  #pages: Page<Value>[] = [];
-  #owner = {};
-  size = 0;
-  // The position of the last key that was looked for. The same key or its neighbours often follow.
-  #number = 0;
-  #at = 0;
-
-  get(key: string): Value | undefined {
-    const page = this.#pages[this.#pageOf(key)];
-    if (page === undefined) return undefined;
-    const at = this.#positionIn(page, key);
-    return page.keys[at] === key ? page.values[at] : undefined;
-  }
-
-  set(key: string, value: Value): void {
-    const number = this.#pageOf(key);
-    const page = this.#own(number);
-    const { keys, values } = page;
-    const at = this.#positionIn(page, key);
-    if (keys[at] === key) {
-      values[at] = value;
-      return;
-    }
-    if (at === keys.length) {
-      keys.push(key);
-      values.push(value);
-    } else {
-      keys.splice(at, 0, key);
-      values.splice(at, 0, value);
-    }
-    this.size++;
-    if (keys.length > pageMax) this.#split(number, page, at === pageMax);
-  }
-
-  delete(key: string): boolean {
-    const number = this.#pageOf(key);
-    if (this.get(key) === undefined) return false;
-    const page = this.#own(number);
-    const at = lowerBound(page.keys, key);
-    page.keys.splice(at, 1);
-    page.values.splice(at, 1);
-    this.size--;
-    if (page.keys.length === 0) this.#pages.splice(number, 1);
-    return true;
-  }
-
-  /** Entries from `from` on, without `to`. The map must not change meanwhile, so use a copy if it might. */
-  *range(from: string, to?: string): Generator<readonly [string, Value], void, void> {
-    let number = this.#pageOf(from);
-    let at = lowerBound(this.#pages[number]?.keys ?? [], from);
-    for (; number < this.#pages.length; number++, at = 0) {
-      const { keys, values } = this.#pages[number] as Page<Value>;
-      for (; at < keys.length; at++) {
-        const key = keys[at] as string;
-        if (to !== undefined && key >= to) return;
-        yield [key, values[at] as Value];
-      }
-    }
-  }
-
-  /** The number of entries from `from` on, without `to`. */
-  count(from: string, to?: string): number {
-    const first = this.#pageOf(from);
-    const last = to === undefined ? this.#pages.length - 1 : this.#pageOf(to);
-    let count = 0;
-    for (let number = first; number <= last; number++) count += (this.#pages[number]?.keys ?? []).length;
-    count -= lowerBound(this.#pages[first]?.keys ?? [], from);
-    if (to === undefined) return count;
-    const { keys = [] } = this.#pages[last] ?? {};
-    return Math.max(0, count - keys.length + lowerBound(keys, to));
-  }
-
-  /** Returns a copy with the current entries. */
-  copy(): SortedMap<Value> {
-    const copy = new SortedMap<Value>();
-    copy.#pages = [...this.#pages];
-    copy.size = this.size;
-    this.#owner = {}; // from now on, no map can change these pages
-    return copy;
-  }
-
-  /** The last page that starts at or before the key. */
-  #pageOf(key: string): number {
-    const pages = this.#pages;
-    const known = this.#number;
-    const isAfter = known < pages.length && ((pages[known] as Page<Value>).keys[0] as string) <= key;
-    if (isAfter && (known + 1 === pages.length || key < ((pages[known + 1] as Page<Value>).keys[0] as string)))
-      return known;
-    let low = 0;
-    let high = pages.length - 1;
-    while (low < high) {
-      const middle = (low + high + 1) >> 1;
-      if (((pages[middle] as Page<Value>).keys[0] as string) <= key) low = middle;
-      else high = middle - 1;
-    }
-    this.#number = low;
-    return low;
-  }
-
-  #positionIn({ keys }: Page<Value>, key: string): number {
-    const at = this.#at;
-    const isAfter = at <= keys.length && (at === 0 || (keys[at - 1] as string) < key);
-    if (!isAfter || (at < keys.length && key > (keys[at] as string))) this.#at = lowerBound(keys, key);
-    return this.#at;
-  }
-
-  #own(number: number): Page<Value> {
-    const page = this.#pages[number];
-    if (page?.owner === this.#owner) return page;
-    const { keys = [], values = [] } = page ?? {};
-    const own = { keys: [...keys], values: [...values], owner: this.#owner };
-    this.#pages[number] = own;
-    return own;
-  }
-
-  #split(number: number, { keys, values }: Page<Value>, isLast: boolean): void {
-    const isAtEnd = number === this.#pages.length - 1 && isLast;
-    const half = isAtEnd ? keys.length - 1 : keys.length >> 1;
-    this.#pages.splice(number + 1, 0, { keys: keys.splice(half), values: values.splice(half), owner: this.#owner });
-  }
-}
-
-function lowerBound(keys: readonly string[], key: string): number {
-  let low = 0;
-  let high = keys.length;
-  if (high > 0 && (keys[high - 1] as string) < key) return high;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if ((keys[middle] as string) < key) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

@@ -3,7 +3,7 @@
 import { array, assert, boolean, constantFrom, integer, oneof, property, record } from 'fast-check';
 import { expect, test } from 'vitest';
 import { KvMachine } from '../src/index.ts';
-import { SortedMap } from '../src/store.ts';
+import { SortedMap } from '../src/sorted-map.ts';
 import { apply, clone, compact, del, grant, op, put, revoke, snapshotBytes, txn } from './support.ts';
 
 type Model = Map<string, { readonly value: string; readonly lease: bigint }>;
@@ -58,9 +58,11 @@ test('any commands give what a plain model gives, at every revision that is kept
         history.set(machine.state.store.revision, new Map(model));
       }
       const { store } = machine.state;
-      for (let at = Math.max(1, store.compactedRevision); at <= store.revision; at++)
-        expect(keysAt(machine, at)).toEqual(keysOf(history.get(at)));
       const all = { from: '', to: undefined };
+      for (let at = Math.max(1, store.compactedRevision); at <= store.revision; at++) {
+        expect(keysAt(machine, at)).toEqual(keysOf(history.get(at)));
+        expect(other.state.store.count(all, at)).toBe(history.get(at)?.size);
+      }
       expect([store.count(all), store.keyCount]).toEqual(Array(2).fill([...store.range(all)].length));
       expect(snapshotBytes(other)).toEqual(snapshotBytes(machine));
     }),

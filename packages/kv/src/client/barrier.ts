@@ -6,8 +6,8 @@ import { kvError } from '../errors.ts';
 import { leaseText } from '../leases.ts';
 import { PutRequest, RangeRequest } from '../messages.ts';
 import { defaultTtl, KvLease, type Client } from './lease.ts';
-import { isQueued } from './lock.ts';
 import { lateError, timed, ttlOf, type BarrierOptions } from './options.ts';
+import { isQueued } from './queues.ts';
 import { rangeOfKeys } from './transactions.ts';
 
 interface Barrier {

@@ -1,6 +1,7 @@
 import {
   GrpError,
   systemClock,
+  systemRandom,
   type Clock,
   type Closable,
   type Events,
@@ -8,6 +9,7 @@ import {
   type Listenable,
   type Millis,
   type OpenOptions,
+  type Random,
 } from '@grp/core';
 import {
   callbackError,
@@ -23,17 +25,19 @@ import {
   type OptionChecks,
 } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
-import type { KvBackend, KvMember, ReadOptions, WatchOptions } from '../backend.ts';
+import type { AtRevision, KvBackend, KvMember, ReadOptions, WatchOptions } from '../backend.ts';
 import { pooledUtf8, valueBytes } from '../bytes.ts';
 import { kvConfig } from '../config.ts';
 import { kvError } from '../errors.ts';
+import { newKeyLeaseId } from '../leases.ts';
 import {
   CompactionRequest,
   DeleteRangeRequest,
   LeaseKeepAliveRequest,
   LeaseRevokeRequest,
   RangeRequest,
-  type RangeResponse,
+  type KeyValue,
+  type PutRequest,
 } from '../messages.ts';
 import { compareBytes } from '../reads.ts';
 import { waitForAll } from './barrier.ts';
@@ -63,6 +67,8 @@ import {
   type KvWatchOptions,
   type LockOptions,
 } from './options.ts';
+import { readAll } from './pages.ts';
+import { Queues } from './queues.ts';
 import {
   changeOf,
   entryOf,
@@ -100,6 +106,12 @@ const kvChecks: OptionChecks<KvOptions> = {
 /** After this time, `once` warns that it waits for a lock of its own process, which may be a deadlock. */
 const ownLockMs: Millis = 10_000;
 
+/** After these errors, the lease of a put has no key. After others, the key may exist. */
+const refusalsOfPut: readonly string[] = ['KV_FULL', 'KV_KEY_INVALID', 'KV_VALUE_TOO_LARGE', 'KV_REQUEST_TOO_LARGE'];
+/** The random id was taken, or the lease has ended before its key came. The put has not taken effect. */
+const problemsOfLease: readonly string[] = ['KV_LEASE_EXISTS', 'KV_LEASE_NOT_FOUND'];
+const putTriesMax = 3;
+
 /** A replicated key-value store, for applications. */
 export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   /** For requests in the form of etcd's API. */
@@ -107,11 +119,13 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   readonly #calls: FinishingBackend;
   readonly #clock: Clock;
   readonly #client: Client;
+  readonly #queues: Queues;
   readonly #events: Events<KvEvent>;
   readonly #ending = new Ending();
   readonly #onClose: () => Promise<void>;
   /** The locks and terms of this process. True: a term of `lead`, which is meant to last as long as the process. */
   readonly #held = new Map<KvLock, boolean>();
+  #random: Random | undefined;
 
   constructor(backend: KvBackend, options: KvOptions = {}) {
     checkValue('new Kv', 'backend', backend, is.objectWith('execute', 'range', 'watch', 'close'));
@@ -131,6 +145,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     this.#calls = new FinishingBackend(backend, clock);
     this.#clock = clock;
     this.#client = { backend: this.#calls, clock, report, tell };
+    this.#queues = new Queues(this.#calls, clock);
     this.#events = newEvents(report);
     this.#onClose = onClose;
     const end = (error: Error | undefined): void => {
@@ -162,8 +177,8 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   }
 
   /**
-   * Returns entries, sorted by the bytes of their keys.
-   * @throws GrpError KV_UNAVAILABLE, KV_ANSWER_TOO_LARGE, KV_COMPACTED
+   * Returns entries, sorted by the bytes of their keys. They are all of one revision, also if they need several responses.
+   * @throws GrpError KV_UNAVAILABLE, KV_COMPACTED
    */
   async list(keys: KvKeys, options: KvListOptions = {}): Promise<readonly KvEntry[]> {
     return this.#list(keys, checkOptions('kv.list', options, readChecks));
@@ -178,7 +193,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
       serializable: isSet(local),
       keysOnly: isSet(keysOnly),
     });
-    return (await this.#calls.range(request, options)).value.kvs.map(entryOf);
+    return (await readAll(this.#client, request, options)).value.map(entryOf);
   }
 
   /**
@@ -198,17 +213,24 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     if (ttl === 0) return (await this.#calls.execute({ case: 'put', value: request }, checked)).revision;
     if (request.lease !== 0n)
       throw kvError('KV_REQUEST_INVALID', { context: { problem: 'a key has a time to live or a lease, not both' } });
-    const { signal, timeoutMs } = checked;
     if (checked.ttlMs === undefined) warnOfTtl();
+    return this.#putWithLease(request, ttl, checked);
+  }
+
+  async #putWithLease(request: PutRequest, ttl: number, { signal, timeoutMs }: ReadOptions): Promise<number> {
     const startedAt = this.#clock.now();
-    const { id: lease } = await grantLease(this.#calls, ttl, { signal, timeoutMs });
-    const left = { signal, timeoutMs: timeoutMs && Math.max(0, startedAt + timeoutMs - this.#clock.now()) };
-    try {
-      return (await this.#calls.execute({ case: 'put', value: { ...request, lease } }, left)).revision;
-    } catch (cause) {
-      // The lease would use up the reserve of a full store. After other errors, the key may exist.
-      if (codeOf(cause) === 'KV_FULL') await this.revokeLease(lease, left).catch(() => {});
-      throw cause;
+    const left = () => ({ signal, timeoutMs: timeoutMs && Math.max(0, startedAt + timeoutMs - this.#clock.now()) });
+
+    for (let tries = 1; ; tries++) {
+      const lease = newKeyLeaseId((this.#random ??= systemRandom()));
+      try {
+        await grantLease(this.#calls, ttl, tries === 1 ? { signal, timeoutMs } : left(), lease);
+        return (await this.#calls.execute({ case: 'put', value: { ...request, lease } }, left())).revision;
+      } catch (cause) {
+        const code = codeOf(cause) ?? '';
+        if (refusalsOfPut.includes(code)) await this.revokeLease(lease, left()).catch(() => {});
+        if (!problemsOfLease.includes(code) || tries === putTriesMax) throw cause;
+      }
     }
   }
 
@@ -262,9 +284,9 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     const signal = orReturn(checkOptions('kv.observe', options, signalChecks).signal);
     const range = rangeOfKeys(keys);
     const request = create(RangeRequest, range);
-    const read = async () => ({ range, ...(await this.#calls.range(request, { signal })) });
+    const read = async () => ({ range, ...(await readAll(this.#client, request, { signal })) });
     for await (const { value } of observed(this.#client, { read, isSame: hasSameEntries }, signal))
-      yield value.kvs.map(entryOf);
+      yield value.map(entryOf);
   }
 
   /**
@@ -319,7 +341,8 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   async semaphore(name: string, permits: number, options: LockOptions = {}): Promise<KvLock> {
     checkName('kv.semaphore', name);
     const semaphore = { name, permits: Number(whole('permits', permits, 1)) };
-    return this.#note(acquire(this.#client, semaphore, checkOptions('kv.semaphore', options, lockChecks)));
+    const checked = checkOptions('kv.semaphore', options, lockChecks);
+    return this.#note(acquire(this.#client, semaphore, checked, semaphore.permits > 1 ? this.#queues : undefined));
   }
 
   /**
@@ -419,11 +442,13 @@ function waitOf(call: string, options: ReadOptions): ReadOptions {
 }
 
 /** Revisions alone do not tell, because a new store uses the same ones again. */
-function hasSameEntries(one: { readonly value: RangeResponse }, other: { readonly value: RangeResponse }): boolean {
-  const { kvs } = other.value;
+function hasSameEntries(
+  one: AtRevision<readonly KeyValue[]>,
+  { value: kvs }: AtRevision<readonly KeyValue[]>,
+): boolean {
   return (
-    one.value.kvs.length === kvs.length &&
-    one.value.kvs.every(({ key, value, modRevision }, at) => {
+    one.value.length === kvs.length &&
+    one.value.every(({ key, value, modRevision }, at) => {
       const kv = kvs[at];
       return kv?.modRevision === modRevision && compareBytes(kv.key, key) === 0 && compareBytes(kv.value, value) === 0;
     })

@@ -58,9 +58,10 @@ export async function grantLease(
   backend: KvBackend,
   ttl: number,
   options?: ReadOptions,
+  ID = 0n,
 ): Promise<{ readonly id: bigint; readonly ttl: number }> {
   const isNumeric = typeof ttl === 'number' || typeof ttl === 'string' || ttl === null;
-  const request = create(LeaseGrantRequest, { TTL: whole('the time to live', isNumeric ? Math.ceil(ttl) : ttl) });
+  const request = create(LeaseGrantRequest, { ID, TTL: whole('the time to live', isNumeric ? Math.ceil(ttl) : ttl) });
   const { value } = await backend.execute({ case: 'leaseGrant', value: request }, options);
   return { id: value.ID, ttl: Number(value.TTL) };
 }

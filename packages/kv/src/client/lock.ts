@@ -3,21 +3,15 @@ import { anySignal } from '@grp/core/compat';
 import { checkOptions, waitChecks } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
 import type { KvBackend, ReadOptions, WatchedRange } from '../backend.ts';
-import { eventTypes, keyOf, sortOrders, sortTargets, utf8, valueBytes } from '../bytes.ts';
+import { eventTypes, sortOrders, sortTargets, utf8, valueBytes } from '../bytes.ts';
 import { kvError } from '../errors.ts';
 import { leaseText } from '../leases.ts';
 import { PutRequest, RangeRequest, type Event, type KeyValue } from '../messages.ts';
 import { againMs, codeOf, nextChange } from './following.ts';
 import { defaultTtl, KvLease, type Client, type KvLostEvent } from './lease.ts';
 import { lateError, timed, ttlOf, waitMsOf, type LockOptions } from './options.ts';
+import { isQueued, type Queues, type Semaphore } from './queues.ts';
 import { rangeOfKeys, txnRequestOf, type KvCondition } from './transactions.ts';
-
-/** A lock is a semaphore with one permit. */
-interface Semaphore {
-  readonly name: string;
-  /** How many processes can hold it at the same time. */
-  readonly permits: number;
-}
 
 /** A lock that this process holds until it releases or loses it. */
 export class KvLock implements AsyncDisposable, Closable, Listenable<KvLostEvent> {
@@ -112,11 +106,17 @@ export class KvLock implements AsyncDisposable, Closable, Listenable<KvLostEvent
 }
 
 /**
- * Waits for a permit. Waiters are served in the order of their keys' creation. Each watches the keys right before its own, so
- * that a release wakes only the next.
+ * Waits for a permit. Waiters are served in the order of their keys' creation. The waiter for a lock watches the key
+ * right before its own, so that a release wakes only the next.
+ * @param queues needed for more than one permit
  * @throws GrpError as the store refuses it; the reason of `signal`
  */
-export async function acquire(client: Client, { name, permits }: Semaphore, options: LockOptions): Promise<KvLock> {
+export async function acquire(
+  client: Client,
+  { name, permits }: Semaphore,
+  options: LockOptions,
+  queues?: Queues,
+): Promise<KvLock> {
   const { backend, clock } = client;
   const { value: given = '' } = options;
   const value = valueBytes(given);
@@ -128,6 +128,7 @@ export async function acquire(client: Client, { name, permits }: Semaphore, opti
 
   /** Resolves when it is the turn of the key with this token, with the revision from which to watch it. */
   const turnOf = async (lease: KvLease, token: number, signal: AbortSignal, until: number): Promise<number> => {
+    const own = { key: `${name}/${leaseText(lease.id)}`, token };
     for (;;) {
       const before = await keysBefore(backend, { name, permits }, token, { signal });
       if (before.ownLease !== lease.id) throw kvError('KV_LOCK_LOST', { context: { name } });
@@ -135,7 +136,9 @@ export async function acquire(client: Client, { name, permits }: Semaphore, opti
       isTaken = true;
       const timeoutMs = until - clock.now();
       if (timeoutMs <= 0) throw taken();
-      await timed(clock, { signal, timeoutMs }, taken, (over = signal) => oneDeleted(backend, before, over));
+      await timed(clock, { signal, timeoutMs }, taken, (over = signal) =>
+        queues === undefined ? oneDeleted(backend, before, over) : queues.nextChance({ name, permits }, own, over),
+      );
     }
   };
 
@@ -210,23 +213,16 @@ async function queueOf(
   }
 }
 
-export function isQueued(name: string, { key, lease }: KeyValue): boolean {
-  return keyOf(key) === keyOf(utf8(`${name}/${leaseText(lease)}`));
-}
-
 /** The oldest key of an election, and the range of all its keys. */
 export async function leaderOf(backend: KvBackend, name: string, options?: ReadOptions) {
   const { keys, ...rest } = await queueOf(backend, name, 1, { sortOrder: sortOrders.ascending }, options);
   return { kv: keys[0], ...rest };
 }
 
-/** Resolves when one of the keys was deleted, or may have been. */
+/** Resolves when the key before that of a lock's waiter was deleted, or may have been. */
 export async function oneDeleted(backend: KvBackend, { keys, range }: KeysBefore, signal: AbortSignal): Promise<void> {
-  const [first] = keys;
-  const watched = keys.length === 1 && first !== undefined ? { key: first.key, rangeEnd: new Uint8Array(0) } : {};
-  const names = new Set(keys.map(({ key }) => keyOf(key)));
-  const matters = (event: Event): boolean => isDeletion(event) && names.has(keyOf(event.kv?.key ?? range.key));
-  if (!(await nextChange(backend, { ...range, ...watched }, { signal }, matters))) signal.throwIfAborted();
+  const watched = { ...range, key: (keys[0] as KeyValue).key, rangeEnd: new Uint8Array(0) };
+  if (!(await nextChange(backend, watched, { signal }, isDeletion))) signal.throwIfAborted();
 }
 
 function isDeletion({ type }: Event): boolean {

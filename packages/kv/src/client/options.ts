@@ -23,7 +23,7 @@ export interface KvListOptions extends KvReadOptions {
 
 /** The options of a write. */
 export interface KvPutOptions extends ReadOptions {
-  /** The key is deleted after this time, which is rounded up to whole seconds. It gets a lease of its own. */
+  /** The key is deleted after this time, which is rounded up to whole seconds. It gets a lease of its own, which may end once it has no key. */
   readonly ttlMs?: number | undefined;
   /** @deprecated Use `ttlMs`. This one is in seconds, and emits a warning that the key will end. 0: it stays. */
   readonly ttl?: number | undefined;

@@ -25,7 +25,7 @@ import { isReadOnly } from '../batcher.ts';
 import type { CommandRequest } from '../codec.ts';
 import { kvError, wentBackError } from '../errors.ts';
 import * as etcd from '../etcd/messages.ts';
-import { newLeaseId } from '../leases.ts';
+import { isKeyLease, newLeaseId } from '../leases.ts';
 import * as kv from '../messages.ts';
 import { Endpoints, keepAliveMethod, type EtcdCall, type EtcdClientOptions } from './endpoints.ts';
 import { decodeResponse, headerOf, isDenial } from './responses.ts';
@@ -160,7 +160,7 @@ export class EtcdBackend implements KvBackend {
     }
   }
 
-  /** With an id that this client has chosen, the request can be sent again. */
+  /** With an id that this client has chosen, the request can be sent again. A put chooses another id if its own exists. */
   async #grant(
     { ID: given, TTL }: kv.LeaseGrantRequest,
     options: ReadOptions,
@@ -170,7 +170,7 @@ export class EtcdBackend implements KvBackend {
     const request = encodeShape(kv.LeaseGrantRequest, { ID, TTL });
     try {
       return await this.#ask(
-        { method: 'Lease/LeaseGrant', request, isRepeatable: given === 0n },
+        { method: 'Lease/LeaseGrant', request, isRepeatable: given === 0n || isKeyLease(given) },
         kv.LeaseGrantResponse,
         options,
       );

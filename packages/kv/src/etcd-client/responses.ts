@@ -12,6 +12,7 @@ export type Stream = ClientDuplexStream<Uint8Array, Buffer>;
 const codes: readonly (readonly [text: RegExp, code: KvErrorCode])[] = [
   [/key is not provided/, 'KV_KEY_INVALID'],
   [/request is too large|message larger than max/, 'KV_REQUEST_TOO_LARGE'],
+  [/^The response would have more than/, 'KV_ANSWER_TOO_LARGE'],
   [/too many operations/, 'KV_TXN_TOO_LONG'],
   [/duplicate key/, 'KV_KEY_TWICE'],
   [/value is provided/, 'KV_VALUE_GIVEN'],

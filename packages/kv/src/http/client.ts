@@ -24,7 +24,7 @@ import type {
   WatchedRange,
   WatchOptions,
 } from '../backend.ts';
-import { Batcher, carriedOf as answerOf, hasLongAnswer, isReadOnly } from '../batcher.ts';
+import { Batcher, carriedOf as answerOf, hasLongAnswer, isReadOnly, readsPartly } from '../batcher.ts';
 import { codeOf } from '../client/following.ts';
 import { lateError } from '../client/options.ts';
 import { encodeCommand, type CommandRequest } from '../codec.ts';
@@ -93,7 +93,9 @@ const aloneMs = 60_000;
 
 /** Whether a command can be sent together with others. Reads need no entry in the log, and the rest is rare. */
 function isShared(request: CommandRequest): boolean {
-  return sharedKinds.includes(request.case ?? '') || (request.case === 'txn' && !isReadOnly(request.value));
+  if (request.case !== 'txn') return sharedKinds.includes(request.case ?? '');
+  // A server does not look into a batch, so it would count the whole range of a read with a limit.
+  return !isReadOnly(request.value) && !readsPartly(request.value);
 }
 const sharedKinds: readonly string[] = ['put', 'deleteRange', 'leaseKeepAlive'];
 

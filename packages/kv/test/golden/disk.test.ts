@@ -2,7 +2,7 @@
 // version and golden files of its own; these stay, and must still give the same state. GRP_GOLDEN=write makes new ones.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { encodeCommand, type CommandRequest } from '../../src/codec.ts';
+import { countingReturned, encodeCommand, encodeRelease, type CommandRequest } from '../../src/codec.ts';
 import { KvMachine } from '../../src/index.ts';
 import { compareTargets } from '../../src/bytes.ts';
 import { compact, del, grant, keepAlive, op, put, range, revoke, snapshotBytes, txn } from '../support.ts';
@@ -68,4 +68,10 @@ test('a snapshot of version 1 gives the state that was in it', () => {
     'colour',
     'host/a',
   ]);
+});
+
+test('the commands of format level 6 keep their bytes', () => {
+  const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
+  expect(hex(encodeRelease([0xe7b5n << 37n]))).toBe('6209088080808080d4bd0e');
+  expect(hex(countingReturned(encodeCommand(txn([], []))))).toBe('22006801');
 });

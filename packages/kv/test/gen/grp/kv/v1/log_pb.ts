@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file grp/kv/v1/log.proto.
  */
 export const file_grp_kv_v1_log: GenFile = /*@__PURE__*/
-  fileDesc("ChNncnAva3YvdjEvbG9nLnByb3RvEglncnAua3YudjEi8wMKB0NvbW1hbmQSEgoKcmVxdWVzdF9pZBgBIAEoDBIkCgNwdXQYAiABKAsyFS5ncnAua3YudjEuUHV0UmVxdWVzdEgAEjUKDGRlbGV0ZV9yYW5nZRgDIAEoCzIdLmdycC5rdi52MS5EZWxldGVSYW5nZVJlcXVlc3RIABIkCgN0eG4YBCABKAsyFS5ncnAua3YudjEuVHhuUmVxdWVzdEgAEi8KB2NvbXBhY3QYBSABKAsyHC5ncnAua3YudjEuQ29tcGFjdGlvblJlcXVlc3RIABIzCgtsZWFzZV9ncmFudBgGIAEoCzIcLmdycC5rdi52MS5MZWFzZUdyYW50UmVxdWVzdEgAEjUKDGxlYXNlX3Jldm9rZRgHIAEoCzIdLmdycC5rdi52MS5MZWFzZVJldm9rZVJlcXVlc3RIABI8ChBsZWFzZV9rZWVwX2FsaXZlGAggASgLMiAuZ3JwLmt2LnYxLkxlYXNlS2VlcEFsaXZlUmVxdWVzdEgAEi4KDGxlYXNlX2V4cGlyeRgJIAEoCzIWLmdycC5rdi52MS5MZWFzZUV4cGlyeUgAEiEKBWJhdGNoGAogASgLMhAuZ3JwLmt2LnYxLkJhdGNoSAASGAoOY2xvY2tfcmV2aXNpb24YCyABKARIAEIJCgdyZXF1ZXN0Ii0KBUJhdGNoEiQKCGNvbW1hbmRzGAEgAygLMhIuZ3JwLmt2LnYxLkNvbW1hbmQiKwoLTGVhc2VFeHBpcnkSCgoCSUQYASABKAMSEAoIcmVuZXdhbHMYAiABKAMi2QMKBkFuc3dlchIQCghyZXZpc2lvbhgBIAEoAxIlCgdyZWZ1c2FsGAIgASgLMhIuZ3JwLmt2LnYxLlJlZnVzYWxIABIlCgNwdXQYAyABKAsyFi5ncnAua3YudjEuUHV0UmVzcG9uc2VIABI2CgxkZWxldGVfcmFuZ2UYBCABKAsyHi5ncnAua3YudjEuRGVsZXRlUmFuZ2VSZXNwb25zZUgAEiUKA3R4bhgFIAEoCzIWLmdycC5rdi52MS5UeG5SZXNwb25zZUgAEjAKB2NvbXBhY3QYBiABKAsyHS5ncnAua3YudjEuQ29tcGFjdGlvblJlc3BvbnNlSAASNAoLbGVhc2VfZ3JhbnQYByABKAsyHS5ncnAua3YudjEuTGVhc2VHcmFudFJlc3BvbnNlSAASNgoMbGVhc2VfcmV2b2tlGAggASgLMh4uZ3JwLmt2LnYxLkxlYXNlUmV2b2tlUmVzcG9uc2VIABI9ChBsZWFzZV9rZWVwX2FsaXZlGAkgASgLMiEuZ3JwLmt2LnYxLkxlYXNlS2VlcEFsaXZlUmVzcG9uc2VIABInCgViYXRjaBgKIAEoCzIWLmdycC5rdi52MS5CYXRjaEFuc3dlckgAQggKBmFuc3dlciIxCgtCYXRjaEFuc3dlchIiCgdhbnN3ZXJzGAEgAygLMhEuZ3JwLmt2LnYxLkFuc3dlciJ5CgdSZWZ1c2FsEgwKBGNvZGUYASABKAkSMAoHY29udGV4dBgCIAMoCzIfLmdycC5rdi52MS5SZWZ1c2FsLkNvbnRleHRFbnRyeRouCgxDb250ZXh0RW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASLFAQoOU25hcHNob3RSZWNvcmQSJwoEaGVhZBgBIAEoCzIXLmdycC5rdi52MS5TbmFwc2hvdEhlYWRIABIpCgVsZWFzZRgCIAEoCzIYLmdycC5rdi52MS5TbmFwc2hvdExlYXNlSAASJgoHdmVyc2lvbhgDIAEoCzITLmdycC5rdi52MS5LZXlWYWx1ZUgAEi0KB3JlcXVlc3QYBCABKAsyGi5ncnAua3YudjEuU25hcHNob3RSZXF1ZXN0SABCCAoGcmVjb3JkIk0KDFNuYXBzaG90SGVhZBIPCgd2ZXJzaW9uGAEgASgNEhAKCHJldmlzaW9uGAIgASgDEhoKEmNvbXBhY3RlZF9yZXZpc2lvbhgDIAEoAyI6Cg1TbmFwc2hvdExlYXNlEgoKAklEGAEgASgDEgsKA1RUTBgCIAEoAxIQCghyZW5ld2FscxgDIAEoAyI1Cg9TbmFwc2hvdFJlcXVlc3QSEgoKcmVxdWVzdF9pZBgBIAEoDBIOCgZhbnN3ZXIYAiABKAxiBnByb3RvMw", [file_grp_kv_v1_kv]);
+  fileDesc("ChNncnAva3YvdjEvbG9nLnByb3RvEglncnAua3YudjEivgQKB0NvbW1hbmQSEgoKcmVxdWVzdF9pZBgBIAEoDBIkCgNwdXQYAiABKAsyFS5ncnAua3YudjEuUHV0UmVxdWVzdEgAEjUKDGRlbGV0ZV9yYW5nZRgDIAEoCzIdLmdycC5rdi52MS5EZWxldGVSYW5nZVJlcXVlc3RIABIkCgN0eG4YBCABKAsyFS5ncnAua3YudjEuVHhuUmVxdWVzdEgAEi8KB2NvbXBhY3QYBSABKAsyHC5ncnAua3YudjEuQ29tcGFjdGlvblJlcXVlc3RIABIzCgtsZWFzZV9ncmFudBgGIAEoCzIcLmdycC5rdi52MS5MZWFzZUdyYW50UmVxdWVzdEgAEjUKDGxlYXNlX3Jldm9rZRgHIAEoCzIdLmdycC5rdi52MS5MZWFzZVJldm9rZVJlcXVlc3RIABI8ChBsZWFzZV9rZWVwX2FsaXZlGAggASgLMiAuZ3JwLmt2LnYxLkxlYXNlS2VlcEFsaXZlUmVxdWVzdEgAEi4KDGxlYXNlX2V4cGlyeRgJIAEoCzIWLmdycC5rdi52MS5MZWFzZUV4cGlyeUgAEiEKBWJhdGNoGAogASgLMhAuZ3JwLmt2LnYxLkJhdGNoSAASGAoOY2xvY2tfcmV2aXNpb24YCyABKARIABIwCg1sZWFzZV9yZWxlYXNlGAwgASgLMhcuZ3JwLmt2LnYxLkxlYXNlUmVsZWFzZUgAEhcKD2NvdW50c19yZXR1cm5lZBgNIAEoCEIJCgdyZXF1ZXN0Ih8KDExlYXNlUmVsZWFzZRIPCgNJRHMYASADKARCAhAAIi0KBUJhdGNoEiQKCGNvbW1hbmRzGAEgAygLMhIuZ3JwLmt2LnYxLkNvbW1hbmQiKwoLTGVhc2VFeHBpcnkSCgoCSUQYASABKAMSEAoIcmVuZXdhbHMYAiABKAMi2QMKBkFuc3dlchIQCghyZXZpc2lvbhgBIAEoAxIlCgdyZWZ1c2FsGAIgASgLMhIuZ3JwLmt2LnYxLlJlZnVzYWxIABIlCgNwdXQYAyABKAsyFi5ncnAua3YudjEuUHV0UmVzcG9uc2VIABI2CgxkZWxldGVfcmFuZ2UYBCABKAsyHi5ncnAua3YudjEuRGVsZXRlUmFuZ2VSZXNwb25zZUgAEiUKA3R4bhgFIAEoCzIWLmdycC5rdi52MS5UeG5SZXNwb25zZUgAEjAKB2NvbXBhY3QYBiABKAsyHS5ncnAua3YudjEuQ29tcGFjdGlvblJlc3BvbnNlSAASNAoLbGVhc2VfZ3JhbnQYByABKAsyHS5ncnAua3YudjEuTGVhc2VHcmFudFJlc3BvbnNlSAASNgoMbGVhc2VfcmV2b2tlGAggASgLMh4uZ3JwLmt2LnYxLkxlYXNlUmV2b2tlUmVzcG9uc2VIABI9ChBsZWFzZV9rZWVwX2FsaXZlGAkgASgLMiEuZ3JwLmt2LnYxLkxlYXNlS2VlcEFsaXZlUmVzcG9uc2VIABInCgViYXRjaBgKIAEoCzIWLmdycC5rdi52MS5CYXRjaEFuc3dlckgAQggKBmFuc3dlciIxCgtCYXRjaEFuc3dlchIiCgdhbnN3ZXJzGAEgAygLMhEuZ3JwLmt2LnYxLkFuc3dlciJ5CgdSZWZ1c2FsEgwKBGNvZGUYASABKAkSMAoHY29udGV4dBgCIAMoCzIfLmdycC5rdi52MS5SZWZ1c2FsLkNvbnRleHRFbnRyeRouCgxDb250ZXh0RW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASLFAQoOU25hcHNob3RSZWNvcmQSJwoEaGVhZBgBIAEoCzIXLmdycC5rdi52MS5TbmFwc2hvdEhlYWRIABIpCgVsZWFzZRgCIAEoCzIYLmdycC5rdi52MS5TbmFwc2hvdExlYXNlSAASJgoHdmVyc2lvbhgDIAEoCzITLmdycC5rdi52MS5LZXlWYWx1ZUgAEi0KB3JlcXVlc3QYBCABKAsyGi5ncnAua3YudjEuU25hcHNob3RSZXF1ZXN0SABCCAoGcmVjb3JkIk0KDFNuYXBzaG90SGVhZBIPCgd2ZXJzaW9uGAEgASgNEhAKCHJldmlzaW9uGAIgASgDEhoKEmNvbXBhY3RlZF9yZXZpc2lvbhgDIAEoAyI6Cg1TbmFwc2hvdExlYXNlEgoKAklEGAEgASgDEgsKA1RUTBgCIAEoAxIQCghyZW5ld2FscxgDIAEoAyI1Cg9TbmFwc2hvdFJlcXVlc3QSEgoKcmVxdWVzdF9pZBgBIAEoDBIOCgZhbnN3ZXIYAiABKAxiBnByb3RvMw", [file_grp_kv_v1_kv]);
 
 /**
  * @generated from message grp.kv.v1.Command
@@ -93,7 +93,22 @@ export type Command = Message<"grp.kv.v1.Command"> & {
      */
     value: bigint;
     case: "clockRevision";
+  } | {
+    /**
+     * Needs format level 6, and stands alone.
+     *
+     * @generated from field: grp.kv.v1.LeaseRelease lease_release = 12;
+     */
+    value: LeaseRelease;
+    case: "leaseRelease";
   } | { case: undefined; value?: undefined };
+
+  /**
+   * The size of a transaction's response counts only what its reads can return, and not their whole ranges. Needs format level 6.
+   *
+   * @generated from field: bool counts_returned = 13;
+   */
+  countsReturned: boolean;
 };
 
 /**
@@ -102,6 +117,25 @@ export type Command = Message<"grp.kv.v1.Command"> & {
  */
 export const CommandSchema: GenMessage<Command> = /*@__PURE__*/
   messageDesc(file_grp_kv_v1_log, 0);
+
+/**
+ * Ends those of these leases that have no keys and were never renewed, if their ids shifted right by 37 bits are 0xE7B5.
+ *
+ * @generated from message grp.kv.v1.LeaseRelease
+ */
+export type LeaseRelease = Message<"grp.kv.v1.LeaseRelease"> & {
+  /**
+   * @generated from field: repeated uint64 IDs = 1 [packed = false];
+   */
+  IDs: bigint[];
+};
+
+/**
+ * Describes the message grp.kv.v1.LeaseRelease.
+ * Use `create(LeaseReleaseSchema)` to create a new message.
+ */
+export const LeaseReleaseSchema: GenMessage<LeaseRelease> = /*@__PURE__*/
+  messageDesc(file_grp_kv_v1_log, 1);
 
 /**
  * Commands that came to a server at about the same time. Each is carried out by itself, in this order, and makes a revision of its
@@ -121,7 +155,7 @@ export type Batch = Message<"grp.kv.v1.Batch"> & {
  * Use `create(BatchSchema)` to create a new message.
  */
 export const BatchSchema: GenMessage<Batch> = /*@__PURE__*/
-  messageDesc(file_grp_kv_v1_log, 1);
+  messageDesc(file_grp_kv_v1_log, 2);
 
 /**
  * The leader has not heard of the lease for its time to live. If somebody has renewed it meanwhile, nothing happens.
@@ -145,7 +179,7 @@ export type LeaseExpiry = Message<"grp.kv.v1.LeaseExpiry"> & {
  * Use `create(LeaseExpirySchema)` to create a new message.
  */
 export const LeaseExpirySchema: GenMessage<LeaseExpiry> = /*@__PURE__*/
-  messageDesc(file_grp_kv_v1_log, 2);
+  messageDesc(file_grp_kv_v1_log, 3);
 
 /**
  * @generated from message grp.kv.v1.Answer
@@ -223,7 +257,7 @@ export type Answer = Message<"grp.kv.v1.Answer"> & {
  * Use `create(AnswerSchema)` to create a new message.
  */
 export const AnswerSchema: GenMessage<Answer> = /*@__PURE__*/
-  messageDesc(file_grp_kv_v1_log, 3);
+  messageDesc(file_grp_kv_v1_log, 4);
 
 /**
  * @generated from message grp.kv.v1.BatchAnswer
@@ -240,7 +274,7 @@ export type BatchAnswer = Message<"grp.kv.v1.BatchAnswer"> & {
  * Use `create(BatchAnswerSchema)` to create a new message.
  */
 export const BatchAnswerSchema: GenMessage<BatchAnswer> = /*@__PURE__*/
-  messageDesc(file_grp_kv_v1_log, 4);
+  messageDesc(file_grp_kv_v1_log, 5);
 
 /**
  * @generated from message grp.kv.v1.Refusal
@@ -264,7 +298,7 @@ export type Refusal = Message<"grp.kv.v1.Refusal"> & {
  * Use `create(RefusalSchema)` to create a new message.
  */
 export const RefusalSchema: GenMessage<Refusal> = /*@__PURE__*/
-  messageDesc(file_grp_kv_v1_log, 5);
+  messageDesc(file_grp_kv_v1_log, 6);
 
 /**
  * @generated from message grp.kv.v1.SnapshotRecord
@@ -307,7 +341,7 @@ export type SnapshotRecord = Message<"grp.kv.v1.SnapshotRecord"> & {
  * Use `create(SnapshotRecordSchema)` to create a new message.
  */
 export const SnapshotRecordSchema: GenMessage<SnapshotRecord> = /*@__PURE__*/
-  messageDesc(file_grp_kv_v1_log, 6);
+  messageDesc(file_grp_kv_v1_log, 7);
 
 /**
  * @generated from message grp.kv.v1.SnapshotHead
@@ -334,7 +368,7 @@ export type SnapshotHead = Message<"grp.kv.v1.SnapshotHead"> & {
  * Use `create(SnapshotHeadSchema)` to create a new message.
  */
 export const SnapshotHeadSchema: GenMessage<SnapshotHead> = /*@__PURE__*/
-  messageDesc(file_grp_kv_v1_log, 7);
+  messageDesc(file_grp_kv_v1_log, 8);
 
 /**
  * @generated from message grp.kv.v1.SnapshotLease
@@ -361,7 +395,7 @@ export type SnapshotLease = Message<"grp.kv.v1.SnapshotLease"> & {
  * Use `create(SnapshotLeaseSchema)` to create a new message.
  */
 export const SnapshotLeaseSchema: GenMessage<SnapshotLease> = /*@__PURE__*/
-  messageDesc(file_grp_kv_v1_log, 8);
+  messageDesc(file_grp_kv_v1_log, 9);
 
 /**
  * @generated from message grp.kv.v1.SnapshotRequest
@@ -383,5 +417,5 @@ export type SnapshotRequest = Message<"grp.kv.v1.SnapshotRequest"> & {
  * Use `create(SnapshotRequestSchema)` to create a new message.
  */
 export const SnapshotRequestSchema: GenMessage<SnapshotRequest> = /*@__PURE__*/
-  messageDesc(file_grp_kv_v1_log, 9);
+  messageDesc(file_grp_kv_v1_log, 10);
 

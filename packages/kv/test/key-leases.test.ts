@@ -1,0 +1,126 @@
+// The leases that puts with a time to live create.
+import { expect, test } from 'vitest';
+import { readRelease } from '../src/codec.ts';
+import { KvMachine } from '../src/index.ts';
+import { isKeyLease, newLeaseId } from '../src/leases.ts';
+import { oneServer } from './one-server.ts';
+import { apply, clone, put } from './support.ts';
+
+const hour = { ttlMs: 3_600_000 };
+
+/** A store at format level 6, in which the key `session` has left one lease behind. */
+async function withFormerLease() {
+  const server = oneServer();
+  server.servers.level = 6;
+  await server.kv.put('session', 'ann', hour);
+  const former = (await server.kv.get('session'))?.lease ?? 0n;
+  await server.kv.put('session', 'ann', hour);
+  return { ...server, former };
+}
+
+test('keys that are refreshed, replaced or deleted never use up the leases', async () => {
+  const { kv, clock, servers } = oneServer({ leasesMax: 20 });
+  for (let round = 0; round < 30; round++) {
+    await kv.put('session', 'ann', { ttlMs: 3_600_000 - 1_000 * round });
+    await kv.put(`other/${round}`, 'bob', hour);
+    await (round % 2 === 0 ? kv.delete(`other/${round}`) : kv.put(`other/${round}`, 'stays'));
+    await clock.advance(1);
+  }
+  await clock.advance(2_000);
+  expect(servers.level).toBe(6);
+  expect(await kv.leases()).toEqual([(await kv.get('session'))?.lease]);
+});
+
+test('a refreshed key ends at the time of its last put', async () => {
+  const { kv, clock } = await withFormerLease();
+  await kv.put('session', 'ann', { ttlMs: 5_000 });
+  await clock.advance(4_900);
+  expect(await kv.get('session')).toBeDefined();
+  await clock.advance(300);
+  expect([await kv.get('session'), await kv.leases()]).toEqual([undefined, []]);
+});
+
+test('the format level does not rise while there are enough leases', async () => {
+  const { kv, clock, servers } = oneServer();
+  for (let round = 0; round < 50; round++) await kv.put('session', 'ann', hour);
+  await clock.advance(3_000);
+  expect([servers.level, (await kv.leases()).length]).toEqual([5, 50]);
+});
+
+test('leases stay while a server cannot read the release, and go when it can', async () => {
+  const { kv, clock, servers } = oneServer({ leasesMax: 10 });
+  servers.areAllUpgraded = false;
+  for (let round = 0; round < 10; round++) await kv.put('session', 'ann', hour);
+  await clock.advance(1_000);
+  await expect(kv.put('session', 'ann', hour)).rejects.toMatchObject({ code: 'KV_LEASES_FULL' });
+  servers.areAllUpgraded = true;
+  await clock.advance(5_000);
+  expect(await kv.leases()).toHaveLength(1);
+});
+
+test('a key that gets a former lease while its release is on the way stays', async () => {
+  const { kv, clock, log, machine, former } = await withFormerLease();
+  log.propose = async (command) => {
+    if (readRelease(command) !== undefined) apply(machine, put('other', 'bob', { lease: former }));
+    return machine.apply(command);
+  };
+  await clock.advance(3_000);
+  expect((await kv.get('other'))?.lease).toBe(former);
+  expect(await kv.leases()).toContain(former);
+});
+
+test('leases that a program has asked for, or has renewed, stay without keys', async () => {
+  const { kv, clock, former } = await withFormerLease();
+  const { id } = await kv.grantLease(hour);
+  await kv.put('host', 'a', { lease: id });
+  await kv.delete('host');
+  await kv.renewLease(former);
+  await clock.advance(3_000);
+  expect(await kv.leases()).toEqual(expect.arrayContaining([id, former]));
+});
+
+test('a program can revoke the former lease itself right after its put', async () => {
+  const { kv, clock, former } = await withFormerLease();
+  await clock.advance(900);
+  await expect(kv.revokeLease(former)).resolves.toBeUndefined();
+});
+
+test('a server that becomes the leader releases the leases of its snapshot', async () => {
+  const { machine } = await withFormerLease();
+  const next = oneServer();
+  next.servers.level = 6;
+  next.log.leading = false;
+  clone(machine, next.machine);
+  await next.clock.advance(3_000);
+  expect(await next.kv.leases()).toHaveLength(2);
+  next.log.leading = true;
+  await next.clock.advance(2_000);
+  expect(await next.kv.leases()).toHaveLength(1);
+});
+
+test('a put whose lease was released before its key came gets another one', async () => {
+  const { kv, log, machine, clock, servers } = oneServer();
+  servers.level = 6;
+  let proposals = 0;
+  log.propose = async (command) => {
+    if (++proposals === 2) {
+      clone(clone(machine, new KvMachine()), machine);
+      await clock.advance(2_000);
+    }
+    return machine.apply(command);
+  };
+  await kv.put('session', 'ann', { ...hour, signal: new AbortController().signal });
+  expect(proposals).toBe(5);
+  expect(await kv.leases()).toEqual([(await kv.get('session'))?.lease]);
+});
+
+test('a put that is refused leaves no lease', async () => {
+  const { kv } = oneServer({ valueBytesMax: 1 });
+  await expect(kv.put('session', 'ann', hour)).rejects.toMatchObject({ code: 'KV_VALUE_TOO_LARGE' });
+  expect(await kv.leases()).toEqual([]);
+});
+
+test('the lease of a program never gets the id of the lease of a put', () => {
+  const random = { nextU32: () => 0xe7b5_0000, fork: () => random };
+  expect(isKeyLease(newLeaseId(random))).toBe(false);
+});
