@@ -9,6 +9,7 @@ import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { reworded } from '../../client/failure.ts';
 import { NodeClient } from '../../client/http-client.ts';
 import { readTls } from '../../client/tls.ts';
+import { waitingText, watchTransport } from '../../client/waiting.ts';
 import { list, deprecated, duration, argument, optionalArgument, text, toggle, whole } from '../../frame/flags.ts';
 import { isPlainFile, tokenFileOf } from '../../frame/input.ts';
 import { parseWhole } from '../../frame/values.ts';
@@ -101,16 +102,17 @@ export abstract class KvCommand extends GrpCommand {
     const tokenFile = flags['token-file'];
     const { token } = (await tokenFileOf(tokenFile)) ?? {};
     const login = tokenFile !== undefined && (await isPlainFile(tokenFile)) ? { tokenFile } : { token };
-    const kv = connectKv({
-      servers: urls.map((url) => new URL(url).host),
-      transport: httpTransport({ ...login, tls: isSecure && tls, errorOf: errorFromAnswer }),
-      timeoutMs: flags.timeout ?? timeoutMsDefault,
-    });
+    const servers = urls.map((url) => new URL(url).host);
+    const timeoutMs = flags.timeout ?? timeoutMsDefault;
+    const http = httpTransport({ ...login, tls: isSecure && tls, errorOf: errorFromAnswer });
+    const transport = watchTransport(http, servers, (what) => this.say(waitingText(what, timeoutMs)));
+    const kv = connectKv({ servers, transport, timeoutMs });
     try {
       return await work(kv);
     } catch (cause) {
       if (!(cause instanceof GrpError) || cause.code !== 'KV_UNAVAILABLE') throw cause;
-      const found = await failureOf(isSecure ? urls.map((url) => url.replace('http:', 'https:')) : urls, flags);
+      const asked = isSecure ? urls.map((url) => url.replace('http:', 'https:')) : urls;
+      const found = await failureOf(asked, flags, transport.mayHaveSent());
       throw found === undefined ? cause : reworded(cause, found);
     } finally {
       await kv.close();
@@ -143,7 +145,11 @@ export abstract class KvCommand extends GrpCommand {
 }
 
 /** The client of the store has one error for all reasons. Undefined: the servers know no better one. */
-async function failureOf(urls: readonly string[], flags: KvFlagValues): Promise<GrpError | undefined> {
+async function failureOf(
+  urls: readonly string[],
+  flags: KvFlagValues,
+  mayHaveSent: boolean,
+): Promise<GrpError | undefined> {
   const { timeout: timeoutMs = timeoutMsDefault } = flags;
   const ask = async (url: string): Promise<StatusDocument> =>
     (await NodeClient.open(url, answerMs, flags)).get('/v1/kv/status');
@@ -158,7 +164,7 @@ async function failureOf(urls: readonly string[], flags: KvFlagValues): Promise<
     failures.find(({ context }) => context['isTls'] === true || context['reason'] === undefined) ?? failures[0];
   if (failure?.kind !== 'unreachable' || failure.context['isTls'] === true) return failure;
   // A node that is down now may have received the request before.
-  const hint = `${failure.hint} A write without a response may still take effect.`;
+  const hint = mayHaveSent ? `${failure.hint} A write without a response may still take effect.` : failure.hint;
   if (failure.code !== 'CLI_NODE_TIMEOUT') return reworded(failure, { hint });
   return cliError('CLI_NODE_TIMEOUT', { context: { ...failure.context, timeoutMs }, hint });
 }
