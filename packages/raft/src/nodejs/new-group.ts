@@ -92,7 +92,7 @@ export async function inspectRemains(folder: ServerFolder, identity: Identity): 
   }
 }
 
-interface Continuation extends Pick<Survivor, 'stateMachine' | 'rewrite' | 'address' | 'skippedCount'> {
+interface Continuation extends Pick<Survivor, 'stateMachine' | 'onDisk' | 'rewrite' | 'address' | 'skippedCount'> {
   readonly identity: Identity;
   readonly lineage: string;
   /** False: the old group continues beside the new one. True: its servers stop when they meet the new group. */

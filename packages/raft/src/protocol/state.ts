@@ -67,7 +67,7 @@ export class RaftState {
   readonly applier = new ApplierState();
   readonly recovery: RecoveryState;
 
-  constructor({ id, priority = 0, config, rules, random, bootstrap, restored }: RaftMachineOptions) {
+  constructor({ id, priority = 0, config, rules, random, bootstrap, restored, onDiskThrough }: RaftMachineOptions) {
     this.id = id;
     this.priority = priority;
     this.config = config;
@@ -78,6 +78,7 @@ export class RaftState {
     this.log = new LogView(log, this.rules);
     this.disk = new DiskQueue(this.log);
     this.applier.hasTurn = snapshot !== undefined;
+    this.applier.onDiskThrough = onDiskThrough;
     this.configurations = new Configurations(
       { index: snapshot?.index ?? 0, configuration: snapshot?.configuration ?? bootstrap ?? emptyConfiguration },
       restored?.configurations,
@@ -131,6 +132,8 @@ export interface RaftMachineOptions {
   /** The first servers of the cluster, the same on each of them. Without it, this server waits to be added. */
   readonly bootstrap?: Configuration;
   readonly restored?: Restored;
+  /** Only for a state machine that keeps its state on disk: the last entry that it has at the start. */
+  readonly onDiskThrough?: LogIndex | undefined;
   /** Only for tests of the checkers. */
   readonly rules?: Partial<Rules>;
 }
@@ -287,6 +290,8 @@ class ApplierState {
   damagedIndex: LogIndex = 0;
   /** The id of a snapshot that cannot be read. */
   damagedSnapshot: string | undefined;
+  /** As in `RaftMachineOptions`; 0 after a snapshot has replaced the state. */
+  onDiskThrough: LogIndex | undefined;
 }
 
 /** What a server with a corrupt log or hard state has learned: `recovery.ts`. */

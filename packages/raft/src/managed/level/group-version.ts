@@ -155,8 +155,10 @@ export class GroupVersion implements Versions {
     if (this.current >= version) return undefined;
     if (obstacle !== undefined || raft.status().role !== 'leader') return obstacle;
     const refusal = await this.#ports.level.raise(extendedLevel);
-    if (refusal === undefined) await raft.propose(versionEntry(version));
-    return refusal?.problem;
+    if (refusal !== undefined) return refusal.problem;
+    // One entry for each version, so that the applied index of a state on disk tells which migrations it has.
+    for (let next = this.current + 1; next <= version; next++) await raft.propose(versionEntry(next));
+    return undefined;
   }
 
   async #obstacle(version: number): Promise<string | undefined> {
