@@ -89,12 +89,13 @@ export type FailoverEffect =
  * 3. After any other refusal, there is a pause, because there is probably an election.
  * 4. A silent server is not waited for if the request is repeatable. Otherwise only one server has the request at a
  *   time, and nothing is sent again once the outcome is unknown.
+ * 5. A server whose silence has lasted for `hedgeMs`, over one request or several, is no longer asked first.
  */
 export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   readonly #options: FailoverOptions;
   readonly #backoff: FailoverBackoff;
-  /** Servers that have the request and have not responded. */
-  readonly #silent = new Set<string>();
+  /** Servers that have the request and have not responded, with the time at which they were asked. */
+  readonly #silent = new Map<string, Millis>();
   /** Servers asked since the last pause. */
   readonly #tried = new Set<string>();
   /** Servers at which later attempts would fail, too. */
@@ -131,6 +132,14 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   nextDeadline(): Millis | undefined {
     const next = Math.min(this.#options.deadline, this.#askAt ?? Infinity);
     return this.#isOver || next === Infinity ? undefined : next;
+  }
+
+  /** The caller no longer waits. */
+  abandon(now: Millis): void {
+    const { servers, hedgeMs } = this.#options;
+    this.#isOver = true;
+    for (const [server, askedAt] of this.#silent)
+      if (now - servers.silentSince(server, askedAt) >= hedgeMs) servers.failed(server);
   }
 
   #watch(): void {
@@ -204,7 +213,7 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   }
 
   #ask(server: string): void {
-    this.#silent.add(server);
+    this.#silent.set(server, this.#now);
     this.#tried.add(server);
     this.#askAt = this.#options.isRepeatable ? this.#now + this.#options.hedgeMs : undefined;
     this.#effects.push({ type: 'ask', server });
@@ -217,7 +226,7 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   }
 
   #giveUp(reason?: GivenUp['reason']): void {
-    const silent = [...this.#silent].join(' and ');
+    const silent = [...this.#silent.keys()].join(' and ');
     const isUnknown = silent !== '' && !this.#options.isRepeatable;
     // The response of a server is a better reason than its silence.
     const problem =
@@ -225,7 +234,7 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
       this.#problem ??
       (silent === '' ? 'there is no server to ask' : `${silent} did not respond in time`);
     const usual = isUnknown ? 'unknown' : this.#isMinority ? 'no-quorum' : 'unreachable';
-    this.#isOver = true;
+    this.abandon(this.#now);
     this.#effects.push({ type: 'give-up', reason: reason ?? usual, problem });
   }
 }
@@ -307,7 +316,10 @@ export function callServers<Answer>(attempt: FailoverAttempt<Answer>, options: F
       // Usually there is no other attempt, and its event would take long.
       if (runningCount > 0) over.abort(answered);
     };
-    const onAbort = (): void => end(() => reject(signal?.reason));
+    const onAbort = (): void => {
+      machine.abandon(clock.now());
+      end(() => reject(signal?.reason));
+    };
     const ask = (server: string): void => {
       runningCount++;
       attempt(server, over.signal).then(
@@ -379,6 +391,8 @@ export class FailoverServers {
   /** Sorted by the last request, the oldest first. */
   #order: readonly string[];
   #leader: string | undefined;
+  /** Since when the leader has responded to nothing, although callers have waited for it. */
+  #silentSince: Millis | undefined;
 
   constructor(options: FailoverServersOptions) {
     const call = 'new FailoverServers';
@@ -429,12 +443,19 @@ export class FailoverServers {
 
   /** Stores the leader that a server has named. Undefined: it knows none. */
   lead(server: string | undefined): void {
+    if (server !== this.#leader) this.#silentSince = undefined;
     this.#leader = server !== undefined && tryParseAddress(server) !== undefined ? server : undefined;
   }
 
   /** The server has carried out a request. */
   worked(server: string): void {
     this.#leader = server;
+    this.#silentSince = undefined;
+  }
+
+  /** Notes that a request of this time has got no response, and returns since when the server has been silent. */
+  silentSince(server: string, askedAt: Millis): Millis {
+    return server === this.#leader ? (this.#silentSince ??= askedAt) : askedAt;
   }
 
   /** The server could not be reached, or did not respond. */

@@ -309,3 +309,28 @@ describe('a call', () => {
     await expect(answer).rejects.toThrow('unreachable');
   });
 });
+
+test.each(['timeout', 'signal'])('calls that end before the hedge, by their %s, leave a silent leader', async (way) => {
+  const [clock, servers] = [new ManualClock(), new FailoverServers({ servers: given, random })];
+  servers.worked(a);
+  async function call(silent: string): Promise<unknown> {
+    const ended = new AbortController();
+    const attempt = (server: string) => (server === silent ? new Promise<string>(() => {}) : Promise.resolve(server));
+    const wait = way === 'timeout' ? { timeoutMs: 100 } : { timeoutMs: 5_000, signal: ended.signal };
+    const options = { ...timings, ...wait, servers, random, clock, isRepeatable: true, errorOf: () => new Error() };
+    const result = callServers(attempt, options).catch(() => 'failed');
+    await clock.advance(100);
+    ended.abort();
+    return result;
+  }
+
+  // A response in between shows that the leader runs.
+  expect([await call(a), await call(a), await call(''), await call(a), await call('')]).toEqual([
+    'failed',
+    'failed',
+    a,
+    'failed',
+    a,
+  ]);
+  expect([await call(a), await call(a), await call(a), await call(a)]).toEqual(['failed', 'failed', 'failed', b]);
+});

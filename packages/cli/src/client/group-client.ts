@@ -135,7 +135,8 @@ export class GroupClient {
     };
     return callServers<Document>(attempt, {
       ...failoverDefaults,
-      hedgeMs,
+      // Each command begins with a new client, so it must get past a silent node within its own timeout.
+      hedgeMs: Math.min(hedgeMs, timeoutMs / 2),
       isRepeatable,
       timeoutMs,
       servers: this.#servers,

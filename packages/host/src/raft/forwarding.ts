@@ -53,8 +53,9 @@ export class Forwarding {
     if (known?.group === group.wireName && known.servers === key) return known.client;
     // Pending commands of the old client end as unknown and are sent again.
     void known?.client.close();
+    const leader = (): string | undefined => group.servers().find((server) => server.leader)?.peer || undefined;
     const client = new RaftClient(
-      { streams, clock, random },
+      { streams, clock, random, leader },
       { servers, group: group.wireName, label: group.label, logger: silentLogger },
     );
     this.#known = { client, group: group.wireName, servers: key };

@@ -1,13 +1,11 @@
 import {
   Events,
   FailoverBackoff,
-  failoverDefaults,
   FailoverServers,
   GrpError,
   parseAddress,
   systemRandom,
   type Address,
-  type ByteStream,
   type Cancel,
   type Clock,
   type Closable,
@@ -38,7 +36,6 @@ import {
   type OptionChecks,
   type Stall,
 } from '@grp/core/edge';
-import { FrameReader } from '@grp/core/wire';
 import { errorOfText } from '../state/callbacks.ts';
 import {
   answerTimeoutMs,
@@ -54,13 +51,13 @@ import {
   type WaitOptions,
 } from '../checks.ts';
 import { ClientSession, waitingMax, type Patience } from './client-session.ts';
+import { ClientConnection, isQuery, tickMs, type Asked, type DoneResponse } from './connection.ts';
 import { answerLost, raftError, readUnanswered, sessionRefused } from '../errors.ts';
 import { dialer, type Dial, type ResolveAddress } from '../network/dial.ts';
 import type { LogIndex } from '../protocol/types.ts';
 import { bytesOf, valueOf } from '../state/value-machine.ts';
 import * as frames from '../network/frames.ts';
-import type { ClientRefusal, ClientRequest, ClientResponse } from '../network/frames.ts';
-import { PayloadCodec } from '../protocol/payload.ts';
+import type { ClientRefusal, ClientResponse } from '../network/frames.ts';
 
 /** The ports of a client. */
 export interface RaftClientPorts {
@@ -71,6 +68,8 @@ export interface RaftClientPorts {
   readonly resolve?: ResolveAddress;
   /** `close` also closes `streams` (default false). */
   readonly ownsStreams?: boolean;
+  /** For the client of a follower: the address of the leader that the follower knows now. Commands go there first. */
+  readonly leader?: () => string | undefined;
 }
 
 /** Which servers a client asks, and in which group. */
@@ -127,6 +126,7 @@ const portChecks: OptionChecks<RaftClientPorts> = {
   random: randomCheck,
   resolve: is.function,
   ownsStreams: is.flag,
+  leader: is.function,
 };
 
 export const clientChecks: OptionChecks<RaftClientOptions> = {
@@ -324,7 +324,10 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
 
   #send(asked: Asked): void {
     if (this.#isClosed) return asked.fail(unanswered(asked));
-    if (this.#cancelPause === undefined) return this.#connection().ask(asked);
+    if (this.#cancelPause === undefined) {
+      const leader = isQuery(asked) ? undefined : this.#ports.leader?.();
+      return this.#connection(leader as Address | undefined).ask(asked);
+    }
     if (this.#waiting.length >= waitingMax)
       return asked.fail(raftError('RAFT_OVERLOADED', { context: { id: 'client' } }));
     this.#waiting.push(asked);
@@ -363,10 +366,10 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   }
 
   /** Sends these requests to another server. The others still wait for this one. */
-  #giveUp(current: ClientConnection, which: (asked: Asked) => boolean): void {
-    this.#servers.failed(current.address);
-    const asked = current.drop(which);
-    this.#leave();
+  #giveUp(connection: ClientConnection, which: (asked: Asked) => boolean): void {
+    this.#servers.failed(connection.address);
+    const asked = connection.drop(which);
+    if (connection === this.#current) this.#leave();
     for (const one of asked) this.#again(one);
   }
 
@@ -432,18 +435,26 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       const isLate = ({ deadline }: Asked): boolean => deadline <= now;
       for (const asked of this.#waiting.filter(isLate)) this.#fail(asked);
       this.#waiting = this.#waiting.filter((asked) => !isLate(asked));
+
       let left = this.#waiting.length;
       for (const connection of [this.#current, ...this.#old]) {
-        for (const asked of connection?.drop(isLate) ?? []) this.#fail(asked);
-        connection?.tick();
-        left += connection?.size ?? 0;
+        if (connection === undefined) continue;
+        for (const asked of connection.drop(isLate)) this.#fail(asked);
+        left += connection.size;
+        this.#watch(connection);
       }
-      const current = this.#current;
-      if (current?.isSilent === true) this.#giveUp(current, isRepeatable);
-      else if (current?.holdsQuery === true && this.#servers.all.length > 1) this.#giveUp(current, isQuery);
-      if (left > 0) this.#sweepLater();
-      else this.#stalls.set(this.#stall, false);
+      if (left === 0) this.#stalls.set(this.#stall, false);
+      if (left > 0 || this.#current?.owesResponse === true) this.#sweepLater();
     });
+  }
+
+  /** Leaves a server that does not respond, and closes the connection to a former leader after its last request. */
+  #watch(connection: ClientConnection): void {
+    connection.tick();
+    if (connection.isSilent) this.#giveUp(connection, isRepeatable);
+    else if (connection.isFruitless && (connection.size === 0 || (connection.hasQuery && this.#servers.all.length > 1)))
+      this.#giveUp(connection, isQuery);
+    if (connection.size === 0 && this.#old.delete(connection)) connection.close();
   }
 
   readonly #stall = (): Stall => ({
@@ -494,205 +505,4 @@ function sessionError(reason: string, { payload, isUncertain }: Asked): GrpError
  */
 function isRepeatable({ payload }: Asked): boolean {
   return payload.type !== 'command' || payload.session !== 0;
-}
-
-function isQuery({ payload }: Asked): boolean {
-  return payload.type === 'query';
-}
-
-type DoneResponse = Extract<ClientResponse, { type: 'done' }>;
-
-/** A request of a client. It is kept until it has a response, also when it is sent again. */
-interface Asked {
-  readonly payload: ClientRequest['payload'];
-  /** After this time, the caller no longer waits. */
-  deadline: Millis;
-  /** A server may have carried it out, but the response was lost. */
-  isUncertain: boolean;
-  /** For a query: the servers that were tried since one had no function for it. */
-  tried?: Set<string>;
-  readonly done: (response: DoneResponse) => void;
-  readonly fail: (cause: unknown) => void;
-}
-
-/** How often `tick` is called while requests are open. */
-const tickMs = 50;
-/** Silence is measured in ticks, so that a pause of this process does not count. */
-const keepaliveTicks = 300 / tickMs;
-const deadTicks = 1_500 / tickMs;
-/** A server that runs and does not respond to a query for this long is behind, or waits to be added. */
-const queryTicks = 1_500 / tickMs;
-const silentTicks = failoverDefaults.silentMs / tickMs;
-
-interface ConnectionListener {
-  readonly settle: (asked: Asked, response: ClientResponse | 'not-sent') => void;
-  /** Receives the addresses of the group's servers. Servers of older versions do not send them. */
-  readonly learn: (servers: readonly string[]) => void;
-  readonly opened: () => void;
-  /** The connection has broken, and accepts no more requests. */
-  readonly gone: (connection: ClientConnection, wasOpen: boolean) => void;
-}
-
-/**
- * A client's stream to one server. It can have many pending requests. Those of one event-loop turn share a write.
- */
-class ClientConnection {
-  readonly address: Address;
-  readonly #listener: ConnectionListener;
-  readonly #stream: ByteStream;
-  readonly #payloads = new PayloadCodec();
-  readonly #requests: frames.FrameSender;
-  readonly #asked = new Map<number, Asked>();
-  /** Queries that wait until the server has shown that it understands queries. Older servers would close the stream. */
-  #queries: number[] | undefined = [];
-  #ticket = 0;
-  /** Requests up to this one have been written to the stream. */
-  #sentThrough = 0;
-  #isOpen = false;
-  #isClosed = false;
-  /** The server responds to keep-alives. If it stops doing so, it has failed. */
-  #sendsKeepalives = false;
-  /** Ticks since the server was heard, or had no request to respond to. */
-  #ticksSilent = 0;
-  #ticksIdle = 0;
-  /** Ticks since a request was carried out here, or none was open. */
-  #ticksFruitless = 0;
-
-  constructor(
-    dial: Dial,
-    address: Address,
-    { group, label }: Omit<frames.ClientHello, 'wantsServers'>,
-    listener: ConnectionListener,
-  ) {
-    this.address = address;
-    this.#listener = listener;
-    const reader = new FrameReader(frames.frameBytesMax);
-    const stream = dial(
-      address,
-      {
-        onOpen: () => {
-          this.#isOpen = true;
-          this.#requests.drained();
-          listener.opened();
-        },
-        onData: (bytes) => {
-          this.#ticksSilent = 0;
-          const received = reader.push(bytes);
-          if (received?.every((frame) => this.#take(frame)) !== true) stream.abort();
-        },
-        onDrain: () => this.#requests.drained(),
-        // A server that has ended its side sends no more responses. If a process is killed, the system ends its side.
-        onEnd: () => {
-          stream.abort();
-          this.#broken();
-        },
-        onClose: () => this.#broken(),
-      },
-      { timeoutMs: failoverDefaults.dialMs },
-    );
-    this.#stream = stream;
-    this.#requests = new frames.FrameSender((bytes) => {
-      this.#sentThrough = this.#ticket;
-      this.#ticksIdle = 0;
-      return stream.write(bytes);
-    }, false);
-    this.#requests.frame((writer) => writer.raw(frames.encodeClientHello(group, { wantsServers: true, label })));
-  }
-
-  /** Requests without a response. */
-  get size(): number {
-    return this.#asked.size;
-  }
-
-  /**
-   * The server does not respond. It may have failed, but servers of older versions, which send no keep-alives, may only
-   * be slow.
-   */
-  get isSilent(): boolean {
-    return this.#ticksSilent >= silentTicks;
-  }
-
-  /** The server runs, but has carried out nothing for too long, and a query waits for it. */
-  get holdsQuery(): boolean {
-    return this.#ticksFruitless >= queryTicks && [...this.#asked.values()].some(isQuery);
-  }
-
-  /** Call this every `tickMs` while requests are open. It closes the connection to a failed server. */
-  tick(): void {
-    if (this.#asked.size === 0) this.#ticksSilent = this.#ticksFruitless = 0;
-    if (this.#asked.size === 0 || !this.#isOpen) return;
-    this.#ticksSilent++;
-    this.#ticksFruitless++;
-    this.#ticksIdle++;
-    if (!this.#sendsKeepalives) return;
-    if (this.#ticksSilent >= deadTicks) this.#stream.abort();
-    else if (this.#ticksIdle >= keepaliveTicks) this.#requests.frame((writer) => writer.raw(frames.clientKeepalive));
-  }
-
-  ask(asked: Asked): void {
-    const ticket = ++this.#ticket;
-    this.#asked.set(ticket, asked);
-    if (asked.payload.type === 'query' && this.#queries !== undefined) this.#queries.push(ticket);
-    else this.#write(ticket, asked);
-  }
-
-  /** Removes requests and returns them. Later responses to them are ignored, so it is unknown how they end. */
-  drop(which: (asked: Asked) => boolean): readonly Asked[] {
-    const dropped: Asked[] = [];
-    for (const [ticket, asked] of this.#asked) {
-      if (!which(asked)) continue;
-      this.#asked.delete(ticket);
-      asked.isUncertain = true;
-      dropped.push(asked);
-    }
-    return dropped;
-  }
-
-  close(): void {
-    if (this.#isOpen) this.#stream.end();
-    else this.#stream.abort();
-    this.#end();
-  }
-
-  #write(ticket: number, { payload }: Asked): void {
-    this.#requests.frame((writer) => frames.writeClientRequest(writer, { ticket, payload }, this.#payloads));
-  }
-
-  /** False: the bytes are not from a server of the group. */
-  #take(frame: Uint8Array): boolean {
-    const servers = frame[0] === 0 ? frames.decodeServers(frame) : undefined;
-    if (servers !== undefined) {
-      this.#listener.learn(servers);
-      const queries = this.#queries ?? [];
-      this.#queries = undefined;
-      for (const ticket of queries) {
-        const asked = this.#asked.get(ticket);
-        if (asked !== undefined) this.#write(ticket, asked);
-      }
-      return true;
-    }
-    const answer = frames.decodeClientResponse(frame);
-    if (answer === undefined) return false;
-    const asked = this.#asked.get(answer.ticket);
-    this.#asked.delete(answer.ticket);
-    if (answer.response.type === 'done' && asked !== undefined) this.#ticksFruitless = 0;
-    if (asked !== undefined) this.#listener.settle(asked, answer.response);
-    else if (answer.ticket === 0) this.#sendsKeepalives = true;
-    return true;
-  }
-
-  #broken(): void {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
-    this.#listener.gone(this, this.#isOpen);
-    this.#end();
-  }
-
-  #end(): void {
-    this.#isClosed = true;
-    const open = [...this.#asked];
-    this.#asked.clear();
-    for (const [ticket, asked] of open)
-      this.#listener.settle(asked, ticket > this.#sentThrough ? 'not-sent' : { type: 'unknown' });
-  }
 }

@@ -237,7 +237,9 @@ async function openParts<Command, Answer, Query, Result>(
 
   const events = new Events<RaftEvent>((cause) => report(callbackError('A listener of raft', cause)), eventNames);
   const closed = withResolvers<Error | undefined>();
+  let leaderId: string | undefined;
   const finish = (error?: Error): void => {
+    leaderId = undefined;
     values.stopWaiting();
     events.close();
     closed.resolve(error);
@@ -247,7 +249,10 @@ async function openParts<Command, Answer, Query, Result>(
     folder,
     network,
     values,
-    onEvent: (event) => events.emit(event),
+    onEvent(event) {
+      if (event.type === 'role') leaderId = event.leader;
+      events.emit(event);
+    },
     // A server that opens its log again has not ended.
     onOpen: (raft) => void raft.closed.then((error) => server.current === raft && finish(error)),
   });
@@ -263,7 +268,11 @@ async function openParts<Command, Answer, Query, Result>(
 
   // The server itself warns when its group has no leader.
   const asked = { servers: Object.values(servers), group, codec, logger: silentLogger, ...defined({ timeoutMs }) };
-  const client = new RaftClient<Command, Answer, Query, Result>({ streams, clock, resolve }, asked);
+  const leader = (): string | undefined => {
+    if (leaderId === undefined || server.refusal !== undefined) return undefined;
+    return leaderId === server.identity?.id ? servers[id] : network.addressOf(server.wireName, leaderId);
+  };
+  const client = new RaftClient<Command, Answer, Query, Result>({ streams, clock, resolve, leader }, asked);
   ends.push(() => client.close());
   return { server, raft: lastingRaft(server, events, closed.promise), network, client, values };
 }

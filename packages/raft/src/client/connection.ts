@@ -1,0 +1,222 @@
+import { failoverDefaults, type Address, type ByteStream, type Millis } from '@grp/core';
+import { FrameReader } from '@grp/core/wire';
+import type { Dial } from '../network/dial.ts';
+import * as frames from '../network/frames.ts';
+import type { ClientRequest, ClientResponse } from '../network/frames.ts';
+import { PayloadCodec } from '../protocol/payload.ts';
+
+export function isQuery({ payload }: Asked): boolean {
+  return payload.type === 'query';
+}
+
+export type DoneResponse = Extract<ClientResponse, { type: 'done' }>;
+
+/** A request of a client. It is kept until it has a response, also when it is sent again. */
+export interface Asked {
+  readonly payload: ClientRequest['payload'];
+  /** After this time, the caller no longer waits. */
+  deadline: Millis;
+  /** A server may have carried it out, but the response was lost. */
+  isUncertain: boolean;
+  /** For a query: the servers that were tried since one had no function for it. */
+  tried?: Set<string>;
+  readonly done: (response: DoneResponse) => void;
+  readonly fail: (cause: unknown) => void;
+}
+
+/** How often `tick` is called. */
+export const tickMs = 50;
+/** Silence is measured in ticks, so that a pause of this process does not count. */
+const keepaliveTicks = 300 / tickMs;
+const deadTicks = 1_500 / tickMs;
+/** A server that runs and does not respond to a query for this long is behind, or waits to be added. */
+const queryTicks = 1_500 / tickMs;
+const silentTicks = failoverDefaults.silentMs / tickMs;
+
+interface ConnectionListener {
+  readonly settle: (asked: Asked, response: ClientResponse | 'not-sent') => void;
+  /** Receives the addresses of the group's servers. Servers of older versions do not send them. */
+  readonly learn: (servers: readonly string[]) => void;
+  readonly opened: () => void;
+  /** The connection has broken, and accepts no more requests. */
+  readonly gone: (connection: ClientConnection, wasOpen: boolean) => void;
+}
+
+/**
+ * A client's stream to one server. It can have many pending requests. Those of one event-loop turn share a write.
+ */
+export class ClientConnection {
+  readonly address: Address;
+  readonly #listener: ConnectionListener;
+  readonly #stream: ByteStream;
+  readonly #payloads = new PayloadCodec();
+  readonly #requests: frames.FrameSender;
+  readonly #asked = new Map<number, Asked>();
+  /** Queries that wait until the server has shown that it understands queries. Older servers would close the stream. */
+  #queries: number[] | undefined = [];
+  #ticket = 0;
+  /** Requests up to this one have been written to the stream. */
+  #sentThrough = 0;
+  #isOpen = false;
+  #isClosed = false;
+  /** The server responds to keep-alives. If it stops doing so, it has failed. */
+  #sendsKeepalives = false;
+  /** Ticks since the server was heard, or had no request to respond to. */
+  #ticksSilent = 0;
+  /**
+   * A request was dropped, and the server has responded to none since. Its silence still counts, because each caller may
+   * give up earlier than the limits for silence.
+   */
+  #hasDropped = false;
+  #ticksIdle = 0;
+  /** Ticks since a request was carried out here, or none was open. */
+  #ticksFruitless = 0;
+
+  constructor(
+    dial: Dial,
+    address: Address,
+    { group, label }: Omit<frames.ClientHello, 'wantsServers'>,
+    listener: ConnectionListener,
+  ) {
+    this.address = address;
+    this.#listener = listener;
+    const reader = new FrameReader(frames.frameBytesMax);
+    const stream = dial(
+      address,
+      {
+        onOpen: () => {
+          this.#isOpen = true;
+          this.#requests.drained();
+          listener.opened();
+        },
+        onData: (bytes) => {
+          this.#ticksSilent = 0;
+          const received = reader.push(bytes);
+          if (received?.every((frame) => this.#take(frame)) !== true) stream.abort();
+        },
+        onDrain: () => this.#requests.drained(),
+        // A server that has ended its side sends no more responses. If a process is killed, the system ends its side.
+        onEnd: () => {
+          stream.abort();
+          this.#broken();
+        },
+        onClose: () => this.#broken(),
+      },
+      { timeoutMs: failoverDefaults.dialMs },
+    );
+    this.#stream = stream;
+    this.#requests = new frames.FrameSender((bytes) => {
+      this.#sentThrough = this.#ticket;
+      this.#ticksIdle = 0;
+      return stream.write(bytes);
+    }, false);
+    this.#requests.frame((writer) => writer.raw(frames.encodeClientHello(group, { wantsServers: true, label })));
+  }
+
+  /** Requests without a response. */
+  get size(): number {
+    return this.#asked.size;
+  }
+
+  /**
+   * The server does not respond. It may have failed, but servers of older versions, which send no keep-alives, may only
+   * be slow.
+   */
+  get isSilent(): boolean {
+    return this.#ticksSilent >= silentTicks;
+  }
+
+  /** The server may run, but has carried out nothing for too long. */
+  get isFruitless(): boolean {
+    return this.#ticksFruitless >= queryTicks;
+  }
+
+  get hasQuery(): boolean {
+    return [...this.#asked.values()].some(isQuery);
+  }
+
+  get owesResponse(): boolean {
+    return this.#asked.size > 0 || this.#hasDropped;
+  }
+
+  /** Call this every `tickMs` while the server owes a response. It closes the connection to a failed server. */
+  tick(): void {
+    if (!this.owesResponse) this.#ticksSilent = this.#ticksFruitless = 0;
+    if (!this.owesResponse || !this.#isOpen) return;
+    this.#ticksSilent++;
+    this.#ticksFruitless++;
+    this.#ticksIdle++;
+    if (!this.#sendsKeepalives) return;
+    if (this.#ticksSilent >= deadTicks) this.#stream.abort();
+    else if (this.#ticksIdle >= keepaliveTicks) this.#requests.frame((writer) => writer.raw(frames.clientKeepalive));
+  }
+
+  ask(asked: Asked): void {
+    const ticket = ++this.#ticket;
+    this.#asked.set(ticket, asked);
+    if (asked.payload.type === 'query' && this.#queries !== undefined) this.#queries.push(ticket);
+    else this.#write(ticket, asked);
+  }
+
+  /** Removes requests and returns them. Later responses to them are ignored, so it is unknown how they end. */
+  drop(which: (asked: Asked) => boolean): readonly Asked[] {
+    const dropped: Asked[] = [];
+    for (const [ticket, asked] of this.#asked) {
+      if (!which(asked)) continue;
+      this.#asked.delete(ticket);
+      this.#hasDropped = true;
+      asked.isUncertain = true;
+      dropped.push(asked);
+    }
+    return dropped;
+  }
+
+  close(): void {
+    if (this.#isOpen) this.#stream.end();
+    else this.#stream.abort();
+    this.#end();
+  }
+
+  #write(ticket: number, { payload }: Asked): void {
+    this.#requests.frame((writer) => frames.writeClientRequest(writer, { ticket, payload }, this.#payloads));
+  }
+
+  /** False: the bytes are not from a server of the group. */
+  #take(frame: Uint8Array): boolean {
+    const servers = frame[0] === 0 ? frames.decodeServers(frame) : undefined;
+    if (servers !== undefined) {
+      this.#listener.learn(servers);
+      const queries = this.#queries ?? [];
+      this.#queries = undefined;
+      for (const ticket of queries) {
+        const asked = this.#asked.get(ticket);
+        if (asked !== undefined) this.#write(ticket, asked);
+      }
+      return true;
+    }
+    const answer = frames.decodeClientResponse(frame);
+    if (answer === undefined) return false;
+    const asked = this.#asked.get(answer.ticket);
+    this.#asked.delete(answer.ticket);
+    if (answer.ticket !== 0) this.#hasDropped = false;
+    if (answer.response.type === 'done' && answer.ticket !== 0) this.#ticksFruitless = 0;
+    if (asked !== undefined) this.#listener.settle(asked, answer.response);
+    else if (answer.ticket === 0) this.#sendsKeepalives = true;
+    return true;
+  }
+
+  #broken(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#listener.gone(this, this.#isOpen);
+    this.#end();
+  }
+
+  #end(): void {
+    this.#isClosed = true;
+    const open = [...this.#asked];
+    this.#asked.clear();
+    for (const [ticket, asked] of open)
+      this.#listener.settle(asked, ticket > this.#sentThrough ? 'not-sent' : { type: 'unknown' });
+  }
+}
