@@ -64,6 +64,17 @@ export const stepsCheck: Check = is.listOf(
 export const clientProposeChecks = { ...waitChecks, session: is.either(is.oneOf('none'), sessionCheck) } as const;
 export const clientReadChecks = { ...waitChecks, isStale: is.flag } as const;
 
+/** How a leader hands over the leadership. */
+export interface TransferOptions extends WaitOptions {
+  /**
+   * The next leader stays until the next election or transfer, unless another server has a higher `priority` (default
+   * true). False, as before a restart: the server with the highest id takes over when it is up to date.
+   */
+  readonly isLasting?: boolean | undefined;
+}
+
+export const transferChecks = { ...waitChecks, isLasting: is.flag } as const;
+
 /** @throws GrpError RAFT_COMMAND_NOT_BYTES */
 export function commandBytes(value: unknown): Uint8Array {
   if (is.bytes.holds(value)) return value as Uint8Array;

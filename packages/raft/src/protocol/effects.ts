@@ -37,8 +37,8 @@ export type Input =
   /** The state machine was read after a `read-ready` with `mustConfirm`. */
   | { readonly type: 'read-done'; readonly ticket: Ticket }
   | { readonly type: 'change'; readonly ticket: Ticket; readonly steps: readonly MembershipStep[] }
-  /** Hands over the leadership to `to`, or to the best voter. */
-  | { readonly type: 'transfer'; readonly ticket: Ticket; readonly to?: ServerId }
+  /** Hands over the leadership to `to`, or to the best voter. `isLasting`: as in `TransferOptions` (default true). */
+  | { readonly type: 'transfer'; readonly ticket: Ticket; readonly to?: ServerId; readonly isLasting?: boolean }
   /** All `persist` effects up to this number survive a power cut. */
   | { readonly type: 'durable'; readonly number: number }
   /** The disk failed. Never retried: this server stops. */

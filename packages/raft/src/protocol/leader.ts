@@ -188,10 +188,15 @@ export function postponeStepDown(state: RaftState, stillMs: Millis): void {
   state.patientUntil = now + Math.min(stillMs + 2 * config.heartbeatMs, config.quorumTimeoutMs);
 }
 
+/** Nobody can succeed such a leader, so it gains nothing by stepping down when it is slow. */
+function isSoleVoter({ configuration, id }: RaftState): boolean {
+  return allVoters(configuration).every((voter) => voter === id);
+}
+
 export function onHeartbeat(state: RaftState): void {
   const { now, config, patience, leading, election } = state;
   const isAlone = now - leading.confirmedAt > config.quorumTimeoutMs + patience.extraMs && now >= state.patientUntil;
-  if (config.checkQuorum && isAlone) {
+  if (config.checkQuorum && isAlone && !isSoleVoter(state)) {
     // It has heard from no quorum for too long.
     for (const peer of election.connected) election.doubted.add(peer);
     return stepDown(state);
@@ -368,7 +373,7 @@ export function onEntriesRead(state: RaftState, ticket: Ticket, entries: readonl
 }
 
 function sendEntries(state: RaftState, progress: Progress, entries: readonly Entry[]): void {
-  const { log, term, commit, leading } = state;
+  const { log, term, commit, leading, handover } = state;
   // During a snapshot transfer, the follower's log is not known. The heartbeat can contain any position.
   const index = progress.mode === 'snapshot' ? log.base.index : progress.next - 1;
   const previousTerm = log.term(index);
@@ -383,6 +388,7 @@ function sendEntries(state: RaftState, progress: Progress, entries: readonly Ent
     round: leading.round,
     rank: rankOf(state, progress),
     ...(recovery !== undefined && { recovery }),
+    ...(handover.target?.id === progress.id && handover.target.isLasting && { isChosen: true }),
   });
   progress.toldCommit = commit;
   const last = entries.at(-1)?.index;
@@ -454,18 +460,22 @@ export function onSnapshotResponse(state: RaftState, from: ServerId, response: S
 // After each handover to a higher priority that does not last, the next one waits twice as long, up to this factor.
 const backOffMax = 32;
 
-export function requestHandover(state: RaftState, ticket: Ticket, to?: ServerId): void {
+export function requestHandover(state: RaftState, ticket: Ticket, to: ServerId | undefined, isLasting: boolean): void {
   if (state.role !== 'leader') return refuse(state, ticket, 'not-leader');
   if (state.handover.target !== undefined) return refuse(state, ticket, 'transferring');
-  if (to === state.id) return emit(state, { type: 'transferred', ticket, isDone: true });
+  if (to === state.id) {
+    if (isLasting) state.handover.chosenTerm = state.term;
+    return emit(state, { type: 'transferred', ticket, isDone: true });
+  }
   const target = successors(state).find(({ id }) => to === undefined || id === to);
-  if (target !== undefined) return begin(state, target.id, { ticket });
+  if (target !== undefined) return begin(state, target.id, { ticket, isLasting });
   refuse(state, ticket, to === undefined || state.peers.includes(to) ? 'not-caught-up' : 'unknown-server');
 }
 
 /** The disk has failed or does not respond, so another server should lead at once. */
 export function escape(state: RaftState): void {
   if (state.role !== 'leader') return;
+  if (isSoleVoter(state) && !state.isLowOnSpace && !state.isAside) return;
   const target = successors(state)[0];
   if (target === undefined) stepDown(state);
   else if (state.handover.target === undefined) begin(state, target.id, { isUrgent: true });
@@ -492,19 +502,24 @@ export function continueHandover(state: RaftState): void {
   target.isTold = true;
   // From now on, another leader can be elected before this leader's lease has ended.
   leading.hasAbdicated = true;
+  // A heartbeat tells the next leader that it is chosen. Older releases would refuse a `timeout-now` with a flag.
+  if (target.isLasting) sendEntries(state, progress, []);
   send(state, target.id, { type: 'timeout-now', term: state.term });
 }
 
 function begin(
   { handover, deadlines, now, config }: RaftState,
   id: ServerId,
-  { ticket, isUrgent = false }: { readonly ticket?: Ticket; readonly isUrgent?: boolean } = {},
+  { ticket, isUrgent = false, isLasting = false }: { ticket?: Ticket; isUrgent?: boolean; isLasting?: boolean } = {},
 ): void {
-  handover.target = { id, ticket, isUrgent, isTold: false };
+  handover.target = { id, ticket, isUrgent, isLasting, isTold: false };
   deadlines.set('transfer', now + config.transferTimeoutMs);
 }
 
-/** Hands over to a voter of higher priority that was up to date for some time. */
+/**
+ * Hands over to a voter of higher priority that was up to date for some time. Among equal priorities, the higher id counts,
+ * unless a transfer has chosen this leader.
+ */
 function considerTakeover(state: RaftState): void {
   const { config, now, log, handover } = state;
   // Not in every step, because comparing the voters takes as long as the rest of a small write.
@@ -515,7 +530,9 @@ function considerTakeover(state: RaftState): void {
     candidate.stableSince !== undefined &&
     now - candidate.stableSince >= config.takeoverStableMs &&
     log.lastIndex - candidate.match <= config.caughtUpEntries &&
-    comparePriorities(candidate, state) < 0;
+    (handover.chosenTerm === state.term
+      ? candidate.priority > state.priority
+      : comparePriorities(candidate, state) < 0);
   const successor = successors(state).filter(isDue).toSorted(comparePriorities)[0];
   if (successor === undefined) return;
   handover.backOff = Math.min(handover.backOff * 2, backOffMax);

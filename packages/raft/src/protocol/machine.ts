@@ -186,8 +186,8 @@ const inputHandlers: {
   change(state, { ticket, steps }) {
     if (isServing(state, ticket)) leader.changeConfiguration(state, ticket, steps);
   },
-  transfer: (state, { ticket, to }) =>
-    leader.requestHandover(state, ticket, to && serverNamed(state.configuration, to)),
+  transfer: (state, { ticket, to, isLasting = false }) =>
+    leader.requestHandover(state, ticket, to && serverNamed(state.configuration, to), isLasting),
   durable(state, { number }) {
     state.disk.confirm(number, state.now);
     leader.advanceCommit(state);

@@ -35,6 +35,8 @@ export interface AppendRequest {
   readonly rank: number;
   /** For a receiver that has lost a part of its log: it is complete when it has everything up to here. */
   readonly recovery?: { readonly life: number; readonly through: LogIndex };
+  /** A lasting transfer to the receiver is under way. Releases up to 0.3.0 ignore this flag. */
+  readonly isChosen?: boolean;
 }
 
 export interface AppendResponse {
@@ -152,14 +154,14 @@ const formats: { readonly [Type in Message['type']]: Format<Type> } = {
     },
   },
   'append-request': {
-    write(writer, { previous, entries, commit, round, rank, recovery }, entriesCodec) {
-      flags(writer, recovery !== undefined);
+    write(writer, { previous, entries, commit, round, rank, recovery, isChosen = false }, entriesCodec) {
+      flags(writer, recovery !== undefined, isChosen);
       if (recovery !== undefined) writer.varint(recovery.life).varint(recovery.through);
       position(writer, previous);
       entriesCodec.write(writer.varint(commit).varint(round).varint(rank), entries);
     },
     read(reader, term, payloads) {
-      const [isRecovering] = readFlags(reader);
+      const [isRecovering, isChosen] = readFlags(reader);
       const recovery = isRecovering && { life: reader.varint(), through: reader.varint() };
       const previous = readPosition(reader);
       const commit = reader.varint();
@@ -173,7 +175,7 @@ const formats: { readonly [Type in Message['type']]: Format<Type> } = {
         if (payload === undefined || entryTerm < before || entryTerm > term) return undefined;
         entries.push({ index: previous.index + 1 + entries.length, term: entryTerm, payload });
       }
-      return { previous, entries, commit, round, rank, ...(recovery && { recovery }) };
+      return { previous, entries, commit, round, rank, ...(recovery && { recovery }), ...(isChosen && { isChosen }) };
     },
   },
   'append-response': {

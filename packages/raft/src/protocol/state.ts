@@ -234,6 +234,8 @@ class HandoverState {
   /** The earliest time for a handover to a voter of higher priority. */
   lookAt: Millis = 0;
   backOff = 1;
+  /** The term for which a transfer has chosen this server. As its leader, it hands over only to a higher priority. */
+  chosenTerm: Term | undefined;
 }
 
 interface HandoverTarget {
@@ -241,6 +243,8 @@ interface HandoverTarget {
   readonly ticket?: Ticket | undefined;
   /** This server cannot continue to lead, so it waits only for the next leader. */
   readonly isUrgent: boolean;
+  /** The next leader keeps the leadership although another server has a higher id. */
+  readonly isLasting: boolean;
   isTold: boolean;
 }
 
