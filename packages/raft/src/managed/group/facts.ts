@@ -42,6 +42,8 @@ export interface GroupMemory {
   readonly pinned?: LeaderList | undefined;
   /** This server's directory comes from a release before 0.1.0, to which an operator may take it back. */
   readonly isFromPreview?: boolean | undefined;
+  /** This server has founded the group, with a release whose groups begin at this format level. */
+  readonly firstLevel?: number | undefined;
   /** This server never serves again. */
   readonly gaveWay?: Replacement | undefined;
   /** The groups from which this one has taken over, as `groupKey` names them. */
@@ -166,8 +168,9 @@ export function isPeerQuestion(value: unknown): value is PeerQuestion {
 /** Whether a value from the disk or the network has the fields of `GroupMemory`. */
 export function isGroupMemory(value: unknown): value is GroupMemory {
   if (!isRecord(value)) return false;
-  const { groupId, removals, pinned, gaveWay, replaced } = value;
+  const { groupId, removals, pinned, gaveWay, replaced, firstLevel } = value;
   return (
+    isOptional(firstLevel, isWhole) &&
     isOptional(groupId, isGroupId) &&
     isOptional(gaveWay, isReplacement) &&
     isOptional(replaced, (keys) => isListOf(keys, isText, replacedMax)) &&

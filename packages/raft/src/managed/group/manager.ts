@@ -7,6 +7,7 @@ import { wasConnected } from '../../network/peer-requests.ts';
 import { allServers, allVoters } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
+import { firstLevel, levelReadBy, type LevelFacts } from '../level/rules.ts';
 import { abilitiesOf } from '../older-releases.ts';
 import { conflictOf, type GroupConflict } from './conflict.ts';
 import { isCheckingMove, isIsolated } from './copies.ts';
@@ -238,13 +239,30 @@ export class GroupManager {
 
   /** Call this before the log is opened. @param stored what `save` has stored last */
   async identify(identity: ServerIdentity, origin: Origin, stored: GroupMemory = {}): Promise<void> {
-    const memory = { founded: { groupId: newGroupId(this.#state, 'founded') }, new: {}, stored }[origin];
+    const memory = { founded: { groupId: newGroupId(this.#state, 'founded'), firstLevel }, new: {}, stored }[origin];
     if (origin !== 'stored') await this.#save(memory);
     // A group that an operator has created again is known to be the one that should serve.
     const hasChecked =
       origin !== 'stored' || identity.lineage !== undefined || this.#state.options.voters === undefined;
     const mayBeCopy = origin === 'stored' && (this.#state.options.voters !== undefined || stored.groupId !== undefined);
     this.#push({ type: 'identified', identity, memory, hasChecked, mayBeCopy });
+  }
+
+  /**
+   * The format level at which the group begins; 1: that of older releases, or it is not known yet. Each founder must have
+   * said once that it has founded the group with this release, because one that was never seen may have an older one. Servers
+   * that were added while a founder was missing must read the level, too.
+   */
+  firstLevel(founders: readonly ServerId[]): number {
+    const { status, memory } = this.#state;
+    if (status?.leader === undefined || !founders.includes(status.id) || memory.firstLevel === undefined) return 1;
+
+    const others = [...new Set([...founders, ...this.servers()])].filter((id) => id !== status.id);
+    const levels = others.map((id) => {
+      const { facts, verdict } = this.peer(id) ?? {};
+      return founders.includes(id) ? (facts?.view?.firstLevel ?? 1) : levelReadBy((verdict ?? {}) as LevelFacts);
+    });
+    return levels.every((level) => level >= firstLevel) ? firstLevel : 1;
   }
 
   /** Polls the server and its surroundings now. Call this when the log has been opened, or its leader has changed. */

@@ -53,6 +53,12 @@ export class LevelGate {
     if (this.#ports.level() > 1) void this.#ask(peer, connection, timeoutMinMs);
   }
 
+  /** Tells all peers a new level at once. Otherwise, the first messages of an election would wait for that. */
+  announce(): void {
+    for (const [peer, connection] of this.#connections)
+      if (!connection.isAsking) void this.#ask(peer, connection, timeoutMinMs);
+  }
+
   disconnected(peer: ServerId): void {
     this.#connections.get(peer)?.cancelRetry();
     this.#connections.delete(peer);

@@ -50,7 +50,7 @@ const obtainMs: Millis = 5_000;
 /**
  * The format level of one group on this server.
  *
- * A server takes a level over from the first of: its leader's decision, a peer's question, its log, its directory. From
+ * A server takes a level over from the first of: its founding, its leader's decision, a peer's question, its log, its directory. From
  * then on, it sends raft's messages only to peers that read this level and have marked their directories. So no entry of a
  * level reaches an older release, or a directory that an older release would open.
  */
@@ -133,7 +133,7 @@ export class GroupLevel {
     return this.follow(level);
   }
 
-  /** Takes over the level of a peer. False: this server must not get its entries yet, because the directory has no mark. */
+  /** Takes over the level of a peer, or of the founding. False: this server must not get its entries yet, because the directory has no mark. */
   follow(level: number): boolean {
     if (level === 1 || level > newestLevel) return true;
     return this.#gate !== undefined && this.#reach(level);
@@ -259,11 +259,13 @@ export class GroupLevel {
   /** False: the directory could not be marked. */
   #reach(level: number): boolean {
     const { group, logger } = this.#ports;
-    if (level > this.#level) {
-      this.#level = level;
-      logger.log('info', 'raft.format-level', { group: group().name, formatLevel: level });
-    }
-    return this.#keepMark();
+    if (level <= this.#level) return this.#keepMark();
+
+    this.#level = level;
+    logger.log('info', 'raft.format-level', { group: group().name, formatLevel: level });
+    const isMarked = this.#keepMark();
+    this.#gate?.announce();
+    return isMarked;
   }
 
   #cannotWrite(who: string): string {

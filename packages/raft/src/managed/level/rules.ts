@@ -29,6 +29,9 @@ export function hasValidLevels(fields: Record<string, unknown>): boolean {
   );
 }
 
+/** A new group begins at this level if all its founders run this release. 0.3.0 reads it, too. */
+export const firstLevel = 5;
+
 /** The last release before 0.1.0 reads this level, but does not say so, and refuses a directory with a mark. */
 const unmarkedLevel = 2;
 
