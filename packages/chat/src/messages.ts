@@ -80,8 +80,8 @@ export const methods = {
   deleteRoom: ['DeleteRoom', RoomRequest, done],
   describeRoom: [
     'DescribeRoom',
-    message({ room: text(1) }),
-    message({ id: text(1), invitedOnly: bool(2), members: texts(3), invitations: list(4, Invitation) }),
+    message({ room: text(1), from: uint(2) }),
+    message({ id: text(1), invitedOnly: bool(2), members: texts(3), invitations: list(4, Invitation), next: uint(5) }),
   ],
   setMember: ['SetMember', message({ requestId, room, name: text(3), isRemoved: bool(4) }), done],
   invite: ['Invite', message({ requestId, room, token: text(3), expiresAtMs: uint(4) }), done],

@@ -206,7 +206,7 @@ export const chatClientSubject = subject<chat.ChatClient, string>({
     users: ['*', wait],
     ...each('join history', ['general', wait]),
     createRoom: () => [fresh(), wait],
-    ...each('deleteRoom describeRoom leave', async (client: chat.ChatClient) => [await ownRoom(client), wait]),
+    ...each('deleteRoom describeRoom members leave', async (client: chat.ChatClient) => [await ownRoom(client), wait]),
     ...each('addMember removeMember', async (client: chat.ChatClient, other: string) => [
       await ownRoom(client),
       other,

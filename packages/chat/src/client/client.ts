@@ -282,8 +282,21 @@ export class ChatClient {
   /** Returns the people in a room. @throws GrpError CHAT_ROOM_DENIED */
   async describeRoom(room: string, given?: CallOptions): Promise<ChatRoomDetails> {
     const options = checked('describeRoom', { room }, given);
-    const { invitations, ...details } = await this.#call('describeRoom', { room }, options);
+    const { invitations, next: _next, ...details } = await this.#call('describeRoom', { room }, options);
     return { ...details, invitations: invitations.map(invitationOf) };
+  }
+
+  /** Returns all members of a room, in the order in which they have joined. `describeRoom` has only the first 1,000. */
+  async members(room: string, given?: CallOptions): Promise<readonly string[]> {
+    const options = checked('members', { room }, given);
+    const names: string[] = [];
+    let from = 0;
+    do {
+      const page = await this.#call('describeRoom', { room, from }, options);
+      names.push(...page.members);
+      from = page.next;
+    } while (from > 0);
+    return names;
   }
 
   /** Adds somebody to a room that this account owns. */

@@ -385,20 +385,22 @@ export class ChatOperations {
     return this.#invitationFacts(invitation);
   }
 
-  async describeRoom(wanted: string, caller: Caller): Promise<ResponseOf<'describeRoom'>> {
+  async describeRoom(wanted: string, caller: Caller, from = 0): Promise<ResponseOf<'describeRoom'>> {
     const { account } = await this.#current(caller);
     const { view, nowMs } = this.#options;
     const isId = otherSide({ name: wanted }, account) !== undefined;
     const name = isId ? wanted : this.canonicalRoom(account, wanted.replace(/^([^@]+):\d+$/, '$1'));
     const room = view().room(name);
     const deleted = view().deletedRoom(name);
-    const members = [...(room?.members.keys() ?? [])].slice(0, listLimit).map((index) => view().accountAt(index));
+    const end = from + listLimit;
+    const members = [...(room?.members.keys() ?? [])].slice(from, end).map((index) => view().accountAt(index));
     const invitations = [...view().invitations()].filter((one) => one.room === name && one.expiresAtMs > nowMs());
     return {
       id: deleted === undefined ? name : `${name}:${deleted.count}`,
       invitedOnly: room?.invitedOnly ?? false,
       members: members.flatMap((member) => (member === undefined || isDeleted(member) ? [] : member.name)),
       invitations: invitations.map((one) => this.#invitationFacts(one)),
+      next: end < (room?.members.size ?? 0) ? end : 0,
     };
   }
 

@@ -470,7 +470,7 @@ function unaryHandlers(
     createRoom: ({ request: { requestId, room }, caller }) =>
       operations.change(requestId, { case: 'createRoom', value: { room } }, caller),
     deleteRoom: ({ request: { requestId, room }, caller }) => operations.deleteRoom(requestId, room, caller),
-    describeRoom: ({ request, caller }) => operations.describeRoom(request.room, caller),
+    describeRoom: ({ request, caller }) => operations.describeRoom(request.room, caller, request.from),
     setMember: ({ request: { requestId, ...value }, caller }) =>
       operations.change(requestId, { case: 'setMember', value }, caller),
     invite: ({ request, caller }) => operations.invite(request.requestId, request, caller),
