@@ -25,6 +25,7 @@ import {
 } from './facts.ts';
 import { isChecking, mustStartOver, nextGroupId, peerOf, supersedes } from './identity.ts';
 import { isChangePending, mayLeave, nextSteps, noteAbsences } from './leader.ts';
+import { busyMs, duePeers, needsProgress, pollPause } from './pace.ts';
 import { isAwaited, settledPins } from './pinned.ts';
 import {
   hasServer,
@@ -65,16 +66,6 @@ export type GroupInput =
   /** Ask all peers now. */
   | { readonly type: 'survey' };
 
-/** The pause between two polls, and two questions to a peer, while something is under way. */
-const busyMs: Millis = 100;
-/** The same while a group is in order. Only the leader and its followers ask each other this often. */
-const quietMs: Millis = 1_000;
-/** The pause between two questions from one follower to another. */
-const rareMs: Millis = 5_000;
-/** A mute server is asked less and less often, but at least once in this time. */
-const refusedMs: Millis = 60_000;
-/** Poll quickly for this long after a start or the loss of the leader. */
-const hurryMs: Millis = 10_000;
 /** What is known about an address is kept for this time after the last reason to ask it. */
 const keepMs: Millis = 30_000;
 /** A server that stops waits this long for an election. */
@@ -139,7 +130,7 @@ export class ManagerMachine implements Machine<GroupInput, GroupEffect> {
     if (state.identity !== undefined || state.looking !== undefined) {
       const isPoll = inputs.some((input) => input.type === 'observed' && input.surroundings !== undefined);
       decide(state, isPoll);
-      const pollAt = now + (isBusy(state) ? busyMs : quietMs);
+      const pollAt = now + pollPause(state);
       this.#pollAt = isPoll ? pollAt : Math.min(this.#pollAt ?? now, pollAt);
     }
     return state.effects.splice(0);
@@ -206,7 +197,8 @@ function observe(state: GroupState, status: RaftStatus | undefined): void {
   if (status?.leader !== undefined) state.ledAt = state.now;
   // A leader sends only to servers of the group, so this server was added again, or the verdict was outdated.
   if (status?.leader !== undefined && hasServer(state, status.id)) state.isRemoved = false;
-  if (status?.leader !== before?.leader || status?.isCaughtUp !== before?.isCaughtUp) tellAll(state);
+  if (status?.leader === before?.leader && status?.isCaughtUp === before?.isCaughtUp) return;
+  for (const peer of state.peers.values()) if (needsProgress(state, peer)) peer.hasNews = peer.refusals === 0;
 }
 
 function noteDropped(state: GroupState, before: RaftStatus, status: RaftStatus): void {
@@ -379,9 +371,7 @@ function findPeers(state: GroupState): void {
 
 function askPeers(state: GroupState): void {
   const { now, status, identity, options, surroundings } = state;
-  const due = [...state.peers.values()].filter(
-    (peer) => !peer.isAsked && (peer.hasNews || now - peer.askedAt >= pauseFor(state, peer)),
-  );
+  const due = duePeers(state);
   if (due.length === 0) return;
   const from = factsOf(state);
   const id = identity?.id ?? options.name;
@@ -397,32 +387,6 @@ function askPeers(state: GroupState): void {
       (peer.facts !== undefined && isAwaited(state, peer.facts));
     state.effects.push({ type: 'ask', to: peer.address, question: { id, configurationIndex, from, isInvited } });
   }
-}
-
-/** The time between two questions to a peer. */
-function pauseFor(state: GroupState, { refusals, facts, reach }: Peer): Millis {
-  const { status, leavingSince, now } = state;
-  if (refusals > 0) return Math.min(refusedMs, quietMs * 2 ** (refusals - 1));
-  const isLeader = status?.leader !== undefined && facts?.id === status.leader;
-  if (isLeader && leavingSince !== undefined && now - leavingSince < hurryMs) return busyMs;
-  // The leader removes a server that stops as soon as it has gone.
-  if (status?.role === 'leader' && facts?.view?.isLeaving === true && reach === 'answers') return 2 * busyMs;
-  if (isUnsettled(state)) return reach === 'answers' ? busyMs : 3 * busyMs;
-  const isFollower = status?.role === 'follower' && status.leader !== undefined;
-  return isFollower && !isLeader && reach === 'answers' && hasServer(state, facts?.id) ? rareMs : quietMs;
-}
-
-/** Whether this server has just started or lost its leader, and still lacks a group, a leader or a final id. */
-function isUnsettled({ status, memory, now, startedAt, ledAt }: GroupState): boolean {
-  if (status?.leader === undefined) return now - ledAt < hurryMs;
-  return memory.groupId?.state !== 'final' && now - startedAt < hurryMs;
-}
-
-function isBusy(state: GroupState): boolean {
-  const { status, leavingSince, now, isChanging, changeAt, hasChecked } = state;
-  if (state.original !== undefined || state.memory.gaveWay !== undefined) return false;
-  if (status?.isCaughtUp !== true || !hasChecked || isUnsettled(state)) return true;
-  return isChanging || now - changeAt < quietMs || (leavingSince !== undefined && now - leavingSince < hurryMs);
 }
 
 /** Stores a new id of the group, newer lists of the leader, or that the group has replaced another one. */

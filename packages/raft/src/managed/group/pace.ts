@@ -1,0 +1,101 @@
+// How often a server polls its log, and asks each of its peers for their facts.
+//
+// Invariant: apart from the leader, a server sends about as many questions in a large group as in one of ten. Otherwise an
+// election makes all servers ask all others, and that load causes the next election.
+//
+// Example: a group has 7 voters and 18 learners. The leader asks each server every second. The others ask each voter every
+// 5 s, and each learner every 30 s. A question has the facts of its sender, so the voters know all servers, and all
+// servers know the voters.
+import type { Millis } from '@grp/core';
+import { allVoters } from '../../protocol/configurations.ts';
+import { hasServer, type GroupState, type Peer } from './state.ts';
+
+/** The pause between two polls, and two questions to a peer, while something is under way. */
+export const busyMs: Millis = 100;
+/** The same while a group is in order. Only the leader and its followers ask each other this often. */
+const quietMs: Millis = 1_000;
+/** The pause between two questions from one follower to another. */
+const rareMs: Millis = 5_000;
+/** A mute server is asked less and less often, but at least once in this time. */
+const refusedMs: Millis = 60_000;
+/** Poll quickly for this long after a start or the loss of the leader. */
+const hurryMs: Millis = 10_000;
+/** A server with more peers is in a large group. */
+const fewPeersMax = 6;
+/** Each further peer makes the shortest pause between two questions longer by this time. */
+const perPeerMs: Millis = 200;
+/** In a large group, a follower asks this many learners within `rareMs`. */
+const learnersPerTurn = 3;
+
+/** The time until the next poll. */
+export function pollPause(state: GroupState): Millis {
+  return isBusy(state) ? busyMs : quietMs;
+}
+
+/** The peers that get a question now. */
+export function duePeers(state: GroupState): readonly Peer[] {
+  const isDue = (peer: Peer): boolean => {
+    const waitedMs = state.now - peer.askedAt;
+    return waitedMs >= shortestPause(state, peer) && waitedMs >= pauseFor(state, peer);
+  };
+  return [...state.peers.values()].filter((peer) => !peer.isAsked && (peer.hasNews || isDue(peer)));
+}
+
+/** Whether a peer is told at once that this server has another leader, or has caught up. */
+export function needsProgress(state: GroupState, peer: Peer): boolean {
+  return state.peers.size <= fewPeersMax || isWithLeader(state, peer);
+}
+
+/** Whether this server or the peer leads. A server that is not in the group yet goes by what the peer says. */
+function isWithLeader({ status }: GroupState, { facts }: Peer): boolean {
+  const leader = status?.leader ?? facts?.view?.leader;
+  return status?.role === 'leader' || (leader !== undefined && facts?.id === leader);
+}
+
+/** The time between two questions to a peer in a small group. */
+function pauseFor(state: GroupState, { refusals, facts, reach }: Peer): Millis {
+  const { status, leavingSince, now } = state;
+  if (refusals > 0) return Math.min(refusedMs, quietMs * 2 ** (refusals - 1));
+  const isLeader = status?.leader !== undefined && facts?.id === status.leader;
+  if (isLeader && leavingSince !== undefined && now - leavingSince < hurryMs) return busyMs;
+  // The leader removes a server that stops as soon as it has gone.
+  if (status?.role === 'leader' && facts?.view?.isLeaving === true && reach === 'answers') return 2 * busyMs;
+  if (isUnsettled(state)) return reach === 'answers' ? busyMs : 3 * busyMs;
+  const isFollower = status?.role === 'follower' && status.leader !== undefined;
+  return isFollower && !isLeader && reach === 'answers' && hasServer(state, facts?.id) ? rareMs : quietMs;
+}
+
+/** The least time between two questions to a peer that the size of the group allows. */
+function shortestPause(state: GroupState, peer: Peer): Millis {
+  const { status, peers, leavingSince } = state;
+  const crowdMs = (peers.size - fewPeersMax) * perPeerMs;
+  if (crowdMs <= 0) return 0;
+
+  const { facts, verdict, reach } = peer;
+  const isAnyLeaving = leavingSince !== undefined || facts?.view?.isLeaving === true;
+  if (isWithLeader(state, peer)) {
+    if (isAnyLeaving) return 0;
+    const isFollowing = status?.role === 'follower' && status.leader !== undefined && verdict?.hasYou === true;
+    return isFollowing && reach === 'answers' ? rareMs : Math.min(crowdMs, quietMs);
+  }
+  if (status === undefined || reach !== 'answers') return Math.min(crowdMs, rareMs);
+
+  const { configuration } = status;
+  const id = facts?.id ?? '';
+  if (configuration.learners.includes(id)) return rareMs * Math.max(1, configuration.learners.length / learnersPerTurn);
+  // The voters need each other's responses to agree on the id of the group.
+  return verdict === undefined && allVoters(configuration).includes(id) ? 0 : Math.min(crowdMs, rareMs);
+}
+
+/** Whether this server has just started or lost its leader, and still lacks a group, a leader or a final id. */
+function isUnsettled({ status, memory, now, startedAt, ledAt }: GroupState): boolean {
+  if (status?.leader === undefined) return now - ledAt < hurryMs;
+  return memory.groupId?.state !== 'final' && now - startedAt < hurryMs;
+}
+
+function isBusy(state: GroupState): boolean {
+  const { status, leavingSince, now, isChanging, changeAt, hasChecked } = state;
+  if (state.original !== undefined || state.memory.gaveWay !== undefined) return false;
+  if (status?.isCaughtUp !== true || !hasChecked || isUnsettled(state)) return true;
+  return isChanging || now - changeAt < quietMs || (leavingSince !== undefined && now - leavingSince < hurryMs);
+}
