@@ -80,6 +80,25 @@ test('a peer that falls silent is given up after a second and a half; idle strea
   ]);
 });
 
+test('in a large group, the streams of a learner rest, and a message wakes them', async () => {
+  const world = hosts('a', 'b');
+  const addresses = { a: world.address('a', port), b: world.address('b', port) };
+  const [a, b] = [server(world.host('a'), { peers: addresses }), server(world.host('b'), { peers: addresses })];
+  for (const { peers } of [a, b]) peers.configure({ voters: ['a'], outgoing: [], learners: 'b c d e f g h'.split(' '), addresses });
+  await world.run(1_000);
+  a.peers.send('b', message);
+  await world.run(15_000);
+
+  const before = world.counts()['stream.data'];
+  await world.run(60_000);
+  expect([world.counts()['stream.data'] - before, a.links, b.received]).toEqual([0, ['+b', '-b', '+b'], ['a']]);
+
+  world.network.cut({ from: 'a', to: 'b' });
+  a.peers.send('b', message);
+  await world.run(2_000);
+  expect(a.links.at(-1)).toBe('-b');
+});
+
 test('a stopped process keeps its connections, and goes on with them', async () => {
   const world = hosts('a', 'b');
   const a = server(world.host('a'), { peers: { b: world.address('b', port) } });

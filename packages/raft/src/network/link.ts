@@ -16,6 +16,8 @@ const silentTicksMax = 3;
  * Peers of earlier versions send no keep-alives. If such a stream stays open for this many ticks, it counts as working.
  */
 const provenTicks = 3;
+/** A link that may rest does so after this many ticks without a message: 5 s. */
+const restTicks = 10;
 
 interface LinkOptions {
   readonly group: string;
@@ -28,6 +30,8 @@ interface LinkOptions {
   readonly addresses: PeerAddresses;
   /** The first frame of each stream. */
   readonly hello: () => Uint8Array;
+  /** Whether the link needs no keep-alives while it carries no messages. */
+  readonly mayRest: () => boolean;
   /** `isPlain`: without encryption, so the peer has not proved that it has the key. */
   readonly onOpen: (isPlain: boolean) => void;
   readonly onBroken: () => void;
@@ -39,6 +43,8 @@ interface Connection {
   readonly frames: FrameSender;
   /** The peer has responded with a keep-alive. */
   hasAnswered: boolean;
+  /** This side has sent a keep-alive, so the peer closes the stream if it falls silent. */
+  isWatched: boolean;
   /** Since the last tick. */
   hasSent: boolean;
   isHeard: boolean;
@@ -49,6 +55,9 @@ interface Connection {
 /**
  * One stream to one peer. If it breaks or is silent, this opens another one. Otherwise, TCP could wait after an outage
  * for as long as the outage lasted.
+ *
+ * A link that rests sends no keep-alives, and expects none. If it has sent some before, the peer closes the stream once,
+ * and the next one stays open. Its first message wakes it, so a stream that has died meanwhile is replaced within 1.5 s.
  */
 export class Link {
   readonly #options: LinkOptions;
@@ -66,6 +75,8 @@ export class Link {
   #cancelRedial: Cancel = () => {};
   /** Whether the peer responds with keep-alives. Earlier versions do not. */
   #answers = false;
+  /** Ticks since the last message. */
+  #idleTicks = restTicks;
 
   constructor(options: LinkOptions) {
     this.#options = options;
@@ -80,6 +91,7 @@ export class Link {
   /** False: there is no connection, or too many bytes are waiting. */
   send(write: (writer: ByteWriter) => void): boolean {
     const frames = this.#connection?.frames;
+    this.#idleTicks = 0;
     if (!this.isOpen || frames === undefined || frames.waitingBytes > queueBytesMax) return false;
     frames.frame(write);
     return true;
@@ -100,13 +112,14 @@ export class Link {
    */
   tick(): void {
     const connection = this.#connection;
+    this.#idleTicks++;
     if (!this.isOpen || connection === undefined) return;
     if (++connection.openTicks === provenTicks && !this.#answers) this.#proven();
-    connection.silentTicks = connection.isHeard || !this.#answers ? 0 : connection.silentTicks + 1;
+    connection.silentTicks = connection.isHeard || !this.#answers || this.#isResting ? 0 : connection.silentTicks + 1;
     connection.isHeard = false;
     if (connection.silentTicks >= silentTicksMax) return this.#giveUp(connection);
     // Other messages get a response, too, so a keep-alive is needed only if there were none.
-    if (connection.hasAnswered && !connection.hasSent) this.send((writer) => writer.raw(keepalive));
+    if (connection.hasAnswered && !(connection.hasSent && connection.isWatched)) this.#keepAlive(connection);
     connection.hasSent = false;
   }
 
@@ -121,6 +134,16 @@ export class Link {
     this.#cancelRedial();
     this.#connection?.frames.flush();
     this.#connection?.stream.end();
+  }
+
+  get #isResting(): boolean {
+    return this.#idleTicks >= restTicks && this.#options.mayRest();
+  }
+
+  #keepAlive(connection: Connection): void {
+    if (!this.isOpen || this.#isResting || connection.frames.waitingBytes > queueBytesMax) return;
+    connection.isWatched = true;
+    connection.frames.frame((writer) => writer.raw(keepalive));
   }
 
   #giveUp({ hasAnswered, stream }: Connection): void {
@@ -165,6 +188,7 @@ export class Link {
       stream,
       frames,
       hasAnswered: false,
+      isWatched: false,
       hasSent: false,
       isHeard: false,
       openTicks: 0,
@@ -181,8 +205,7 @@ export class Link {
     connection.hasAnswered = true;
     this.#answers = true;
     this.#proven();
-    // From now on, the peer expects keep-alives.
-    this.send((writer) => writer.raw(keepalive));
+    this.#keepAlive(connection);
   }
 
   #proven(): void {

@@ -12,7 +12,7 @@ import { FrameReader, frameOf } from '@grp/core/wire';
 import { clockCheck } from '../checks.ts';
 import { decodeMessage, EntriesCodec, type Message, writeMessage } from '../protocol/messages.ts';
 import { PeerRequests } from './peer-requests.ts';
-import { allServers } from '../protocol/configurations.ts';
+import { allServers, allVoters } from '../protocol/configurations.ts';
 import type { RaftPeers } from '../protocol/effects.ts';
 import { type Dial, dialer, type ResolveAddress } from './dial.ts';
 import { Link, PeerAddresses } from './link.ts';
@@ -264,6 +264,11 @@ const strangersMax = 8;
 const addressBooksMax = 256;
 /** Accepted streams are closed after this many ticks of silence: 3 s. */
 const silentTicksMax = 6;
+/**
+ * In a larger group, links from and to learners rest while they carry no messages. Otherwise the keep-alives would grow
+ * with the square of the servers. Links between voters never rest, because an election needs them at once.
+ */
+const awakeServersMax = 7;
 
 /** Keeps apart two groups with the same name. */
 export interface GroupGreeting {
@@ -332,6 +337,7 @@ class Group {
   readonly #clients = new Map<ByteStream, ReturnType<typeof serveStream> | undefined>();
   readonly #entries: EntriesCodec;
   #configured: ReadonlySet<ServerId> = new Set();
+  #voters: readonly ServerId[] = [];
   /**
    * The servers that may still run a version without encryption. At first, these are all servers in the configuration.
    * A server is removed when it has proved that it has the key. Servers that are added later must use the key.
@@ -349,6 +355,7 @@ class Group {
   configure(configuration: Configuration): void {
     const { addresses } = configuration;
     this.#configured = new Set([...allServers(configuration), ...Object.keys(addresses)]);
+    this.#voters = allVoters(configuration);
     if (this.#ports.plaintext !== undefined && this.#configured.size > 0) {
       this.#unproven ??= new Set([...this.#configured, this.self]);
       for (const id of this.#unproven) if (id === this.self || !this.#configured.has(id)) this.#mustSeal(id);
@@ -521,6 +528,8 @@ class Group {
           groupId: groupId?.greeting(),
           label: groupId?.label,
         }),
+      mayRest: () =>
+        this.#configured.size > awakeServersMax && !(this.#voters.includes(id) && this.#voters.includes(this.self)),
       onOpen: (isPlain) => {
         if (!isPlain) this.#proved(id);
         connected(id);

@@ -7,6 +7,9 @@ export const longFiles: readonly string[] = [
   'packages/lab/test/{faults,detection,swim-outages,gms-levels-rates,gms-founding,gms-path,moves}.test.ts',
   'packages/lab/test/dfs-departure.test.ts',
   'packages/lab/test/{studies,maelstrom}.test.ts',
+  // Groups of 25 servers, and local clusters of several sizes
+  'packages/raft/test/large-groups.test.ts',
+  'packages/cli/test/cluster-sizes.e2e.test.ts',
   // Many thousands of hostile messages
   'packages/swim/test/hostile-datagrams.test.ts',
   'packages/tracker/test/fuzz.test.ts',
@@ -14,7 +17,7 @@ export const longFiles: readonly string[] = [
   'packages/lab/test/raft-broken.test.ts',
   // Real processes that are killed, frozen, restored or given a failing disk
   'packages/cli/test/{chat-disk,chat-rot,dfs-power-cut,dfs-recovery,gms-storm,raft-recovery,s3-restore}.e2e.test.ts',
-  'packages/cli/test/{messenger-alone,messenger-faults,store-faults}.e2e.test.ts',
+  'packages/cli/test/{messenger-alone,messenger-faults,messenger-page,store-faults}.e2e.test.ts',
   'packages/gms/test/socket-io-faults.e2e.test.ts',
   'packages/dfs/test/nodejs/{badfs,processes}.e2e.test.ts',
   'packages/node/test/{dfs-departure,jobs-blocking,raft-rolling}.e2e.test.ts',
