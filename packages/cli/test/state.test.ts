@@ -125,6 +125,9 @@ describe('the state of a cluster', () => {
       code: 'CLI_NODE_UNREACHABLE',
       hint: expect.stringContaining('cluster restart n1'),
     });
+
+    await updateState(dir, () => [{ ...node('n1'), intended: 'stopped' }]);
+    expect(await resolveNode(undefined, dir)).toEqual({ url: 'http://127.0.0.1:7953', isInstead: false });
   });
 
   test('an unknown id is answered with the known ones', async () => {

@@ -167,6 +167,11 @@ export const cliError = defineErrors({
     message: 'A cluster is already running in $dir ($running of $count nodes).',
     hint: `Stop it with "${grp} cluster down", or use another --dir.`,
   },
+  CLUSTER_TOO_SMALL: {
+    kind: 'conflict',
+    message: '$dir has the data of a larger cluster, which has no majority without $names.',
+    hint: 'To continue with this data, start it with -n $count. For a new cluster, use another --dir, or delete $dir.',
+  },
   CLUSTER_STATE_INVALID: {
     kind: 'failure',
     message: 'This version cannot read the cluster state in $file.',

@@ -22,7 +22,7 @@ import { type TableOptions, table, statusText, openProgress, type Progress, docu
 import { cliError, invocation, unreadable } from '../../frame/errors.ts';
 import { command, dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { isAlive, nodeFiles, requireState, lookUp, requireNode } from './state.ts';
-import { bringUp, type UpProgress, untilAllReady, untilComplete, untilLed } from './up.ts';
+import { absentVoters, bringUp, type UpProgress, untilAllReady, untilComplete, untilLed } from './up.ts';
 import { consoleFolder, buildPage } from '../console/page.ts';
 import { choice, toggle, whole, argument, duration } from '../../frame/flags.ts';
 import { nodeFlags, sharedOptions } from '../node/index.ts';
@@ -153,6 +153,11 @@ Logs, data and recordings are in --dir. "lab replay" and "lab export" read the r
         this.print(clusterText(up, this.terminal));
         this.print(`\n${await pagesText(up, dirHint(flags))}`);
       }
+      const absent = await absentVoters(dir, up.nodes);
+      if (absent !== undefined)
+        this.say(
+          `${dir} has the data of a larger cluster. Its voters ${absent.names} count as failed, so this one tolerates fewer failures. To run them too, start it with -n ${absent.count}. For a new cluster, use another --dir.`,
+        );
       if (flags.record) this.say(`Recording. See it at any time: ${invocation()} lab replay ${shellWord(dir)}`);
       if (flags.detach)
         this.say(`Running in the background. Stop it with: ${invocation()} cluster down${dirHint(flags)}`);

@@ -322,9 +322,15 @@ export function hasRaft({ roles, hasOwnLog }: Pick<ClusterNode, 'roles' | 'hasOw
   return hasOwnLog === true || roles.some((role) => groupOfRole(role) !== undefined);
 }
 
-/** All nodes of a new cluster are its first voters. For the metadata of dfs, these are the nodes of `--dfs-voters`. */
+/** As many voters as a Raft group gets by itself. */
+export const firstVotersMax = 7;
+
+/**
+ * The first nodes of a new cluster are its first voters, and the others join as learners. For the metadata of dfs, the
+ * voters are the nodes of `--dfs-voters`.
+ */
 export async function writeClusterConfig(dir: string, nodes: readonly ClusterNode[]): Promise<void> {
-  const servers = nodes.map(({ id, bind }) => {
+  const servers = nodes.slice(0, firstVotersMax).map(({ id, bind }) => {
     const { host, port } = parseAddress(bind);
     return [id, { client: formatAddress(host, port + portOffsets.chat), peer: formatAddress(host, port + raftOffset) }];
   });
@@ -334,7 +340,7 @@ export async function writeClusterConfig(dir: string, nodes: readonly ClusterNod
 /**
  * Finds the node for a command: the one of `--node` (a URL, a host with or without a port, or the id of a local node),
  * otherwise the first running node of the cluster in `dir`, otherwise the default address on this host.
- * `isInstead`: the directory has a cluster, but it is stopped.
+ * `isInstead`: the directory has a cluster that has ended without `cluster down`.
  * @throws GrpError CLI_VALUE, CLUSTER_NONE, CLUSTER_NODE_UNKNOWN, CLI_NODE_UNREACHABLE for a local node that does not
  * run
  */
@@ -349,7 +355,7 @@ export async function resolveNode(
   const isKilled = nodes.every(({ intended }) => intended === 'killed');
   const first = nodes.find((one) => isAlive(one)) ?? (isKilled ? nodes[0] : undefined);
   if (node === undefined && first === undefined)
-    return { url: parseNodeUrl('127.0.0.1'), isInstead: state !== undefined };
+    return { url: parseNodeUrl('127.0.0.1'), isInstead: nodes.some(({ intended }) => intended !== 'stopped') };
   if (state === undefined) throw cliError('CLUSTER_NONE', { context: { dir } });
   const meant = node === undefined && first !== undefined ? first : requireNode(state, node ?? '');
   if (isAlive(meant)) return { url: meant.http, isInstead: false };

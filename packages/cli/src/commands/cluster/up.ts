@@ -1,10 +1,13 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { createServer } from 'node:net';
+import { availableParallelism } from 'node:os';
 import { resolve } from 'node:path';
-import { filesGroup } from '@grp/core/judgement';
+import { filesGroup, firstNodeOf, groupOfRole } from '@grp/core/judgement';
 import {
   dfsApi,
+  raftApi,
   type MembersDocument,
   type RaftStatusDocument,
   type RepairDocument,
@@ -19,6 +22,7 @@ import { upChecks } from './checks.ts';
 import {
   clearRecordings,
   clusterConfigFile,
+  firstVotersMax,
   hasRaft,
   isAlive,
   nextRecording,
@@ -229,7 +233,9 @@ async function until(
     told = complete;
     return missing.length === 0;
   };
-  if (!(await waitFor(look, { timeoutMs, everyMs: 100, signal }))) throw unmetError(goal, timeoutMs, missing);
+  // The nodes share the CPU with these requests, so a large cluster gets no more of them than one of five.
+  const everyMs = 20 * Math.max(5, nodes.length);
+  if (!(await waitFor(look, { timeoutMs, everyMs, signal }))) throw unmetError(goal, timeoutMs, missing);
 }
 
 const host = '127.0.0.1';
@@ -265,7 +271,7 @@ export type UpProgress =
  * Starts a cluster on this machine and waits until all lists are complete. If this fails, all nodes are stopped. If another
  * process has taken one of the free ports meanwhile, tries others.
  * @throws GrpError CLUSTER_EXISTS, CLUSTER_PORT_IN_USE, CLUSTER_START_FAILED, CLUSTER_START_TIMEOUT,
- * CLUSTER_WAIT_TIMEOUT
+ * CLUSTER_TOO_SMALL, CLUSTER_WAIT_TIMEOUT
  */
 export async function bringUp(given: UpOptions, tries = 3): Promise<ClusterDocument> {
   const { onProgress, ...checked } = checkOptions('bringUp', given, upChecks);
@@ -281,6 +287,8 @@ export async function bringUp(given: UpOptions, tries = 3): Promise<ClusterDocum
   if (options.record === true) await clearRecordings(dir);
   try {
     await startAll(options, planned);
+    const absent = await absentVoters(dir, planned);
+    if (absent?.lacksMajority === true) throw cliError('CLUSTER_TOO_SMALL', { context: { dir, ...absent } });
     await untilComplete(planned, {
       timeoutMs: options.timeoutMs,
       signal: options.signal,
@@ -293,6 +301,39 @@ export async function bringUp(given: UpOptions, tries = 3): Promise<ClusterDocum
     if (isTaken && options.basePort === 0 && tries > 1) return bringUp(options, tries - 1);
     throw cause;
   }
+}
+
+/** The voters that are left from a larger cluster in the same directory. */
+interface AbsentVoters {
+  readonly names: string;
+  /** A cluster of so many nodes has them all. */
+  readonly count: number;
+  /** A Raft group cannot work without them. */
+  readonly lacksMajority: boolean;
+}
+
+/** Asks the first of these running nodes for its voters. Undefined: all voters are among the nodes. */
+export async function absentVoters(
+  dir: string,
+  nodes: readonly Pick<ClusterNode, 'http' | 'roles'>[],
+): Promise<AbsentVoters | undefined> {
+  const [first] = nodes;
+  if (first === undefined || !existsSync(nodeFiles(dir, `n${nodes.length + 1}`).folder)) return undefined;
+
+  // The group of a role of the user's own has that role's name. A role without a group gives an error.
+  const client = NodeClient.local(first.http, 2_000);
+  const asked = first.roles.map((role) => client.ask(raftApi.status, { group: groupOfRole(role) ?? role }));
+  const statuses = (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? one.value : []));
+
+  const absentOf = ({ voters }: RaftStatusDocument): readonly number[] =>
+    voters.map((id) => Number(firstNodeOf(id).slice(1))).filter((number) => number > nodes.length);
+  const numbers = [...new Set(statuses.flatMap(absentOf))].toSorted((a, b) => a - b);
+  if (numbers.length === 0) return undefined;
+  return {
+    names: numbers.map((number) => `n${number}`).join(', '),
+    count: Math.max(...numbers),
+    lacksMajority: statuses.some((status) => absentOf(status).length >= Math.max(1, status.voters.length / 2)),
+  };
 }
 
 async function basePorts({ dir, basePort, count, template, ownRoles }: UpOptions): Promise<readonly number[]> {
@@ -336,12 +377,35 @@ function plan({ template, ownRoles = [] }: UpOptions, id: string, port: number):
   };
 }
 
-/** Starts the first node alone, because the others join through it. Then starts all others at once. */
+/**
+ * Starts the first node alone, because the others join through it. The other first voters start together, because they
+ * wait for each other. Of the rest, one starts for each core: if all took the CPU at once, the running nodes would
+ * respond late and suspect each other, and that work would keep them late.
+ */
 async function startAll(options: UpOptions, planned: readonly ClusterNode[]): Promise<void> {
-  const [first, ...others] = planned;
+  const [first] = planned;
   if (first === undefined) return;
   await startOne(options, first, []);
-  const started = await Promise.allSettled(others.map((node) => startOne(options, node, [first.bind])));
+  await startEach(options, planned.slice(1, firstVotersMax), first, Infinity);
+  await startEach(options, planned.slice(firstVotersMax), first, availableParallelism());
+}
+
+async function startEach(
+  options: UpOptions,
+  nodes: readonly ClusterNode[],
+  seed: ClusterNode,
+  atOnce: number,
+): Promise<void> {
+  const waiting = [...nodes];
+  const work = async (): Promise<void> => {
+    try {
+      for (let node = waiting.shift(); node; node = waiting.shift()) await startOne(options, node, [seed.bind]);
+    } finally {
+      waiting.length = 0; // after a failure, no further node starts
+    }
+  };
+
+  const started = await Promise.allSettled(Array.from({ length: Math.min(atOnce, nodes.length) }, work));
   // Checked only after all starts have ended, so that no new node appears while the others are stopped.
   const failure = started.find((result) => result.status === 'rejected');
   if (failure !== undefined) throw failure.reason;
