@@ -106,6 +106,11 @@ export const raftError = defineErrors({
     message: 'The migration of the state to version $version has failed: $reason.',
     hint: 'Correct migrate, and start this server with that code. Its data is unchanged, but older code cannot run on it.',
   },
+  RAFT_STATE_UNFIT: {
+    kind: 'conflict',
+    message: 'The state on disk does not belong to this log: it has applied entry $index, but $problem.',
+    hint: 'The state is unchanged. Check dataDir. If it is right, move the database away and start again: the server rebuilds it from its log, or from the other servers.',
+  },
   RAFT_REPLICAS_DIFFER: {
     kind: 'failure',
     traits: sharedTraits.RAFT_REPLICAS_DIFFER,

@@ -25,6 +25,8 @@ export { createRaft, type Raft, type RaftEvent, type RaftOptions, type RaftPorts
 export type { ProposeOptions, ReadOptions, WaitOptions } from './server/node.ts';
 export type { RaftStatus } from './protocol/machine.ts';
 export type {
+  DatabaseMembers,
+  DatabaseStateMachine,
   PiecePlace,
   SnapshotPieces,
   StateMachine,

@@ -17,6 +17,7 @@ import type { LevelFacts, LevelQuestion, LeveledState } from './level/rules.ts';
 import type { RaftNetwork } from '../network/network.ts';
 import type { ReplicaGuard, GuardedServer } from '../server/node.ts';
 import { wasConnected } from '../network/peer-requests.ts';
+import type { DiskState } from '../state/disk-state.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import type { ServerId } from '../protocol/types.ts';
 
@@ -27,6 +28,8 @@ export interface ConsistentState {
   readonly versioned?: VersionedState | undefined;
   /** Default: the bytes of responses are compared, and a difference is a warning. */
   readonly checked?: CheckedState | undefined;
+  /** Absent: the state starts empty. */
+  readonly onDisk?: DiskState | undefined;
 }
 
 interface ConsistencyPorts extends Omit<GroupLevelPorts, 'state'> {
@@ -78,7 +81,7 @@ export class ReplicaConsistency implements ReplicaGuard {
     this.admit = versioned && ((command) => this.versions.admit(command));
     this.check = new ReplicaCheck({
       state: checked,
-      version: this.#known,
+      version: checked.hasOwnDigest === true ? -this.#known : this.#known,
       level: this.level,
       group: () => group().name,
       raft,

@@ -126,6 +126,7 @@ export class ManagedServer {
     this.consistency = this.#newConsistency();
     this.manager = this.#newManager();
     this.#stateMachine = this.consistency.watch(options.stateMachine);
+    options.state.onDisk?.useMark(ports.folder.unfinished);
   }
 
   /** Undefined: the log was not opened yet. */
@@ -476,6 +477,7 @@ export class ManagedServer {
         stateMachine: this.#stateMachine,
         overseer: this.consistency,
         budget: this.budget,
+        onDisk: this.#options.state.onDisk,
         onError,
       },
     );

@@ -6,7 +6,7 @@ import { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from '../co
 import { raftError } from '../errors.ts';
 import { memoryCheck, type StateMemory } from '../managed/budget.ts';
 import { checkMachine } from '../state/callbacks.ts';
-import type { TypedStateMachine, VersionedStateMachine } from '../state/state-machine.ts';
+import type { DatabaseStateMachine, TypedStateMachine, VersionedStateMachine } from '../state/state-machine.ts';
 import { checkVersioned } from '../state/value-machine.ts';
 import { keyChecks, type KeyOptions } from './keys.ts';
 
@@ -21,7 +21,10 @@ export interface RaftServerOptions<Command, Answer, Query, Result = Answer> exte
   readonly servers: Readonly<Record<string, string>>;
   /** The directory for this server's log. Each server needs its own. With an empty one, it joins as a new server. */
   readonly dataDir: string;
-  readonly stateMachine: VersionedStateMachine<Command, Answer, Query, Result>;
+  /** Its state must be empty, unless it has `appliedIndex`. */
+  readonly stateMachine:
+    | VersionedStateMachine<Command, Answer, Query, Result>
+    | DatabaseStateMachine<Command, Answer, Query, Result>;
   /**
    * The leader adds new servers, gives them votes, and replaces a server that returns with an empty directory (default
    * false). Set it on all servers.
@@ -42,8 +45,9 @@ export interface RaftServerOptions<Command, Answer, Query, Result = Answer> exte
   readonly preset?: RaftPreset;
   readonly config?: Partial<RaftConfig>;
   /**
-   * Called when this server has stopped for a reason that the others may not have: a failed disk, a lack of memory, a
-   * failed `restore` or `migrate`, code that is too old, a copy of its directory that runs already, or a bug. The server then closes itself. Default: the error ends the process.
+   * Called when this server has stopped for a reason that the others may not have: a failed disk, a lack of memory, an
+   * error for which `isFatal` holds, a failed `restore` or `migrate`, code that is too old, a copy of its directory that
+   * runs already, or a bug. The server then closes itself. Default: the error ends the process.
    */
   readonly onFault?: (error: GrpError) => void;
 }

@@ -9,7 +9,7 @@ import { raftError } from '../errors.ts';
 import { wireGroup } from '../managed/lineage.ts';
 import type { AskServer } from '../managed/questions.ts';
 import { offlineError } from '../server/offline.ts';
-import { valueMachine } from '../state/value-machine.ts';
+import { valueMachine, type ValueMachine } from '../state/value-machine.ts';
 import { dialRequests } from './connect-raft.ts';
 import type { ManagedServer } from './managed-server.ts';
 import { continueAlone, inspectRemains, refuseLeader, restoreInto, type Remains } from './new-group.ts';
@@ -77,6 +77,8 @@ export async function restoreRaft<Command, Answer, Query = Command, Result = Ans
       await ownRecord(folder, checked);
       const index = await folder.lastIndex();
       if (index > 0) throw offlineError('RAFT_LOG_TAKEN', { context: { index } });
+      // The first start then restores a state on disk, whichever index it has.
+      if ('appliedIndex' in checked.stateMachine) await folder.unfinished.write(true);
       const position = { index: facts.index + skippedCount, term: facts.term };
       await restoreInto(folder, { id, address: servers[id], position, content: contentOf(parts) });
     });
@@ -90,8 +92,8 @@ export async function restoreRaft<Command, Answer, Query = Command, Result = Ans
  * The last resort after the majority is lost permanently: makes one stopped server the only voter of a new group.
  * Acknowledged commands that it lacks are lost. Servers of the old group stop when they meet the new one. Open the server
  * with the same options, and then the other servers with empty directories.
- * @param options those of `openRaft`. The state machine must be in its initial state, as for `openRaft`. It gets the
- * whole log, unless the call only looks or the old group still runs
+ * @param options those of `openRaft`. The state machine must be as for `openRaft`. It gets all entries that
+ * it lacks, unless the call only looks or the old group still runs
  * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE,
  * RAFT_FOLDER_TAKEN, RAFT_FILE_FAILED, DISK_LOCKED
  */
@@ -101,10 +103,8 @@ export async function recoverRaft<Command, Answer, Query = Command, Result = Ans
 ): Promise<RaftRemains> {
   const checked = checkedOptions('recoverRaft', options);
   const { acceptDataLoss } = checkOptions('recoverRaft', how, { acceptDataLoss: required(is.boolean) });
-  const { id, servers, codec = jsonCodec, signal, onError } = checked;
-  const report = reporterOf({ onError, logger: guardedLogger(checked.logger) }, 'raft.error');
-  const levels = () => ({ obtain: async () => undefined });
-  const { stateMachine } = valueMachine(checked.stateMachine, { codec, report, levels });
+  const { id, servers, signal } = checked;
+  const { stateMachine, onDisk } = offlineMachine(checked);
   // The lock would create a directory whose name is mistyped.
   await stat(checked.dataDir).catch(fileFailure(checked.dataDir));
   return withFolder(checked, async (folder) => {
@@ -118,9 +118,25 @@ export async function recoverRaft<Command, Answer, Query = Command, Result = Ans
     await askOldGroup(checked, folder, { lineage: identity.lineage, addresses });
     signal?.throwIfAborted();
 
-    const continuation = { identity, stateMachine, address: servers[id], skippedCount, lineage: randomDigits() };
-    return continueAlone(folder, { ...continuation, replacesGroup: true, prepare: async () => [] });
+    onDisk?.useMark(folder.unfinished);
+    const continuation = {
+      identity,
+      stateMachine,
+      onDisk,
+      address: servers[id],
+      skippedCount,
+      lineage: randomDigits(),
+    };
+    const continued = await continueAlone(folder, { ...continuation, replacesGroup: true, prepare: async () => [] });
+    await onDisk?.trust();
+    return continued;
   });
+}
+
+function offlineMachine(options: CheckedOptions<unknown, unknown, unknown, unknown>): ValueMachine {
+  const { stateMachine, codec = jsonCodec, onError, logger } = options;
+  const report = reporterOf({ onError, logger: guardedLogger(logger) }, 'raft.error');
+  return valueMachine(stateMachine, { codec, report, levels: () => ({ obtain: async () => undefined }) });
 }
 
 /** @throws GrpError RAFT_GROUP_RUNS */

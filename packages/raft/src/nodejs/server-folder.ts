@@ -16,10 +16,11 @@ import {
 } from '@grp/core';
 import { inspectLog, openLog, type Log } from '@grp/storage';
 import { replaceFile } from '@grp/storage/internal';
-import { nodeDisk } from '@grp/storage/node';
+import { nodeDisk, syncFolder } from '@grp/storage/node';
 import { isAlarm, type Alarm } from '../managed/check/rules.ts';
 import { isGroupMemory, type GroupMemory } from '../managed/group/facts.ts';
 import type { RaftOptions } from '../server/node.ts';
+import type { UnfinishedMark } from '../state/disk-state.ts';
 
 /**
  * The identity of a server in its group. It is stored next to the log, so that both are lost together: a server that has
@@ -75,6 +76,8 @@ const identityFiles = ['server.json', 'server-copy.json'] as const;
 const groupFile = 'group.json';
 /** Exists after replicas have differed. */
 const alarmFile = 'alarm.json';
+/** Exists while a state on disk is restored or recovered. */
+const unfinishedFile = 'state-unfinished';
 const fileBytesMax = 65_536;
 const repairMs: Millis = 10_000;
 /** A disk that has lost a file stays suspect for a day. */
@@ -156,6 +159,17 @@ export class ServerFolder {
 
   saveAlarm(alarm: Alarm): Promise<void> {
     return this.#inTurn(async () => void (await this.#write([alarmFile], this.#format.encode(alarm))));
+  }
+
+  /** For a state machine that keeps its state on disk. */
+  get unfinished(): UnfinishedMark {
+    const file = join(this.path, unfinishedFile);
+    const write = (isSet: boolean): Promise<void> =>
+      isSet ? replaceFile(file, '') : rm(file, { force: true }).then(() => syncFolder(this.path));
+    return {
+      read: async () => (await this.#read(unfinishedFile)) !== undefined,
+      write: (isSet) => this.#inTurn(() => write(isSet)),
+    };
   }
 
   /** For a server that begins a new group, which gets its own id. */

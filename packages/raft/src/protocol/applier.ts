@@ -15,7 +15,9 @@ const turnBytesMin = 1_048_576;
 const spareCacheBytes = 131_072;
 
 export function applyCommitted(state: RaftState): void {
-  const { config, log, applier, commit, installing } = state;
+  const { config, log, applier, installing } = state;
+  // A state on disk survives a crash, so it must not get entries that the crash could remove from this log.
+  const commit = applier.onDiskThrough === undefined ? state.commit : Math.min(state.commit, log.durable);
   const batchBytesMax = Math.min(config.appendBytesMax, config.applyBytesMax);
   while (state.applying < commit && applier.openBytes < config.applyBytesMax && applier.reading === undefined) {
     if (installing !== undefined) return;
@@ -77,6 +79,7 @@ export function forgetOpen({ applier }: RaftState): void {
   applier.openBytes = 0;
   applier.bytesSince = 0;
   applier.hasTurn = false;
+  applier.onDiskThrough &&= 0;
 }
 
 /** Frees the memory of entries that are applied and on disk. */
@@ -110,6 +113,7 @@ function mend(state: RaftState): boolean {
 export function considerSnapshot(state: RaftState): void {
   const { applied, applying, config, log, snapshot, applier, now } = state;
   if (applier.isTakingSnapshot || state.installing !== undefined || applied !== applying) return;
+  if (applied < (applier.onDiskThrough ?? 0)) return; // the state has later entries than the snapshot would say
   const isMending = mend(state) && now >= applier.noSnapshotBefore;
   applier.isSnapshotWanted ||= isMending;
   const count = Math.max(applied - (snapshot?.index ?? 0), Number(isMending));

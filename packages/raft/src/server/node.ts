@@ -58,7 +58,7 @@ import {
   sessionRefused,
   stopped,
 } from '../errors.ts';
-import { openRaftStorage, type LogStorage } from './log-storage.ts';
+import { openRaftStorage, type LogStorage, type OpenedStorage } from './log-storage.ts';
 import { lossOf, lossText } from './loss.ts';
 import type { GroupGreeting, RaftNetwork } from '../network/network.ts';
 import { commandHeadBytesMax, PayloadCodec } from '../protocol/payload.ts';
@@ -68,7 +68,8 @@ import type { Restored } from '../protocol/state.ts';
 import { Replica, type ReadEnded } from './replica.ts';
 import { Scrubber } from './scrubber.ts';
 import { serveClient, type Serving } from './serve-client.ts';
-import { SessionedStateMachine, type StateMachine } from '../state/state-machine.ts';
+import { hasOtherVoters, type DiskState } from '../state/disk-state.ts';
+import { SessionedStateMachine, sessionRules, type StateMachine } from '../state/state-machine.ts';
 import type { Configuration, LogIndex, RoleName, ServerId, Term } from '../protocol/types.ts';
 
 export type { WaitOptions };
@@ -115,6 +116,8 @@ export interface RaftOptions {
   readonly overseer?: ReplicaGuard;
   /** For grp's own assembly: the `Budget` of `@grp/raft/protocol`. */
   readonly budget?: Pick<Budget, 'attach' | 'propose'> | undefined;
+  /** For grp's own assembly: `onDisk` of a `valueMachine` of `@grp/raft/protocol`. */
+  readonly onDisk?: DiskState | undefined;
 }
 
 type Join = RaftNetwork['join'];
@@ -248,6 +251,7 @@ const optionChecks: OptionChecks<RaftOptions> = {
   clients: is.flag,
   overseer: is.objectWith('attach'),
   budget: is.objectWith('attach', 'propose'),
+  onDisk: is.objectWith('resume'),
   onError: is.function,
 };
 
@@ -324,19 +328,15 @@ class RaftNode implements Raft {
   }
 
   async #start(): Promise<void> {
-    const { id, group = 'raft', priority = 0, bootstrap, stateMachine, address, overseer } = this.#options;
+    const { id, group = 'raft', priority = 0, bootstrap, address, overseer, onDisk } = this.#options;
     const { log, network, clock, defer } = this.#ports;
     const payloads = this.#payloads;
     const random = this.#ports.random.fork(`raft:${id}`);
-    const { storage, restored, snapshot } = await openRaftStorage(log, {
-      payloads,
-      clock,
-      random: random.fork('snapshots'),
-    });
-    const sessioned = this.#sessioned(stateMachine);
+    const opened = await openRaftStorage(log, { payloads, clock, random: random.fork('snapshots') });
+    const { storage, restored } = opened;
+    const sessioned = this.#sessioned();
     try {
-      if (snapshot !== undefined) await sessioned.restore(snapshot);
-      this.#isRestoring = false;
+      await this.#restore(sessioned, opened);
       this.#checkNotEnded();
     } catch (cause) {
       storage.close();
@@ -347,6 +347,7 @@ class RaftNode implements Raft {
       priority,
       config: this.#config,
       random,
+      onDiskThrough: onDisk?.through,
       ...(bootstrap && { bootstrap: { ...bootstrap, outgoing: [], learners: [] } }),
       ...(restored && { restored: withoutOriginal(restored, this.#options.groupId?.forkedAt) }),
     });
@@ -392,14 +393,21 @@ class RaftNode implements Raft {
     replica.start();
   }
 
-  #sessioned(stateMachine: StateMachine): SessionedStateMachine {
-    return new SessionedStateMachine({
-      ...stateMachine,
-      restore: (piece, position) => {
-        this.#isRestoring = true;
-        return stateMachine.restore(piece, position);
-      },
-    });
+  #sessioned(): SessionedStateMachine {
+    const { stateMachine, onDisk } = this.#options;
+    const restore: StateMachine['restore'] = (piece, position) => {
+      this.#isRestoring = true;
+      return stateMachine.restore(piece, position);
+    };
+    return new SessionedStateMachine({ ...stateMachine, restore }, sessionRules, onDisk);
+  }
+
+  async #restore(sessioned: SessionedStateMachine, opened: OpenedStorage): Promise<void> {
+    const { id, bootstrap, onDisk } = this.#options;
+    if (onDisk !== undefined)
+      await onDisk.resume(sessioned, opened, hasOtherVoters(id, opened.restored, bootstrap?.voters));
+    else if (opened.snapshot !== undefined) await sessioned.restore(opened.snapshot);
+    this.#isRestoring = false;
   }
 
   #attachGuard(replica: Replica): void {
@@ -586,6 +594,7 @@ class RaftNode implements Raft {
     const mayRead = (): boolean =>
       this.#asideFor === undefined &&
       !this.#isRestoring &&
+      this.#options.onDisk?.unconfirmed === undefined &&
       (hasGroup ||= replica.status().configuration.voters.length > 0);
     const admit = this.#options.overseer?.admit;
     return {

@@ -5,7 +5,8 @@ import type { PersistWrite } from '../protocol/effects.ts';
 import type { Restored } from '../protocol/state.ts';
 import { openRaftStorage, readStored, type LogStorage } from './log-storage.ts';
 import { lossOf, type Loss } from './loss.ts';
-import { SessionedStateMachine, type SnapshotPieces, type StateMachine } from '../state/state-machine.ts';
+import type { DiskState } from '../state/disk-state.ts';
+import { SessionedStateMachine, sessionRules, type SnapshotPieces, type StateMachine } from '../state/state-machine.ts';
 import type { Configuration, Entry, LogPosition, Payload, ServerId } from '../protocol/types.ts';
 import { PayloadCodec } from '../protocol/payload.ts';
 
@@ -66,6 +67,8 @@ export interface Survivor {
   readonly skippedCount?: number | undefined;
   /** Receives all entries of the log. If it throws an error, the server cannot continue. */
   readonly stateMachine: StateMachine;
+  /** If it keeps its state on disk. That state gets entries that were never committed, so call `trust` afterwards. */
+  readonly onDisk?: DiskState | undefined;
   /**
    * Called when the state machine has applied all entries, before the log changes. The returned commands are added to
    * the old log. If it throws, the log stays unchanged.
@@ -116,7 +119,7 @@ function survivalOf(log: LogInspection, { damage, log: held, snapshot, configura
  * @throws GrpError RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE, and what the state machine throws
  */
 export async function goOnAlone(log: Log, survivor: Survivor): Promise<Survival> {
-  const { id, address, skippedCount = 0, stateMachine, prepare, rewrite, random = systemRandom() } = survivor;
+  const { id, address, skippedCount = 0, stateMachine, onDisk, prepare, rewrite, random = systemRandom() } = survivor;
   const { storage, restored, snapshot } = await openRaftStorage(log, { payloads: new PayloadCodec(), random });
   try {
     if (restored === undefined) throw offlineError('RAFT_LOG_EMPTY');
@@ -124,8 +127,11 @@ export async function goOnAlone(log: Log, survivor: Survivor): Promise<Survival>
     const survival = survivalOf(log, restored);
     const { last, loss } = survival;
 
-    const machine = new SessionedStateMachine(stateMachine);
-    if (snapshot !== undefined) await machine.restore(snapshot);
+    const machine = new SessionedStateMachine(stateMachine, sessionRules, onDisk);
+    if (onDisk !== undefined) await onDisk.resume(machine, { restored, snapshot }, false);
+    else if (snapshot !== undefined) await machine.restore(snapshot);
+    await onDisk?.distrust();
+
     const from = Math.max(held.base.index, restored.snapshot?.index ?? 0) + 1;
     for (let next = from; next <= held.last;) {
       const range = { from: next, to: held.last, bytesMax: readBytes };

@@ -1,6 +1,7 @@
 import { invariant } from '@grp/core';
 import { isThenable } from '@grp/core/edge';
 import { ByteReader, ByteWriter, joined } from '@grp/core/wire';
+import type { DiskState } from './disk-state.ts';
 import type { Command, Entry, LogIndex } from '../protocol/types.ts';
 
 /**
@@ -54,13 +55,21 @@ const formatVersion = 1;
 export class SessionedStateMachine {
   readonly #machine: StateMachine;
   readonly #sessions: SessionTable;
+  readonly #onDisk: DiskState | undefined;
 
-  constructor(machine: StateMachine, rules: SessionRules = sessionRules) {
+  constructor(machine: StateMachine, rules: SessionRules = sessionRules, onDisk?: DiskState) {
     this.#machine = machine;
-    this.#sessions = new SessionTable(rules);
+    this.#sessions = new SessionTable(rules, sessionLimits, onDisk?.lostAnswer);
+    this.#onDisk = onDisk;
   }
 
-  apply({ index, payload }: Entry): Outcome {
+  apply(entry: Entry): Outcome {
+    const outcome = this.#apply(entry);
+    this.#onDisk?.passed(entry.index);
+    return outcome;
+  }
+
+  #apply({ index, payload }: Entry): Outcome {
     if (payload.type === 'register') this.#sessions.register(index);
     if (payload.type !== 'command') return { type: 'done', index, answer: noBytes };
     if (payload.session === 0) return { type: 'done', index, answer: this.#machine.apply(payload.command, index) };
@@ -209,6 +218,8 @@ interface Session {
 }
 
 const pieceBytes = 65_536;
+/** What each response of a state on disk counts for. The response that replaces a lost one is less than half as long. */
+const nominalBytes = 256;
 
 /** The rules that ensure exactly-once. Tests replace them by known mistakes. */
 export interface SessionRules {
@@ -232,19 +243,30 @@ export const sessionRules: SessionRules = {
   },
 };
 
-/** The sessions of all clients. They are part of the replicated state, so only log entries change them. */
+/**
+ * The sessions of all clients. They are part of the replicated state, so only log entries change them.
+ *
+ * All servers must close the same sessions. A server with a state on disk skips commands after a restart, and does not
+ * know how long their responses were: 1 MiB on one server, and a short "lost" on the other. So with such a state, each
+ * response counts for `nominalBytes`. Above the real limit, a server forgets long responses, but not their commands.
+ */
 export class SessionTable {
   readonly #rules: SessionRules;
   readonly #limits: { readonly sessionsMax: number; readonly answerBytesMax: number };
   // In the order of last use.
   #sessions = new Map<LogIndex, Session>();
   #answerBytes = 0;
+  #answerCount = 0;
   #captures = 0;
+  readonly #lostAnswer: Uint8Array | undefined;
 
+  /** @param lostAnswer only for a state on disk */
   constructor(
     rules: SessionRules = sessionRules,
     limits: { readonly sessionsMax: number; readonly answerBytesMax: number } = sessionLimits,
+    lostAnswer?: Uint8Array,
   ) {
+    this.#lostAnswer = lostAnswer;
     this.#rules = rules;
     this.#limits = limits;
   }
@@ -271,6 +293,7 @@ export class SessionTable {
     for (const [sequence, answer] of session.answers) {
       if (sequence >= command.acknowledged) continue;
       session.answers.delete(sequence);
+      this.#answerCount--;
       this.#answerBytes -= answer.length;
     }
     return verdict;
@@ -287,8 +310,11 @@ export class SessionTable {
     const session = this.#sessions.get(id);
     if (session === undefined) return;
     session.answers.set(sequence, answer);
+    this.#answerCount++;
     this.#answerBytes += answer.length;
     this.#evict();
+    if (this.#lostAnswer !== undefined && this.#answerBytes > this.#limits.answerBytesMax)
+      this.#forgetLong(this.#lostAnswer);
   }
 
   /** Writes all current sessions after the content of `writer`. The pieces can be read later. */
@@ -301,6 +327,7 @@ export class SessionTable {
   adopt({ sessions, answerBytes }: SessionContent): void {
     this.#sessions = sessions;
     this.#answerBytes = answerBytes;
+    this.#answerCount = [...sessions.values()].reduce((count, { answers }) => count + answers.size, 0);
     this.#captures = 0;
   }
 
@@ -312,9 +339,25 @@ export class SessionTable {
 
   #evict(): void {
     for (const [id, { answers }] of this.#sessions) {
-      if (this.#sessions.size <= this.#limits.sessionsMax && this.#answerBytes <= this.#limits.answerBytesMax) return;
+      const bytes = this.#lostAnswer === undefined ? this.#answerBytes : this.#answerCount * nominalBytes;
+      if (this.#sessions.size <= this.#limits.sessionsMax && bytes <= this.#limits.answerBytesMax) return;
       this.#sessions.delete(id);
+      this.#answerCount -= answers.size;
       for (const answer of answers.values()) this.#answerBytes -= answer.length;
+    }
+  }
+
+  /** Frees a quarter of the limit, the oldest sessions first, so that the next command need not search again. */
+  #forgetLong(lostAnswer: Uint8Array): void {
+    for (const [id, known] of this.#sessions) {
+      const session = this.#own(known);
+      this.#sessions.set(id, session);
+      for (const [sequence, { length }] of session.answers) {
+        if (this.#answerBytes <= this.#limits.answerBytesMax * 0.75) return;
+        if (length <= lostAnswer.length) continue;
+        session.answers.set(sequence, lostAnswer);
+        this.#answerBytes -= length - lostAnswer.length;
+      }
     }
   }
 }
@@ -421,8 +464,11 @@ export interface VersionedStateMachine<Command = unknown, Answer = unknown, Quer
   readonly version?: number;
   /** The version that a command needs (default 1). The first such command raises the group's version. */
   versionOf?(command: Command): number | undefined;
-  /** Changes the state from the version before to this one. Each server calls it once, at the same place in the log. */
-  migrate?(version: number): void;
+  /**
+   * Changes the state from the version before to this one. Each server calls it once, at the same place in the log. A
+   * machine with `appliedIndex` also gets the index of that entry, and stores it as `apply` does.
+   */
+  migrate?(version: number, index?: LogIndex): void;
   /**
    * Applies a command and returns the response. If it throws an error, the proposal fails with RAFT_COMMAND_REFUSED,
    * and the group continues. So check the command before you change the state.
@@ -441,3 +487,28 @@ export interface VersionedStateMachine<Command = unknown, Answer = unknown, Quer
    */
   restore(state: unknown, version: number): void;
 }
+
+/** The members for a state in a database. Each works without the others. */
+export interface DatabaseMembers {
+  /**
+   * The index of the last command that the state contains; 0: it is empty. Store the `index` of `apply` in the same
+   * transaction as the changes, and in the snapshot. A server then keeps the state across a restart, and continues after
+   * this index. Without this function, the state must start empty.
+   */
+  readonly appliedIndex?: (() => LogIndex) | undefined;
+  /**
+   * Whether an error of `apply` is a failure of this server, such as a full disk. The server then stops, instead of
+   * refusing a command that the others apply. No command may be able to cause such an error, or it stops all servers.
+   */
+  // oxlint-disable-next-line typescript/no-explicit-any -- the program knows which errors its database throws
+  readonly isFatal?: ((error: any) => boolean) | undefined;
+  /**
+   * What servers compare instead of their snapshots: any value that is equal for equal states, a promise of it, or a
+   * generator of its parts. Like a snapshot, it shows the state at the time of the call.
+   */
+  readonly digest?: ((version: number) => unknown) | undefined;
+}
+
+/** A `VersionedStateMachine` whose state is in a database. */
+export interface DatabaseStateMachine<Command = unknown, Answer = unknown, Query = Command, Result = Answer>
+  extends VersionedStateMachine<Command, Answer, Query, Result>, DatabaseMembers {}

@@ -7,7 +7,7 @@ const head = Uint8Array.from('\u00ffgrp-parts', (letter) => letter.charCodeAt(0)
 const headerBytes = head.length + 4;
 const pieceBytes = 65_536;
 /** The first byte of a frame. */
-const kinds = { value: 0, end: 1 } as const;
+const kinds = { value: 0, end: 1, applied: 2 } as const;
 
 /** What a snapshot says before its values. */
 export interface PartsHeader {
@@ -16,6 +16,8 @@ export interface PartsHeader {
   readonly version: number;
   /** False: there is one value, which is the whole state. */
   readonly isInParts: boolean;
+  /** The applied index of a state on disk. It is a frame before the values, which older releases skip. */
+  readonly applied?: number | undefined;
 }
 
 /** The values of a state, of which the first one was asked for already. */
@@ -48,7 +50,7 @@ export function onePart(state: unknown): Parts {
 
 /** Writes values in pieces of about 64 KiB. `before` runs ahead of the first one. */
 export async function* writeParts(
-  { level = extendedLevel, version, isInParts }: PartsHeader,
+  { level = extendedLevel, version, isInParts, applied }: PartsHeader,
   parts: Parts,
   {
     encode,
@@ -59,6 +61,10 @@ export async function* writeParts(
     await before();
     let writer = new ByteWriter(4_096).raw(head);
     writer.raw(Uint8Array.of(level, version >> 8, version & 0xff, Number(isInParts)));
+    if (applied !== undefined) {
+      const frame = new ByteWriter(16).varint(kinds.applied).varint(applied).finish();
+      writer.u32(frame.length).raw(frame);
+    }
     for (let next = await parts.next(); next.done !== true; next = await parts.next()) {
       const encoded = encode(next.value);
       const bytes = ArrayBuffer.isView(encoded) ? encoded : await encoded; // a codec may reuse its bytes after a wait
@@ -80,6 +86,8 @@ export async function* writeParts(
 export class PartsReader {
   /** Undefined: it is not known yet, or the snapshot is one value without a header. */
   header: PartsHeader | undefined;
+  /** As in the header; it is known before the first value. */
+  applied: number | undefined;
   #isPlain = false;
   #held: Uint8Array[] = [];
   readonly #frames = new FrameReader(2 ** 31);
@@ -90,6 +98,7 @@ export class PartsReader {
     const rest = this.header === undefined ? this.#begin(piece, isLast) : piece;
     if (rest === undefined) return isLast ? [joined(this.#held.splice(0))] : [];
     const frames = this.#frames.push(rest) ?? [];
+    if (frames[0]?.[0] === kinds.applied) this.applied = new ByteReader(frames[0], 1).varint();
     this.#hasEnded ||= frames.at(-1)?.[0] === kinds.end;
     if (isLast && !this.#hasEnded) throw new Error('the snapshot is not complete');
     return frames.filter((frame) => frame[0] === kinds.value).map((frame) => frame.subarray(1));

@@ -1,6 +1,6 @@
 // State machines for values. The same code runs them for `openRaft` and for roles.
 import { causeText, InvariantError, jsonCodec, type Codec, type GrpError } from '@grp/core';
-import { callNow, checkValue, is, isThenable, required, warn, type Report } from '@grp/core/edge';
+import { callNow, checkValue, edgeError, is, isThenable, required, tagOf, warn, type Report } from '@grp/core/edge';
 import { digestOf } from '@grp/core/wire';
 import {
   decoded,
@@ -13,6 +13,7 @@ import {
   reportsTo,
   textOfThrown,
 } from './callbacks.ts';
+import { DiskState } from './disk-state.ts';
 import type { CheckedState } from '../managed/check/rules.ts';
 import { codecCheck, commandBytes } from '../checks.ts';
 import { answerLost, raftError } from '../errors.ts';
@@ -24,7 +25,13 @@ import {
   type LeveledState,
   type LevelRefusal,
 } from '../managed/level/rules.ts';
-import type { PiecePlace, StateMachine, TypedStateMachine, VersionedStateMachine } from './state-machine.ts';
+import type {
+  DatabaseMembers,
+  PiecePlace,
+  StateMachine,
+  TypedStateMachine,
+  VersionedStateMachine,
+} from './state-machine.ts';
 import { onePart, partsOf } from './state-parts.ts';
 import { checkKnown, ValueSnapshots, type Numbers } from './value-snapshots.ts';
 
@@ -74,6 +81,8 @@ export interface ValueMachine<Result = unknown, Query = unknown> {
   readonly leveled: LeveledState;
   readonly versioned: VersionedState;
   readonly checked: CheckedState;
+  /** Undefined: the state starts empty. */
+  readonly onDisk: DiskState | undefined;
   /** Calls `query` of the machine. */
   readonly query: (query: Query) => Result | undefined;
   /** Resolves when the state is whole again, or at `stopWaiting`; undefined: it is whole. */
@@ -103,29 +112,29 @@ export function valueMachine<Command, Answer, Query, Result>(
   const neededBy = (command: Command): number => (declared === undefined ? 1 : (machine.versionOf?.(command) ?? 1));
   const state = (): unknown => callNow('snapshot', () => machine.snapshot(told()));
   const query = (asked: Query): Result | undefined => machine.query?.(asked, told());
-  const snapshots = new ValueSnapshots(
-    numbers,
-    { ...options, restore: (saved) => machine.restore(saved, told()) },
-    machine,
-  );
-  const commands = commandsOf(machine, { ...options, answers, encode, neededBy, told, numbers });
+
+  const { appliedIndex, isFatal, digest } = databaseMembers(machine, options);
+  const onDisk = appliedIndex && diskStateOf(appliedIndex, answers, numbers);
+  const restore = (saved: unknown): unknown =>
+    onDisk === undefined ? machine.restore(saved, told()) : onDisk.replace(() => machine.restore(saved, told()));
+  const snapshots = new ValueSnapshots(numbers, { ...options, restore, onDisk }, machine);
+  const commands = commandsOf(machine, { ...options, answers, encode, neededBy, told, numbers, isFatal });
+  const resultOf = (bytes: Uint8Array): unknown => callNow('query', () => query(decoded(bytes, codec) as Query));
 
   const stateMachine: StateMachine = {
     apply(bytes, index) {
       const version = levels === undefined ? undefined : versionInEntry(bytes);
-      if (version === undefined && levelInEntry(bytes) === undefined) return commands.apply(bytes, index);
-      if (version !== undefined) migrateTo(version, machine, numbers);
+      if (version === undefined && levelInEntry(bytes) === undefined)
+        return onDisk?.skips(index) === true ? onDisk.lostAnswer : commands.apply(bytes, index);
+      if (version !== undefined) {
+        const isSkipped = onDisk?.skips(index) === true;
+        const migrate = (next: number): unknown => (isSkipped ? undefined : machine.migrate?.(next, onDisk && index));
+        migrateTo(version, { migrate, isFatal }, numbers);
+      }
       commands.note(outcomes.none);
       return new Uint8Array(0);
     },
-    ...(machine.query && {
-      query(bytes: Uint8Array) {
-        return answers.done(
-          callNow('query', () => query(decoded(bytes, codec) as Query)),
-          encode,
-        );
-      },
-    }),
+    ...(machine.query && { query: (bytes: Uint8Array) => answers.done(resultOf(bytes), encode) }),
     snapshot() {
       if (lack !== undefined) throw lack;
       return snapshots.write(state());
@@ -145,10 +154,42 @@ export function valueMachine<Command, Answer, Query, Result>(
       outcome: commands.outcome,
       needsLevel: !isJson,
       ...(lack === undefined && { digests: () => digestsOf(state(), codec) }),
+      ...(digest && { digests: () => ownDigestsOf(digest(told())), hasOwnDigest: true }),
+      ...(onDisk && { skippedThrough: () => onDisk.through }),
     },
+    onDisk,
     query,
-    restoring: () => snapshots.restoring,
-    stopWaiting: () => snapshots.stopWaiting(),
+    restoring: () => snapshots.restoring ?? onDisk?.unconfirmed?.then(() => snapshots.restoring),
+    stopWaiting() {
+      snapshots.stopWaiting();
+      onDisk?.stopWaiting();
+    },
+  };
+}
+
+function diskStateOf(appliedIndex: () => unknown, answers: AnswerFormat, numbers: Numbers): DiskState {
+  const lostAnswer = answers.lost(new Error('the server no longer has it, and apply may have refused the command'));
+  return new DiskState({ appliedIndex, lostAnswer, isNewestVersion: () => numbers.version === numbers.known });
+}
+
+/** A released program may have fields with these names for other purposes, so only functions count. */
+function databaseMembers(machine: object, { levels, report }: ValueMachineOptions): DatabaseMembers {
+  const { appliedIndex, isFatal, digest } = machine as Readonly<Record<keyof DatabaseMembers, unknown>>;
+  const ignore = (name: string, reason: string): undefined => {
+    report(edgeError('OPTION_IGNORED', { context: { call: 'The state machine', name, reason } }));
+  };
+  const bound = (member: unknown): never => (typeof member === 'function' ? member.bind(machine) : undefined) as never;
+
+  if (typeof appliedIndex === 'number' && appliedIndex > 0) ignore('appliedIndex', 'it is no function');
+  if (typeof digest === 'boolean') ignore('digest', 'it is no function');
+  return {
+    appliedIndex:
+      levels === undefined && typeof appliedIndex === 'function'
+        ? ignore('appliedIndex', 'only openRaft keeps a state on disk')
+        : bound(appliedIndex),
+    // A promise would make each refusal fatal.
+    isFatal: tagOf(isFatal) === 'AsyncFunction' ? ignore('isFatal', 'it is an async function') : bound(isFatal),
+    digest: bound(digest),
   };
 }
 
@@ -159,12 +200,13 @@ interface CommandPorts<Command> extends ValueMachineOptions {
   /** The last argument of `apply`. */
   readonly told: () => number;
   readonly numbers: Numbers;
+  readonly isFatal: DatabaseMembers['isFatal'];
 }
 
 /** Applies the program's commands, and keeps the last outcome. */
 function commandsOf<Command, Answer, Query>(
   machine: VersionedStateMachine<Command, Answer, Query, unknown>,
-  { codec, answers, encode, neededBy, told, numbers }: CommandPorts<Command>,
+  { codec, answers, encode, neededBy, told, numbers, isFatal }: CommandPorts<Command>,
 ) {
   /** Undefined: the last command has the response `lastAnswer`. */
   let lastOutcome: number | undefined = outcomes.none;
@@ -176,15 +218,17 @@ function commandsOf<Command, Answer, Query>(
 
   function apply(bytes: Uint8Array, index: number): Uint8Array {
     let answer: Answer;
+    let isCalled = false;
     try {
       const command = decoded(bytes, codec) as Command;
       // A leader with older code has stored it.
       if (neededBy(command) > numbers.version)
         throw new Error(`it needs version ${neededBy(command)}, but the group has version ${numbers.version}`);
+      isCalled = true;
       answer = machine.apply(command, index, told());
     } catch (thrown) {
       // The command stays in the log. If it stopped this server, it would stop all, and again after each restart.
-      if (isOutOfMemory(thrown)) throw thrown;
+      if (isOutOfMemory(thrown) || (isCalled && isFatal?.(thrown))) throw thrown;
       note(outcomes.refused);
       return answers.refused(thrown);
     }
@@ -223,13 +267,18 @@ function commandsOf<Command, Answer, Query>(
 }
 
 /** An error stops the server. The entry stays in the log, so corrected code migrates at its start. */
-function migrateTo(version: number, machine: Pick<VersionedStateMachine, 'migrate'>, numbers: Numbers): void {
+function migrateTo(
+  version: number,
+  machine: Pick<VersionedStateMachine & DatabaseMembers, 'migrate' | 'isFatal'>,
+  numbers: Numbers,
+): void {
   checkKnown(version, numbers);
   while (numbers.version < version) {
     const next = numbers.version + 1;
     try {
       callNow('migrate', () => machine.migrate?.(next));
     } catch (cause) {
+      if (machine.isFatal?.(cause)) throw cause; // the code needs no correction
       throw raftError('RAFT_MIGRATION_FAILED', { context: { version: next, reason: causeText(cause) }, cause });
     }
     numbers.version = next;
@@ -253,6 +302,11 @@ async function* digestsOf(state: unknown, codec: Codec): AsyncGenerator<number> 
   } finally {
     await parts.end();
   }
+}
+
+/** @param given the result of the program's `digest`, which does not pass through its codec */
+async function* ownDigestsOf(given: unknown): AsyncGenerator<number> {
+  yield* digestsOf(isThenable(given) ? await given : given, jsonCodec);
 }
 
 /** Without a version, `versionOf` and `migrate` would never be called. @throws GrpError ARGUMENT_INVALID */

@@ -14,6 +14,7 @@ import {
 import { decoded, encoded, failureOf } from './callbacks.ts';
 import { raftError } from '../errors.ts';
 import type { GroupLevel } from '../managed/level/group-level.ts';
+import type { DiskState } from './disk-state.ts';
 import type { PiecePlace, SnapshotPieces } from './state-machine.ts';
 import { onePart, PartsFeed, partsOf, PartsReader, writeParts, type Parts } from './state-parts.ts';
 
@@ -37,6 +38,7 @@ interface SnapshotPorts {
   /** Absent: a snapshot is one value of the codec. */
   readonly levels?: () => Pick<GroupLevel, 'obtain'> & Partial<Pick<GroupLevel, 'required'>>;
   readonly restore: (state: unknown) => unknown;
+  readonly onDisk?: Pick<DiskState, 'appliedIndex' | 'keepsState'> | undefined;
 }
 
 /** The snapshots of one state machine. */
@@ -50,6 +52,8 @@ export class ValueSnapshots {
   /** The highest format level in the snapshot that is being read. */
   #levelRead = extendedLevel;
   #feed: PartsFeed | undefined;
+  /** The state on disk has everything that the snapshot has, so only the header is read. */
+  #isKept = false;
   #restoring: Resolvers<void> | undefined;
 
   constructor(numbers: Numbers, ports: SnapshotPorts, machine: { readonly restore: unknown }) {
@@ -70,7 +74,7 @@ export class ValueSnapshots {
 
   /** @param state the result of the program's `snapshot` */
   write(state: unknown): Uint8Array | SnapshotPieces {
-    const { codec, levels } = this.#ports;
+    const { codec, levels, onDisk } = this.#ports;
     const { level, version } = this.#numbers;
     if (levels === undefined) {
       if (codec === jsonCodec) checkPlainState(state);
@@ -78,7 +82,7 @@ export class ValueSnapshots {
     }
 
     const parts = partsOf(state);
-    if (parts !== undefined || version > 1) return this.#writeParts(state, parts);
+    if (parts !== undefined || version > 1 || onDisk !== undefined) return this.#writeParts(state, parts);
     if (codec !== jsonCodec) return encoded(state, codec);
 
     const snapshot = encodeState(state, level, levels().required);
@@ -87,10 +91,12 @@ export class ValueSnapshots {
 
   /** @param parts undefined: the state is one value */
   #writeParts(state: unknown, parts: Parts | undefined): SnapshotPieces {
-    const { codec, levels } = this.#ports;
+    const { codec, levels, onDisk } = this.#ports;
     let level = Math.max(extendedLevel, stateLevelAt(this.#numbers.level));
-    const header = { level, version: this.#numbers.version, isInParts: parts !== undefined };
-    const before = (): Promise<void> => this.#obtain(header.level, header.isInParts ? 'is in parts' : 'has a version');
+    const { version } = this.#numbers;
+    const header = { level, version, isInParts: parts !== undefined, applied: onDisk?.appliedIndex() };
+    const why = onDisk === undefined ? 'has a version' : 'is on disk';
+    const before = (): Promise<void> => this.#obtain(header.level, header.isInParts ? 'is in parts' : why);
 
     const groupLevel = Math.max(level, levels?.().required ?? typedArrayLevel);
     const encode = (value: unknown): Uint8Array =>
@@ -128,14 +134,17 @@ export class ValueSnapshots {
   }
 
   #read(piece: Uint8Array, { isFirst, isLast }: PiecePlace): unknown {
-    const { codec, restore } = this.#ports;
+    const { codec, restore, onDisk } = this.#ports;
     if (isFirst) {
       this.#feed?.abandon();
       [this.#reader, this.#values, this.#feed] = [new PartsReader(), [], undefined];
       this.#levelRead = extendedLevel;
+      this.#isKept = false;
     }
+    if (this.#isKept) return undefined;
+
     const values = this.#reader.push(piece, isLast);
-    const { header } = this.#reader;
+    const { header, applied } = this.#reader;
     if (header === undefined) return isLast ? this.#readPlain(values[0] as Uint8Array) : undefined;
     checkKnown(header.version, this.#numbers);
     const decode = (bytes: Uint8Array): unknown =>
@@ -144,8 +153,12 @@ export class ValueSnapshots {
       (level, bytes) => Math.max(level, this.#levelOf(bytes)),
       Math.max(this.#levelRead, header.level ?? 1),
     );
+    this.#isKept = applied !== undefined && onDisk?.keepsState(applied) === true;
     const isFed = header.isInParts && this.#readsOneByOne;
-    if (isFed || isLast) Object.assign(this.#numbers, { level: this.#levelRead, version: header.version });
+    if (isFed || isLast || this.#isKept)
+      Object.assign(this.#numbers, { level: this.#levelRead, version: header.version });
+    // The frame with the applied index may be in the next piece.
+    if (this.#isKept || (onDisk !== undefined && values.length === 0 && !isLast)) return undefined;
     if (isFed) {
       this.#feed ??= new PartsFeed(restore, decode);
       return this.#feed.give(values, isLast);

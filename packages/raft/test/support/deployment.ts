@@ -5,6 +5,7 @@ import { openLog } from '@grp/storage';
 import {
   createRaft,
   RaftClient,
+  type DatabaseMembers,
   type Raft,
   type StateMachine,
   type StateMemory,
@@ -27,7 +28,7 @@ export const names = ['a', 'b', 'c'];
 
 export type Code = (
   host: Host,
-) => VersionedStateMachine<never, unknown, never> & { readonly memory?: StateMemory<never> };
+) => VersionedStateMachine<never, unknown, never> & DatabaseMembers & { readonly memory?: StateMemory<never> };
 
 /** A state machine for bytes, as a role of grp has it. */
 export type StoreCode = (host: Host) => ConsistentState & { readonly stateMachine: StateMachine };
@@ -51,6 +52,8 @@ export class Deployment {
   readonly old = new Set<string>();
   /** The memory of servers, for code that tells its size. */
   readonly budgets = new Map<string, number>();
+  /** Servers whose state on disk is being restored. */
+  readonly unfinished = new Set<string>();
   readonly #code = new Map<string, Code | StoreCode>();
   readonly #marks = new Map<string, number>();
   readonly #alarms = new Map<string, Alarm>();
@@ -133,6 +136,10 @@ export class Deployment {
     };
     const overseer: ReplicaConsistency = new ReplicaConsistency(ports, values);
     overseer.check.resume(this.#alarms.get(id));
+    values.onDisk?.useMark({
+      read: async () => this.unfinished.has(id),
+      write: (isSet) => sleep(clock, 2).then(() => void (isSet ? this.unfinished.add(id) : this.unfinished.delete(id))),
+    });
     const machine = made as Server['machine'];
     const budget = this.#budget(host, machine.memory, onError);
     const server: Server = { machine, overseer, budget };
@@ -146,7 +153,7 @@ export class Deployment {
       const addresses = Object.fromEntries(names.map((name) => [name, this.world.address(name, port)]));
       const config = { snapshotEntries: 10 + 7 * names.indexOf(id), trailingEntries: 2, chunkBytes: 20_000 };
       const stateMachine = overseer.watch(values.stateMachine);
-      const options = { id, stateMachine, overseer, budget, config, clients: true, onError };
+      const options = { id, stateMachine, overseer, budget, onDisk: values.onDisk, config, clients: true, onError };
       server.raft = createRaft(
         { log, network, clock, random },
         { ...options, bootstrap: { voters: names, addresses } },

@@ -27,7 +27,7 @@ import { StateDigest } from './state-digest.ts';
 
 interface CheckPorts {
   readonly state: CheckedState;
-  /** The newest version that this code knows. Code of another version may keep the same state in another form. */
+  /** As in `CheckQuestion`. Code of another version may keep the same state in another form. */
   readonly version: number;
   readonly level: Pick<GroupLevel, 'required' | 'raise'>;
   readonly group: () => string;
@@ -91,11 +91,12 @@ export class ReplicaCheck {
 
   /** Returns the state machine for the log. It tells this object about each outcome. */
   watch(machine: StateMachine): StateMachine {
-    const { outcome } = this.#ports.state;
+    const { outcome, skippedThrough } = this.#ports.state;
     return {
       ...machine,
       apply: (command, index) => {
         const answer = machine.apply(command, index);
+        if (index <= (skippedThrough?.() ?? 0)) return answer;
         this.#outcomes.add(index, outcome?.() ?? (ArrayBuffer.isView(answer) ? digestOfBytes(answer) : 0));
         if (levelInEntry(command) === markLevel) this.#marked(index);
         return answer;

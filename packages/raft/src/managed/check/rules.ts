@@ -21,6 +21,10 @@ export interface CheckedState {
    * which only a request raises (default false).
    */
   readonly needsLevel?: boolean;
+  /** The program calculates the digests, so they cannot be compared with those of snapshots (default false). */
+  readonly hasOwnDigest?: boolean;
+  /** The state on disk had the entries up to here at its start, so their outcomes and states are not known. */
+  readonly skippedThrough?: () => LogIndex;
 }
 
 /** How the replicas of a group differ. */
@@ -66,7 +70,7 @@ export interface CheckQuestion {
   readonly term: Term;
   readonly leader: ServerId | null;
   readonly outcomes?: Span;
-  /** The digest of the state after this entry, from a server whose code has this version. */
+  /** The digest of the state after this entry, from a server whose code has this version; negative: its own digest. */
   readonly state?: { readonly index: LogIndex; readonly version: number };
   /** For the leader: begin a comparison of the states. */
   readonly begin?: boolean;

@@ -1,0 +1,253 @@
+// A state machine whose state is in a database: `appliedIndex`, `isFatal` and `digest`.
+import { jsonCodec, type GrpError } from '@grp/core';
+import { joined } from '@grp/core/wire';
+import { isLong } from '@grp/testkit/long';
+import { describe, expect, test } from 'vitest';
+import { typedStateMachine, type DatabaseStateMachine } from '../src/index.ts';
+import { SessionedStateMachine, valueMachine, type Entry } from '../src/protocol.ts';
+import type { Restored } from '../src/protocol/state.ts';
+import { sessionLimits, sessionRules, SessionTable } from '../src/state/state-machine.ts';
+import { valueOf } from '../src/state/value-machine.ts';
+import { Database, machineOn, powerFailures, withDatabases } from './support/databases.ts';
+import { Deployment, names } from './support/deployment.ts';
+
+/** A group that has counted to 4, in which `a` has a snapshot after two refused commands. */
+async function counted(version = 1) {
+  const made = withDatabases(1, { syncs: false, version });
+  const { group, world } = made;
+  for (const command of ['tea', 'tea', 'tea', 'tea', 'refused', 'refused']) await group.propose(command);
+  await world.run(300);
+  world.node('a').raft?.snapshot();
+  await world.run(1_000);
+  expect(world.node('a').raft?.status().snapshotIndex).toBeGreaterThan(made.of('a').content.index);
+  return made;
+}
+
+describe('after a restart, a state on disk', () => {
+  test('is not restored and gets no command twice, also if the last entries of the snapshot changed nothing', async () => {
+    const { group, world, of } = await counted();
+    for (const count of [5, 6]) {
+      group.deploy('a');
+      expect(await group.propose('tea')).toBe(count);
+      await world.run(1_500);
+    }
+    expect(of('a')).toMatchObject({ restores: 0, applied: of('b').applied, content: of('b').content });
+    expect(await group.outcome(world.node('a').overseer.check.verify())).toMatchObject({ isEqual: true });
+    expect(group.errors).toEqual([]);
+  });
+
+  test.each([
+    ['older than the snapshot', -1],
+    ['from another history, with an index that the snapshot has passed', 1],
+  ])('is restored if it is %s', async (_, shift) => {
+    const { group, world, of } = await counted();
+    of('a').commit({ index: of('a').content.index + shift, counters: { milk: 1 } });
+    group.deploy('a');
+    await world.run(500);
+    expect(of('a')).toMatchObject({ restores: 1, content: of('b').content });
+  });
+
+  test('is restored again if a crash has interrupted its restore', async () => {
+    const { group, world, of } = await counted();
+    of('a').commit({ index: 0, counters: {} });
+    group.deploy('a');
+    await world.runUntil(() => of('a').content.index > 0, { withinMs: 1_000, everyMs: 5 });
+    expect(of('a').content).toEqual({ index: of('b').content.index, counters: {} });
+    group.deploy('a');
+    await world.run(500);
+    expect(of('a')).toMatchObject({ restores: 2, content: of('b').content });
+  });
+
+  test('is refused and stays unchanged if it is ahead of the log', async () => {
+    const { group, world, of } = await counted();
+    const content = { index: 1_000, counters: { tea: 99 } };
+    of('a').commit(content);
+    group.deploy('a');
+    await world.run(500);
+    expect(world.node('a').fault).toMatchObject({
+      code: 'RAFT_STATE_UNFIT',
+      message: expect.stringMatching(/1,?000.*ends at/),
+    });
+    expect(of('a').content).toBe(content);
+  });
+
+  test('stops its server if the entry that it names is no command', async () => {
+    const { group, world, of } = withDatabases(1);
+    await group.propose('tea');
+    await world.run(300);
+    of('a').commit({ index: 1, counters: { milk: 1 } });
+    group.deploy('a');
+    await world.run(1_000);
+    expect(world.node('a').fault).toMatchObject({ cause: { code: 'RAFT_STATE_UNFIT' } });
+  });
+
+  test('has each migration once, also if it has lost the second of two', async () => {
+    const { group, world, of } = await counted(3);
+    await group.outcome(world.node('a').overseer.versions.raise(3));
+    await world.run(300);
+    expect(of('a').transactions.pop()?.counters).toEqual({ tea: 400 });
+    for (const name of names) group.deploy(name);
+    await world.run(1_500);
+    expect(names.map((name) => of(name).content.counters)).toEqual(names.map(() => ({ tea: 400 })));
+    expect(await group.propose('tea')).toBe(5);
+  });
+});
+
+/** A server without a network, whose log ends at `last`. */
+async function started(machine: DatabaseStateMachine<never>, last: number, isLogDamaged = false) {
+  const levels = () => ({ obtain: async () => undefined });
+  const values = valueMachine(machine, { codec: jsonCodec, report() {}, levels });
+  const sessioned = new SessionedStateMachine(values.stateMachine, sessionRules, values.onDisk);
+  const restored = { log: { last }, damage: { log: isLogDamaged } } as Restored;
+  await values.onDisk?.resume(sessioned, { restored, snapshot: undefined }, true);
+  return { values, sessioned };
+}
+
+function commandAt(index: number, session: number, sequence = 1): Entry {
+  const command = jsonCodec.encode(index);
+  return { index, term: 1, payload: { type: 'command', session, sequence, acknowledged: 1, command } };
+}
+
+describe('the sessions of a state on disk', () => {
+  const mebibyte = 'x'.repeat(2 ** 20);
+  const machineAt = (index: number, applied: number[]): DatabaseStateMachine<number> => ({
+    appliedIndex: () => index,
+    apply: (_, at) => (applied.push(at), at > 100 ? at : mebibyte),
+    snapshot: () => null,
+    restore() {},
+  });
+
+  test('stay open at the limit of bytes, on a server that has the responses and on one that has skipped them', async () => {
+    const registers = [1, 2].map((index): Entry => ({ index, term: 1, payload: { type: 'register' } }));
+    const count = sessionLimits.answerBytesMax / mebibyte.length + 1;
+    const log = [
+      ...registers,
+      commandAt(3, 1),
+      ...Array.from({ length: count }, (_, at) => commandAt(4 + at, 2, at + 1)),
+    ];
+    const later = [commandAt(101, 1), commandAt(102, 1, 2), commandAt(103, 2, count)];
+
+    const answersOf = async (index: number): Promise<unknown[]> => {
+      const applied: number[] = [];
+      const { sessioned } = await started(machineAt(index, applied), log.length);
+      for (const entry of log) sessioned.apply(entry);
+      const outcomes = later.map((entry) => sessioned.apply(entry));
+      expect(applied.filter((at) => at <= index || at > 100)).toEqual([102]);
+      return outcomes.map((outcome) => {
+        try {
+          return outcome.type === 'done' ? String(valueOf(outcome.answer, jsonCodec, 'command')).slice(0, 3) : outcome;
+        } catch (error) {
+          return (error as GrpError).code;
+        }
+      });
+    };
+    expect(await answersOf(0)).toEqual(['RAFT_ANSWER_LOST', '102', 'xxx']);
+    expect(await answersOf(log.length)).toEqual(['RAFT_ANSWER_LOST', '102', 'RAFT_ANSWER_LOST']);
+  });
+
+  test('expire by the number of their responses, however long these are', () => {
+    const sizesWith = (answerBytes: number): number[] => {
+      const table = new SessionTable(sessionRules, { sessionsMax: 9, answerBytesMax: 1_024 }, new Uint8Array(100));
+      return [1, 2, 3, 4, 5, 6].map((session) => {
+        table.register(session);
+        table.applied(commandAt(0, session).payload as never, new Uint8Array(answerBytes));
+        return table.size;
+      });
+    };
+    for (const answerBytes of [1, 100, 900]) expect(sizesWith(answerBytes)).toEqual([1, 2, 3, 4, 4, 4]);
+  });
+});
+
+test('a state that is ahead of a corrupt log is not read before the log has its entries again', async () => {
+  const machine = { appliedIndex: () => 2, apply() {}, snapshot: () => null, restore() {} };
+  const { values, sessioned } = await started(machine, 1, true);
+  sessioned.apply(commandAt(1, 0));
+  const waiting = values.restoring();
+  expect(waiting).toBeInstanceOf(Promise);
+  sessioned.apply(commandAt(2, 0));
+  await waiting;
+  expect(values.restoring()).toBeUndefined();
+  expect((await started(machine, 2)).values.restoring()).toBeUndefined();
+});
+
+test('a machine without appliedIndex restores the snapshot of one that has it', async () => {
+  const restored: unknown[] = [];
+  const machine = { apply() {}, snapshot: () => 'tea', restore: (saved: unknown) => void restored.push(saved) };
+  const pieces: Uint8Array[] = [];
+  const { sessioned } = await started({ ...machine, appliedIndex: () => 7 }, 7);
+  for await (const piece of sessioned.snapshot()) pieces.push(piece);
+  (await started(machine, 0)).sessioned.restore([joined(pieces)]);
+  expect(restored).toEqual(['tea']);
+});
+
+describe('a fatal error', () => {
+  test('stops the leader, and the caller gets the result of the others', async () => {
+    const { group, world, of } = withDatabases(1);
+    await group.propose('tea');
+    await world.run(300);
+    const leader = world.node('a').raft?.status().leader as string;
+    const failure = (of(leader).failure = new Error('the disk is full'));
+    expect(await group.propose('tea')).toBe(2);
+    expect(world.node(leader).fault).toMatchObject({ code: 'RAFT_STOPPED', cause: failure });
+
+    of(leader).failure = undefined;
+    group.deploy(leader);
+    await world.run(1_000);
+    expect(of(leader).content.counters).toEqual({ tea: 2 });
+  });
+
+  test('is only an error of apply, so a command that cannot be decoded stops no server', () => {
+    const machine = { isFatal: () => true, apply: () => 1, snapshot: () => null, restore() {} };
+    const answer = typedStateMachine(machine, jsonCodec).apply(Uint8Array.of(0x7b), 1);
+    expect(() => valueOf(answer, jsonCodec, 'command')).toThrow('refused');
+  });
+});
+
+test('own digests are compared with each other, and not with the snapshots of servers that have none', async () => {
+  const databases = new Map(names.map((name) => [name, new Database()]));
+  const plain = new Set(['c']);
+  const group = new Deployment(1, (host) => {
+    const database = databases.get(host.name) as Database;
+    const digest = async () => database.content.counters;
+    return { ...machineOn(database, host), ...(!plain.has(host.name) && { digest }) };
+  });
+  const verify = () => group.outcome(group.world.node('a').overseer.check.verify());
+  await group.propose('tea');
+  expect(await verify()).toMatchObject({ isEqual: false, digests: { b: expect.any(String), c: null } });
+  expect(group.errors).toEqual([]);
+
+  plain.clear();
+  const odd = databases.get('c') as Database;
+  odd.commit({ ...odd.content, counters: { tea: 7 } });
+  group.deploy('c');
+  await group.world.run(1_000);
+  expect(await verify()).toMatchObject({ difference: { kind: 'state', odd: ['c'] } });
+});
+
+test.each([
+  [{ appliedIndex: 0, digest: 'abc', isFatal: false }, []],
+  [{ appliedIndex: 5 }, ['appliedIndex, because it is no function']],
+  [{ digest: false }, ['digest, because it is no function']],
+  [{ isFatal: async () => false }, ['isFatal, because it is an async function']],
+])('the members %o have no effect, and are reported if they seem to be meant for grp', (members, reports) => {
+  const messages: string[] = [];
+  const machine = { ...members, apply: (): never => JSON.parse('{') as never, snapshot: () => 0, restore() {} };
+  const levels = () => ({ obtain: async () => undefined });
+  const values = valueMachine(machine, {
+    codec: jsonCodec,
+    report: ({ message }) => void messages.push(message),
+    levels,
+  });
+  expect([values.onDisk, values.checked.hasOwnDigest]).toEqual([undefined, undefined]);
+  expect(() => valueOf(values.stateMachine.apply(jsonCodec.encode(1), 1), jsonCodec, 'command')).toThrow('refused');
+  expect(messages).toEqual(reports.map((text) => expect.stringContaining(text)));
+});
+
+test.each(isLong ? [1, 2, 3, 4, 5, 6] : [1, 2])(
+  'histories are linearizable when servers lose power, without and with an fsync of the database (seed %i)',
+  async (seed) => {
+    const { violations, counts } = await powerFailures(seed, isLong ? 40 : 6);
+    expect(violations).toEqual([]);
+    expect(counts.operations).toBeGreaterThan(20);
+  },
+);
