@@ -15,7 +15,9 @@ export interface UnfinishedMark {
 
 /** What a server has found in its log. */
 interface Stored {
-  readonly restored: Restored | undefined;
+  readonly restored:
+    | (Pick<Restored, 'snapshot' | 'damage'> & { readonly log: { readonly last: LogIndex } })
+    | undefined;
   readonly snapshot: AsyncIterable<Uint8Array> | undefined;
 }
 

@@ -7,7 +7,7 @@ import { BackupDecoder, openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
 import { openRaftStorage } from '../../server/log-storage.ts';
 import { PayloadCodec } from '../../protocol/payload.ts';
-import { SessionedStateMachine } from '../../state/state-machine.ts';
+import { SessionedStateMachine, sessionRules } from '../../state/state-machine.ts';
 import type { Entry } from '../../protocol/types.ts';
 import type { Server } from './server.ts';
 
@@ -66,14 +66,18 @@ async function readFolder(path: string): Promise<Backup> {
 
 /** Starts a server from a backup, as a real one would. */
 export async function replay(server: Server, { pieces, index, entries }: Backup): Promise<void> {
-  const machine = new SessionedStateMachine({
-    ...server.values.stateMachine,
-    apply(command, at) {
-      const answer = server.applyEntry(command, at);
-      server.replayed.push(server.outcome(`the outcome of entry ${at} of the backup`, answer));
-      return answer;
+  const machine = new SessionedStateMachine(
+    {
+      ...server.values.stateMachine,
+      apply(command, at) {
+        const answer = server.applyEntry(command, at);
+        server.replayed.push(server.outcome(`the outcome of entry ${at} of the backup`, answer));
+        return answer;
+      },
     },
-  });
+    sessionRules,
+    server.values.onDisk,
+  );
   if (pieces.length > 0) await Promise.resolve<unknown>(machine.restore(pieces));
   for (const entry of entries) machine.apply(entry);
   server.index = index + entries.length;

@@ -5,6 +5,9 @@
  *
  * @module
  */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { jsonCodec, type Codec } from '@grp/core';
 import { callNow, checkOptions, checkValue, is, required, type OptionChecks } from '@grp/core/edge';
 import { mix } from '@grp/core/wire';
@@ -12,9 +15,9 @@ import { codecCheck } from '../../checks.ts';
 import { raftError } from '../../errors.ts';
 import { checkMachine } from '../../state/callbacks.ts';
 import { checkVersioned } from '../../state/value-machine.ts';
-import { readBackup, replay } from './backup.ts';
+import { readBackup, replay, type Backup } from './backup.ts';
 import { allQueriesFail, allRefused, probe, shortest, type Bench, type Finding } from './probes.ts';
-import { isMember, raise, Server, show, type TestedMachine } from './server.ts';
+import { isMember, raise, Server, show, type ClockName, type TestedMachine } from './server.ts';
 
 export type { GroupMember, TestedMachine } from './server.ts';
 
@@ -32,15 +35,29 @@ export interface MachineTest<Command> {
   readonly backup?: string;
   /** Default JSON. */
   readonly codec?: Codec;
-  /** The number of sequences (default 50; with `backup`, 1). */
+  /** The number of sequences (default 50; with `onDisk`, 5; with `backup`, 1). */
   readonly runs?: number;
   /** The most commands in a sequence (default 20). */
   readonly commandsMax?: number;
   /** Default 1. */
   readonly seed?: number;
+  /** See `DatabaseTest`. */
+  readonly onDisk?: false;
 }
 
-const optionChecks: OptionChecks<MachineTest<unknown>> = {
+/** A `MachineTest` for a state in files. The kit also restarts such machines, and closes them with `Symbol.dispose`. */
+export interface DatabaseTest<Command> extends Omit<MachineTest<Command>, 'machine' | 'previous' | 'onDisk'> {
+  readonly onDisk: true;
+  /** Returns a machine whose state is in this temporary directory. */
+  readonly machine: (directory: string) => TestedMachine<Command>;
+  /** The same for the code that runs in production now. */
+  readonly previous?: (directory: string) => TestedMachine<never>;
+}
+
+type AnyTest = Omit<DatabaseTest<unknown>, 'onDisk'> & { readonly onDisk?: boolean };
+
+const optionChecks: OptionChecks<AnyTest> = {
+  onDisk: is.boolean,
   machine: required(is.function),
   commands: required(
     is.either(
@@ -68,26 +85,67 @@ const optionChecks: OptionChecks<MachineTest<unknown>> = {
  * });
  * await checkStateMachine({ machine, commands: [1, 2, -1] });
  */
-export async function checkStateMachine<Command>(test: MachineTest<Command>): Promise<void> {
-  const options = checkOptions('checkStateMachine', test as MachineTest<unknown>, optionChecks);
-  const { machine, previous, commands, queries = [], codec = jsonCodec, commandsMax = 20, seed = 1 } = options;
+export async function checkStateMachine<Command>(test: MachineTest<Command> | DatabaseTest<Command>): Promise<void> {
+  const options = checkOptions('checkStateMachine', test as AnyTest, optionChecks);
   const backup = options.backup === undefined ? undefined : await readBackup(options.backup);
-  const { runs = backup === undefined ? 50 : 1 } = options;
-  const bench: Bench = {
+  const bench = benchOf(options, backup);
+  await search(bench, options).finally(() => bench.clear());
+}
+
+function benchOf(options: AnyTest, backup: Backup | undefined): Bench {
+  const { machine, previous, onDisk = false, queries = [], codec = jsonCodec } = options;
+  /** Only servers with a database, which must be closed. */
+  const opened = new Map<Server, { readonly made: Partial<Disposable>; readonly directory: string }>();
+  let root: string | undefined;
+
+  function open(name: 'machine' | 'previous', clock: ClockName, given?: string): Server {
+    if (onDisk) root ??= mkdtempSync(join(tmpdir(), 'grp-machines-'));
+    const directory = given ?? (root === undefined ? '' : mkdtempSync(join(root, 'server-')));
+    const make = (name === 'machine' ? machine : previous) as (directory?: string) => TestedMachine<unknown>;
+    const made = callNow(`The function ${name}`, () => (onDisk ? make(directory) : make()));
+    checkValue('checkStateMachine', `the result of ${name}`, made, is.objectWith());
+    if (!isMember(made)) checkMachine('checkStateMachine', `the result of ${name}`, made);
+    if (name === 'machine' && !isMember(made)) checkVersioned('checkStateMachine', made);
+
+    const server = new Server(made, codec, clock);
+    if (onDisk || server.values.onDisk !== undefined)
+      opened.set(server, { made: made as Partial<Disposable>, directory });
+    return server;
+  }
+
+  /** Returns its directory. */
+  function close(server: Server): string | undefined {
+    const { made, directory } = opened.get(server) ?? {};
+    opened.delete(server);
+    made?.[Symbol.dispose]?.();
+    return directory;
+  }
+
+  return {
     async start({ isEmpty = false, isPrevious = false, clock = 'real' } = {}) {
-      const [name, make] = isPrevious && previous ? ['previous', previous] : ['machine', machine];
-      const made = callNow<TestedMachine<unknown>>(`The function ${name}`, make);
-      checkValue('checkStateMachine', `the result of ${name}`, made, is.objectWith());
-      if (!isMember(made)) checkMachine('checkStateMachine', `the result of ${name}`, made);
-      if (name === 'machine' && !isMember(made)) checkVersioned('checkStateMachine', made);
-      const server = new Server(made, codec, clock);
+      const server = open(isPrevious && previous ? 'previous' : 'machine', clock);
       if (backup !== undefined && !isEmpty) await replay(server, backup);
       return server;
+    },
+    reopen: onDisk ? async (server) => open('machine', 'real', close(server)) : undefined,
+    clear() {
+      try {
+        for (const server of opened.keys()) close(server);
+      } finally {
+        if (root !== undefined) rmSync(root, { recursive: true, force: true });
+        root = undefined;
+      }
     },
     hasPrevious: previous !== undefined,
     queries,
     cuts: (count) => (backup === undefined ? Array.from({ length: count + 1 }, (_, cut) => cut) : [0, count]),
   };
+}
+
+/** Plays random sequences. @throws GrpError RAFT_MACHINE_FAULTY */
+async function search(bench: Bench, options: AnyTest): Promise<void> {
+  const { commands, backup, onDisk = false, commandsMax = 20, seed = 1 } = options;
+  const { runs = backup !== undefined ? 1 : onDisk ? 5 : 50 } = options;
   let drawn = 0;
   const random = (): number => (mix(mix(seed, ++drawn), 0) >>> 0) / 2 ** 32;
   const draw = (): unknown =>

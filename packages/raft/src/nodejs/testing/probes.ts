@@ -3,7 +3,15 @@ import { causeText } from '@grp/core';
 import { raise, show, type ClockName, type Seen, type Server } from './server.ts';
 
 /** The kinds of mistakes that the kit finds. */
-export type Mistake = 'not-deterministic' | 'changes-before-throw' | 'query-writes' | 'snapshot' | 'versions' | 'fails';
+export type Mistake =
+  | 'not-deterministic'
+  | 'changes-before-throw'
+  | 'query-writes'
+  | 'snapshot'
+  | 'versions'
+  | 'applied-index'
+  | 'digest'
+  | 'fails';
 
 /** The servers of a test. */
 export interface Bench {
@@ -13,6 +21,10 @@ export interface Bench {
     readonly isPrevious?: boolean;
     readonly clock?: ClockName;
   }): Promise<Server>;
+  /** Closes a server, and opens its directory with a new machine. Undefined: machines get no directory. */
+  readonly reopen: ((server: Server) => Promise<Server>) | undefined;
+  /** Closes all servers. */
+  clear(): void;
   readonly hasPrevious: boolean;
   readonly queries: readonly unknown[];
   /** After how many of so many steps snapshots are taken. */
@@ -42,6 +54,8 @@ const clockInSnapshot: Probe = async (bench, steps) => {
   const server = await bench.start();
   play(server, steps, { queries: [] });
   if ((await server.state()).digest === (await server.state('ahead')).digest) return undefined;
+  if (server.values.checked.hasOwnDigest === true)
+    return 'Two digests of the same state differ, so digest contains a timestamp or something random.';
   return 'Two snapshots of the same state differ, so snapshot contains a timestamp or something random. Leave it out, because servers compare their snapshots.';
 };
 
@@ -92,11 +106,13 @@ const snapshot: Probe = async (bench, steps) => {
       const [from, to] = [await bench.start(), await bench.start({ isEmpty: behind === 0 })];
       play(to, steps.slice(0, behind), { queries: [] });
       const [one, other] = await handOver(from, to, steps, cut, bench);
-      const says = `snapshot or restore forgets something, or the snapshot shows later commands. It was taken after step ${cut}, and restored on a server that had ${behind} steps`;
+      const { hasOwnDigest = false } = from.values.checked;
+      const says = `snapshot or restore forgets something, ${hasOwnDigest ? 'digest differs for equal states, ' : ''}or the snapshot shows later commands. It was taken after step ${cut}, and restored on a server that had ${behind} steps`;
       const found = difference([...one, await from.state()], [...other, await to.state()], says);
       if (found !== undefined) return found;
-      if ((await from.order()) !== (await to.order()))
+      if (!hasOwnDigest && (await from.order()) !== (await to.order()))
         return `After a restore of the snapshot of step ${cut}, snapshot yields the parts in another order. Let restore keep their order, or let snapshot sort them if it has no meaning.`;
+      bench.clear();
     }
   return undefined;
 };
@@ -145,12 +161,79 @@ const previousRefuses: Probe = async (bench, steps) => {
   return undefined;
 };
 
+const storesIndex: Probe = async (bench, steps) => {
+  const server = await bench.start({ isEmpty: true });
+  const { onDisk } = server.values;
+  if (onDisk === undefined) return undefined;
+  if (onDisk.appliedIndex() > 0)
+    return `appliedIndex of a new machine is ${onDisk.appliedIndex()}, and not 0. Give each machine a database of its own.`;
+
+  for (const step of steps)
+    for (const name of ['migrate', 'apply']) {
+      const [before, told, last] = [await server.state(), onDisk.appliedIndex(), server.index];
+      if (name === 'migrate') server.prepare(step);
+      else server.apply(step);
+      const now = onDisk.appliedIndex();
+      const isRight =
+        (now > last && now <= server.index) || (now === told && (await server.state()).digest === before.digest);
+      if (!isRight)
+        return `${name} has got the index ${server.index} for ${show(step)}, but appliedIndex is ${now}. Store the index with each change.`;
+    }
+  return undefined;
+};
+
+const restoresIndex: Probe = async (bench, steps) => {
+  const [from, to] = [await bench.start({ isEmpty: true }), await bench.start({ isEmpty: true })];
+  if (from.values.onDisk === undefined) return undefined;
+
+  const cut = Math.ceil(steps.length / 2);
+  play(from, steps.slice(0, cut), { queries: [] });
+  const [wanted, read] = [from.values.onDisk.appliedIndex(), from.snapshot()];
+  play(from, steps.slice(cut), { queries: [] });
+  await to.restore(await read());
+  const found = to.values.onDisk?.appliedIndex();
+  if (found === wanted) return undefined;
+  return `appliedIndex was ${wanted} when the snapshot began, but is ${found} after its restore. The snapshot must contain the index, and no later commands.`;
+};
+
+const restarts: Probe = async (bench, steps) => {
+  if (bench.reopen === undefined) return undefined;
+  const server = await bench.start({ isEmpty: true });
+  play(server, steps, { queries: [] });
+  const before = await playAll(server, [], bench);
+
+  const restarted = await bench.reopen(server);
+  await restarted.resume(server);
+  const says = 'A restart changes the state, so appliedIndex is missing, or is not stored together with the state';
+  return difference(before, await playAll(restarted, [], bench), says);
+};
+
+const ownDigest: Probe = async (bench, steps) => {
+  const server = await bench.start();
+  if (server.values.checked.hasOwnDigest !== true) return undefined;
+
+  for (const step of steps) {
+    server.prepare(step);
+    const [answers, before, begun] = [play(server, [], bench), await server.state(), server.state()];
+    server.apply(step);
+    if ((await begun).digest !== before.digest) return `digest shows ${show(step)}, which was applied after it began.`;
+    const isChanged = difference(answers, play(server, [], bench), '') !== undefined;
+    if (isChanged && (await server.state()).digest === before.digest)
+      return `digest misses a part of the state: ${show(step)} changes the response to a query, but not the digest.`;
+  }
+  return undefined;
+};
+
 /** In this order, because an earlier mistake would also show in the later probes. */
 const probes: readonly (readonly [Mistake, Probe])[] = [
   ['snapshot', clockInSnapshot],
   ['not-deterministic', notDeterministic],
   ['changes-before-throw', changesBeforeThrow],
   ['query-writes', queryWrites],
+  ['digest', ownDigest],
+  ['applied-index', storesIndex],
+  ['applied-index', restoresIndex],
+  ['applied-index', restarts],
   ['snapshot', snapshot],
   ['versions', versions],
   ['versions', previousRefuses],
@@ -168,7 +251,7 @@ export interface Finding {
 export async function probe(bench: Bench, steps: Steps): Promise<Finding | undefined> {
   try {
     for (const [mistake, look] of probes) {
-      const problem = await look(bench, steps);
+      const problem = await look(bench, steps).finally(() => bench.clear());
       if (problem !== undefined) return { mistake, problem, steps };
     }
     return undefined;

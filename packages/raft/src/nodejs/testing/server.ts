@@ -4,7 +4,11 @@ import { crc32, digestOf, joined, mix, stateDigest } from '@grp/core/wire';
 import { inspect } from 'node:util';
 import { versionEntry } from '../../managed/level/rules.ts';
 import { machineOfState, type StateFunctions } from '../../state/state-functions.ts';
-import type { VersionedStateMachine } from '../../state/state-machine.ts';
+import {
+  SessionedStateMachine,
+  type DatabaseStateMachine,
+  type VersionedStateMachine,
+} from '../../state/state-machine.ts';
 import { bytesOf, valueMachine, valueOf, type ValueMachine } from '../../state/value-machine.ts';
 
 /** A member of a group of `@grp/gms`: what it does with a message, and its option `state`. */
@@ -21,6 +25,7 @@ export interface GroupMember<Message> {
 /** The machine of `openRaft`, that of `replicate`, or a member of a group. */
 export type TestedMachine<Command> =
   | VersionedStateMachine<Command, unknown, never, unknown>
+  | DatabaseStateMachine<Command, unknown, never, unknown>
   // oxlint-disable-next-line typescript/no-explicit-any -- the state is both an argument and a result
   | StateFunctions<any, Command, unknown>
   | GroupMember<Command>;
@@ -45,7 +50,7 @@ export function isMember(machine: object): machine is GroupMember<unknown> {
   return 'deliver' in machine && !('apply' in machine);
 }
 
-function asStateMachine(machine: TestedMachine<unknown>): VersionedStateMachine<unknown, unknown, never> {
+function asStateMachine(machine: TestedMachine<unknown>): DatabaseStateMachine<unknown, unknown, never> {
   if ('initial' in machine) return machineOfState(machine);
   if (!isMember(machine)) return machine;
   return {
@@ -102,13 +107,17 @@ export class Server {
   readonly replayed: Seen[] = [];
   /** The last entry that it has. */
   index = 0;
+  /** The entries that it has got since its start. */
+  readonly #log: { readonly command: Uint8Array; readonly index: number }[] = [];
+  readonly #machine: DatabaseStateMachine<unknown, unknown, never>;
   readonly #member: GroupMember<unknown> | undefined;
   readonly #codec: Codec;
   readonly #clock: ClockName;
 
   constructor(machine: TestedMachine<unknown>, codec: Codec, clock: ClockName) {
     const levels = () => ({ obtain: async () => undefined });
-    this.values = valueMachine(asStateMachine(machine), { codec, report() {}, levels });
+    this.#machine = asStateMachine(machine);
+    this.values = valueMachine(this.#machine, { codec, report() {}, levels });
     this.#member = isMember(machine) ? machine : undefined;
     this.#codec = codec;
     this.#clock = clock;
@@ -123,7 +132,8 @@ export class Server {
   /** Raises the version if a step needs that, as a leader would. */
   prepare(step: unknown): void {
     const version = Math.min(this.neededBy(step), this.values.versioned.known);
-    if (version > this.values.versioned.current()) this.applyEntry(versionEntry(version), ++this.index);
+    for (let next = this.values.versioned.current() + 1; next <= version; next++)
+      this.applyEntry(versionEntry(next), ++this.index);
   }
 
   apply(step: unknown): Seen & { readonly isRefused: boolean } {
@@ -136,7 +146,26 @@ export class Server {
   }
 
   applyEntry(command: Uint8Array, index: number): Uint8Array {
-    return withClock(this.#clock, () => this.values.stateMachine.apply(command, index));
+    this.#log.push({ command, index });
+    try {
+      return withClock(this.#clock, () => this.values.stateMachine.apply(command, index));
+    } catch (cause) {
+      const { isFatal } = this.#machine;
+      if (typeof isFatal !== 'function' || !isFatal.call(this.#machine, cause)) throw cause;
+      throw new Error(
+        `isFatal holds for an error that a command causes, which stops all servers: ${causeText(cause)}`,
+        { cause },
+      );
+    }
+  }
+
+  /** Starts with the log of a server that began empty, as after its restart. */
+  async resume(stopped: Server): Promise<void> {
+    const restored = { log: { last: stopped.index }, snapshot: undefined, damage: { log: false, hardState: false } };
+    const { onDisk, stateMachine } = this.values;
+    await onDisk?.resume(new SessionedStateMachine(stateMachine), { restored, snapshot: undefined }, false);
+    for (const { command, index } of stopped.#log) this.applyEntry(command, index);
+    this.index = stopped.index;
   }
 
   /** Call it right after the command. */
