@@ -1,10 +1,11 @@
-// One table of accidents in the directory of a stopped server, for a node and for a program of `openRaft`.
+// One table of accidents in the directory of a stopped server, for a node, and for programs of `openRaft` with a state in
+// memory or in SQLite.
 import { cpSync, existsSync, globSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { GrpError, silentLogger } from '@grp/core';
-import type { MembershipStep, RaftStatus } from '@grp/raft';
+import type { DatabaseStateMachine, MembershipStep, RaftStatus } from '@grp/raft';
 import { openRaft } from '@grp/raft/node';
 import { freePorts } from '@grp/testkit/free-ports';
 import { isLong } from '@grp/testkit/long';
@@ -28,7 +29,7 @@ interface Counter {
 }
 
 type Addresses = Readonly<Record<string, string>>;
-type Kind = 'node' | 'autopilot' | 'program';
+type Kind = 'node' | 'autopilot' | 'program' | 'database';
 
 async function openNode(name: string, servers: Addresses, root: string): Promise<Counter> {
   const machine = { initial: { count: 0 }, apply: (state: { count: number }, _command: string) => ++state.count };
@@ -86,6 +87,31 @@ async function openProgram(id: string, servers: Addresses, root: string, autopil
   };
 }
 
+type Notes = DatabaseStateMachine<unknown[], { readonly id: number }[]> & Disposable;
+const example = new URL('../../../examples/sqlite/database.js', import.meta.url);
+const { openDatabase } = (await import(example.href)) as { openDatabase: (directory: string) => Notes };
+
+/** The id of the newest row is the number of commands that the database has got. */
+async function openSqlite(id: string, servers: Addresses, root: string): Promise<Counter> {
+  const dataDir = join(root, id);
+  const stateMachine = openDatabase(join(dataDir, 'database'));
+  const options = { id, servers, dataDir, stateMachine, autopilot: true, logger: silentLogger };
+  const server = await openRaft(options).catch((cause: unknown) => {
+    stateMachine[Symbol.dispose]();
+    throw cause;
+  });
+  return {
+    add: async (command) => (await server.propose(['add', command, 0], wait))[0]?.id ?? 0,
+    get count() {
+      return stateMachine.query?.(['newest', 1], 1)[0]?.id ?? 0;
+    },
+    status: () => server.raft.status(),
+    notReady: () => server.notReady()?.code,
+    snapshot: () => server.raft.snapshot(),
+    close: () => server.close().finally(() => stateMachine[Symbol.dispose]()),
+  };
+}
+
 /** The directory of the server, and the copies from which an accident can take files. */
 interface Scene {
   readonly folder: string;
@@ -93,6 +119,8 @@ interface Scene {
   readonly old: string;
   /** That of another server of the group. */
   readonly other: string;
+  /** That of a running server, which has a later command. */
+  readonly newer: string;
   /** An acknowledged command that is not the last one. */
   readonly command: string;
 }
@@ -128,7 +156,7 @@ function corruptEntry({ folder, command }: Scene): void {
   }
 }
 
-function take(from: 'old' | 'other', name: string) {
+function take(from: 'old' | 'other' | 'newer', name: string) {
   return (scene: Scene): void => replace(join(scene[from], name), join(scene.folder, name));
 }
 
@@ -163,6 +191,13 @@ const accidents: readonly (readonly [string, (scene: Scene) => void, Outcome | u
   ['the hard state is old', take('old', 'log/state'), 'continues', 'continues'],
   ['the segments are lost', lose('log/*.seg'), 'refuses', 'continues'],
   ['an entry is corrupt', corruptEntry, 'refuses', 'continues'],
+  ['the database is lost', lose('database'), 'continues', 'continues'],
+  ['the database is old', take('old', 'database'), 'continues', 'continues'],
+  ['the database is an old copy of another', take('other', 'database'), undefined, 'continues'],
+  ['the database is a newer copy of another', take('newer', 'database'), undefined, 'refuses'],
+  ['the database is all that is left', lose('log', '*.json'), 'refuses', 'refuses'],
+  ['the database is older than the snapshot', take('old', 'database'), 'continues', 'continues'],
+  ['the database is lost after a snapshot', lose('database/notes.sqlite'), 'continues', 'continues'],
   ['the snapshot is lost', lose('log/*.snapshot'), 'continues', 'continues'],
   ['the snapshot is corrupt', corrupt('log/*.snapshot'), 'continues', 'continues'],
   ['the directory is old', take('old', '.'), 'loses data', 'continues'],
@@ -171,8 +206,11 @@ const accidents: readonly (readonly [string, (scene: Scene) => void, Outcome | u
   ['both copies of server.json are lost', lose('server.json', 'server-copy.json'), 'continues', 'new server'],
 ];
 
+/** A database shows that such a log is old, because it is ahead of it. */
+const behindDatabase = /^log is (?:old|that of)/;
+
 /** The rows that `.ci/run` tries. The long run tries all. */
-const quick = /^(?:log is lost|log and|an entry|the directory|both copies of server.json are lost)/;
+const quick = /^(?:log is lost|log and|an entry|the directory|the database|both copies of server.json are lost)/;
 
 describe.concurrent.each<[Kind, number]>([
   ['node', 1],
@@ -180,6 +218,8 @@ describe.concurrent.each<[Kind, number]>([
   ['node', 3],
   ['autopilot', 3],
   ['program', 3],
+  ['database', 1],
+  ['database', 3],
 ])('%s with %i servers', (kind, size) => {
   const names = ['a', 'b', 'c'].slice(0, size);
   const running = new Map<string, Counter>();
@@ -187,9 +227,8 @@ describe.concurrent.each<[Kind, number]>([
   const folderOf = (name: string): string => join(root, name, kind === 'node' ? 'raft/counter' : '');
   const server = (name: string): Counter => running.get(name) as Counter;
   const start = async (name: string): Promise<void> => {
-    const opened =
-      kind === 'node' ? openNode(name, servers, root) : openProgram(name, servers, root, kind === 'autopilot');
-    running.set(name, await opened);
+    const open = { node: openNode, autopilot: openProgram, program: openProgram, database: openSqlite }[kind];
+    running.set(name, await open(name, servers, root, kind === 'autopilot'));
   };
   const stop = async (name: string): Promise<void> => {
     await running.get(name)?.close();
@@ -258,8 +297,10 @@ describe.concurrent.each<[Kind, number]>([
   const rows = accidents.flatMap(([what, accident, alone, ofThree]) => {
     // Without autopilot, a program knows its server by the option `id`.
     const isNamed = kind === 'program' && what === 'both copies of server.json are lost';
-    const outcome = size === 1 ? alone : ofThree;
-    const isTried = outcome !== undefined && !isNamed && (isLong || quick.test(what));
+    const usual = size === 1 ? alone : ofThree;
+    const outcome = usual && kind === 'database' && behindDatabase.test(what) ? 'refuses' : usual;
+    const fits = kind === 'database' || !what.startsWith('the database');
+    const isTried = outcome !== undefined && fits && !isNamed && (isLong || quick.test(what));
     return isTried ? [{ what, accident, outcome }] : [];
   });
 
@@ -276,10 +317,10 @@ describe.concurrent.each<[Kind, number]>([
     await vi.waitUntil(() => server('a').count === acknowledged && isFinal('a'), patient);
     const { id } = server('a').status();
     await stop('a');
-    if (size > 1) await add('b');
+    if (size > 1) await add('b').then(() => vi.waitUntil(() => server('b').count === acknowledged, patient));
     const [folder, whole] = [folderOf('a'), join(root, 'whole')];
     replace(folder, whole);
-    accident({ folder, old: join(root, 'old'), other: join(root, 'other'), command });
+    accident({ folder, old: join(root, 'old'), other: join(root, 'other'), newer: folderOf('b'), command });
     const found = await outcomeOfStart(id);
     if (found === 'refuses' || found === 'loses data') {
       await stop('a');

@@ -1,0 +1,101 @@
+// A SQLite database as the state machine of @grp/raft. A command or query is the name of a statement and its parameters.
+import { randomUUID } from 'node:crypto';
+import { createReadStream, mkdirSync, rmSync } from 'node:fs';
+import { rename, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { backup, DatabaseSync } from 'node:sqlite';
+
+const schema = `
+  create table if not exists notes(id integer primary key, text text not null check(text <> ''), at integer not null) strict;
+  create table if not exists raft(id integer primary key, applied integer not null) strict;`;
+const commands = {
+  add: 'insert into notes(text, at) values(?, ?) returning id',
+  remove: 'delete from notes where id = ? returning id',
+};
+const queries = {
+  get: 'select * from notes where id = ?',
+  newest: 'select * from notes order by id desc limit ?',
+};
+
+/** SQLite's codes for a wrong command: ERROR, TOOBIG, CONSTRAINT, MISMATCH, RANGE. Any other is a failure of this server. */
+const refusals = new Set([1, 18, 19, 20, 25]);
+
+/** Opens the database in a directory, and returns the state machine. */
+export function openDatabase(directory) {
+  const [file, drafts] = [join(directory, 'notes.sqlite'), join(directory, 'drafts')];
+  rmSync(drafts, { recursive: true, force: true });
+  mkdirSync(drafts, { recursive: true });
+  let db, prepared;
+
+  function open() {
+    db = new DatabaseSync(file);
+    // A commit needs no fsync. If the power fails, the database loses its newest commands, and the log has them.
+    db.exec(`pragma journal_mode = wal; pragma synchronous = normal; ${schema}`);
+    prepared = new Map();
+  }
+
+  function run(sql, ...parameters) {
+    if (sql === undefined) throw new Error('there is no such statement');
+    if (!prepared.has(sql)) prepared.set(sql, db.prepare(sql));
+    return prepared.get(sql).all(...parameters);
+  }
+
+  /** A second connection, whose transaction keeps the state of this moment while later commands are applied. */
+  function openView() {
+    const view = new DatabaseSync(file, { readOnly: true });
+    view.exec('begin; select * from raft');
+    return view;
+  }
+
+  open();
+  return {
+    version: 1,
+    appliedIndex: () => run('select applied from raft')[0]?.applied ?? 0,
+    isFatal: (error) => error.errcode !== undefined && !refusals.has(error.errcode & 0xff),
+    query: ([name, ...parameters]) => run(queries[name], ...parameters),
+
+    apply([name, ...parameters], index) {
+      run('begin');
+      try {
+        const rows = run(commands[name], ...parameters);
+        run('replace into raft values(1, ?)', index);
+        run('commit');
+        return rows;
+      } finally {
+        if (db.isTransaction) run('rollback');
+      }
+    },
+
+    // The view opens before the first await, so the copy belongs to exactly one index. Another thread writes it.
+    async *snapshot() {
+      const [view, copy] = [openView(), join(drafts, randomUUID())];
+      try {
+        await backup(view, copy).finally(() => view.close());
+        yield* createReadStream(copy, { encoding: 'base64' });
+      } finally {
+        await rm(copy, { force: true });
+      }
+    },
+
+    async restore(parts) {
+      const copy = join(drafts, randomUUID());
+      await writeFile(copy, parts, { encoding: 'base64', flush: true });
+      db.close();
+      for (const suffix of ['', '-wal', '-shm']) await rm(file + suffix, { force: true });
+      await rename(copy, file);
+      open();
+    },
+
+    // Equal databases differ in their bytes, so the servers compare the rows.
+    *digest() {
+      const view = openView();
+      try {
+        yield* view.prepare('select * from notes').iterate();
+      } finally {
+        view.close();
+      }
+    },
+
+    [Symbol.dispose]: () => db.close(),
+  };
+}
