@@ -175,7 +175,7 @@ export const raftError = defineErrors({
   RAFT_OTHER_GROUP: {
     kind: 'conflict',
     message: 'The directory $folder has another Raft group $group than the server $other.',
-    hint: 'To join that group, stop this server, move its directory away, and start it as a new server. Nothing was deleted.',
+    hint: 'To join that group, stop this server, move its directory away, and start it as a new server. To continue with its data instead, stop all servers and call recoverRaft on this one. Nothing was deleted.',
   },
   RAFT_FOLDER_COPIED: {
     kind: 'conflict',
@@ -233,6 +233,12 @@ export const raftError = defineErrors({
     kind: 'usage',
     message: 'The option servers of $id names $listed, but the group $group has the servers $servers.',
     hint: 'The list does not change a group that exists. Correct it, call server.change, or set autopilot: true on all servers.',
+  },
+  RAFT_VOTERS_MISSING: {
+    kind: 'failure',
+    message:
+      'The Raft group $group has $count voters, but $missing did not respond for 30 s. The group keeps these votes, because the option servers is that long.',
+    hint: 'Start the missing servers. To scale down, call server.change([$steps]) before you restart another server.',
   },
   RAFT_FOLDER_INCOMPLETE: {
     kind: 'failure',

@@ -22,6 +22,7 @@ export { MapStateMachine, type MapAnswer, type MapCommand } from './state/map-st
 export { decodeMapAnswer, decodeMapCommand, encodeMapCommand } from './state/map-state-machine.ts';
 export { RaftNetwork } from './network/network.ts';
 export { createRaft, type Raft, type RaftEvent, type RaftOptions, type RaftPorts } from './server/node.ts';
+export type { TransferOptions } from './checks.ts';
 export type { ProposeOptions, ReadOptions, WaitOptions } from './server/node.ts';
 export type { RaftStatus } from './protocol/machine.ts';
 export type {

@@ -14,6 +14,7 @@ import type { GroupConflict } from '../managed/group/conflict.ts';
 import type { PeerFacts } from '../managed/group/facts.ts';
 import { GroupManager, type Origin } from '../managed/group/manager.ts';
 import type { GroupOptions, Surroundings } from '../managed/group/state.ts';
+import { firstLevel } from '../managed/level/rules.ts';
 import { lineageToAdopt, wireGroup } from '../managed/lineage.ts';
 import type { AskServer, GroupAnswers, GroupQuestion } from '../managed/questions.ts';
 import { notReadyBy, notReadyByConflict, roleNews, type NotReady } from '../managed/readiness.ts';
@@ -507,6 +508,9 @@ export class ManagedServer {
     if (conflict !== undefined) this.#refusal = notReadyByConflict(conflict, group, dataDir);
     else
       this.#refusal = isChecking ? { code: 'starting', reason: 'it asks the other nodes for their group' } : undefined;
+    const { level } = this.consistency;
+    if (this.#refusal === undefined && level.required < firstLevel)
+      level.follow(manager.firstLevel(this.#identity?.bootstrap?.voters ?? []));
     this.#ports.onPoll();
     // Two servers with one id must not both vote, and a group that was replaced must not acknowledge writes.
     if (conflict?.isFinal !== true || this.#isFenced) return;

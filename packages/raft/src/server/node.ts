@@ -44,6 +44,8 @@ import {
   serverChecks,
   sessionCheck,
   stepsCheck,
+  transferChecks,
+  type TransferOptions,
   type WaitOptions,
   commandBytes,
 } from '../checks.ts';
@@ -206,7 +208,7 @@ export interface Raft extends Listenable<RaftEvent>, Closable {
    */
   change(steps: readonly MembershipStep[], options?: WaitOptions): Promise<void>;
   /** Hands over the leadership. False: no other server took over. */
-  transfer(to?: ServerId, options?: WaitOptions): Promise<boolean>;
+  transfer(to?: ServerId, options?: TransferOptions): Promise<boolean>;
   /** Starts a snapshot. When it is finished, `snapshotIndex` of the status changes. @throws GrpError RAFT_STOPPED */
   snapshot(): void;
   status(): RaftStatus;
@@ -504,13 +506,13 @@ class RaftNode implements Raft {
     return this.#endedFor === undefined && this.#asideFor === undefined && this.#parts?.replica.isLeased() === true;
   }
 
-  async transfer(to?: ServerId, options?: WaitOptions): Promise<boolean> {
+  async transfer(to?: ServerId, options?: TransferOptions): Promise<boolean> {
     if (to !== undefined) checkValue('raft.transfer', 'to', to, is.string);
-    const wait = checkOptions('raft.transfer', options, waitChecks);
+    const { isLasting, ...wait } = checkOptions('raft.transfer', options, transferChecks);
     const { replica } = this.#running();
     const hint = 'The status of the group says who leads now.';
     const limits = { clock: this.#ports.clock, timedOut: () => raftError('RAFT_OUTCOME_UNKNOWN', { hint }) };
-    return within(wait, limits, () => new Promise((resolve) => replica.transfer(to, resolve)));
+    return within(wait, limits, () => new Promise((resolve) => replica.transfer(to, resolve, isLasting)));
   }
 
   snapshot(): void {
@@ -535,7 +537,8 @@ class RaftNode implements Raft {
   }
 
   async #stop(): Promise<void> {
-    if (this.#endedFor === undefined && this.#parts?.replica.status().role === 'leader') await this.transfer();
+    if (this.#endedFor === undefined && this.#parts?.replica.status().role === 'leader')
+      await this.transfer(undefined, { isLasting: false });
     if (this.#endedFor === undefined) {
       this.#end('it was told to');
       await this.#ending.end(() => this.#events.close());

@@ -182,10 +182,11 @@ export class Replica {
     return !this.#isStopped && machine.isLeased(clock.now());
   }
 
-  transfer(to: ServerId | undefined, done: (isDone: boolean) => void): void {
+  transfer(to: ServerId | undefined, done: (isDone: boolean) => void, isLasting = true): void {
     this.#ask({ done: (ended) => done(ended.type === 'done') }, (ticket) => ({
       type: 'transfer',
       ticket,
+      isLasting,
       ...(to !== undefined && { to }),
     }));
   }
