@@ -15,17 +15,20 @@ function warnings(
     lineage?: string;
     leaderlessMs?: number;
     addresses?: string[];
+    listed?: string[];
   },
 ) {
   const { voters, id = 'a', notReady, autopilot, lineage, leaderlessMs } = given;
   const found: unknown[] = [];
   const logger = { log: (_level: string, _event: string, fields?: LogFields) => void found.push(fields?.['message']) };
-  const options = { id: 'a', group: 'raft', servers: { a: 'a:1', b: 'b:1' }, dataDir: 'data', logger, autopilot };
+  const servers = Object.fromEntries((given.listed ?? ['a', 'b']).map((name) => [name, `${name}:1`]));
+  const options = { id: 'a', group: 'raft', servers, dataDir: 'data', logger, autopilot };
   let now = 0;
   const watch = adviceWatch(options, { now: () => now } as Clock, silentLogger);
   const status = () => ({ configuration: { voters, outgoing: [], learners: [] } });
   const manager = {
     strangers: () => [],
+    running: () => ['a', 'b', 'c'],
     invitedMembers: () => [{ view: { leaderlessMs, voters: given.addresses ?? [] } }],
   };
   const server = { identity: { id, lineage }, notReady: () => notReady, status, manager };
@@ -68,4 +71,12 @@ test('after the second lost disk of a server, the advice also removes the voter 
   const advice = expect.stringContaining("{ type: 'remove', id: 'a' }, { type: 'add-learner', id: 'a',");
   expect(warnings([0], { ...given, addresses: ['a:1', 'b:1'] })).toEqual([advice]);
   expect(warnings([0, 10_000], { ...given, addresses: ['b:1'] })).toEqual([expect.not.stringContaining('remove')]);
+});
+
+test('with autopilot, voters that are missing for longer than a restart give one warning, if the list keeps their votes', () => {
+  const five = ['a', 'b', 'c', 'd', 'e'];
+  const given = { voters: five, listed: five, autopilot: true } as const;
+  expect(warnings([0, 30_000, 60_000], given)).toEqual([expect.stringContaining('d and e did not respond')]);
+  expect(warnings([0, 29_000], given)).toEqual([]);
+  expect(warnings([0, 30_000], { ...given, listed: ['a', 'b', 'c'] })).toEqual([]);
 });

@@ -4,6 +4,7 @@ import { firstNodeOf } from '@grp/core/judgement';
 import { warnThrough } from '@grp/core/edge';
 import { raftError } from '../errors.ts';
 import { hasQuorum } from '../managed/group/identity.ts';
+import { absenceLimits, votersMin } from '../managed/group/votes.ts';
 import type { NotReady } from '../managed/readiness.ts';
 import { allServers } from '../protocol/configurations.ts';
 import type { ManagedServer } from './managed-server.ts';
@@ -79,6 +80,13 @@ export function otherGroupError({ conflict, group }: ManagedServer, folder: stri
   return conflict && raftError('RAFT_OTHER_GROUP', { context: { folder, group, other: conflict.other } });
 }
 
+function votersMissing(group: string, voters: readonly string[], missing: readonly string[]): GrpError {
+  const steps = missing.map((id) => `{ type: 'remove', id: '${id}' }`).join(', ');
+  return raftError('RAFT_VOTERS_MISSING', {
+    context: { group, count: voters.length, missing: listText(missing), steps },
+  });
+}
+
 /** A start, an election or a change of the servers takes less time. */
 const lastingMs: Millis = 10_000;
 
@@ -95,6 +103,7 @@ export function adviceWatch(options: Advised, clock: Clock, logger: Logger): (se
     };
   };
   const [watchReadiness, watchList] = [lasting('raft.not-ready'), lasting('raft.servers-differ')];
+  const watchVoters = lasting('raft.voters-missing');
   const listed = Object.keys(servers).toSorted();
   const toldStrangers = new Set<string>();
   return (server) => {
@@ -112,6 +121,12 @@ export function adviceWatch(options: Advised, clock: Clock, logger: Logger): (se
     watchList(differing, () =>
       raftError('RAFT_SERVERS_DIFFER', { context: { id, group, listed: listText(listed), servers: differing ?? '' } }),
     );
+
+    const voters = code === undefined && autopilot === true ? (server.status()?.configuration.voters ?? []) : [];
+    // Only the length of the list keeps the leader from taking the votes of missing servers.
+    const isKeptByList = voters.length > votersMin && voters.length <= listed.length;
+    const missing = isKeptByList ? voters.filter((voter) => !server.manager.running().includes(voter)) : [];
+    watchVoters(missing.join(' ') || undefined, () => votersMissing(group, voters, missing), absenceLimits.shrinkMs);
 
     for (const { node } of server.manager.strangers().filter((one) => !toldStrangers.has(one.node))) {
       toldStrangers.add(node);
