@@ -94,15 +94,18 @@ export const raftApi = {
     logs: ['group', 'id'],
     summary: 'Let another server lead a raft group',
     description:
-      'Takes some milliseconds, during which requests wait. A server of higher priority may take over again. Exit code 6: no server took over.',
+      'Takes some milliseconds, during which requests wait. The new leader stays until the next election or transfer, unless another server has a higher --priority. Exit code 6: no server took over.',
     examples: {
-      'Before the leader is stopped for a while': 'grp raft transfer',
+      'Away from a leader on a slow host': 'grp raft transfer',
       'To a certain server': 'grp raft transfer n4 --json',
     },
     args: { id: optional(id) },
     flags: { group },
     answer: (raft: RaftRequests, input) => raft.transfer(input.group, input.id),
-    text: ({ from, leader }) => `${sanitizeText(from)} has handed over to ${sanitizeText(leader ?? 'another')}.`,
+    text: ({ from, leader }) =>
+      from === leader
+        ? `${sanitizeText(from)} is already the leader.`
+        : `${sanitizeText(from)} has handed over to ${sanitizeText(leader ?? 'another')}.`,
   }),
   verify: post('/v1/raft/verify', {
     summary: 'Compare the whole state of all servers of a raft group',

@@ -150,7 +150,7 @@ export class HostedGroup extends ServerShortcuts {
     return notReady(this.#state);
   }
 
-  /** Why this server must not store its time permanently; undefined: a majority of the voters has about the same. */
+  /** Why this server's clock must not set a time that the log keeps; undefined: a majority of the voters has about the same time. */
   clockDoubt(): string | undefined {
     const { clock } = this.#parts;
     const { id, configuration } = this.raft.status();
@@ -231,7 +231,7 @@ export class HostedGroup extends ServerShortcuts {
   async handOver(): Promise<void> {
     if (!this.serving) return;
     const { role, configuration } = this.raft.status();
-    if (role === 'leader' && configuration.voters.length > 1) await this.raft.transfer();
+    if (role === 'leader' && configuration.voters.length > 1) await this.raft.transfer(undefined, { isLasting: false });
   }
 
   /** Sends a question to the node at `to`. @throws GrpError RAFT_PEER_SILENT */

@@ -186,7 +186,7 @@ const inputHandlers: {
   change(state, { ticket, steps }) {
     if (isServing(state, ticket)) leader.changeConfiguration(state, ticket, steps);
   },
-  transfer: (state, { ticket, to, isLasting = false }) =>
+  transfer: (state, { ticket, to, isLasting = true }) =>
     leader.requestHandover(state, ticket, to && serverNamed(state.configuration, to), isLasting),
   durable(state, { number }) {
     state.disk.confirm(number, state.now);
