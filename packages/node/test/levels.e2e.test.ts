@@ -7,6 +7,7 @@ import { encodeAnswer } from '@grp/host/raft';
 import { createRaft, MapStateMachine, RaftNetwork } from '@grp/raft';
 import { newestLevel, openLog } from '@grp/storage';
 import { levelMark, nodeDisk } from '@grp/storage/node';
+import { asOlderGroup } from '@grp/testkit/older-group';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { openNetwork } from '@grp/transport-udp';
@@ -37,7 +38,7 @@ async function earlierServer(id: string, folder: string, fields: object) {
   return { id, address: sockets.self, lastIndex: () => raft.status().lastIndex };
 }
 
-test('a level rises at the first use, when all servers read it; then older servers get no entries', async () => {
+test('the level of an older group rises at the first use, when all servers read it; then older servers get no entries', async () => {
   const folder = await temporaryFolder();
   const logger = recordingLogger();
   const start = (name: string, others: readonly Node[]) =>
@@ -49,6 +50,10 @@ test('a level rises at the first use, when all servers read it; then older serve
       join: others.map(seedOf),
       logger,
     });
+  const founder = await start('a', []);
+  await untilReady([founder]);
+  await founder.stop();
+  asOlderGroup(join(folder, 'a'), 'chat');
   const a = await start('a', []);
   await untilReady([a]);
   const change = (what: string, body: object) =>

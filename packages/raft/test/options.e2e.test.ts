@@ -127,25 +127,23 @@ test('a runtime without TLS with pre-shared keys refuses a key', () => {
   expect(() => connectRaft({ servers: ['127.0.0.1:1'], keys: [Buffer.alloc(16)] })).toThrow(refusal);
 });
 
-test('a Map waits for all servers, and then survives a snapshot of a follower', async () => {
+test('a Map waits for a founder that has never run, and then survives a snapshot of a follower', async () => {
   const { folder, open } = await group('a', 'b', 'c');
   const errors: GrpError[] = [];
-  const [a, b, c] = await Promise.all([
+  const [a, b] = await Promise.all([
     open('a', { priority: 9, config: { takeoverStableMs: 0 } }),
     open('b', { config: { trailingEntries: 0, takeoverStableMs: 0 }, onError: (error) => errors.push(error) }),
-    open('c', { config: { takeoverStableMs: 0 } }),
   ]);
   await b.propose('ann');
   await expect.poll(() => a.raft.status().role, patient).toBe('leader');
   await expect.poll(() => b.read('size', { isStale: true }), patient).toBe(1);
-  await c.close();
   b.raft.snapshot();
   await expect.poll(() => errors[0]?.message, patient).toMatch(/has a Map.*c does not respond.*raft\.change/);
   expect([b.raft.status().snapshotIndex, levelMark(join(folder, 'b')).read()]).toEqual([0, 1]);
-  await open('c');
+  await (await open('c')).ready({ timeoutMs: 60_000 });
   b.raft.snapshot();
   await expect.poll(() => b.raft.status().snapshotIndex, patient).toBeGreaterThan(0);
-  expect(['a', 'b'].map((id) => levelMark(join(folder, id)).read())).toEqual([4, 4]);
+  await expect.poll(() => ['a', 'b'].map((id) => levelMark(join(folder, id)).read()), patient).toEqual([5, 5]);
   await b.close();
   const again = await open('b');
   ((await again.read('state', { isStale: true })) as Map<unknown, bigint>).clear();

@@ -3,8 +3,9 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Millis } from '@grp/core';
 import { inspectLog } from '@grp/storage';
-import { nodeDisk, renameFile, syncFolder } from '@grp/storage/node';
+import { levelMark, nodeDisk, renameFile, syncFolder } from '@grp/storage/node';
 import { raftError } from '../errors.ts';
+import { firstLevel } from '../managed/level/rules.ts';
 import type { AskServer } from '../managed/questions.ts';
 import { lossText } from '../server/loss.ts';
 import {
@@ -38,6 +39,7 @@ export async function restoreInto(folder: ServerFolder, beginning: SnapshotBegin
     await folder.writeIdentity({ id: beginning.id, bootstrap: undefined, lineage });
     await renameFile(draft, log);
     await syncFolder(folder.path);
+    levelMark(folder.path).write(firstLevel); // this server is the only founder
     return lineage;
   } finally {
     await remove(draft);
