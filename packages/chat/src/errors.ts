@@ -62,7 +62,7 @@ const texts = {
   CHAT_TEXT_TOO_LONG: {
     kind: 'usage',
     message: 'A message has at most $max bytes.',
-    hint: 'Send it in parts, or put it into a file.',
+    hint: 'Send it in parts, or put it into a file. The limit is the setting chat.limits.textBytesMax.',
   },
   CHAT_MESSAGE_UNKNOWN: {
     kind: 'not-found',

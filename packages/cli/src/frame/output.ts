@@ -175,8 +175,8 @@ export function wrap(prose: string, width: number, at = ' '): string {
   return lines.join('\n');
 }
 
-/** A command in a sentence: in quotes, or after a colon until the end of the line. */
-const commandInText = /\S*"(?:grp|npm|npx) [^"]*"\S*|(?<=: )(?:grp|npm|npx|pnpm|chmod) .*/;
+/** A command in a sentence: in quotes, or after a colon until the end of the line. Also a flag with its value. */
+const commandInText = /\S*"(?:grp|npm|npx) [^"]*"\S*|(?<=: )(?:grp|npm|npx|pnpm|chmod) .*|--[a-z-]+ [A-Z\d]\S*/;
 
 /** Like `wrap`, for lines with advice. A command stays on one line, so that people can copy it. */
 export function wrapAdvice(label: string, prose: string, width: number | undefined, indent = '  '): string {

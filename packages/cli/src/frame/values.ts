@@ -276,7 +276,7 @@ export function parseGroups(text: string): readonly (readonly string[])[] {
 
 /** The first port of a node with default settings, and the distances of its ports for clients from it. */
 export const defaultBasePort = 7_946;
-export const portOffsets = { tracker: 3, chat: 5, http: 7 } as const;
+export const portOffsets = { tracker: 3, raft: 4, chat: 5, http: 7 } as const;
 
 /** `host:port`, from an address whose port may be missing. @throws GrpError ADDRESS_INVALID */
 export function withDefaultPort(text: string, service: keyof typeof portOffsets): string {

@@ -4,7 +4,8 @@ import { Flags } from '../../frame/oclif.ts';
 import { exitCodes, sanitizeText } from '@grp/core';
 import { bytesText, nodeApi, timeText } from '@grp/node/api';
 import { command, GrpCommand } from '../../frame/base.ts';
-import { type NodeSpec, type NodeTemplate, runNode, type ReadyDocument } from './run.ts';
+import { announce, viewFor } from './announce.ts';
+import { type NodeSpec, type NodeTemplate, runNode } from './run.ts';
 import { choice, deprecated, duration, inGroup, list, share, text, toggle, whole } from '../../frame/flags.ts';
 import { document, hanging, statusText, tableWidth } from '../../frame/output.ts';
 import type { NodeStatusDocument, NodeClient } from '../../client/http-client.ts';
@@ -82,7 +83,7 @@ const joinTimeoutMsDefault = 30_000;
 
 export const NodeStart = command(GrpCommand, {
   summary: 'Run a node until Ctrl-C',
-  description: `Logs to stderr or --log-file. stdout gets one line when the node works. On Ctrl-C, the node leaves the cluster.
+  description: `In a terminal, shows how to use the node, and then members, leaders and warnings. Without one, or with --log-level or --log-format, logs to stderr, and stdout gets one line when the node works. On Ctrl-C, the node leaves the cluster.
 On SIGHUP, the node opens its log file again and reads log level, keys, token and certificates again.
 With --join, the node gives up if no seed responds within --timeout (0: never; default: 30s with the roles swim, gms or dfs, otherwise never). It waits as long for an address, a name or a disk that is not there yet.
 In the file of --config, each role has a section with its options and settings, such as "dfs: { limits: { filesMax: 2000000 } }". Those of the node itself are under "host:".
@@ -183,23 +184,15 @@ A role of your own is a module whose default export comes from defineRole of @gr
       isTimeoutGiven: flags.timeout !== undefined,
     };
     if (shared.roleOptions?.web?.address !== undefined) await buildPage(this);
+    const view = await viewFor(this, { ...flags, role });
     await runNode(spec, {
-      onReady: (ready) => announce(this, ready),
+      view,
+      isLogHidden: view !== undefined && process.stderr.isTTY && flags['log-file'] === undefined,
+      onReady: (ready, node) => view === undefined && announce(this, ready, node),
       readLogLevel: async () => (await this.flagsNow<typeof flags>())['log-level'],
     });
   },
 });
-
-function announce(grp: GrpCommand, ready: ReadyDocument): void {
-  if (grp.jsonEnabled()) return grp.emit(document('grp.node.ready/1', ready));
-  const roles = Object.entries(ready.ports)
-    .filter(([role]) => role !== 'http')
-    .map(([role, port]) => `${role} on port ${port}`);
-  const web = ready.web === undefined ? '' : `; web page at ${ready.web}`;
-  const state = ready.waitsFor === undefined ? 'ready' : 'running';
-  grp.print(`${ready.name} is ${state}: ${roles.join(', ')}; HTTP at ${ready.http}${web}. Ctrl-C leaves.`);
-  if (ready.waitsFor !== undefined) grp.print(`It cannot serve yet, because ${ready.waitsFor}.`);
-}
 
 const NodeStatus = command(GrpCommand, {
   summary: nodeApi.status.summary,

@@ -10,6 +10,7 @@ import { cliError } from '../../frame/errors.ts';
 import { toGrpError, armSignals } from '../../frame/exit.ts';
 import { isBusy } from '../../entry.ts';
 import { whenPresent } from './late-start.ts';
+import type { TerminalView } from './terminal-view.ts';
 
 /**
  * Garbage is collected when the heap has grown by this share of the used memory. By default, V8 lets the heap grow to a
@@ -70,8 +71,12 @@ export interface ReadyDocument {
 }
 
 export interface RunHooks {
-  /** Called when the node is ready. It handles signals by then. */
-  readonly onReady: (ready: ReadyDocument) => void;
+  /** Called when the node has started and joined, although a role may lack its leader. It handles signals by then. */
+  readonly onReady: (ready: ReadyDocument, node: Node) => void;
+  /** Shows the node to a person. */
+  readonly view?: TerminalView | undefined;
+  /** True: the view takes the place of the log, until a log level is given. */
+  readonly isLogHidden?: boolean | undefined;
   /** Reads the log level again from its source. */
   readonly readLogLevel: () => Promise<LogLevel | undefined>;
 }
@@ -81,7 +86,9 @@ export interface RunHooks {
  * the process. It opens the log file again, and reads log level, keys and certificates again.
  * @throws GrpError the error that has ended the node; CLI_JOIN_TIMEOUT if no seed has responded in time
  */
-export async function runNode(spec: NodeSpec, { onReady, readLogLevel }: RunHooks): Promise<void> {
+export async function runNode(spec: NodeSpec, hooks: RunHooks): Promise<void> {
+  const { onReady, view } = hooks;
+  const usualLevel = hooks.isLogHidden === true ? 'silent' : 'info';
   const { roles } = spec.options;
   if (!isBusy(roles))
     setFlagsFromString(`--heap-growing-percent=${garbagePercent[roles.includes('dfs') ? 'dfs' : 'usual']}`);
@@ -94,13 +101,15 @@ export async function runNode(spec: NodeSpec, { onReady, readLogLevel }: RunHook
     const jobs = await scheduled?.readJobsFile(spec.jobsFile as string);
     const extraRoles = await Promise.all((spec.ownRoles ?? []).map(makeRole));
     const { createNode, createLogger } = await import('@grp/node');
-    const logger = createLogger({ format: spec.logFormat, level: spec.logLevel, file: spec.logFile });
+    const log = createLogger({ format: spec.logFormat, level: spec.logLevel ?? usualLevel, file: spec.logFile });
+    const logger = view === undefined ? log : shownIn(view, log);
     // The log has each error that `onError` gets.
     const options = { console: consoleFolder(), ...spec.options, extraRoles, logger, onError: () => {} };
     const patience = { timeoutMs: spec.joinTimeoutMs, signal: interruption.signal, clock: systemClock(), logger };
     const node = await whenPresent(() => createNode(options), patience);
     if (node === undefined) return;
-    reload = () => reloadNode(node, logger, readLogLevel);
+    view?.follow(node);
+    reload = () => reloadNode(node, logger, async () => (await hooks.readLogLevel()) ?? usualLevel);
     const stopped = node.closed.then((cause) => cause && Promise.reject(cause));
     stopped.catch(() => {}); // awaited below, perhaps after it has rejected
     const asked = interruption.wait();
@@ -113,7 +122,7 @@ export async function runNode(spec: NodeSpec, { onReady, readLogLevel }: RunHook
       if (serving) {
         const ready = readyDocument(node);
         if (spec.readyFile !== undefined) await writeReady(spec.readyFile, ready);
-        onReady(ready);
+        onReady(ready, node);
         const running =
           jobs &&
           scheduled?.startJobs(jobs, { node, logger, tags: spec.options.roleOptions?.swim?.tags ?? spec.options.tags });
@@ -126,9 +135,20 @@ export async function runNode(spec: NodeSpec, { onReady, readLogLevel }: RunHook
     }
     await stopped;
   } finally {
+    view?.close();
     process.off('SIGHUP', onHangup);
     interruption.disarm();
   }
+}
+
+function shownIn(view: TerminalView, logger: NodeLogger): NodeLogger {
+  return {
+    ...logger,
+    log(...line) {
+      logger.log(...line);
+      view.log(...line);
+    },
+  };
 }
 
 async function makeRole({ name, url, options }: OwnRoleSpec): Promise<Role> {
@@ -138,10 +158,14 @@ async function makeRole({ name, url, options }: OwnRoleSpec): Promise<Role> {
 }
 
 /** Values that cannot be read are not changed, and the log has the reason. */
-async function reloadNode(node: Node, logger: NodeLogger, readLogLevel: RunHooks['readLogLevel']): Promise<void> {
+async function reloadNode(
+  node: Node,
+  logger: NodeLogger,
+  readLevel: () => Promise<LogLevel | 'silent'>,
+): Promise<void> {
   const steps: readonly (() => unknown)[] = [
     () => logger.reopen(),
-    async () => logger.setLevel((await readLogLevel()) ?? 'info'),
+    async () => logger.setLevel(await readLevel()),
     () => node.reload(),
   ];
   for (const step of steps) {
@@ -188,7 +212,7 @@ function limitJoin(node: Node, { options, joinTimeoutMs, isTimeoutGiven = false 
 
 function readyDocument(node: Node): ReadyDocument {
   const { ports, web, notReady } = node.status();
-  // Other reasons end by themselves within about a second, such as an election.
+  // Scripts read this document, so it names only what the released ones name.
   const waitsFor = notReady.find(
     ({ code }) => code === 'unfounded' || code === 'not-added' || code === 'other-group',
   )?.reason;

@@ -1,0 +1,206 @@
+// What `grp node start` shows in a terminal instead of its log: the first screen, then members, leaders and warnings.
+import { isRecord, sanitizeText, type Cancel, type Clock, type LogFields, type LogLevel } from '@grp/core';
+import type { HostEvent } from '@grp/host';
+import type { NodeStatus } from '@grp/node';
+import { wrapAdvice } from '../../frame/output.ts';
+import { firstScreen, type Page, type ScreenMember, type ScreenStatus, type Start } from './first-screen.ts';
+
+/** The parts of a node that the view reads. */
+export interface ViewedNode {
+  status(): ScreenStatus & Pick<NodeStatus, 'notReady'>;
+  on(listener: (event: HostEvent) => void): Cancel;
+  readonly swim: { members(): readonly (ScreenMember & { readonly status: string })[] } | undefined;
+}
+
+/** The options of a view. */
+export interface ViewOptions {
+  readonly start: Start;
+  /** Read for each text, because the width of a terminal can change. */
+  readonly page: () => Page;
+  /** Must not wait for the terminal. */
+  readonly print: (text: string) => void;
+  readonly clock: Clock;
+}
+
+/** An election or the founding of a group ends within this time, so it is not worth a line. */
+export const briefMs = 2_000;
+/** The first screen waits this long for roles that read their data. */
+const startMs = 5_000;
+const lookMs = 250;
+/** With more warnings than these, the first screen comes after them. */
+const heldMax = 20;
+
+/** The log lines of grp with these first words only tell how it works, unless they are warnings. */
+const ownNouns = /^(?:node|swim|gms|raft|kv|chat|dfs|tracker|client|link|network|storage|tls|s3|web)\./;
+/** The view says this in its own words, or the command does at its end. */
+const repeatedEvents = /^(?:node\.(?:ready|not-ready|failed)|gms\.blocked)$/;
+/** The fields of a log line that are sentences. */
+const sentenceFields: readonly string[] = ['message', 'problem', 'reason', 'why'];
+
+const memberTexts: ReadonlyMap<string, string> = new Map([
+  ['join', 'has joined'],
+  ['leave', 'has left'],
+  ['down', 'is down'],
+]);
+
+type Tone = 'green' | 'yellow' | 'red';
+
+const toneOf = { info: undefined, warn: 'yellow', error: 'red' } as const;
+
+/** Shows one node, from before it is opened until it has stopped. */
+export class TerminalView {
+  readonly #options: ViewOptions;
+  /** By group, the name of its last known leader. */
+  readonly #leaders = new Map<string, string>();
+  /** Warnings of the start, which follow the first screen. */
+  readonly #held: string[] = [];
+  #name = '';
+  #phase: 'starting' | 'shown' | 'stopping' = 'starting';
+  /** The reasons why the node is not ready, as the screen has named them. Empty: it is ready. */
+  #told: readonly string[] = [];
+  /** Since when the reasons are others than those. */
+  #changedAt: number | undefined;
+  #cancelLook: Cancel = () => {};
+
+  constructor(options: ViewOptions) {
+    this.#options = options;
+  }
+
+  /** Call this before the node starts. */
+  follow(node: ViewedNode): void {
+    this.#name = node.status().name;
+    node.on((event) => {
+      if (event.type === 'published') this.#onEvent(event.event);
+      else if (event.type === 'stopping') this.#onStopping();
+    });
+
+    const beganAt = this.#options.clock.now();
+    const look = (): void => {
+      const { clock } = this.#options;
+      this.#look(node, clock.now() - beganAt);
+      this.#cancelLook = clock.wakeAt(clock.now() + lookMs, look);
+    };
+    look();
+  }
+
+  /** Gets every line of the log. Shows warnings, and what jobs and other people's roles say. */
+  log(level: LogLevel, event: string, fields: LogFields = {}): void {
+    if (event === 'node.stopped' && this.#phase === 'stopping') return this.#line(`${this.#name} has stopped.`);
+    if (level === 'debug' || (level === 'info' && ownNouns.test(event)) || repeatedEvents.test(event)) return;
+    // While the node is not ready, it has said what the group waits for.
+    if (event === 'gms.stalled' && (this.#phase === 'starting' || this.#told.length > 0)) return;
+
+    const { hint, ...others } = fields;
+    const entries = Object.entries(others).filter(([, value]) => value !== undefined && value !== '');
+    const sentences = entries.filter(([key]) => sentenceFields.includes(key)).map(([, value]) => safe(value));
+    const values = entries.filter(([key]) => !sentenceFields.includes(key)).map(([key, one]) => `${key}=${safe(one)}`);
+    const label = { info: '', warn: 'Warning: ', error: 'Error: ' }[level];
+    const lines = [label + safe([event, ...values].join(' ')), ...sentences, ...(hint ? [safe(hint)] : [])];
+    const text = this.#stamped(lines.join('\n'), toneOf[level]);
+
+    // A node that waits for its address or its disk has no first screen for a long time.
+    const canWait = this.#phase === 'starting' && level !== 'error' && event !== 'node.waits';
+    if (canWait && this.#held.length < heldMax) this.#held.push(text);
+    else this.#release(text);
+  }
+
+  close(): void {
+    this.#cancelLook();
+    this.#release();
+  }
+
+  #release(...more: readonly string[]): void {
+    for (const text of [...this.#held.splice(0), ...more]) this.#options.print(text);
+  }
+
+  #look(node: ViewedNode, ageMs: number): void {
+    const status = node.status();
+    if (this.#phase === 'starting') {
+      const patienceMs = status.notReady.some(({ code }) => code === 'starting') ? startMs : briefMs;
+      if (status.ready || ageMs >= patienceMs) this.#showFirst(node, status);
+      return;
+    }
+
+    const now = this.#options.clock.now();
+    const isTold = String(status.notReady.map(keyOf)) === String(this.#told);
+    this.#changedAt = isTold ? undefined : (this.#changedAt ?? now);
+    if (this.#changedAt === undefined || (!status.ready && now - this.#changedAt < briefMs)) return;
+    this.#changedAt = undefined;
+    this.#tellReasons(status);
+    if (status.ready) this.#line(`${this.#name} is ready.`, 'green');
+  }
+
+  #showFirst(node: ViewedNode, status: ReturnType<ViewedNode['status']>): void {
+    const { start, page, print } = this.#options;
+    const members = node.swim?.members().filter((one) => one.status === 'alive' || one.status === 'suspect') ?? [];
+    print(firstScreen(status, members, start, page()));
+    this.#phase = 'shown';
+
+    this.#release();
+    for (const [group, leader] of this.#leaders) this.#tellLeader(group, leader);
+    this.#tellReasons(status);
+  }
+
+  /** Names the new reasons. Roles with the same one share a line. */
+  #tellReasons({ notReady }: Pick<NodeStatus, 'notReady'>): void {
+    const news = notReady.filter((one) => !this.#told.includes(keyOf(one)));
+    this.#told = notReady.map(keyOf);
+    for (const reason of new Set(news.map((one) => one.reason))) {
+      const roles = news.filter((one) => one.reason === reason).map(({ role }) => role);
+      this.#line(`Not ready (${roles.join(', ')}): ${safe(reason)}`, 'yellow');
+    }
+  }
+
+  #onEvent({ noun, type, member, group, leaderNode, view }: Readonly<Record<string, unknown>>): void {
+    if (noun === 'raft' && type === 'role') return this.#onLeader(String(group), leaderNode);
+    if (noun === 'gms' && type === 'view' && isRecord(view)) {
+      const [first] = view['members'] as readonly { readonly name: string }[];
+      return this.#onLeader('the multicast group', first?.name);
+    }
+
+    const text = noun === 'swim' ? memberTexts.get(String(type)) : undefined;
+    if (text === undefined || !isRecord(member) || member['name'] === this.#name || this.#phase !== 'shown') return;
+    const from = type === 'join' ? ` from ${safe(member['address'])}` : '';
+    this.#line(`${safe(member['name'])} ${text}${from}.`, type === 'down' ? 'red' : undefined);
+  }
+
+  #onLeader(group: string, leader: unknown): void {
+    if (typeof leader !== 'string' || this.#leaders.get(group) === leader) return;
+    this.#leaders.set(group, leader);
+    if (this.#phase === 'shown') this.#tellLeader(group, leader);
+  }
+
+  #tellLeader(group: string, leader: string): void {
+    this.#line(`${safe(leader)} leads ${safe(group)}.`);
+  }
+
+  #onStopping(): void {
+    this.close();
+    if (this.#phase !== 'shown') return;
+    // The carriage return writes over the ^C that the terminal has echoed.
+    this.#options.print(`\r${this.#stamped(`${this.#name} is stopping.`)}`);
+    this.#phase = 'stopping';
+  }
+
+  #line(text: string, tone?: Tone): void {
+    this.#options.print(this.#stamped(text, tone));
+  }
+
+  #stamped(text: string, tone?: Tone): string {
+    const { colours, width } = this.#options.page();
+    const time = new Date(this.#options.clock.wallMs()).toTimeString().slice(0, 8);
+    const indent = ' '.repeat(time.length + 2);
+    const wrapped = wrapAdvice(indent, text, width, indent).trimStart();
+    return `${colours.dim(time)}  ${tone === undefined ? wrapped : colours[tone](wrapped)}`;
+  }
+}
+
+/** The text of a reason may have counters, so it is not compared. */
+function keyOf({ role, code }: NodeStatus['notReady'][number]): string {
+  return `${role} ${code}`;
+}
+
+/** Names and texts may come from other nodes. */
+function safe(value: unknown): string {
+  return sanitizeText(typeof value === 'string' ? value : (JSON.stringify(value) ?? ''), { lengthMax: 1_024 });
+}

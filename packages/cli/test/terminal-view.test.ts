@@ -1,0 +1,143 @@
+// What a person sees after "grp node start", with a node that the test controls.
+import type { HostEvent } from '@grp/host';
+import { ManualClock } from '@grp/testkit/manual-clock';
+import { describe, expect, test } from 'vitest';
+import { firstScreen, type Start } from '../src/commands/node/first-screen.ts';
+import { TerminalView, type ViewedNode } from '../src/commands/node/terminal-view.ts';
+import { coloursFor } from '../src/frame/output.ts';
+
+type Status = ReturnType<ViewedNode['status']>;
+
+const page = { colours: coloursFor({}, true), width: 80 };
+const http = 'http://127.0.0.1:7953';
+
+function statusOf(address: string, more: object = {}): Status {
+  const usual = { name: 'a', ready: true, notReady: [], roles: ['swim'], ports: { swim: 7_946 }, http, disk: null };
+  return { ...usual, advertised: { address, because: '' }, ...more } as unknown as Status;
+}
+
+/** The commands of a block, as a shell reads them. */
+function commandsOf(status: Status, flags: Start['flags'], members: readonly string[] = []): readonly string[] {
+  const alive = members.map((address) => ({ name: address, address }));
+  const screen = firstScreen(status, alive, { flags, defaultUrl: http }, page);
+  expect(screen.split('\n').filter((line) => line.length > page.width)).toEqual([]);
+  return screen.replaceAll(/ \\\n +/g, ' ').match(/(?<=^ {4})grp .*/gm) ?? [];
+}
+
+describe('the first screen', () => {
+  test('gives another host the flags that all nodes need', () => {
+    const status = statusOf('10.0.0.5:7946', { roles: ['swim', 'gms', 'kv'] });
+    const flags = { role: ['gms', 'kv'], name: 'a', expect: 3, 'key-file': 'my key', 'data-dir': 'data', priority: 2 };
+    expect(commandsOf(status, flags)).toEqual([
+      "grp node start --role gms,kv --expect 3 --key-file 'my key' --name $(hostname) --bind 0.0.0.0 --data-dir data --join 10.0.0.5:7946",
+      'grp kv put hello world',
+    ]);
+  });
+
+  test('on loopback, gives the next node a port that no member has, and a directory of its own', () => {
+    const [join] = commandsOf(statusOf('127.0.0.1:7946'), { 'data-dir': 'data-7946/' }, ['127.0.0.1:7956']);
+    expect(join).toBe('grp node start --bind 127.0.0.1:7966 --data-dir data-7966 --join 127.0.0.1:7946');
+  });
+
+  test('names the base port of a node without the membership, also behind forwarded ports', () => {
+    const status = statusOf('10.0.0.5:9004', { roles: ['chat'], ports: { raft: 7_950, chat: 7_951 } });
+    expect(commandsOf(status, {})[0]).toBe('grp node start --bind 0.0.0.0:9000 --join 10.0.0.5:9000');
+  });
+
+  test('sends people to a tracker, and servers to their file', () => {
+    const tracker = statusOf('10.0.0.5:7949', { roles: ['tracker'], ports: { tracker: 7_949 } });
+    expect(commandsOf(tracker, {})).toEqual(['grp messenger --tracker 10.0.0.5:7949', 'grp messenger']);
+    const server = statusOf('10.0.0.5:9001', { roles: ['chat'], ports: { raft: 9_001, chat: 8_001 } });
+    expect(commandsOf(server, { role: ['chat'], 'cluster-config': 'c.json' })[0]).toBe(
+      'grp node start --role chat --name NAME --cluster-config c.json --data-dir DIR',
+    );
+  });
+
+  test('names the node and its token if a command needs them', () => {
+    const status = statusOf('127.0.0.1:7956', { http: 'http://127.0.0.1:7963' });
+    expect(commandsOf(status, { 'token-file': 'token' })[1]).toBe(
+      'grp swim members --node http://127.0.0.1:7963 --token-file token',
+    );
+  });
+});
+
+function openView(status = statusOf('127.0.0.1:7946')) {
+  const clock = new ManualClock();
+  const texts: string[] = [];
+  const start = { flags: {}, defaultUrl: http };
+  const view = new TerminalView({ start, page: () => page, print: (text) => void texts.push(text), clock });
+  let emit: (event: HostEvent) => void = () => {};
+  const node = {
+    view,
+    clock,
+    status,
+    follow: () => view.follow({ status: () => node.status, swim: undefined, on: (one) => ((emit = one), () => {}) }),
+    publish: (noun: string, type: string, fields: object) =>
+      emit({ type: 'published', event: { noun, type, ...fields } }),
+    /** The first line of each text since the last call, without its time. */
+    news: () => texts.splice(0).map((text) => (text.split('\n')[0] ?? '').replace(/^[\d:]{8} {2}/, '')),
+  };
+  return node;
+}
+
+const leaderless = statusOf('127.0.0.1:7946', {
+  ready: false,
+  notReady: ['kv', 'chat'].map((role) => ({ role, code: 'no-leader', reason: 'there is no leader' })),
+});
+
+describe('the view', () => {
+  test('begins with its block, and then shows members, leaders, warnings and jobs, but not the rest of the log', () => {
+    const { view, follow, publish, news } = openView();
+    view.log('warn', 'node.unprotected', { hint: 'Give --key-file.' });
+    follow();
+    view.log('info', 'raft.founded', { group: 'kv' });
+    view.log('warn', 'node.ready');
+    publish('swim', 'join', { member: { name: 'b\u001B[2J', address: '10.0.0.6:7946' } });
+    for (const leaderNode of ['a', null, 'a']) publish('raft', 'role', { group: 'kv', leaderNode });
+    publish('gms', 'view', { view: { members: [{ name: 'c' }] } });
+    publish('swim', 'down', { member: { name: 'c' } });
+    view.log('info', 'job.output', { text: 'done' });
+
+    expect(news()).toEqual([
+      'a is ready.',
+      'Warning: node.unprotected',
+      expect.stringMatching(/^b\P{Cc}* has joined from 10\.0\.0\.6:7946\.$/u),
+      'a leads kv.',
+      'c leads the multicast group.',
+      'c is down.',
+      'job.output text=done',
+    ]);
+  });
+
+  test('says "ready" only when the node is, and says nothing of a short election', () => {
+    const node = openView(leaderless);
+    const after = (ms: number, status: Status): readonly string[] => {
+      node.status = status;
+      node.clock.advanceSync(ms);
+      return node.news();
+    };
+    const [ready, waits] = [statusOf('127.0.0.1:7946'), 'Not ready (kv, chat): there is no leader'];
+    node.follow();
+
+    expect(after(60_000, leaderless)).toEqual(['a is running, but cannot serve yet.', waits]);
+    expect(after(500, ready)).toEqual(['a is ready.']);
+    expect([...after(1_000, leaderless), ...after(5_000, ready)]).toEqual([]);
+    expect(after(60_000, leaderless)).toEqual([waits]);
+    node.view.close();
+    expect(node.clock.pendingCount).toBe(0);
+  });
+
+  test('holds back at most 20 warnings for its block, and loses none if the node does not start', () => {
+    const { view, news } = openView();
+    for (let count = 0; count < 20; count++) view.log('warn', 'node.limit');
+    expect(news()).toEqual([]);
+    view.log('warn', 'node.limit');
+    expect(news()).toHaveLength(21);
+
+    view.log('warn', 'node.waits');
+    expect(news()).toEqual(['Warning: node.waits']);
+    view.log('warn', 'node.limit');
+    view.close();
+    expect(news()).toEqual(['Warning: node.limit']);
+  });
+});
