@@ -11,6 +11,7 @@ import {
   type Millis,
 } from '@grp/core';
 import { clusterFileWarnings, parseClusterFile, type ClusterServer } from '@grp/core/cluster-file';
+import { resolveEarly } from '@grp/core/edge';
 import { addressesOfRole, defaultPort, livingMembers } from '../roles/membership.ts';
 import type { RaftContext } from '../options/options.ts';
 import { raftPort } from '../network/ports.ts';
@@ -68,11 +69,15 @@ export function followContacts({ name, options, network, membership, parts, cloc
   const file = clusterConfig === undefined ? undefined : followClusterFile(clusterConfig, clock, logger);
   let seeds: readonly Address[] = [];
   let seedsAt: Millis = -Infinity;
-  const lookUpSeeds = async (): Promise<void> => {
+  const lookUpSeeds = async (onEarly: () => void): Promise<void> => {
     // If this node takes free ports, the others probably do, too, and only the membership knows them.
     if (options.seeds.length === 0 || options.base.port === 0 || clock.now() < seedsAt) return;
     seedsAt = clock.now() + seedsLookMs;
-    const found = await parts.resolveSeeds(options.seeds, { defaultPort }).catch(() => undefined);
+    const resolve = (some: readonly string[]) => parts.resolveSeeds(some, { defaultPort });
+    const found = await resolveEarly({ resolve, clock }, options.seeds, ({ addresses }) => {
+      seeds = [...new Set([...seeds, ...addresses])];
+      onEarly();
+    }).catch(() => undefined);
     seeds = found?.addresses ?? seeds;
   };
   const listed = (): readonly ClusterServer[] => (file?.servers().length ? file.servers() : options.cluster);
@@ -81,7 +86,11 @@ export function followContacts({ name, options, network, membership, parts, cloc
     listed,
     /** Called at any time; reads the file and looks up the seeds when that is due. */
     async look(): Promise<void> {
-      await Promise.all([file?.look(), lookUpSeeds()]);
+      // Only a server that may create its group alone waits for a slow name server: a late seed may have the group.
+      const looked = new Promise<void>((done) => {
+        void lookUpSeeds(() => options.given.expect === 1 || done()).then(done);
+      });
+      await Promise.all([file?.look(), looked]);
     },
     /** The ports of raft of the other nodes. */
     addresses(): readonly string[] {
