@@ -7,9 +7,9 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { stripVTControlCharacters } from 'node:util';
-import { freeBasePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
+import { freeBasePorts } from '../src/commands/cluster/up.ts';
 import { cliEntry } from '../src/entry.ts';
 import { startGrp } from './support/process.ts';
 import { grp } from './support/run.ts';
@@ -45,7 +45,7 @@ function commandsOn(screen: string): readonly string[][] {
 test.skipIf(python === undefined)(
   'the commands on the first screen work, also while the terminal is stopped',
   async () => {
-    const [base = 0] = await freeBasePorts('127.0.0.1', 3);
+    const [base = 0] = await freeBasePorts('127.0.0.1', 1, 32);
     const dataDir = join(await temporaryFolder(), 'data');
     const a = inTerminal(`node start --name a --role kv --bind 127.0.0.1:${base} --data-dir ${dataDir}`.split(' '));
     await a.sees('a is ready.');

@@ -1,11 +1,45 @@
 // Clients with failover try until their time is over. Meanwhile, a command says what it waits for.
 import { GrpError, systemErrorCode } from '@grp/core';
 import type { KvTransport } from '@grp/kv';
-import { reasonOf } from './failure.ts';
+import { listenerAt, placeOf, reasonOf } from './failure.ts';
 
 /** The note for a command that has begun to wait. @param what such as `a tracker at 127.0.0.1:7949` */
 export function waitingText(what: string, timeoutMs: number): string {
   return `Waiting up to ${timeoutMs / 1_000} s for ${what}.`;
+}
+
+/** A server that runs has usually responded by then. */
+const slowMs = 1_000;
+
+/**
+ * Waits for the work of a client that does not tell of its attempts. If that is slow because none of the servers accepts
+ * a connection, a person at a terminal gets a note.
+ * @param what such as `a tracker`
+ */
+export async function withWaitingNote<Value>(
+  work: Promise<Value>,
+  {
+    what,
+    servers,
+    timeoutMs,
+  }: { readonly what: string; readonly servers: readonly string[]; readonly timeoutMs: number },
+  say: (text: string) => void,
+): Promise<Value> {
+  let isOver = false;
+  const look = async (): Promise<void> => {
+    const found = await Promise.all(servers.map(async (server) => listenerAt(placeOf(server))));
+    const [first] = found;
+    if (!isOver && first instanceof Error && found.every((one) => one instanceof Error))
+      say(waitingText(`${what} at ${servers.join(' or ')} (${reasonOf(first)})`, timeoutMs));
+  };
+  // The client itself reports an address that is invalid.
+  const timer = process.stderr.isTTY ? setTimeout(() => void look().catch(() => {}), slowMs) : undefined;
+  try {
+    return await work;
+  } finally {
+    isOver = true;
+    clearTimeout(timer);
+  }
 }
 
 /** A transport that knows whether a node may have got one of its requests. */

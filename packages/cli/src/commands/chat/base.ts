@@ -6,6 +6,7 @@ import { findLogin, keepLearnt, type Login } from './logins.ts';
 import { withReason } from '../../client/failure.ts';
 import { namedNodes, serviceAddress } from '../../client/locate.ts';
 import { readTls } from '../../client/tls.ts';
+import { withWaitingNote } from '../../client/waiting.ts';
 import { isAlive, readRunningState, type ClusterNode } from '../cluster/state.ts';
 import { dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { cliError } from '../../frame/errors.ts';
@@ -88,7 +89,8 @@ export abstract class ChatCommand extends GrpCommand {
       ...(isSecure && { tls }),
     });
     try {
-      return await work(client, servers);
+      const wait = { what: 'a chat server', servers: servers.all, timeoutMs };
+      return await withWaitingNote(work(client, servers), wait, (note) => this.say(note));
     } catch (cause) {
       throw await withReason(cause, servers.all, { protocol: 'chat', tls: isSecure ? tls : undefined, timeoutMs });
     } finally {

@@ -149,7 +149,10 @@ export const roomCommands = {
     args: { room: roomArgument },
     flags: sessionFlags,
     async run({ args: { room }, flags }) {
-      const { invitedOnly, members, ...more } = await this.withChat(flags, (client) => client.describeRoom(room));
+      const { invitedOnly, members, ...more } = await this.withChat(flags, async (client) => ({
+        ...(await client.describeRoom(room)),
+        members: await client.members(room),
+      }));
       const invitations = more.invitations.map(({ id, from, expiresAt }) => {
         return { id, from, expiresAt: new Date(Math.min(expiresAt, 8.64e15)).toISOString() };
       });

@@ -2,14 +2,11 @@ import { GrpError } from '@grp/core';
 import type { JoinOptions, MessengerEvent, OpenedMessenger } from '@grp/messenger';
 import { withReason } from '../../client/failure.ts';
 import { serviceAddress } from '../../client/locate.ts';
-import { waitingText } from '../../client/waiting.ts';
+import { withWaitingNote } from '../../client/waiting.ts';
 import { Flags } from '../../frame/oclif.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { choice, list, text, toggle } from '../../frame/flags.ts';
 import { cliError, usageError } from '../../frame/errors.ts';
-
-/** A tracker that runs has responded by then. */
-const slowMs = 1_000;
 
 export const Messenger = command(GrpCommand, {
   summary: 'Chat in channels without a server that forwards messages',
@@ -66,10 +63,9 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
       const identity = await run.identityOf(nick, flags['data-dir'], (warning) => process.stderr.write(`${warning}\n`));
       const opened = await openMessenger({ ...given, ...identity, nick });
       const cancel = opened.on((event) => (event.type === 'motd' || event.type === 'trouble') && early.push(event));
-      const note = waitingText(`a tracker at ${given.tracker}`, timeoutMs);
-      const slow = setTimeout(() => process.stderr.isTTY && this.say(note), slowMs);
+      const wait = { what: 'a tracker', servers: [given.tracker], timeoutMs };
       try {
-        await opened.messenger.start({ timeoutMs, signal }).finally(() => clearTimeout(slow));
+        await withWaitingNote(opened.messenger.start({ timeoutMs, signal }), wait, (note) => this.say(note));
       } catch (cause) {
         await opened.close();
         throw await withReason(cause, [given.tracker], { protocol: 'tracker', tls: given.tls, timeoutMs });

@@ -141,7 +141,7 @@ function messengerStep({ advertised, ports }: ScreenStatus): Step | undefined {
   if (ports.tracker === undefined || advertised === undefined || isLocal(advertised.address)) return undefined;
   return {
     title: 'People on other hosts join with:',
-    words: ['messenger', `--tracker ${shellWord(advertised.address)}`],
+    words: ['messenger', ...flagWords('tracker', advertised.address)],
   };
 }
 
