@@ -10,7 +10,7 @@ test('a client lists all members of a room that has more than one response holds
   const server = createChatServer({ bind: '127.0.0.1:0', machine, log, clock: systemClock() });
   const client = new ChatClient({ servers: [`127.0.0.1:${(await server.start()).port}`] });
   onTestFinished(async () => {
-    await client.close();
+    client.close();
     await server.close();
   });
 
