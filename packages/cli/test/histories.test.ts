@@ -1,5 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { groupProblems, History, lockProblems, registerProblems, watchProblems } from './soak/histories/judge.ts';
+import {
+  groupProblems,
+  History,
+  judgeProgress,
+  lockProblems,
+  registerProblems,
+  watchProblems,
+} from './soak/histories/judge.ts';
 
 type Step = readonly [f: 'read' | 'write', value: string | null, call: number, end: number | null];
 
@@ -99,5 +106,28 @@ describe('an acknowledged message', () => {
     history.groupEnded();
     history.messages.group.delivered.push(place('other', 1, 1));
     expect(history.problems()).toEqual([]);
+  });
+});
+
+describe('progress through the healthy nodes', () => {
+  const pauses = [{ role: 'dfs', url: 'http://n1', ms: 10_001 }];
+  const advice = { text: 'Nobody reaches port 7952 of n3.', commands: ['grp raft transfer --group dfs'] };
+
+  test('a pause of ten seconds needs no finding', () => {
+    const short = [{ role: 'dfs', url: 'http://n1', ms: 10_000 }];
+    expect(judgeProgress({ pauses: short, saidInPause: [] }, 'n3')).toEqual({ problems: [] });
+  });
+
+  test('a longer one is excused by a finding with the host and a command', () => {
+    expect(judgeProgress({ pauses, saidInPause: [advice] }, 'n3')).toEqual({ problems: [], advice });
+  });
+
+  test.each([
+    ['no finding', [], 'n3'],
+    ['another host', [advice], 'n2'],
+    ['no command', [{ ...advice, commands: [] }], 'n3'],
+    ['a fault that must stop no node', [advice], undefined],
+  ])('it is a problem with %s', (_, saidInPause, host) => {
+    expect(judgeProgress({ pauses, saidInPause }, host).problems).toEqual([expect.stringContaining('10001 ms')]);
   });
 });

@@ -1,5 +1,12 @@
 import { execFile, spawn, type ChildProcess, type StdioOptions } from 'node:child_process';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
+
+interface Surroundings {
+  /** This program alone sees this file as /etc/resolv.conf. */
+  readonly resolvConf?: string | undefined;
+  readonly env?: NodeJS.ProcessEnv | undefined;
+}
 
 /**
  * Hosts on one machine: network namespaces on a bridge, cut from each other by the firewall of the bridge. The ends of the
@@ -59,6 +66,42 @@ export class Hosts {
     return this.#nft(rules.join('; '));
   }
 
+  /** Packets to this host vanish; with `match` in the words of `nft`, such as `tcp dport 80`, only those. */
+  dropTo(host: number, match = ''): Promise<void> {
+    return this.#nft(`add rule bridge f pass oifname p${host} ${match} drop`);
+  }
+
+  /** The same for packets to and from this host. */
+  async dropBothWays(host: number, match = ''): Promise<void> {
+    await this.dropTo(host, match);
+    await this.#nft(`add rule bridge f pass iifname p${host} ${match} drop`);
+  }
+
+  /** Limits the link of this host in both directions, to a rate such as `1mbit`. Needs `tc`. Returns how to undo that. */
+  async throttle(host: number, rate: string): Promise<() => Promise<void>> {
+    const change = async (verb: string, ...how: string[]): Promise<void> => {
+      await run('tc', '-n', this.#space(host), 'qdisc', verb, 'dev', 'eth0', 'root', ...how);
+      await run('tc', '-n', `${this.#lab}-sw`, 'qdisc', verb, 'dev', `p${host}`, 'root', ...how);
+    };
+    await change('add', 'tbf', 'rate', rate, 'burst', '32kbit', 'latency', '400ms');
+    return () => change('del');
+  }
+
+  /** The firewall of this host forgets idle TCP connections, and then drops their packets. Returns how to undo that. */
+  async forgetIdle(host: number, seconds: number): Promise<() => Promise<void>> {
+    const inHost = (...args: string[]): Promise<void> => run('ip', ...this.inside(host), ...args);
+    const set = (name: string, value: number): Promise<void> =>
+      inHost('sh', '-c', `echo ${value} > /proc/sys/net/netfilter/nf_conntrack_tcp_${name}`);
+    const chain = 'chain in { type filter hook input priority 0; iifname eth0 ct state invalid drop; }';
+    await inHost('nft', `table inet idle { ${chain}; }`);
+    await set('timeout_established', seconds);
+
+    // At first, it adopts the connections that are in use.
+    await sleep(seconds * 1_000);
+    await set('loose', 0);
+    return () => set('loose', 1).then(() => inHost('nft', 'delete table inet idle'));
+  }
+
   /** Nothing passes between any two hosts. */
   cutAll(): Promise<void> {
     return this.#nft('add rule bridge f pass drop');
@@ -69,9 +112,16 @@ export class Hosts {
   }
 
   /** Starts a Node.js program on a host, with the options of this one; `ip netns exec` becomes it. */
-  start(host: number, args: readonly string[], stdio: StdioOptions): ChildProcess {
+  start(
+    host: number,
+    args: readonly string[],
+    stdio: StdioOptions,
+    { resolvConf, env }: Surroundings = {},
+  ): ChildProcess {
     const node = [process.execPath, ...process.execArgv, ...args];
-    return spawn('ip', [...this.inside(host), ...node], { stdio });
+    const script = 'mount --bind "$0" /etc/resolv.conf && exec "$@"';
+    const mounted = resolvConf === undefined ? [] : ['unshare', '--mount', 'sh', '-c', script, resolvConf];
+    return spawn('ip', [...this.inside(host), ...mounted, ...node], { stdio, env });
   }
 
   /** Arguments of `ip` before a command that runs on a host. */

@@ -6,140 +6,76 @@
 // must succeed. If it says that any node may fail, each file must be readable without any one node. The file store has grown from
 // one server, and one fault is a link that passes only small datagrams.
 //
-//   npm run soak -- histories [--minutes 10] [--port 27000]
-import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
-import { closeSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { createInterface } from 'node:readline';
-import { text } from 'node:stream/consumers';
+// Then one host after the other fails half, with default settings: see `half-failures.ts`. Meanwhile, requests through the healthy
+// nodes must work within ten seconds, or `top` must name the host and a command. If that is a transfer, it must help. Faults of the
+// disk need `gcc`.
+//
+//   npm run soak -- histories [--minutes 10] [--seconds 25] [--faults NAME,…] [--on leader,follower] [--grp CHECKOUT] [--port 27000]
+//
+// --minutes is for the random crashes, freezes and partitions, and --seconds for each half failure. --faults chooses among half
+// failures and `crashes`. With --grp, the nodes run the sources of another checkout.
+import { rmSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { Hosts } from '@grp/testkit/namespaces';
-import { until } from '../support/servers.ts';
-import type { ClientOrder } from './histories/client.ts';
-import { History, type Told } from './histories/judge.ts';
-import type { OperatorReport, OperatorTask } from './histories/operator.ts';
+import { Cluster, nodes } from './histories/cluster.ts';
+import { halfFailures, neighbourOf, type HalfFailure } from './histories/half-failures.ts';
+import { judgeProgress, namesHost, progressMs, type Progress, type Said } from './histories/judge.ts';
+import type { OperatorReport } from './histories/operator.ts';
 
+const allFaults = ['crashes', ...Object.keys(halfFailures)];
 const { values } = parseArgs({
-  options: { minutes: { type: 'string', default: '10' }, port: { type: 'string', default: '27000' } },
+  options: {
+    minutes: { type: 'string', default: '10' },
+    seconds: { type: 'string', default: '25' },
+    faults: { type: 'string', default: allFaults.join() },
+    on: { type: 'string', default: 'leader,follower' },
+    grp: { type: 'string', default: fileURLToPath(new URL('../../../..', import.meta.url)) },
+    port: { type: 'string', default: '27000' },
+  },
 });
-const entry = fileURLToPath(new URL('../../bin/dev.ts', import.meta.url));
-const client = fileURLToPath(new URL('histories/client.ts', import.meta.url));
-const operator = fileURLToPath(new URL('histories/operator.ts', import.meta.url));
-const nodes = [1, 2, 3];
-/** The clients run on a host of their own, which is never cut from the nodes. */
-const clientHost = 4;
-const token = 'histories-soak-token-0123456789abcdef';
-const roles = ['swim', 'gms', 'kv', 'dfs', 'chat'];
+const chosen = listOf('faults', allFaults);
+const victims = listOf('on', ['leader', 'follower']);
+if (!(Number(values.seconds) * 1_000 > progressMs)) throw new Error('--seconds must be more than 10.');
+
 /** One of so many faults is long, and `top` is judged. */
 const judgedEvery = 12;
-const dir = mkdtempSync(join(tmpdir(), 'grp-histories-'));
-const hosts = canCut() ? new Hosts('hist', 4, '10.79.0') : undefined;
-
-process.env['NODE_COMPILE_CACHE'] = join(dir, 'cache'); // nodes start often
-const running = new Map<string, ChildProcess>();
-const history = new History();
+const cluster = new Cluster(resolve(values.grp), Number(values.port));
+const { dir, hosts, history, running } = cluster;
 const faults: Record<string, number> = {};
 const problems: string[] = [];
 /** How often `top` was found to be right or wrong: that all is well, that something is wrong, and that a node may fail. */
 const claims = { wellClaims: 0, troubleClaims: 0, failClaims: 0 };
+/** What each half failure did to the healthy nodes. */
+const outcomes: object[] = [];
+/** The half failures that this machine cannot imitate. */
+const leftOut: string[] = [];
 
-function canCut(): boolean {
-  try {
-    execFileSync('ip', ['netns', 'list'], { stdio: 'ignore' });
-    execFileSync('nft', ['list', 'tables'], { stdio: 'ignore' });
-    return process.getuid?.() === 0;
-  } catch {
-    return false;
-  }
-}
-
-/** All nodes have the same ports on hosts of their own, and different ones on the loopback interface. */
-function placeOf(node: number): { readonly address: string; readonly port: number } {
-  if (hosts !== undefined) return { address: hosts.addressOf(node), port: 7_946 };
-  return { address: '127.0.0.1', port: Number(values.port) + node * 20 };
-}
-
-function startProgram(name: string, host: number, args: readonly string[], stdout: 'pipe' | 'ignore'): ChildProcess {
-  const log = openSync(join(dir, `${name}.log`), 'a');
-  const stdio = ['ignore', stdout, log] as const;
-  const child =
-    hosts?.start(host, args, [...stdio]) ??
-    spawn(process.execPath, [...process.execArgv, ...args], { stdio: [...stdio] });
-  closeSync(log);
-  running.set(name, child);
-  return child;
-}
-
-function urlOf(node: number): string {
-  return `http://${placeOf(node).address}:${placeOf(node).port + 7}`;
-}
-
-/** @param isAlone it is the only server of a file store, and has no other role */
-function startNode(node: number, isAlone = false): void {
-  const { address, port } = placeOf(node);
-  const seeds = nodes.map((one) => `${placeOf(one).address}:${placeOf(one).port}`).join(',');
-  const flags = {
-    name: `n${node}`,
-    bind: `${address}:${port}`,
-    http: `${address}:${port + 7}`,
-    // A lease lasts more than a second then, so an outdated read is more likely, and a busy machine is no fault.
-    preset: 'wan',
-    ...(isAlone
-      ? { role: 'dfs', 'dfs-replicas': '1' }
-      : { role: roles.join(), join: seeds, expect: '3', delivery: 'safe' }),
-    'data-dir': join(dir, `n${node}`),
-    'token-file': join(dir, 'token'),
-  };
-  const args = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]);
-  startProgram(`n${node}`, node, [entry, 'node', 'start', ...args], 'ignore');
-}
-
-function startClients(name: string): void {
-  const order: ClientOrder = { name, token, urls: nodes.map(urlOf), roles, pauseMs: 1_000 };
-  const child = startProgram(name, clientHost, [client, JSON.stringify(order)], 'pipe');
-  const lines = createInterface({ input: child.stdout as NodeJS.ReadableStream });
-  lines.on('line', (line) => history.hear(JSON.parse(line) as Told));
-}
-
-/** Runs a program beside the clients, and returns its output. */
-async function outputOf(args: readonly string[]): Promise<string> {
-  const child = startProgram('operator', clientHost, args, 'pipe');
-  const [output, [code]] = await Promise.all([text(child.stdout as NodeJS.ReadableStream), once(child, 'exit')]);
-  if (code !== 0) throw new Error(`${args.join(' ')} has ended with ${code}: see operator.log`);
-  return output;
-}
-
-async function operate(task: OperatorTask, asked: readonly number[] = nodes): Promise<OperatorReport> {
-  return JSON.parse(await outputOf([operator, JSON.stringify({ ...task, token, urls: asked.map(urlOf) })]));
-}
-
-async function stopNode(node: number, signal: NodeJS.Signals): Promise<void> {
-  const child = running.get(`n${node}`) as ChildProcess;
-  child.kill(signal);
-  await once(child, 'exit');
+function listOf(flag: 'faults' | 'on', known: readonly string[]): readonly string[] {
+  const given = values[flag].split(',');
+  const wrong = given.find((name) => !known.includes(name));
+  if (wrong !== undefined) throw new Error(`--${flag} has no "${wrong}". Choose among: ${known.join(', ')}.`);
+  return given;
 }
 
 /** Watches `top`, and returns what it says. @param stopped these nodes are stopped in turn if it says that any may fail */
 async function judgeTop(withinMs: number, stopped: readonly number[] = []): Promise<OperatorReport> {
-  const report = await operate({ task: 'watch', withinMs });
+  const report = await cluster.operate({ task: 'watch', withinMs });
   problems.push(...report.problems);
   claims[report.wasWell === true ? 'wellClaims' : 'troubleClaims']++;
   if (report.wasWell !== true || report.said?.includes('The cluster tolerates 1 failure') !== true) return report;
   const [node, ...later] = stopped;
   if (node === undefined) return report;
-  await stopNode(node, 'SIGKILL');
-  const read = await operate(
+  await cluster.stopNode(node, 'SIGKILL');
+  const read = await cluster.operate(
     { task: 'read' },
     nodes.filter((one) => one !== node),
   );
   problems.push(...read.problems.map((problem) => `top said that any node may fail, but without n${node}, ${problem}`));
   claims.failClaims++;
-  startNode(node);
-  await untilReady();
+  cluster.startNode(node);
+  await cluster.untilReady();
   return later.length === 0 ? report : untilWell(later);
 }
 
@@ -152,15 +88,14 @@ async function untilWell(stopped: readonly number[]): Promise<OperatorReport> {
 
 /** Grows the file store from one server to three, and does what `top` advises. */
 async function grow(): Promise<void> {
-  startNode(1, true);
-  await operate({ task: 'put' }, [1]);
-  await stopNode(1, 'SIGTERM');
-  for (const node of nodes) startNode(node);
-  for (const name of ['c1', 'c2']) startClients(name);
-  await untilReady();
-  const [, advised] = /^ {2}grp (dfs setrep \d+)/m.exec((await judgeTop(20_000, [1])).said ?? '') ?? [];
-  const where = ['--node', urlOf(1), '--token-file', join(dir, 'token')];
-  if (advised !== undefined) await outputOf([entry, ...advised.split(' '), ...where]);
+  cluster.startNode(1, { isAlone: true });
+  await cluster.operate({ task: 'put' }, [1]);
+  await cluster.stopNode(1, 'SIGTERM');
+  for (const node of nodes) cluster.startNode(node);
+  cluster.startClients();
+  await cluster.untilReady();
+  const [, advised] = /^ {2}(grp dfs setrep \d+)/m.exec((await judgeTop(20_000, [1])).said ?? '') ?? [];
+  if (advised !== undefined) await cluster.follow(advised, 1);
   await untilWell(nodes);
 }
 
@@ -181,7 +116,7 @@ async function disturb(number: number): Promise<void> {
     async kill() {
       running.get(`n${node}`)?.kill('SIGKILL');
       await last();
-      startNode(node);
+      cluster.startNode(node);
     },
     ...(hosts !== undefined && {
       async split() {
@@ -196,7 +131,7 @@ async function disturb(number: number): Promise<void> {
       },
       async smallDatagrams() {
         await hosts.narrow(node, 700);
-        await operate({ task: 'send-long' });
+        await cluster.operate({ task: 'send-long' });
         await last();
         await hosts.heal();
       },
@@ -214,49 +149,124 @@ async function disturb(number: number): Promise<void> {
   const name = isFirst ? 'smallDatagrams' : (names[Math.floor(Math.random() * names.length)] as string);
   faults[name] = (faults[name] ?? 0) + 1;
   await kinds[name]?.();
-  await untilReady();
+  await cluster.untilReady();
   await (isJudged ? untilWell([node]) : sleep(Math.random() * 2_000));
 }
 
-/** Waits for the first report from now on that all nodes are ready. */
-async function untilReady(): Promise<void> {
-  history.readyCount = 0;
-  await until('all nodes are ready', 300_000, () => history.readyCount === nodes.length);
+async function crashes(): Promise<void> {
+  // A lease lasts more than a second then, so an outdated read is more likely, and a busy machine is no fault.
+  cluster.preset = 'wan';
+  await grow();
+  const endsAt = performance.now() + Number(values.minutes) * 60_000;
+  for (let number = 0; performance.now() < endsAt; number++) await disturb(number);
 }
 
-function end(): void {
-  for (const child of running.values()) child.kill('SIGKILL');
+/** Starts the nodes with default settings, or restarts them in turn. */
+async function startWithDefaults(): Promise<void> {
+  const areRunning = cluster.preset !== undefined;
+  cluster.preset = undefined;
+  if (!areRunning) cluster.startClients();
+  for (const node of nodes) {
+    await cluster.stopNode(node, 'SIGTERM');
+    cluster.startNode(node);
+    if (areRunning) await cluster.untilReady();
+  }
+  await cluster.untilReady();
+  await untilWell([]);
+}
+
+/** Makes one host sick, and judges the requests through the others. Afterwards, the cluster must be well again. */
+async function failHalf(name: string, failure: HalfFailure, on: string): Promise<void> {
+  const leader = Number((await cluster.operate({ task: 'gather-leaders' })).leader?.slice(1));
+  const node = on === 'leader' ? leader : neighbourOf(leader);
+  const sick = { all: [], 'the third': [node, neighbourOf(node)], others: [node] }[failure.spares ?? 'others'];
+  const healthy = nodes.filter((one) => !sick.some((other) => other === one));
+  faults[name] = (faults[name] ?? 0) + 1;
+
+  let begun = failure.restarts ? await failure.begin(cluster, node) : undefined;
+  let beginning = Promise.resolve();
+  const begin = async (): Promise<void> => void (begun ??= await failure.begin(cluster, node));
+  const task = { task: 'progress', forMs: Number(values.seconds) * 1_000, warmsUp: begun === undefined } as const;
+  const report = await cluster.operate(task, healthy, () => void (beginning = begin()).catch(() => {}));
+  await beginning;
+
+  const progress = report.progress as Progress;
+  const { problems: seen, advice } = judgeProgress(progress, sick.length === 0 ? undefined : `n${node}`);
+  const found = [
+    ...seen,
+    ...(advice === undefined ? [] : await tryAdvice(advice, healthy)),
+    ...((await begun?.()) ?? []),
+  ];
+  for (const ended of nodes.filter((one) => cluster.hasEnded(one))) {
+    if (ended !== node || !failure.mayEnd) found.push(`n${ended} has ended`);
+    cluster.startNode(ended);
+  }
+
+  const longest = progress.pauses.reduce((most, pause) => (pause.ms > most.ms ? pause : most));
+  const isNamed = progress.saidLast.some((said) => namesHost(said, `n${node}`));
+  const outcome = { fault: name, on, node, pauseMs: longest.ms, role: longest.role, isNamed, excuse: advice?.text };
+  outcomes.push(outcome);
+  process.stderr.write(`${JSON.stringify({ ...outcome, problems: found })}\n`);
+  problems.push(...found.map((problem) => `${name} on the ${on} n${node}: ${problem}`));
+  await cluster.untilReady();
+  await untilWell([]);
+}
+
+/** Runs the transfers that `top` advises. Other commands need a person, or the sick host. */
+async function tryAdvice({ commands }: Said, healthy: readonly number[]): Promise<readonly string[]> {
+  const transfers = commands.filter((command) => command.startsWith('grp raft transfer'));
+  if (transfers.length === 0) return [];
+  try {
+    for (const command of transfers) await cluster.follow(command, healthy[0] as number);
+  } catch (cause) {
+    return [`top advises a command that fails: ${String(cause)}`];
+  }
+
+  const { progress } = await cluster.operate({ task: 'progress', forMs: progressMs, warmsUp: false }, healthy);
+  return judgeProgress(progress as Progress, undefined).problems.map(
+    (one) => `after "${transfers.join('; ')}", ${one}`,
+  );
+}
+
+async function failHalves(): Promise<void> {
+  const isPossible = { disk: cluster.hasSickDisk, network: hosts !== undefined };
+  const wanted = Object.entries(halfFailures).filter(([name]) => chosen.includes(name));
+  if (wanted.length > 0) await startWithDefaults();
+  for (const [name, failure] of wanted) {
+    if (failure.needs !== undefined && !isPossible[failure.needs]) leftOut.push(name);
+    else for (const on of victims) await failHalf(name, failure, on);
+  }
 }
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const)
   process.once(signal, () => {
-    end();
+    cluster.killAll();
     void Promise.resolve(hosts?.tearDown()).finally(() => process.exit(130));
   });
 
 if (hosts === undefined) process.stderr.write('Without root, `ip` and `nft`, the network is not cut.\n');
 try {
-  writeFileSync(join(dir, 'token'), `${token}\n`, { mode: 0o600 });
-  await hosts?.layOut();
-  await grow();
-  const endsAt = performance.now() + Number(values.minutes) * 60_000;
-  for (let number = 0; performance.now() < endsAt; number++) await disturb(number);
+  await cluster.layOut();
+  if (chosen.includes('crashes')) await crashes();
+  await failHalves();
   await sleep(5_000);
 } catch (cause) {
   problems.push(String(cause instanceof Error ? cause.stack : cause));
 } finally {
-  end();
+  cluster.killAll();
   await sleep(500);
   await hosts?.tearDown();
 }
 problems.push(...history.problems());
 const figures = { ...history.figures(), ...claims };
-for (const [what, count] of Object.entries(figures))
+for (const [what, count] of Object.entries(chosen.includes('crashes') ? figures : history.figures()))
   if (count === 0) problems.push(`${what}: none, so nothing was judged`);
 const report = {
   schema: 'grp.soak.histories/1',
   faults,
   ...figures,
+  halfFailures: outcomes,
+  leftOut,
   problems: problems.slice(0, 20),
   problemCount: problems.length,
 };

@@ -248,3 +248,56 @@ export function groupProblems({ acknowledged, delivered }: GroupHistory): readon
   );
   return [...problems, ...lost.map(({ payload }) => `the acknowledged message ${payload} is lost`)];
 }
+
+/** Ordinary requests through a healthy node work within this time. */
+export const progressMs = 10_000;
+
+/** The longest time in which no request of a role succeeded through a node. */
+export interface Pause {
+  readonly role: string;
+  readonly url: string;
+  readonly ms: number;
+  /** The last error in that time. */
+  readonly error?: string | undefined;
+}
+
+/** A finding of `grp top` that is not "all is well". */
+export interface Said {
+  readonly text: string;
+  readonly commands: readonly string[];
+}
+
+/** What a user of the healthy nodes saw while one host was sick. */
+export interface Progress {
+  readonly pauses: readonly Pause[];
+  /** What `top` said while requests had not worked for too long. */
+  readonly saidInPause: readonly Said[];
+  /** What it said at the end. */
+  readonly saidLast: readonly Said[];
+}
+
+export function namesHost({ text }: Said, host: string): boolean {
+  return new RegExp(`\\b${host}\\b`).test(text);
+}
+
+/** A long pause is a problem, unless `top` names the sick host and a command meanwhile. That finding is `advice`. */
+export function judgeProgress(
+  { pauses, saidInPause }: Pick<Progress, 'pauses' | 'saidInPause'>,
+  sickHost: string | undefined,
+): { readonly problems: readonly string[]; readonly advice?: Said } {
+  const long = pauses.filter(({ ms }) => ms > progressMs);
+  if (long.length === 0) return { problems: [] };
+
+  const advice = saidInPause.findLast(
+    (said) => sickHost !== undefined && namesHost(said, sickHost) && said.commands.length > 0,
+  );
+  if (advice !== undefined) return { problems: [], advice };
+
+  const said = saidInPause.at(-1)?.text ?? 'that all is well';
+  return {
+    problems: long.map(
+      ({ role, url, ms, error = 'no response' }) =>
+        `${role} did not work through ${url} for ${ms} ms (${error}); top says ${said}`,
+    ),
+  };
+}

@@ -1,12 +1,17 @@
 // A process that watches what `grp top` says, and tries whether it is true: `operator.ts {"task","urls","token",…}`. Prints one
-// JSON document.
+// JSON document as its last line.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ChatClient } from '@grp/chat';
 import { Answers, findingText, summarize } from '@grp/node/api';
+import { progressMs, type Pause, type Progress, type Said } from './judge.ts';
 
 export type OperatorTask =
   /** Waits until the `top` of some node has said for ten seconds that all is well, and then uses each role on each node. */
   | { readonly task: 'watch'; readonly withinMs: number }
+  /** Uses each role through each node, again and again. Prints an empty line when it begins to count. */
+  | { readonly task: 'progress'; readonly forMs: number; readonly warmsUp: boolean }
+  /** Lets the leader of the file store lead all Raft groups. */
+  | { readonly task: 'gather-leaders' }
   /** Puts files that are too long for the log. */
   | { readonly task: 'put' }
   /** Multicasts a message of several datagrams through each node. */
@@ -18,6 +23,8 @@ export interface OperatorReport {
   /** What `top` has said last, or for the ten seconds. */
   readonly said?: string;
   readonly wasWell?: boolean;
+  readonly progress?: Progress;
+  readonly leader?: string;
   readonly problems: readonly string[];
 }
 
@@ -77,30 +84,46 @@ const probes: Readonly<Record<string, (url: string, text: string) => Promise<voi
       });
   },
   async chat(url, text) {
-    const { hostname, port } = new URL(url);
-    const client = new ChatClient({ servers: [`${hostname}:${Number(port) - 2}`] });
-    const account = ['operator', 'password of the operator'] as const;
-    try {
-      await client.register(...account).catch(() => {}); // an earlier probe has done it
-      await client.login(...account);
-      await client.send('probe', text, { timeoutMs: patienceMs });
-      check((await client.history('probe')).at(-1)?.text === text, 'it reads another message');
-    } finally {
-      client.close();
-    }
+    const [client, room] = [await chatAt(url), `probe${urls.indexOf(url)}`];
+    await client.send(room, text, { timeoutMs: patienceMs });
+    const messages = await client.history(room);
+    check(messages.at(-1)?.text === text, 'it reads another message');
   },
 };
+
+/** By URL. A login takes much CPU time, so each client has one. */
+const chats = new Map<string, ChatClient>();
+
+async function chatAt(url: string): Promise<ChatClient> {
+  const { hostname, port } = new URL(url);
+  const client = chats.get(url) ?? new ChatClient({ servers: [`${hostname}:${Number(port) - 2}`] });
+  chats.set(url, client);
+  if (client.token !== undefined) return client;
+
+  const account = ['operator', 'password of the operator'] as const;
+  await client.register(...account).catch(() => {}); // an earlier probe has done it
+  await client.login(...account);
+  return client;
+}
+
+function textOf(finding: Parameters<typeof findingText>[0]): string {
+  return findingText(finding, (ms) => new Date(ms).toISOString());
+}
 
 /** The `grp top` of one node. */
 function topOf(url: string) {
   const answers = new Answers();
   const top = {
     said: '',
+    troubles: [] as readonly Said[],
     wellSince: Infinity,
     async look(): Promise<void> {
       const nodes = await ask(url, '/v1/cluster/nodes', undefined, 3_000).catch(() => '{}');
       const { findings } = summarize(answers.take(JSON.parse(nodes), Date.now()));
-      top.said = findings.map((one) => findingText(one, (ms) => new Date(ms).toISOString())).join('\n');
+      top.said = findings.map(textOf).join('\n');
+      top.troubles = findings
+        .filter(({ level }) => level !== 'well')
+        .map((one) => ({ text: textOf(one), commands: one.commands ?? [] }));
       top.wellSince = findings[0]?.level === 'well' ? Math.min(top.wellSince, performance.now()) : Infinity;
     },
   };
@@ -128,6 +151,73 @@ async function watch(withinMs: number): Promise<OperatorReport> {
   return { said: tops.map(({ said }) => said).join('\n'), wasWell: false, problems: [] };
 }
 
+/** One user of a role on a node, who tries again after an error. */
+function userOf(role: string, url: string) {
+  const user = {
+    workedAt: performance.now(),
+    error: undefined as string | undefined,
+    longest: { role, url, ms: 0 } as Pause,
+    async request(): Promise<void> {
+      await probes[role]?.(url, `probe ${Math.random()}`);
+      user.look();
+      [user.workedAt, user.error] = [performance.now(), undefined];
+    },
+    /** Returns the length of the current pause. */
+    look(): number {
+      const ms = Math.round(performance.now() - user.workedAt);
+      if (ms > user.longest.ms) user.longest = { role, url, ms, error: user.error };
+      return ms;
+    },
+    async work(): Promise<never> {
+      for (; ; await sleep(200)) await user.request().catch((cause) => (user.error = String(cause).slice(0, 300)));
+    },
+  };
+  return user;
+}
+
+async function progress(forMs: number, warmsUp: boolean): Promise<OperatorReport> {
+  const users = urls.flatMap((url) => Object.keys(probes).map((role) => userOf(role, url)));
+  const tops = urls.map(topOf);
+  // A slow start of this program is no pause. If the nodes do not work, the count shows that.
+  if (warmsUp) await Promise.all(users.map((user) => patiently(user.request).catch(() => {})));
+  for (const user of users) {
+    [user.workedAt, user.longest] = [performance.now(), { ...user.longest, ms: 0 }];
+    void user.work();
+  }
+  process.stdout.write('\n');
+
+  const saidInPause = new Map<string, Said>();
+  const troubles = (): readonly Said[] => tops.flatMap((top) => top.troubles);
+  const pauseMs = (): number => Math.max(...users.map((user) => user.look()));
+  // A pause that begins late is followed until it is over, or too long.
+  const endsAt = performance.now() + forMs;
+  const isUndecided = (): boolean =>
+    users.some(({ workedAt }) => workedAt < endsAt && performance.now() - workedAt < progressMs + 2_000);
+  while (performance.now() < endsAt || isUndecided()) {
+    await Promise.all([...tops.map((top) => top.look()), sleep(500)]);
+    // A look takes some time, so the one just before the limit counts, too.
+    if (pauseMs() > progressMs - 1_000) for (const said of troubles()) saidInPause.set(said.text, said);
+  }
+
+  const pauses = users.map(({ longest }) => longest);
+  return { progress: { pauses, saidInPause: [...saidInPause.values()], saidLast: troubles() }, problems: [] };
+}
+
+async function gatherLeaders(): Promise<OperatorReport> {
+  const leaderOf = async (group: string): Promise<string> =>
+    JSON.parse(await ask(urls[0] ?? '', `/v1/raft/status?group=${group}`)).leader;
+  const urlOf = (name: string): string => urls[Number(/^n(\d)/.exec(name)?.[1]) - 1] ?? '';
+  return patiently(async () => {
+    const leader = await leaderOf('dfs-meta');
+    for (const group of ['kv', 'chat']) {
+      const now = await leaderOf(group);
+      const { id } = JSON.parse(await ask(urlOf(leader), `/v1/raft/status?group=${group}`));
+      if (now !== id) await ask(urlOf(now), '/v1/raft/transfer', { group, id });
+    }
+    return { leader: leader.slice(0, 2), problems: [] };
+  });
+}
+
 async function readAll(): Promise<OperatorReport> {
   const [url = ''] = urls;
   const problems: string[] = [];
@@ -147,6 +237,8 @@ async function readAll(): Promise<OperatorReport> {
 
 async function run(): Promise<OperatorReport> {
   if (order.task === 'watch') return watch(order.withinMs);
+  if (order.task === 'progress') return progress(order.forMs, order.warmsUp);
+  if (order.task === 'gather-leaders') return gatherLeaders();
   if (order.task === 'read') return readAll();
   for (const url of urls)
     if (order.task === 'send-long')
@@ -155,4 +247,5 @@ async function run(): Promise<OperatorReport> {
   return { problems: [] };
 }
 
-process.stdout.write(`${JSON.stringify(await run())}\n`);
+// Requests and connections may still be open.
+process.stdout.write(`${JSON.stringify(await run())}\n`, () => process.exit());
