@@ -31,6 +31,6 @@ test.skipIf(!canIsolate)('a node joins through a name of the hosts file, and exi
   onTestFinished(() => void child.kill('SIGKILL'));
 
   const [stdout, stderr] = await Promise.all([text(child.stdout), text(child.stderr), once(child, 'exit')]);
-  expect(stdout, stderr).toMatch(/^b is ready.*exit code 0\n$/s);
   expect(stderr).toContain('node.joined through=127.0.0.1:7946 attempt=1');
+  expect(stdout).toMatch(/^b is ready.*exit code 0\n$/s);
 });

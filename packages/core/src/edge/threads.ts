@@ -56,7 +56,7 @@ export function exitWithoutThreads(
 ): void {
   const { process } = globalThis;
   const { execve } = process as { execve?: (file: string, argv: readonly string[], env: object) => never };
-  const canReplace = execve !== undefined && process.platform !== 'win32' && !('permission' in process);
+  const canReplace = execve !== undefined && process.platform !== 'win32' && !Object.hasOwn(process, 'permission');
   if (!canReplace && otherwise === 'return') return;
 
   const listeners = process.listeners('exit');

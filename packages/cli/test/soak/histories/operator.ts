@@ -179,7 +179,7 @@ async function progress(forMs: number, warmsUp: boolean): Promise<OperatorReport
   const users = urls.flatMap((url) => Object.keys(probes).map((role) => userOf(role, url)));
   const tops = urls.map(topOf);
   // A slow start of this program is no pause. If the nodes do not work, the count shows that.
-  if (warmsUp) await Promise.all(users.map((user) => patiently(user.request).catch(() => {})));
+  if (warmsUp) await Promise.all(users.map((user) => patiently(() => user.request()).catch(() => {})));
   for (const user of users) {
     [user.workedAt, user.longest] = [performance.now(), { ...user.longest, ms: 0 }];
     void user.work();
