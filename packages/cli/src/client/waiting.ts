@@ -1,11 +1,12 @@
 // Clients with failover try until their time is over. Meanwhile, a command says what it waits for.
 import { GrpError, systemErrorCode } from '@grp/core';
 import type { KvTransport } from '@grp/kv';
+import { tableWidth, wrapAdvice } from '../frame/output.ts';
 import { listenerAt, placeOf, reasonOf } from './failure.ts';
 
 /** The note for a command that has begun to wait. @param what such as `a tracker at 127.0.0.1:7949` */
 export function waitingText(what: string, timeoutMs: number): string {
-  return `Waiting up to ${timeoutMs / 1_000} s for ${what}.`;
+  return wrapAdvice('', `Waiting up to ${timeoutMs / 1_000} s for ${what}.`, tableWidth(process.stderr));
 }
 
 /** A server that runs has usually responded by then. */
@@ -30,7 +31,7 @@ export async function withWaitingNote<Value>(
     const found = await Promise.all(servers.map(async (server) => listenerAt(placeOf(server))));
     const [first] = found;
     if (!isOver && first instanceof Error && found.every((one) => one instanceof Error))
-      say(waitingText(`${what} at ${servers.join(' or ')} (${reasonOf(first)})`, timeoutMs));
+      say(waitingText(`${what} at ${[...new Set(servers)].join(' or ')} (${reasonOf(first)})`, timeoutMs));
   };
   // The client itself reports an address that is invalid.
   const timer = process.stderr.isTTY ? setTimeout(() => void look().catch(() => {}), slowMs) : undefined;

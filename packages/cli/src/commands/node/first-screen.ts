@@ -159,7 +159,7 @@ function siblingOf(full: string, given: string, port: number): string {
 
 function flagWords(name: string, value: unknown): readonly string[] {
   if (value === undefined || value === false) return [];
-  return [value === true ? `--${name}` : `--${name} ${shellWord([value].flat().join(','))}`];
+  return [value === true ? `--${name}` : `--${name} ${shellWord([value].flat().map(String).join(','))}`];
 }
 
 /** A first command for each role. The first role in this order that the node has is taken. */
