@@ -45,7 +45,7 @@ export class OwnReplicas {
   async #verified(blob: string, bytes: number): Promise<Readable | undefined> {
     let reader: Awaited<ReturnType<BlobStore['open']>> | undefined;
     try {
-      reader = await this.#options.store.open(blob);
+      reader = await this.#options.store.open(blob, true);
       if (reader.bytes !== bytes) return undefined;
       const frame = await reader.verified(0, undefined, true);
       const stream = new Readable();

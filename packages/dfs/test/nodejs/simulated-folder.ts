@@ -24,6 +24,18 @@ export async function openSimulated(host: Host, through = (folder: StoreFolder) 
   return store;
 }
 
+/** As on Linux: small records are written and synced in one call. */
+export function withDurableWrites(folder: StoreFolder): StoreFolder {
+  return {
+    ...folder,
+    async open(name, how) {
+      const file = await folder.open(name, how);
+      if (how === 'synced') file.writeDurably = (parts, offset) => file.write(parts, offset).then(() => file.sync());
+      return file;
+    },
+  };
+}
+
 const systemCodes: Readonly<Record<string, string>> = { DISK_FULL: 'ENOSPC', DISK_NOT_FOUND: 'ENOENT', DISK_IO: 'EIO' };
 
 /** The errors of the simulated disk, as the system has them. */

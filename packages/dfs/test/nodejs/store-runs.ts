@@ -3,7 +3,7 @@ import { below, chance, pick, type Random } from '@grp/core';
 import { createWorld, type DiskFaults, type SeedOutcome } from '@grp/sim';
 import type { BlobStore } from '../../src/nodejs/store/blob-store.ts';
 import { scrub } from '../../src/nodejs/store/scrub.ts';
-import { openSimulated } from './simulated-folder.ts';
+import { openSimulated, withDurableWrites } from './simulated-folder.ts';
 import { isIntact, store } from './store-support.ts';
 
 const sizes = [0, 1, 300, 300, 3_000, 4_096, 4_097, 20_000, 65_536, 65_537, 150_000];
@@ -23,8 +23,8 @@ interface Known {
   state: 'stored' | 'removed' | 'unsure';
 }
 
-/** @param writesAgain removed blobs are also stored again */
-export async function storeRuns(seed: number, writesAgain = false): Promise<SeedOutcome> {
+/** `writesAgain`: removed blobs are also stored again. `isDurable`: the system has `writeDurably`. */
+export async function storeRuns(seed: number, { writesAgain = false, isDurable = false } = {}): Promise<SeedOutcome> {
   const world = createWorld<BlobStore>({ seed, disk: { capacityBytes: 64 * 1_048_576 } });
   const { random } = world;
   const known = new Map<string, Known>();
@@ -52,7 +52,7 @@ export async function storeRuns(seed: number, writesAgain = false): Promise<Seed
   }
 
   for (let run = 1; run <= runs && violations.length === 0; run++) {
-    if (run === 1) world.addNode('n', openSimulated);
+    if (run === 1) world.addNode('n', (host) => openSimulated(host, isDurable ? withDurableWrites : undefined));
     else world.restart('n');
     await world.runUntil(() => world.everyNode(() => true), { what: 'the start of the store' });
     const opened = world.node('n');

@@ -9,7 +9,12 @@ import { storeRuns } from './store-runs.ts';
 import { store } from './store-support.ts';
 
 test('a store keeps what it has acknowledged, and nothing that was removed comes back', async () => {
-  const report = await runSeeds({ from: 1, to: scaled(8), repeatEvery: 8, run: (seed) => storeRuns(seed, true) });
+  const report = await runSeeds({
+    from: 1,
+    to: scaled(8),
+    repeatEvery: 8,
+    run: (seed) => storeRuns(seed, { writesAgain: true, isDurable: seed % 2 === 0 }),
+  });
   expect(report.failures).toEqual([]);
   assertSeeds(report, {
     mustHappen: [

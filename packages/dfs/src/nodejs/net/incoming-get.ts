@@ -43,7 +43,7 @@ export function getHere(store: BlobStore, order: GetOrder, events: IncomingGetEv
   let isOver = false;
   let onCredit = (): void => {};
   const run = async (): Promise<void> => {
-    const reader = await store.open(order.blob);
+    const reader = await store.open(order.blob, true);
     let ahead: Promise<StoredFrame> | undefined;
     try {
       events.onContent(reader);

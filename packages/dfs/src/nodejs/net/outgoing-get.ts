@@ -94,7 +94,7 @@ export class NamedGets {
     this.#until = clock.now() + placeMs;
     let reader: BlobReader | undefined;
     try {
-      reader = await store.open(blob);
+      reader = await store.open(blob, true);
       return reader.bytes === bytes ? await readFrame(parts, reader, 0, bytes) : undefined;
     } catch (cause) {
       if (!(cause instanceof GrpError)) throw cause;

@@ -362,7 +362,7 @@ export class GetTransfer extends Transfer<GetOrder> {
     const { blob } = this.order;
     let reader: BlobReader | undefined;
     try {
-      reader = await this.parts.store.open(blob);
+      reader = await this.parts.store.open(blob, true);
       await this.#sendAll(reader);
       this.end('served');
     } catch (cause) {

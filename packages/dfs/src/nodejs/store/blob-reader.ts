@@ -45,13 +45,13 @@ export class BlobReader {
   }
 
   /** @throws GrpError DFS_BLOB_NOT_FOUND, DFS_BLOB_DAMAGED when its header or its CRCs are unreadable */
-  static async open(state: StoreState, blob: string, located: Located): Promise<BlobReader> {
+  static async open(state: StoreState, blob: string, located: Located, isAwaited: boolean): Promise<BlobReader> {
     const damaged = (cause?: unknown): GrpError =>
       storeError('DFS_BLOB_DAMAGED', { context: { blob, frame: -1 }, cause });
     let segment: StoreFile | undefined;
     try {
       segment = await state.segments.retain(located.segment);
-      const head = await readHead(state, segment, located);
+      const head = await readHead(state, segment, located, isAwaited);
       if (head?.header.blob !== blob || head.header.sequence !== located.sequence) throw damaged();
       const { header, first } = head;
       if (located.file === undefined) {
@@ -60,7 +60,7 @@ export class BlobReader {
       }
       segment.release();
       segment = undefined;
-      return await openLarge(state, header, located.file);
+      return await openLarge(state, header, located.file, isAwaited);
     } catch (cause) {
       segment?.release();
       if (isTransient(cause)) throw dfsError('DFS_BUSY', { cause });
@@ -119,7 +119,7 @@ export class BlobReader {
           content.file.retain();
           return new BlobReader(header, content);
         }
-        return openLarge(state, header, header.of).catch((cause: unknown) => {
+        return openLarge(state, header, header.of, false).catch((cause: unknown) => {
           throw storeError('DFS_BLOB_NOT_FOUND', { context: { blob: this.blob }, cause });
         });
       },
@@ -157,13 +157,13 @@ interface Content {
 }
 
 /** The header of a blob's record, and the content with it if that is short. */
-async function readHead(state: StoreState, segment: StoreFile, located: Located) {
+async function readHead(state: StoreState, segment: StoreFile, located: Located, isAwaited: boolean) {
   const salt = state.segments.get(located.segment)?.name.salt;
   if (salt === undefined) return undefined;
   const isShort = located.file === undefined && located.bytes <= firstReadBytesMax;
   const wanted = isShort ? located.recordBytes : headerBytesMax;
   const bytes = Buffer.allocUnsafe(wanted);
-  const got = await segment.read(bytes, located.offset);
+  const got = await segment.read(bytes, located.offset, isAwaited);
   const header = decodeHeader(bytes.subarray(0, got), salt);
   if (header === undefined) return undefined;
   const from = payloadOffset(header.layout, header.table.length);
@@ -171,10 +171,15 @@ async function readHead(state: StoreState, segment: StoreFile, located: Located)
   return { header, first: isAll ? bytes.subarray(from, from + header.payloadBytes) : undefined };
 }
 
-async function openLarge(state: StoreState, header: FoundHeader, number: number): Promise<BlobReader> {
+async function openLarge(
+  state: StoreState,
+  header: FoundHeader,
+  number: number,
+  isAwaited: boolean,
+): Promise<BlobReader> {
   const file = await state.folder.open(largeName(number), 'existing');
   try {
-    const crcs = await readCrcs(file, header.bytes, header.table[0] ?? 0);
+    const crcs = await readCrcs(file, header.bytes, header.table[0] ?? 0, isAwaited);
     if (crcs === undefined)
       throw storeError('DFS_BLOB_DAMAGED', { context: { blob: header.blob, frame: frameCount(header.bytes) } });
     return new BlobReader(header, { crcs, file, from: 0, first: undefined });

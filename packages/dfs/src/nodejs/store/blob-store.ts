@@ -280,9 +280,10 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
 
   /**
    * Opens a blob for reading. Call `close` on the result.
+   * @param isAwaited a client waits, so it is read on the main thread. That is faster, but blocks it if the disk hangs
    * @throws GrpError DFS_BLOB_NOT_FOUND, DFS_BLOB_DAMAGED, DFS_STORE_FAILED
    */
-  async open(blob: string): Promise<BlobReader> {
+  async open(blob: string, isAwaited = false): Promise<BlobReader> {
     for (let tries = 1; ; tries++) {
       this.#state.openLanes();
       const located = this.#state.index.get(blob);
@@ -290,7 +291,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
       if (removed !== undefined) return removed.open();
       if (located === undefined) throw storeError('DFS_BLOB_NOT_FOUND', { context: { blob } });
       try {
-        return await BlobReader.open(this.#state, blob, located);
+        return await BlobReader.open(this.#state, blob, located, isAwaited);
       } catch (cause) {
         // A compaction may have moved it meanwhile.
         const now = this.#state.index.get(blob);
@@ -305,9 +306,9 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     const sequence = this.#state.index.get(blob)?.sequence;
     const known = this.#recent.get(blob);
     if (known !== undefined && known.sequence === sequence) return known.content;
-    const reader = await this.open(blob);
+    const reader = await this.open(blob, true);
     try {
-      const { bytes: content } = await reader.verified(0);
+      const { bytes: content } = await reader.verified(0, undefined, true);
       if (sequence !== undefined) this.#remember(blob, { sequence, content });
       return content;
     } finally {

@@ -12,8 +12,11 @@ import { codeOf } from './errors.ts';
 export interface StoreFolder {
   /** For messages. */
   readonly path: string;
-  /** Opens a file by its name in the directory. `direct` and `direct-synced`: a new one, also for `writeDirect`. */
-  open(name: string, how: 'existing' | 'new' | 'direct' | 'direct-synced'): Promise<StoreFile>;
+  /**
+   * Opens a file by its name in the directory. `direct` and `direct-synced`: a new one, also for `writeDirect`. `synced`: a new
+   * one, with `writeDurably` if the system has that.
+   */
+  open(name: string, how: 'existing' | 'new' | 'synced' | 'direct' | 'direct-synced'): Promise<StoreFile>;
   /** The names in the directory, or in a subdirectory. */
   list(below?: string): Promise<readonly string[]>;
   /** Removes a file. Those who use it can still read it. */
@@ -41,17 +44,20 @@ export interface StoreFile {
   release(): void;
   /** Writes all parts, one after another, from `offset` on. */
   write(parts: readonly Uint8Array[], offset: number): Promise<void>;
+  /** Like `write` and a `sync` of these bytes, but it waits for another thread only once. */
+  writeDurably?(parts: readonly Uint8Array[], offset: number): Promise<void>;
   /**
    * Like `write`, but without the system's cache. A file that is `direct-synced` needs no `sync` for it. Offsets in the
    * file and in memory and all lengths must be multiples of `blockBytes`. False: not possible here, so use `write` and
    * `sync`.
    */
   writeDirect(parts: readonly Uint8Array[], offset: number): Promise<boolean>;
-  /** Ends the use of `writeDirect`. */
+  /** Ends the use of `writeDirect` and `writeDurably`. */
   closeDirect(): void;
   /**
    * Fills `buffer` from `offset` on, and returns the number of bytes.
-   * @param isAwaited a client waits for them, and the system probably has them in memory
+   * @param isAwaited a client waits for them, and the system probably has them in memory. Only such a read can run on the main
+   * thread, and so block the process if the disk hangs
    */
   read(buffer: Uint8Array, offset: number, isAwaited?: boolean): Promise<number>;
   /** After it, content and size survive a power failure. */
@@ -68,10 +74,8 @@ const fstat = promisify(fs.fstat);
 const ftruncate = promisify(fs.ftruncate);
 
 const vectorsMax = 1_024;
-/** Less is written on the main thread: to copy it into the system's memory is faster than to ask another thread. */
-const threadWriteBytesMin = 262_144;
 /**
- * Less is read on the main thread, because the system usually has it in memory, and then another thread takes ten times as
+ * For a client, less is read on the main thread, because the system usually has it in memory, and then another thread takes ten times as
  * long. After a read that had to wait for the disk, other threads do it for a while, and longer if the next one waits again.
  */
 const threadReadBytesMin = 131_072;
@@ -108,12 +112,15 @@ export function systemFolder(path: string): StoreFolder {
       const flags = O_WRONLY | O_DIRECT | (how === 'direct-synced' ? O_DSYNC : 0);
       // Some file systems, such as those in memory, refuse direct writes. Then all writes use the cache.
       const direct = isDirect ? await open(file, flags).catch(() => undefined) : undefined;
+      // On other systems, the flag is weaker than a sync.
+      const isSynced = how === 'synced' && process.platform === 'linux';
+      const synced = isSynced ? await open(file, O_WRONLY | O_DSYNC).catch(() => undefined) : undefined;
       const isLost = async (): Promise<boolean> => {
         if ((await fstat(descriptor, { bigint: true })).ino === (await inodeOf(file))) return false;
         await checkRoot();
         return true;
       };
-      return Object.assign(systemFile(file, { descriptor, direct }, paces), { isLost });
+      return Object.assign(systemFile(file, { descriptor, direct, synced }, paces), { isLost });
     },
     list: (below = '') => readdir(`${path}/${below}`),
     remove: (name) => unlink(`${path}/${name}`),
@@ -160,18 +167,18 @@ function readHere(descriptor: number, buffer: Uint8Array, offset: number, paces:
   return got;
 }
 
-/** @param opened `direct`: the same file, for direct writes */
+/** @param opened `direct` and `synced`: the same file, for direct and for durable writes */
 function systemFile(
   path: string,
-  opened: { readonly descriptor: number; readonly direct: number | undefined },
+  opened: { readonly descriptor: number; readonly direct: number | undefined; readonly synced: number | undefined },
   paces: ReadPaces,
 ): StoreFile {
   const { descriptor } = opened;
-  let { direct } = opened;
+  let { direct, synced } = opened;
   let users = 1;
   const closeDirect = (): void => {
-    if (direct !== undefined) fs.close(direct, () => {});
-    direct = undefined;
+    for (const other of [direct, synced]) if (other !== undefined) fs.close(other, () => {});
+    direct = synced = undefined;
   };
   return {
     path,
@@ -182,10 +189,16 @@ function systemFile(
       closeDirect();
     },
     write: (parts, offset) => writeAll(descriptor, parts, offset),
+    ...(synced !== undefined && {
+      writeDurably: (parts, offset) =>
+        synced === undefined
+          ? writeAll(descriptor, parts, offset).then(() => fdatasync(descriptor))
+          : writeAll(synced, parts, offset),
+    }),
     async writeDirect(parts, offset) {
       if (direct === undefined) return false;
       try {
-        await writeAll(direct, parts, offset, true);
+        await writeAll(direct, parts, offset);
         return true;
       } catch (cause) {
         if (codeOf(cause) !== 'EINVAL') throw cause;
@@ -196,7 +209,7 @@ function systemFile(
     closeDirect,
     async read(buffer, offset, isAwaited = false) {
       const isShort = buffer.length < threadReadBytesMin;
-      const got = isShort || isAwaited ? readHere(descriptor, buffer, offset, paces) : undefined;
+      const got = isAwaited ? readHere(descriptor, buffer, offset, paces) : undefined;
       if (isShort && got !== undefined) return got;
       let done = got ?? 0;
       while (done < buffer.length) {
@@ -212,16 +225,11 @@ function systemFile(
   };
 }
 
-async function writeAll(
-  descriptor: number,
-  parts: readonly Uint8Array[],
-  offset: number,
-  waits = parts.reduce((sum, { length }) => sum + length, 0) >= threadWriteBytesMin,
-): Promise<void> {
+/** No write runs on the main thread. Even one that only copies into the system's memory waits if the disk hangs. */
+async function writeAll(descriptor: number, parts: readonly Uint8Array[], offset: number): Promise<void> {
   let at = offset;
   for (let left = parts; left.length > 0;) {
-    const some = left.slice(0, vectorsMax);
-    const written = waits ? (await writev(descriptor, some, at)).bytesWritten : fs.writevSync(descriptor, some, at);
+    const { bytesWritten: written } = await writev(descriptor, left.slice(0, vectorsMax), at);
     at += written;
     left = after(left, written);
   }

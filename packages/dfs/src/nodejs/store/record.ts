@@ -266,9 +266,10 @@ export async function readCrcs(
   file: Pick<StoreFile, 'read'>,
   bytes: number,
   expectedCrc: number,
+  isAwaited = false,
 ): Promise<Uint32Array | undefined> {
   const table = Buffer.alloc(4 * frameCount(bytes));
-  const got = await file.read(table, bytes);
+  const got = await file.read(table, bytes, isAwaited);
   if (got < table.length || crc32(table) !== expectedCrc) return undefined;
   return Uint32Array.from({ length: table.length / 4 }, (_, index) => table.readUInt32LE(4 * index));
 }

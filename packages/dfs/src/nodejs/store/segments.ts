@@ -351,7 +351,7 @@ export class Lane {
   async #create(): Promise<SegmentWriter> {
     const { folder, segments } = this.#state;
     const name = { number: ++this.#state.number, salt: folder.randomU32() };
-    const file = await folder.open(formatSegmentName(name), this.#layout === 'blocks' ? 'direct-synced' : 'new');
+    const file = await folder.open(formatSegmentName(name), this.#layout === 'blocks' ? 'direct-synced' : 'synced');
     await folder.sync();
     const writer = new SegmentWriter(this.#state, this.#layout, name, file);
     await writer.prepare();
@@ -502,6 +502,9 @@ class SegmentWriter {
     try {
       while (this.#zeroing !== undefined && first.offset + bytes > this.#zeroing.from) await this.#zeroing.done;
       if (batch.every(({ isAligned }) => isAligned) && (await this.#file.writeDirect(parts, first.offset))) {
+        for (const { done } of batch) done();
+      } else if (this.#file.writeDurably !== undefined) {
+        await this.#file.writeDurably(parts, first.offset);
         for (const { done } of batch) done();
       } else {
         await this.#file.write(parts, first.offset);
