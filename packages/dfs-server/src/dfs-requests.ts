@@ -46,6 +46,7 @@ interface Asking {
 interface Page {
   readonly limit?: number;
   readonly after?: string;
+  readonly before?: number;
 }
 
 interface Named {
@@ -92,14 +93,17 @@ export class DfsRequests {
     });
   }
 
-  async versions({ name, limit = versionsMax, ...asking }: Asking & Page & Named) {
+  async versions({ name, limit = versionsMax, before, ...asking }: Asking & Page & Named) {
     assertStoredName(name);
-    const { versions } = await this.#ask({ kind: 'versions', name, limit }, 'versions-listed', asking);
+    const { versions } = await this.#ask({ kind: 'versions', name, limit, before }, 'versions-listed', asking);
     // The order counts from the oldest version with content. This node's own replica has the versions before the listed ones.
     let order = versions.filter(({ blob }) => blob !== undefined).length;
+    let next: number | undefined;
     if (versions.length === limit)
-      for (const { blob } of this.#part.meta.state.files.history(name, versions.at(-1)?.version))
+      for (const { blob } of this.#part.meta.state.files.history(name, versions.at(-1)?.version)) {
+        next = versions.at(-1)?.version;
         if (blob !== undefined) order++;
+      }
     return asDocument('dfs.versions', {
       name,
       versions: versions.map(({ version, bytes, sha256, at, blob, author }) => {
@@ -113,6 +117,7 @@ export class DfsRequests {
           ...defined({ order: isDeleted ? undefined : order--, author }),
         };
       }),
+      ...defined({ next }),
       ...(asking.local && { local: true }),
     });
   }

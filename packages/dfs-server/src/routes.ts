@@ -1,4 +1,4 @@
-import { plural, sanitizeText } from '@grp/core';
+import { plural, sanitizeText, shellWord } from '@grp/core';
 import { bytesText, get, optional, post, text, toggle, whole, type Field, type Terminal } from '@grp/host/api';
 import type { CheckReach, DfsRequests, RepairDocument } from './dfs-requests.ts';
 import { goneHint } from './gone.ts';
@@ -52,7 +52,7 @@ export const dfsApi = {
     args: { prefix: optional(anyText('what the names begin with')) },
     flags: {
       local,
-      limit: whole('at most this many (default: 10,000)', 1, 10_000),
+      limit: whole('at most this many (default: all)', 1, 10_000),
       after: anyText('only names after this one', 'FILE'),
     },
     answer: (dfs: DfsRequests, input, { signal }) => dfs.list({ ...input, signal }),
@@ -65,20 +65,26 @@ export const dfsApi = {
         { title: 'REPLICAS', text: ({ replicas }) => replicas.join(' ') },
         { title: 'PUT AT', text: ({ at }) => at ?? '' },
       ]);
-      return next === undefined ? drawn : `${drawn}\n… and more: narrow the prefix, or raise --limit`;
+      return next === undefined
+        ? drawn
+        : `${drawn}\n… and more: --after ${shellWord(sanitizeText(next, { lengthMax: 1_100 }))}`;
     },
   }),
   versions: get('/v1/dfs/versions', {
     summary: 'List the versions of a file, newest first',
     right: 'read',
     description: `VERSION is the number for "dfs get --version". It never changes, and has gaps because all files share one counter. ORDER counts the versions that the store still keeps, from the oldest one.
-Removing a file also creates a version. To save several: grp dfs get-versions NAME N FOLDER`,
+Removing a file also creates a version. To save several: grp dfs get-versions NAME N DIR`,
     examples: {
       'The last three': 'grp dfs versions config.json -n 3',
       'All, for a program': 'grp dfs versions config.json --json',
     },
     args: { name },
-    flags: { local, limit: { ...whole('at most this many (default: all)', 1, 1_000), typedAs: 'count', char: 'n' } },
+    flags: {
+      local,
+      limit: { ...whole('at most this many (default: all)', 1, 1_000), typedAs: 'count', char: 'n' },
+      before: whole('only versions with lower numbers', 1, Number.MAX_SAFE_INTEGER),
+    },
     answer: (dfs: DfsRequests, input, { signal }) => dfs.versions({ ...input, signal }),
     text: ({ versions }, { table }) =>
       table(versions, [
