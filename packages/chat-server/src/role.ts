@@ -2,10 +2,11 @@ import { ChatMachine, createChatServer, stateConfig, type ChatServer, type Local
 import { defined, formatAddress } from '@grp/core';
 import type { Registry, RoleContext, RoleStop, Router, RunningRole } from '@grp/host';
 import { isVouchedFor, type OfflineState } from '@grp/host/internal';
-import { AgreedLimits, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/raft';
+import { AgreedLimits, LeaderPort, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/raft';
 import { ClosedAccounts } from './closed-accounts.ts';
 import { forwardingLog, takesForwarded } from './forwarding-log.ts';
 import type { ChatRoleOptions } from './options.ts';
+import { Redirects } from './redirects.ts';
 import { chatRoutes, operatorRoutes } from './routes.ts';
 import { chatCapacities, checkedChat } from './state.ts';
 
@@ -44,6 +45,16 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
     leader: () => group.leaderClientAddress(),
     levels: context.raft().levelOf(chatGroup),
   });
+  const redirects = new Redirects(clock, () => (group.serving ? group.raft.status().lastIndex : 0));
+  log.propose = redirects.counting(log.propose);
+  const leaderPort = new LeaderPort({
+    group,
+    requests: 'clients',
+    isFailing: () => redirects.areInVain,
+    address: log.leader,
+    clock,
+    logger,
+  });
   const forwarding = forwardingLog(context, group, log);
   const closed = new ClosedAccounts(context, () => (log.serving ? machine.view : undefined));
   const server = createChatServer({
@@ -69,17 +80,19 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
     port,
     async start() {
       closed.watch();
+      leaderPort.start();
       await group.start();
       const nobodyWaits = (): void => {};
       group.running.then(() => server.noteServing()).catch(nobodyWaits);
     },
     async stop(how) {
       closed.stop();
+      leaderPort.stop();
       await limits.stop();
       await stop(group, server, how).finally(() => forwarding.close());
     },
     notReady: () => group.notReady() ?? limits.notReady(),
-    warning: () => limits.warning(),
+    warning: () => leaderPort.warning() ?? limits.warning(),
     capacities: () => chatCapacities(machine, group),
     routes: (app) => addRoutes(app, { server, machine, closed, serving: () => log.serving }),
     metrics: (registry) => chatMetrics(machine, registry),

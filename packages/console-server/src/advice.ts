@@ -66,12 +66,21 @@ export function addAdvice(command: string, rows: Rows): Advice {
   };
 }
 
-export function reasonAdvice({ name, disk, http }: NodeRow, code: string, todo = ''): Advice {
-  if (code === 'disk') return diskAdvice(name, disk?.folder);
+export function reasonAdvice(row: NodeRow, code: string, todo = ''): Advice {
+  const { name, http } = row;
+  if (code === 'disk') return row.diskFails ? failingDiskAdvice(name) : diskAdvice(name, row.disk?.folder);
   if (http === undefined) return { todo: `${todo} On ${name}, check the node:`.trim(), commands: ['grp doctor'] };
   return {
     todo: `${todo} Check ${name}:`.trim(),
     commands: [`grp doctor --node ${new URL(http).host}`],
+  };
+}
+
+/** Commands that read the disk, such as `du`, would hang, too. */
+function failingDiskAdvice(name: string): Advice {
+  return {
+    todo: `The disk hangs or fails. On ${name}, see what the kernel says:`,
+    commands: ['sudo dmesg | grep -iE "i/o error|blocked for|timed? ?out|not responding|read-only" | tail'],
   };
 }
 

@@ -120,6 +120,8 @@ export interface NodeRow {
   readonly warnings: readonly Reason[];
   /** The disk of its data directory; undefined without one. */
   readonly disk: { readonly bytes: number; readonly freeBytes: number; readonly folder: string } | undefined;
+  /** The data disk hangs, or has an error other than being full. */
+  readonly diskFails?: true;
   readonly memoryBytes: number | undefined;
   /** CPU cores in use. */
   readonly cores: number | undefined;
@@ -307,6 +309,7 @@ function rowOf(node: Json, { members, answered, now }: Known): NodeRow {
       number(disk['bytes']) > 0
         ? { bytes: number(disk['bytes']), freeBytes: number(disk['freeBytes']), folder: text(disk['folder']) }
         : undefined,
+    ...(disk['state'] === 'failing' && { diskFails: true }),
     memoryBytes: optional(memoryBytes),
     cores: optional(cores),
     clock: aheadMs === undefined ? undefined : { aheadMs, setAt: number(clockSetMs) - aheadMs },

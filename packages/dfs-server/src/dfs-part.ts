@@ -38,6 +38,7 @@ import type { RoleContext, RoleStop, Unready } from '@grp/host';
 import { encrypted, isLoopback, listenError, type Endpoints, type ResolvedOptions } from '@grp/host/internal';
 import {
   AgreedLimits,
+  LeaderPort,
   lineageOfFork,
   newcomer,
   replicatedLog,
@@ -74,12 +75,6 @@ export interface DfsContext extends Omit<RoleContext, 'network'> {
 /** Enough for one second with 4,000 puts. Followers that are further behind get entries from the disk. */
 const metaCacheBytes = 1_048_576;
 const rememberedTimeoutMs = 1_000;
-const noAnswer: MetaReply = {
-  kind: 'failed',
-  code: 'DFS_META_UNREACHABLE',
-  message: 'no node responded',
-  outcomeUnknown: true,
-};
 
 /**
  * The parts of the file store on one node: its replica of the metadata with its service, its stored content, and a
@@ -97,6 +92,7 @@ export class DfsPart {
   readonly server: FileServer;
   readonly store: BlobStore;
   readonly registration: Registration;
+  readonly leaderPort: LeaderPort;
   readonly unnamed: UnnamedContent;
   readonly scrubber: ReturnType<typeof createScrubber>;
   /** The keys and buckets of S3 clients. */
@@ -181,6 +177,7 @@ export class DfsPart {
     this.#local = { client: this.#openLocalClient(), group: this.group };
     this.unnamed = new UnnamedContent({ file: marks.unnamed, store, meta: this.meta, logger });
     this.registration = this.#openRegistration();
+    this.leaderPort = this.#openLeaderPort();
     this.scrubber = this.#openScrubber();
     this.#inline = this.#openInlineWriter();
     this.#newDisk = new NewDisk({
@@ -267,6 +264,7 @@ export class DfsPart {
       if (!this.#stopping.signal.aborted) this.#context.fail(cause);
     });
     this.registration.start();
+    this.leaderPort.start();
     this.#newDisk.start();
     this.scrubber.start();
     this.hasStarted = true;
@@ -297,6 +295,7 @@ export class DfsPart {
   async stop(how: RoleStop): Promise<void> {
     this.hasStarted = false;
     this.#stopping.abort();
+    this.leaderPort.stop();
     this.#newDisk.stop();
     const closing = this.s3?.close(how.leave ? how.timeoutMs / 2 : 0);
     if (how.leave) await this.group.handOver().catch(() => {});
@@ -398,12 +397,24 @@ export class DfsPart {
       sha256Of: (blob) => this.meta.state.blobs.sha256Of(blob),
       // The master of another store would have this server delete its content.
       ask: async (request) =>
-        (this.group.mayBeStranger ? undefined : await this.client.request(request, this.#stopping.signal)) ?? noAnswer,
+        this.group.mayBeStranger ? undefined : this.client.request(request, this.#stopping.signal),
       clock,
       random: random.fork('dfs-life'),
       logger,
       unnamed: this.unnamed,
       onJoined: () => void this.#joined(),
+    });
+  }
+
+  #openLeaderPort(): LeaderPort {
+    const { clock, logger } = this.#context;
+    return new LeaderPort({
+      group: this.group,
+      requests: 'puts and heartbeats',
+      isFailing: () => this.registration.isUnanswered && !this.group.mayBeStranger,
+      address: () => this.#leaderAddress(),
+      clock,
+      logger,
     });
   }
 

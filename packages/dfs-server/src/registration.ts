@@ -15,8 +15,8 @@ interface RegistrationOptions {
   readonly store: BlobStore;
   /** The digest of a blob in this node's replica of the metadata. */
   readonly sha256Of: (blob: string) => string | undefined;
-  /** Sends a request to the leader of the metadata. Never rejects. */
-  readonly ask: (request: MetaRequest) => Promise<MetaReply>;
+  /** Sends a request to the leader of the metadata. Never rejects. Undefined: no response. */
+  readonly ask: (request: MetaRequest) => Promise<MetaReply | undefined>;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -68,6 +68,8 @@ export class Registration {
   #retirement: { readonly since: Millis; idleBeats: number } | undefined;
   /** When the master last named each server that retires. */
   readonly #retiringAt = new Map<string, Millis>();
+  /** Since when the leader owes a response. */
+  #askedAt: Millis | undefined;
   /** How often the server has joined since the process started. */
   joinCount = 0;
   #running: Promise<void> | undefined;
@@ -79,6 +81,11 @@ export class Registration {
   /** The current incarnation; 0: there is none, so acknowledgements do not count. */
   get incarnation(): number {
     return this.#incarnation;
+  }
+
+  /** The leader has not responded for longer than the time between two heartbeats. */
+  get isUnanswered(): boolean {
+    return this.#askedAt !== undefined && this.#options.clock.now() - this.#askedAt > heartbeatMs;
   }
 
   start(): void {
@@ -157,6 +164,13 @@ export class Registration {
     logger.log('debug', 'dfs.reported', { blobs: reported });
   }
 
+  async #ask(request: MetaRequest): Promise<MetaReply | undefined> {
+    this.#askedAt ??= this.#options.clock.now();
+    const reply = await this.#options.ask(request);
+    if (reply !== undefined) this.#askedAt = undefined;
+    return reply;
+  }
+
   async #reportable(page: readonly StoredBlob[], asOf: number): Promise<readonly StoredBlob[]> {
     const { unnamed, clock } = this.#options;
     const { signal } = this.#stop;
@@ -171,12 +185,12 @@ export class Registration {
 
   /** Repeated until the master has responded: replicas that it does not know do not count. False: the incarnation is over. */
   async #reportPage(page: Omit<Extract<MetaRequest, { kind: 'hold-report' }>, 'kind' | 'node'>): Promise<boolean> {
-    const { node, ask, clock } = this.#options;
+    const { node, clock } = this.#options;
     const { signal } = this.#stop;
     for (let pauseMs = retryMs; !signal.aborted && page.incarnation === this.#incarnation;) {
-      const reply = await ask({ kind: 'hold-report', node, ...page });
-      if (reply.kind === 'expelled') return false;
-      if (reply.kind === 'unwanted') {
+      const reply = await this.#ask({ kind: 'hold-report', node, ...page });
+      if (reply?.kind === 'expelled') return false;
+      if (reply?.kind === 'unwanted') {
         await this.#remove(reply.blobs, reply.epoch);
         return true;
       }
@@ -206,13 +220,13 @@ export class Registration {
   }
 
   async #join(): Promise<number | undefined> {
-    const { node, address, zone, store, ask, random, clock } = this.#options;
+    const { node, address, zone, store, random, clock } = this.#options;
     const { signal } = this.#stop;
     const runId = blobIdFrom(random);
     for (let pauseMs = retryMs; !signal.aborted; pauseMs = Math.min(2 * pauseMs, joinRetryMaxMs)) {
       const { freeBytes } = store.status();
-      const reply = await ask({ kind: 'join', node, life: runId, address, zone, freeBytes });
-      if (reply.kind === 'joined') return reply.incarnation;
+      const reply = await this.#ask({ kind: 'join', node, life: runId, address, zone, freeBytes });
+      if (reply?.kind === 'joined') return reply.incarnation;
       await sleep(clock, pauseMs, signal);
     }
     return undefined;
@@ -220,16 +234,23 @@ export class Registration {
 
   /** Sends heartbeats until the log declares this server failed. */
   async #beat(incarnation: number): Promise<void> {
-    const { node, store, ask, clock, logger } = this.#options;
+    const { node, store, clock, logger } = this.#options;
     const { signal } = this.#stop;
     while (!signal.aborted) {
       const { freeBytes } = store.status();
-      const reply = await ask({ kind: 'heartbeat', node, incarnation, freeBytes, ...abilities, ...this.#stage() });
-      if (reply.kind === 'alive') {
+      const reply = await this.#ask({
+        kind: 'heartbeat',
+        node,
+        incarnation,
+        freeBytes,
+        ...abilities,
+        ...this.#stage(),
+      });
+      if (reply?.kind === 'alive') {
         this.#epoch = Math.max(this.#epoch, reply.epoch);
         for (const id of reply.retiring?.ids ?? []) this.#retiringAt.set(id, clock.now());
       }
-      if (reply.kind === 'expelled') return logger.log('warn', 'dfs.expelled', { incarnation });
+      if (reply?.kind === 'expelled') return logger.log('warn', 'dfs.expelled', { incarnation });
       await sleep(clock, heartbeatMs, signal);
     }
   }
@@ -245,14 +266,14 @@ export class Registration {
   }
 
   async #reportRot(blob: string): Promise<void> {
-    const { node, ask, clock, logger } = this.#options;
+    const { node, clock, logger } = this.#options;
     const { signal } = this.#stop;
     const incarnation = this.#incarnation;
     if (incarnation === 0) return;
     logger.log('warn', 'dfs.rot', { blob });
     for (let pauseMs = retryMs; !signal.aborted && incarnation === this.#incarnation;) {
-      const { kind } = await ask({ kind: 'rot-report', node, incarnation, blob });
-      if (kind === 'done') return;
+      const reply = await this.#ask({ kind: 'rot-report', node, incarnation, blob });
+      if (reply?.kind === 'done') return;
       await sleep(clock, pauseMs, signal);
       pauseMs = Math.min(2 * pauseMs, retryMaxMs);
     }
@@ -273,7 +294,7 @@ export class Registration {
         continue;
       }
       try {
-        const reader = await store.open(blob);
+        const reader = await store.open(blob, isFirst);
         const { epoch, bytes, sha256 } = reader;
         reader.close();
         held.push({ blob, epoch, bytes, sha256 });

@@ -52,7 +52,8 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
     stop: (how) => part.stop(how),
     started: () => part.hasStarted,
     notReady: () => part.notReady(),
-    warning: () => part.unnamed.warning() ?? part.registration.warning() ?? part.limits.warning(),
+    warning: () =>
+      part.leaderPort.warning() ?? part.unnamed.warning() ?? part.registration.warning() ?? part.limits.warning(),
     capacities() {
       const { bytes, freeBytes } = store.status();
       const reserveBytes = own.service?.reserveBytes ?? serviceConfig.defaults.reserveBytes;

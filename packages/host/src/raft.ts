@@ -5,6 +5,7 @@ export { Departure } from './raft/departure.ts';
 export { GroupLevel } from '@grp/raft/protocol';
 export { Forwarding } from './raft/forwarding.ts';
 export { HostedGroup } from './raft/hosted-group.ts';
+export { LeaderPort } from './raft/leader-port.ts';
 export type { Beginning } from './raft/founder.ts';
 export { groupsIn, lineageOfFork } from './raft/identity.ts';
 export { RaftHost } from './raft/raft-host.ts';

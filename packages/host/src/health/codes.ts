@@ -15,7 +15,7 @@ const notReady = {
   /** The role has not finished its start: it reads its data, or joins a group. */
   starting: { isTransient: true },
   stopping: { isTransient: true },
-  /** The data disk is full, or has an error. */
+  /** The data disk is full, hangs, or has an error. */
   disk: {},
   'no-seed': { isTransient: true },
   /** The other members do not reach this node at its own address. */
@@ -72,6 +72,8 @@ const warnings = {
   replicas: {},
   /** A running node of the cluster has another group with the same name. */
   'other-group': {},
+  /** Raft reaches the leader, but the requests of a role do not reach its port. */
+  'leader-port': { isLasting: true },
   /** A new role waits until enough nodes have it. */
   unfounded: notReady.unfounded,
   retiring: { isLasting: true },

@@ -1,0 +1,32 @@
+// Leaders that Raft reaches, while the requests of their role do not.
+import { listText } from '@grp/core';
+import { builtInGroups, roleOfGroup } from '@grp/core/judgement';
+import { namesOf, networkAdvice } from './advice.ts';
+import { isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
+import type { Finding } from './finding.ts';
+import { logName } from './group-reports.ts';
+
+/** A transfer helps if the leader's side is closed. If most followers get through, the fault is on the side of the others. */
+export function leaderPortFindings({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>): readonly Finding[] {
+  return builtInGroups.flatMap((group): readonly Finding[] => {
+    const role = roleOfGroup(group);
+    const warningOf = (row: NodeRow) => row.warnings.find((one) => one.role === role && one.code === 'leader-port');
+    // The status of Raft may be missing in a late response. The warning then still names the address.
+    const leader = rows.find(({ name }) => name === raft.find((one) => one.name === group)?.leader);
+    const followers = rows.filter((row) => row !== leader && isThere(row) && row.roles.includes(role));
+    const cut = followers.filter((row) => warningOf(row) !== undefined);
+    const [first] = cut.map(warningOf);
+    // A leader that is down or not ready has a finding of its own.
+    const isSick = leader !== undefined && (!isThere(leader) || leader.notReady.some((one) => one.role === role));
+    if (first === undefined || isSick) return [];
+
+    const whom = `${leader === undefined ? '' : `${leader.name}, `}the leader of ${logName(group)}`;
+    const what = `Requests through ${listText(namesOf(cut))} do not reach ${whom}`;
+    const common = { level: 'trouble', what, since: first.since, why: first.words } as const;
+    // Of the chat, only the followers that clients ask can tell it.
+    if (role !== 'chat' && leader !== undefined && 2 * cut.length <= followers.length)
+      return [{ ...common, ...networkAdvice(rows, namesOf([leader, ...cut])) }];
+    const todo = `Open this port on ${leader?.name ?? 'its host'}, or choose another leader:`;
+    return [{ ...common, loses: 'service', todo, commands: [`grp raft transfer --group ${group}`] }];
+  });
+}
