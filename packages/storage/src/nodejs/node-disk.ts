@@ -25,8 +25,8 @@ export interface NodeDisk extends Disk {
 }
 
 /**
- * Smaller writes run on this thread, because they only copy bytes into the system's memory, which is faster than using
- * another thread.
+ * With `sync: 'inline'`, smaller writes run on this thread, which is faster. Otherwise none does, because the disk may
+ * hang.
  */
 const inlineBytesMax = 262_144;
 /** Never written to, so it needs no memory. New arrays would make V8 collect the whole heap. */
@@ -86,7 +86,7 @@ function diskIn(path: string, { sync = 'background' }: NodeDiskOptions): NodeDis
     close: () => [files, durable].forEach((opened) => opened.closeAll()),
     read: (file, offset, length) => using('read', file, (opened) => read(opened, offset, length)),
     write(file, offset, bytes) {
-      const opened = bytes.length <= inlineBytesMax ? files.peek(file) : undefined;
+      const opened = sync === 'inline' && bytes.length <= inlineBytesMax ? files.peek(file) : undefined;
       if (opened === undefined) return using('write', file, (found) => write(found, offset, bytes), true);
       return does('write', file, async () => writeInline(opened, offset, bytes));
     },
