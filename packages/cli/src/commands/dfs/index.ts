@@ -23,6 +23,7 @@ import { GroupClient } from '../../client/group-client.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import { lookUp, makeFolder } from '../cluster/state.ts';
 import { checkName, lookAlikes, fetchFile, sendFile, openSource, nameOfPut, filePath } from './files.ts';
+import { allPages } from './pages.ts';
 import { transfer, writeToStdout, openTarget } from '../../frame/transfer.ts';
 import { argument, optionalArgument, text, toggle, duration } from '../../frame/flags.ts';
 import { parseWhole } from '../../frame/values.ts';
@@ -76,8 +77,9 @@ abstract class DfsCommand extends GrpCommand {
     this.sayIfLocal(local);
     const stored = name === undefined ? input : { ...input, name: await this.storedName(flags, name, local) };
     const ask = (given: Given<Args, Flags>) => this.ask(flags, (client) => client.ask(route, given));
-    let answer = await ask(stored);
-    for (const form of lookAlikes(prefix)) if (hasNoFiles(answer)) answer = await ask({ ...stored, prefix: form });
+    let answer = await allPages(route, stored, ask);
+    for (const form of lookAlikes(prefix))
+      if (hasNoFiles(answer)) answer = await allPages(route, { ...stored, prefix: form }, ask);
     return answer;
   }
 
@@ -296,7 +298,11 @@ If the store keeps fewer than N versions, the command saves all of them. It keep
     const { folder } = args;
     const { local } = flags;
     const count = parseWhole(args.n, 1, versionsMax);
-    const { name, versions } = await this.request(dfsApi.versions, { name: args.name, local }, flags);
+    const { name, versions } = await this.request(
+      dfsApi.versions,
+      { name: args.name, local, limit: versionsMax },
+      flags,
+    );
     const kept = versions.filter(({ deleted }) => deleted !== true);
     const clients = await this.clients(flags);
     await makeFolder(folder, { isPlain: true }).catch((cause: unknown) => {
