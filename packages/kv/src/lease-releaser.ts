@@ -95,8 +95,8 @@ export class LeaseReleaser {
   async #release(): Promise<Millis> {
     const log = this.#log;
     const isScarce = this.#isScarce;
-    if (!log.leading) return lookMs;
-    if (log.levels === undefined || (!isScarce && log.levels.risen() < growthLevel)) return 0;
+    if (!log.leading || log.levels === undefined) return lookMs;
+    if (!isScarce && log.levels.risen() < growthLevel) return 0;
     if (!(await log.levels.obtain(growthLevel))) return refusedMs;
 
     const dueAt = isScarce ? Infinity : this.#clock.now() - lookMs;

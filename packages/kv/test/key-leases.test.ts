@@ -58,6 +58,16 @@ test('leases stay while a server cannot read the release, and go when it can', a
   expect(await kv.leases()).toHaveLength(1);
 });
 
+test('a log without format levels keeps its leases, and its server does not spin', async () => {
+  const { kv, clock, log } = oneServer({ leasesMax: 10 });
+  Object.assign(log, { levels: undefined });
+  for (let round = 0; round < 10; round++) await kv.put('session', 'ann', hour);
+  const timers = clock.setCount;
+  await clock.advance(2_000);
+  expect(clock.setCount - timers).toBeLessThan(30);
+  expect(await kv.leases()).toHaveLength(10);
+});
+
 test('a key that gets a former lease while its release is on the way stays', async () => {
   const { kv, clock, log, machine, former } = await withFormerLease();
   log.propose = async (command) => {
