@@ -1,5 +1,7 @@
 import type { ReplicatedLog } from '@grp/chat';
 import { GrpError, type Clock, type Millis } from '@grp/core';
+import type { RoleContext } from '@grp/host';
+import { LeaderPort, type HostedGroup } from '@grp/host/raft';
 
 /** Fewer can come from a person with a client that does not follow to the leader. */
 const redirectsMin = 5;
@@ -49,4 +51,16 @@ export class Redirects {
     this.#vain.lastAt = now;
     this.#vain.count++;
   }
+}
+
+/** Has `log` count the clients that it sends to the leader. The result warns if they do not arrive. */
+export function watchRedirects(
+  { clock, logger }: Pick<RoleContext, 'clock' | 'logger'>,
+  group: HostedGroup,
+  log: { propose: ReplicatedLog['propose'] },
+): LeaderPort {
+  const redirects = new Redirects(clock, () => (group.serving ? group.raft.status().lastIndex : 0));
+  log.propose = redirects.counting(log.propose);
+  const address = (): string | undefined => group.leaderClientAddress();
+  return new LeaderPort({ group, requests: 'clients', isFailing: () => redirects.areInVain, address, clock, logger });
 }

@@ -2,11 +2,11 @@ import { ChatMachine, createChatServer, stateConfig, type ChatServer, type Local
 import { defined, formatAddress } from '@grp/core';
 import type { Registry, RoleContext, RoleStop, Router, RunningRole } from '@grp/host';
 import { isVouchedFor, type OfflineState } from '@grp/host/internal';
-import { AgreedLimits, LeaderPort, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/raft';
+import { AgreedLimits, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/raft';
 import { ClosedAccounts } from './closed-accounts.ts';
 import { forwardingLog, takesForwarded } from './forwarding-log.ts';
 import type { ChatRoleOptions } from './options.ts';
-import { Redirects } from './redirects.ts';
+import { watchRedirects } from './redirects.ts';
 import { chatRoutes, operatorRoutes } from './routes.ts';
 import { chatCapacities, checkedChat } from './state.ts';
 
@@ -45,16 +45,7 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
     leader: () => group.leaderClientAddress(),
     levels: context.raft().levelOf(chatGroup),
   });
-  const redirects = new Redirects(clock, () => (group.serving ? group.raft.status().lastIndex : 0));
-  log.propose = redirects.counting(log.propose);
-  const leaderPort = new LeaderPort({
-    group,
-    requests: 'clients',
-    isFailing: () => redirects.areInVain,
-    address: log.leader,
-    clock,
-    logger,
-  });
+  const leaderPort = watchRedirects(context, group, log);
   const forwarding = forwardingLog(context, group, log);
   const closed = new ClosedAccounts(context, () => (log.serving ? machine.view : undefined));
   const server = createChatServer({

@@ -180,13 +180,8 @@ export class DfsPart {
     this.leaderPort = this.#openLeaderPort();
     this.scrubber = this.#openScrubber();
     this.#inline = this.#openInlineWriter();
-    this.#newDisk = new NewDisk({
-      file: marks.newDisk,
-      missing: () => missingCopies(this.meta.state, name, this.registration.incarnation),
-      onFilled: context.noteReady,
-      clock,
-      logger,
-    });
+    const missing = () => missingCopies(this.meta.state, name, this.registration.incarnation);
+    this.#newDisk = new NewDisk({ file: marks.newDisk, missing, onFilled: context.noteReady, clock, logger });
     store.onFailed = (cause) => context.fail(cause);
   }
 

@@ -38,7 +38,7 @@ export function fileApi() {
       return { stream: Readable.from([Buffer.alloc(length, 'x')]), found };
     },
     async put(name, content, options: PutFileOptions = {}) {
-      const bytes = content instanceof Uint8Array ? Buffer.from(content) : await buffer(content);
+      const bytes = content instanceof Uint8Array ? Buffer.from(content) : await buffer(content as Readable);
       state.puts.push({ name, content, bytes });
       if (state.answer === undefined) return aborted(options.signal);
       return { name, version: 1, bytes: bytes.length, sha256: '0'.repeat(64), replicas: ['n1'] };

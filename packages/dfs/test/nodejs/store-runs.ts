@@ -23,8 +23,10 @@ interface Known {
   state: 'stored' | 'removed' | 'unsure';
 }
 
-/** `writesAgain`: removed blobs are also stored again. `isDurable`: the system has `writeDurably`. */
-export async function storeRuns(seed: number, { writesAgain = false, isDurable = false } = {}): Promise<SeedOutcome> {
+/** @param scenario `plain`: no removed blob is stored again, and the system never has `writeDurably` */
+export async function storeRuns(seed: number, scenario?: string): Promise<SeedOutcome> {
+  const writesAgain = scenario !== 'plain';
+  const isDurable = writesAgain && seed % 2 === 0;
   const world = createWorld<BlobStore>({ seed, disk: { capacityBytes: 64 * 1_048_576 } });
   const { random } = world;
   const known = new Map<string, Known>();

@@ -9,12 +9,7 @@ import { storeRuns } from './store-runs.ts';
 import { store } from './store-support.ts';
 
 test('a store keeps what it has acknowledged, and nothing that was removed comes back', async () => {
-  const report = await runSeeds({
-    from: 1,
-    to: scaled(8),
-    repeatEvery: 8,
-    run: (seed) => storeRuns(seed, { writesAgain: true, isDurable: seed % 2 === 0 }),
-  });
+  const report = await runSeeds({ from: 1, to: scaled(8), repeatEvery: 8, run: storeRuns });
   expect(report.failures).toEqual([]);
   assertSeeds(report, {
     mustHappen: [
@@ -39,7 +34,7 @@ test.each([
 ])(
   'a store loses nothing when $what',
   async ({ seed }) => {
-    expect((await storeRuns(seed)).violations).toEqual([]);
+    expect((await storeRuns(seed, 'plain')).violations).toEqual([]);
   },
   120_000,
 );

@@ -73,6 +73,6 @@ export class LeaderPort {
     if (this.#failed?.looks !== failedLooksMin) return;
 
     const hint = `Open this port, or choose another leader: grp raft transfer --group ${group.name}`;
-    logger.log('warn', 'raft.leader-port', { group: group.name, problem: this.warning()?.reason, hint });
+    logger.log('warn', 'raft.leader-port', { group: group.name, problem: this.warning()?.reason ?? '', hint });
   }
 }
