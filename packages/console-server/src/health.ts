@@ -26,6 +26,7 @@ import {
 import { fileFindings, putSpare, readSpare } from './file-health.ts';
 import { byTime, does, earliest, is, type Finding } from './finding.ts';
 import { logName } from './group-reports.ts';
+import { leaderPortFindings } from './leader-ports.ts';
 import { laggardsIn, progressFindings } from './progress.ts';
 import { judgementOf, servicesOf, spareOf, unreplicatedServices, type Service } from './services.ts';
 
@@ -79,6 +80,7 @@ const unshown: ReadonlySet<string> = new Set<keyof NodeRow>([
   'ageMs',
   'notReady',
   'warnings',
+  'diskFails',
   'summaries',
   'isNew',
   'earlier',
@@ -105,6 +107,7 @@ export function healthOf(model: ClusterModel): readonly Finding[] {
   const others = rows.filter(({ name }) => !strangers.some((row) => row.name === name));
   const found = [
     ...leaderFindings(model),
+    ...leaderPortFindings(model),
     ...ownFindings(model),
     ...keyFindings(strangers, others, model),
     ...memberFindings(others, model),
@@ -302,7 +305,7 @@ function majorityAdvice(rows: Rows, group: RaftGroup, missing: readonly Weakness
     rows.filter(({ name }) => missing.some(({ node, cause }) => node === name && causes.includes(cause)));
   const [away, absent, [full]] = [withCause('silent'), namesOf(withCause('absent')), withCause('full')];
   if (away.length >= needed) return startAdvice(rows, away, needed);
-  if (full !== undefined) return diskAdvice(full.name, full.disk?.folder);
+  if (full !== undefined) return reasonAdvice(full, 'disk');
   if (absent.length > 0) return { todo: `Start ${listText(absent)} with the role ${roleOfGroup(group.name)} again.` };
   // A recovery can lose writes, so it is advised only if too few disks are left.
   if (withCause('silent', 'starting').length < needed)
@@ -508,7 +511,7 @@ function retirementFindings(rows: Rows): readonly Finding[] {
 /** What a warning says, and what helps, by its code. */
 const warningRules: Readonly<
   Record<
-    Exclude<(typeof warningCodes)[number], 'retiring'>,
+    Exclude<(typeof warningCodes)[number], 'retiring' | 'leader-port'>,
     readonly [what: (name: string) => string, todo: string, command: string]
   >
 > = {
@@ -546,7 +549,7 @@ function limitRule(code: string): (typeof warningRules)['slow'] | undefined {
 function warningFindings(rows: Rows): readonly Finding[] {
   return rows.filter(isThere).flatMap(({ name, warnings, disk }) =>
     warnings
-      .filter(({ isBrief, code }) => !isBrief && code !== 'retiring')
+      .filter(({ isBrief, code }) => !isBrief && code !== 'retiring' && code !== 'leader-port')
       .map(({ code, words: why, since }): Finding => {
         const rule = Object.entries(warningRules).find(([known]) => known === code)?.[1] ?? limitRule(code);
         const [what, todo, command] = rule ?? [
