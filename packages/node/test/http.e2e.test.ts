@@ -64,7 +64,7 @@ test('a client that hangs up gives its place free', async () => {
 test.each([
   ['what is no HTTP', 'hello\r\n\r\n', /^HTTP\/1\.1 400 .*\{"error":\{"code":"NODE_REQUEST_INVALID"/s],
   ['HTTP/1.0 without a Host', 'GET /v1/node/status HTTP/1.0\r\n\r\n', /^HTTP\/1\.\d 403 .*NODE_HOST_REFUSED/s],
-  ['a health check without a Host', 'GET /readyz HTTP/1.0\r\n\r\n', /^HTTP\/1\.\d 200 /],
+  ['a health check without a Host', 'GET /readyz HTTP/1.0\r\n\r\n', /"grp\.node\.readyz\/1"/],
   [
     'another Host',
     'GET /livez HTTP/1.1\r\nHost: evil.example\r\nConnection: close\r\n\r\n',
