@@ -1,4 +1,4 @@
-import { systemClock } from '@grp/core';
+import { systemClock, type Address } from '@grp/core';
 import { expect, onTestFinished, test } from 'vitest';
 import { ChatClient, ChatMachine, createChatServer } from '../src/index.ts';
 import { LocalLog } from './local-log.ts';
@@ -7,7 +7,7 @@ import { encode, requestId, tokenOf, type ChangeInit } from './support.ts';
 test('a client lists all members of a room that has more than one response holds', async () => {
   const machine = new ChatMachine();
   const log = new LocalLog(machine);
-  const server = createChatServer({ bind: '127.0.0.1:0', machine, log, clock: systemClock() });
+  const server = createChatServer({ bind: '127.0.0.1:0' as Address, machine, log, clock: systemClock() });
   const client = new ChatClient({ servers: [`127.0.0.1:${(await server.start()).port}`] });
   onTestFinished(async () => {
     client.close();

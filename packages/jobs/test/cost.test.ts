@@ -58,7 +58,7 @@ test('a list of jobs reads the rules of their time zone once, and the next list 
 
   const jobs = await listJobs(store, { now: start });
   expect(jobs[1]?.next).toBe(start + hourMs + 60_000);
-  const formats = vi.spyOn(Intl.DateTimeFormat.prototype, 'format', 'get');
+  const formats = vi.spyOn(Intl.DateTimeFormat.prototype as { readonly format: unknown }, 'format', 'get');
   for (const entry of entries) entry.value = entry.value.replace(' 2 ', ' 3 ');
   await listJobs(store, { now: start });
   expect(formats).not.toHaveBeenCalled();

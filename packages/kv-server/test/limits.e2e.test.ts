@@ -7,6 +7,7 @@ import { httpApi } from '@grp/http-server';
 import { levelMark } from '@grp/storage/node';
 import { swim } from '@grp/swim-server';
 import { freePorts } from '@grp/testkit/free-ports';
+import { asOlderGroup } from '@grp/testkit/older-group';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test } from 'vitest';
 import { kv, openKv } from '../src/index.ts';
@@ -56,6 +57,7 @@ async function releasedStore() {
     await store.put('refused', long);
   }
   await rm(firstFile(at));
+  asOlderGroup(at.dataDir, 'kv');
   return at;
 }
 
@@ -90,7 +92,7 @@ test('the limits enter the log if a server has applied entries with other ones, 
   await diverged.close();
   await using again = await openKv(second);
   await expect.poll(async () => (await again.get('short', { local: true }))?.value, patient).toBe('x');
-  expect([await again.get('refused', { local: true }), levelOf(first)]).toEqual([undefined, 4]);
+  expect([await again.get('refused', { local: true }), levelOf(first)]).toEqual([undefined, 5]);
 });
 
 test('a recovery applies the entries with limits that are not in the log', async () => {
@@ -118,7 +120,7 @@ test('a restore writes limits to the log that were not in it, and the backup lea
   await using added = await openKv({ ...second, join: [first.bind], neverVote: true });
   await expect.poll(async () => (await added.get('short', { local: true }))?.value, patient).toBe('x');
   for (const store of [restored, added]) await expect(store.put('long', long)).rejects.toMatchObject({ kind: 'usage' });
-  expect([levelOf(old), levelOf(first)]).toEqual([1, 4]);
+  expect([levelOf(old), levelOf(first)]).toEqual([1, 5]);
 });
 
 test('openKv gives config to the host and the store, takes the names of createNode, and can be cancelled', async () => {
