@@ -1,10 +1,9 @@
-import { readdir } from 'node:fs/promises';
 import { performance } from 'node:perf_hooks';
 import type { HandshakeReport } from '@grp/transport-udp';
 import type { RoleCapacity } from './capacity.ts';
 import type { DiskStatus } from '../data/data-dir.ts';
 import { Registry, type Sample } from '@grp/core/metrics';
-import { processLimits } from './process-limits.ts';
+import { openDescriptors, processLimits } from './process-limits.ts';
 import type { NodeWarning, NotReady } from './status.ts';
 
 interface NodeMetricsOptions {
@@ -130,8 +129,9 @@ function processMetrics(registry: Registry): void {
     nodejs_heap_size_total_bytes: ['JavaScript heap reserved.', ({ heapTotal }) => heapTotal],
     nodejs_external_memory_bytes: ['Memory outside the JavaScript heap.', ({ external }) => external],
   });
-  registry.add(() => readdir('/proc/self/fd').catch(() => undefined), {
-    process_open_fds: ['Open file descriptors (Linux).', ({ length }) => length],
+  // Not through the thread pool, which a hung disk fills.
+  registry.add(() => (process.platform === 'linux' ? openDescriptors(processLimits.descriptors ?? 0) : undefined), {
+    process_open_fds: ['Open file descriptors (Linux).', (count) => count],
   });
   registry.add(() => processLimits.descriptors, {
     process_max_fds: ['Limit of open file descriptors (Linux).', (max) => max],

@@ -27,7 +27,8 @@ function heapBytes(): number {
 const countMs = 5_000;
 let counted = { at: -Infinity, count: 0 };
 
-function openDescriptors(max: number): number {
+/** The number of open file descriptors, on Linux. `max` if none is left to count them. */
+export function openDescriptors(max: number): number {
   const now = performance.now();
   if (now >= counted.at + countMs) counted = { at: now, count: countDescriptors(max) };
   return counted.count;
