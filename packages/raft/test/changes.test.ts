@@ -32,3 +32,20 @@ test('a change that a new leader has overwritten is sent to that leader', async 
   await changeServers(server as unknown as ChangingServer, { steps: [] });
   expect(asked).toEqual(['b:1']);
 });
+
+test('after a transfer, the new leader is told to stay, because it may have won an ordinary election', async () => {
+  const asked: unknown[] = [];
+  let leader = 'c';
+  const status = () => ({ role: leader === 'c' ? 'leader' : 'follower', id: 'c', leader });
+  const raft = { status, transfer: async () => Boolean((leader = 'b')) };
+  const ask = async (address: string, question: object) => asked.push(address, question);
+  const server = { raft, ask, wireName: 'kv', addressOf: (id: string) => `${id}:1` } as unknown as ChangingServer;
+  expect(await transferHere(server, undefined)).toEqual({ status: { from: 'c', leader: 'b' } });
+  expect(asked).toEqual(['b:1', { ask: 'transfer', group: 'kv', to: 'b' }]);
+});
+
+test('a transfer has failed if the same server leads again', async () => {
+  const raft = { status: () => ({ role: 'leader', id: 'a', leader: 'a' }), transfer: async () => true };
+  const answer = await transferHere({ raft } as unknown as ChangingServer, undefined);
+  expect(JSON.stringify(answer)).toContain('RAFT_TRANSFER_FAILED');
+});

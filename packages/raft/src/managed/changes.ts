@@ -43,6 +43,7 @@ const questionTimeoutMs: Millis = 2_000;
 /** A transfer has no time limit from its caller, so it waits only for one election. */
 const transferRetryMs: Millis = 1_000;
 const transferTimeoutMs: Millis = 4_000;
+const confirmTimeoutMs: Millis = 1_000;
 
 /**
  * Changes the servers, and returns the leader's document. It has a `warning` if a new server does not respond.
@@ -157,12 +158,27 @@ export async function transferHere(server: ChangingServer, to: string | undefine
     if (role !== 'leader') throw raftError('RAFT_NOT_LEADER', { context: { id, leader } });
     if (to !== undefined) requireServers(server, [{ type: 'promote', id: to }]);
     const [successor] = to === undefined ? [] : server.manager.serversMeant({ type: 'promote', id: to });
-    if (!(await server.raft.transfer(successor)))
+    const isDone = await server.raft.transfer(successor);
+    const next = await nextLeader(server);
+    // If the successor loses its election, this server may win the next one.
+    if (!isDone || (next === id && successor !== id))
       throw raftError('RAFT_TRANSFER_FAILED', { context: { to: to ?? 'any other voter' } });
-    return { status: { from: id, leader: (await nextLeader(server)) ?? null } satisfies Handover };
+    await confirmChoice(server);
+    return { status: { from: id, leader: next ?? null } satisfies Handover };
   } catch (cause) {
     return errorAnswer(cause);
   }
+}
+
+/**
+ * Makes the transfer last, by one to the new leader itself. On a slow link, the others may have elected it before the
+ * messages of the transfer have arrived.
+ */
+async function confirmChoice(server: ChangingServer): Promise<void> {
+  const found = leaderElsewhere(server);
+  if (found === undefined) return;
+  const question = { ask: 'transfer', group: found.wireName, to: found.leader } as const;
+  await server.ask(found.address, question, confirmTimeoutMs).catch(() => {}); // usually, it knows already
 }
 
 /** Waits for the next leader. The old one steps down first and learns of the new one shortly afterwards. */
