@@ -32,7 +32,9 @@ const synonyms: ReadonlyMap<string, readonly string[]> = new Map(
     nodes: ['members', 'status', 'view'],
     peers: ['members', 'status', 'view'],
     log: ['logs'],
-    logs: ['log', 'events'],
+    logs: ['log', 'events', 'runs'],
+    keys: ['ls'],
+    msg: ['send'],
     send: ['mcast', 'event'],
     post: ['send', 'mcast'],
     say: ['send', 'mcast'],
@@ -49,16 +51,21 @@ const synonyms: ReadonlyMap<string, readonly string[]> = new Map(
 
 /** Words that people take for a topic, with the topic of grp. */
 const topicSynonyms: ReadonlyMap<string, string> = new Map(
-  Object.entries({ file: 'dfs', files: 'dfs', fs: 'dfs', s3: 'dfs', group: 'gms', cron: 'job', agent: 'node' }),
+  Object.entries({ file: 'dfs', files: 'dfs', fs: 'dfs', s3: 'dfs', group: 'gms', cron: 'job' }),
 );
 
-/** First words that mean one command, although several topics or none have them. */
+/** First words that mean one command, although several topics have them, or none, or another one. */
 const shortForms: ReadonlyMap<string, string> = new Map(
   Object.entries({
     status: 'top',
     health: 'top',
     ps: 'top',
+    leader: 'top',
+    'node list': 'top',
+    'node ls': 'top',
+    'cluster top': 'top',
     ui: 'console',
+    web: 'console',
     dashboard: 'console',
     members: 'swim members',
     nodes: 'swim members',
@@ -69,6 +76,8 @@ const shortForms: ReadonlyMap<string, string> = new Map(
     agent: 'node start',
     init: 'node start',
     join: 'node start --join HOST',
+    'node join': 'node start --join HOST',
+    'node add': 'node start --join HOST',
     version: '--version',
   }),
 );
@@ -106,7 +115,7 @@ export function unknownCommand(id: string, known: readonly string[]): GrpError {
 
   // A verb without its topic: "grp lock report".
   const owners = topics.includes(noun) ? [] : known.filter((one) => one.endsWith(`:${noun}`));
-  const short = noun === 'agent' && verb !== '' ? undefined : shortForms.get(noun);
+  const short = shortForms.get(`${noun} ${verb}`) ?? shortForms.get(noun);
   if (short !== undefined) return error(suggestion([short]));
   if (owners.length > 0)
     return error(suggestion(owners) ?? `These topics have such a command: ${owners.map(topicOf).join(', ')}.`);

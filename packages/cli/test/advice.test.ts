@@ -145,6 +145,8 @@ test.each([
   ['file list', 'Did you mean: grp dfs ls?'],
   ['put a b', 'Did you mean: grp dfs put, or grp kv put?'],
   ['start', 'Did you mean: grp node start?'],
+  ['node list', 'Did you mean: grp top?'],
+  ['node join a', 'Did you mean: grp node start --join HOST?'],
   ['tpo', 'Did you mean: grp top?'],
   ['rm a', 'These topics have such a command: dfs, kv, job.'],
 ])('the guess "%s" leads to: %s', (guess, hint) => {

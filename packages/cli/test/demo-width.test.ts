@@ -31,6 +31,7 @@ test('the story fits 80 columns, and its lines end between words', () => {
   };
   tell.members({ self: 'n1', members: [member] } as unknown as MembersDocument);
   expect(Math.max(...lines.map(textWidth))).toBeLessThanOrEqual(80);
+  expect(lines.join('\n')).not.toMatch(/TAGS|sentence=/);
 });
 
 test('in a pipe, each sentence stays one line', () => {

@@ -22,6 +22,8 @@ test('the demo keeps its promises and leaves nothing behind', async () => {
   const { promises, ...report } = JSON.parse(demo.stdout()) as { readonly promises: { readonly kept: boolean }[] };
   expect(promises.filter(({ kept }) => !kept)).toEqual([]);
   expect(report).toMatchObject({ schema: 'grp.demo.report/1', ok: true });
+  // The two messengers that survive send 800. The others are those of the killed one.
+  expect(Number(/"messages in the same order","measured":"(\d+)"/.exec(demo.stdout())?.[1])).toBeGreaterThan(800);
   expect(folders()).toEqual([]);
 }, 600_000);
 
