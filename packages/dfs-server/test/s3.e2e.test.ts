@@ -53,6 +53,19 @@ afterAll(async () => {
   await rm(dir, { recursive: true, force: true });
 });
 
+test('reading a part causes no warning', async () => {
+  const client = new TestClient(portOf(0), key);
+  const body = 'x'.repeat(20_000);
+  await client.send('PUT', '/parts');
+  await client.send('PUT', '/parts/a', { body });
+  const warned = vi.spyOn(process, 'emitWarning');
+  onTestFinished(() => warned.mockRestore());
+  expect(await client.send('GET', '/parts/a', { query: { partNumber: '1' } })).toMatchObject({ text: body });
+  expect(warned.mock.calls).toEqual([]);
+  await client.send('DELETE', '/parts/a');
+  await client.send('DELETE', '/parts');
+});
+
 test('an object is a file, whichever node stores and reads it', async () => {
   const [one, two] = [new TestClient(portOf(0), key), new TestClient(portOf(1), key)];
   await one.send('PUT', '/photos');

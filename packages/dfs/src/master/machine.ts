@@ -502,21 +502,22 @@ function rebalance(context: MasterContext, repair: Repair): void {
   let gap = held(fullest) - held(emptiest);
   let examined = 0;
   if (gap <= config.rebalanceSpread * mean) return;
-  for (const record of state.heldBy(fullest.id)) {
-    if (gap <= config.rebalanceSpread * mean || ++examined > movesExamined) return;
-    if (!isMovable(context, record, fullest, emptiest) || 2 * record.bytes > gap) continue;
-    if (!repair.move(context, record, fullest, emptiest)) return;
-    gap -= 2 * record.bytes;
-  }
+  for (const group of state.blobs.groups().filter((one) => isMovable(context, one, fullest, emptiest)))
+    for (const { blob, bytes } of state.blobs.blobsOf(group)) {
+      if (gap <= config.rebalanceSpread * mean || ++examined > movesExamined) return;
+      if (2 * bytes > gap) continue;
+      if (!repair.move(context, state.blobs.get(blob) as BlobRecord, fullest, emptiest)) return;
+      gap -= 2 * bytes;
+    }
 }
 
 function isMovable(
   { state }: MasterContext,
-  { holders, replicas }: BlobRecord,
+  { holders, replicas }: Pick<BlobRecord, 'holders' | 'replicas'>,
   from: FileServer,
   to: FileServer,
 ): boolean {
-  if (holders.length !== replicas || holders.includes(to.id)) return false;
+  if (holders.length !== replicas || !holders.includes(from.id) || holders.includes(to.id)) return false;
   const others = holders.filter((id) => id !== from.id).map((id) => state.servers.get(id)?.zone);
   return to.zone === from.zone || !others.includes(to.zone);
 }
