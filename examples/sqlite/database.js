@@ -4,6 +4,7 @@ import { createReadStream, mkdirSync, rmSync } from 'node:fs';
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { backup, DatabaseSync } from 'node:sqlite';
+import { flushWhile, viewsOf } from './background.js';
 
 const schema = `
   create table if not exists notes(id integer primary key, text text not null check(text <> ''), at integer not null) strict;
@@ -26,11 +27,12 @@ export function openDatabase(directory) {
   rmSync(drafts, { recursive: true, force: true });
   mkdirSync(drafts, { recursive: true });
   let db, prepared;
+  const views = viewsOf(file, () => db);
 
   function open() {
-    db = new DatabaseSync(file);
+    db = new DatabaseSync(file, { timeout: 5_000 });
     // A commit needs no fsync. If the power fails, the database loses its newest commands, and the log has them.
-    db.exec(`pragma journal_mode = wal; pragma synchronous = normal; ${schema}`);
+    db.exec(`pragma journal_mode = wal; pragma synchronous = normal; pragma journal_size_limit = 8000000; ${schema}`);
     prepared = new Map();
   }
 
@@ -38,13 +40,6 @@ export function openDatabase(directory) {
     if (sql === undefined) throw new Error('there is no such statement');
     if (!prepared.has(sql)) prepared.set(sql, db.prepare(sql));
     return prepared.get(sql).all(...parameters);
-  }
-
-  /** A second connection, whose transaction keeps the state of this moment while later commands are applied. */
-  function openView() {
-    const view = new DatabaseSync(file, { readOnly: true });
-    view.exec('begin; select * from raft');
-    return view;
   }
 
   open();
@@ -68,9 +63,12 @@ export function openDatabase(directory) {
 
     // The view opens before the first await, so the copy belongs to exactly one index. Another thread writes it.
     async *snapshot() {
-      const [view, copy] = [openView(), join(drafts, randomUUID())];
+      const [view, copy] = [views.open(), join(drafts, randomUUID())];
       try {
-        await backup(view, copy).finally(() => view.close());
+        await flushWhile(
+          copy,
+          backup(view, copy).finally(() => views.close(view)),
+        );
         yield* createReadStream(copy, { encoding: 'base64' });
       } finally {
         await rm(copy, { force: true });
@@ -79,20 +77,21 @@ export function openDatabase(directory) {
 
     async restore(parts) {
       const copy = join(drafts, randomUUID());
-      await writeFile(copy, parts, { encoding: 'base64', flush: true });
+      await flushWhile(copy, writeFile(copy, parts, 'base64'));
       db.close();
+      await views.idle(); // no other thread may open the files while they are replaced
       for (const suffix of ['', '-wal', '-shm']) await rm(file + suffix, { force: true });
       await rename(copy, file);
       open();
     },
 
     // Equal databases differ in their bytes, so the servers compare the rows.
-    *digest() {
-      const view = openView();
+    async *digest() {
+      const view = views.open();
       try {
         yield* view.prepare('select * from notes').iterate();
       } finally {
-        view.close();
+        await views.close(view);
       }
     },
 

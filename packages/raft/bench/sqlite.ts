@@ -9,10 +9,11 @@ import { globSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { build } from 'esbuild';
 import { atMost, pause, percentile, report, until } from '@grp/testkit/bench/measuring';
 import { freePorts } from '@grp/testkit/free-ports';
 import { connectRaft } from '../src/nodejs/index.ts';
-import type { Calls, Facts } from './support/sqlite-server.ts';
+import type { Calls, Facts } from './sqlite-server.ts';
 
 const { values } = parseArgs({
   options: {
@@ -30,6 +31,8 @@ const clientCount = 64;
 /** As in dqlite-benchmark. */
 const rowBytes = 1_024;
 const patienceSeconds = 1_800;
+const example = new URL('../../../examples/sqlite/database.js', import.meta.url).href;
+let program = '';
 
 /** The servers of one group, and one process for each. */
 class Group {
@@ -53,7 +56,7 @@ class Group {
     const startedAt = performance.now();
     const listed = Object.entries(this.#addresses).filter(([name]) => name !== 'd' || id === 'd');
     const options = { id, servers: Object.fromEntries(listed), dataDir: join(this.#folder, id) };
-    const child = fork(join(import.meta.dirname, 'support/sqlite-server.ts'), [JSON.stringify(options)]);
+    const child = fork(program, [JSON.stringify(options), example]);
     child.once('exit', () => this.#running.get(id) === child && process.exit(1));
     this.#running.set(id, child);
     await once(child, 'message');
@@ -85,7 +88,7 @@ class Group {
 
   /** Inserts rows while `goesOn` holds, and returns their number. */
   async insert(clients: number, bytes: number, goesOn: (count: number) => boolean, pauseMs = 0): Promise<number> {
-    const client = await connectRaft({ servers: Object.values(this.#addresses).slice(0, 3), timeoutMs: 60_000 });
+    const client = connectRaft({ servers: Object.values(this.#addresses).slice(0, 3), timeoutMs: 60_000 });
     const text = randomBytes(bytes / 2).toString('hex');
     let count = 0;
     const work = async (): Promise<void> => {
@@ -196,6 +199,18 @@ async function measureLarge(folder: string) {
 }
 
 await report({ name: 'sqlite', isJson: values.json, dir: values.dir, plan }, async (folder) => {
+  // Users run JavaScript. From the sources, each server would need further memory and time to strip the types.
+  program = join(folder, 'server.mjs');
+  const entryPoints = [join(import.meta.dirname, './sqlite-server.ts')];
+  await build({
+    entryPoints,
+    outfile: program,
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    conditions: ['@grp/source'],
+  });
+
   const inserts = await measureInserts(folder);
   const { state, seconds, elections } = await measureLarge(join(folder, 'large'));
   const promises = [

@@ -1,17 +1,18 @@
 // One server of bench/sqlite.ts: the state machine of examples/sqlite with its options, and counters around it.
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { pause } from '@grp/testkit/bench/measuring';
-import type { DatabaseStateMachine } from '../../src/index.ts';
-import { openRaft } from '../../src/nodejs/index.ts';
+import { setTimeout as pause } from 'node:timers/promises';
+import type { DatabaseStateMachine } from '../src/index.ts';
+import { openRaft } from '../src/nodejs/index.ts';
 
 const options = JSON.parse(process.argv[2] as string) as {
   id: string;
   servers: Record<string, string>;
   dataDir: string;
 };
-const example = new URL('../../../../examples/sqlite/database.js', import.meta.url);
-const { openDatabase } = (await import(example.href)) as { openDatabase: (directory: string) => DatabaseStateMachine };
+const { openDatabase } = (await import(process.argv[3] as string)) as {
+  openDatabase: (directory: string) => DatabaseStateMachine;
+};
 const database = openDatabase(options.dataDir);
 const counts = { applies: 0, restores: 0 };
 

@@ -1,0 +1,60 @@
+// Keeps work on a large database away from the event loop and from the fsyncs of Raft's log. Both would cause elections.
+import { once } from 'node:events';
+import { open, stat } from 'node:fs/promises';
+import { DatabaseSync } from 'node:sqlite';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isMainThread, Worker, workerData } from 'node:worker_threads';
+
+/** Flushes a file in small steps until `writing` has ended. One fsync of a gigabyte would stall all others on the disk. */
+export async function flushWhile(path, writing) {
+  async function flush() {
+    await using file = await open(path, 'a');
+    for (let isDone = false; !isDone; await file.datasync())
+      isDone = await Promise.race([writing.then(() => true), sleep(10, false)]);
+  }
+  await Promise.all([writing, flush()]);
+}
+
+/**
+ * A view is a second connection, whose transaction keeps the state of one moment while later commands are applied.
+ * @param writer returns the connection that applies them
+ */
+export function viewsOf(file, writer) {
+  let closing = Promise.resolve();
+
+  // The view has kept later commits in the write-ahead log. The next commit would copy them all on the event loop.
+  async function close(view) {
+    const db = writer();
+    view.close();
+    if (!db.isOpen) return;
+    db.exec('pragma wal_autocheckpoint = 0');
+    await checkpoint(file);
+    if (db.isOpen) db.exec('pragma wal_autocheckpoint = 1000');
+  }
+
+  return {
+    open() {
+      const view = new DatabaseSync(file, { readOnly: true, timeout: 5_000 });
+      view.exec('begin; select count(*) from sqlite_schema');
+      return view;
+    },
+    close: (view) => (closing = closing.then(() => close(view))),
+    idle: () => closing,
+  };
+}
+
+/** Copies a long write-ahead log into its database, on another thread. If that fails, a later commit does it. */
+async function checkpoint(file) {
+  try {
+    if ((await stat(`${file}-wal`)).size <= 8_000_000) return;
+    await once(new Worker(new URL(import.meta.url), { workerData: { checkpoint: file } }), 'exit');
+  } catch (error) {
+    console.warn(`The checkpoint of ${file} has failed: ${error.message}`);
+  }
+}
+
+if (!isMainThread && workerData?.checkpoint !== undefined) {
+  using db = new DatabaseSync(workerData.checkpoint, { timeout: 5_000 });
+  // Each round copies what was committed during the one before.
+  for (let round = 0; round < 3; round++) db.exec('pragma wal_checkpoint');
+}
