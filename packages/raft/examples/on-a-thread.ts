@@ -9,9 +9,10 @@ if (isMainThread) {
   // If the server fails, the thread ends with its error, and so does the program.
   const worker = new Worker(new URL(import.meta.url));
   await once(worker, 'message');
-  const client = await connectRaft({ servers: Object.values(servers) });
+  const client = connectRaft({ servers: Object.values(servers) });
   console.log(await client.propose(5)); // 5
   await client.close();
+  // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a thread has no origin
   worker.postMessage('close');
 } else {
   let sum = 0;
@@ -22,5 +23,6 @@ if (isMainThread) {
   };
   const server = await openRaft({ id: 'a', servers, dataDir: 'data', stateMachine });
   parentPort?.once('message', () => void server.close());
+  // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a thread has no origin
   parentPort?.postMessage('ready');
 }

@@ -1,9 +1,9 @@
 // A state machine whose state is in a database: `appliedIndex`, `isFatal` and `digest`.
-import { jsonCodec, type GrpError } from '@grp/core';
+import { jsonCodec, sleep, type GrpError } from '@grp/core';
 import { joined } from '@grp/core/wire';
 import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
-import { typedStateMachine, type DatabaseStateMachine } from '../src/index.ts';
+import { typedStateMachine, type DatabaseStateMachine, type Raft } from '../src/index.ts';
 import { SessionedStateMachine, valueMachine, type Entry } from '../src/protocol.ts';
 import type { Restored } from '../src/protocol/state.ts';
 import { sessionLimits, sessionRules, SessionTable } from '../src/state/state-machine.ts';
@@ -81,6 +81,36 @@ describe('after a restart, a state on disk', () => {
     expect(world.node('a').fault).toMatchObject({ cause: { code: 'RAFT_STATE_UNFIT' } });
   });
 
+  test('responds to the retry of a skipped command with RAFT_ANSWER_LOST, and does not apply it', async () => {
+    const { group, world } = withDatabases(1);
+    const id = (await group.outcome(group.client.openSession())) as number;
+    const send = (sequence: number) =>
+      group.outcome(group.client.propose('tea', { session: { id, sequence, acknowledged: 1 } }));
+    expect([await send(1), await send(1)]).toEqual([1, 1]);
+    await world.run(300);
+    for (const name of names) group.deploy(name);
+    await world.run(1_000);
+    expect([await send(1), await send(2)]).toMatchObject([{ code: 'RAFT_ANSWER_LOST' }, 2]);
+  });
+
+  test('gives no snapshot until the replay has reached it', async () => {
+    const { group, world, of } = await counted();
+    for (const command of ['tea', 'tea', 'tea']) await group.propose(command);
+    await world.run(300);
+    world.network.partition(['a'], ['b', 'c', 'client']);
+    group.deploy('a');
+    await world.run(300);
+    const raft = world.node('a').raft as Raft;
+    const { appliedIndex, snapshotIndex } = raft.status();
+    expect([snapshotIndex < appliedIndex, appliedIndex < of('a').content.index]).toEqual([true, true]);
+
+    raft.snapshot();
+    await world.run(300);
+    expect(raft.status().snapshotIndex).toBe(snapshotIndex);
+    world.network.heal();
+    await world.runUntil(() => raft.status().snapshotIndex >= of('a').content.index, { withinMs: 10_000 });
+  });
+
   test('has each migration once, also if it has lost the second of two', async () => {
     const { group, world, of } = await counted(3);
     await group.outcome(world.node('a').overseer.versions.raise(3));
@@ -91,6 +121,22 @@ describe('after a restart, a state on disk', () => {
     expect(names.map((name) => of(name).content.counters)).toEqual(names.map(() => ({ tea: 400 })));
     expect(await group.propose('tea')).toBe(5);
   });
+});
+
+test('a state on disk gets only entries that are on the disk of its server', async () => {
+  const leads: number[] = [];
+  const group: Deployment = new Deployment(1, (host) => ({
+    ...machineOn(new Database(), host),
+    apply: (_, index) => leads.push(index - (group.world.node(host.name).raft as Raft).status().durableIndex),
+  }));
+  await group.outcome(
+    Promise.all(
+      Array.from({ length: 50 }, (_, at) =>
+        sleep(group.world.host('client').clock, 1_000 + at / 2).then(() => group.client.propose('tea')),
+      ),
+    ),
+  );
+  expect(Math.max(...leads)).toBe(0);
 });
 
 /** A server without a network, whose log ends at `last`. */

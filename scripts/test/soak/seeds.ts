@@ -11,6 +11,7 @@ import { chainRun } from '../../../packages/dfs/test/nodejs/simulated-chain.ts';
 import { clusterRun } from '../../../packages/dfs/test/nodejs/simulated-cluster.ts';
 import { storeRuns } from '../../../packages/dfs/test/nodejs/store-runs.ts';
 import { simProtocols, type ScenarioOptions, type SimProtocol } from '../../../packages/lab/src/index.ts';
+import { powerFailures } from '../../../packages/raft/test/support/databases.ts';
 import { rollOut } from '../../../packages/raft/test/support/deployment.ts';
 import { playOperator } from '../../../packages/raft/test/support/operator.ts';
 import { RandomRuns } from '../../../packages/storage/test/random-runs.ts';
@@ -48,6 +49,8 @@ const subjects: Readonly<Record<string, Subject>> = {
   operators: { seeds: 500, run: (seed) => playOperator(seed, { count: 5 }) },
   // Rolling upgrades and rollbacks of a state machine.
   'roll-outs': { seeds: 1_000, run: async (seed) => ({ violations: await rollOut(seed) }) },
+  // A state in a database, whose servers lose power.
+  databases: { seeds: 300, run: async (seed) => ({ violations: (await powerFailures(seed)).violations }) },
   // The replicas of kv, chat and dfs are never found different.
   replicas: { seeds: 1_000, run: compareReplicas },
   storage: { seeds: 2_000, run: useLogs },
