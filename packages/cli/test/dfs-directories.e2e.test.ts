@@ -57,7 +57,7 @@ async function stored(name: string): Promise<string> {
 }
 
 async function put(dir: string, clients: readonly NodeClient[], signal = new AbortController().signal) {
-  const progress = new TransferProgress({ name: '', progress: { show() {}, close() {} }, total: undefined });
+  const progress = new TransferProgress({ name: '', progress: { show() {}, note() {}, close() {} }, total: undefined });
   const [prefix, storedName] = [await prefixOfPut(dir, undefined), async (name: string) => name];
   const options = { clients, dir, prefix, clusterDir: cluster, conditions: {}, storedName, signal, progress };
   return { ...(await putDirectory(options)), shown: progress.text() };

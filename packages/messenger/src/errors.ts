@@ -11,7 +11,7 @@ export const messengerError = defineErrors({
   MESSENGER_TEXT_TOO_LONG: {
     kind: 'usage',
     message: 'The message has $bytes bytes; at most $max are allowed.',
-    hint: 'Send it as several messages.',
+    hint: 'Send it as several messages, or raise the setting textBytesMax of all members.',
   },
   MESSENGER_MUTED: {
     kind: 'denied',

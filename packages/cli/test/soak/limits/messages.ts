@@ -1,0 +1,195 @@
+// The table "Messages". Members of a group or a channel run in this process, on real sockets.
+import assert from 'node:assert/strict';
+import { Agent, get, type IncomingMessage } from 'node:http';
+import { text } from 'node:stream/consumers';
+import { openMessenger } from '@grp/messenger';
+import { createNode } from '@grp/node';
+import { openTracker } from '@grp/tracker/node';
+import { openNetwork, openUdp } from '@grp/transport-udp';
+import { freeBasePorts } from '../../../src/commands/cluster/up.ts';
+import { account, chatOf } from './clients.ts';
+import type { Part } from './page.ts';
+import { forEach, until, type Cluster, type Rig } from './rig.ts';
+
+async function openChat(rig: Rig, cluster: Cluster) {
+  const chat = await chatOf(rig, cluster);
+  return { cluster, chat, serves: () => rig.serves(() => chat.send('probe', 'x')) };
+}
+
+async function chatMessage(rig: Rig, bytesMax: number): Promise<void> {
+  const { chat, serves } = await openChat(rig, await rig.shared('chat'));
+  const longest = 'ä'.repeat(bytesMax / 2);
+  await chat.send('long', longest);
+  assert.equal((await chat.history('long'))[0]?.text, longest);
+  await serves();
+
+  await rig.refuses(() => chat.send('long', `${longest}a`), /CHAT_TEXT_TOO_LONG/, /textBytesMax/);
+}
+
+async function browsers(rig: Rig, countMax: number): Promise<void> {
+  const { cluster, chat, serves } = await openChat(rig, await rig.fresh({ role: 'chat', hasPage: true }));
+  await chat.join('general');
+  const page = `http://${cluster.addresses('web')[0]}`;
+  const posted = { 'content-type': 'application/json', origin: page };
+  const login = await fetch(`${page}/api/session`, { method: 'POST', headers: posted, body: JSON.stringify(account) });
+  const headers = { cookie: login.headers.get('set-cookie')?.split(';')[0] ?? '' };
+
+  // A browser keeps a stream of messages, and asks for its rooms on another connection, which stays open.
+  const agent = new Agent({ keepAlive: true });
+  rig.defer(() => agent.destroy());
+  const ask = async (path: string, through: Agent): Promise<IncomingMessage> => {
+    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+      get(page + path, { headers, agent: through }, resolve).on('error', reject);
+    });
+    if (answer.statusCode !== 200) throw new Error(`${answer.statusCode} ${await text(answer)}`);
+    return answer.on('error', () => {});
+  };
+  const reached = new Set<number>();
+  const openPage = async (index: number): Promise<void> => {
+    const stream = await ask('/api/stream?room=general', agent);
+    stream.on('data', (piece: Buffer) => piece.includes('to everybody') && reached.add(index));
+    const own = new Agent({ keepAlive: true });
+    rig.defer(() => own.destroy());
+    await text(await ask('/api/rooms', own));
+  };
+  await forEach([0, countMax], 16, openPage);
+  await chat.send('general', 'to everybody');
+  await until('each browser has the message', () => reached.size === countMax);
+  await serves();
+
+  await rig.refuses(() => openPage(countMax), /streamsMax/);
+}
+
+async function search(rig: Rig, countMax: number): Promise<void> {
+  const { chat, serves } = await openChat(rig, await rig.fresh({ role: 'chat' }));
+  const found = async (word: string): Promise<number> => (await chat.search(word)).messages.length;
+  await chat.send('team', 'the invoice is paid');
+  await forEach([2, countMax], 256, (index) => chat.send(`builds-${index % 2}`, 'build is green'));
+  await serves();
+  assert.equal(await found('invoice'), 1);
+
+  await chat.send('team', 'the receipt is here');
+  await chat.send('builds-0', 'build is green');
+  assert.deepEqual(await chat.search('invoice'), { messages: [], more: true });
+  assert.equal(await found('receipt'), 1);
+}
+
+async function multicast(rig: Rig, count: number): Promise<void> {
+  await rig.close();
+  const orders: string[][] = [];
+  const nodes: Awaited<ReturnType<typeof createNode>>[] = [];
+  rig.defer(() => Promise.all(nodes.map((node) => node.close())));
+  for (const base of await freeBasePorts('127.0.0.1', count)) {
+    const join = nodes.slice(0, 1).map((first) => `127.0.0.1:${first.status().ports.swim}`);
+    const node = await createNode({ roles: ['swim', 'gms'], name: `n${base}`, bind: `127.0.0.1:${base}`, join });
+    nodes.push(node);
+    await node.start();
+    await node.ready();
+    const order: string[] = [];
+    orders.push(order);
+    node.gms?.on('message', ({ payload }) => order.push(Buffer.from(payload).toString()));
+  }
+
+  await Promise.all(
+    nodes.map(({ gms }, sender) =>
+      forEach([0, 10], 10, async (index) => gms?.multicast(Buffer.from(`${sender}/${index}`))),
+    ),
+  );
+  await until('each member has all messages', () => orders.every(({ length }) => length === 10 * count));
+  for (const order of orders) assert.deepEqual(order, orders[0]);
+  for (const { http } of nodes) for (const path of ['/readyz', '/metrics']) assert.ok((await fetch(http + path)).ok);
+}
+
+/** Gives a function that adds a member to one channel. */
+async function openChannel(rig: Rig) {
+  await rig.close();
+  const tracker = await openTracker({ bind: '127.0.0.1:0' });
+  const closings: (() => Promise<void>)[] = [];
+  rig.defer(() => Promise.all(closings.map((close) => close())).finally(() => tracker.close()));
+  return async (nick: string) => {
+    const opened = await openMessenger({ tracker: tracker.address, nick });
+    closings.push(() => opened.close());
+    const { messenger } = opened;
+    const heard: string[] = [];
+    messenger.on('message', (message) => heard.push(message.text));
+    await messenger.start();
+    await messenger.join('all');
+    return { messenger, heard };
+  };
+}
+
+async function channel(rig: Rig, membersMax: number, bytesMax: number, keptCount: number): Promise<void> {
+  const join = await openChannel(rig);
+  const ann = await join('ann');
+  const texts = Array.from({ length: keptCount + 1 }, (_, index) => `line ${index}`);
+  for (const line of texts) ann.messenger.send('all', line);
+  await until('the sender has its messages', () => ann.heard.length === texts.length);
+  const bob = await join('bob');
+  await until('a new member has the last messages', () => bob.heard.length >= keptCount);
+  assert.deepEqual(bob.heard, texts.slice(1));
+
+  const members = [ann, bob];
+  await forEach([2, membersMax], 8, async (index) => members.push(await join(`member${index}`)));
+  await until('the sender knows all members', () => ann.messenger.group('all').state.members.length === membersMax);
+  const longest = 'ä'.repeat(bytesMax / 2);
+  ann.messenger.send('all', longest);
+  await until('each member has the longest message', () => members.every(({ heard }) => heard.includes(longest)));
+  await rig.serves(async () => {
+    bob.messenger.send('all', 'x');
+    await until('the message arrives', () => ann.heard.includes('x'));
+  });
+
+  await rig.refuses(() => ann.messenger.send('all', `${longest}a`), /MESSENGER_TEXT_TOO_LONG/, /textBytesMax/);
+  await rig.refuses(() => join('further'), /TRACKER_GROUP_FULL/);
+}
+
+async function traffic(rig: Rig, burstBytes: number, bytesPerSecond: number): Promise<void> {
+  const join = await openChannel(rig);
+  const [ann, bob] = [await join('ann'), await join('bob')];
+  await until('the sender knows the other member', () => ann.messenger.group('all').state.members.length === 2);
+  const [line, seconds] = ['x'.repeat(4_096), 10];
+  const from = performance.now();
+  const secondsUntil = async (bytes: number): Promise<number> => {
+    await until(`${bytes} bytes have arrived`, () => bob.heard.length * line.length >= bytes);
+    return Math.round(performance.now() - from) / 1_000;
+  };
+
+  const bytes = burstBytes + seconds * bytesPerSecond;
+  for (let sent = 0; sent < bytes; sent += line.length) ann.messenger.send('all', line);
+  const [burstSeconds, allSeconds] = [await secondsUntil(burstBytes), await secondsUntil(bytes)];
+  rig.note({ burstSeconds, allSeconds });
+  // The headers of the messages count, too.
+  assert.ok(burstSeconds < 1, `the burst takes ${burstSeconds} s`);
+  assert.ok(allSeconds > 0.95 * seconds && allSeconds < 1.1 * seconds, `${seconds} s of traffic take ${allSeconds} s`);
+}
+
+async function datagram(rig: Rig, pathBytes: number, mtuBytes: number, loopbackBytes: number): Promise<void> {
+  const [local, anywhere] = [
+    await openNetwork({ bind: '127.0.0.1:0' }),
+    await openNetwork({ bind: '0.0.0.0:0', advertise: '127.0.0.1' }),
+  ];
+  rig.defer(() => Promise.all([local.close(), anywhere.close()]));
+  assert.deepEqual([anywhere.transport.pathPayloadBytes, local.transport.pathPayloadBytes], [pathBytes, loopbackBytes]);
+  // The headers of IPv6 and UDP.
+  assert.ok(pathBytes + 48 <= mtuBytes);
+
+  const [sender, receiver] = [await openUdp({ bind: '127.0.0.1:0' }), await openUdp({ bind: '127.0.0.1:0' })];
+  rig.defer(() => Promise.all([sender.close(), receiver.close()]));
+  const heard: unknown[] = [];
+  receiver.on('message', ({ message }) => heard.push(message));
+  // As JSON, it has two more bytes.
+  const longest = 'x'.repeat(loopbackBytes - 2);
+  await sender.send(receiver.self, longest);
+  await until('the datagram arrives', () => heard.includes(longest));
+  await rig.refuses(() => sender.send(receiver.self, `${longest}x`), /datagramBytesMax/);
+}
+
+export const messageParts: readonly Part[] = [
+  { name: 'messages/chat', row: 'chat: a message', run: chatMessage },
+  { name: 'messages/browsers', row: 'chat: browsers at one node', run: browsers },
+  { name: 'messages/search', row: 'chat: a search', run: search },
+  { name: 'messages/multicast', row: 'multicast group', run: multicast },
+  { name: 'messages/channel', row: 'messenger: a channel', run: channel },
+  { name: 'messages/traffic', row: 'messenger: traffic from one member', run: traffic },
+  { name: 'messages/datagram', row: 'a datagram (`datagramBytesMax`)', run: datagram },
+];
