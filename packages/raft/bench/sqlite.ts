@@ -32,6 +32,8 @@ const clientCount = 64;
 const rowBytes = 1_024;
 const patienceSeconds = 1_800;
 const example = new URL('../../../examples/sqlite/database.js', import.meta.url).href;
+/** As `npm start` of the example. */
+const execArgv = ['--max-semi-space-size=8'];
 let program = '';
 
 /** The servers of one group, and one process for each. */
@@ -56,7 +58,7 @@ class Group {
     const startedAt = performance.now();
     const listed = Object.entries(this.#addresses).filter(([name]) => name !== 'd' || id === 'd');
     const options = { id, servers: Object.fromEntries(listed), dataDir: join(this.#folder, id) };
-    const child = fork(program, [JSON.stringify(options), example]);
+    const child = fork(program, [JSON.stringify(options), example], { execArgv });
     child.once('exit', () => this.#running.get(id) === child && process.exit(1));
     this.#running.set(id, child);
     await once(child, 'message');
