@@ -74,6 +74,12 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
       judges: ['node', 'kv', 'jobs', 'chat', 'gms', 'messenger'],
       minutes: 3,
     },
+    limits: {
+      what: 'each figure of the limits page, and costs at N and 10 N',
+      judges: [...stores, 's3', 'jobs', 'messenger', 'gms', 'web-server'],
+      minutes: 20,
+      readsPages: true,
+    },
     'large-state': { what: 'a large snapshot causes no election', judges: ['raft', 'storage'], minutes: 3 },
     objects: { what: '300,000 objects in a bucket', judges: ['dfs', 's3'], minutes: 15, onDemand: 'it measures' },
     memory: { what: 'no process grows', judges: [...stores, 'swim', 'gms'], minutes: 60, onDemand: 'it takes an hour' },

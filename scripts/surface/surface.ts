@@ -100,8 +100,10 @@ async function commandLines(root: string): Promise<readonly string[]> {
     const command = `command grp ${id.replaceAll(':', ' ')}`;
     return [
       command,
-      ...Object.entries(args).map(([name, { required }], index) => {
-        return `${command} argument ${index + 1} ${name}${required === true ? '' : ' (optional)'}`;
+      // An argument may become optional, but not the other way round.
+      ...Object.entries(args).flatMap(([name, { required }], index) => {
+        const line = `${command} argument ${index + 1} ${name}`;
+        return required === true ? [line] : [line, `${line} (optional)`];
       }),
       ...Object.entries({ ...baseFlags, ...flags }).flatMap(([name, flag]) => flagLines(command, name, flag)),
     ];

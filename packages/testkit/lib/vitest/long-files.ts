@@ -22,6 +22,8 @@ export const longFiles: readonly string[] = [
   'packages/dfs/test/nodejs/{badfs,processes}.e2e.test.ts',
   'packages/node/test/{dfs-departure,jobs-blocking,raft-rolling}.e2e.test.ts',
   'packages/storage/test/folder-lock.e2e.test.ts',
+  // Each command that changes data, while a server is down
+  'packages/cli/test/one-server-down.e2e.test.ts',
   // Five processes of one system, and three servers with planted faults or changing members
   'packages/cli/test/{chat,gms,messenger,bench-swim}.e2e.test.ts',
   'packages/node/test/{planted-faults,raft-members}.e2e.test.ts',

@@ -14,6 +14,7 @@ export interface MeantDifference {
  */
 export const rewordings: Readonly<Record<string, readonly string[]>> = {
   cd3d4ef: ['4f3743b7', 'edd0f751', '436c7920', 'ad27f6a1', '66a0b51a'],
+  a8d621e: ['151cf304'],
 };
 
 /** By release, the new names of private values, so that their tests still run. Moves need no entry. */
@@ -357,6 +358,49 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
       'Proxies offer both and need HTTP/2 for gRPC. curl now gets the same responses over HTTP/2.',
       'node/test/access.e2e.test.ts',
       "a client that offers HTTP/2 and HTTP/1.1, as curl does, gets HTTP/1.1 on etcd's port",
+    ),
+    ...because(
+      'A new group begins at format level 5, so a server that is down blocks nothing.',
+      'raft/test/options.e2e.test.ts',
+      'a Map waits for all servers, and then survives a snapshot of a follower',
+    ),
+    ...because(
+      'A new group begins at format level 5.',
+      'node/test/levels.e2e.test.ts',
+      'a level rises at the first use, when all servers read it; then older servers get no entries',
+    ),
+    ...because(
+      'It makes its old store as a new group, which begins at format level 5.',
+      'kv-server/test/limits.e2e.test.ts',
+      'a store of release 0.1.0 keeps its limits and its format level, also with a new server',
+      'the limits enter the log if a server has applied entries with other ones, and that server starts again',
+      'a restore writes limits to the log that were not in it, and the backup leaves the level as it is',
+    ),
+    ...because(
+      'It expects the suggestion of a destructive command.',
+      'cli/test/errors.test.ts',
+      'errors grp cluster,kil,n3 exits 2 with CLI_UNKNOWN_COMMAND',
+    ),
+    ...because(
+      'It compares a hint, which now also says what to do with a cluster file.',
+      'cli/test/foreign-flags.test.ts',
+      'a hint names only a flag that the command has',
+    ),
+    ...because(
+      'It compares a hint, which now names grp messenger.',
+      'node/test/options.test.ts',
+      'roles ["swim","messenger"] are refused: NODE_ROLE_UNAVAILABLE',
+    ),
+    ...because(
+      'Health checks without Host were refused, and now get their response.',
+      'node/test/http.e2e.test.ts',
+      'HTTP/1.0 without a Host gets one answer in our form and the end of the connection',
+    ),
+    ...because(
+      'Reflection left out the health service.',
+      'chat/test/reflection.e2e.test.ts',
+      'reflection v1 names the chat service',
+      'reflection v1alpha names the chat service',
     ),
   ],
 };
