@@ -31,10 +31,7 @@ test('a follower warns after six seconds without a response, until there is anot
 
 test.each([
   ['requests get through', { isFailing: false }],
-  ['no server leads', { leader: undefined }],
-  ['it leads itself', { leader: 'a' }],
-  ['it is not ready', { isReady: false }],
-  ['the term changes', { term: 2 }],
+  ['another server leads', { leader: 'b' }],
 ])('the count begins again when %s', async (_, change) => {
   const { clock, facts, port } = watched();
   const before = { ...facts };
@@ -46,4 +43,22 @@ test.each([
   Object.assign(facts, before);
   await clock.advance(5_000);
   expect(port.warning()).toBeUndefined();
+});
+
+test.each([
+  ['no server leads', { leader: undefined }],
+  ['it leads itself', { leader: 'a' }],
+  ['it is not ready', { isReady: false }],
+])('the count pauses while %s', async (_, change) => {
+  const { clock, facts, port } = watched();
+  const before = { ...facts };
+  await clock.advance(5_000);
+  Object.assign(facts, change);
+  await clock.advance(60_000);
+  expect(port.warning()).toBeUndefined();
+
+  Object.assign(facts, before, { term: 2 });
+  expect(port.warning()).toBeUndefined();
+  await clock.advance(1_000);
+  expect(port.warning()?.code).toBe('leader-port');
 });

@@ -22,12 +22,12 @@ interface LeaderPortParts {
  * Notices on a follower that Raft reaches the leader, but the requests of a role do not, because they need another port. No
  * election ends that. It sends nothing itself.
  *
- * Invariant: all failed looks had the same term and leader. For example, requests also fail for some seconds after a leader
- * has crashed, but the election begins the count again.
+ * Invariant: it counts only looks at which this server followed the same leader, and no request got through in between. For
+ * example, requests also fail for some seconds after a leader has crashed, but then no server leads, or another one.
  */
 export class LeaderPort {
   readonly #parts: LeaderPortParts;
-  #failed: { readonly term: number; readonly looks: number } | undefined;
+  #failed: { readonly leader: string; readonly looks: number } | undefined;
   #cancel: Cancel = () => {};
 
   constructor(parts: LeaderPortParts) {
@@ -48,29 +48,33 @@ export class LeaderPort {
   }
 
   warning(): Impaired | undefined {
-    const { requests, address } = this.#parts;
+    const { requests, address, isFailing } = this.#parts;
     if (this.#failed === undefined || this.#failed.looks < failedLooksMin) return undefined;
-    if (this.#failed.term !== this.#failingTerm()) return undefined;
+    if (!isFailing() || this.#failed.leader !== this.#followed()) return undefined;
     return {
       code: 'leader-port',
       reason: `${requests} get no response from the leader at ${address() ?? 'its address'}`,
     };
   }
 
-  /** Undefined: requests get through, or this server follows no leader. */
-  #failingTerm(): number | undefined {
-    const { group, isFailing } = this.#parts;
-    if (!isFailing() || group.notReady() !== undefined) return undefined;
-    const { id, leader, term } = group.raft.status();
-    return leader === undefined || leader === id ? undefined : term;
+  /** Undefined: this server leads, knows no leader, or is not ready. */
+  #followed(): string | undefined {
+    const { group } = this.#parts;
+    if (group.notReady() !== undefined) return undefined;
+    const { id, leader } = group.raft.status();
+    return leader === id ? undefined : leader;
   }
 
   #look(): void {
-    const { group, logger } = this.#parts;
-    const term = this.#failingTerm();
-    const before = this.#failed?.term === term ? (this.#failed?.looks ?? 0) : 0;
-    this.#failed = term === undefined ? undefined : { term, looks: before + 1 };
-    if (this.#failed?.looks !== failedLooksMin) return;
+    const { group, isFailing, logger } = this.#parts;
+    if (!isFailing()) return void (this.#failed = undefined);
+    // A busy server loses its leader for moments. That must not end the warning.
+    const leader = this.#followed();
+    if (leader === undefined) return;
+
+    const looks = 1 + (this.#failed?.leader === leader ? this.#failed.looks : 0);
+    this.#failed = { leader, looks };
+    if (looks !== failedLooksMin) return;
 
     const hint = `Open this port, or choose another leader: grp raft transfer --group ${group.name}`;
     logger.log('warn', 'raft.leader-port', { group: group.name, problem: this.warning()?.reason ?? '', hint });
