@@ -1,5 +1,6 @@
 import { stateConfig, type StateConfig } from './config.ts';
 import { foldName, FormerNames, isDeleted, isName, parseRoom } from './names.ts';
+import { RecentRooms } from './recent-rooms.ts';
 import { ByteRange, keyOf, textOf, utf8 } from './fields.ts';
 import {
   grantsIn,
@@ -44,6 +45,7 @@ export class ChatState implements ChatView {
   /** By hash of the token. This hash and request ids have the form of `keyOf`. */
   readonly #sessions = new Map<string, Session>();
   readonly #rooms = new Map<string, Room>();
+  readonly recentRooms = new RecentRooms();
   /** The ids of requests that have created a message. They stay as long as the message. */
   readonly #messageIds = new MessageIds();
   /** The outcomes of other requests by id. The oldest are removed first. */
@@ -250,6 +252,7 @@ export class ChatState implements ChatView {
 
   #addMessage(room: Room, message: MessageRecord): void {
     this.#messageIds.add(message.id, room.messages.append(message));
+    this.recentRooms.note({ name: room.name, sequence: message.sequence, index: message.index });
     this.sizeBytes += (message.deleted ? this.#deletedBytes : overheadBytes) + message.text.length;
     if (message.deleted) this.deletedMessages++;
   }

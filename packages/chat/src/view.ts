@@ -1,5 +1,6 @@
 import type { StateConfig } from './config.ts';
 import type { Account, DeletedRoom, Invitation, MessageRecord, OutcomeError, Room, Session } from './model.ts';
+import type { RecentRooms } from './recent-rooms.ts';
 import type { Retention } from './retention.ts';
 
 /** The state, for reading only. */
@@ -16,6 +17,8 @@ export interface ChatView {
   session(tokenHash: string, nowMs: number): Session | undefined;
   room(name: string): Room | undefined;
   rooms(): Iterable<Room>;
+  /** An index for the search. Without it, each search visits all rooms. */
+  readonly recentRooms?: RecentRooms;
   /** Returns what stays of the deleted rooms with this name. */
   deletedRoom(name: string): DeletedRoom | undefined;
   deletedRooms(): Iterable<DeletedRoom>;

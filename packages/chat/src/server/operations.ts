@@ -27,7 +27,7 @@ import { invitedVersion, newestVersion } from '../state.ts';
 import type { ChatView } from '../view.ts';
 import type { ServerConfig } from '../config.ts';
 import { formerConversation, isFormer, labelOf, otherSide } from './labels.ts';
-import { searchLimit, searchRooms } from './search.ts';
+import { readableRooms, searchLimit, searchRooms } from './search.ts';
 import type { Upkeep } from './upkeep.ts';
 
 export interface OperationsOptions {
@@ -408,10 +408,7 @@ export class ChatOperations {
   async search(text: string, limit: number, caller: Caller): Promise<Omit<HistoryPage, 'read'>> {
     const { account } = await this.#current(caller);
     const view = this.#options.view();
-    const rooms = [...view.rooms()].flatMap((room) => {
-      const label = labelOf(view, account, room);
-      return label === undefined ? [] : [{ label, messages: room.messages }];
-    });
+    const rooms = readableRooms(view, account);
     if (this.#searches >= searchesMax) throw chatError('CHAT_BUSY', { context: { retryAfterMs: 1_000 } });
     this.#searches++;
     try {

@@ -1,12 +1,18 @@
 import { setImmediate } from 'node:timers/promises';
 import { Deadlines } from '@grp/core';
 import { textOf } from '../fields.ts';
-import type { MessageList, MessageRecord } from '../model.ts';
+import type { Account, MessageList, MessageRecord } from '../model.ts';
+import { RecentRooms } from '../recent-rooms.ts';
+import type { ChatView } from '../view.ts';
+import { labelOf } from './labels.ts';
 
 /** A room, with its name for the person who searches. */
 interface SearchedRoom {
   readonly label: string;
   readonly messages: MessageList;
+  /** The next message to read, and its log index. */
+  readonly sequence: number;
+  readonly index: number;
 }
 
 interface Found extends Pick<SearchedRoom, 'label'> {
@@ -20,9 +26,21 @@ const readMax = 300_000;
 /** Other requests are served between two slices of this many messages. */
 const sliceMessages = 2_000;
 
-/** Finds the newest messages that contain all words of a text. `more`: there may be further ones. */
+/** The rooms that an account can read, the one with the newest message first. */
+export function* readableRooms(view: ChatView, account: Account): Generator<SearchedRoom, void, void> {
+  for (const { name, sequence, index } of (view.recentRooms ?? new RecentRooms()).newestFirst(() => view.rooms())) {
+    const room = view.room(name);
+    const label = room && labelOf(view, account, room);
+    if (room !== undefined && label !== undefined) yield { label, messages: room.messages, sequence, index };
+  }
+}
+
+/**
+ * Finds the newest messages that contain all words of a text. `more`: there may be further ones.
+ * @param rooms in the order of `readableRooms`
+ */
 export async function searchRooms(
-  rooms: readonly SearchedRoom[],
+  rooms: Iterable<SearchedRoom>,
   { text, max, bytesMax }: { readonly text: string; readonly max: number; readonly bytesMax: number },
 ): Promise<{ readonly found: readonly Found[]; readonly more: boolean }> {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
@@ -46,20 +64,26 @@ export async function searchRooms(
 }
 
 /** The messages of all rooms in the reverse order of the log. They may be deleted or forgotten between two steps. */
-function* newestFirst(rooms: readonly SearchedRoom[]): Generator<Found, void, void> {
-  // As a priority queue: the room whose next message has the greatest index comes first.
-  const waiting = new Deadlines<SearchedRoom & { readonly sequence: number }>();
-  for (const { label, messages } of rooms) {
-    const newest = messages.record(messages.length);
-    if (newest !== undefined) waiting.set({ label, messages, sequence: newest.sequence }, -newest.index);
-  }
+function* newestFirst(rooms: Iterable<SearchedRoom>): Generator<Found, void, void> {
+  // As a priority queue: the room whose next message has the greatest index comes first. Of the rooms that have not
+  // been read yet, it has only the first.
+  const waiting = new Deadlines<SearchedRoom>();
+  const unread = rooms[Symbol.iterator]();
+  const admitNext = (): SearchedRoom | undefined => {
+    const next = unread.next();
+    if (next.done === true) return undefined;
+    waiting.set(next.value, -next.value.index);
+    return next.value;
+  };
 
+  let firstUnread = admitNext();
   for (let room = waiting.takeDue(Infinity); room !== undefined; room = waiting.takeDue(Infinity)) {
+    if (room === firstUnread) firstUnread = admitNext();
     const { label, messages } = room;
     const otherIndex = -(waiting.earliest() ?? 0);
     let record = messages.record(room.sequence);
     for (; record !== undefined && record.index >= otherIndex; record = messages.record(record.sequence - 1))
       yield { label, record };
-    if (record !== undefined) waiting.set({ label, messages, sequence: record.sequence }, -record.index);
+    if (record !== undefined) waiting.set({ ...room, sequence: record.sequence, index: record.index }, -record.index);
   }
 }
