@@ -175,8 +175,9 @@ export class Cluster {
   /** Runs a command that `top` has advised, as its user would: with the node that has shown it. */
   async follow(command: string, node: number): Promise<void> {
     const words = command.split(' ').slice(1);
-    const where = words.includes('--node') ? [] : ['--node', this.urlOf(node)];
-    await this.#lastLineOf([this.#entry, ...words, ...where, '--token-file', join(this.dir, 'token')]);
+    const where = { '--node': this.urlOf(node), '--token-file': join(this.dir, 'token') };
+    const missing = Object.entries(where).filter(([flag]) => !words.includes(flag));
+    await this.#lastLineOf([this.#entry, ...words, ...missing.flat()]);
   }
 
   /** Waits for the first report from now on that all nodes are ready. */
