@@ -126,6 +126,7 @@ describe('progress through the healthy nodes', () => {
     ['no finding', [], 'n3'],
     ['another host', [advice], 'n2'],
     ['no command', [{ ...advice, commands: [] }], 'n3'],
+    ['a command that only looks', [{ ...advice, commands: ['grp doctor --node n3'] }], 'n3'],
     ['a fault that must stop no node', [advice], undefined],
   ])('it is a problem with %s', (_, saidInPause, host) => {
     expect(judgeProgress({ pauses, saidInPause }, host).problems).toEqual([expect.stringContaining('10001 ms')]);

@@ -280,6 +280,9 @@ export function namesHost({ text }: Said, host: string): boolean {
   return new RegExp(`\\b${host}\\b`).test(text);
 }
 
+/** Such a command only tells more, so it does not help. */
+const onlyLooks = /^grp (?:doctor|top|\w+ status)\b| --help$/;
+
 /** A long pause is a problem, unless `top` names the sick host and a command meanwhile. That finding is `advice`. */
 export function judgeProgress(
   { pauses, saidInPause }: Pick<Progress, 'pauses' | 'saidInPause'>,
@@ -289,7 +292,7 @@ export function judgeProgress(
   if (long.length === 0) return { problems: [] };
 
   const advice = saidInPause.findLast(
-    (said) => sickHost !== undefined && namesHost(said, sickHost) && said.commands.length > 0,
+    (said) => sickHost !== undefined && namesHost(said, sickHost) && said.commands.some((one) => !onlyLooks.test(one)),
   );
   if (advice !== undefined) return { problems: [], advice };
 
