@@ -17,7 +17,8 @@ export function leaderPortFindings({ rows, raft }: Pick<ClusterModel, 'rows' | '
     const cut = followers.filter((row) => warningOf(row) !== undefined);
     const [first] = cut.map(warningOf);
     // A leader that is down or not ready has a finding of its own.
-    const isSick = leader !== undefined && (!isThere(leader) || leader.notReady.some((one) => one.role === role));
+    const isSick =
+      leader !== undefined && (!isThere(leader) || leader.notReady.some((one) => one.role === role && !one.isBrief));
     if (first === undefined || isSick) return [];
 
     const whom = `${leader === undefined ? '' : `${leader.name}, `}the leader of ${logName(group)}`;

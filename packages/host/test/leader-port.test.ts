@@ -54,11 +54,21 @@ test.each([
   const before = { ...facts };
   await clock.advance(5_000);
   Object.assign(facts, change);
-  await clock.advance(60_000);
+  await clock.advance(3_000);
   expect(port.warning()).toBeUndefined();
 
   Object.assign(facts, before, { term: 2 });
   expect(port.warning()).toBeUndefined();
   await clock.advance(1_000);
   expect(port.warning()?.code).toBe('leader-port');
+});
+
+test('the warning outlasts three seconds without a leader, but not four', async () => {
+  const { clock, facts, port } = watched();
+  await clock.advance(6_000);
+  facts.leader = undefined;
+  await clock.advance(3_000);
+  expect(port.warning()?.code).toBe('leader-port');
+  await clock.advance(1_000);
+  expect(port.warning()).toBeUndefined();
 });

@@ -5,6 +5,8 @@ import type { HostedGroup } from './hosted-group.ts';
 const lookMs: Millis = 1_000;
 /** Looks are counted, not seconds, so that a pause of this process is no reason. */
 const failedLooksMin = 6;
+/** On a busy host, a follower loses its leader for moments. So many looks in a row without it change nothing. */
+const idleLooksMax = 3;
 
 interface LeaderPortParts {
   readonly group: Pick<HostedGroup, 'name' | 'raft' | 'notReady'>;
@@ -18,6 +20,13 @@ interface LeaderPortParts {
   readonly logger: Logger;
 }
 
+interface Failed {
+  readonly leader: string;
+  readonly address: string;
+  readonly looks: number;
+  idleLooks: number;
+}
+
 /**
  * Notices on a follower that Raft reaches the leader, but the requests of a role do not, because they need another port. No
  * election ends that. It sends nothing itself.
@@ -27,7 +36,7 @@ interface LeaderPortParts {
  */
 export class LeaderPort {
   readonly #parts: LeaderPortParts;
-  #failed: { readonly leader: string; readonly looks: number } | undefined;
+  #failed: Failed | undefined;
   #cancel: Cancel = () => {};
 
   constructor(parts: LeaderPortParts) {
@@ -48,13 +57,11 @@ export class LeaderPort {
   }
 
   warning(): Impaired | undefined {
-    const { requests, address, isFailing } = this.#parts;
-    if (this.#failed === undefined || this.#failed.looks < failedLooksMin) return undefined;
-    if (!isFailing() || this.#failed.leader !== this.#followed()) return undefined;
-    return {
-      code: 'leader-port',
-      reason: `${requests} get no response from the leader at ${address() ?? 'its address'}`,
-    };
+    const { requests, isFailing } = this.#parts;
+    if (this.#failed === undefined) return undefined;
+    const { leader, address, looks } = this.#failed;
+    if (looks < failedLooksMin || !isFailing() || (this.#followed() ?? leader) !== leader) return undefined;
+    return { code: 'leader-port', reason: `${requests} get no response from the leader at ${address}` };
   }
 
   /** Undefined: this server leads, knows no leader, or is not ready. */
@@ -66,14 +73,16 @@ export class LeaderPort {
   }
 
   #look(): void {
-    const { group, isFailing, logger } = this.#parts;
+    const { group, isFailing, address, logger } = this.#parts;
     if (!isFailing()) return void (this.#failed = undefined);
-    // A busy server loses its leader for moments. That must not end the warning.
     const leader = this.#followed();
-    if (leader === undefined) return;
+    if (leader === undefined) {
+      if (this.#failed !== undefined && ++this.#failed.idleLooks > idleLooksMax) this.#failed = undefined;
+      return;
+    }
 
     const looks = 1 + (this.#failed?.leader === leader ? this.#failed.looks : 0);
-    this.#failed = { leader, looks };
+    this.#failed = { leader, address: address() ?? 'its address', looks, idleLooks: 0 };
     if (looks !== failedLooksMin) return;
 
     const hint = `Open this port, or choose another leader: grp raft transfer --group ${group.name}`;
