@@ -222,11 +222,11 @@ async function watches(rig: Rig, countMax: number): Promise<void> {
 
   // A client goes on to another server by itself, so the refusal shows only in a request of its own.
   const further = async (): Promise<void> => {
-    const body = JSON.stringify({ create_request: { key: btoa('further') } });
-    const answer = await fetch(`http://${cluster.addresses('etcd')[0]}/v3/watch`, { ...postJson, body });
+    const body = JSON.stringify({ key: btoa('further') });
+    const answer = await fetch(`http://${cluster.addresses('http')[0]}/v1/kv/watch`, { ...postJson, body });
     for await (const piece of answer.body ?? []) throw new Error(Buffer.from(piece).toString());
   };
-  await rig.refuses(further, /watchersMax/);
+  await rig.refuses(further, /KV_WATCHERS_FULL/, /watchersMax/);
 }
 
 /** The number of watches at each node. */
