@@ -27,7 +27,12 @@ export class KvLog implements ReplicatedLog {
 
   constructor(options: KvLogOptions) {
     const { group, clock, level } = options;
-    this.levels = { risen: () => level.required, obtain: async (wanted) => (await level.obtain(wanted)) === undefined };
+    this.levels = {
+      risen: () => level.required,
+      // The store's snapshots have no level, so after a restore only the mark of the directory tells it.
+      obtain: async (wanted) =>
+        level.required >= wanted ? level.follow(wanted) : (await level.obtain(wanted)) === undefined,
+    };
     this.#options = options;
     this.#forwarding = new Forwarding(options);
     this.#own = replicatedLog(group, { clock, leader: () => group.leaderClientAddress() });

@@ -1,32 +1,33 @@
 // A put with a time to live creates a lease for its key. When the key is replaced or deleted, nobody needs that lease,
-// but it would count in `leasesMax` until its time is over. So the leader releases it.
+// but it would count in `leasesMax` until its time is over. So the leader releases it when leases become scarce.
 import type { Cancel, Clock, Millis } from '@grp/core';
 import type { ReplicatedLog } from './backend.ts';
 import { encodeRelease, growthLevel } from './codec.ts';
 import type { AppliedCommand, KvMachine } from './kv-machine.ts';
 import { isAbandoned, isKeyLease } from './leases.ts';
 
-/** A lease stays this long after its key, because a program may revoke it itself. */
+/** Pause after an attempt that has changed nothing, as on a follower. */
 const lookMs: Millis = 1_000;
 /** Pause after the format level could not rise. Each attempt asks all servers. */
 const refusedMs: Millis = 5_000;
-/** Leases are scarce when the abandoned ones are this share of the number that can still be granted. */
+/** Leases are scarce when half of them are in use, and the abandoned ones are this share of those that are left. */
 const scarceShare = 0.1;
 /** Leases in one log entry. */
 const releasedMax = 10_000;
 
 /**
- * Releases abandoned leases. That needs a format level which rules out a downgrade, so the level is raised only when
- * leases become scarce. Every server keeps the list, because it may become the leader.
+ * Releases abandoned leases, but only while leases are scarce, and only the older half: the release needs a format level
+ * that rules out a downgrade, and a program may still revoke a lease or give it another key. Every server keeps the list,
+ * because it may become the leader.
  */
 export class LeaseReleaser {
   readonly #machine: KvMachine;
   readonly #log: ReplicatedLog;
   readonly #clock: Clock;
-  /** Existing leases, with the time at which they lost their key, oldest first. */
-  readonly #abandoned = new Map<bigint, Millis>();
+  /** Existing leases that have lost their key, oldest first. */
+  readonly #abandoned = new Set<bigint>();
   readonly #cancels: readonly Cancel[];
-  #look: { readonly at: Millis; readonly cancel: Cancel } | undefined;
+  #cancelRun: Cancel | undefined;
   #pausedUntil: Millis = -Infinity;
   #state: 'idle' | 'releasing' | 'stopped' = 'idle';
 
@@ -40,13 +41,14 @@ export class LeaseReleaser {
 
   stop(): void {
     this.#state = 'stopped';
-    this.#look?.cancel();
+    this.#cancelRun?.();
     for (const cancel of this.#cancels) cancel();
   }
 
   get #isScarce(): boolean {
     const { leases, config } = this.#machine.state;
-    return this.#abandoned.size >= scarceShare * (config.leasesMax - leases.size);
+    const left = config.leasesMax - leases.size;
+    return left <= leases.size && this.#abandoned.size >= Math.max(1, scarceShare * left);
   }
 
   #note({ changes, lease }: AppliedCommand): void {
@@ -57,7 +59,7 @@ export class LeaseReleaser {
     for (const change of changes) {
       const former = change.previous?.lease ?? 0n;
       if (isKeyLease(change.lease)) this.#abandoned.delete(change.lease);
-      if (isKeyLease(former) && isAbandoned(leases.get(former))) this.#abandoned.set(former, this.#clock.now());
+      if (isKeyLease(former) && isAbandoned(leases.get(former))) this.#abandoned.add(former);
     }
     this.#plan();
   }
@@ -65,23 +67,17 @@ export class LeaseReleaser {
   /** A snapshot does not tell whether the key of a lease is still to come. If so, its put gets another lease. */
   #noteAll(): void {
     this.#abandoned.clear();
-    for (const lease of this.#machine.state.leases.all())
-      if (isAbandoned(lease)) this.#abandoned.set(lease.id, this.#clock.now());
+    for (const lease of this.#machine.state.leases.all()) if (isAbandoned(lease)) this.#abandoned.add(lease.id);
     this.#plan();
   }
 
   #plan(): void {
-    if (this.#abandoned.size === 0 || this.#state !== 'idle') return;
-    const now = this.#clock.now();
-    const at = Math.max(this.#pausedUntil, this.#isScarce ? now : now + lookMs);
-    if (this.#look !== undefined && this.#look.at <= at) return;
-
-    this.#look?.cancel();
-    this.#look = { at, cancel: this.#clock.wakeAt(at, () => void this.#run()) };
+    if (this.#state !== 'idle' || this.#cancelRun !== undefined || !this.#isScarce) return;
+    this.#cancelRun = this.#clock.wakeAt(Math.max(this.#pausedUntil, this.#clock.now()), () => void this.#run());
   }
 
   async #run(): Promise<void> {
-    this.#look = undefined;
+    this.#cancelRun = undefined;
     this.#state = 'releasing';
     const pauseMs = await this.#release().catch(() => lookMs);
     if (this.#state !== 'releasing') return;
@@ -94,14 +90,10 @@ export class LeaseReleaser {
   /** Returns the pause before the next attempt. */
   async #release(): Promise<Millis> {
     const log = this.#log;
-    const isScarce = this.#isScarce;
-    if (!log.leading || log.levels === undefined) return lookMs;
-    if (!isScarce && log.levels.risen() < growthLevel) return 0;
+    if (!log.leading || log.levels === undefined || !this.#isScarce) return lookMs;
     if (!(await log.levels.obtain(growthLevel))) return refusedMs;
 
-    const dueAt = isScarce ? Infinity : this.#clock.now() - lookMs;
-    const ids: bigint[] = [];
-    for (const [id, since] of this.#abandoned) if (since > dueAt || ids.push(id) === releasedMax) break;
+    const ids = [...this.#abandoned].slice(0, Math.min(releasedMax, Math.ceil(this.#abandoned.size / 2)));
     if (ids.length > 0) await log.propose(encodeRelease(ids), {});
 
     // The response of a log may come before this server has applied the command.

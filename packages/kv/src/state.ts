@@ -180,6 +180,8 @@ export class KvState {
   }
 
   #answerFits(ops: readonly PlannedOp[], countsReturned: boolean): boolean {
+    if (!countsReturned && this.#fitsWithAllKeys(ops)) return true;
+
     const { store, config } = this;
     const changed: KeyRange[] = [];
     const isChanged = (key: string): boolean => changed.some((range) => isWithin(range, key));
@@ -207,6 +209,17 @@ export class KvState {
 
     // A transaction may also read what it writes.
     return needs.answer + needs.written * needs.reads <= config.answerBytesMax;
+  }
+
+  /** Whether the response would fit even if each operation returned all keys. Then no range must be read for the check. */
+  #fitsWithAllKeys(ops: readonly PlannedOp[]): boolean {
+    let [readers, written] = [0, 0];
+    for (const op of flat(ops)) {
+      if (op.type === 'range' && op.request.revision > 0n) return false;
+      if (op.type === 'range' || op.request.prevKv) readers++;
+      if (op.type === 'put') written += sizeOf({ key: '', content: op.request.value }) + op.request.key.length;
+    }
+    return readers * (this.store.liveBytes + written) <= this.config.answerBytesMax;
   }
 
   /** Returns the number of added bytes. */

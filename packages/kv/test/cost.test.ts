@@ -4,7 +4,7 @@ import { utf8 } from '../src/bytes.ts';
 import type { KvLock } from '../src/index.ts';
 import { SortedMap } from '../src/sorted-map.ts';
 import { oneServer } from './one-server.ts';
-import { apply, del, put, range } from './support.ts';
+import { apply, del, op, put, range, txn } from './support.ts';
 
 /** Counts the keys that the store passes in its ranges. */
 async function keysVisitedBy(work: () => Promise<unknown>): Promise<number> {
@@ -49,6 +49,13 @@ test('a page at an earlier revision counts the keys without reading them', async
   const page = range('name/', { rangeEnd: utf8('name0'), limit: 2n, revision: 501n });
   const read = async () => expect((await service.range(page)).value).toMatchObject({ count: 500n, more: true });
   expect(await keysVisitedBy(read)).toBeLessThan(10);
+});
+
+test('a transaction that writes, and reads the first key of a small store, passes over no others', async () => {
+  const { service } = withKeys(500);
+  const first = op(range('name/', { rangeEnd: utf8('name0'), limit: 1n }));
+  const run = () => service.execute(txn([], [first, op(put('other', ''))]), { timeoutMs: 1_000 });
+  expect(await keysVisitedBy(run)).toBeLessThan(10);
 });
 
 test('a change looks only at the watches of its prefixes', () => {
