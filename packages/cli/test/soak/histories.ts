@@ -7,7 +7,7 @@
 // one server, and one fault is a link that passes only small datagrams.
 //
 // Then one host after the other fails half, with default settings: see `half-failures.ts`. Meanwhile, requests through the healthy
-// nodes must work within ten seconds, or `top` must name the host and a command. If that is a transfer, it must help. Faults of the
+// nodes must work within ten seconds, or `top` must name the host and a command. A transfer or a stop must then help. Faults of the
 // disk need `gcc`.
 //
 //   npm run soak -- histories [--minutes 10] [--seconds 25] [--faults NAME,…] [--on leader,follower] [--grp CHECKOUT] [--port 27000]
@@ -197,8 +197,9 @@ async function failHalf(name: string, failure: HalfFailure, on: string): Promise
     ...(advice === undefined ? [] : await tryAdvice(advice, healthy)),
     ...((await begun?.()) ?? []),
   ];
+  const isStopped = advice?.commands.some((command) => command.startsWith('grp node stop')) === true;
   for (const ended of nodes.filter((one) => cluster.hasEnded(one))) {
-    if (ended !== node || !failure.mayEnd) found.push(`n${ended} has ended`);
+    if (ended !== node || !(failure.mayEnd || isStopped)) found.push(`n${ended} has ended`);
     cluster.startNode(ended);
   }
 
@@ -212,20 +213,18 @@ async function failHalf(name: string, failure: HalfFailure, on: string): Promise
   await untilWell([]);
 }
 
-/** Runs the transfers that `top` advises. Other commands need a person, or the sick host. */
+/** Runs the transfers and stops that `top` advises. Other commands need a person, or the sick host. */
 async function tryAdvice({ commands }: Said, healthy: readonly number[]): Promise<readonly string[]> {
-  const transfers = commands.filter((command) => command.startsWith('grp raft transfer'));
-  if (transfers.length === 0) return [];
+  const runnable = commands.filter((command) => /^grp (?:raft transfer|node stop)\b/.test(command));
+  if (runnable.length === 0) return [];
   try {
-    for (const command of transfers) await cluster.follow(command, healthy[0] as number);
+    for (const command of runnable) await cluster.follow(command, healthy[0] as number);
   } catch (cause) {
     return [`top advises a command that fails: ${String(cause)}`];
   }
 
   const { progress } = await cluster.operate({ task: 'progress', forMs: progressMs, warmsUp: false }, healthy);
-  return judgeProgress(progress as Progress, undefined).problems.map(
-    (one) => `after "${transfers.join('; ')}", ${one}`,
-  );
+  return judgeProgress(progress as Progress, undefined).problems.map((one) => `after "${runnable.join('; ')}", ${one}`);
 }
 
 async function failHalves(): Promise<void> {

@@ -56,7 +56,10 @@ export class Cluster {
       mkdirSync(join(this.dir, `n${node}`));
       execFileSync('mkfifo', [this.#pipeOf(node)]);
       const stdio = [openSync(this.#pipeOf(node), 'r+'), openSync(this.logOf(node), 'a')];
-      this.running.set(`collector${node}`, spawn('grep', ['-a', '--line-buffered', '.'], { stdio: [...stdio, 'ignore'] }));
+      this.running.set(
+        `collector${node}`,
+        spawn('grep', ['-a', '--line-buffered', '.'], { stdio: [...stdio, 'ignore'] }),
+      );
       for (const descriptor of stdio) closeSync(descriptor);
     }
     if (this.hasSickDisk) {
@@ -177,7 +180,9 @@ export class Cluster {
     const words = command.split(' ').slice(1);
     const where = { '--node': this.urlOf(node), '--token-file': join(this.dir, 'token') };
     const missing = Object.entries(where).filter(([flag]) => !words.includes(flag));
-    await this.#lastLineOf([this.#entry, ...words, ...missing.flat()]);
+    const run = (): Promise<string> => this.#lastLineOf([this.#entry, ...words, ...missing.flat()]);
+    // A transfer fails with exit code 6 if an election comes between.
+    await run().catch((cause: Error) => (cause.message.includes('has ended with 6:') ? run() : Promise.reject(cause)));
   }
 
   /** Waits for the first report from now on that all nodes are ready. */
