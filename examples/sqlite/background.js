@@ -34,6 +34,7 @@ export function viewsOf(file, writer) {
 
   return {
     open() {
+      writer(); // creates the file
       const view = new DatabaseSync(file, { readOnly: true, timeout: 5_000 });
       view.exec('begin; select count(*) from sqlite_schema');
       return view;

@@ -6,6 +6,8 @@ import { join } from 'node:path';
 import { backup, DatabaseSync } from 'node:sqlite';
 import { flushWhile, viewsOf } from './background.js';
 
+// A commit needs no fsync. If the power fails, the database loses its newest commands, and the log has them.
+const settings = 'pragma journal_mode = wal; pragma synchronous = normal; pragma journal_size_limit = 8000000;';
 const schema = `
   create table if not exists notes(id integer primary key, text text not null check(text <> ''), at integer not null) strict;
   create table if not exists raft(id integer primary key, applied integer not null) strict;`;
@@ -21,30 +23,32 @@ const queries = {
 /** SQLite's codes for a wrong command: ERROR, TOOBIG, CONSTRAINT, MISMATCH, RANGE. Any other is a failure of this server. */
 const refusals = new Set([1, 18, 19, 20, 25]);
 
-/** Opens the database in a directory, and returns the state machine. */
+/** Returns the state machine. It touches no file before its first use, when `openRaft` has locked the directory. */
 export function openDatabase(directory) {
   const [file, drafts] = [join(directory, 'notes.sqlite'), join(directory, 'drafts')];
-  rmSync(drafts, { recursive: true, force: true });
-  mkdirSync(drafts, { recursive: true });
-  let db, prepared;
-  const views = viewsOf(file, () => db);
+  const prepared = new Map();
+  let db;
+  const writer = () => (db ??= open());
+  const views = viewsOf(file, writer);
 
   function open() {
-    db = new DatabaseSync(file, { timeout: 5_000 });
-    // A commit needs no fsync. If the power fails, the database loses its newest commands, and the log has them.
-    db.exec(`pragma journal_mode = wal; pragma synchronous = normal; pragma journal_size_limit = 8000000; ${schema}`);
-    prepared = new Map();
+    if (db === undefined) rmSync(drafts, { recursive: true, force: true });
+    mkdirSync(drafts, { recursive: true });
+    prepared.clear();
+    const opened = new DatabaseSync(file, { timeout: 5_000 });
+    opened.exec(settings + schema);
+    return opened;
   }
 
   function run(sql, ...parameters) {
     if (sql === undefined) throw new Error('there is no such statement');
-    if (!prepared.has(sql)) prepared.set(sql, db.prepare(sql));
+    if (!prepared.has(sql)) prepared.set(sql, writer().prepare(sql));
     return prepared.get(sql).all(...parameters);
   }
 
-  open();
   return {
     version: 1,
+    isDatabase: true,
     appliedIndex: () => run('select applied from raft')[0]?.applied ?? 0,
     isFatal: (error) => error.errcode !== undefined && !refusals.has(error.errcode & 0xff),
     query: ([name, ...parameters]) => run(queries[name], ...parameters),
@@ -76,13 +80,14 @@ export function openDatabase(directory) {
     },
 
     async restore(parts) {
-      const copy = join(drafts, randomUUID());
+      const copy = `${file}.restored`;
+      mkdirSync(directory, { recursive: true });
       await flushWhile(copy, writeFile(copy, parts, 'base64'));
-      db.close();
+      db?.close();
       await views.idle(); // no other thread may open the files while they are replaced
       for (const suffix of ['', '-wal', '-shm']) await rm(file + suffix, { force: true });
       await rename(copy, file);
-      open();
+      db = open();
     },
 
     // Equal databases differ in their bytes, so the servers compare the rows.
@@ -95,6 +100,6 @@ export function openDatabase(directory) {
       }
     },
 
-    [Symbol.dispose]: () => db.close(),
+    [Symbol.dispose]: () => db?.close(),
   };
 }

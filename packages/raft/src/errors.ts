@@ -1,4 +1,4 @@
-import { causeText, defineErrors, GrpError, type LogFields } from '@grp/core';
+import { causeText, defineErrors, GrpError, isRecord, type LogFields } from '@grp/core';
 import { sharedTraits } from '@grp/core/edge';
 import { pinnedMax } from './managed/group/facts.ts';
 
@@ -263,8 +263,26 @@ export const raftError = defineErrors({
   RAFT_NOT_STARTED: { kind: 'usage', message: '$id has not been started.', hint: 'Try again when it has started.' },
 });
 
+const notKeptCode = 'ANSWER_NOT_KEPT';
+
+/** Stands for the outcome of a command that a state on disk has skipped. Older clients show its message. */
+export function answerNotKept(): Error {
+  return Object.assign(new Error('the server no longer has it, and apply may have refused the command'), {
+    code: notKeptCode,
+  });
+}
+
 /** The error for a command that was applied, and whose response does not reach the caller. */
 export function answerLost(cause: unknown): GrpError {
+  if (isRecord(cause) && cause['code'] === notKeptCode)
+    return new GrpError({
+      code: 'RAFT_ANSWER_LOST',
+      kind: 'failure',
+      message:
+        'The command was applied or refused earlier, but the server no longer knows which, or with what response.',
+      hint: 'Read the state to find out. Do not repeat the command before that.',
+      cause,
+    });
   return raftError('RAFT_ANSWER_LOST', { context: { reason: causeText(cause) }, cause });
 }
 

@@ -1,5 +1,5 @@
 // Backup, restore and recovery with the SQLite of examples/sqlite. Its accidents are in the tests of the host.
-import { cpSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { silentLogger, type GrpError } from '@grp/core';
 import { freePorts } from '@grp/testkit/free-ports';
@@ -149,6 +149,15 @@ test('the database of another group with the same index is found, and its server
   expect(await again.texts()).toEqual(['tea']);
 });
 
+test('a second start of a running server changes none of its files', async () => {
+  const { root, open } = await group(['a']);
+  await open('a');
+  const draft = join(root, 'a-database/drafts/running');
+  cpSync(example, draft);
+  await expect(open('a')).rejects.toMatchObject({ code: 'DISK_LOCKED' });
+  expect(existsSync(draft)).toBe(true);
+});
+
 test('the types allow the members for a database, and fields with their names', () => {
   class Counter {
     appliedIndex = 0;
@@ -163,6 +172,7 @@ test('the types allow the members for a database, and fields with their names', 
     openRaft({
       ...options,
       stateMachine: {
+        isDatabase: true,
         appliedIndex: () => 0,
         isFatal: (error) => error.code === 'ENOSPC',
         digest: (version) => version + 1,

@@ -4,6 +4,7 @@ import { joined } from '@grp/core/wire';
 import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { typedStateMachine, type DatabaseStateMachine, type Raft } from '../src/index.ts';
+import { versionEntry } from '../src/managed/level/rules.ts';
 import { SessionedStateMachine, valueMachine, type Entry } from '../src/protocol.ts';
 import type { Restored } from '../src/protocol/state.ts';
 import { sessionLimits, sessionRules, SessionTable } from '../src/state/state-machine.ts';
@@ -90,7 +91,10 @@ describe('after a restart, a state on disk', () => {
     await world.run(300);
     for (const name of names) group.deploy(name);
     await world.run(1_000);
-    expect([await send(1), await send(2)]).toMatchObject([{ code: 'RAFT_ANSWER_LOST' }, 2]);
+    expect([await send(1), await send(2)]).toMatchObject([
+      { code: 'RAFT_ANSWER_LOST', message: expect.stringContaining('applied or refused') },
+      2,
+    ]);
   });
 
   test('gives no snapshot until the replay has reached it', async () => {
@@ -157,6 +161,7 @@ function commandAt(index: number, session: number, sequence = 1): Entry {
 describe('the sessions of a state on disk', () => {
   const mebibyte = 'x'.repeat(2 ** 20);
   const machineAt = (index: number, applied: number[]): DatabaseStateMachine<number> => ({
+    isDatabase: true,
     appliedIndex: () => index,
     apply: (_, at) => (applied.push(at), at > 100 ? at : mebibyte),
     snapshot: () => null,
@@ -205,7 +210,7 @@ describe('the sessions of a state on disk', () => {
 });
 
 test('a state that is ahead of a corrupt log is not read before the log has its entries again', async () => {
-  const machine = { appliedIndex: () => 2, apply() {}, snapshot: () => null, restore() {} };
+  const machine = { isDatabase: true, appliedIndex: () => 2, apply() {}, snapshot: () => null, restore() {} } as const;
   const { values, sessioned } = await started(machine, 1, true);
   sessioned.apply(commandAt(1, 0));
   const waiting = values.restoring();
@@ -218,7 +223,12 @@ test('a state that is ahead of a corrupt log is not read before the log has its 
 
 test('a machine without appliedIndex restores the snapshot of one that has it', async () => {
   const restored: unknown[] = [];
-  const machine = { apply() {}, snapshot: () => 'tea', restore: (saved: unknown) => void restored.push(saved) };
+  const machine = {
+    isDatabase: true,
+    apply() {},
+    snapshot: () => 'tea',
+    restore: (saved: unknown) => void restored.push(saved),
+  } as const;
   const pieces: Uint8Array[] = [];
   const { sessioned } = await started({ ...machine, appliedIndex: () => 7 }, 7);
   for await (const piece of sessioned.snapshot()) pieces.push(piece);
@@ -243,7 +253,7 @@ describe('a fatal error', () => {
   });
 
   test('is only an error of apply, so a command that cannot be decoded stops no server', () => {
-    const machine = { isFatal: () => true, apply: () => 1, snapshot: () => null, restore() {} };
+    const machine = { isDatabase: true, isFatal: () => true, apply: () => 1, snapshot: () => null, restore() {} };
     const answer = typedStateMachine(machine, jsonCodec).apply(Uint8Array.of(0x7b), 1);
     expect(() => valueOf(answer, jsonCodec, 'command')).toThrow('refused');
   });
@@ -270,23 +280,96 @@ test('own digests are compared with each other, and not with the snapshots of se
   expect(await verify()).toMatchObject({ difference: { kind: 'state', odd: ['c'] } });
 });
 
-test.each([
-  [{ appliedIndex: 0, digest: 'abc', isFatal: false }, []],
-  [{ appliedIndex: 5 }, ['appliedIndex, because it is no function']],
-  [{ digest: false }, ['digest, because it is no function']],
-  [{ isFatal: async () => false }, ['isFatal, because it is an async function']],
-])('the members %o have no effect, and are reported if they seem to be meant for grp', (members, reports) => {
-  const messages: string[] = [];
-  const machine = { ...members, apply: (): never => JSON.parse('{') as never, snapshot: () => 0, restore() {} };
-  const levels = () => ({ obtain: async () => undefined });
-  const values = valueMachine(machine, {
-    codec: jsonCodec,
-    report: ({ message }) => void messages.push(message),
-    levels,
+describe('the members for a database', () => {
+  const refusing = { apply: (): never => JSON.parse('{') as never, snapshot: () => 0, restore() {} };
+  function valuesOf(machine: Parameters<typeof valueMachine>[0]) {
+    const messages: string[] = [];
+    const levels = () => ({ obtain: async () => undefined });
+    const values = valueMachine(machine, {
+      codec: jsonCodec,
+      report: ({ message }) => void messages.push(message),
+      levels,
+    });
+    const propose = () => valueOf(values.stateMachine.apply(jsonCodec.encode(1), 1), jsonCodec, 'command');
+    return { values, messages, propose };
+  }
+
+  test.each([
+    [['appliedIndex'], 0],
+    [['digest', 'isFatal'], 0],
+    [['appliedIndex', 'digest', 'isFatal'], 1],
+  ])('are not read without isDatabase: %j, with %i warnings', (members, count) => {
+    const machine = { ...refusing };
+    for (const name of members) Object.defineProperty(machine, name, { get: () => expect.unreachable(name) });
+    const { values, messages, propose } = valuesOf(machine);
+    expect([values.onDisk, values.checked.hasOwnDigest]).toEqual([undefined, undefined]);
+    expect(propose).toThrow('refused');
+    expect(messages).toEqual(Array.from({ length: count }, () => expect.stringContaining('lacks isDatabase')));
   });
-  expect([values.onDisk, values.checked.hasOwnDigest]).toEqual([undefined, undefined]);
-  expect(() => valueOf(values.stateMachine.apply(jsonCodec.encode(1), 1), jsonCodec, 'command')).toThrow('refused');
-  expect(messages).toEqual(reports.map((text) => expect.stringContaining(text)));
+
+  test('must be functions', () => {
+    expect(() => valuesOf({ ...refusing, isDatabase: true, appliedIndex: 5 } as never)).toThrow('appliedIndex');
+  });
+
+  test.each([(error: { code: string }) => error.code.startsWith('E'), async () => true])(
+    'report an isFatal that fails, with the first error, and the command is refused (%#)',
+    (isFatal) => {
+      const { messages, propose } = valuesOf({ ...refusing, isDatabase: true, isFatal } as never);
+      expect(propose).toThrow('refused');
+      expect(messages).toEqual([expect.stringMatching(/isFatal, for the error ".*JSON/)]);
+    },
+  );
+
+  test('report a digest that fails once', async () => {
+    const { values, messages } = valuesOf({ ...refusing, isDatabase: true, digest: refusing.apply } as never);
+    const digests = values.checked.digests as () => AsyncGenerator<number>;
+    for (let round = 0; round < 2; round++) await expect(digests().next()).rejects.toThrow('JSON');
+    expect(messages).toEqual([expect.stringContaining('digest of the state machine')]);
+  });
+});
+
+test('a state that a crash has left between two migrations of one entry is not kept', async () => {
+  const run = async (failing: number, storing = [2, 3]) => {
+    let index = 0;
+    const migrate = (version: number, at = 0): void => {
+      if (version === failing) throw new Error('the power fails');
+      if (storing.includes(version)) index = at;
+    };
+    const machine = {
+      isDatabase: true,
+      version: 3,
+      appliedIndex: () => index,
+      migrate,
+      apply() {},
+      snapshot: () => 0,
+      restore() {},
+    } as const;
+    const { values } = await started(machine, 1);
+    return { raise: () => values.stateMachine.apply(versionEntry(3), 1), restart: () => started(machine, 1) };
+  };
+
+  const cut = await run(3);
+  expect(cut.raise).toThrow('the power fails');
+  await expect(cut.restart()).rejects.toThrow('migration was interrupted');
+
+  const whole = await run(0);
+  whole.raise();
+  expect((await whole.restart()).values.onDisk?.through).toBe(1);
+  expect((await run(0, [2])).raise).toThrow('has not stored its index');
+});
+
+test('a half restored state is restored again, although it cannot tell its index', async () => {
+  const { group, world, of } = await counted();
+  group.unfinished.add('a');
+  group.deploy('a', (host) => ({
+    ...machineOn(of('a'), host),
+    appliedIndex: () => {
+      if (of('a').restores === 0) throw new Error('the file is corrupt');
+      return of('a').content.index;
+    },
+  }));
+  await world.run(500);
+  expect([world.node('a').fault, of('a').restores]).toEqual([undefined, 1]);
 });
 
 test.each(isLong ? [1, 2, 3, 4, 5, 6] : [1, 2])(

@@ -21,8 +21,10 @@ async function check(mistake: string) {
     open.add(directory);
     return {
       version: 2,
+      isDatabase: true,
       appliedIndex: mistake === 'no index' ? undefined : () => read().index,
-      isFatal: (error) => mistake === 'fatal' && error instanceof RangeError,
+      isFatal: (error) =>
+        mistake === 'isFatal throws' ? error.code.startsWith('E') : mistake === 'fatal' && error instanceof RangeError,
       migrate: (_, index = 0) => write({ total: read().total + 100, ...(mistake !== 'migrate' && { index }) }),
       apply(add, index) {
         if (add < 0) throw new RangeError('it is negative');
@@ -66,6 +68,7 @@ test.each([
   ['index in memory', 'applied-index', 'A restart changes the state'],
   ['no index', 'applied-index', 'A restart changes the state'],
   ['fatal', 'fails', 'stops all servers'],
+  ['isFatal throws', 'fails', 'isFatal, for the error'],
   ['late digest', 'digest', 'applied after it began'],
   ['blind digest', 'digest', 'misses a part'],
 ])('the mistake "%s" is found', async (planted, mistake, finding) => {

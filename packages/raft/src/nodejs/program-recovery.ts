@@ -9,7 +9,7 @@ import { raftError } from '../errors.ts';
 import { wireGroup } from '../managed/lineage.ts';
 import type { AskServer } from '../managed/questions.ts';
 import { offlineError } from '../server/offline.ts';
-import type { DatabaseMembers } from '../state/state-machine.ts';
+import { isDatabase } from '../state/database-members.ts';
 import { valueMachine, type ValueMachine } from '../state/value-machine.ts';
 import { dialRequests } from './connect-raft.ts';
 import type { ManagedServer } from './managed-server.ts';
@@ -79,8 +79,7 @@ export async function restoreRaft<Command, Answer, Query = Command, Result = Ans
       const index = await folder.lastIndex();
       if (index > 0) throw offlineError('RAFT_LOG_TAKEN', { context: { index } });
       // The first start then restores a state on disk, whichever index it has.
-      const { appliedIndex } = checked.stateMachine as DatabaseMembers;
-      if (typeof appliedIndex === 'function') await folder.unfinished.write(true);
+      if (isDatabase(checked.stateMachine) && checked.stateMachine.appliedIndex) await folder.unfinished.write(true);
       const position = { index: facts.index + skippedCount, term: facts.term };
       await restoreInto(folder, { id, address: servers[id], position, content: contentOf(parts) });
     });

@@ -13,6 +13,9 @@ export interface UnfinishedMark {
   write(isSet: boolean): Promise<void>;
 }
 
+/** The index that a migration stores if it is not the last one of its entry. No start keeps such a state. */
+export const midMigration: LogIndex = Number.MAX_SAFE_INTEGER;
+
 /** What a server has found in its log. */
 interface Stored {
   readonly restored:
@@ -92,13 +95,18 @@ export class DiskState {
    * @throws GrpError RAFT_STATE_UNFIT
    */
   async resume(machine: SessionedStateMachine, { restored, snapshot }: Stored, mayRefetch: boolean): Promise<void> {
+    // An unfinished state may be unable to tell its index.
+    const isMarked = await this.#mark.read();
+    if (isMarked && snapshot !== undefined) return machine.restore(snapshot);
+
     const index = this.appliedIndex();
     const snapshotIndex = restored?.snapshot?.index ?? 0;
     const last = Math.max(restored?.log.last ?? 0, snapshotIndex);
 
-    if (await this.#mark.read()) {
+    if (isMarked || index === midMigration) {
       if (snapshot !== undefined) return machine.restore(snapshot);
-      if (index > 0) throw unfit(index, 'a restore or recovery was interrupted, and the server has no snapshot');
+      if (index > 0)
+        throw unfit(index, 'a restore, recovery or migration was interrupted, and the server has no snapshot');
       return this.trust();
     }
     if (index > last && !(mayRefetch && restored?.damage.log === true))

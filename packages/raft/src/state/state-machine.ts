@@ -488,7 +488,7 @@ export interface VersionedStateMachine<Command = unknown, Answer = unknown, Quer
   restore(state: unknown, version: number): void;
 }
 
-/** The members for a state in a database. Each works without the others. */
+/** The members for a state in a database. They count only beside `isDatabase: true`, and each works without the others. */
 export interface DatabaseMembers {
   /**
    * The index of the last command that the state contains; 0: it is empty. Store the `index` of `apply` in the same
@@ -511,4 +511,7 @@ export interface DatabaseMembers {
 
 /** A `VersionedStateMachine` whose state is in a database. */
 export interface DatabaseStateMachine<Command = unknown, Answer = unknown, Query = Command, Result = Answer>
-  extends VersionedStateMachine<Command, Answer, Query, Result>, DatabaseMembers {}
+  extends VersionedStateMachine<Command, Answer, Query, Result>, DatabaseMembers {
+  /** Turns the members for a database on. */
+  readonly isDatabase: true;
+}

@@ -1,6 +1,6 @@
 // State machines for values. The same code runs them for `openRaft` and for roles.
 import { causeText, InvariantError, jsonCodec, type Codec, type GrpError } from '@grp/core';
-import { callNow, checkValue, edgeError, is, isThenable, required, tagOf, warn, type Report } from '@grp/core/edge';
+import { callbackError, callNow, checkValue, is, isThenable, required, warn, type Report } from '@grp/core/edge';
 import { digestOf } from '@grp/core/wire';
 import {
   decoded,
@@ -13,10 +13,11 @@ import {
   reportsTo,
   textOfThrown,
 } from './callbacks.ts';
-import { DiskState } from './disk-state.ts';
+import { databaseMembers } from './database-members.ts';
+import { DiskState, midMigration } from './disk-state.ts';
 import type { CheckedState } from '../managed/check/rules.ts';
 import { codecCheck, commandBytes } from '../checks.ts';
-import { answerLost, raftError } from '../errors.ts';
+import { answerLost, answerNotKept, raftError } from '../errors.ts';
 import type { VersionedState } from '../managed/level/group-version.ts';
 import {
   levelInEntry,
@@ -113,7 +114,7 @@ export function valueMachine<Command, Answer, Query, Result>(
   const state = (): unknown => callNow('snapshot', () => machine.snapshot(told()));
   const query = (asked: Query): Result | undefined => machine.query?.(asked, told());
 
-  const { appliedIndex, isFatal, digest } = databaseMembers(machine, options);
+  const { appliedIndex, isFatal, digest } = databaseMembers(machine, report, levels !== undefined);
   const onDisk = appliedIndex && diskStateOf(appliedIndex, answers, numbers);
   const restore = (saved: unknown): unknown =>
     onDisk === undefined ? machine.restore(saved, told()) : onDisk.replace(() => machine.restore(saved, told()));
@@ -127,8 +128,10 @@ export function valueMachine<Command, Answer, Query, Result>(
       if (version === undefined && levelInEntry(bytes) === undefined)
         return onDisk?.skips(index) === true ? onDisk.lostAnswer : commands.apply(bytes, index);
       if (version !== undefined) {
-        const isSkipped = onDisk?.skips(index) === true;
-        const migrate = (next: number): unknown => (isSkipped ? undefined : machine.migrate?.(next, onDisk && index));
+        const migrate =
+          onDisk === undefined
+            ? (next: number) => machine.migrate?.(next)
+            : migrationOnDisk(machine, onDisk, { version, index });
         migrateTo(version, { migrate, isFatal }, numbers);
       }
       commands.note(outcomes.none);
@@ -154,7 +157,7 @@ export function valueMachine<Command, Answer, Query, Result>(
       outcome: commands.outcome,
       needsLevel: !isJson,
       ...(lack === undefined && { digests: () => digestsOf(state(), codec) }),
-      ...(digest && { digests: () => ownDigestsOf(digest(told())), hasOwnDigest: true }),
+      ...(digest && { digests: ownDigests(() => digest(told()), report), hasOwnDigest: true }),
       ...(onDisk && { skippedThrough: () => onDisk.through }),
     },
     onDisk,
@@ -168,29 +171,8 @@ export function valueMachine<Command, Answer, Query, Result>(
 }
 
 function diskStateOf(appliedIndex: () => unknown, answers: AnswerFormat, numbers: Numbers): DiskState {
-  const lostAnswer = answers.lost(new Error('the server no longer has it, and apply may have refused the command'));
+  const lostAnswer = answers.lost(answerNotKept());
   return new DiskState({ appliedIndex, lostAnswer, isNewestVersion: () => numbers.version === numbers.known });
-}
-
-/** A released program may have fields with these names for other purposes, so only functions count. */
-function databaseMembers(machine: object, { levels, report }: ValueMachineOptions): DatabaseMembers {
-  const { appliedIndex, isFatal, digest } = machine as Readonly<Record<keyof DatabaseMembers, unknown>>;
-  const ignore = (name: string, reason: string): undefined => {
-    report(edgeError('OPTION_IGNORED', { context: { call: 'The state machine', name, reason } }));
-  };
-  const bound = (member: unknown): never => (typeof member === 'function' ? member.bind(machine) : undefined) as never;
-
-  if (typeof appliedIndex === 'number' && appliedIndex > 0) ignore('appliedIndex', 'it is no function');
-  if (typeof digest === 'boolean') ignore('digest', 'it is no function');
-  return {
-    appliedIndex:
-      levels === undefined && typeof appliedIndex === 'function'
-        ? ignore('appliedIndex', 'only openRaft keeps a state on disk')
-        : bound(appliedIndex),
-    // A promise would make each refusal fatal.
-    isFatal: tagOf(isFatal) === 'AsyncFunction' ? ignore('isFatal', 'it is an async function') : bound(isFatal),
-    digest: bound(digest),
-  };
 }
 
 interface CommandPorts<Command> extends ValueMachineOptions {
@@ -266,6 +248,22 @@ function commandsOf<Command, Answer, Query>(
   };
 }
 
+/**
+ * Release 0.3.0 raises several versions with one entry. Only the last step gets its index: after a crash between the
+ * steps 2 and 3, the index would say that the state has both.
+ */
+function migrationOnDisk(
+  machine: Pick<VersionedStateMachine, 'migrate'>,
+  onDisk: DiskState,
+  { version, index }: { readonly version: number; readonly index: number },
+): (next: number) => void {
+  if (onDisk.skips(index)) return () => {};
+  return (next) => {
+    callNow('migrate', () => machine.migrate?.(next, next < version ? midMigration : index));
+    if (next === version && onDisk.appliedIndex() === midMigration) throw new Error('migrate has not stored its index');
+  };
+}
+
 /** An error stops the server. The entry stays in the log, so corrected code migrates at its start. */
 function migrateTo(
   version: number,
@@ -304,9 +302,20 @@ async function* digestsOf(state: unknown, codec: Codec): AsyncGenerator<number> 
   }
 }
 
-/** @param given the result of the program's `digest`, which does not pass through its codec */
-async function* ownDigestsOf(given: unknown): AsyncGenerator<number> {
-  yield* digestsOf(isThenable(given) ? await given : given, jsonCodec);
+/** The digests of the program's `digest`, which do not pass through its codec. A failure is reported once, until it works again. */
+function ownDigests(digest: () => unknown, report: Report): () => AsyncGenerator<number> {
+  let hasTold = false;
+  return async function* () {
+    try {
+      const given = digest();
+      yield* digestsOf(isThenable(given) ? await given : given, jsonCodec);
+      hasTold = false;
+    } catch (cause) {
+      if (!hasTold) report(callbackError('The digest of the state machine, by which replicas are compared,', cause));
+      hasTold = true;
+      throw cause;
+    }
+  };
 }
 
 /** Without a version, `versionOf` and `migrate` would never be called. @throws GrpError ARGUMENT_INVALID */

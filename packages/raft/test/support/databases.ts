@@ -44,6 +44,7 @@ export class Database {
 export function machineOn(database: Database, { clock }: Pick<Host, 'clock'>, version = 1): ReturnType<Code> {
   return {
     version,
+    isDatabase: true,
     appliedIndex: () => database.content.index,
     isFatal: (error) => error === database.failure,
     apply(name: string, index, inForce) {
@@ -76,7 +77,10 @@ export function machineOn(database: Database, { clock }: Pick<Host, 'clock'>, ve
 }
 
 /** Three servers, each with a database. */
-export function withDatabases(seed: number, { syncs = true, version = 1 } = {}) {
+export function withDatabases(
+  seed: number,
+  { syncs = true, version = 1 } = {},
+): { group: Deployment; world: Deployment['world']; of: (name: string) => Database } {
   const databases = new Map(names.map((name) => [name, new Database(syncs)]));
   const of = (name: string): Database => databases.get(name) as Database;
   const group = new Deployment(seed, (host) => machineOn(of(host.name), host, version));

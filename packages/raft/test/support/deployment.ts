@@ -28,7 +28,8 @@ export const names = ['a', 'b', 'c'];
 
 export type Code = (
   host: Host,
-) => VersionedStateMachine<never, unknown, never> & DatabaseMembers & { readonly memory?: StateMemory<never> };
+) => VersionedStateMachine<never, unknown, never> &
+  DatabaseMembers & { readonly isDatabase?: true; readonly memory?: StateMemory<never> };
 
 /** A state machine for bytes, as a role of grp has it. */
 export type StoreCode = (host: Host) => ConsistentState & { readonly stateMachine: StateMachine };

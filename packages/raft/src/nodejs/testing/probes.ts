@@ -204,7 +204,8 @@ const restarts: Probe = async (bench, steps) => {
 
   const restarted = await bench.reopen(server);
   await restarted.resume(server);
-  const says = 'A restart changes the state, so appliedIndex is missing, or is not stored together with the state';
+  const says =
+    'A restart changes the state, so isDatabase or appliedIndex is missing, or is not stored together with the state';
   return difference(before, await playAll(restarted, [], bench), says);
 };
 

@@ -1,8 +1,9 @@
 // One simulated server of the test kit. Raft gives all servers the same log, so the kit hands it over directly.
-import { causeText, type Codec } from '@grp/core';
+import { causeText, type Codec, type GrpError } from '@grp/core';
 import { crc32, digestOf, joined, mix, stateDigest } from '@grp/core/wire';
 import { inspect } from 'node:util';
 import { versionEntry } from '../../managed/level/rules.ts';
+import { isDatabase } from '../../state/database-members.ts';
 import { machineOfState, type StateFunctions } from '../../state/state-functions.ts';
 import {
   SessionedStateMachine,
@@ -50,7 +51,7 @@ export function isMember(machine: object): machine is GroupMember<unknown> {
   return 'deliver' in machine && !('apply' in machine);
 }
 
-function asStateMachine(machine: TestedMachine<unknown>): DatabaseStateMachine<unknown, unknown, never> {
+function asStateMachine(machine: TestedMachine<unknown>): VersionedStateMachine<unknown, unknown, never> {
   if ('initial' in machine) return machineOfState(machine);
   if (!isMember(machine)) return machine;
   return {
@@ -109,7 +110,7 @@ export class Server {
   index = 0;
   /** The entries that it has got since its start. */
   readonly #log: { readonly command: Uint8Array; readonly index: number }[] = [];
-  readonly #machine: DatabaseStateMachine<unknown, unknown, never>;
+  readonly #machine: VersionedStateMachine<unknown, unknown, never>;
   readonly #member: GroupMember<unknown> | undefined;
   readonly #codec: Codec;
   readonly #clock: ClockName;
@@ -117,7 +118,11 @@ export class Server {
   constructor(machine: TestedMachine<unknown>, codec: Codec, clock: ClockName) {
     const levels = () => ({ obtain: async () => undefined });
     this.#machine = asStateMachine(machine);
-    this.values = valueMachine(this.#machine, { codec, report() {}, levels });
+    // A real server only reports an `isFatal` that fails.
+    const report = (error: GrpError): void => {
+      if (error.code === 'CALLBACK_FAILED') throw error;
+    };
+    this.values = valueMachine(this.#machine, { codec, report, levels });
     this.#member = isMember(machine) ? machine : undefined;
     this.#codec = codec;
     this.#clock = clock;
@@ -150,8 +155,7 @@ export class Server {
     try {
       return withClock(this.#clock, () => this.values.stateMachine.apply(command, index));
     } catch (cause) {
-      const { isFatal } = this.#machine;
-      if (typeof isFatal !== 'function' || !isFatal.call(this.#machine, cause)) throw cause;
+      if (!isDatabase(this.#machine) || !this.#machine.isFatal?.(cause)) throw cause;
       throw new Error(
         `isFatal holds for an error that a command causes, which stops all servers: ${causeText(cause)}`,
         { cause },
