@@ -29,6 +29,7 @@ import { logName } from './group-reports.ts';
 import { leaderPortFindings } from './leader-ports.ts';
 import { laggardsIn, progressFindings } from './progress.ts';
 import { judgementOf, servicesOf, spareOf, unreplicatedServices, type Service } from './services.ts';
+import { stuckMemberFindings } from './stuck-members.ts';
 
 type Rows = readonly NodeRow[];
 
@@ -108,6 +109,7 @@ export function healthOf(model: ClusterModel): readonly Finding[] {
   const found = [
     ...leaderFindings(model),
     ...leaderPortFindings(model),
+    ...stuckMemberFindings(model),
     ...ownFindings(model),
     ...keyFindings(strangers, others, model),
     ...memberFindings(others, model),
