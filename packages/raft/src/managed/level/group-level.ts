@@ -7,6 +7,7 @@ import type { StateMachine } from '../../state/state-machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import { LevelGate } from './gate.ts';
 import {
+  firstLevel,
   levelEntry,
   levelInEntry,
   levelReadBy,
@@ -175,7 +176,10 @@ export class GroupLevel {
     const { mark, group, clock, logger } = this.#ports;
     const gate = new LevelGate({
       level: () => this.#level,
-      ask: (peer, level, timeoutMs) => this.#levelReadBy(peer, { level }, timeoutMs),
+      ask: async (peer, level, timeoutMs) => {
+        const reads = await this.#levelReadBy(peer, { level }, timeoutMs);
+        return reads === 1 && this.#admitsPlainServers ? level : reads;
+      },
       send: (to, message) => peers.send(to, message),
       onRefused: (peer, reads) => {
         const hint = 'This server has an older release, and gets no entries. Upgrade it.';
@@ -223,14 +227,24 @@ export class GroupLevel {
     return undefined;
   }
 
+  /**
+   * Whether servers of `createRaft`, which know no levels, may take part: the group of a program has begun at its first
+   * level, but has used nothing above level 1. While one of them runs, it uses nothing more.
+   */
+  get #admitsPlainServers(): boolean {
+    return this.#ports.isEmbedded === true && this.#level === firstLevel && this.#applied === 1;
+  }
+
   async #refusalOfPeers(level: number): Promise<LevelRefusal | undefined> {
-    if (this.#level >= level) return undefined; // all have agreed
+    const hasAgreed = this.#level >= level;
+    if (hasAgreed && !this.#admitsPlainServers) return undefined;
     const { raft, name } = this.#ports.group();
     const { id: self, configuration } = raft.status();
     const ids = new Set([...configuration.voters, ...configuration.outgoing, ...configuration.learners]);
     ids.delete(self);
     const ask = async (id: ServerId) => ({ id, reads: await this.#levelReadBy(id, {}, answerTimeoutMs) });
-    const answers = await Promise.all([...ids].map(ask));
+    const all = await Promise.all([...ids].map(ask));
+    const answers = hasAgreed ? all.filter(({ reads }) => reads === 1) : all;
     return refusalToRise(this.#ports.isEmbedded === true ? undefined : name, level, answers);
   }
 
