@@ -28,6 +28,9 @@ export function leaderPortFindings({ rows, raft }: Pick<ClusterModel, 'rows' | '
     if (role !== 'chat' && leader !== undefined && 2 * cut.length <= followers.length)
       return [{ ...common, ...networkAdvice(rows, namesOf([leader, ...cut])) }];
     const todo = `Open this port on ${leader?.name ?? 'its host'}, or choose another leader:`;
-    return [{ ...common, loses: 'service', todo, commands: [`grp raft transfer --group ${group}`] }];
+    const commands = [`grp raft transfer --group ${group}`];
+    if (role !== 'chat') return [{ ...common, loses: 'service', todo, commands }];
+    // A follower of the chat sees only that its clients do not arrive, and not why.
+    return [{ ...common, todo: `A client ignores the leader's address, or the port is closed. ${todo}`, commands }];
   });
 }
