@@ -99,8 +99,10 @@ export class KvLog implements ReplicatedLog {
   }
 }
 
-/** Without swim, a server is asked at least this often. */
-const answerMs = 10_000;
+/** Without swim, a server is asked at least this often. The learners of a large group ask each other less often. */
+function answerMs(serverCount: number): number {
+  return 5_000 * Math.max(2, serverCount - 6);
+}
 
 /** All servers of the store. Swim notices who is gone; without it, the last response tells. */
 function membersOf({
@@ -108,9 +110,10 @@ function membersOf({
   membership,
   clock,
 }: Pick<KvLogOptions, 'group' | 'membership' | 'clock'>): readonly KvMember[] {
-  return group.servers().map(({ node: name, peer, http, leader, answeredAt }) => {
+  const servers = group.servers();
+  return servers.map(({ node: name, peer, http, leader, answeredAt }) => {
     const member = membership?.members().find((one) => one.name === name);
-    const hasAnswered = answeredAt !== null && clock.wallMs() - Date.parse(answeredAt) < answerMs;
+    const hasAnswered = answeredAt !== null && clock.wallMs() - Date.parse(answeredAt) < answerMs(servers.length);
     const isThere = membership === undefined ? hasAnswered : member?.status === 'alive' || member?.status === 'suspect';
     const alive = name === group.nodeName || isThere;
     return { name, address: member?.address ?? peer, http: http ?? undefined, alive, leader };

@@ -68,6 +68,28 @@ test('learners follow a new leader at once, also if their resting streams have d
   expect(follows(cutOff)).toBe(true);
 });
 
+test('idle learners get few heartbeats, keep their leader, and notice when it hangs', async () => {
+  const operator = await group(10);
+  const { world, platform } = operator;
+  operator.isWriting = false;
+  const learners = operator.nodes.filter((name) => !operator.voters.includes(name)).map((name) => platform.host(name));
+  await world.run(12_000);
+
+  const leader = platform.host(leaderOf(operator));
+  const silences: number[] = [];
+  const leaders = new Set<string | undefined>();
+  for (let turn = 0; turn < 40; turn++) {
+    await world.run(50);
+    silences.push(leader.status()?.followers[learners[0]?.status()?.id ?? '']?.silentMs ?? 0);
+    for (const learner of learners) leaders.add(learner.status()?.leader);
+  }
+  expect([Math.max(...silences) > 300, [...leaders]]).toEqual([true, [leader.status()?.id]]);
+
+  for (const name of operator.voters) world.pause(name);
+  await world.run(2_000);
+  expect(learners.map((learner) => learner.status()?.leader)).toEqual(learners.map(() => undefined));
+});
+
 test('each server of a large group knows how many failures the group tolerates', async () => {
   const operator = await group(14);
   const { platform, world } = operator;

@@ -12,7 +12,7 @@ import { FrameReader, frameOf } from '@grp/core/wire';
 import { clockCheck } from '../checks.ts';
 import { decodeMessage, EntriesCodec, type Message, writeMessage } from '../protocol/messages.ts';
 import { PeerRequests } from './peer-requests.ts';
-import { allServers, allVoters } from '../protocol/configurations.ts';
+import { allServers, allVoters, smallGroupMax } from '../protocol/configurations.ts';
 import type { RaftPeers } from '../protocol/effects.ts';
 import { type Dial, dialer, type ResolveAddress } from './dial.ts';
 import { Link, PeerAddresses } from './link.ts';
@@ -264,11 +264,6 @@ const strangersMax = 8;
 const addressBooksMax = 256;
 /** Accepted streams are closed after this many ticks of silence: 3 s. */
 const silentTicksMax = 6;
-/**
- * In a larger group, links from and to learners rest while they carry no messages. Otherwise the keep-alives would grow
- * with the square of the servers. Links between voters never rest, because an election needs them at once.
- */
-const awakeServersMax = 7;
 
 /** Keeps apart two groups with the same name. */
 export interface GroupGreeting {
@@ -528,8 +523,9 @@ class Group {
           groupId: groupId?.greeting(),
           label: groupId?.label,
         }),
+      // Keep-alives between all pairs would grow with the square of the servers. An election needs only those of voters.
       mayRest: () =>
-        this.#configured.size > awakeServersMax && !(this.#voters.includes(id) && this.#voters.includes(this.self)),
+        this.#configured.size > smallGroupMax && !(this.#voters.includes(id) && this.#voters.includes(this.self)),
       onOpen: (isPlain) => {
         if (!isPlain) this.#proved(id);
         connected(id);

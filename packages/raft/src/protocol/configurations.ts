@@ -99,6 +99,9 @@ export function allServers(configuration: Configuration): ServerId[] {
   return [...new Set([...configuration.voters, ...configuration.outgoing, ...configuration.learners])];
 }
 
+/** A group with more servers is large. It saves messages from and to its learners, so that its leader keeps up. */
+export const smallGroupMax = 7;
+
 export function isVoter({ voters, outgoing }: Configuration, id: ServerId): boolean {
   return voters.includes(id) || outgoing.includes(id);
 }

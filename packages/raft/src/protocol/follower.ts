@@ -4,7 +4,7 @@ import type { AppendRequest, RecoveryResponse, SnapshotRequest } from './message
 import type { LogIndex, LogPosition, ServerId, Term } from './types.ts';
 import { allVoters } from './configurations.ts';
 import { unnoticedLife } from './progress.ts';
-import { becomeFollower, hearLeader } from './roles.ts';
+import { becomeFollower, hearLeader, isPatient } from './roles.ts';
 import {
   asidePriority,
   appendToLog,
@@ -159,6 +159,7 @@ export function acknowledge(state: RaftState): void {
     ...(mismatch !== undefined && { mismatch }),
     ...(recovery.isNeeded && { recoveringLife: recovery.life }),
     isLowOnSpace,
+    ...(isPatient(state) && { isPatient: true }),
     priority,
   });
 }

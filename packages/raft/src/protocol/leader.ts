@@ -4,7 +4,7 @@ import { invariant, type Millis } from '@grp/core';
 import type { ClientPayload, MembershipStep, Ticket } from './effects.ts';
 import type { AppendResponse, SnapshotResponse } from './messages.ts';
 import { type Configuration, type Entry, entryBytes, type LogIndex, type Payload, type ServerId } from './types.ts';
-import { allVoters, comparePriorities, quorumValue, targetOf, transition } from './configurations.ts';
+import { allVoters, comparePriorities, isVoter, quorumValue, targetOf, transition } from './configurations.ts';
 import { Progress, unnoticedLife } from './progress.ts';
 import { endHandover, stepDown } from './roles.ts';
 import {
@@ -217,6 +217,7 @@ export function onAppendResponse(state: RaftState, from: ServerId, response: App
   if (progress.priority !== response.priority) leading.ranks.clear();
   progress.priority = response.priority;
   progress.isLowOnSpace = response.isLowOnSpace;
+  progress.isPatient = response.isPatient === true;
   const { recoveringLife: life, mismatch, match } = response;
   if (life !== undefined) {
     if (progress.recovery?.life !== life) return onFollowerLoss(state, from, life);
@@ -348,8 +349,13 @@ function feed(state: RaftState, progress: Progress, isBeat: boolean, mustTell: b
   }
   const isNews = (): boolean =>
     progress.mode === 'replicate' && progress.toldCommit < Math.min(commit, progress.next - 1);
-  if (!isSent && (isBeat || (mustTell && isNews()))) sendEntries(state, progress, []);
+  if (!isSent && ((isBeat && needsBeat(state, progress)) || (mustTell && isNews()))) sendEntries(state, progress, []);
   return isNews();
+}
+
+/** A patient follower is left out of most rounds, unless it has become a voter meanwhile. */
+function needsBeat({ configuration, config, now }: RaftState, { id, isPatient, mode, sentAt }: Progress): boolean {
+  return !isPatient || mode !== 'replicate' || now - sentAt >= config.quorumTimeoutMs || isVoter(configuration, id);
 }
 
 function mayFeed({ log }: RaftState, progress: Progress): boolean {
@@ -374,6 +380,7 @@ export function onEntriesRead(state: RaftState, ticket: Ticket, entries: readonl
 
 function sendEntries(state: RaftState, progress: Progress, entries: readonly Entry[]): void {
   const { log, term, commit, leading, handover } = state;
+  progress.sentAt = state.now;
   // During a snapshot transfer, the follower's log is not known. The heartbeat can contain any position.
   const index = progress.mode === 'snapshot' ? log.base.index : progress.next - 1;
   const previousTerm = log.term(index);

@@ -52,6 +52,8 @@ export interface AppendResponse {
   readonly recoveringLife?: number;
   /** The sender's disk is nearly full, so it accepts no entries. */
   readonly isLowOnSpace: boolean;
+  /** The sender is a learner of a large group, and needs a heartbeat only once in `quorumTimeoutMs`. */
+  readonly isPatient?: boolean;
   readonly priority: number;
 }
 
@@ -179,20 +181,28 @@ const formats: { readonly [Type in Message['type']]: Format<Type> } = {
     },
   },
   'append-response': {
-    write(writer, { match, round, mismatch, recoveringLife, isLowOnSpace, priority }) {
-      flags(writer, isLowOnSpace, mismatch !== undefined, recoveringLife !== undefined);
+    write(writer, { match, round, mismatch, recoveringLife, isLowOnSpace, isPatient = false, priority }) {
+      flags(writer, isLowOnSpace, mismatch !== undefined, recoveringLife !== undefined, isPatient);
       writer.varint(match).varint(round).varint(zigzag(priority));
       if (mismatch !== undefined) position(writer.varint(mismatch.previous), mismatch.hint);
       if (recoveringLife !== undefined) writer.varint(recoveringLife);
     },
     read(reader) {
-      const [isLowOnSpace, hasMismatch, isRecovering] = readFlags(reader);
+      const [isLowOnSpace, hasMismatch, isRecovering, isPatient] = readFlags(reader);
       const match = reader.varint();
       const round = reader.varint();
       const priority = unzigzag(reader.varint());
       const mismatch = hasMismatch && { previous: reader.varint(), hint: readPosition(reader) };
       const recovering = isRecovering && { recoveringLife: reader.varint() };
-      return { match, round, isLowOnSpace, priority, ...(mismatch && { mismatch }), ...recovering };
+      return {
+        match,
+        round,
+        isLowOnSpace,
+        priority,
+        ...(mismatch && { mismatch }),
+        ...recovering,
+        ...(isPatient && { isPatient }),
+      };
     },
   },
   'snapshot-request': {
@@ -300,9 +310,9 @@ function flags(writer: ByteWriter, ...values: readonly boolean[]): ByteWriter {
   return writer.varint(values.reduce((bits, value, index) => bits + (value ? 2 ** index : 0), 0));
 }
 
-function readFlags(reader: ByteReader): readonly [boolean, boolean, boolean] {
+function readFlags(reader: ByteReader): readonly [boolean, boolean, boolean, boolean] {
   const bits = reader.varint();
-  return [(bits & 1) !== 0, (bits & 2) !== 0, (bits & 4) !== 0];
+  return [(bits & 1) !== 0, (bits & 2) !== 0, (bits & 4) !== 0, (bits & 8) !== 0];
 }
 
 // Priorities may be negative.

@@ -47,6 +47,10 @@ export class Progress {
   stableSince: Millis | undefined;
   priority = 0;
   isLowOnSpace = false;
+  /** It has asked for fewer heartbeats. */
+  isPatient = false;
+  /** When the last `append-request` was sent to it. */
+  sentAt: Millis = -Infinity;
   /** It lost a part of its log. When it has all entries up to `through`, it is complete again. */
   recovery: { readonly life: number; readonly through: LogIndex } | undefined;
   readonly #inflight: Inflight[] = [];

@@ -1,6 +1,6 @@
 import { below, invariant, type Millis } from '@grp/core';
 import type { ServerId, Term } from './types.ts';
-import { allVoters, comparePriorities } from './configurations.ts';
+import { allVoters, comparePriorities, smallGroupMax } from './configurations.ts';
 import { emit, refuse, send, setTerm, type RaftState } from './state.ts';
 
 // A server follows a leader, or none, and waits for the time at which it starts an election.
@@ -58,7 +58,13 @@ export function hearLeader(state: RaftState, leader: ServerId, rank?: number): v
   if (rank !== undefined) election.rank = rank;
   // A crash would close the connection to the leader, so while it is open, this server waits longer.
   const patienceMs = election.connected.has(leader) ? config.leaderPatienceMs + patience.extraMs : 0;
-  waitForElection(state, now + electionTimeoutMs(state) + patienceMs);
+  const restMs = election.connected.has(leader) && isPatient(state) ? 2 * config.quorumTimeoutMs : 0;
+  waitForElection(state, now + electionTimeoutMs(state) + patienceMs + restMs);
+}
+
+/** Whether this server asks for fewer heartbeats. No election and no commit waits for a learner. */
+export function isPatient({ isVoter, peers }: RaftState): boolean {
+  return !isVoter && peers.length >= smallGroupMax;
 }
 
 export function waitForElection(state: RaftState, at: Millis): void {

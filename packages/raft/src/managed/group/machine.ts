@@ -25,7 +25,7 @@ import {
 } from './facts.ts';
 import { isChecking, mustStartOver, nextGroupId, peerOf, supersedes } from './identity.ts';
 import { isChangePending, mayLeave, nextSteps, noteAbsences } from './leader.ts';
-import { busyMs, duePeers, needsProgress, pollPause } from './pace.ts';
+import { busyMs, duePeers, needsMemory, needsProgress, pollPause } from './pace.ts';
 import { isAwaited, settledPins } from './pinned.ts';
 import {
   hasServer,
@@ -158,7 +158,7 @@ function take(state: GroupState, input: GroupInput | Wake): void {
       state.openedAt = undefined;
       state.looking = undefined;
       state.status = undefined;
-      tellAll(state);
+      tellAll(state, needsMemory);
       break;
     case 'observed':
       observe(state, input.status);
@@ -173,7 +173,7 @@ function take(state: GroupState, input: GroupInput | Wake): void {
     case 'saved':
       state.memory = input.memory;
       state.isSaving = false;
-      tellAll(state);
+      tellAll(state, needsMemory);
       break;
     case 'changed':
       state.isChanging = false;
@@ -197,8 +197,7 @@ function observe(state: GroupState, status: RaftStatus | undefined): void {
   if (status?.leader !== undefined) state.ledAt = state.now;
   // A leader sends only to servers of the group, so this server was added again, or the verdict was outdated.
   if (status?.leader !== undefined && hasServer(state, status.id)) state.isRemoved = false;
-  if (status?.leader === before?.leader && status?.isCaughtUp === before?.isCaughtUp) return;
-  for (const peer of state.peers.values()) if (needsProgress(state, peer)) peer.hasNews = peer.refusals === 0;
+  if (status?.leader !== before?.leader || status?.isCaughtUp !== before?.isCaughtUp) tellAll(state, needsProgress);
 }
 
 function noteDropped(state: GroupState, before: RaftStatus, status: RaftStatus): void {
@@ -215,8 +214,8 @@ function noteDropped(state: GroupState, before: RaftStatus, status: RaftStatus):
 }
 
 /** The facts of this server have changed, so each peer is asked as soon as its last question has ended. */
-function tellAll({ peers }: GroupState): void {
-  for (const peer of peers.values()) peer.hasNews = peer.refusals === 0;
+function tellAll(state: GroupState, needsIt: typeof needsProgress = () => true): void {
+  for (const peer of state.peers.values()) if (needsIt(state, peer)) peer.hasNews = peer.refusals === 0;
 }
 
 /** Undefined: there are too many peers. */

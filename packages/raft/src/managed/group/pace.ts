@@ -3,12 +3,13 @@
 // Invariant: apart from the leader, a server sends about as many questions in a large group as in one of ten. Otherwise an
 // election makes all servers ask all others, and that load causes the next election.
 //
-// Example: a group has 7 voters and 18 learners. The leader asks each server every second. The others ask each voter every
-// 5 s, and each learner every 30 s. A question has the facts of its sender, so the voters know all servers, and all
+// Example: a group has 7 voters and 18 learners. Each server asks each voter every 5 s. The leader asks each learner as
+// often, and the others ask it every 90 s. A question has the facts of its sender, so the voters know all servers, and all
 // servers know the voters.
 import type { Millis } from '@grp/core';
-import { allVoters } from '../../protocol/configurations.ts';
-import { hasServer, type GroupState, type Peer } from './state.ts';
+import { allVoters, smallGroupMax } from '../../protocol/configurations.ts';
+import { referralsMax } from './facts.ts';
+import { hasServer, phaseOf, type GroupState, type Peer } from './state.ts';
 
 /** The pause between two polls, and two questions to a peer, while something is under way. */
 export const busyMs: Millis = 100;
@@ -21,15 +22,18 @@ const refusedMs: Millis = 60_000;
 /** Poll quickly for this long after a start or the loss of the leader. */
 const hurryMs: Millis = 10_000;
 /** A server with more peers is in a large group. */
-const fewPeersMax = 6;
+const fewPeersMax = smallGroupMax - 1;
 /** Each further peer makes the shortest pause between two questions longer by this time. */
 const perPeerMs: Millis = 200;
-/** In a large group, a follower asks this many learners within `rareMs`. */
-const learnersPerTurn = 3;
 
-/** The time until the next poll. */
+/** The time until the next poll. A poll looks at all peers, so a large group hurries less while it waits for a leader. */
 export function pollPause(state: GroupState): Millis {
-  return isBusy(state) ? busyMs : quietMs;
+  const { status, peers, hasChecked, leavingSince } = state;
+  if (!isBusy(state)) return quietMs;
+
+  const onlyWaits =
+    phaseOf(state) === 'member' && status?.role !== 'leader' && hasChecked && leavingSince === undefined;
+  return onlyWaits ? Math.min(quietMs, busyMs * Math.max(1, (peers.size - fewPeersMax) / 2)) : busyMs;
 }
 
 /** The peers that get a question now. */
@@ -44,6 +48,18 @@ export function duePeers(state: GroupState): readonly Peer[] {
 /** Whether a peer is told at once that this server has another leader, or has caught up. */
 export function needsProgress(state: GroupState, peer: Peer): boolean {
   return state.peers.size <= fewPeersMax || isWithLeader(state, peer);
+}
+
+/** Whether a peer is told at once that this server has a new id, or has stored news of its group. */
+export function needsMemory(state: GroupState, peer: Peer): boolean {
+  return needsProgress(state, peer) || state.gaveWay !== undefined || !isLearner(peer);
+}
+
+/** Whether a peer has said that it is a learner. It gets the news of its group from the voters. */
+function isLearner({ facts }: Peer): boolean {
+  if (facts?.view?.phase !== 'member') return false;
+  const { voters, groupId } = facts.view;
+  return groupId?.state === 'final' && voters.length < referralsMax && !voters.includes(facts.peer);
 }
 
 /** Whether this server or the peer leads. A server that is not in the group yet goes by what the peer says. */
@@ -72,19 +88,23 @@ function shortestPause(state: GroupState, peer: Peer): Millis {
   if (crowdMs <= 0) return 0;
 
   const { facts, verdict, reach } = peer;
-  const isAnyLeaving = leavingSince !== undefined || facts?.view?.isLeaving === true;
-  if (isWithLeader(state, peer)) {
-    if (isAnyLeaving) return 0;
-    const isFollowing = status?.role === 'follower' && status.leader !== undefined && verdict?.hasYou === true;
-    return isFollowing && reach === 'answers' ? rareMs : Math.min(crowdMs, quietMs);
-  }
-  if (status === undefined || reach !== 'answers') return Math.min(crowdMs, rareMs);
-
-  const { configuration } = status;
   const id = facts?.id ?? '';
-  if (configuration.learners.includes(id)) return rareMs * Math.max(1, configuration.learners.length / learnersPerTurn);
+  if (isWithLeader(state, peer)) {
+    if (leavingSince !== undefined || facts?.view?.isLeaving === true) return 0;
+    return reach === 'answers' && isInOrder(state, peer) ? rareMs : Math.min(crowdMs, quietMs);
+  }
+  if (isLearner(peer)) return rareMs * (peers.size - fewPeersMax);
+
   // The voters need each other's responses to agree on the id of the group.
-  return verdict === undefined && allVoters(configuration).includes(id) ? 0 : Math.min(crowdMs, rareMs);
+  const isVoter = status !== undefined && allVoters(status.configuration).includes(id);
+  return isVoter && reach === 'answers' && verdict === undefined ? 0 : Math.min(crowdMs, rareMs);
+}
+
+/** Whether this server follows the peer, or leads it as a learner. The messages of Raft then show that both run. */
+function isInOrder({ status }: GroupState, peer: Peer): boolean {
+  if (status?.role !== 'leader') return status?.leader !== undefined && peer.verdict?.hasYou === true;
+  const follower = status.followers[peer.facts?.id ?? ''];
+  return isLearner(peer) && follower?.mode === 'replicate' && (follower.silentMs ?? 0) < quietMs;
 }
 
 /** Whether this server has just started or lost its leader, and still lacks a group, a leader or a final id. */
