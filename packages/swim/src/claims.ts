@@ -9,7 +9,7 @@ import { startProbe } from './ping.ts';
 import { confirmationsNeeded, scaledByMembers, understands } from './rules.ts';
 import { refute } from './self.ts';
 import { applyEarlyIntent } from './serf/intents.ts';
-import { canSweep, drop, emitMember, type SwimState } from './state.ts';
+import { canSweep, drop, emitMember, isOverloaded, type SwimState } from './state.ts';
 import { Suspicion } from './suspicion.ts';
 
 // Decides which messages about members are valid: alive, suspect, dead or left. SWIM §4.2, Lifeguard §IV-B.
@@ -89,6 +89,7 @@ export function onSuspect(
 
 /** Probes a member as soon as another member suspects it. In a large cluster only a few members do this. */
 function checkSuspicion(swim: SwimState, record: MemberRecord): void {
+  if (isOverloaded(swim)) return;
   const { config, list, random } = swim;
   const share = config.confirmersMax / Math.max(1, list.liveCount);
   if (share >= 1 || random.nextU32() < share * 0x1_0000_0000) startProbe(swim, record, 'stream');

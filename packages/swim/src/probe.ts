@@ -17,7 +17,7 @@ import { encodePing, openStream, startProbe } from './ping.ts';
 import { noteAnswer } from './reachability.ts';
 import { onRelayedAck } from './relay.ts';
 import { memberHash, observed } from './rules.ts';
-import { emit, canSweep, drop, type Probe, type SwimState } from './state.ts';
+import { emit, canSweep, drop, type Probe, isOverloaded, type SwimState } from './state.ts';
 
 // Probes one member per interval, in turn: first directly, then through relays and over TCP at the same time. A probe
 // ends as soon as all of them have responded, not at the end of the interval. SWIM §4.1 and §4.3, Lifeguard §IV-A.
@@ -78,6 +78,7 @@ export function onHint(swim: SwimState, member: string): void {
 function probeAfterHint(swim: SwimState, target: MemberRecord): void {
   const { now, config, deadlines } = swim;
   const key = `hint:${target.name}` as const;
+  if (isOverloaded(swim)) return;
   if (deadlines.get(key) !== undefined) {
     swim.probing.hinted.add(target.name);
     return;

@@ -241,6 +241,17 @@ export function canSweep({ list, config }: SwimState): boolean {
   return list.liveCount <= config.sweepMembersMax;
 }
 
+/** After a pause, a member counts as overloaded for this many probe intervals. */
+const overloadIntervals = 5;
+
+/**
+ * Whether this member of a large cluster has just been paused, and so starts no probes besides its regular ones. If all
+ * members share an overloaded machine, each suspicion would cause sixteen TCP probes, and these the next suspicions.
+ */
+export function isOverloaded({ list, config, now, resumedAt }: SwimState): boolean {
+  return list.size > config.sweepMembersMax && now - resumedAt < overloadIntervals * config.probeIntervalMs;
+}
+
 export function nextTicket(swim: SwimState): number {
   return ++swim.lastTicket;
 }

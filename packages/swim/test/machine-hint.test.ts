@@ -44,6 +44,21 @@ describe('a hint', () => {
     ]);
   });
 
+  test('and a suspicion start no probe for five intervals after a pause, if the cluster is large', () => {
+    const solo = new Solo({ config: { sweepMembersMax: 4 } }).know('b', 'c', 'd', 'e');
+    const dialsFor = (name: string, suspect: string): number => {
+      solo.take();
+      solo.hint(name);
+      solo.datagram('e', accuse('suspect', suspect, 10, 'e'));
+      return solo.dialled().length;
+    };
+    expect(dialsFor('b', 'c')).toBe(2);
+    solo.now += 3_000;
+    expect(dialsFor('b', 'd')).toBe(0);
+    solo.run(5_000);
+    expect(dialsFor('e', 'd')).toBe(1);
+  });
+
   test('about a member that answers is over with that', () => {
     const solo = five();
     solo.hint('b');
