@@ -217,6 +217,9 @@ function unmetError(goal: keyof typeof unmet, timeoutMs: number, nodes: readonly
   return cliError('CLUSTER_WAIT_TIMEOUT', { context: { goal, timeoutMs, reason } });
 }
 
+/** The nodes share the CPU with these requests. So those of a larger cluster are asked in turns, until each has said yes. */
+const askedAtOnceMax = 5;
+
 async function until(
   goal: keyof typeof unmet,
   nodes: readonly ListTarget[],
@@ -226,16 +229,21 @@ async function until(
   let missing = nodes;
   let told = -1;
   const look = async (): Promise<boolean> => {
-    const done = await Promise.all(nodes.map((node) => holds(node).catch(() => false)));
-    missing = nodes.filter((_, index) => done[index] !== true);
+    const asked = nodes.length <= askedAtOnceMax ? nodes : missing.slice(0, askedAtOnceMax);
+    const done = await Promise.all(asked.map((node) => holds(node).catch(() => false)));
+    const rest = missing.filter((node) => !asked.includes(node));
+    missing = [...rest, ...asked.filter((_, index) => done[index] !== true)];
     const complete = nodes.length - missing.length;
     if (complete !== told) onProgress?.(complete);
     told = complete;
     return missing.length === 0;
   };
-  // The nodes share the CPU with these requests, so a large cluster gets no more of them than one of five.
-  const everyMs = 20 * Math.max(5, nodes.length);
-  if (!(await waitFor(look, { timeoutMs, everyMs, signal }))) throw unmetError(goal, timeoutMs, missing);
+  if (await waitFor(look, { timeoutMs, everyMs: 100, signal })) return;
+  throw unmetError(
+    goal,
+    timeoutMs,
+    nodes.filter((node) => missing.includes(node)),
+  );
 }
 
 const host = '127.0.0.1';
