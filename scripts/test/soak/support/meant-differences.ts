@@ -377,6 +377,11 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
       'a restore writes limits to the log that were not in it, and the backup leaves the level as it is',
     ),
     ...because(
+      'The replica of a host with a new name now counts, also while it is one too many.',
+      'dfs/test/master.test.ts',
+      'after a power failure have no copy deleted before the others have shown theirs',
+    ),
+    ...because(
       'It expects the suggestion of a destructive command.',
       'cli/test/errors.test.ts',
       'errors grp cluster,kil,n3 exits 2 with CLI_UNKNOWN_COMMAND',
