@@ -16,12 +16,14 @@ const newestBytesMax = 256 * 1_024;
 /** Callers wait for at most this share of the time, and this long at once. */
 const waitShare = 0.05;
 const waitMsMax: Millis = 250;
-/** The wait for the start of the thread, for a new file, and at the exit. */
+/** A device that has taken nothing for this time hangs. */
+const hungMs: Millis = 250;
+/** The wait for the start of the thread, a new file or an error line. The exit waits as long for each next write. */
 const patienceMs: Millis = 2_000;
 const retryMs: Millis = 100;
 
 /** The numbers that a thread shares with its caller. */
-const threadCell = { queuedBytes: 0, state: 1 } as const;
+const threadCell = { queuedBytes: 0, state: 1, steps: 2 } as const;
 const threadState = { starting: 0, running: 1, stopping: 2, stopped: 3 } as const;
 /** The same for each output. `untold` lines are dropped, and the log does not say so yet. */
 const outputCell = { descriptor: 0, dropped: 1, untold: 2, isReopened: 3 } as const;
@@ -33,11 +35,16 @@ function enter(state) {
   Atomics.store(own, ${threadCell.state}, state);
   Atomics.notify(own, ${threadCell.state});
 }
+function step() {
+  Atomics.add(own, ${threadCell.steps}, 1);
+  Atomics.notify(own, ${threadCell.steps});
+}
 function write({ cells, bytes, told }) {
   for (let at = 0; at < bytes.length; ) {
     if (Atomics.load(own, ${threadCell.state}) !== ${threadState.running}) return enter(${threadState.stopped});
     try {
       at += writeSync(Atomics.load(cells, ${outputCell.descriptor}), bytes, at);
+      if (at < bytes.length) step();
     } catch ({ code }) {
       if (code === 'EAGAIN') Atomics.wait(own, ${threadCell.state}, ${threadState.running}, 10);
       else {
@@ -59,6 +66,7 @@ parentPort.on('message', (task) => {
   else reopen(task);
   Atomics.sub(own, ${threadCell.queuedBytes}, task.bytes.length);
   Atomics.notify(own, ${threadCell.queuedBytes});
+  step();
 });
 enter(${threadState.running});
 `;
@@ -76,9 +84,11 @@ interface Task {
 class Writer {
   /** The outputs with lines that the thread has no room for. */
   readonly waiting = new Set<LogOutput>();
-  readonly #cells = new Int32Array(new SharedArrayBuffer(8));
+  readonly #cells = new Int32Array(new SharedArrayBuffer(12));
   #worker: Worker | undefined;
   #isAwaited = false;
+  /** The count of the thread's steps at which a wait was in vain. */
+  #hungAt: number | undefined;
   #creditMs = waitMsMax;
   #creditAt = performance.now();
 
@@ -113,12 +123,28 @@ class Writer {
     return Atomics.load(this.#cells, threadCell.queuedBytes);
   }
 
-  /** The first call waits for the start of the thread. */
+  /** Waits for room unless the device hangs, so a burst loses no line. The first call waits for the start of the thread. */
   hasRoom(): boolean {
     if (this.#worker === undefined) return true;
     if (!this.#isAwaited) Atomics.wait(this.#cells, threadCell.state, threadState.starting, patienceMs);
     this.#isAwaited = true;
-    return this.hasThread && this.#queuedBytes < queuedBytesMax;
+    return this.hasThread && this.#waitWhileWriting(() => this.#queuedBytes < queuedBytesMax, hungMs);
+  }
+
+  /** Waits until all lines are written, unless the device hangs or is very slow. */
+  flush(): void {
+    const endsAt = performance.now() + patienceMs;
+    this.#waitWhileWriting(() => this.isIdle || performance.now() > endsAt, hungMs);
+  }
+
+  /** False: the device has taken nothing for `stallMs`. Later calls then return at once, until it takes something. */
+  #waitWhileWriting(isDone: () => boolean, stallMs: Millis): boolean {
+    for (;;) {
+      const steps = Atomics.load(this.#cells, threadCell.steps);
+      if (isDone()) return true;
+      if (steps === this.#hungAt) return false;
+      if (Atomics.wait(this.#cells, threadCell.steps, steps, stallMs) === 'timed-out') this.#hungAt = steps;
+    }
   }
 
   send(task: Task): void {
@@ -150,7 +176,8 @@ class Writer {
   /** Writes what is left, at the exit. False: the thread hangs in a call, so Node.js would wait for it forever. */
   finish(): boolean {
     for (const output of this.waiting) output.sendNewest();
-    if (!this.hasThread || this.waitUntilIdle(patienceMs)) return true;
+    this.#hungAt = undefined;
+    if (!this.hasThread || this.#waitWhileWriting(() => this.isIdle, patienceMs)) return true;
 
     Atomics.store(this.#cells, threadCell.state, threadState.stopping);
     Atomics.wait(this.#cells, threadCell.state, threadState.stopping, waitMsMax);
@@ -199,7 +226,7 @@ function finishAtExit(): void {
 /** The line that stands in the place of dropped ones. */
 type DroppedNote = (count: number) => string;
 
-/** A descriptor whose `write` never fails, and waits only briefly. */
+/** A descriptor whose `write` never fails, and does not wait for a device that hangs. */
 export class LogOutput {
   readonly #writer: Writer;
   readonly #cells = new Int32Array(new SharedArrayBuffer(16));
@@ -234,6 +261,11 @@ export class LogOutput {
     const wasIdle = this.#writer.isIdle;
     this.#sendOrRetry();
     if (wasIdle) this.#writer.waitBriefly();
+  }
+
+  /** For a line after which the process may be killed. */
+  flush(): void {
+    this.#writer.flush();
   }
 
   #sendOrRetry(): void {

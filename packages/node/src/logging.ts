@@ -49,7 +49,7 @@ const loggerChecks: OptionChecks<LoggerOptions> = {
  * from other nodes. In JSON, control characters are escaped; sanitise the fields before you print them.
  *
  * Lines go to stderr or the file at once. If that hangs, they are buffered, and then dropped and counted. At its exit, the
- * process waits up to 2 seconds for them.
+ * process waits for them until none was written for 2 seconds.
  * @throws GrpError NODE_LOG_UNWRITABLE
  */
 export function createLogger(given: LoggerOptions = {}): CountingLogger {
@@ -75,6 +75,7 @@ export function createLogger(given: LoggerOptions = {}): CountingLogger {
   return {
     log(lineLevel, event, lineFields) {
       log[lineLevel](lineFields ?? {}, event);
+      if (['error', 'fatal'].includes(lineLevel)) output?.flush();
     },
     setLevel(next) {
       checkValue('logger.setLevel', 'level', next, isLevel);

@@ -5,6 +5,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -21,7 +22,7 @@ async function logging(args: readonly string[], stderr: number | 'pipe', flags: 
   const [first] = await once(child.stdout as Readable, 'data');
   const rest = text(child.stdout as Readable);
   const end = async () => {
-    child.stdin?.end();
+    child.stdin?.on('error', () => {}).end(); // it may have ended
     const [code, signal] = await exited;
     return { status: code ?? signal, stdout: await rest };
   };
@@ -87,11 +88,26 @@ describe.skipIf(process.platform === 'win32')('a log that hangs', () => {
   });
 });
 
-test('a line is in the file even if the process is killed right after it', async () => {
+test('a file has all lines of a burst, and the error after which the process is killed', async () => {
   const file = join(await temporaryFolder(), 'log');
-  const { end } = await logging(['1', 'kill', file], 'pipe');
+  const { end } = await logging(['20000', 'kill', file], 'pipe');
   await end();
-  expect(linesOf(await readFile(file, 'utf8')).map(({ event }) => event)).toEqual(['line', 'last']);
+  const lines = linesOf(await readFile(file, 'utf8'));
+  expect([lines.length, lines.at(-1)?.event]).toEqual([20_001, 'last']);
+});
+
+test.skipIf(process.platform === 'win32')('the exit waits for a slow reader as long as it reads', async () => {
+  const path = await unreadPipe();
+  const { end } = await logging(['800', 'exit', path], 'pipe');
+  const reader = createReadStream(path, { highWaterMark: 16_384 });
+  const ended = end();
+
+  let log = '';
+  for await (const chunk of reader) {
+    log += chunk;
+    await sleep(100);
+  }
+  expect([linesOf(log).length, (await ended).status]).toEqual([801, 5]);
 });
 
 test.skipIf(process.platform !== 'linux')('lines that a full disk refuses are counted', async () => {

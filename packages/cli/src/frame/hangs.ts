@@ -2,7 +2,7 @@
 import { exitWithoutThreads } from '@grp/core/edge';
 
 /** Others depend on the processes of these commands, so they must not wait for the reader of stderr. */
-const servingCommands = /^(?:node[ :]start|job[ :]run|kv[ :](?:lock|elect)|messenger)(?: |$)/;
+const servingCommands = /^(?:node[ :]start|job[ :]once|kv[ :](?:lock|elect)|messenger)(?: |$)/;
 
 /**
  * Call this before the command runs. Returns how to undo it. A node prints no results, so its stdout is a log, too. That of

@@ -1,4 +1,4 @@
-// Logs numbered lines, says on stdout how many were dropped, and ends when stdin does: `logging-process.ts LINES END [FILE]`.
+// Logs numbered lines, says on stdout how many were dropped, and ends when stdin does, or is killed: `logging-process.ts LINES END [FILE]`.
 import { once } from 'node:events';
 import { writeSync } from 'node:fs';
 import { createLogger } from '../../src/logging.ts';
@@ -9,7 +9,7 @@ process.on('exit', () => writeSync(1, 'later listener\n'));
 for (let number = 0; number < Number(lines); number++) logger.log('info', 'line', { number, text: 'x'.repeat(1_000) });
 writeSync(1, `${logger.droppedLines()}\n`);
 
-await once(process.stdin.resume(), 'end');
+if (end !== 'kill') await once(process.stdin.resume(), 'end');
 logger.log('error', 'last');
 if (end === 'kill') process.kill(process.pid, 'SIGKILL');
 if (end === 'throw') throw new Error('the fatal error');
