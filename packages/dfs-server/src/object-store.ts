@@ -74,6 +74,7 @@ export function objectStore(options: StoreOptions): ObjectStore {
     },
     put: (name, content, { keepsAll: isAll, length, ...put }) =>
       client.put(name, content, { ...put, keep: isAll === true ? keepsAll : 1, bytesHint: length, freesPieces: true }),
+    bytesIn: (folder) => readCurrent(options.group, clock, () => options.meta.state.bytesIn(folder)),
     async space(bucket, mayLag) {
       const own = (): BucketSpace => options.meta.state.spaceOf(bucket);
       return mayLag && !differs() ? own() : readCurrent(options.group, clock, own);

@@ -1,9 +1,9 @@
 import type { Message } from './messages.ts';
-import type { SnapshotPieces } from '../state/state-machine.ts';
 import type {
   Command,
   Configuration,
   Entry,
+  SnapshotPieces,
   HardState,
   LogIndex,
   LogPosition,

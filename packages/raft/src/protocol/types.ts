@@ -75,3 +75,9 @@ export function entryBytes({ payload }: Entry): number {
   const { voters, outgoing, learners } = payload.configuration;
   return 40 + 64 * (voters.length + outgoing.length + learners.length);
 }
+
+/**
+ * A snapshot that is read piece by piece while later commands are applied. Pieces of about 64 KiB do not block the
+ * process.
+ */
+export type SnapshotPieces = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;

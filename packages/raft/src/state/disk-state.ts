@@ -5,7 +5,6 @@ import { raftError } from '../errors.ts';
 import { allVoters } from '../protocol/configurations.ts';
 import type { Restored } from '../protocol/state.ts';
 import type { LogIndex } from '../protocol/types.ts';
-import type { SessionedStateMachine } from './state-machine.ts';
 
 /** A durable flag beside the log. It is set while the state on disk may be one that the group never had. */
 export interface UnfinishedMark {
@@ -22,6 +21,11 @@ interface Stored {
     | (Pick<Restored, 'snapshot' | 'damage'> & { readonly log: { readonly last: LogIndex } })
     | undefined;
   readonly snapshot: AsyncIterable<Uint8Array> | undefined;
+}
+
+/** The state machine with its sessions. */
+interface Restorable {
+  restore(snapshot: AsyncIterable<Uint8Array>): Promise<void>;
 }
 
 /** The parts of a machine for values that a state on disk needs. */
@@ -94,7 +98,7 @@ export class DiskState {
    * @param mayRefetch other servers can give back the entries that the log has lost
    * @throws GrpError RAFT_STATE_UNFIT
    */
-  async resume(machine: SessionedStateMachine, { restored, snapshot }: Stored, mayRefetch: boolean): Promise<void> {
+  async resume(machine: Restorable, { restored, snapshot }: Stored, mayRefetch: boolean): Promise<void> {
     // An unfinished state may be unable to tell its index.
     const isMarked = await this.#mark.read();
     if (isMarked && snapshot !== undefined) return machine.restore(snapshot);

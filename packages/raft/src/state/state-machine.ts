@@ -2,13 +2,9 @@ import { invariant } from '@grp/core';
 import { isThenable } from '@grp/core/edge';
 import { ByteReader, ByteWriter, joined } from '@grp/core/wire';
 import type { DiskState } from './disk-state.ts';
-import type { Command, Entry, LogIndex } from '../protocol/types.ts';
+import type { Command, Entry, LogIndex, SnapshotPieces } from '../protocol/types.ts';
 
-/**
- * A snapshot that is read piece by piece while later commands are applied. Pieces of about 64 KiB do not block the
- * process.
- */
-export type SnapshotPieces = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
+export type { SnapshotPieces };
 
 /** The position of a piece in its snapshot. A single piece is the first and the last. */
 export interface PiecePlace {
