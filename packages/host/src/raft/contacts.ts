@@ -11,7 +11,7 @@ import {
   type Millis,
 } from '@grp/core';
 import { clusterFileWarnings, parseClusterFile, type ClusterServer } from '@grp/core/cluster-file';
-import { resolveEarly } from '@grp/core/edge';
+import { lookupUsualMs, resolveEarly, settlesWithin } from '@grp/core/edge';
 import { addressesOfRole, defaultPort, livingMembers } from '../roles/membership.ts';
 import type { RaftContext } from '../options/options.ts';
 import { raftPort } from '../network/ports.ts';
@@ -69,28 +69,31 @@ export function followContacts({ name, options, network, membership, parts, cloc
   const file = clusterConfig === undefined ? undefined : followClusterFile(clusterConfig, clock, logger);
   let seeds: readonly Address[] = [];
   let seedsAt: Millis = -Infinity;
-  const lookUpSeeds = async (onEarly: () => void): Promise<void> => {
+  const lookUpSeeds = async (): Promise<void> => {
     // If this node takes free ports, the others probably do, too, and only the membership knows them.
     if (options.seeds.length === 0 || options.base.port === 0 || clock.now() < seedsAt) return;
     seedsAt = clock.now() + seedsLookMs;
     const resolve = (some: readonly string[]) => parts.resolveSeeds(some, { defaultPort });
     const found = await resolveEarly({ resolve, clock }, options.seeds, ({ addresses }) => {
       seeds = [...new Set([...seeds, ...addresses])];
-      onEarly();
     }).catch(() => undefined);
     seeds = found?.addresses ?? seeds;
   };
+  let firstLookup: Promise<void> | undefined;
+  let isLookingUp = true;
+  const lookedUp = (): Promise<void> => (firstLookup ??= lookUpSeeds().then(() => void (isLookingUp = false)));
   const listed = (): readonly ClusterServer[] => (file?.servers().length ? file.servers() : options.cluster);
   return {
     /** The current servers of the cluster file. */
     listed,
-    /** Called at any time; reads the file and looks up the seeds when that is due. */
+    /** Whether the first lookup of the seeds still runs. A late seed may have the real group. */
+    isLookingUp: (): boolean => isLookingUp,
+    /** Resolves when it has ended. */
+    lookedUp,
+    /** Called at any time; reads the file and looks up the seeds when that is due. Waits for no slow name server. */
     async look(): Promise<void> {
-      // Only a server that may create its group alone waits for a slow name server: a late seed may have the group.
-      const looked = new Promise<void>((done) => {
-        void lookUpSeeds(() => options.given.expect === 1 || done()).then(done);
-      });
-      await Promise.all([file?.look(), looked]);
+      const seeded = isLookingUp ? settlesWithin(clock, lookedUp(), { ms: lookupUsualMs }) : void lookUpSeeds();
+      await Promise.all([file?.look(), seeded]);
     },
     /** The ports of raft of the other nodes. */
     addresses(): readonly string[] {

@@ -200,6 +200,8 @@ export class HostedGroup extends ServerShortcuts {
     if (founder.isNeeded && !founder.hasLooked) await this.#folder.forgetUnused();
     await contacts.look();
     if (await server.resume()) return;
+    // Only a server that waits to be added needs no late seed: the others may create a group.
+    if (founder.isNeeded || founder.isUnderWay() || options.cluster.length > 0) await contacts.lookedUp();
     const self = { name, address: this.#address };
     const given = await begin?.(self);
     if (this.#isStopped) return;
@@ -267,6 +269,7 @@ export class HostedGroup extends ServerShortcuts {
         },
         surroundings: () => ({
           contacts: contacts.addresses(),
+          isLookingUp: contacts.isLookingUp(),
           members: this.#directory.addresses(),
           announced: announced?.() ?? [],
           isDiskFull: parts.isDiskFull?.(),

@@ -336,10 +336,12 @@ export function listedBeginning(state: GroupState): 'first-voter' | 'new-server'
  * be left from a trial, while the other nodes have the real group.
  */
 export function isChecking(state: GroupState): boolean {
-  const { hasChecked, status, surroundings, now, startedAt, memory } = state;
-  if (hasChecked || now - startedAt >= foundingPatienceMs) return false;
+  const { hasChecked, status, surroundings, now, startedAt, lookingUpAt = startedAt, memory } = state;
+  if (hasChecked || now - lookingUpAt >= foundingPatienceMs) return false;
   if (status === undefined) return true;
-  if (allVoters(status.configuration).length !== 1 || surroundings.contacts.length === 0) return false;
+  if (allVoters(status.configuration).length !== 1) return false;
+  if (surroundings.isLookingUp === true) return true;
+  if (surroundings.contacts.length === 0) return false;
   return (
     memory.groupId?.state !== 'final' ||
     status.lastIndex === 0 ||

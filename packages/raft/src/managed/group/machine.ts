@@ -163,6 +163,7 @@ function take(state: GroupState, input: GroupInput | Wake): void {
     case 'observed':
       observe(state, input.status);
       if (input.surroundings !== undefined) state.surroundings = input.surroundings;
+      if (state.surroundings.isLookingUp === true) state.lookingUpAt = state.now;
       break;
     case 'asked':
       onQuestion(state, input.question);

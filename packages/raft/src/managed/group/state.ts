@@ -78,6 +78,8 @@ export interface RunningServer {
 export interface Surroundings {
   /** Addresses that belong to the cluster, according to seeds, the membership or a list of servers. */
   readonly contacts: readonly string[];
+  /** The names of some seeds are still looked up, so `contacts` is not complete. */
+  readonly isLookingUp?: boolean | undefined;
   /** Where the servers of the configuration were last reached. */
   readonly members: readonly string[];
   /** Servers of older releases that ask to be added in another way than by their facts. */
@@ -156,6 +158,8 @@ export interface GroupState {
   /** Undefined: the log is not open. */
   status: RaftStatus | undefined;
   surroundings: Surroundings;
+  /** When they last said `isLookingUp`. */
+  lookingUpAt?: Millis;
   /** What is on disk. Nothing else is told to others. */
   memory: GroupMemory;
   isSaving: boolean;
