@@ -21,7 +21,7 @@ export const messengerError = defineErrors({
   MESSENGER_BUSY: {
     kind: 'failure',
     message: 'Too many messages to $group wait to be sent.',
-    hint: 'Wait until the other members have received some of them.',
+    hint: 'Wait until the other members have received some of them. The setting heldBytesMax limits them.',
   },
   MESSENGER_TRACKER_UNKNOWN: {
     kind: 'unreachable',

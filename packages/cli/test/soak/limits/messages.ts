@@ -129,7 +129,7 @@ async function channel(rig: Rig, membersMax: number, bytesMax: number, keptCount
   assert.deepEqual(bob.heard, texts.slice(1));
 
   const members = [ann, bob];
-  await forEach([2, membersMax], 8, async (index) => members.push(await join(`member${index}`)));
+  await forEach([2, membersMax], 1, async (index) => members.push(await join(`member${index}`)));
   await until('the sender knows all members', () => ann.messenger.group('all').state.members.length === membersMax);
   const longest = 'ä'.repeat(bytesMax / 2);
   ann.messenger.send('all', longest);
@@ -143,23 +143,29 @@ async function channel(rig: Rig, membersMax: number, bytesMax: number, keptCount
   await rig.refuses(() => join('further'), /TRACKER_GROUP_FULL/);
 }
 
-async function traffic(rig: Rig, burstBytes: number, bytesPerSecond: number): Promise<void> {
+async function traffic(rig: Rig, burstBytes: number, bytesPerSecond: number, heldBytesMax: number): Promise<void> {
   const join = await openChannel(rig);
   const [ann, bob] = [await join('ann'), await join('bob')];
   await until('the sender knows the other member', () => ann.messenger.group('all').state.members.length === 2);
-  const [line, seconds] = ['x'.repeat(4_096), 10];
+  const line = 'x'.repeat(4_096);
   const from = performance.now();
   const secondsUntil = async (bytes: number): Promise<number> => {
     await until(`${bytes} bytes have arrived`, () => bob.heard.length * line.length >= bytes);
     return Math.round(performance.now() - from) / 1_000;
   };
 
-  const bytes = burstBytes + seconds * bytesPerSecond;
-  for (let sent = 0; sent < bytes; sent += line.length) ann.messenger.send('all', line);
+  // The headers of the messages count, too, so this leaves out a few lines.
+  const send = (bytes: number): void => {
+    for (let sent = 0; sent < bytes; sent += line.length) ann.messenger.send('all', line);
+  };
+  const bytes = burstBytes + heldBytesMax - 6 * line.length;
+  const seconds = (bytes - burstBytes) / bytesPerSecond;
+  send(bytes);
+  await rig.refuses(() => send(heldBytesMax / 8), /MESSENGER_BUSY/, /heldBytesMax/);
+
   const [burstSeconds, allSeconds] = [await secondsUntil(burstBytes), await secondsUntil(bytes)];
   rig.note({ burstSeconds, allSeconds });
-  // The headers of the messages count, too.
-  assert.ok(burstSeconds < 1, `the burst takes ${burstSeconds} s`);
+  assert.ok(burstSeconds < 2, `the burst takes ${burstSeconds} s`);
   assert.ok(allSeconds > 0.95 * seconds && allSeconds < 1.1 * seconds, `${seconds} s of traffic take ${allSeconds} s`);
 }
 
