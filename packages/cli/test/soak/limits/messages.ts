@@ -4,7 +4,7 @@ import { Agent, get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { openMessenger } from '@grp/messenger';
 import { createNode } from '@grp/node';
-import { openTracker } from '@grp/tracker/node';
+import { openTracker, openTrackerClient } from '@grp/tracker/node';
 import { openNetwork, openUdp } from '@grp/transport-udp';
 import { freeBasePorts } from '../../../src/commands/cluster/up.ts';
 import { account, chatOf } from './clients.ts';
@@ -100,13 +100,18 @@ async function multicast(rig: Rig, count: number): Promise<void> {
   for (const { http } of nodes) for (const path of ['/readyz', '/metrics']) assert.ok((await fetch(http + path)).ok);
 }
 
-/** Gives a function that adds a member to one channel. */
+/** `join` adds a messenger to one channel. `occupy` takes a place in it, with a client that only speaks to the tracker. */
 async function openChannel(rig: Rig) {
   await rig.close();
   const tracker = await openTracker({ bind: '127.0.0.1:0' });
   const closings: (() => Promise<void>)[] = [];
   rig.defer(() => Promise.all(closings.map((close) => close())).finally(() => tracker.close()));
-  return async (nick: string) => {
+  const occupy = async (nick: string): Promise<void> => {
+    const client = await openTrackerClient({ tracker: tracker.address, nick });
+    closings.push(() => client.close());
+    await client.join('all');
+  };
+  const join = async (nick: string) => {
     const opened = await openMessenger({ tracker: tracker.address, nick });
     closings.push(() => opened.close());
     const { messenger } = opened;
@@ -116,10 +121,11 @@ async function openChannel(rig: Rig) {
     await messenger.join('all');
     return { messenger, heard };
   };
+  return { join, occupy };
 }
 
 async function channel(rig: Rig, membersMax: number, bytesMax: number, keptCount: number): Promise<void> {
-  const join = await openChannel(rig);
+  const { join, occupy } = await openChannel(rig);
   const ann = await join('ann');
   const texts = Array.from({ length: keptCount + 1 }, (_, index) => `line ${index}`);
   for (const line of texts) ann.messenger.send('all', line);
@@ -129,8 +135,9 @@ async function channel(rig: Rig, membersMax: number, bytesMax: number, keptCount
   assert.deepEqual(bob.heard, texts.slice(1));
 
   const members = [ann, bob];
-  await forEach([2, membersMax], 1, async (index) => members.push(await join(`member${index}`)));
-  await until('the sender knows all members', () => ann.messenger.group('all').state.members.length === membersMax);
+  const count = Math.ceil(membersMax / 10);
+  await forEach([2, count], 1, async (index) => members.push(await join(`member${index}`)));
+  await until('the sender knows all members', () => ann.messenger.group('all').state.members.length === count);
   const longest = 'ä'.repeat(bytesMax / 2);
   ann.messenger.send('all', longest);
   await until('each member has the longest message', () => members.every(({ heard }) => heard.includes(longest)));
@@ -140,11 +147,13 @@ async function channel(rig: Rig, membersMax: number, bytesMax: number, keptCount
   });
 
   await rig.refuses(() => ann.messenger.send('all', `${longest}a`), /MESSENGER_TEXT_TOO_LONG/, /textBytesMax/);
+  await Promise.all(members.slice(1).map(({ messenger }) => messenger.leave('all')));
+  await forEach([1, membersMax], 4, (index) => occupy(`client${index}`));
   await rig.refuses(() => join('further'), /TRACKER_GROUP_FULL/);
 }
 
 async function traffic(rig: Rig, burstBytes: number, bytesPerSecond: number, heldBytesMax: number): Promise<void> {
-  const join = await openChannel(rig);
+  const { join } = await openChannel(rig);
   const [ann, bob] = [await join('ann'), await join('bob')];
   await until('the sender knows the other member', () => ann.messenger.group('all').state.members.length === 2);
   const line = 'x'.repeat(4_096);
