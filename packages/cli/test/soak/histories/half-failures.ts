@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Hosts } from '@grp/testkit/namespaces';
 import { until } from '../../support/servers.ts';
 import { clientHost, nodes, type Cluster } from './cluster.ts';
+import { progressMs } from './judge.ts';
 
 /** Ends a fault. Returns the problems that it has seen itself. */
 type Heal = () => Promise<readonly string[] | void> | void;
@@ -79,14 +80,20 @@ function nextInLog(cluster: Cluster, node: number, event: string): () => Promise
 /** A node exits within this time after it has stopped. A lookup takes longer. */
 const exitMs = 3_000;
 
-/** The node restarts with names among its seeds. It must work, and later exit, as without them. */
+/**
+ * The node restarts with names among its seeds. It must join within ten seconds, work, and later exit as without them. The
+ * time in which it reads its logs depends on their length, so it is no pause.
+ */
 async function silentNameServer(cluster: Cluster, node: number): Promise<Heal> {
   const hosts = cluster.hosts as Hosts;
   await hosts.dropTo(clientHost, 'meta l4proto { tcp, udp } th dport 53');
   await cluster.stopNode(node, 'SIGTERM');
   const listens = nextInLog(cluster, node, 'node.listening');
+  const [joins, getsReady] = [nextInLog(cluster, node, 'node.joined'), nextInLog(cluster, node, 'node.ready')];
   cluster.startNode(node, { nameServer: hosts.addressOf(clientHost) });
   await listens();
+  const hasJoined = await Promise.race([joins().then(() => true), sleep(progressMs, false)]);
+  if (hasJoined) await getsReady();
 
   return async () => {
     const stops = nextInLog(cluster, node, 'node.stopped');
@@ -99,6 +106,7 @@ async function silentNameServer(cluster: Cluster, node: number): Promise<Heal> {
     await hosts.heal();
     cluster.startNode(node);
     if (hasEnded) return ['the node has ended'];
+    if (!hasJoined) return [`the node has not joined within ${progressMs} ms`];
     return isLate ? [`the process ran for more than ${exitMs} ms after node.stopped`] : [];
   };
 }
