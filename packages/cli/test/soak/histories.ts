@@ -199,7 +199,7 @@ async function failHalf(name: string, failure: HalfFailure, on: string): Promise
   ];
   const isStopped = advice?.commands.some((command) => command.startsWith('grp node stop')) === true;
   for (const ended of nodes.filter((one) => cluster.hasEnded(one))) {
-    if (ended !== node || !(failure.mayEnd || isStopped)) found.push(`n${ended} has ended`);
+    if (healthy.includes(ended) || !(failure.mayEnd || isStopped)) found.push(`n${ended} has ended`);
     cluster.startNode(ended);
   }
 
