@@ -35,9 +35,9 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
   },
   'Faults on real nodes': {
     histories: {
-      what: 'clients and top under crashes, freezes and partitions',
+      what: 'clients and top under crashes, freezes, partitions and half failures',
       judges: [...stores, 'gms', 'console-server'],
-      minutes: 15,
+      minutes: 45,
     },
     damage: { what: 'each file corrupted or lost', judges: stores, minutes: 10 },
     'dfs-kills': { what: 'file servers killed, emptied and corrupted', judges: ['dfs', 'dfs-server'], minutes: 5 },
