@@ -20,7 +20,9 @@ export function databaseMembers(machine: object, report: Report, canKeepState: b
     report(edgeError('OPTION_IGNORED', { context: { call: 'The state machine', name, reason } }));
   };
   if (!isDatabase(machine)) {
-    if (names.every((name) => name in machine)) ignore(names.join(', '), 'it lacks isDatabase: true');
+    const { isDatabase: given = false } = machine as { readonly isDatabase?: unknown };
+    if (given !== false && given !== null) ignore('isDatabase', 'it is neither true nor false');
+    else if (names.every((name) => name in machine)) ignore(names.join(', '), 'it lacks isDatabase: true');
     return {};
   }
 
