@@ -23,6 +23,9 @@ const queries = {
 /** SQLite's codes for a wrong command: ERROR, TOOBIG, CONSTRAINT, MISMATCH, RANGE. Any other is a failure of this server. */
 const refusals = new Set([1, 18, 19, 20, 25]);
 
+/** Settings of Raft. On a busy disk, a checkpoint or an fsync can take a second. A crash is still noticed at once. */
+export const config = { leaderPatienceMs: 2_000, quorumTimeoutMs: 2_000, storageStallMs: 2_000 };
+
 /** Returns the state machine. It touches no file before its first use, when `openRaft` has locked the directory. */
 export function openDatabase(directory) {
   const [file, drafts] = [join(directory, 'notes.sqlite'), join(directory, 'drafts')];

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { openRaft, restoreRaft } from '@grp/raft/node';
-import { openDatabase } from './database.js';
+import { config, openDatabase } from './database.js';
 
 const id = process.argv[2] ?? '';
 const places = JSON.parse(readFileSync('servers.json', 'utf8'));
@@ -14,7 +14,7 @@ if (!Object.hasOwn(places, id)) {
 
 const servers = Object.fromEntries(Object.entries(places).map(([name, place]) => [name, place.raft]));
 const dataDir = `data-${id}`;
-const options = { id, servers, dataDir, stateMachine: openDatabase(dataDir), autopilot: true };
+const options = { id, servers, dataDir, stateMachine: openDatabase(dataDir), autopilot: true, config };
 
 if (process.argv[3] === 'restore') {
   const { at } = await restoreRaft(options, { file: process.argv[4] });

@@ -10,7 +10,8 @@ const options = JSON.parse(process.argv[2] as string) as {
   servers: Record<string, string>;
   dataDir: string;
 };
-const { openDatabase } = (await import(process.argv[3] as string)) as {
+const { config, openDatabase } = (await import(process.argv[3] as string)) as {
+  config: Record<string, number>;
   openDatabase: (directory: string) => DatabaseStateMachine;
 };
 const database = openDatabase(options.dataDir);
@@ -19,6 +20,7 @@ const counts = { applies: 0, restores: 0 };
 const server = await openRaft({
   ...options,
   autopilot: true,
+  config,
   stateMachine: {
     ...database,
     apply: (command: unknown, index: number, version: number) => (
