@@ -25,7 +25,7 @@ interface Stored {
 
 /** The state machine with its sessions. */
 interface Restorable {
-  restore(snapshot: AsyncIterable<Uint8Array>): Promise<void>;
+  restore(snapshot: AsyncIterable<Uint8Array>): void | Promise<void>;
 }
 
 /** The parts of a machine for values that a state on disk needs. */
