@@ -214,11 +214,12 @@ async function failHalf(name: string, failure: HalfFailure, on: string): Promise
 }
 
 /** Runs the transfers and stops that `top` advises. Other commands need a person, or the sick host. */
-async function tryAdvice({ commands }: Said, healthy: readonly number[]): Promise<readonly string[]> {
+async function tryAdvice({ text, commands }: Said, healthy: readonly number[]): Promise<readonly string[]> {
   const runnable = commands.filter((command) => /^grp (?:raft transfer|node stop)\b/.test(command));
   if (runnable.length === 0) return [];
+  const named = /\bn(\d) for UDP and TCP, or stop the node on its host/.exec(text)?.[1];
   try {
-    for (const command of runnable) await cluster.follow(command, healthy[0] as number);
+    for (const command of runnable) await cluster.follow(command, Number(named ?? healthy[0]));
   } catch (cause) {
     return [`top advises a command that fails: ${String(cause)}`];
   }
