@@ -203,3 +203,19 @@ describe('the name of a node', () => {
     expect(operator.voters).toEqual(['n1', 'n2', 'n3']);
   });
 });
+
+test('a server that joins while a founder is down is not taken for a preview', async () => {
+  const operator = new Operator(1);
+  const listed = ['n1', 'n2', 'n3'];
+  const names = [1, 2].map(() => operator.add({ ...operator.flags, listed }));
+  operator.world.crash(operator.add({ ...operator.flags, listed }));
+  await operator.untilReady(names);
+
+  names.push(operator.add(), operator.add(), operator.add());
+  await operator.untilReady(names);
+  const keepers = names.map((name) => operator.platform.host(name).keeper);
+  await operator.until('a final id', () => keepers.every(({ finalId }) => finalId !== undefined), 600_000);
+  await operator.world.run(10_000);
+  const { keeper } = leaderOf(operator);
+  expect(keeper.running().filter((id) => keeper.peer(id)?.facts.view?.isFromPreview)).toEqual([]);
+});

@@ -38,11 +38,13 @@ export function countsAsVoter({ isVoter, hasYou, view }: PeerAnswer, address: st
 
 /**
  * Whether a log without the id of its group comes from a release before 0.1.0. It does, unless the other servers show
- * that only the id was lost.
+ * that only the id was lost, or that a later release has founded the group. A server that joins while a founder is down
+ * also gets its log before the id.
  */
 export function isFromPreview(state: GroupState, isMember: boolean, fellows: readonly GroupFacts[]): boolean {
   const { memory, options } = state;
   if (memory.groupId === undefined) return isMember && options.voters !== undefined;
+  if (fellows.some(({ firstLevel }) => firstLevel !== undefined)) return false;
   const settled = memory.groupId.state === 'final' ? [] : fellows.filter(({ groupId }) => groupId?.state === 'final');
   return memory.isFromPreview === true && (settled.length === 0 || settled.some((view) => view.isFromPreview));
 }
