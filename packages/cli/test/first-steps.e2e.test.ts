@@ -7,6 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { stripVTControlCharacters } from 'node:util';
+import { silentPeer } from '@grp/testkit/silent-peer';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { freeBasePorts } from '../src/commands/cluster/up.ts';
@@ -135,6 +136,34 @@ test('without a node, kv put says what it waits for, and does not warn of a writ
   expect(stderr).toMatch(/^Waiting up to 1 s for a node at .* \(connection refused\)\.\n[^]*--role kv/);
   expect(stderr).not.toContain('take effect');
 });
+
+test('kv put says what it waits for if the host drops packets, and does not warn of a write', async () => {
+  const peer = await silentPeer('127.0.0.1', { fill: true });
+  onTestFinished(() => peer.close());
+  const { code, stderr } = await grp('kv', 'put', 'a', 'b', '--node', `http://${peer.address}`, '--timeout', '2s');
+  expect(code).toBe(5);
+  expect(stderr).toMatch(/^Waiting up to 2 s for a node at .* \(no response\)\.\n/);
+  expect(stderr).not.toContain('take effect');
+});
+
+test.each(['http://127.0.0.1', 'https://127.0.0.1', 'http://localhost'])(
+  'a command obeys --timeout if %s drops packets',
+  async (host) => {
+    const peer = await silentPeer('127.0.0.1', { fill: true });
+    onTestFinished(() => peer.close());
+    const { code, stderr } = await grp(
+      'node',
+      'status',
+      '--node',
+      peer.address.replace('127.0.0.1', host),
+      '--timeout',
+      '200ms',
+    );
+    expect(code).toBe(5);
+    expect(stderr).toContain('no response');
+  },
+  30_000,
+);
 
 test('kv put warns of its write if a node has got it and has gone', async () => {
   const server = createServer((request) => {

@@ -1,7 +1,8 @@
 // Run by network.e2e.test.ts: opens streams, one of them full and to a stopped process, closes, and must then end.
 import { formatAddress, parseAddress } from '@grp/core';
 import { openNetwork } from '@grp/transport-udp';
-import { pass, silentPeer, until } from './helpers.ts';
+import { silentPeer } from '@grp/testkit/silent-peer';
+import { pass, until } from './helpers.ts';
 
 const silent = await silentPeer('127.0.0.1', { fill: false });
 const [a, b] = [await openNetwork({ bind: '127.0.0.1:0' }), await openNetwork({ bind: '127.0.0.1:0' })];

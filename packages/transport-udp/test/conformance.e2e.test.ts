@@ -3,7 +3,8 @@ import { streamsConformance, transportConformance } from '@grp/sim';
 import { systemClock, systemRandom } from '@grp/core';
 import { injectFaults, openNetwork, type FaultSettings, type Network, type NetworkOptions } from '@grp/transport-udp';
 import { afterAll, beforeAll, describe, test } from 'vitest';
-import { hasIpv6, noIpv6, silentPeer, type SilentPeer } from './helpers.ts';
+import { silentPeer, type SilentPeer } from '@grp/testkit/silent-peer';
+import { hasIpv6, noIpv6 } from './helpers.ts';
 
 const hosts = [
   { family: 'IPv4', host: '127.0.0.1', bind: '127.0.0.1:0' },

@@ -5,17 +5,8 @@ import { parseAddress, systemClock, type ByteStream } from '@grp/core';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { busyMs } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
-import {
-  address,
-  bytesOf,
-  Heard,
-  Networks,
-  pass,
-  silentPeer,
-  until,
-  hasLoopbackRange,
-  noLoopbackRange,
-} from './helpers.ts';
+import { silentPeer } from '@grp/testkit/silent-peer';
+import { address, bytesOf, Heard, Networks, pass, until, hasLoopbackRange, noLoopbackRange } from './helpers.ts';
 
 function accepting(): { heard: Heard[]; accept: (stream: ByteStream) => Heard } {
   const heard: Heard[] = [];

@@ -1,4 +1,5 @@
 import type { IncomingMessage, ClientRequest } from 'node:http';
+import { isIP } from 'node:net';
 import type { Readable } from 'node:stream';
 import type { NodeStatus } from '@grp/node';
 import { isRecord, failoverDefaults, GrpError, parseRecord } from '@grp/core';
@@ -303,12 +304,18 @@ export class NodeClient {
       });
       let isConnected = false;
       const late = cliError('CLI_NODE_TIMEOUT', { context: { url, timeoutMs } });
-      sent.setTimeout(timeoutMs, () => sent.destroy(late));
+      sent.setTimeout(timeoutMs, () => sent.destroy(isConnected ? late : new Error('no response')));
       if (connectMs !== undefined && connectMs < timeoutMs) {
         const timer = setTimeout(() => isConnected || sent.destroy(new Error('no connection')), connectMs);
         sent.once('close', () => clearTimeout(timer));
       }
-      sent.once('socket', (socket) => socket.once('connect', () => (isConnected = true)));
+      sent.once('socket', (socket) => {
+        socket.once('connect', () => (isConnected = true));
+        // Node.js starts the time limit with the connection, for which the system waits minutes if packets are dropped.
+        // A lookup does not count, because it takes seconds whenever the first name server is down.
+        if (isIP(sent.host) === 0) socket.once('lookup', () => socket.setTimeout(timeoutMs));
+        else socket.setTimeout(timeoutMs);
+      });
       sent.on('error', (cause: NodeJS.ErrnoException) => {
         if (agent !== false) agent.destroy();
         if (cause === late || cause instanceof GrpError) reject(cause);

@@ -45,13 +45,13 @@ export async function withWaitingNote<Value>(
 
 /** A transport that knows whether a node may have got one of its requests. */
 export interface WatchedTransport extends KvTransport {
-  /** False: every attempt has failed before it had a connection. */
+  /** False: no attempt has had a connection. */
   readonly mayHaveSent: () => boolean;
 }
 
 /**
  * Watches the attempts of a client of the store.
- * @param onWait called once, if none of the servers has accepted a connection at its first attempt
+ * @param onWait called once, if each server has refused a connection or is slow to accept it, and none has accepted one
  */
 export function watchTransport(
   transport: KvTransport,
@@ -59,25 +59,29 @@ export function watchTransport(
   onWait: (what: string) => void,
 ): WatchedTransport {
   const untried = new Set(servers);
-  /** Attempts that have not failed for lack of a connection, or not yet. */
-  let sentCount = 0;
+  let isConnected = false;
+  const onConnect = (): void => void (isConnected = true);
+  const fail = (server: string, reason: string): void => {
+    if (!isConnected && untried.delete(server) && untried.size === 0)
+      onWait(`a node at ${servers.join(' or ')} (${reason})`);
+  };
 
-  const watch = async <Response>(server: string, send: () => Promise<Response>): Promise<Response> => {
-    sentCount++;
+  const watch = async <Response>(server: string, response: Promise<Response>): Promise<Response> => {
+    if (isConnected) return response;
+    const timer = setTimeout(fail, slowMs, server, 'no response');
     try {
-      return await send();
+      return await response;
     } catch (cause) {
-      if (!isUnconnected(cause)) throw cause;
-      sentCount--;
-      if (untried.delete(server) && untried.size === 0)
-        onWait(`a node at ${servers.join(' or ')} (${reasonOf(cause)})`);
+      if (isUnconnected(cause)) fail(server, reasonOf(cause));
       throw cause;
+    } finally {
+      clearTimeout(timer);
     }
   };
   return {
-    post: (server, ...rest) => watch(server, () => transport.post(server, ...rest)),
-    get: (server, ...rest) => watch(server, () => transport.get(server, ...rest)),
-    mayHaveSent: () => sentCount > 0,
+    post: (server, path, body, options) => watch(server, transport.post(server, path, body, { ...options, onConnect })),
+    get: (server, path, options) => watch(server, transport.get(server, path, { ...options, onConnect })),
+    mayHaveSent: () => isConnected,
   };
 }
 

@@ -1,13 +1,25 @@
 // How requests reach the HTTP API of a node.
 import type { SecureContextOptions } from 'node:tls';
 import { GrpError, httpStatuses, problemOf, type ErrorKind } from '@grp/core';
-import { checkOptions, checkValue, httpModule, is, secret, TokenFile, type OptionChecks } from '@grp/core/edge';
+import {
+  checkOptions,
+  checkValue,
+  guarded,
+  httpModule,
+  is,
+  secret,
+  TokenFile,
+  warn,
+  type OptionChecks,
+} from '@grp/core/edge';
 import { isKvErrorCode, kvError } from '../errors.ts';
 
 /** How long one request may take, and what ends it. */
 export interface TransportOptions {
   readonly signal: AbortSignal;
   readonly timeoutMs?: number | undefined;
+  /** `httpTransport` calls it when the request has a connection. Until then, the server has received nothing. */
+  readonly onConnect?: (() => void) | undefined;
 }
 
 /**
@@ -44,7 +56,11 @@ export const transportChecks: OptionChecks<HttpTransportOptions> = {
 const serverCheck = is.such('host:port', (server) => typeof server === 'string' && server.length <= 2_048);
 const bodyCheck = is.recordOf(is.anything);
 /** A time that is over counts as 1 ms. */
-const requestChecks = { signal: is.signal, timeoutMs: is.number({ min: -Infinity, max: Infinity }) };
+const requestChecks = {
+  signal: is.signal,
+  timeoutMs: is.number({ min: -Infinity, max: Infinity }),
+  onConnect: is.function,
+};
 
 /** Speaks to the HTTP API of nodes over connections that stay open. */
 export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
@@ -55,7 +71,7 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
       checkValue('httpTransport', 'the server', server, serverCheck);
       checkValue('httpTransport', 'the path', path, is.string);
       if (body !== undefined) checkValue('httpTransport', 'the body', body, bodyCheck);
-      const { signal, timeoutMs = Infinity } = checkOptions('httpTransport', wait, requestChecks);
+      const { signal, timeoutMs = Infinity, onConnect } = checkOptions('httpTransport', wait, requestChecks);
       const url = `${tls === false ? 'http' : 'https'}://${server}${path}`;
       const token = file?.token ?? login.token;
       const headers = {
@@ -77,6 +93,10 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
             .catch(reject);
       });
       sent.on('error', reject);
+      if (onConnect !== undefined) {
+        const tell = guarded(warn, 'onConnect', onConnect);
+        sent.once('socket', (socket) => (socket.connecting ? socket.once('connect', tell) : tell()));
+      }
       sent.end(body === undefined ? undefined : JSON.stringify(body));
     });
   return {
