@@ -16,9 +16,9 @@ const newestBytesMax = 256 * 1_024;
 /** Callers wait for at most this share of the time, and this long at once. */
 const waitShare = 0.05;
 const waitMsMax: Millis = 250;
-/** A device that has taken nothing for this time hangs. */
-const hungMs: Millis = 250;
-/** The wait for the start of the thread, a new file or an error line. The exit waits as long for each next write. */
+/** Callers wait longer for a device that takes at least this much. */
+const quickBytesPerMs = 1_000;
+/** The wait for the start of the thread or a new file. The exit waits as long for each next write. */
 const patienceMs: Millis = 2_000;
 const retryMs: Millis = 100;
 
@@ -80,6 +80,23 @@ interface Task {
   readonly file?: string;
 }
 
+/** How long callers may wait, as of a time. */
+interface Credit {
+  ms: Millis;
+  at: Millis;
+}
+
+/** Adds the share of the time since the last wait, and subtracts what this wait takes. */
+function spend<Result>(credit: Credit, wait: (ms: Millis) => Result): Result {
+  const now = performance.now();
+  credit.ms = Math.min(waitMsMax, credit.ms + (now - credit.at) * waitShare);
+  credit.at = now;
+
+  const result = wait(credit.ms);
+  credit.ms -= performance.now() - now;
+  return result;
+}
+
 /** The thread for some outputs. If Node.js allows or can start none, the caller writes. */
 class Writer {
   /** The outputs with lines that the thread has no room for. */
@@ -89,8 +106,8 @@ class Writer {
   #isAwaited = false;
   /** The count of the thread's steps at which a wait was in vain. */
   #hungAt: number | undefined;
-  #creditMs = waitMsMax;
-  #creditAt = performance.now();
+  readonly #lineCredit: Credit = { ms: waitMsMax, at: 0 };
+  readonly #backlogCredit: Credit = { ms: waitMsMax, at: 0 };
 
   constructor() {
     try {
@@ -123,27 +140,42 @@ class Writer {
     return Atomics.load(this.#cells, threadCell.queuedBytes);
   }
 
-  /** Waits for room unless the device hangs, so a burst loses no line. The first call waits for the start of the thread. */
+  /** Waits for room if the device is quick, so a burst loses no line. The first call waits for the start of the thread. */
   hasRoom(): boolean {
     if (this.#worker === undefined) return true;
     if (!this.#isAwaited) Atomics.wait(this.#cells, threadCell.state, threadState.starting, patienceMs);
     this.#isAwaited = true;
-    return this.hasThread && this.#waitWhileWriting(() => this.#queuedBytes < queuedBytesMax, hungMs);
+    return this.hasThread && this.#waitWhileQuick(() => this.#queuedBytes < queuedBytesMax);
   }
 
-  /** Waits until all lines are written, unless the device hangs or is very slow. */
+  /** Waits until all lines are written, unless the device hangs or is slow. */
   flush(): void {
-    const endsAt = performance.now() + patienceMs;
-    this.#waitWhileWriting(() => this.isIdle || performance.now() > endsAt, hungMs);
+    this.#waitWhileQuick(() => this.isIdle);
   }
 
-  /** False: the device has taken nothing for `stallMs`. Later calls then return at once, until it takes something. */
-  #waitWhileWriting(isDone: () => boolean, stallMs: Millis): boolean {
+  /**
+   * Written bytes earn back the time of the wait. So a file, which takes many MB/s, keeps its credit through any burst,
+   * and a reader of 20 kB/s uses it up.
+   * @returns false: the credit is used up. If the device has taken nothing meanwhile, calls return at once until it does
+   */
+  #waitWhileQuick(isDone: () => boolean): boolean {
     for (;;) {
-      const steps = Atomics.load(this.#cells, threadCell.steps);
+      const [steps, queued] = [Atomics.load(this.#cells, threadCell.steps), this.#queuedBytes];
       if (isDone()) return true;
       if (steps === this.#hungAt) return false;
-      if (Atomics.wait(this.#cells, threadCell.steps, steps, stallMs) === 'timed-out') this.#hungAt = steps;
+
+      const outcome = spend(this.#backlogCredit, (ms) => Atomics.wait(this.#cells, threadCell.steps, steps, ms));
+      if (outcome === 'timed-out') this.#hungAt = steps;
+      this.#backlogCredit.ms += (queued - this.#queuedBytes) / quickBytesPerMs;
+    }
+  }
+
+  /** False: the device has taken nothing for `patienceMs`. */
+  #drain(): boolean {
+    for (;;) {
+      const steps = Atomics.load(this.#cells, threadCell.steps);
+      if (this.isIdle) return true;
+      if (Atomics.wait(this.#cells, threadCell.steps, steps, patienceMs) === 'timed-out') return false;
     }
   }
 
@@ -155,12 +187,7 @@ class Writer {
 
   /** Waits for the thread, unless callers have used up their share of the time. */
   waitBriefly(): void {
-    const now = performance.now();
-    this.#creditMs = Math.min(waitMsMax, this.#creditMs + (now - this.#creditAt) * waitShare);
-    this.#creditAt = now;
-
-    this.waitUntilIdle(this.#creditMs);
-    this.#creditMs -= performance.now() - now;
+    spend(this.#lineCredit, (ms) => this.waitUntilIdle(ms));
   }
 
   waitUntilIdle(timeoutMs: Millis): boolean {
@@ -176,8 +203,7 @@ class Writer {
   /** Writes what is left, at the exit. False: the thread hangs in a call, so Node.js would wait for it forever. */
   finish(): boolean {
     for (const output of this.waiting) output.sendNewest();
-    this.#hungAt = undefined;
-    if (!this.hasThread || this.#waitWhileWriting(() => this.isIdle, patienceMs)) return true;
+    if (!this.hasThread || this.#drain()) return true;
 
     Atomics.store(this.#cells, threadCell.state, threadState.stopping);
     Atomics.wait(this.#cells, threadCell.state, threadState.stopping, waitMsMax);

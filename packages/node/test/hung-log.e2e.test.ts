@@ -110,6 +110,17 @@ test.skipIf(process.platform === 'win32')('the exit waits for a slow reader as l
   expect([linesOf(log).length, (await ended).status]).toEqual([801, 5]);
 });
 
+test.skipIf(process.platform === 'win32')('a slow reader loses lines, and does not hold up the process', async () => {
+  const path = await unreadPipe();
+  const reader = createReadStream(path, { highWaterMark: 4_096 });
+  const timer = setInterval(() => reader.read(4_096), 50);
+  onTestFinished(() => {
+    clearInterval(timer);
+    reader.destroy();
+  });
+  expect((await logging([String(lineCount), 'exit', path], 'pipe')).dropped).toBeGreaterThan(0);
+});
+
 test.skipIf(process.platform !== 'linux')('lines that a full disk refuses are counted', async () => {
   const { dropped, end } = await logging(['3', 'exit', '/dev/full'], 'pipe');
   expect([dropped, (await end()).status]).toEqual([3, 5]);
