@@ -351,6 +351,7 @@ export class ManagedServer {
       {
         group,
         isEmbedded: this.#isEmbedded,
+        founders: () => this.#identity?.bootstrap?.voters ?? [],
         mark: levelMark(folder.path),
         ask: async (id, question, timeoutMs) => {
           const address = network.addressOf(question.group, id);

@@ -4,6 +4,7 @@ import type { RaftNetwork } from '../../network/network.ts';
 import type { Raft } from '../../server/node.ts';
 import { wasConnected } from '../../network/peer-requests.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
+import type { Message } from '../../protocol/messages.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import { LevelGate } from './gate.ts';
 import {
@@ -24,6 +25,8 @@ export interface GroupLevelPorts {
   readonly group: () => { readonly name: string; readonly wireName: string; readonly raft: Raft };
   /** A program runs the group, so the command `grp` cannot change its servers (default false). */
   readonly isEmbedded?: boolean;
+  /** The first voters of the group, if this server was one of them. */
+  readonly founders?: () => readonly ServerId[];
   /** Undefined: all snapshots have level 1. */
   readonly state: LeveledState | undefined;
   /** `levelMark` of `@grp/storage/node`. */
@@ -60,6 +63,8 @@ export class GroupLevel {
   // applied ≤ level
   #level = 1;
   #applied = 1;
+  /** The log has an entry that raises the level, which may not be applied yet. */
+  #hasLevelEntry = false;
   /** The mark in the directory; 1: there is none. */
   #marked = 1;
   /** The level of the state, and from which index on snapshots have it. */
@@ -174,13 +179,22 @@ export class GroupLevel {
   /** Joins the network with `join`, when the log is open and its snapshot is restored. */
   join(options: Parameters<Join>[0], join: Join): ReturnType<Join> {
     const { mark, group, clock, logger } = this.#ports;
-    const gate = new LevelGate({
+    /** The peers that pass the gate only as plain servers. */
+    const plain = new Set<ServerId>();
+    const gate: LevelGate = new LevelGate({
       level: () => this.#level,
       ask: async (peer, level, timeoutMs) => {
         const reads = await this.#levelReadBy(peer, { level }, timeoutMs);
-        return reads === 1 && this.#admitsPlainServers ? level : reads;
+        if (reads !== 1 || !this.#admitsPlainServers) return reads;
+        plain.add(peer);
+        return level;
       },
-      send: (to, message) => peers.send(to, message),
+      send: (to, message) => {
+        if (plain.has(to)) this.#hasLevelEntry ||= raisesLevel(message);
+        // The exception has ended, so the gate asks this peer again, as on a new connection.
+        if (!this.#admitsPlainServers && plain.delete(to)) gate.connected(to);
+        else peers.send(to, message);
+      },
       onRefused: (peer, reads) => {
         const hint = 'This server has an older release, and gets no entries. Upgrade it.';
         logger.log('warn', 'raft.kept-out', { group: group().name, peer, reads, formatLevel: this.#level, hint });
@@ -200,6 +214,7 @@ export class GroupLevel {
         options.connected(peer);
       },
       disconnected: (peer) => {
+        plain.delete(peer);
         gate.disconnected(peer);
         options.disconnected(peer);
       },
@@ -229,10 +244,10 @@ export class GroupLevel {
 
   /**
    * Whether servers of `createRaft`, which know no levels, may take part: the group of a program has begun at its first
-   * level, but has used nothing above level 1. While one of them runs, it uses nothing more.
+   * level, but has used nothing above level 1. While it has one of them, it uses nothing more.
    */
   get #admitsPlainServers(): boolean {
-    return this.#ports.isEmbedded === true && this.#level === firstLevel && this.#applied === 1;
+    return this.#ports.isEmbedded === true && this.#level === firstLevel && this.#applied === 1 && !this.#hasLevelEntry;
   }
 
   async #refusalOfPeers(level: number): Promise<LevelRefusal | undefined> {
@@ -244,7 +259,9 @@ export class GroupLevel {
     ids.delete(self);
     const ask = async (id: ServerId) => ({ id, reads: await this.#levelReadBy(id, {}, answerTimeoutMs) });
     const all = await Promise.all([...ids].map(ask));
-    const answers = hasAgreed ? all.filter(({ reads }) => reads === 1) : all;
+    // The founders are known to read the first level. Any other silent server may be a plain one.
+    const known = (hasAgreed && this.#ports.founders?.()) || [];
+    const answers = all.filter(({ id, reads }) => reads !== undefined || !known.includes(id));
     return refusalToRise(this.#ports.isEmbedded === true ? undefined : name, level, answers);
   }
 
@@ -327,7 +344,13 @@ export class GroupLevel {
     this.#gate = undefined;
     this.#level = 1;
     this.#applied = 1;
+    this.#hasLevelEntry = false;
     this.#state = { level: 1, since: 0 };
     this.#snapshotLevel = 1;
   }
+}
+
+function raisesLevel(message: Message): boolean {
+  if (message.type !== 'append-request') return false;
+  return message.entries.some(({ payload }) => payload.type === 'command' && (levelInEntry(payload.command) ?? 1) > 1);
 }
