@@ -100,8 +100,8 @@ export class KvLog implements ReplicatedLog {
 }
 
 /** Without swim, a server is asked at least this often. The learners of a large group ask each other less often. */
-function answerMs(serverCount: number): number {
-  return 5_000 * Math.max(2, serverCount - 6);
+function answerMs(isVoter: boolean, serverCount: number): number {
+  return isVoter ? 10_000 : 5_000 * Math.max(2, serverCount - 6);
 }
 
 /** All servers of the store. Swim notices who is gone; without it, the last response tells. */
@@ -111,9 +111,10 @@ function membersOf({
   clock,
 }: Pick<KvLogOptions, 'group' | 'membership' | 'clock'>): readonly KvMember[] {
   const servers = group.servers();
-  return servers.map(({ node: name, peer, http, leader, answeredAt }) => {
+  return servers.map(({ node: name, peer, http, leader, voter, answeredAt }) => {
     const member = membership?.members().find((one) => one.name === name);
-    const hasAnswered = answeredAt !== null && clock.wallMs() - Date.parse(answeredAt) < answerMs(servers.length);
+    const hasAnswered =
+      answeredAt !== null && clock.wallMs() - Date.parse(answeredAt) < answerMs(voter, servers.length);
     const isThere = membership === undefined ? hasAnswered : member?.status === 'alive' || member?.status === 'suspect';
     const alive = name === group.nodeName || isThere;
     return { name, address: member?.address ?? peer, http: http ?? undefined, alive, leader };

@@ -100,3 +100,32 @@ test('each server of a large group knows how many failures the group tolerates',
     expect(new Set(known)).toEqual(new Set([3]));
   }
 });
+
+test('all servers soon count the learners that have replaced lost voters', async () => {
+  const operator = await group(16);
+  const { platform, world } = operator;
+  await world.run(4_000);
+  const lost = operator.voters.filter((name) => name !== leaderOf(operator)).slice(0, 3);
+  for (const name of lost) world.crash(name);
+  operator.nodes = operator.nodes.filter((name) => !lost.includes(name));
+  await operator.until('seven living voters', () => operator.livingVoters.length === 7);
+
+  await world.run(10_000);
+  const known = operator.nodes.map((name) => judgeGroup(platform.host(name).keeper.reports()).tolerance);
+  expect(new Set(known)).toEqual(new Set([3]));
+});
+
+test('idle learners keep a leader that has a longer quorumTimeoutMs', async () => {
+  const operator = new Operator(1);
+  operator.flags = { ...operator.flags, quorumTimeoutMs: 3_000 };
+  await operator.found('expect');
+  while (operator.nodes.length < 8) operator.add({ cluster: 'main', join: true, neverVotes: true });
+  await operator.untilReady();
+  operator.isWriting = false;
+  await operator.world.run(3_000);
+
+  for (let turn = 0; turn < 40; turn++) {
+    await operator.world.run(100);
+    expect(operator.platform.host('n8').status()?.leader).toBeDefined();
+  }
+});

@@ -6,7 +6,7 @@ import type { AppendResponse, SnapshotResponse } from './messages.ts';
 import { type Configuration, type Entry, entryBytes, type LogIndex, type Payload, type ServerId } from './types.ts';
 import { allVoters, comparePriorities, isVoter, quorumValue, targetOf, transition } from './configurations.ts';
 import { Progress, unnoticedLife } from './progress.ts';
-import { endHandover, stepDown } from './roles.ts';
+import { endHandover, patientBeatMs, stepDown } from './roles.ts';
 import {
   asidePriority,
   appendToLog,
@@ -355,7 +355,8 @@ function feed(state: RaftState, progress: Progress, isBeat: boolean, mustTell: b
 
 /** A patient follower is left out of most rounds, unless it has become a voter meanwhile. */
 function needsBeat({ configuration, config, now }: RaftState, { id, isPatient, mode, sentAt }: Progress): boolean {
-  return !isPatient || mode !== 'replicate' || now - sentAt >= config.quorumTimeoutMs || isVoter(configuration, id);
+  const isDue = now - sentAt >= Math.min(patientBeatMs, config.quorumTimeoutMs);
+  return !isPatient || mode !== 'replicate' || isDue || isVoter(configuration, id);
 }
 
 function mayFeed({ log }: RaftState, progress: Progress): boolean {

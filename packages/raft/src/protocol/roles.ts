@@ -58,9 +58,12 @@ export function hearLeader(state: RaftState, leader: ServerId, rank?: number): v
   if (rank !== undefined) election.rank = rank;
   // A crash would close the connection to the leader, so while it is open, this server waits longer.
   const patienceMs = election.connected.has(leader) ? config.leaderPatienceMs + patience.extraMs : 0;
-  const restMs = election.connected.has(leader) && isPatient(state) ? 2 * config.quorumTimeoutMs : 0;
+  const restMs = election.connected.has(leader) && isPatient(state) ? 2 * patientBeatMs : 0;
   waitForElection(state, now + electionTimeoutMs(state) + patienceMs + restMs);
 }
+
+/** A patient server needs one heartbeat in this time. It is no setting, because the leader must have the same value. */
+export const patientBeatMs: Millis = 400;
 
 /** Whether this server asks for fewer heartbeats. No election and no commit waits for a learner. */
 export function isPatient({ isVoter, peers }: RaftState): boolean {

@@ -38,6 +38,7 @@ export interface Flags {
   lacksRole?: boolean;
   /** Its log has so little room in reserve that it soon notices a full disk. */
   hasSmallLog?: boolean;
+  quorumTimeoutMs?: number;
 }
 
 /** Mistakes that a test plants in the hosts. */
@@ -294,6 +295,7 @@ export class Platform {
           id: kept.id,
           ...(kept.bootstrap && { bootstrap: kept.bootstrap }),
           ...groupId,
+          ...(flags.quorumTimeoutMs !== undefined && { config: { quorumTimeoutMs: flags.quorumTimeoutMs } }),
           group: wireName,
           clients: true,
           stateMachine,

@@ -52,12 +52,12 @@ export function needsProgress(state: GroupState, peer: Peer): boolean {
 
 /** Whether a peer is told at once that this server has a new id, or has stored news of its group. */
 export function needsMemory(state: GroupState, peer: Peer): boolean {
-  return needsProgress(state, peer) || state.gaveWay !== undefined || !isLearner(peer);
+  return needsProgress(state, peer) || state.gaveWay !== undefined || !isLearner(state, peer);
 }
 
-/** Whether a peer has said that it is a learner. It gets the news of its group from the voters. */
-function isLearner({ facts }: Peer): boolean {
-  if (facts?.view?.phase !== 'member') return false;
+/** Whether a peer has said that it is a learner, and has got no vote since. It gets the news of its group from the voters. */
+function isLearner({ status }: GroupState, { facts }: Peer): boolean {
+  if (facts?.view?.phase !== 'member' || status?.configuration.voters.includes(facts.id ?? '') === true) return false;
   const { voters, groupId } = facts.view;
   return groupId?.state === 'final' && voters.length < referralsMax && !voters.includes(facts.peer);
 }
@@ -93,7 +93,7 @@ function shortestPause(state: GroupState, peer: Peer): Millis {
     if (leavingSince !== undefined || facts?.view?.isLeaving === true) return 0;
     return reach === 'answers' && isInOrder(state, peer) ? rareMs : Math.min(crowdMs, quietMs);
   }
-  if (isLearner(peer)) return rareMs * (peers.size - fewPeersMax);
+  if (isLearner(state, peer)) return rareMs * (peers.size - fewPeersMax);
 
   // The voters need each other's responses to agree on the id of the group.
   const isVoter = status !== undefined && allVoters(status.configuration).includes(id);
@@ -101,10 +101,11 @@ function shortestPause(state: GroupState, peer: Peer): Millis {
 }
 
 /** Whether this server follows the peer, or leads it as a learner. The messages of Raft then show that both run. */
-function isInOrder({ status }: GroupState, peer: Peer): boolean {
+function isInOrder(state: GroupState, peer: Peer): boolean {
+  const { status } = state;
   if (status?.role !== 'leader') return status?.leader !== undefined && peer.verdict?.hasYou === true;
   const follower = status.followers[peer.facts?.id ?? ''];
-  return isLearner(peer) && follower?.mode === 'replicate' && (follower.silentMs ?? 0) < quietMs;
+  return isLearner(state, peer) && follower?.mode === 'replicate' && (follower.silentMs ?? 0) < quietMs;
 }
 
 /** Whether this server has just started or lost its leader, and still lacks a group, a leader or a final id. */
