@@ -34,6 +34,13 @@ describe('the first screen', () => {
     ]);
   });
 
+  test('gives another host the protections of this one', () => {
+    const flags = { bind: '10.0.0.5', allow: ['10.0.0.0/28', '10.0.1.0/28'], 'token-file': 'tokens' };
+    expect(commandsOf(statusOf('10.0.0.5:7946'), flags)[0]).toBe(
+      'grp node start --allow 10.0.0.0/28,10.0.1.0/28 --token-file tokens --bind ITS_ADDRESS --join 10.0.0.5:7946',
+    );
+  });
+
   test('on loopback, gives the next node a port that no member has, and a directory of its own', () => {
     const [join] = commandsOf(statusOf('127.0.0.1:7946'), { 'data-dir': 'data-7946/' }, ['127.0.0.1:7956']);
     expect(join).toBe('grp node start --bind 127.0.0.1:7966 --data-dir data-7966 --join 127.0.0.1:7946');
@@ -107,6 +114,16 @@ describe('the view', () => {
       'c is down.',
       'job.output text=done',
     ]);
+  });
+
+  test('shows the servers of Raft if the node has no membership', () => {
+    const { follow, publish, news } = openView();
+    follow();
+    publish('raft', 'configuration', { group: 'kv', voters: ['a'], learners: [] });
+    publish('raft', 'configuration', { group: 'kv', voters: ['a'], learners: ['b.0123abcd'] });
+    publish('raft', 'configuration', { group: 'kv', voters: ['a', 'b.0123abcd'], learners: [] });
+    publish('raft', 'configuration', { group: 'kv', voters: ['a'], learners: [] });
+    expect(news()).toEqual(['a is ready.', 'Servers of kv: a, b.', 'Servers of kv: a.']);
   });
 
   test('says "ready" only when the node is, and says nothing of a short election', () => {

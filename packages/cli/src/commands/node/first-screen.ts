@@ -107,6 +107,18 @@ const sharedFlags: readonly string[] = [
   'jobs',
 ];
 
+/** Each node serves all data, so one node without these flags would open the whole cluster. */
+const protectingFlags: readonly string[] = [
+  'old-handshake',
+  'allow',
+  'allow-clients',
+  'token-file',
+  'tls-cert',
+  'tls-key',
+  'tls-client-ca',
+  'tls-trust',
+];
+
 /** The base ports of nodes on one host are this far apart. */
 const portsPerNode = 10;
 
@@ -115,7 +127,7 @@ function joinStep(status: ScreenStatus, members: readonly ScreenMember[], { flag
   if (address === undefined) return messengerStep(status);
   const { host, port } = parseAddress(address);
 
-  const words = ['node start', ...sharedFlags.flatMap((name) => flagWords(name, flags[name]))];
+  const words = ['node start', ...[...sharedFlags, ...protectingFlags].flatMap((name) => flagWords(name, flags[name]))];
   const { 'data-dir': dataDir, 'cluster-config': file } = flags;
   if (file !== undefined) {
     const own = ['--name NAME', ...flagWords('cluster-config', file), '--data-dir DIR'];
@@ -124,9 +136,11 @@ function joinStep(status: ScreenStatus, members: readonly ScreenMember[], { flag
 
   const seed = `--join ${shellWord(address)}`;
   if (!isLocal(address)) {
-    const bind = `--bind ${shellWord(anyAddress(host, port))}`;
+    const bind = `--bind ${shellWord(bindLike(flags['bind'], host, port))}`;
     const name = flags['name'] === undefined ? [] : ['--name $(hostname)'];
-    const title = `Another host joins with${flags['key-file'] === undefined ? '' : ' a copy of the key, and'}:`;
+    const files = { 'key-file': 'a copy of the key', 'token-file': 'the tokens', 'tls-cert': 'its own certificate' };
+    const needs = Object.entries(files).flatMap(([flag, what]) => (flags[flag] === undefined ? [] : what));
+    const title = `Another host joins with${needs.length === 0 ? '' : ` ${needs.join(', ')}, and`}:`;
     return { title, words: [...words, ...name, bind, ...flagWords('data-dir', dataDir), seed] };
   }
 
@@ -145,8 +159,10 @@ function messengerStep({ advertised, ports }: ScreenStatus): Step | undefined {
   };
 }
 
-/** All addresses of a host, in the family of `host`. */
-function anyAddress(host: string, port: number): string {
+/** All addresses in the family of `host`. If this node listens on only one, the other host must name its own. */
+function bindLike(bind: unknown, host: string, port: number): string {
+  if (typeof bind === 'string' && !/^(?:0\.0\.0\.0|\[::\]|::$|:\d)/.test(bind))
+    return port === defaultBasePort ? 'ITS_ADDRESS' : `ITS_ADDRESS:${port}`;
   if (host.includes(':')) return formatAddress('::', port);
   return port === defaultBasePort ? '0.0.0.0' : formatAddress('0.0.0.0', port);
 }

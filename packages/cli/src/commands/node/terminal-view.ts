@@ -1,5 +1,6 @@
 // What `grp node start` shows in a terminal instead of its log: the first screen, then members, leaders and warnings.
 import { isRecord, sanitizeText, type Cancel, type Clock, type LogFields, type LogLevel } from '@grp/core';
+import { firstNodeOf } from '@grp/core/judgement';
 import type { HostEvent } from '@grp/host';
 import type { NodeStatus } from '@grp/node';
 import { wrapAdvice } from '../../frame/output.ts';
@@ -52,6 +53,8 @@ export class TerminalView {
   readonly #options: ViewOptions;
   /** By group, the name of its last known leader. */
   readonly #leaders = new Map<string, string>();
+  /** By Raft group, the line about its servers. They stand for the members if the node has no membership. */
+  readonly #servers = new Map<string, string>();
   /** Warnings of the start, which follow the first screen. */
   readonly #held: string[] = [];
   #name = '';
@@ -70,8 +73,10 @@ export class TerminalView {
   follow(node: ViewedNode): void {
     this.#name = node.status().name;
     node.on((event) => {
-      if (event.type === 'published') this.#onEvent(event.event);
-      else if (event.type === 'stopping') this.#onStopping();
+      if (event.type === 'stopping') this.#onStopping();
+      if (event.type !== 'published') return;
+      this.#onEvent(event.event);
+      if (node.swim === undefined) this.#onServers(event.event);
     });
 
     const beganAt = this.#options.clock.now();
@@ -87,13 +92,14 @@ export class TerminalView {
   log(level: LogLevel, event: string, fields: LogFields = {}): void {
     if (event === 'node.stopped' && this.#phase === 'stopping') return this.#line(`${this.#name} has stopped.`);
     if (level === 'debug' || (level === 'info' && ownNouns.test(event)) || repeatedEvents.test(event)) return;
-    // While the node is not ready, it has said what the group waits for.
+    // While the node is not ready, it has said what it waits for.
     if (event === 'gms.stalled' && (this.#phase === 'starting' || this.#told.length > 0)) return;
+    if (event === 'node.join-failed' && this.#told.length > 0) return;
 
     const { hint, ...others } = fields;
     const entries = Object.entries(others).filter(([, value]) => value !== undefined && value !== '');
-    const sentences = entries.filter(([key]) => sentenceFields.includes(key)).map(([, value]) => safe(value));
-    const values = entries.filter(([key]) => !sentenceFields.includes(key)).map(([key, one]) => `${key}=${safe(one)}`);
+    const sentences = entries.filter(isSentence).map(([, value]) => safe(value));
+    const values = entries.filter((entry) => !isSentence(entry)).map(([key, one]) => `${key}=${safe(one)}`);
     const label = { info: '', warn: 'Warning: ', error: 'Error: ' }[level];
     const lines = [label + safe([event, ...values].join(' ')), ...sentences, ...(hint ? [safe(hint)] : [])];
     const text = this.#stamped(lines.join('\n'), toneOf[level]);
@@ -137,6 +143,7 @@ export class TerminalView {
     this.#phase = 'shown';
 
     this.#release();
+    for (const text of this.#servers.values()) this.#line(text);
     for (const [group, leader] of this.#leaders) this.#tellLeader(group, leader);
     this.#tellReasons(status);
   }
@@ -162,6 +169,17 @@ export class TerminalView {
     if (text === undefined || !isRecord(member) || member['name'] === this.#name || this.#phase !== 'shown') return;
     const from = type === 'join' ? ` from ${safe(member['address'])}` : '';
     this.#line(`${safe(member['name'])} ${text}${from}.`, type === 'down' ? 'red' : undefined);
+  }
+
+  #onServers({ noun, type, group, voters, learners }: Readonly<Record<string, unknown>>): void {
+    if (noun !== 'raft' || type !== 'configuration') return;
+    const names = new Set(([voters, learners].flat() as string[]).map(firstNodeOf).toSorted());
+    const text = `Servers of ${safe(group)}: ${safe([...names].join(', '))}.`;
+    const before = this.#servers.get(String(group));
+    if (text === before || (before === undefined && names.size < 2)) return;
+
+    this.#servers.set(String(group), text);
+    if (this.#phase === 'shown') this.#line(text);
   }
 
   #onLeader(group: string, leader: unknown): void {
@@ -193,6 +211,11 @@ export class TerminalView {
     const wrapped = wrapAdvice(indent, text, width, indent).trimStart();
     return `${colours.dim(time)}  ${tone === undefined ? wrapped : colours[tone](wrapped)}`;
   }
+}
+
+/** Some lines have a code in such a field, such as `no-token`. */
+function isSentence([key, value]: readonly [string, unknown]): boolean {
+  return sentenceFields.includes(key) && safe(value).includes(' ');
 }
 
 /** The text of a reason may have counters, so it is not compared. */
