@@ -15,7 +15,7 @@ export function code(text: string): string {
 /** Text for a terminal as Markdown that shows the same characters. Flags and text in backticks become code. */
 export function plain(text: string): string {
   return text
-    .split(/(`[^`]+`|(?<![\w-])--[a-z][a-z-]*)/)
+    .split(/(`[^`]+`|(?<![\w-])--[a-z][a-z\d-]*)/)
     .map((part, index) => {
       if (index % 2 === 1) return part.startsWith('`') ? part : code(part);
       return part.replaceAll(/[\\*<[~]|(?<!\w)_|_(?!\w)/g, '\\$&');

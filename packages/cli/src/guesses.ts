@@ -129,7 +129,10 @@ export function unknownCommand(id: string, known: readonly string[]): GrpError {
   const verbs = known.filter((one) => one.startsWith(`${first}:`)).map((one) => one.slice(first.length + 1));
   const list = `The commands of "${grp} ${first}" are: ${verbs.toSorted().join(', ')}.`;
   if (roleTopics.includes(first) && startVerbs.includes(verb))
-    return error(`A node runs this role: ${startCommandOf(first)}`, list);
+    return error(`A node runs this role: ${startCommandOf(first)}${noun === 's3' ? ' --s3 127.0.0.1:9000' : ''}`, list);
+  // "cluster stop n2" means one node, but "cluster down" stops all.
+  if (first === 'cluster' && /^n\d+$/.test(words[2] ?? '') && ['stop', 'halt', 'start'].includes(verb))
+    return error(verb === 'start' ? suggestion(['cluster:restart']) : undefined, list);
   const meant = verbs.includes(verb)
     ? verb
     : (synonyms.get(verb)?.find((one) => verbs.includes(one)) ?? (verb === '' ? undefined : nearest(verb, verbs)));

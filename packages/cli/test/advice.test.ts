@@ -179,3 +179,16 @@ test('in a terminal, advice breaks between words, and a command stays on one lin
   ]);
   expect(wrapAdvice('  ', hint, undefined)).toBe(`  ${hint}`);
 });
+
+test('in a terminal, a name keeps its spaces', () => {
+  expect(wrapAdvice('', 'Not found: "a  b". Run: tar c \'a  b\' | less', 26).split('\n')).toEqual([
+    'Not found: "a  b". Run:',
+    "  tar c 'a  b' | less",
+  ]);
+});
+
+test('a guess for one node gets no command for the whole cluster', () => {
+  const ids = ['cluster:up', 'cluster:down', 'cluster:restart'];
+  expect(unknownCommand('cluster:stop:n2', ids).hint).not.toContain('Did you mean');
+  expect(unknownCommand('cluster:start:n2', ids).hint).toContain('grp cluster restart?');
+});

@@ -177,6 +177,12 @@ test('kv put warns of its write if a node has got it and has gone', async () => 
   );
 });
 
+test('an error prints no escape sequence of a name', async () => {
+  const { stderr } = await grp('dfs', 'put', join(await temporaryFolder(), 'e\u001B[31mvil'));
+  expect(stderr).toContain('vil');
+  expect(stderr).not.toContain('\u001B');
+});
+
 test('without a tracker, the messenger says how to start one', async () => {
   const [port = 0] = await freeBasePorts('127.0.0.1', 1);
   const flags = ['--nick', 'ann', '--data-dir', await temporaryFolder(), '--timeout', '500ms'];

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { bringDown, clusterDocument } from '../src/commands/cluster/control.ts';
+import { bringDown, clusterDocument, restartNode } from '../src/commands/cluster/control.ts';
 import {
   isAlive,
   lookUp,
@@ -137,6 +137,15 @@ describe('the state of a cluster', () => {
     expect(() => requireNode(state, 'n9')).toThrow(
       expect.objectContaining({ code: 'CLUSTER_NODE_UNKNOWN', hint: 'The nodes are: n1, n2.' }),
     );
+  });
+
+  test('the restart of a node of an earlier, larger cluster names the size that brings it back', async () => {
+    const dir = folder();
+    await updateState(dir, () => [node('n1'), node('n2')]);
+    mkdirSync(nodeFiles(dir, 'n3').data, { recursive: true });
+    await expect(restartNode(dir, 'n3', { empty: false, timeoutMs: 1_000 })).rejects.toMatchObject({
+      hint: expect.stringContaining('--nodes 3'),
+    });
   });
 
   test('a new cluster has a new beginning, a change to the old one does not', async () => {

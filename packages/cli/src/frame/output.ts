@@ -176,20 +176,21 @@ export function wrap(prose: string, width: number, at = ' '): string {
 }
 
 /** A command in a sentence: in quotes, or after a colon until the end of the line. Also a flag with its value. */
-const commandInText = /\S*"(?:grp|npm|npx) [^"]*"\S*|(?<=: )(?:grp|npm|npx|pnpm|chmod) .*|--[a-z-]+ [A-Z\d]\S*/;
+const commandInText =
+  /\S*(?:"(?:grp|npm|npx) [^"]*"|`[^`]*`)\S*|(?<=: )(?:grp|npm|npx|pnpm|chmod|tar) .*|--[a-z-]+ [A-Z\d]\S*/;
 
-/** Like `wrap`, for lines with advice. A command stays on one line, so that people can copy it. */
+/** Like `wrap`, for lines with advice. A command stays on one line, so that people can copy it. Names keep their spaces. */
 export function wrapAdvice(label: string, prose: string, width: number | undefined, indent = '  '): string {
   if (width === undefined) return label + prose;
-  const word = new RegExp(`${commandInText.source}|\\S+`, 'g');
+  const word = new RegExp(`\\s*(?:${commandInText.source}|\\S+)`, 'g');
   const lines: string[] = [];
   for (const paragraph of prose.split('\n')) {
-    const [first = '', ...others] = paragraph.match(word) ?? [];
+    const [first = '', ...others] = paragraph.trim().match(word) ?? [];
     lines.push((lines.length === 0 ? label : indent) + first);
     for (const one of others) {
-      const longer = `${lines.at(-1)} ${one}`;
+      const longer = `${lines.at(-1)}${one}`;
       if (textWidth(longer) <= width) lines[lines.length - 1] = longer;
-      else lines.push(indent + one);
+      else lines.push(indent + one.trimStart());
     }
   }
   return lines.join('\n');

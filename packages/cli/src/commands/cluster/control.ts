@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, openSync } from 'node:fs';
+import { closeSync, existsSync, openSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { defined, GrpError, type ErrorKind, exitCodes, isRecord, formatAddress, parseAddress } from '@grp/core';
@@ -286,6 +286,13 @@ export async function restartNode(dir: string, id: string, options: RestartOptio
   checkValue('restartNode', 'id', id, is.string);
   const { empty, timeoutMs } = checkOptions('restartNode', options, restartChecks);
   const state = await requireState(dir);
+  // After a start with fewer nodes, the groups still wait for the others, and `top` advises to restart them.
+  const count = Number(/^n(\d+)$/.exec(id)?.[1]);
+  if (count > 0 && !state.nodes.some((one) => one.id === id) && existsSync(nodeFiles(dir, id).data)) {
+    const hint = `It is from a larger cluster. Stop this one, and start it again with --nodes ${count}.`;
+    throw cliError('CLUSTER_NODE_UNKNOWN', { context: { id, ids: state.nodes.map((one) => one.id).join(', ') }, hint });
+  }
+
   const node = requireNode(state, id);
   if (isAlive(node)) {
     await updateNode(dir, id, { intended: 'stopped' });

@@ -273,7 +273,7 @@ To save all files of a directory: grp dfs export DIR --prefix logs/`,
     const { version, bytes, sha256 } = result;
     const isLocal = flags.local && { local: true };
     const saved = document('grp.dfs.get/1', { name, version, bytes, sha256, path, ...isLocal });
-    return this.show(saved, () => `${path}: version ${version}, ${bytesText(bytes)}`);
+    return this.show(saved, () => `${sanitizeText(path)}: version ${version}, ${bytesText(bytes)}`);
   },
 });
 
