@@ -371,3 +371,18 @@ test('a directory that cannot be is told clearly', async () => {
     code: 'DFS_STORE_UNUSABLE',
   });
 });
+
+// Seed 505 of dfs-store: the power fails during a compaction, and a later record has reached the disk before the copy.
+test.each([0, 1])('of a record and its copy, the whole one counts if number %i is torn', async (torn) => {
+  const first = await open();
+  const blob = await store(first, 3_000);
+  await store(first, 100);
+  const content = contentOf(blob, 3_000);
+  const dir = crashCopy('copied');
+  const original = logs(dir).find((file) => readFileSync(file).includes(content)) as string;
+  const copy = original.replace(/\d{12}(?=-\w+\.log$)/, '000000000099');
+  copyFileSync(original, copy);
+  flip(torn === 0 ? original : copy, readFileSync(original).indexOf(content) + 2_000);
+
+  expect(await isIntact(await open(dir), blob, 3_000)).toBe(true);
+});

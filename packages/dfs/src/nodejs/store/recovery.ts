@@ -42,7 +42,7 @@ export interface Recovery {
 /** Builds the index from the segments, and removes files of large blobs that were never finished. */
 export async function recover(state: StoreState): Promise<Recovery> {
   const { folder, index, segments } = state;
-  const found: Found = { removed: new Map(), outdated: [], largeFiles: new Map() };
+  const found: Found = { removed: new Map(), outdated: [], largeFiles: new Map(), corrupt: new Set() };
   /** The blobs and segments that removal records name. */
   const ended = new Set<string>();
   /** The files that records name, also those of removed blobs. */
@@ -55,6 +55,7 @@ export async function recover(state: StoreState): Promise<Recovery> {
   for (const name of names.toSorted((a, b) => a.number - b.number)) {
     const scanned = await readSegment(state, name, doubtful.has(name.number));
     damagedCount += scanned.damagedCount;
+    for (const offset of scanned.corruptAt) found.corrupt.add(`${name.number} ${offset}`);
     // Each start creates segments, and some of them stay empty.
     if (scanned.entries.length === 0 && scanned.damagedCount === 0) await segments.remove(name.number);
     seals.push({ segment: name.number, entries: scanned.entries });
@@ -123,14 +124,17 @@ interface Found {
   readonly outdated: { readonly blob: string; readonly segment: number }[];
   /** The numbers of the files of the blobs in the index. */
   readonly largeFiles: Map<string, number>;
+  /** The segments and offsets of records whose content does not match its CRCs. */
+  readonly corrupt: Set<string>;
 }
 
 /** Of all records of a blob, the one with the highest number counts. */
 function take({ index, segments }: StoreState, found: Found, entry: SealEntry, segment: number): void {
   const { kind, blob, sequence, epoch, offset, bytes, of, recordBytes } = entry;
   const before = index.get(blob);
-  // A copy from a compaction has the same number, and either of them can be used.
-  if (sequence < ((before ?? found.removed.get(blob))?.sequence ?? 0)) {
+  // A copy from a compaction has the same number as its original, and a power failure may have torn it.
+  const isTornCopy = sequence === before?.sequence && found.corrupt.has(`${segment} ${offset}`);
+  if (isTornCopy || sequence < ((before ?? found.removed.get(blob))?.sequence ?? 0)) {
     if (kind !== recordKinds.removed) found.outdated.push({ blob, segment });
     return;
   }
@@ -222,6 +226,8 @@ interface ScannedSegment {
   readonly isSealed: boolean;
   /** How many places before a valid record have neither a record nor zeros. */
   readonly damagedCount: number;
+  /** The offsets of the entries with corrupt content. The content of a sealed segment is not read. */
+  readonly corruptAt: readonly number[];
 }
 
 /** The header at the start of the bytes. Throws if a newer release has written it. */
@@ -278,7 +284,7 @@ async function fromSeal(file: StoreFile, size: number, headerIn: HeaderIn): Prom
   const from = payloadOffset(header.layout, header.table.length);
   const index = bytes.subarray(from, from + header.payloadBytes);
   if (crc32(index) !== header.table[0]) return undefined;
-  return { entries: index, end: offset, isSealed: true, damagedCount: 0 };
+  return { entries: index, end: offset, isSealed: true, damagedCount: 0, corruptAt: [] };
 }
 
 /**
@@ -289,6 +295,7 @@ async function fromSeal(file: StoreFile, size: number, headerIn: HeaderIn): Prom
 async function fromRecords(file: StoreFile, size: number, headerIn: HeaderIn): Promise<ScannedSegment> {
   const window = new Window(file, size);
   const entries = new SealTable();
+  const corruptAt: number[] = [];
   let doubtful: SealEntry[] = [];
   let damagedCount = 0;
   let gap = false;
@@ -309,13 +316,14 @@ async function fromRecords(file: StoreFile, size: number, headerIn: HeaderIn): P
     if (await window.isWhole(header, at)) {
       damagedCount += doubtful.length + (gap ? 1 : 0);
       for (const one of [...doubtful, entry]) if (one.kind !== recordKinds.seal) entries.add(one);
+      for (const { offset } of doubtful) corruptAt.push(offset);
       doubtful = [];
       gap = false;
       end = at + bytes;
     } else doubtful.push(entry);
     at += bytes;
   }
-  return { entries: entries.bytes, end, isSealed: false, damagedCount };
+  return { entries: entries.bytes, end, isSealed: false, damagedCount, corruptAt };
 }
 
 /** A file read in large pieces, from the start to the end. */
