@@ -130,5 +130,7 @@ test('the tracker’s commands: policy, invite, kick and ban reach a messenger t
   await until(() => membersOf(sue).length === 1, 'tom is out');
   expect((await runGrp('tracker', 'policy', 'tea', ...here)).documents[0]).toMatchObject({ bans: ['tom'] });
   for (const talker of [sue, tom]) talker.type('!q');
-  expect(await Promise.all([sue.ended, tom.ended])).toEqual([0, 0]);
+  const codes = await Promise.all([sue.ended, tom.ended]);
+  // The ban can arrive before the acknowledgement of Tom's line.
+  expect(codes).toEqual([0, told(tom, 'possibly-not-delivered') ? 1 : 0]);
 }, 120_000);

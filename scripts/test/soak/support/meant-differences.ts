@@ -39,6 +39,20 @@ function noNumber(file: string, before: string): ChangedLine {
 
 /** By release. Prefer this to a meant difference if a test checks several things. */
 export const changedLines: Readonly<Record<string, readonly ChangedLine[]>> = {
+  a8d621e: [
+    {
+      file: 'lab/test/lease.test.ts',
+      before: '[1, 4].flatMap',
+      after: '[2, 3].flatMap',
+      why: 'Seeds give other traces, so other ones show the stale read.',
+    },
+    {
+      file: 'cli/test/messenger.e2e.test.ts',
+      before: '[sue.ended, tom.ended])).toEqual([0, 0])',
+      after: "[sue.ended, tom.ended])).toEqual([0, told(tom, 'possibly-not-delivered') ? 1 : 0])",
+      why: 'If the ban arrives before the acknowledgement of a line, the exit code now says so.',
+    },
+  ],
   cd3d4ef: [
     noNumber('gms/test/embedding.test.ts', "timeoutMs: '5'"),
     noNumber('messenger/test/edge.test.ts', "drainMs: '5'"),
@@ -379,7 +393,7 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
     ...because(
       'The replica of a host with a new name now counts, also while it is one too many.',
       'dfs/test/master.test.ts',
-      'after a power failure have no copy deleted before the others have shown theirs',
+      'reports after a power failure have no copy deleted before the others have shown theirs',
     ),
     ...because(
       'It expects the suggestion of a destructive command.',
@@ -400,6 +414,22 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
       'Health checks without Host were refused, and now get their response.',
       'node/test/http.e2e.test.ts',
       'HTTP/1.0 without a Host gets one answer in our form and the end of the connection',
+    ),
+    ...because(
+      'It lists all fields, and the members of a room now come in pages.',
+      'chat/test/messages.test.ts',
+      'DescribeRoomRequest',
+      'DescribeRoomResponse',
+    ),
+    ...because(
+      "It compares today's schema with the release's .proto file, which lacks the fields for pages.",
+      'chat/test/schema.test.ts',
+      'the schema for reflection is up to date',
+    ),
+    ...because(
+      "It compares today's help, which says channel, with the release's page.",
+      'cli/test/messenger.test.ts',
+      'the page of the messenger lists every command, with the text of !h',
     ),
     ...because(
       'Reflection left out the health service.',
