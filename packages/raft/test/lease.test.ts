@@ -210,3 +210,15 @@ test('a read on a follower is answered once, and not while a snapshot replaces t
   script.receive('n1', 'n3', answer);
   expect(script.take('n1', 'read-ready')).toEqual([]);
 });
+
+test('reads on a follower succeed if the responses of its leader take longer than quorumTimeoutMs', () => {
+  const script = ledByN3();
+  const { term } = script.status('n3');
+  const slowRead = (): number => {
+    const ticket = script.ask('n1', (number) => ({ type: 'read', ticket: number, mode: 'read-index' }));
+    script.live(700, ({ message }) => message.type === 'read-index-request');
+    script.receive('n1', 'n3', { type: 'read-index-response', term, ticket, index: 1 });
+    return script.take('n1', 'read-ready').length;
+  };
+  expect([slowRead(), slowRead(), slowRead()]).toEqual([0, 1, 1]);
+});

@@ -31,8 +31,10 @@ export function onReadIndexRequest(state: RaftState, from: ServerId, { ticket }:
 
 export function onReadIndexResponse(state: RaftState, from: ServerId, { ticket, index }: ReadIndexResponse): void {
   const { forwarded, unapplied } = state.reads;
-  if (forwarded.get(ticket)?.leader !== from) return drop(state, 'stale-read-index');
+  const asked = forwarded.get(ticket);
+  if (asked?.leader !== from) return drop(state, 'stale-read-index');
   forwarded.delete(ticket);
+  state.reads.waitedMs = state.now - asked.at;
   if (index === undefined) return refuse(state, ticket, 'not-leader');
   unapplied.push({ ticket, index, mustConfirm: false });
 }
@@ -86,12 +88,18 @@ export function releaseReads(state: RaftState): void {
   });
 }
 
-/** Ends forwarded reads whose leader has changed or does not respond. */
+/**
+ * Ends forwarded reads whose leader has changed or does not respond. The limit grows with the last wait, because a read
+ * takes two round trips, and a leader stays if one fits into `quorumTimeoutMs`. With a fixed limit of 400 ms, no read would
+ * ever succeed over a link of 300 ms.
+ */
 function giveUpForwarded(state: RaftState): void {
-  const { forwarded } = state.reads;
-  for (const [ticket, { leader, at }] of forwarded) {
-    if (leader === state.leader && state.now - at < state.config.quorumTimeoutMs) continue;
-    forwarded.delete(ticket);
+  const { reads, now, config } = state;
+  const limitMs = config.quorumTimeoutMs + 2 * Math.min(reads.waitedMs, 4 * config.quorumTimeoutMs);
+  for (const [ticket, { leader, at }] of reads.forwarded) {
+    if (leader === state.leader && now - at < limitMs) continue;
+    reads.forwarded.delete(ticket);
+    reads.waitedMs = now - at;
     refuse(state, ticket, 'not-leader');
   }
 }

@@ -254,6 +254,8 @@ class ReadsState {
   unproven: UnprovenRead[] = [];
   /** On a follower: reads for which the leader was asked for an index. */
   readonly forwarded = new Map<Ticket, { readonly leader: ServerId; readonly at: Millis }>();
+  /** How long the last of them has waited for the leader. */
+  waitedMs: Millis = 0;
   /** Reads with a known index that the state machine has not reached yet. */
   unapplied: { readonly ticket: Ticket; readonly index: LogIndex; readonly mustConfirm: boolean }[] = [];
   /** Reads under a lease that are being served. The lease must still be valid afterwards. */
