@@ -147,13 +147,23 @@ describe('the leader', () => {
     expect(counts).toEqual([2, 2]);
   });
 
-  test('refuses a condition that does not hold without an entry', () => {
+  test('refuses a condition that does not hold, but not the repetition of a put', () => {
     const service = new Service();
     service.reply(put(1));
-    const { index } = service.log;
     expect(service.reply(put(2, { name: 'f1', ifAbsent: true }))).toMatchObject({ kind: 'conflict', version: 4 });
-    expect(service.log.index).toBe(index);
     expect(service.reply(put(1, { ifAbsent: true }))).toMatchObject({ kind: 'committed', version: 4 }); // repeated
+  });
+
+  // Seed 1252 of the simulator.
+  test('refuses a delayed duplicate of a refused put, although its condition holds by now', () => {
+    const service = new Service();
+    const refused = put(2, { name: 'f1', ifAbsent: true });
+    service.reply(put(1));
+    expect(service.reply(refused)).toMatchObject({ kind: 'conflict', version: 4 });
+
+    service.reply({ kind: 'remove', name: 'f1', requestId: 'remove' });
+    expect(service.reply(refused)).toMatchObject({ kind: 'conflict', version: 4 });
+    expect(lookup(service.log.meta.state, { name: 'f1' })).toMatchObject({ kind: 'not-found' });
   });
 
   test('is the only one to take content, and takes none that is too long', () => {

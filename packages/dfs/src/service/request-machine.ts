@@ -162,7 +162,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     const { leading, leader } = this.#leadership;
     // Only the leader knows which servers can do this.
     if (!leading) return this.#give(ticket, failureReply('not-leader', leader));
-    if (this.#refusal(request) !== undefined) return this.#queue(ticket, request, undefined);
+    // Only the log checks the condition. It remembers a conflict, so a delayed duplicate of the request cannot succeed.
     const acks = this.#promisesFor(request) ?? (this.#isRepeated(request) ? [] : undefined);
     if (acks === undefined) return this.#give(ticket, this.#contentFirst());
     const promised = { ...request, acks, epoch: this.#state.position };
@@ -284,14 +284,13 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     if (request.kind === 'list') return listFiles(state, request);
     if (request.kind === 'browse') return browse(state, request);
     if (request.kind === 'versions') return versionsOf(state, request.name, request.limit, request.before);
-    if (request.kind === 'commit-put') return this.#refusal(request) ?? this.#contentFirst();
     const put = request as RequestOf<'open-put'>;
     // If the condition of a put does not hold, the client need not send the content.
     return this.#refusal(put) ?? this.#place(put);
   }
 
   /** Undefined: the condition of the put holds in this replica of the metadata. */
-  #refusal(request: RequestOf<'open-put' | 'commit-put'>): MetaReply | undefined {
+  #refusal(request: RequestOf<'open-put'>): MetaReply | undefined {
     return this.#isRepeated(request) ? undefined : conflictOf(this.#state, request.name, request);
   }
 
