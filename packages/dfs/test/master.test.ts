@@ -304,11 +304,22 @@ describe('reports', () => {
       master.beat(number);
     }
     master.ask(report);
-    master.wait(100);
-    expect(master.log.meta.state.blobs.get(blobId(1))?.holders).toEqual(['n1', 'n2', 'n3', 'n4']);
-    expect(master.of('delete')).toEqual([]);
+    expect(master.of('propose')).toEqual([]);
     master.beat(3);
-    expect(master.of('delete')).toMatchObject([{ order: { items: [{ blob: blobId(1) }] } }]);
+    master.ask(report);
+    expect(master.of('delete')).toMatchObject([{ order: { at: { id: 'n4' }, items: [{ blob: blobId(1) }] } }]);
+  });
+
+  // Seed 1305 of the simulator: the reported replica was corrupt, and the master deleted the only good one.
+  test('to a new master do not displace the replica of a running holder', () => {
+    const master = new Master(4);
+    master.put(1, 1, 2, 3);
+    master.give({ type: 'lead', leading: false, wallMs: 0 }, { type: 'lead', leading: true, wallMs: 0 });
+
+    master.ask({ kind: 'hold-report', node: 'n4', incarnation: 4, asOf: 5, blobs: [{ ...held, blob: blobId(1) }] });
+    for (const number of [1, 2, 3, 4]) master.beat(number);
+    master.wait(100);
+    expect(master.log.meta.state.blobs.get(blobId(1))?.holders).toEqual(['n1', 'n2', 'n3']);
   });
 
   test('are answered when the log knows the copies, so that the server can repeat them', () => {

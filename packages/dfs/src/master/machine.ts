@@ -342,10 +342,12 @@ class Reports {
     const server = state.servers.get(node);
     if (server === undefined || server.deletions.has(blob)) return false;
     const isYoung = epoch > (server.dropped.get(blob) ?? -1);
-    // A good replica is kept until enough others are known to be there. The log may still count servers that will never return,
-    // such as this disk under its former name. Without a new epoch, the replica does not count.
+    // The log may still count servers that will never return, such as this disk under its former name. But if enough holders run,
+    // one more would make one of them delete its replica, in favour of a replica that may be corrupt.
+    const isNeeded = record.holders.filter((id) => context.up?.has(id) === true).length < record.replicas;
+    // A good replica is kept until enough others are known to be there. Without a new epoch, it does not count.
     if (!isGood || isSurplus(context, record, node)) dropCopy(context, { blob, node, incarnation });
-    else if (isYoung) found.push({ blob, ack: { node, incarnation, epoch } });
+    else if (isYoung && isNeeded) found.push({ blob, ack: { node, incarnation, epoch } });
     return false;
   }
 
