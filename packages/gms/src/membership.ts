@@ -195,9 +195,8 @@ function addApplicant(group: GroupState, table: ViewTable, message: JoinMessage)
     const isJoiner = table.proposal.members[rank]?.isJoiner === true;
     if (isJoiner && group.multicast.heard[rank] !== true)
       return send(group, member.address, { kind: 'install', proposal: table.proposal });
-    // An old request can arrive late through another member. If the member has really started again, it repeats it.
-    if (isJoiner && now - membership.lastJoinAt < (patience / 2) * config.joinRetryMs) return;
-    membership.failed.add(member.id);
+    // An old request can arrive at any time, so only the member's response proves that it has started again.
+    if (!membership.failed.has(member.id)) return askIfOutside(group, table, rank, member.address);
   }
   if (
     table.size + membership.applicants.size >= config.membersMax &&
@@ -228,6 +227,15 @@ function askDirectly(group: GroupState, table: ViewTable, to: Address): void {
   const ballot = { round: 1, rank: table.selfRank };
   noteSending(group, to);
   send(group, to, { kind: 'propose', ballot, received: group.log.received, current: table.proposal }, true);
+}
+
+/**
+ * A node that has dropped out responds to `propose` with `leave`; older releases would ignore an `install`. A member drops
+ * this message and begins no flush, because the ballot does not have the sender's rank.
+ */
+function askIfOutside(group: GroupState, table: ViewTable, rank: number, to: Address): void {
+  const ballot = { round: 1, rank };
+  send(group, to, { kind: 'propose', ballot, received: group.log.received, current: table.proposal });
 }
 
 /** The applicants that can be in the next view. */
