@@ -391,9 +391,9 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
       'a restore writes limits to the log that were not in it, and the backup leaves the level as it is',
     ),
     ...because(
-      'The replica of a host with a new name now counts, also while it is one too many.',
-      'dfs/test/master.test.ts',
-      'reports after a power failure have no copy deleted before the others have shown theirs',
+      'Without an entry, a delayed duplicate of the refused put could succeed.',
+      'dfs/test/inline.test.ts',
+      'the leader refuses a condition that does not hold without an entry',
     ),
     ...because(
       'It expects the suggestion of a destructive command.',
