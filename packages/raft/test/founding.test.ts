@@ -105,7 +105,10 @@ function openRequests({ streams: open, clock }: Host): PeerRequests {
     let taken: ReturnType<PeerRequests['accept']>;
     return {
       onData: (bytes) => {
-        for (const frame of reader.push(bytes) ?? []) taken ??= requests.accept(stream, frame);
+        for (const frame of reader.push(bytes) ?? []) {
+          if (taken === undefined) taken = requests.accept(stream, frame);
+          else taken.take(frame);
+        }
         if (taken === undefined) stream.abort();
       },
       onClose: () => taken?.close(),

@@ -132,3 +132,57 @@ test('at most 256 questions are answered at a time', async () => {
   await world.run(100);
   expect(await settled(world, world.node('ann').ask(world.address('bob', port), text('x')))).toEqual(text('again'));
 });
+
+test.each([
+  [8, 0],
+  [11, 3],
+])('%i questions at a time need %i new streams when they are asked again', async (count, more) => {
+  const world = pair();
+  world.node('bob').answer = (question) => question;
+  const questions = Array.from({ length: count }, (_, index) => text(`${index}`));
+  for (const expected of [count, more]) {
+    acceptedCount = 0;
+    const asked = questions.map((question) => world.node('ann').ask(world.address('bob', port), question));
+    expect(await settled(world, Promise.all(asked))).toEqual(questions);
+    await world.run(10);
+    expect(acceptedCount).toBe(expected);
+  }
+});
+
+test.each([
+  [2_000, 1],
+  [6_000, 2],
+])('a response that is %i ms late is not taken for the next one, and %i streams are used', async (lateMs, streams) => {
+  const world = pair();
+  const ask = (value: string) => settled(world, world.node('ann').ask(world.address('bob', port), text(value), 300));
+  world.node('bob').answer = (question) => question;
+  acceptedCount = 0;
+  await ask('first');
+  await world.run(10);
+
+  world.pause('bob');
+  await expect(ask('late')).rejects.toMatchObject({ context: { problem: 'timeout' } });
+  await world.run(lateMs);
+  world.resume('bob');
+  await world.run(100);
+
+  expect(await ask('next')).toEqual(text('next'));
+  expect(acceptedCount).toBe(streams);
+});
+
+test('a stream that opens too late carries the next question, and not the one that has failed', async () => {
+  const world = pair();
+  const ask = (value: string) => settled(world, world.node('ann').ask(world.address('bob', port), text(value), 300));
+  const heard: string[] = [];
+  world.node('bob').answer = (question) => (heard.push(new TextDecoder().decode(question)), question);
+  acceptedCount = 0;
+
+  world.network.partition(['ann'], ['bob']);
+  await expect(ask('late')).rejects.toMatchObject({ context: { problem: 'timeout', isConnected: false } });
+  world.calm();
+  await world.run(1_500);
+  expect(acceptedCount).toBe(1);
+
+  await ask('next');
+  expect([heard, acceptedCount]).toEqual([['next'], 1]);
+});

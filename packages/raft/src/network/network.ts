@@ -153,6 +153,7 @@ export class RaftNetwork {
     this.#cancel();
     this.#cancelPlain?.();
     this.#cancelTick?.();
+    this.requests.close();
     for (const group of this.#groups.values()) group.close();
     this.#groups.clear();
     for (const stream of Array.from(this.#strange.keys())) stream.abort();

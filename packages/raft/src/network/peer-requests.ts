@@ -14,6 +14,10 @@ const openMax = 256;
 const answerTimeoutMs = 5_000;
 /** A stream without questions is closed after this time. The accepting side waits twice as long. */
 const idleMs = 10_000;
+/** Idle streams to one address, and also late ones. The groups of a node ask at the same time, each on a stream of its own. */
+const idleMax = 8;
+/** After a timeout, a stream waits this long for the connection or the response, so that it can be used again. */
+const lateMs = 5_000;
 
 /**
  * Responds to a question of another node. If it throws an error, the stream ends, and the other node does not learn the
@@ -35,12 +39,18 @@ type Ask = (question: Uint8Array, timeoutMs: Millis) => Promise<Uint8Array>;
 /**
  * Questions between nodes on the port of raft, for example to find or create a group. A stream has one question at a
  * time. Nodes of earlier versions close such a stream.
+ *
+ * Invariant: a node that responds, however late within `lateMs`, soon gets no new connections. A TLS handshake costs many
+ * times as much as a question, so a node that is short of CPU would stay late because of them.
  */
 export class PeerRequests {
   readonly #dial: Dial;
   readonly #clock: Clock;
-  /** Open streams without a question, by address. The next question needs no new connection. */
-  readonly #idle = new Map<string, Ask>();
+  /** Open streams without a question, by address, the most recently used one last. */
+  readonly #idle = new Map<string, Ask[]>();
+  /** Streams whose question has timed out, with their address. */
+  readonly #late = new Map<ByteStream, string>();
+  #isClosed = false;
   #openCount = 0;
   /** Absent: questions are refused. */
   answer: AnswerRequest | undefined;
@@ -86,8 +96,7 @@ export class PeerRequests {
 
   /** Asks the node that listens at `to`. @throws GrpError RAFT_PEER_SILENT */
   async ask(to: string, question: Uint8Array, timeoutMs: Millis = answerTimeoutMs): Promise<Uint8Array> {
-    const known = this.#idle.get(to);
-    this.#idle.delete(to);
+    const known = this.#idle.get(to)?.pop();
     try {
       if (known !== undefined) return await known(question, timeoutMs);
     } catch (cause) {
@@ -97,20 +106,44 @@ export class PeerRequests {
     return this.#open(to, timeoutMs)(question, timeoutMs);
   }
 
+  /** From now on, no stream outlasts the timeout of its question, so that none delays the exit. */
+  close(): void {
+    this.#isClosed = true;
+    for (const stream of this.#late.keys()) stream.abort();
+  }
+
   /** Opens a stream to another node, for one question after the other. */
   #open(to: string, dialMs: Millis): Ask {
     const reader = new FrameReader(frameBytesMax);
     let isConnected = false;
+    let request: Uint8Array;
     let waiting: Resolvers<Uint8Array> | undefined;
     let cancel: Cancel = () => {};
     const after = (ms: Millis, action: () => void): void => {
       cancel();
       cancel = this.#clock.wakeAt(this.#clock.now() + ms, action);
     };
-    const fail = (problem: string): void => {
+    const reject = (problem: string): void =>
       waiting?.reject(raftError('RAFT_PEER_SILENT', { context: { address: to, problem, isConnected } }));
+    const fail = (problem: string): void => {
+      reject(problem);
       waiting = undefined;
       stream.abort();
+    };
+    const timeOut = (): void => {
+      const lateCount = [...this.#late.values()].filter((address) => address === to).length;
+      if (this.#isClosed || lateCount >= idleMax) return fail('timeout');
+      this.#late.set(stream, to);
+      reject('timeout');
+      // A question that has not left yet must not arrive after its sender has given up.
+      if (!isConnected) waiting = undefined;
+      after(lateMs, () => stream.abort());
+    };
+    const rest = (): void => {
+      this.#late.delete(stream);
+      const others = this.#idleBeside(to, ask);
+      if (others.length >= idleMax) stream.abort();
+      else this.#idle.set(to, [...others, ask]);
     };
     const take = (frame: Uint8Array): void => {
       if (waiting !== undefined) {
@@ -118,15 +151,15 @@ export class PeerRequests {
         waiting.resolve(frame);
         waiting = undefined;
         after(idleMs, () => stream.abort());
-      } else if (frame.length > 0) return;
-      else if (this.#idle.has(to)) stream.abort();
-      else this.#idle.set(to, ask);
+      } else if (frame.length === 0) rest();
     };
     const stream = this.#dial(
       to,
       {
         onOpen: () => {
           isConnected = true;
+          if (waiting === undefined) rest();
+          else stream.write(request);
         },
         onData(bytes) {
           const frames = reader.push(bytes);
@@ -135,21 +168,29 @@ export class PeerRequests {
         },
         onEnd: () => stream.abort(),
         onClose: (reason) => {
-          if (this.#idle.get(to) === ask) this.#idle.delete(to);
+          this.#late.delete(stream);
+          const others = this.#idleBeside(to, ask);
+          if (others.length === 0) this.#idle.delete(to);
+          else this.#idle.set(to, others);
           cancel();
           fail(isConnected ? 'it does not respond to such questions' : reason);
         },
       },
-      { timeoutMs: dialMs },
+      { timeoutMs: dialMs + lateMs },
     );
     const ask: Ask = (question, timeoutMs) => {
       const asked = withResolvers<Uint8Array>();
       waiting = asked;
-      after(timeoutMs, () => fail('timeout'));
-      stream.write(frameOf(new ByteWriter(question.length + 16).varint(magic).varint(version).raw(question).finish()));
+      after(timeoutMs, timeOut);
+      request = frameOf(new ByteWriter(question.length + 16).varint(magic).varint(version).raw(question).finish());
+      if (isConnected) stream.write(request);
       return asked.promise; // `write` can have ended the stream, and with it `waiting`
     };
     return ask;
+  }
+
+  #idleBeside(to: string, ask: Ask): Ask[] {
+    return this.#idle.get(to)?.filter((other) => other !== ask) ?? [];
   }
 }
 

@@ -21,7 +21,11 @@ export async function dialRequests<Value>(
   use: (requests: PeerRequests) => Promise<Value>,
 ): Promise<Value> {
   const [streams, clock] = [protection(call, keys)(dialStreams()), systemClock()];
-  return use(new PeerRequests({ dial: dialer({ streams, clock }, resolve), clock })).finally(() => streams.close());
+  const requests = new PeerRequests({ dial: dialer({ streams, clock }, resolve), clock });
+  return use(requests).finally(() => {
+    requests.close();
+    return streams.close();
+  });
 }
 
 /** The options of a client. */
