@@ -25,7 +25,7 @@ import {
 } from './facts.ts';
 import { isChecking, mustStartOver, nextGroupId, peerOf, supersedes } from './identity.ts';
 import { isChangePending, mayLeave, nextSteps, noteAbsences } from './leader.ts';
-import { busyMs, duePeers, needsMemory, needsProgress, pollPause } from './pace.ts';
+import { busyMs, duePeers, needsMemory, needsProgress, plansAtPolls, pollPause } from './pace.ts';
 import { isAwaited, settledPins } from './pinned.ts';
 import {
   hasServer,
@@ -56,6 +56,8 @@ export type GroupInput =
       readonly mayBeCopy?: boolean;
     }
   | { readonly type: 'observed'; readonly status: RaftStatus | undefined; readonly surroundings?: Surroundings }
+  /** Like `observed`, but decisions wait for the next input, which follows at once. */
+  | { readonly type: 'glanced'; readonly status: RaftStatus | undefined }
   | { readonly type: 'asked'; readonly question: PeerQuestion }
   /** `refused`: the server closes the stream: see `hasMutePeer`. */
   | { readonly type: 'answered'; readonly from: string; readonly answer: PeerAnswer | 'silent' | 'refused' }
@@ -127,7 +129,8 @@ export class ManagerMachine implements Machine<GroupInput, GroupEffect> {
     const { state } = this;
     state.now = now;
     for (const input of inputs) take(state, input);
-    if (state.identity !== undefined || state.looking !== undefined) {
+    const hasBegun = state.identity !== undefined || state.looking !== undefined;
+    if (hasBegun && !(inputs.length === 1 && inputs[0]?.type === 'glanced')) {
       const isPoll = inputs.some((input) => input.type === 'observed' && input.surroundings !== undefined);
       decide(state, isPoll);
       const pollAt = now + pollPause(state);
@@ -164,6 +167,9 @@ function take(state: GroupState, input: GroupInput | Wake): void {
       observe(state, input.status);
       if (input.surroundings !== undefined) state.surroundings = input.surroundings;
       if (state.surroundings.isLookingUp === true) state.lookingUpAt = state.now;
+      break;
+    case 'glanced':
+      observe(state, input.status);
       break;
     case 'asked':
       onQuestion(state, input.question);
@@ -283,6 +289,7 @@ function onAnswer(state: GroupState, from: string, answer: PeerAnswer | 'silent'
   if (peer === undefined) return;
   peer.isAsked = false;
   peer.checkedAt = peer.askedAt;
+  peer.tookMs = state.now - peer.askedAt;
   if (answer === 'silent' || answer === 'refused') {
     peer.reach = 'silent';
     if (answer === 'refused' && peer.facts === undefined) peer.refusals++;
@@ -323,6 +330,7 @@ function decide(state: GroupState, isPoll: boolean): void {
     state.goingSince.clear();
     return state.absentSince.clear();
   }
+  if (!isPoll && plansAtPolls(state)) return;
   noteAbsences(state, status);
   if (state.isSaving || state.isChanging || state.operatorChanges > 0 || state.now < state.changeAt) return;
   const pinned = status.isCaughtUp && !isChangePending(status) ? settledPins(state, status) : state.memory.pinned;

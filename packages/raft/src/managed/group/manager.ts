@@ -275,8 +275,7 @@ export class GroupManager {
 
   /** Responds to the question of another server. */
   answer(question: PeerQuestion): PeerAnswer {
-    this.#observe();
-    this.#push({ type: 'asked', question });
+    this.#report({ type: 'asked', question });
     return { ...factsOf(this.#state), ...verdictOn(this.#state, question) };
   }
 
@@ -463,9 +462,9 @@ export class GroupManager {
     this.#push({ type: 'observed', status: this.#status() });
   }
 
-  /** Passes on the result of an effect. The server's status may have changed meanwhile. */
+  /** Passes on a question, or the result of an effect. The server's status may have changed meanwhile. */
   #report(input: GroupInput): void {
-    this.#observe();
+    this.#push({ type: 'glanced', status: this.#status() });
     this.#push(input);
   }
 

@@ -25,6 +25,10 @@ const hurryMs: Millis = 10_000;
 const fewPeersMax = smallGroupMax - 1;
 /** Each further peer makes the shortest pause between two questions longer by this time. */
 const perPeerMs: Millis = 200;
+/** The pause after a question is at least this many times as long as the question took, up to `quietMs`. */
+const slowFactor = 10;
+/** The longest pause after a slow question from or to a learner of a large group. */
+const slowMsMax: Millis = 20_000;
 
 /** The time until the next poll. A poll looks at all peers, so a large group hurries less while it waits for a leader. */
 export function pollPause(state: GroupState): Millis {
@@ -36,11 +40,17 @@ export function pollPause(state: GroupState): Millis {
   return onlyWaits ? Math.min(quietMs, busyMs * Math.max(1, (peers.size - fewPeersMax) / 2)) : busyMs;
 }
 
+/** Whether the leader leaves its plans to the next poll. They cost the square of the servers, and most questions bring no news. */
+export function plansAtPolls(state: GroupState): boolean {
+  if (state.peers.size <= fewPeersMax || isBusy(state)) return false;
+  return [...state.peers.values()].every(({ facts }) => facts?.wantsIn !== true && facts?.view?.isLeaving !== true);
+}
+
 /** The peers that get a question now. */
 export function duePeers(state: GroupState): readonly Peer[] {
   const isDue = (peer: Peer): boolean => {
     const waitedMs = state.now - peer.askedAt;
-    return waitedMs >= shortestPause(state, peer) && waitedMs >= pauseFor(state, peer);
+    return [shortestPause, pauseFor, pauseAfterSlow].every((pause) => waitedMs >= pause(state, peer));
   };
   return [...state.peers.values()].filter((peer) => !peer.isAsked && (peer.hasNews || isDue(peer)));
 }
@@ -98,6 +108,20 @@ function shortestPause(state: GroupState, peer: Peer): Millis {
   // The voters need each other's responses to agree on the id of the group.
   const isVoter = status !== undefined && allVoters(status.configuration).includes(id);
   return isVoter && reach === 'answers' && verdict === undefined ? 0 : Math.min(crowdMs, rareMs);
+}
+
+/**
+ * A slow response may come from a server that is short of CPU, so it gets fewer questions. Example: with 25 servers, a learner
+ * whose question took 500 ms asks again after 9 s.
+ */
+function pauseAfterSlow(state: GroupState, peer: Peer): Millis {
+  const { status, peers, leavingSince } = state;
+  const { tookMs = 0, facts } = peer;
+  if (leavingSince !== undefined || facts?.view?.isLeaving === true) return 0;
+
+  const hasLearner = status?.configuration.learners.includes(status.id) === true || isLearner(state, peer);
+  const crowdMs = hasLearner ? Math.min(slowMsMax, tookMs * (peers.size - fewPeersMax)) : 0;
+  return Math.max(crowdMs, Math.min(quietMs, tookMs * slowFactor));
 }
 
 /** Whether this server follows the peer, or leads it as a learner. The messages of Raft then show that both run. */

@@ -40,7 +40,7 @@
 // 4. a removes the old server. The group tolerates one failure again, and no operator was needed.
 import type { Millis, Random } from '@grp/core';
 import type { MembershipStep } from '../../protocol/effects.ts';
-import { allServers } from '../../protocol/configurations.ts';
+import { allServers, isVoter } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import type { GroupMemory, PeerAnswer, PeerFacts, PeerQuestion, Phase, Replacement } from './facts.ts';
@@ -124,6 +124,8 @@ export interface Peer {
   hasNews: boolean;
   /** When the last question was sent that has ended, with or without a response. */
   checkedAt: Millis;
+  /** How long that question took. */
+  tookMs?: Millis;
   /** Questions in a row that it refused, as a mute server does: see `hasMutePeer`. */
   refusals: number;
 }
@@ -203,7 +205,8 @@ export function phaseOf({ identity, looking, status }: GroupState): Phase {
 
 /** Whether a server is in the newest configuration. */
 export function hasServer({ status }: GroupState, id: ServerId | null | undefined): boolean {
-  return status !== undefined && typeof id === 'string' && allServers(status.configuration).includes(id);
+  if (status === undefined || typeof id !== 'string') return false;
+  return isVoter(status.configuration, id) || status.configuration.learners.includes(id);
 }
 
 /** Whether the log has another address for this server than the one that it has now. */
