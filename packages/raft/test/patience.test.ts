@@ -1,4 +1,5 @@
 // Who is late itself doubts nobody: connections that stand, wake-ups that come late, leaders that stood still.
+import { seededRandom } from '@grp/sim';
 import { expect, test } from 'vitest';
 import { Script } from './support/script.ts';
 
@@ -158,4 +159,18 @@ test('a disk that is slow again and again does not make its server hand over eac
   };
   expect(handovers()).toBeGreaterThan(0);
   expect(handovers()).toBe(0);
+});
+
+test.each([3, 5, 7])('%i servers that read their messages only every 700 ms elect a leader, and keep it', (count) => {
+  const voters = Array.from({ length: count }, (_, index) => `n${index + 1}`);
+  const script = new Script({ voters, random: seededRandom(1) });
+  for (const id of voters) for (const peer of voters) if (peer !== id) script.input(id, { type: 'connected', peer });
+  const leaders = Array.from({ length: 130 }, () => {
+    for (let ms = 0; ms < 700; ms += 5) script.pass(5);
+    const sent = new Set(script.flying);
+    script.deliver((flying) => sent.has(flying));
+    return voters.find((id) => script.status(id).role === 'leader');
+  });
+  expect(leaders.slice(0, 30).some(Boolean)).toBe(true);
+  expect(leaders.slice(-30).filter(Boolean).length).toBeGreaterThan(20);
 });

@@ -4,7 +4,7 @@ import type { ServerId, Term } from './types.ts';
 import { allVoters, comparePriorities, majority } from './configurations.ts';
 import { beginLeading } from './leader.ts';
 import { endRecovery, mayVoteFor } from './follower.ts';
-import { becomeFollower, electionTimeoutMs, stepDown, waitForElection } from './roles.ts';
+import { becomeFollower, electionTimeoutMs, isPatient, stepDown, waitForElection } from './roles.ts';
 import { drop, send, setTerm, setVote, type RaftState } from './state.ts';
 
 // Elections: terms, votes and timeouts (§5.2, §5.4.1), with pre-votes and priorities.
@@ -13,6 +13,8 @@ import { drop, send, setTerm, setVote, type RaftState } from './state.ts';
 const writesPerVote = 3;
 /** One very slow write must not delay elections for long. After failed rounds, this is up to four times as much. */
 const slowDiskMsMax = 3_000;
+/** A stream that is silent for longer is closed. */
+const lateVoteMsMax = 1_500;
 
 export function startElections(state: RaftState): void {
   const { now, configuration, id, election } = state;
@@ -59,6 +61,7 @@ export function onElectionTimeout(state: RaftState): void {
   const { election, leader, role } = state;
   if (role === 'leader') return;
   if (!isElectable(state)) {
+    if (leader !== undefined && election.connected.has(leader) && isPatient(state)) election.doubted.add(leader);
     // A learner starts no election, but must not report a leader that it no longer hears.
     if (role !== 'follower' || !state.isVoter || state.isAside) stepDown(state);
     return waitForElection(state, state.now + electionTimeoutMs(state));
@@ -100,7 +103,7 @@ export function onVoteRequest(state: RaftState, from: ServerId, request: VoteReq
   const isFree = state.vote === undefined || state.vote === from;
   if (!isFree || !mayVoteFor(state, request.last) || !rules.isUpToDate(request.last, log.last)) return refuse();
   setVote(state, from);
-  waitForElection(state, state.now + electionTimeoutMs(state) + slowDiskMs(state));
+  waitForElection(state, state.now + electionTimeoutMs(state) + slowVoteMs(state));
   const response = { type: 'vote-response', term: state.term, isPreVote: false, isGranted: true } as const;
   if (rules.votesWaitForDisk) disk.hold(from, response);
   else send(state, from, response);
@@ -137,6 +140,7 @@ function objects(state: RaftState, from: ServerId, { priority, last }: VoteReque
 
 export function onVoteResponse(state: RaftState, from: ServerId, response: VoteResponse): void {
   const { term, isPreVote, isGranted } = response;
+  if (!isPreVote && term === state.term) timeVote(state);
   if (isPreVote && isGranted) {
     if (state.role !== 'pre-candidate' || term !== state.term + 1) return drop(state, 'stale-vote');
   } else {
@@ -146,6 +150,16 @@ export function onVoteResponse(state: RaftState, from: ServerId, response: VoteR
   }
   state.election.votes.set(from, isGranted);
   countVotes(state);
+}
+
+/**
+ * Invariant: rounds become longer than votes take. Example: on an overloaded host, a vote arrives after 1 s, when its round
+ * has ended. The next round gets 2 s more, and its random part grows, too, so that candidates do not keep colliding.
+ */
+function timeVote({ election, vote, id, leader, now, config }: RaftState): void {
+  if (vote !== id || leader !== undefined) return;
+  const tookMs = Math.floor(now - election.campaignedAt);
+  election.lateVoteMs = tookMs > config.electionTimeoutMs ? Math.min(tookMs, lateVoteMsMax) : 0;
 }
 
 /** Counts the votes again, after a vote has arrived or this server's own vote is on disk. */
@@ -164,7 +178,10 @@ export function countVotes(state: RaftState): void {
   });
   // A lost round ends at once. The next one starts after a random time, so that two candidates do not collide again.
   if (isLost && (state.deadlines.get('election') ?? 0) > now + config.heartbeatMs * 3)
-    waitForElection(state, now + config.heartbeatMs + below(state.random, config.heartbeatMs * 2));
+    waitForElection(
+      state,
+      now + config.heartbeatMs + below(state.random, (config.heartbeatMs + election.lateVoteMs) * 2),
+    );
 }
 
 function preCampaign(state: RaftState): void {
@@ -181,9 +198,10 @@ function campaign(state: RaftState, isTransfer: boolean): void {
   state.role = 'candidate';
   state.leader = undefined;
   election.isTransfer = isTransfer;
+  election.campaignedAt = state.now;
   election.votes = new Map();
   election.ownVoteNumber = disk.number;
-  waitForElection(state, state.now + roundMs(state) + slowDiskMs(state));
+  waitForElection(state, state.now + roundMs(state) + slowVoteMs(state));
   // The term must be on disk first. A candidate that forgot it could start a second election in the same term, with a
   // shorter log and the old votes.
   for (const [to, request] of voteRequests(state, false)) {
@@ -206,6 +224,7 @@ function lead(state: RaftState): void {
   state.role = 'leader';
   state.leader = state.id;
   election.failedRounds = 0;
+  election.lateVoteMs = 0;
   election.hasObjected = false;
   state.deadlines.delete('election');
   endRecovery(state);
@@ -215,15 +234,16 @@ function lead(state: RaftState): void {
 
 /** Longest time for one round of votes. It grows with each failure, so that candidates stop colliding. */
 function roundMs({ config, random, election }: RaftState): Millis {
-  const spreadMs = config.electionTimeoutMs * Math.min(1 + election.failedRounds, 4);
+  const spreadMs = config.electionTimeoutMs * Math.min(1 + election.failedRounds, 4) + election.lateVoteMs;
   return config.electionTimeoutMs / 2 + below(random, Math.ceil(spreadMs));
 }
 
 /**
  * Additional time for votes, which must be on the disks of the candidate and of the voter. If all rounds were shorter
- * than that, there would never be a leader. 0 if the disk is fast enough for the usual time.
+ * than that, there would never be a leader. 0 if the disk and the last vote were fast enough for the usual time.
  */
-function slowDiskMs({ config, disk, now, election }: RaftState): Millis {
+function slowVoteMs({ config, disk, now, election }: RaftState): Millis {
   const neededMs = Math.max(0, writesPerVote * disk.writeMs(now) - config.electionTimeoutMs / 2);
-  return Math.min(neededMs, slowDiskMsMax * Math.min(1 + election.failedRounds, 4));
+  const diskMs = Math.min(neededMs, slowDiskMsMax * Math.min(1 + election.failedRounds, 4));
+  return Math.max(diskMs, 2 * election.lateVoteMs);
 }

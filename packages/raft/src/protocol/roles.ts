@@ -53,6 +53,7 @@ export function hearLeader(state: RaftState, leader: ServerId, rank?: number): v
   election.leaderHeardAt = now;
   election.hasObjected = false;
   election.failedRounds = 0;
+  election.lateVoteMs = 0;
   election.postponedMs = 0;
   patience.calm(now);
   if (rank !== undefined) election.rank = rank;

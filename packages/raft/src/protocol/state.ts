@@ -182,6 +182,10 @@ class ElectionState {
   ownVoteNumber = 0;
   isTransfer = false;
   failedRounds = 0;
+  /** When this server last became a candidate. */
+  campaignedAt: Millis = 0;
+  /** How long the last vote took, if that was longer than the election timeout. 0 once there is a leader. */
+  lateVoteMs: Millis = 0;
   /** Since the leader was last heard, this server has refused a pre-vote because its own priority is higher. */
   hasObjected = false;
 }

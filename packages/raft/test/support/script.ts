@@ -33,6 +33,7 @@ export interface ScriptOptions {
   /** Servers that know of no cluster yet. */
   readonly strangers?: readonly string[];
   readonly config?: Partial<RaftConfig>;
+  readonly random?: Random;
   readonly rules?: Partial<Rules>;
   readonly priorities?: Readonly<Record<string, number>>;
   /** Logs to begin with, as the terms of their entries; the hard state's term is given, or that of the last entry. */
@@ -106,7 +107,7 @@ export class Script {
     const machine = new RaftMachine({
       id,
       config: this.#config,
-      random: middling,
+      random: this.#options.random?.fork(id) ?? middling,
       ...(!strangers.includes(id) && { bootstrap: known }),
       ...(restored && { restored }),
       ...(rules && { rules }),
