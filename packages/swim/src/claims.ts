@@ -9,7 +9,7 @@ import { startProbe } from './ping.ts';
 import { confirmationsNeeded, scaledByMembers, understands } from './rules.ts';
 import { refute } from './self.ts';
 import { applyEarlyIntent } from './serf/intents.ts';
-import { canSweep, drop, emitMember, isOverloaded, type SwimState } from './state.ts';
+import { canSweep, drop, emitMember, isOverloaded, noteFalseAlarm, type SwimState } from './state.ts';
 import { Suspicion } from './suspicion.ts';
 
 // Decides which messages about members are valid: alive, suspect, dead or left. SWIM §4.2, Lifeguard §IV-B.
@@ -327,7 +327,10 @@ function replaceFacts(swim: SwimState, record: MemberRecord, facts: MemberFacts,
   swim.deadlines.delete(`forget:${record.name}`);
   if (!sameRun || before === 'left') return announceMember(swim, record, origin);
   swim.changedAt = now;
-  if (before !== 'alive') emitMember(swim, 'alive', record);
+  if (before !== 'alive') {
+    noteFalseAlarm(swim);
+    emitMember(swim, 'alive', record);
+  }
   if (changed || oldTags !== record.meta) emitMember(swim, 'update', record);
   if (before !== 'down') return spread(swim, record.name, encodeAlive(record), { urgent: origin });
   spreadJoin(swim, record, { urgent: origin });

@@ -58,6 +58,8 @@ export class SwimMachine implements Machine<Input, Effect> {
     const swim = this.#swim;
     const due = this.nextDeadline();
     swim.now = now;
+    swim.health.isStrained = now < swim.strainedUntil;
+    if (due !== undefined && now - due > swim.config.stallMs / 5) swim.lateAt = now;
     if (due !== undefined && now - due > swim.config.stallMs) onStall(swim, now - due);
     for (const input of inputs) {
       swim.isOriginating = !fromOthers.has(input.type);

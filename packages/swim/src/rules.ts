@@ -121,6 +121,8 @@ export function understands(versions: Uint8Array): boolean {
 export class LocalHealth {
   readonly #max: number;
   score = 0;
+  /** See `noteFalseAlarm`. */
+  isStrained = false;
 
   constructor(max: number) {
     this.#max = max;
@@ -128,16 +130,20 @@ export class LocalHealth {
 
   /** The timeout of each probe is multiplied by this factor; 1 is normal. */
   get factor(): number {
-    return this.score + 1;
+    return Math.max(this.score + 1, this.#leastFactor);
   }
 
   /**
-   * Intervals and the time to refute are multiplied by this factor, at most 2. Lifeguard uses the factor of the
-   * timeouts, because members may be slow. Here, a member notices by late timers that it is slow. The remaining cause
-   * is packet loss, and rarer probes do not help against that.
+   * Intervals and the time to refute are multiplied by this factor, at most 2 unless the member is strained.
+   * Lifeguard uses the factor of the timeouts, because members may be slow. Here, a member notices by late timers that
+   * it is slow. The remaining cause is packet loss, and rarer probes do not help against that.
    */
   get intervalFactor(): number {
-    return Math.min(2, this.factor);
+    return Math.max(Math.min(2, this.factor), this.#leastFactor);
+  }
+
+  get #leastFactor(): number {
+    return this.isStrained ? Math.min(4, this.#max + 1) : 1;
   }
 
   worsen(points = 1): void {

@@ -53,6 +53,9 @@ export class SwimState {
   startedAt: Millis = 0;
   /** When this node last continued after a pause. */
   resumedAt: Millis = -Infinity;
+  /** When a timer was last late by a fifth of `stallMs`. */
+  lateAt: Millis = -Infinity;
+  strainedUntil: Millis = -Infinity;
   /** When the list last changed. Lists are compared only some time after a change. */
   changedAt: Millis = 0;
   /** The application has asked this node to leave. This is final. */
@@ -243,13 +246,28 @@ export function canSweep({ list, config }: SwimState): boolean {
 
 /** After a pause, a member counts as overloaded for this many probe intervals. */
 const overloadIntervals = 5;
+/** A member is strained for so many probe intervals after the last false alarm. */
+const strainIntervals = 15;
 
 /**
  * Whether this member of a large cluster has just been paused, and so starts no probes besides its regular ones. If all
  * members share an overloaded machine, each suspicion would cause sixteen TCP probes, and these the next suspicions.
  */
-export function isOverloaded({ list, config, now, resumedAt }: SwimState): boolean {
+export function isOverloaded({ list, config, now, resumedAt, health }: SwimState): boolean {
+  if (health.isStrained) return true;
   return list.size > config.sweepMembersMax && now - resumedAt < overloadIntervals * config.probeIntervalMs;
+}
+
+/**
+ * Another member has refuted a suspicion. If this member of a large cluster has late timers, too, they probably share an
+ * overloaded machine. It is then strained: it probes a quarter as often, and waits four times as long.
+ *
+ * Invariant: neither packet loss alone nor a busy event loop alone makes a member strained.
+ */
+export function noteFalseAlarm(swim: SwimState): void {
+  const { list, config, now, lateAt } = swim;
+  if (list.size <= config.sweepMembersMax || now - lateAt >= overloadIntervals * config.probeIntervalMs) return;
+  swim.strainedUntil = now + strainIntervals * config.probeIntervalMs;
 }
 
 export function nextTicket(swim: SwimState): number {

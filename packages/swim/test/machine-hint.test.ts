@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Message } from '@grp/memberlist-wire';
-import { accuse, epochMs, Solo, type SoloOptions } from './support/solo.ts';
+import { accuse, alive, epochMs, Solo, type SoloOptions } from './support/solo.ts';
 
 /** a knows b, c, d and e; b answers in 2 ms; refusals count after 24 ms, and the refused have 400 ms to refute. */
 function five(options: SoloOptions = {}): Solo {
@@ -208,4 +208,23 @@ describe('a confirmation', () => {
     solo.run(1);
     expect(said().length).toBeGreaterThan(0);
   });
+});
+
+test.each([
+  { others: 20, lateMs: 100, isRefuted: true, afterMs: 0, probes: 0 },
+  { others: 20, lateMs: 100, isRefuted: true, afterMs: 16_000, probes: 1 },
+  { others: 20, lateMs: 100, isRefuted: false, afterMs: 0, probes: 1 },
+  { others: 20, lateMs: 0, isRefuted: true, afterMs: 0, probes: 1 },
+  { others: 10, lateMs: 100, isRefuted: true, afterMs: 0, probes: 1 },
+])('only late timers and a false alarm together strain a member of a large cluster: %j', (given) => {
+  const names = Array.from({ length: given.others }, (_, index) => String.fromCharCode(98 + index));
+  const solo = new Solo({ config: { probeIntervalMs: 1_000, stallMs: 250, sweepMembersMax: 16 } }).know(...names);
+  solo.datagram('c', accuse('suspect', 'd', 10, 'c'));
+  solo.stall((solo.machine.nextDeadline() ?? 0) - solo.now + given.lateMs);
+  if (given.isRefuted) solo.datagram('d', alive('d', { incarnation: 11 }));
+  solo.run(given.afterMs);
+
+  solo.take();
+  solo.hint('b');
+  expect(solo.dialled()).toHaveLength(given.probes);
 });
