@@ -387,15 +387,15 @@ function plan({ template, ownRoles = [] }: UpOptions, id: string, port: number):
 
 /**
  * Starts the first node alone, because the others join through it. The other first voters start together, because they
- * wait for each other. Of the rest, one starts for each core: if all took the CPU at once, the running nodes would
- * respond late and suspect each other, and that work would keep them late.
+ * wait for each other. Of the rest, one starts for each core but one: if they took all the CPU, the running nodes
+ * would respond late and suspect each other, and that work would keep them late.
  */
 async function startAll(options: UpOptions, planned: readonly ClusterNode[]): Promise<void> {
   const [first] = planned;
   if (first === undefined) return;
   await startOne(options, first, []);
   await startEach(options, planned.slice(1, firstVotersMax), first, Infinity);
-  await startEach(options, planned.slice(firstVotersMax), first, availableParallelism());
+  await startEach(options, planned.slice(firstVotersMax), first, Math.max(1, availableParallelism() - 1));
 }
 
 async function startEach(
