@@ -1,4 +1,5 @@
 // The vitest configuration of the root and of each package. Its reporters and set-up files are in `scripts/vitest`.
+import { availableParallelism } from 'node:os';
 import { join, relative } from 'node:path';
 import type { TestUserConfig, ViteUserConfig } from 'vitest/config';
 import { longFiles } from './long-files.ts';
@@ -28,8 +29,8 @@ const unit = {
 } satisfies TestUserConfig;
 
 /**
- * Real sockets and real processes, which mostly wait: five files at a time keep two cores busy, and no limit in a test
- * may be so tight that a neighbour's work breaks it.
+ * Real sockets and real processes. Three files at a time keep two slow cores busy, and more would starve their clusters.
+ * No limit in a test may be so tight that a neighbour's work breaks it.
  */
 const e2e = {
   ...shared,
@@ -38,7 +39,7 @@ const e2e = {
   setupFiles: [script('forget-warnings.ts'), script('test-file.ts')],
   // Processes that run from sources start in two thirds of the time. The unit tests have filled this directory.
   env: { NODE_COMPILE_CACHE: join(root, 'node_modules/.cache/node') },
-  maxWorkers: 5,
+  maxWorkers: availableParallelism() > 2 ? 5 : 3,
   retry: process.env['GRP_NO_RETRY'] ? 0 : 1, // the last lines of a run name each test that needed a second try
   chaiConfig: { truncateThreshold: 250 }, // those lines show only the message, so it must contain the values
   testTimeout: 120_000,
