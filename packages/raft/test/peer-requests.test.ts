@@ -125,7 +125,9 @@ test('at most 256 questions are answered at a time', async () => {
     begun++;
     return new Promise(() => {});
   };
-  const asked = Array.from({ length: 300 }, () => world.node('ann').ask(world.address('bob', port), text('x'), 1_000));
+  const asked = Array.from({ length: 300 }, () =>
+    world.node('ann').ask(world.address('bob', port), text('x'), 1_000, true),
+  );
   await settled(world, Promise.allSettled(asked));
   expect(begun).toBe(256);
   world.node('bob').answer = () => text('again');
@@ -154,7 +156,8 @@ test.each([
   [6_000, 2],
 ])('a response that is %i ms late is not taken for the next one, and %i streams are used', async (lateMs, streams) => {
   const world = pair();
-  const ask = (value: string) => settled(world, world.node('ann').ask(world.address('bob', port), text(value), 300));
+  const ask = (value: string) =>
+    settled(world, world.node('ann').ask(world.address('bob', port), text(value), 300, true));
   world.node('bob').answer = (question) => question;
   acceptedCount = 0;
   await ask('first');
@@ -172,7 +175,8 @@ test.each([
 
 test('a stream that opens too late carries the next question, and not the one that has failed', async () => {
   const world = pair();
-  const ask = (value: string) => settled(world, world.node('ann').ask(world.address('bob', port), text(value), 300));
+  const ask = (value: string) =>
+    settled(world, world.node('ann').ask(world.address('bob', port), text(value), 300, true));
   const heard: string[] = [];
   world.node('bob').answer = (question) => (heard.push(new TextDecoder().decode(question)), question);
   acceptedCount = 0;
@@ -185,4 +189,20 @@ test('a stream that opens too late carries the next question, and not the one th
 
   await ask('next');
   expect([heard, acceptedCount]).toEqual([['next'], 1]);
+});
+
+test('a question that is no poll does not arrive after its timeout', async () => {
+  const world = pair();
+  const ask = (value: string) => settled(world, world.node('ann').ask(world.address('bob', port), text(value), 300));
+  const heard: string[] = [];
+  world.node('bob').answer = (question) => (heard.push(new TextDecoder().decode(question)), question);
+  await ask('add');
+  await world.run(10);
+
+  world.network.partition(['ann'], ['bob']);
+  await expect(ask('demote')).rejects.toMatchObject({ context: { problem: 'timeout' } });
+  world.calm();
+  await ask('promote');
+  await world.run(10_000);
+  expect(heard).toEqual(['add', 'promote']);
 });

@@ -59,7 +59,8 @@ export async function askNode<Question extends NodeQuestion>(
   question: Question,
   timeoutMs: number,
 ): Promise<Answers[Question['ask']]> {
-  const answer = parseRecord(await requests.ask(to, encodeAnswer(question), timeoutMs));
+  const isPoll = question.ask === 'server' && 'from' in question;
+  const answer = parseRecord(await requests.ask(to, encodeAnswer(question), timeoutMs, isPoll));
   if (answer === undefined || !isAnswer[question.ask](answer))
     throw raftError('RAFT_ANSWER_INVALID', { context: { address: to, question: question.ask } });
   return answer as unknown as Answers[Question['ask']];

@@ -16,7 +16,7 @@ const answerTimeoutMs = 5_000;
 const idleMs = 10_000;
 /** Idle streams to one address, and also late ones. The groups of a node ask at the same time, each on a stream of its own. */
 const idleMax = 8;
-/** After a timeout, a stream waits this long for the connection or the response, so that it can be used again. */
+/** After the timeout of a poll, a stream waits this long for the connection or the response, so that it can be used again. */
 const lateMs = 5_000;
 
 /**
@@ -34,14 +34,14 @@ export interface AcceptedRequest {
 }
 
 /** Asks a question on an open stream. */
-type Ask = (question: Uint8Array, timeoutMs: Millis) => Promise<Uint8Array>;
+type Ask = (question: Uint8Array, timeoutMs: Millis, isPoll: boolean) => Promise<Uint8Array>;
 
 /**
  * Questions between nodes on the port of raft, for example to find or create a group. A stream has one question at a
  * time. Nodes of earlier versions close such a stream.
  *
- * Invariant: a node that responds, however late within `lateMs`, soon gets no new connections. A TLS handshake costs many
- * times as much as a question, so a node that is short of CPU would stay late because of them.
+ * Invariant: a node that responds, however late within `lateMs`, soon gets no new connections for polls. A TLS handshake
+ * costs many times as much as a question, so a node that is short of CPU would stay late because of them.
  */
 export class PeerRequests {
   readonly #dial: Dial;
@@ -94,16 +94,25 @@ export class PeerRequests {
     return take(first) ? { take, drained: () => {}, close } : undefined;
   }
 
-  /** Asks the node that listens at `to`. @throws GrpError RAFT_PEER_SILENT */
-  async ask(to: string, question: Uint8Array, timeoutMs: Millis = answerTimeoutMs): Promise<Uint8Array> {
+  /**
+   * Asks the node that listens at `to`.
+   * @param isPoll the question does no harm if it arrives after its timeout, and after the next one
+   * @throws GrpError RAFT_PEER_SILENT
+   */
+  async ask(
+    to: string,
+    question: Uint8Array,
+    timeoutMs: Millis = answerTimeoutMs,
+    isPoll = false,
+  ): Promise<Uint8Array> {
     const known = this.#idle.get(to)?.pop();
     try {
-      if (known !== undefined) return await known(question, timeoutMs);
+      if (known !== undefined) return await known(question, timeoutMs, isPoll);
     } catch (cause) {
       // After a power cut, the other host no longer knows the connection. The node may respond on a new one.
       if (!wasConnected(cause)) throw cause;
     }
-    return this.#open(to, timeoutMs)(question, timeoutMs);
+    return this.#open(to, timeoutMs)(question, timeoutMs, isPoll);
   }
 
   /** From now on, no stream outlasts the timeout of its question, so that none delays the exit. */
@@ -130,7 +139,7 @@ export class PeerRequests {
       waiting = undefined;
       stream.abort();
     };
-    const timeOut = (): void => {
+    const linger = (): void => {
       const lateCount = [...this.#late.values()].filter((address) => address === to).length;
       if (this.#isClosed || lateCount >= idleMax) return fail('timeout');
       this.#late.set(stream, to);
@@ -178,10 +187,10 @@ export class PeerRequests {
       },
       { timeoutMs: dialMs + lateMs },
     );
-    const ask: Ask = (question, timeoutMs) => {
+    const ask: Ask = (question, timeoutMs, isPoll) => {
       const asked = withResolvers<Uint8Array>();
       waiting = asked;
-      after(timeoutMs, timeOut);
+      after(timeoutMs, isPoll ? linger : () => fail('timeout'));
       request = frameOf(new ByteWriter(question.length + 16).varint(magic).varint(version).raw(question).finish());
       if (isConnected) stream.write(request);
       return asked.promise; // `write` can have ended the stream, and with it `waiting`

@@ -111,7 +111,7 @@ export function programAsk(requests: PeerRequests, group: string): AskServer {
   return async (to, asked, timeoutMs) => {
     const { ask, group: _wireName, ...question } = asked;
     const request = encodeAnswer(ask === 'server' ? { group, question } : asked);
-    const answer = parseRecord(await requests.ask(to, request, timeoutMs));
+    const answer = parseRecord(await requests.ask(to, request, timeoutMs, ask === 'server' && 'from' in asked));
     if (answer === undefined || !isGroupAnswer(ask, answer))
       throw raftError('RAFT_ANSWER_INVALID', { context: { address: to } });
     return answer as unknown as GroupAnswers[(typeof asked)['ask']];

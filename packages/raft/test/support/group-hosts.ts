@@ -258,7 +258,8 @@ export class Platform {
     const address = streams.self;
     const network = new RaftNetwork({ streams, clock, logger });
     const fail = (cause: unknown): void => void this.faults.push(`${name}: ${String(cause)}`);
-    const ask = async (to: string, question: object) => decode(await network.requests.ask(to, encode(question), 1_000));
+    const ask = async (to: string, question: object) =>
+      decode(await network.requests.ask(to, encode(question), 1_000, 'configurationIndex' in question));
     const others = (): readonly string[] =>
       (flags.listed ?? this.running.filter((other) => this.flags.get(other)?.cluster === flags.cluster)).filter(
         (other) => other !== name && world.names.includes(other),

@@ -27,8 +27,6 @@ const fewPeersMax = smallGroupMax - 1;
 const perPeerMs: Millis = 200;
 /** The pause after a question is at least this many times as long as the question took, up to `quietMs`. */
 const slowFactor = 10;
-/** The longest pause after a slow question from or to a learner of a large group. */
-const slowMsMax: Millis = 20_000;
 
 /** The time until the next poll. A poll looks at all peers, so a large group hurries less while it waits for a leader. */
 export function pollPause(state: GroupState): Millis {
@@ -112,7 +110,7 @@ function shortestPause(state: GroupState, peer: Peer): Millis {
 
 /**
  * A slow response may come from a server that is short of CPU, so it gets fewer questions. Example: with 25 servers, a learner
- * whose question took 500 ms asks again after 9 s.
+ * whose question took 200 ms asks again after 3.6 s. After more than `rareMs`, the facts would be too old for `judgeGroup`.
  */
 function pauseAfterSlow(state: GroupState, peer: Peer): Millis {
   const { status, peers, leavingSince } = state;
@@ -120,7 +118,7 @@ function pauseAfterSlow(state: GroupState, peer: Peer): Millis {
   if (leavingSince !== undefined || facts?.view?.isLeaving === true) return 0;
 
   const hasLearner = status?.configuration.learners.includes(status.id) === true || isLearner(state, peer);
-  const crowdMs = hasLearner ? Math.min(slowMsMax, tookMs * (peers.size - fewPeersMax)) : 0;
+  const crowdMs = hasLearner ? Math.min(rareMs, tookMs * (peers.size - fewPeersMax)) : 0;
   return Math.max(crowdMs, Math.min(quietMs, tookMs * slowFactor));
 }
 
