@@ -255,7 +255,7 @@ const strainIntervals = 15;
  */
 export function isOverloaded({ list, config, now, resumedAt, health }: SwimState): boolean {
   if (health.isStrained) return true;
-  return list.size > config.sweepMembersMax && now - resumedAt < overloadIntervals * config.probeIntervalMs;
+  return list.liveCount > config.sweepMembersMax && now - resumedAt < overloadIntervals * config.probeIntervalMs;
 }
 
 /**
@@ -265,8 +265,8 @@ export function isOverloaded({ list, config, now, resumedAt, health }: SwimState
  * Invariant: neither packet loss alone nor a busy event loop alone makes a member strained.
  */
 export function noteFalseAlarm(swim: SwimState): void {
-  const { list, config, now, lateAt } = swim;
-  if (list.size <= config.sweepMembersMax || now - lateAt >= overloadIntervals * config.probeIntervalMs) return;
+  const { config, now, lateAt } = swim;
+  if (canSweep(swim) || now - lateAt >= overloadIntervals * config.probeIntervalMs) return;
   swim.strainedUntil = now + strainIntervals * config.probeIntervalMs;
 }
 
