@@ -300,7 +300,7 @@ describe('reports', () => {
     master.give({ type: 'lead', leading: false, wallMs: 0 }, { type: 'lead', leading: true, wallMs: 0 });
     const report = { kind: 'hold-report', node: 'n4', incarnation: 4, asOf: 5, blobs } as const;
     for (const number of [1, 2, 4]) {
-      expect(master.ask(report)).toMatchObject({ kind: 'unwanted', blobs: [] });
+      expect(master.ask(report)?.kind).toBe('failed');
       master.beat(number);
     }
     master.ask(report);
@@ -308,6 +308,22 @@ describe('reports', () => {
     master.beat(3);
     master.ask(report);
     expect(master.of('delete')).toMatchObject([{ order: { at: { id: 'n4' }, items: [{ blob: blobId(1) }] } }]);
+  });
+
+  test.each([
+    ['it is down', (master: Master) => master.up(1, 2, 4), true],
+    ['ten seconds have passed', (master: Master) => void (master.now += 10_000), false],
+  ])('are repeated for a holder that the master has not heard, until %s', (_, decide, counts) => {
+    const master = new Master(4);
+    master.put(1, 1, 2, 3);
+    master.give({ type: 'lead', leading: false, wallMs: 0 }, { type: 'lead', leading: true, wallMs: 0 });
+    const blobs = [{ ...held, blob: blobId(1) }];
+    const report = { kind: 'hold-report', node: 'n4', incarnation: 4, asOf: 5, blobs } as const;
+    expect(master.ask(report)?.kind).toBe('failed');
+
+    decide(master);
+    expect(master.ask(report)?.kind).toBe('unwanted');
+    expect(master.log.meta.state.blobs.get(blobId(1))?.holders.includes('n4')).toBe(counts);
   });
 
   // Seed 1305 of the simulator: the reported replica was corrupt, and the master deleted the only good one.

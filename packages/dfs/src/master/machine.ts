@@ -268,6 +268,8 @@ const orphansMax = 100_000;
 const copiesPerCommand = 1_000;
 /** The repair waits this long for the next page of a server that has joined. */
 const nextPageMs = 5_000;
+/** Within this time, a new master hears each holder or learns that it is down. */
+const undecidedMs = 10_000;
 type FoundCopies = CommandOf<'add-holders'>['items'][number][];
 
 /** Compares the blobs that servers report with those in the log. */
@@ -276,6 +278,8 @@ class Reports {
   readonly #orphans = new Map<BlobId, Millis>();
   /** Reports with replicas that the log does not know yet, and how many commands have no result. */
   readonly #waiting = new Map<number, number>();
+  /** When this master first had a server repeat a report: see `#isUndecided`. */
+  #undecidedSince: Millis | undefined;
 
   /** Responds when the log counts the reported replicas. Otherwise, the server reports them again. */
   onHoldReport(context: MasterContext, ticket: number, report: RequestOf<'hold-report'>): void {
@@ -292,7 +296,8 @@ class Reports {
     if (!isFirst) this.#findMissing(context, report);
     if (isFirst && report.through !== undefined) context.reporting.set(node, context.now + nextPageMs);
     else context.reporting.delete(node);
-    const reply: MetaReply = { kind: 'unwanted', epoch: state.position, blobs: unwanted };
+    const isUndecided = this.#isUndecided(context, report, found);
+    const reply: MetaReply = isUndecided ? logBusy : { kind: 'unwanted', epoch: state.position, blobs: unwanted };
     if (found.length === 0) return answer(reply);
     this.#waiting.set(ticket, Math.ceil(found.length / copiesPerCommand));
     for (let from = 0; from < found.length; from += copiesPerCommand) {
@@ -313,6 +318,22 @@ class Reports {
     for (const ticket of this.#waiting.keys())
       context.effects.push({ type: 'reply', ticket, reply: { kind: 'not-leader' } });
     this.#waiting.clear();
+    this.#undecidedSince = undefined;
+  }
+
+  /** Whether a replica does not count because of a holder that has not been heard, and so may have just died. */
+  #isUndecided(context: MasterContext, { node, blobs }: RequestOf<'hold-report'>, found: FoundCopies): boolean {
+    const { state, up = [], now } = context;
+    const unheard = [...up].filter((id) => !context.isHeard(id));
+    if (unheard.length === 0 || now - (this.#undecidedSince ?? now) >= undecidedMs) return false;
+
+    const counted = new Set(found.map(({ blob }) => blob));
+    const isUndecided = blobs.some(({ blob }) => {
+      const holders = counted.has(blob) ? [] : (state.blobs.copiesOf(blob)?.holders ?? []);
+      return !holders.includes(node) && holders.some((id) => unheard.includes(id));
+    });
+    if (isUndecided) this.#undecidedSince ??= now;
+    return isUndecided;
   }
 
   /**
