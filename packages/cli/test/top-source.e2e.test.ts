@@ -1,10 +1,15 @@
+import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
 import { namedNodes } from '../src/client/locate.ts';
+import { lookUp, updateState } from '../src/commands/cluster/state.ts';
 import { clusterSource } from '../src/commands/top/index.ts';
 import { fakeNode } from './support/fake-node.ts';
+import { grp } from './support/run.ts';
 
 interface FakeNode {
   readonly url: string;
@@ -86,4 +91,25 @@ test('an older release that cannot tell of the others is shown, and the others a
 test('--node takes several nodes', () => {
   expect(namedNodes('10.0.0.1:7953, http://b:7953,')).toEqual(['10.0.0.1:7953', 'http://b:7953']);
   expect(namedNodes(undefined)).toEqual([undefined]);
+});
+
+test('a slow node of a large local cluster is waited for, because the next one would ask all nodes again', async () => {
+  const [slow, dir] = [await fakeNode(), mkdtempSync(join(tmpdir(), 'grp-top-'))];
+  const others = await fakeNode();
+  onTestFinished(async () => {
+    await Promise.all([slow.close(), others.close()]);
+    rmSync(dir, { recursive: true });
+  });
+  slow.answer('GET /v1/cluster/nodes', (response) => void setTimeout(() => response.end('{"nodes":[]}'), 1_500));
+  const mark = { pid: process.pid, startTicks: lookUp(process.pid)?.startTicks ?? null };
+  await updateState(dir, () =>
+    Array.from({ length: 50 }, (_, index) => {
+      const http = index === 0 ? slow.url : others.url;
+      return { ...mark, id: `n${index + 1}`, intended: 'up', roles: ['swim'], bind: '127.0.0.1:1', http, ports: {} };
+    }),
+  );
+
+  await grp('top', '--once', '--dir', dir);
+  const asked = [slow, others].map(({ seen }) => seen.filter(({ url }) => url === '/v1/cluster/nodes').length);
+  expect(asked).toEqual([1, 0]);
 });

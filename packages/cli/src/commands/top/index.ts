@@ -59,7 +59,8 @@ export interface TopSample {
   readonly findings?: readonly Finding[];
 }
 
-const localAnswerMs = 1_000;
+/** The nodes of a local cluster share the CPU. If the next one were asked too early, it would ask all others once more. */
+const localAnswerMs = (nodeCount: number): number => Math.max(1_000, 200 * nodeCount);
 
 /** Adds what this machine knows about the processes of a local cluster. */
 async function sampleCluster(dir: string, ask: () => Promise<TopSample>): Promise<TopSample> {
@@ -69,12 +70,13 @@ async function sampleCluster(dir: string, ask: () => Promise<TopSample>): Promis
     // If no node responds, the processes still have a state.
     ask().catch((): TopSample => document('grp.top.sample/1', { at: new Date().toISOString(), nodes: [] })),
   ]);
+  const lateCount = seen.length - sample.nodes.filter(({ uptimeMs }) => uptimeMs !== null).length;
   const rows = seen.map(async (node): Promise<TopNode> => {
     const { id: name, http, roles, state: found } = node;
     const told = sample.nodes.find((one) => one.name === name);
     if (found !== 'running' && found !== 'stopping') return silent({ name, http, roles, state: found });
     if (told?.uptimeMs != null) return told;
-    const documents = await documentsAt(NodeClient.local(http, localAnswerMs));
+    const documents = await documentsAt(NodeClient.local(http, localAnswerMs(lateCount)));
     const status = documents?.['node.status'];
     return documents && status
       ? topNodeOf(documents, status, http)
@@ -545,7 +547,7 @@ async function sampleSource(grp: GrpCommand, flags: GlobalFlags): Promise<() => 
   const dir = dirOf(flags);
   const local = flags.node === undefined ? await readRunningState(dir) : undefined;
   if (local !== undefined) {
-    const [one, ...more] = local.nodes.map(({ http }) => NodeClient.local(http, localAnswerMs));
+    const [one, ...more] = local.nodes.map(({ http }) => NodeClient.local(http, localAnswerMs(local.nodes.length)));
     const ask = clusterSource([one as NodeClient, ...more], undefined);
     return () => sampleCluster(dir, ask);
   }
