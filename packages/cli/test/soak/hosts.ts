@@ -69,7 +69,12 @@ async function whileWriting(
   const clients = hosts.map((host) => {
     const order: ClientOrder = { name: `h${host}`, urls: ['http://127.0.0.1:7953'], roles, pauseMs: 200 };
     const line = `"${process.execPath}" ${process.execArgv.join(' ')} "${program}" '${JSON.stringify(order)}'`;
-    const child = servers.run(host, line, { stdio: ['ignore', 'pipe', 'ignore'] });
+    const child = servers.run(host, line, { stdio: ['ignore', 'pipe', 'pipe'] });
+    let lastWords = '';
+    child.stderr?.on('data', (text) => (lastWords = `${lastWords}${text}`.slice(-1_500)));
+    child.once('close', (_, signal) => {
+      if (signal !== 'SIGKILL') problems.push(`the clients on host ${host} have ended: ${lastWords}`);
+    });
     const lines = createInterface({ input: child.stdout as NodeJS.ReadableStream });
     lines.on('line', (text) => history.hear(JSON.parse(text) as Told));
     return child;
@@ -173,6 +178,9 @@ const steps: Readonly<Record<string, (scene: Scene, name: string) => Promise<voi
       for (const [role, group] of Object.entries(raftGroups))
         if (allRoles.includes(role)) await servers.command(1, command.replace('--group chat', `--group ${group}`));
     });
+    // The clients still read messages of the old group that arrived while they were held.
+    await sleep(settleMs);
+    scene.history.groupEnded();
     await measured(scene, name, () => start(scene, hosts), false);
   },
 
