@@ -148,26 +148,20 @@ export class PeerRequests {
       if (!isConnected) waiting = undefined;
       after(lateMs, () => stream.abort());
     };
-    const rest = (): void => {
-      this.#late.delete(stream);
-      const others = this.#idleBeside(to, ask);
-      if (others.length >= idleMax) stream.abort();
-      else this.#idle.set(to, [...others, ask]);
-    };
     const take = (frame: Uint8Array): void => {
       if (waiting !== undefined) {
         if (frame.length > requestBytesMax) return fail('its response is not understood');
         waiting.resolve(frame);
         waiting = undefined;
         after(idleMs, () => stream.abort());
-      } else if (frame.length === 0) rest();
+      } else if (frame.length === 0) this.#rest(to, stream, ask);
     };
     const stream = this.#dial(
       to,
       {
         onOpen: () => {
           isConnected = true;
-          if (waiting === undefined) rest();
+          if (waiting === undefined) this.#rest(to, stream, ask);
           else stream.write(request);
         },
         onData(bytes) {
@@ -177,10 +171,7 @@ export class PeerRequests {
         },
         onEnd: () => stream.abort(),
         onClose: (reason) => {
-          this.#late.delete(stream);
-          const others = this.#idleBeside(to, ask);
-          if (others.length === 0) this.#idle.delete(to);
-          else this.#idle.set(to, others);
+          this.#forget(to, stream, ask);
           cancel();
           fail(isConnected ? 'it does not respond to such questions' : reason);
         },
@@ -198,8 +189,19 @@ export class PeerRequests {
     return ask;
   }
 
-  #idleBeside(to: string, ask: Ask): Ask[] {
-    return this.#idle.get(to)?.filter((other) => other !== ask) ?? [];
+  /** Keeps a stream for the next question. */
+  #rest(to: string, stream: ByteStream, ask: Ask): void {
+    this.#forget(to, stream, ask);
+    const others = this.#idle.get(to) ?? [];
+    if (others.length >= idleMax) stream.abort();
+    else this.#idle.set(to, [...others, ask]);
+  }
+
+  #forget(to: string, stream: ByteStream, ask: Ask): void {
+    this.#late.delete(stream);
+    const others = this.#idle.get(to)?.filter((other) => other !== ask) ?? [];
+    if (others.length === 0) this.#idle.delete(to);
+    else this.#idle.set(to, others);
   }
 }
 
