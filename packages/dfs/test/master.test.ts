@@ -326,6 +326,22 @@ describe('reports', () => {
     expect(master.log.meta.state.blobs.get(blobId(1))?.holders.includes('n4')).toBe(counts);
   });
 
+  // Seed 336 of the simulator: both replicas were corrupt, and the master deleted the only good one as surplus.
+  test('of two servers at once give a blob only the replicas that it lacks', () => {
+    const master = new Master(4);
+    master.put(1, 1, 2);
+    const blobs = [{ ...held, blob: blobId(1) }];
+    const [third, fourth] = [3, 4].map((ticket): MasterInput => {
+      const request = { kind: 'hold-report', node: `n${ticket}`, incarnation: ticket, asOf: 5, blobs } as const;
+      return { type: 'request', ticket, request };
+    }) as [MasterInput, MasterInput];
+
+    master.give(third, fourth);
+    master.wait(100);
+    expect(master.log.meta.state.blobs.get(blobId(1))?.holders).toEqual(['n1', 'n2', 'n3']);
+    expect(master.of('reply').find(({ ticket }) => ticket === 4)?.reply.kind).toBe('failed');
+  });
+
   // Seed 1305 of the simulator: the reported replica was corrupt, and the master deleted the only good one.
   test('to a new master do not displace the replica of a running holder', () => {
     const master = new Master(4);

@@ -278,6 +278,8 @@ class Reports {
   readonly #orphans = new Map<BlobId, Millis>();
   /** Reports with replicas that the log does not know yet, and how many commands have no result. */
   readonly #waiting = new Map<number, number>();
+  /** The replicas of those reports. */
+  readonly #proposed = new Map<number, { readonly node: ServerId; readonly blobs: ReadonlySet<BlobId> }>();
   /** When this master first had a server repeat a report: see `#isUndecided`. */
   #undecidedSince: Millis | undefined;
 
@@ -289,16 +291,18 @@ class Reports {
     if (asOf > state.position || incarnation > state.position) return answer({ kind: 'not-leader' });
     if (!state.isCurrent(node, incarnation)) return answer({ kind: 'expelled' });
     const unwanted: BlobId[] = [];
-    const found: FoundCopies = [];
-    for (const held of blobs) if (this.#isUnwanted(context, report, held, found)) unwanted.push(held.blob);
+    const needed: FoundCopies = [];
+    for (const held of blobs) if (this.#isUnwanted(context, report, held, needed)) unwanted.push(held.blob);
+    const found = needed.filter(({ blob }) => !this.#isBeingFilled(context, blob, node));
     // Nothing counted for the server when it joined, so nothing can be missing in its first report.
     const isFirst = asOf === incarnation;
     if (!isFirst) this.#findMissing(context, report);
     if (isFirst && report.through !== undefined) context.reporting.set(node, context.now + nextPageMs);
     else context.reporting.delete(node);
-    const isUndecided = this.#isUndecided(context, report, found);
+    const isUndecided = found.length < needed.length || this.#isUndecided(context, report, found);
     const reply: MetaReply = isUndecided ? logBusy : { kind: 'unwanted', epoch: state.position, blobs: unwanted };
     if (found.length === 0) return answer(reply);
+    this.#proposed.set(ticket, { node, blobs: new Set(found.map(({ blob }) => blob)) });
     this.#waiting.set(ticket, Math.ceil(found.length / copiesPerCommand));
     for (let from = 0; from < found.length; from += copiesPerCommand) {
       const items = found.slice(from, from + copiesPerCommand);
@@ -308,6 +312,7 @@ class Reports {
         this.#waiting.set(ticket, left - 1);
         if (result !== undefined && left > 1) return;
         this.#waiting.delete(ticket);
+        this.#proposed.delete(ticket);
         answer(result === undefined ? logBusy : reply);
       });
     }
@@ -318,7 +323,17 @@ class Reports {
     for (const ticket of this.#waiting.keys())
       context.effects.push({ type: 'reply', ticket, reply: { kind: 'not-leader' } });
     this.#waiting.clear();
+    this.#proposed.clear();
     this.#undecidedSince = undefined;
+  }
+
+  /** Whether the reports of other servers already give a blob all replicas that it lacks. One more would displace a holder. */
+  #isBeingFilled({ state, up }: MasterContext, blob: BlobId, node: ServerId): boolean {
+    const coming = [...this.#proposed.values()].filter((one) => one.node !== node && one.blobs.has(blob));
+    const record = coming.length === 0 ? undefined : state.blobs.copiesOf(blob);
+    if (record === undefined) return false;
+    const running = [...record.holders, ...coming.map((one) => one.node)].filter((id) => up?.has(id) === true);
+    return new Set(running).size >= record.replicas;
   }
 
   /** Whether a replica does not count because of a holder that has not been heard, and so may have just died. */

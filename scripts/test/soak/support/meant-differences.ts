@@ -396,6 +396,11 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
       'the leader refuses a condition that does not hold without an entry',
     ),
     ...because(
+      'Unless the server repeats its report, the replica does not count if an unheard holder has died.',
+      'dfs/test/master.test.ts',
+      'reports after a power failure have no copy deleted before the others have shown theirs',
+    ),
+    ...because(
       'It expects the suggestion of a destructive command.',
       'cli/test/errors.test.ts',
       'errors grp cluster,kil,n3 exits 2 with CLI_UNKNOWN_COMMAND',
