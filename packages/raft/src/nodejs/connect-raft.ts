@@ -21,11 +21,7 @@ export async function dialRequests<Value>(
   use: (requests: PeerRequests) => Promise<Value>,
 ): Promise<Value> {
   const [streams, clock] = [protection(call, keys)(dialStreams()), systemClock()];
-  const requests = new PeerRequests({ dial: dialer({ streams, clock }, resolve), clock });
-  return use(requests).finally(() => {
-    requests.close();
-    return streams.close();
-  });
+  return use(new PeerRequests({ dial: dialer({ streams, clock }, resolve), clock })).finally(() => streams.close());
 }
 
 /** The options of a client. */
