@@ -14,7 +14,7 @@ const openMax = 256;
 const answerTimeoutMs = 5_000;
 /** A stream without questions is closed after this time. The accepting side waits twice as long. */
 const idleMs = 10_000;
-/** Idle streams to one address, and also late ones. The groups of a node ask at the same time, each on a stream of its own. */
+/** Most idle streams to one address, and most late ones. The groups of a node ask at once, each on its own stream. */
 const idleMax = 8;
 /** After the timeout of a poll, a stream waits this long for the connection or the response, so that it can be used again. */
 const lateMs = 5_000;

@@ -13,7 +13,7 @@ import { drop, send, setTerm, setVote, type RaftState } from './state.ts';
 const writesPerVote = 3;
 /** One very slow write must not delay elections for long. After failed rounds, this is up to four times as much. */
 const slowDiskMsMax = 3_000;
-/** A stream that is silent for longer is closed. */
+/** Later votes count as this late, because the network closes a stream that is silent for so long. */
 const lateVoteMsMax = 1_500;
 
 export function startElections(state: RaftState): void {
