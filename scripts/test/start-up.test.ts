@@ -1,5 +1,5 @@
 import { fileURLToPath } from 'node:url';
-import { build } from 'esbuild';
+import { build, type OnResolveArgs } from 'esbuild';
 import { expect, test } from 'vitest';
 
 /** The files of this repository that a file loads before any of its functions runs, such as `kv/src/index.ts`. */
@@ -7,12 +7,11 @@ async function loadedBy(file: string): Promise<readonly string[]> {
   const { metafile } = await build({
     entryPoints: [fileURLToPath(new URL(`../../packages/${file}`, import.meta.url))],
     bundle: true,
-    splitting: true,
     format: 'esm',
     platform: 'node',
     conditions: ['@grp/source'],
     absWorkingDir: fileURLToPath(new URL('../../packages', import.meta.url)),
-    plugins: [{ name: 'only-ours', setup: (bundler) => bundler.onResolve({ filter: /^[^./]/ }, othersStayOut) }],
+    plugins: [{ name: 'only-ours', setup: (bundler) => bundler.onResolve({ filter: /./ }, othersStayOut) }],
     outdir: 'never-written',
     write: false,
     metafile: true,
@@ -28,8 +27,9 @@ async function loadedBy(file: string): Promise<readonly string[]> {
   return [...loaded];
 }
 
-function othersStayOut({ path }: { readonly path: string }) {
-  return path.startsWith('@grp/') ? undefined : { path, external: true };
+function othersStayOut({ path, kind }: OnResolveArgs) {
+  const isOurs = kind === 'entry-point' || /^(?:\.|@grp\/)/.test(path);
+  return isOurs && kind !== 'dynamic-import' ? undefined : { path, external: true };
 }
 
 const protocols = /^(?:swim|gms|tracker|raft|kv|jobs|chat|dfs|s3|lab|messenger)\/|^(?:fastify|@fastify\/)/;

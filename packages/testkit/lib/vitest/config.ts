@@ -21,7 +21,12 @@ const shared = {
 const unit = {
   ...shared,
   setupFiles: script('forget-warnings.ts'),
-  execArgv: [...shared.execArgv, '--disable-warning=GrpWarning'], // many tests provoke them, and listeners still get them
+  execArgv: [
+    ...shared.execArgv,
+    '--disable-warning=GrpWarning', // many tests provoke them, and listeners still get them
+    '--min-semi-space-size=64', // simulations create much garbage, and a small heap is collected too often
+    '--initial-old-space-size=768',
+  ],
   testTimeout: 180_000, // simulations take five times as long on a busy machine
   expect: { poll: { timeout: 60_000, interval: 20 } },
   maxWorkers: 2, // vitest would take one on two cores
@@ -47,6 +52,9 @@ const e2e = {
   sequence: { groupOrder: 1 },
 } satisfies TestUserConfig;
 
+/** A single file would leave a core idle, so it takes one of the workers of the unit tests. */
+const besideUnit = { maxWorkers: unit.maxWorkers, sequence: unit.sequence };
+
 const allFiles = ['packages/*/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];
 const e2eFiles = allFiles.map((pattern) => pattern.replace('.test.', '.e2e.test.'));
 const smokeFile = 'packages/cli/test/systems.e2e.test.ts';
@@ -55,7 +63,7 @@ const surfaceFile = 'scripts/test/surface.test.ts';
 /** Each file of tests is in exactly one project. CONTRIBUTING.md says which command runs which. */
 export const projects = [
   { ...unit, name: 'unit', include: allFiles, exclude: [...e2eFiles, ...longFiles, surfaceFile] },
-  { ...e2e, name: 'smoke', include: [smokeFile], exclude: [], retry: 0 },
+  { ...e2e, ...besideUnit, name: 'smoke', include: [smokeFile], exclude: [], retry: 0 },
   { ...unit, name: 'surface', include: [surfaceFile], exclude: [] },
   { ...e2e, name: 'e2e', include: e2eFiles, exclude: [...longFiles, smokeFile] },
   { ...unit, name: 'long-unit', include: longFiles, exclude: e2eFiles },
