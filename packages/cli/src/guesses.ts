@@ -84,7 +84,7 @@ const shortForms: ReadonlyMap<string, string> = new Map(
 
 /** After the name of a role, these verbs ask for a node with this role. */
 const startVerbs: readonly string[] = ['start', 'serve', 'server', 'run', 'up', 'init'];
-const roleTopics: readonly string[] = ['swim', 'gms', 'tracker', 'raft', 'chat', 'dfs', 'kv'];
+const roleTopics: readonly string[] = ['swim', 'gms', 'tracker', 'chat', 'dfs', 'kv'];
 
 const destructiveVerb =
   /^(?:kill|stop|pause|partition|leave|kick|ban|drop|rm|remove|delete|close|revoke|uninvite|forget|retire|set-aside|demote|recover|fork|refill|restore|compact|reset|retention)(?:-|$)/;
@@ -113,6 +113,9 @@ export function unknownCommand(id: string, known: readonly string[]): GrpError {
     return lines.length === 0 ? undefined : `Did you mean: ${lines.join(', or ')}?`;
   };
 
+  // "down n2" means one node, but "cluster down" stops all.
+  if (noun === 'down' && /^n\d+$/.test(verb)) return error(unknownCommand(`cluster:stop:${verb}`, known).hint);
+
   // A verb without its topic: "grp lock report".
   const owners = topics.includes(noun) ? [] : known.filter((one) => one.endsWith(`:${noun}`));
   const short = shortForms.get(`${noun} ${verb}`) ?? shortForms.get(noun);
@@ -128,6 +131,8 @@ export function unknownCommand(id: string, known: readonly string[]): GrpError {
 
   const verbs = known.filter((one) => one.startsWith(`${first}:`)).map((one) => one.slice(first.length + 1));
   const list = `The commands of "${grp} ${first}" are: ${verbs.toSorted().join(', ')}.`;
+  if (first === 'raft' && startVerbs.includes(verb))
+    return error(`The roles kv, chat and dfs run Raft: ${startCommandOf('kv')}`, list);
   if (roleTopics.includes(first) && startVerbs.includes(verb))
     return error(`A node runs this role: ${startCommandOf(first)}${noun === 's3' ? ' --s3 127.0.0.1:9000' : ''}`, list);
   // "cluster stop n2" means one node, but "cluster down" stops all.

@@ -1,10 +1,10 @@
 import { fileURLToPath } from 'node:url';
 import { readFileSync } from 'node:fs';
 import { homedir, userInfo } from 'node:os';
-import { sanitizeText, type GrpError } from '@grp/core';
+import type { GrpError } from '@grp/core';
 import { guardAgainstHangs } from './frame/hangs.ts';
 import { isOn, wantsJson } from './frame/values.ts';
-import { jsonText, tableWidth, wrapAdvice } from './frame/output.ts';
+import { jsonText, tableWidth, visibleText, wrapAdvice } from './frame/output.ts';
 import { otherRolesIn } from './roles/names.ts';
 import { exitCodeOf, toGrpError } from './frame/exit.ts';
 
@@ -122,10 +122,9 @@ function printError(error: GrpError, json: boolean): void {
     return;
   }
   // An error may quote a name that somebody else has stored.
-  const safe = (text: string): string => sanitizeText(text, { lines: true, lengthMax: text.length });
   const width = tableWidth(process.stderr);
-  const hint = error.hint === undefined ? '' : `${wrapAdvice('  ', safe(error.hint), width)}\n`;
-  process.stderr.write(`${wrapAdvice('grp: ', safe(error.message), width, '     ')}\n${hint}`);
+  const hint = error.hint === undefined ? '' : `${wrapAdvice('  ', visibleText(error.hint), width)}\n`;
+  process.stderr.write(`${wrapAdvice('grp: ', visibleText(error.message), width, '     ')}\n${hint}`);
 }
 
 /** Ends without an error if the reader of a pipe has ended, as in `grp … | head`. */

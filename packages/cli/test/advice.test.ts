@@ -190,5 +190,10 @@ test('in a terminal, a name keeps its spaces', () => {
 test('a guess for one node gets no command for the whole cluster', () => {
   const ids = ['cluster:up', 'cluster:down', 'cluster:restart'];
   expect(unknownCommand('cluster:stop:n2', ids).hint).not.toContain('Did you mean');
+  expect(unknownCommand('down:n2', ids).hint).toMatch(/^The commands of/);
   expect(unknownCommand('cluster:start:n2', ids).hint).toContain('grp cluster restart?');
+});
+
+test('a guess to start Raft names a role that the help lists', () => {
+  expect(unknownCommand('raft:start', ['raft:status']).hint).toContain('--role kv');
 });

@@ -183,6 +183,11 @@ test('an error prints no escape sequence of a name', async () => {
   expect(stderr).not.toContain('\u001B');
 });
 
+test('an error shows the invisible characters of a name, and keeps its emoji', async () => {
+  const { stderr } = await grp('dfs', 'a\u200Bb-é👩\u200D💻');
+  expect(stderr).toContain('a\\u{200b}b-é👩\u200D💻');
+});
+
 test('without a tracker, the messenger says how to start one', async () => {
   const [port = 0] = await freeBasePorts('127.0.0.1', 1);
   const flags = ['--nick', 'ann', '--data-dir', await temporaryFolder(), '--timeout', '500ms'];

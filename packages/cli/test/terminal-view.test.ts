@@ -3,6 +3,7 @@ import type { HostEvent } from '@grp/host';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { describe, expect, test } from 'vitest';
 import { firstScreen, type Start } from '../src/commands/node/first-screen.ts';
+import { NodeStart } from '../src/commands/node/index.ts';
 import { TerminalView, type ViewedNode } from '../src/commands/node/terminal-view.ts';
 import { coloursFor } from '../src/frame/output.ts';
 
@@ -39,6 +40,21 @@ describe('the first screen', () => {
     expect(commandsOf(statusOf('10.0.0.5:7946'), flags)[0]).toBe(
       'grp node start --allow 10.0.0.0/28,10.0.1.0/28 --token-file tokens --bind ITS_ADDRESS --join 10.0.0.5:7946',
     );
+  });
+
+  test('passes on every flag for security, and those that all servers need', () => {
+    const security = Object.entries(NodeStart.flags).filter(
+      ([, { helpGroup }]) => helpGroup?.toLowerCase() === 'security',
+    );
+    const names = [...security.map(([name]) => name), 'dfs-reads', 'kv-clock-revisions'];
+    expect(names).toContain('tls-ca');
+    for (const name of names)
+      expect(commandsOf(statusOf('10.0.0.5:7946'), { [name]: 'x' })[0]).toContain(`--${name} x`);
+  });
+
+  test.each(['tls-client-ca', 'tls-ca'])('with --%s, the command to try has a certificate', (name) => {
+    const status = statusOf('10.0.0.5:7946', { http: 'https://127.0.0.1:7953' });
+    expect(commandsOf(status, { [name]: 'ca.pem' })[1]).toContain('--tls-cert CERT_FILE --tls-key KEY_FILE');
   });
 
   test('on loopback, gives the next node a port that no member has, and a directory of its own', () => {

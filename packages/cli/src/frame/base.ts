@@ -343,8 +343,8 @@ export abstract class GrpCommand extends Command {
     if (error.kind === 'denied') return withTokenFile(error, this.#tokenFile);
     const client = this.#asked.find(({ url }) => url === error.context['url']) ?? this.#asked[0];
     const [noun = ''] = (this.id ?? '').split(':');
-    if (error.hint?.startsWith(noNodeHint()) === true)
-      return reworded(error, { hint: noNodeHint(noun) + error.hint.slice(noNodeHint().length) });
+    if (error.hint?.includes(noNodeHint()) === true)
+      return reworded(error, { hint: error.hint.replace(noNodeHint(), () => noNodeHint(noun)) });
     const isOfRole = ['dfs', 'chat', 'gms'].includes(noun);
     const needsQuorum = isOfRole || noun === 'raft' || noun === 'backup';
     if (client === undefined || !needsQuorum || !['CLI_NODE_TIMEOUT', 'RAFT_NOT_VERIFIED'].includes(error.code))

@@ -355,3 +355,15 @@ export function eventText(event: Readonly<Record<string, unknown>>, colours: Col
 function safe(value: unknown): string {
   return sanitizeText(typeof value === 'string' ? value : (JSON.stringify(value) ?? ''), { lengthMax: 1_024 });
 }
+
+/** Shows control and invisible characters by their code. If they were dropped, an error could name another file. */
+export function visibleText(text: string): string {
+  const isSafe = (part: string): boolean => sanitizeText(part, { lines: true, lengthMax: part.length }) === part;
+  const shown = (character: string): string =>
+    isSafe(character) ? character : `\\u{${character.codePointAt(0)?.toString(16)}}`;
+
+  // A joiner is safe only between its neighbours.
+  return text
+    .replaceAll('\r\n', '\n')
+    .replaceAll(/[^ -~\n\t]+/g, (run) => (isSafe(run) ? run : run.replaceAll(/./gsu, shown)));
+}

@@ -104,12 +104,15 @@ const sharedFlags: readonly string[] = [
   'chat-invited-only',
   'dfs-replicas',
   'dfs-voters',
+  'dfs-reads',
+  'kv-clock-revisions',
   'jobs',
 ];
 
 /** Each node serves all data, so one node without these flags would open the whole cluster. */
 const protectingFlags: readonly string[] = [
   'old-handshake',
+  'raft-plaintext',
   'allow',
   'allow-clients',
   'token-file',
@@ -117,6 +120,7 @@ const protectingFlags: readonly string[] = [
   'tls-key',
   'tls-client-ca',
   'tls-trust',
+  'tls-ca',
 ];
 
 /** The base ports of nodes on one host are this far apart. */
@@ -191,6 +195,7 @@ const firstCommands = {
 function tryStep({ roles, http, ready }: ScreenStatus, { flags, defaultUrl }: Start): Step {
   const [, first = 'node status'] = Object.entries(firstCommands).find(([role]) => roles.includes(role as never)) ?? [];
   const isByInvitation = first === firstCommands.chat && flags['chat-invited-only'] === true;
+  const isMutual = (flags['tls-client-ca'] ?? flags['tls-ca']) !== undefined;
   const url = new URL(http);
   const isUsual = url.protocol === 'http:' && Number(url.port) === defaultBasePort + portOffsets.http;
   const words = [
@@ -198,6 +203,7 @@ function tryStep({ roles, http, ready }: ScreenStatus, { flags, defaultUrl }: St
     ...flagWords('node', http === defaultUrl ? undefined : isUsual ? url.hostname : http),
     ...flagWords('token-file', flags['token-file']),
     ...(url.protocol === 'https:' ? ['--tls-ca CA_FILE'] : []),
+    ...(isMutual ? ['--tls-cert CERT_FILE', '--tls-key KEY_FILE'] : []),
   ];
   return { title: `${ready ? 'Try' : 'When it is ready, try'} this in another terminal:`, words };
 }
