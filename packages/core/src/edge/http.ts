@@ -16,6 +16,8 @@ export function bypassesProxy(host: string): boolean {
 /** For each global agent of Node.js, one with the same options and without a proxy. */
 const directAgents = new WeakMap<Https.Agent, Https.Agent>();
 
+const ignore = (): void => {};
+
 /**
  * The module of Node.js for requests to this URL. Its `request` follows `bypassesProxy`. The module is not imported,
  * because an `import` of `node:http` also loads `fetch` and `WebSocket`, which takes a tenth of the time of a short command.
@@ -24,7 +26,7 @@ export function httpModule(url: string): Pick<typeof Https, 'Agent' | 'request'>
   const builtIn = globalThis.process.getBuiltinModule(
     url.startsWith('https:') ? 'node:https' : 'node:http',
   ) as typeof Https;
-  const request = (target: string | URL, options: Https.RequestOptions, onResponse?: () => void) => {
+  const send = (target: string | URL, options: Https.RequestOptions, onResponse?: () => void) => {
     const isPlain = typeof options === 'object' && options.agent === undefined && URL.canParse(String(target));
     if (!isPlain || !bypassesProxy(new URL(target).hostname)) return builtIn.request(target, options, onResponse);
     const { Agent, globalAgent } = builtIn;
@@ -33,5 +35,9 @@ export function httpModule(url: string): Pick<typeof Https, 'Agent' | 'request'>
     directAgents.set(globalAgent, agent);
     return builtIn.request(target, { ...options, agent }, onResponse);
   };
+  // If a request is aborted after its response has arrived, Node.js returns the socket to its pool. The socket's error
+  // comes while it has no listener, which would end the process.
+  const request: typeof send = (...args) =>
+    send(...args).once('socket', (socket) => socket.off('error', ignore).on('error', ignore));
   return { Agent: builtIn.Agent, request: request as typeof Https.request };
 }

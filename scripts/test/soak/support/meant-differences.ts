@@ -41,6 +41,12 @@ function noNumber(file: string, before: string): ChangedLine {
 export const changedLines: Readonly<Record<string, readonly ChangedLine[]>> = {
   a8d621e: [
     {
+      file: 'core/test/http.test.ts',
+      before: '(undefined as never)',
+      after: '(new http.OutgoingMessage() as never)',
+      why: 'Unlike Node.js, its mock returns no request.',
+    },
+    {
       file: 'lab/test/lease.test.ts',
       before: '[1, 4].flatMap',
       after: '[2, 3].flatMap',
