@@ -108,13 +108,13 @@ export function unknownCommand(id: string, known: readonly string[]): GrpError {
     const hint = lines.filter((line) => line !== undefined).join('\n  ') || undefined;
     return cliError('CLI_UNKNOWN_COMMAND', { context: { command: words.join(' ') }, hint });
   };
+  // "cluster stop n2" means one node, but "cluster down" stops all.
+  const namesNode = words.some((word) => /^n\d+$/.test(word));
+  const isHarmless = (one: string): boolean => !isDestructive(one) && !(namesNode && one === 'cluster:down');
   const suggestion = (ids: readonly string[]): string | undefined => {
-    const lines = ids.filter((one) => !isDestructive(one)).map((one) => `${grp} ${one.replace(':', ' ')}`);
+    const lines = ids.filter(isHarmless).map((one) => `${grp} ${one.replace(':', ' ')}`);
     return lines.length === 0 ? undefined : `Did you mean: ${lines.join(', or ')}?`;
   };
-
-  // "down n2" means one node, but "cluster down" stops all.
-  if (noun === 'down' && /^n\d+$/.test(verb)) return error(unknownCommand(`cluster:stop:${verb}`, known).hint);
 
   // A verb without its topic: "grp lock report".
   const owners = topics.includes(noun) ? [] : known.filter((one) => one.endsWith(`:${noun}`));
@@ -135,9 +135,7 @@ export function unknownCommand(id: string, known: readonly string[]): GrpError {
     return error(`The roles kv, chat and dfs run Raft: ${startCommandOf('kv')}`, list);
   if (roleTopics.includes(first) && startVerbs.includes(verb))
     return error(`A node runs this role: ${startCommandOf(first)}${noun === 's3' ? ' --s3 127.0.0.1:9000' : ''}`, list);
-  // "cluster stop n2" means one node, but "cluster down" stops all.
-  if (first === 'cluster' && /^n\d+$/.test(words[2] ?? '') && ['stop', 'halt', 'start'].includes(verb))
-    return error(verb === 'start' ? suggestion(['cluster:restart']) : undefined, list);
+  if (first === 'cluster' && verb === 'start' && namesNode) return error(suggestion(['cluster:restart']), list);
   const meant = verbs.includes(verb)
     ? verb
     : (synonyms.get(verb)?.find((one) => verbs.includes(one)) ?? (verb === '' ? undefined : nearest(verb, verbs)));

@@ -121,8 +121,8 @@ function printError(error: GrpError, json: boolean): void {
     process.stdout.write(`${jsonText({ error: error.toJSON() })}\n`);
     return;
   }
-  // An error may quote a name that somebody else has stored.
   const width = tableWidth(process.stderr);
+  // An error may quote a name that somebody else has stored.
   const hint = error.hint === undefined ? '' : `${wrapAdvice('  ', visibleText(error.hint), width)}\n`;
   process.stderr.write(`${wrapAdvice('grp: ', visibleText(error.message), width, '     ')}\n${hint}`);
 }

@@ -189,8 +189,10 @@ test('in a terminal, a name keeps its spaces', () => {
 
 test('a guess for one node gets no command for the whole cluster', () => {
   const ids = ['cluster:up', 'cluster:down', 'cluster:restart'];
-  expect(unknownCommand('cluster:stop:n2', ids).hint).not.toContain('Did you mean');
-  expect(unknownCommand('down:n2', ids).hint).toMatch(/^The commands of/);
+  for (const guess of ['cluster:stop', 'cluster:dwn', 'clustr:down', 'down']) {
+    expect(unknownCommand(guess, ids).hint).toContain('grp cluster down?');
+    expect(unknownCommand(`${guess}:n2`, ids).hint).not.toContain('Did you mean');
+  }
   expect(unknownCommand('cluster:start:n2', ids).hint).toContain('grp cluster restart?');
 });
 
