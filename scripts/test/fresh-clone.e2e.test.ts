@@ -14,7 +14,9 @@ const minutes = 60_000;
 
 /** Only Node.js, npm, pnpm and Git, without the settings of the npm that runs the tests. */
 async function run(command: string, ...args: readonly string[]): Promise<string> {
-  const kept = Object.entries(process.env).filter(([name]) => !/^(npm_(?!config_registry)|NODE_|GRP_|CI$)/i.test(name));
+  const kept = Object.entries(process.env).filter(
+    ([name]) => !/^(npm_(?!config_registry)|NODE_|GRP_|TEST_|CI$)/i.test(name),
+  );
   const folders = (process.env['PATH'] ?? '')
     .split(delimiter)
     .filter((folder) => !folder.includes('node_modules/.bin'));
