@@ -36,7 +36,7 @@ export function httpModule(url: string): Pick<typeof Https, 'Agent' | 'request'>
     return builtIn.request(target, { ...options, agent }, onResponse);
   };
   // If a request is aborted after its response has arrived, Node.js returns the socket to its pool. The socket's error
-  // comes while it has no listener, which would end the process.
+  // comes while it has no listener, which would end the process. The request still gets its own errors.
   const request: typeof send = (...args) =>
     send(...args).once('socket', (socket) => socket.off('error', ignore).on('error', ignore));
   return { Agent: builtIn.Agent, request: request as typeof Https.request };
