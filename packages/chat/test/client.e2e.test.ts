@@ -1,5 +1,5 @@
 import { systemClock, type Address } from '@grp/core';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { freePorts } from '@grp/testkit/free-ports';
 import { ChatMachine } from '../src/chat-machine.ts';
 import { ChatClient } from '../src/client/client.ts';
@@ -160,15 +160,22 @@ describe('a room for invited people', () => {
     const bind = '127.0.0.1:0' as Address;
     const server = createChatServer({ bind, machine: machineOfOld, log, clock: systemClock() });
     const ann = new ChatClient({ servers: [`127.0.0.1:${(await server.start()).port}`] });
+    onTestFinished(async () => {
+      ann.close();
+      await server.close(0);
+    });
     await ann.register('ann', 'password of ann');
     await ann.login('ann', 'password of ann');
-    const refused = /have an older release/;
-    await expect(ann.createRoom('ours', { timeoutMs: 300 })).rejects.toThrow(refused);
-    await expect(ann.invite('ours', Date.now() + 9_000, { timeoutMs: 300 })).rejects.toThrow(refused);
+
+    // On a busy machine, a call can time out before the first refusal.
+    const expectRefusal = (call: () => Promise<unknown>) =>
+      expect.poll(() => call().catch(String)).toMatch(/have an older release/);
+    await expectRefusal(() => ann.createRoom('ours', { timeoutMs: 300 }));
+    await expectRefusal(() => ann.invite('ours', Date.now() + 9_000, { timeoutMs: 300 }));
+
+    // Another name, because a call that has timed out may still arrive and create its room.
     log.commandVersion = () => 2;
-    await ann.createRoom('ours');
-    ann.close();
-    await server.close(0);
+    await ann.createRoom('later');
   });
 });
 

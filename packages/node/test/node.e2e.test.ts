@@ -1,12 +1,12 @@
 import { once } from 'node:events';
 import { chmod, readFile, writeFile } from 'node:fs/promises';
-import { createServer, type AddressInfo, type Socket } from 'node:net';
+import { createServer, Server, type AddressInfo, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { keyFingerprint } from '@grp/host/internal';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { createNode } from '../src/node.ts';
 import { get, post } from './support/http-client.ts';
 import { alive, openNode, seedOf, untilAllSee } from './support/real-nodes.ts';
@@ -32,15 +32,18 @@ test('three nodes find each other, one leaves, and everyone says so', async () =
 });
 
 test('a node whose HTTP port is taken closes the ports of its roles', async () => {
-  const portCount = (): number => process.getActiveResourcesInfo().filter((kind) => kind === 'TCPServerWrap').length;
-  await expect.poll(portCount).toBe(0); // those of earlier tests are closed
   const other = createServer().listen(0, '127.0.0.1');
   onTestFinished(() => void other.close());
   await once(other, 'listening');
   const http = `127.0.0.1:${(other.address() as AddressInfo).port}`;
+  const listen = vi.spyOn(Server.prototype, 'listen');
+  onTestFinished(() => listen.mockRestore());
+
   const node = createNode({ roles: ['kv', 'chat'], bind: '127.0.0.1:0', http, dataDir: await temporaryFolder() });
   await expect(node).rejects.toMatchObject({ code: 'NODE_PORT_IN_USE' });
-  expect(portCount()).toBe(1);
+  const servers = listen.mock.contexts as Server[];
+  expect(servers.length).toBeGreaterThan(2);
+  expect(servers.flatMap((server) => server.address() ?? [])).toEqual([]);
 });
 
 test('a node answers before it is started, and is ready only afterwards', async () => {
