@@ -189,6 +189,7 @@ describe('a copy', () => {
     expect(master.log.meta.state.deficient.size).toBe(0);
     for (const late of orders.slice(1)) master.copied(late);
     master.wait(10_000);
+    master.verified('intact');
     expect(master.of('copy')).toHaveLength(orders.length);
     expect(master.log.meta.state.blobs.get(blobId(1))?.holders).toHaveLength(3);
   });
@@ -410,6 +411,37 @@ describe('a report of rot', () => {
     expect(master.of('delete')).toMatchObject([{ order: { at: { id: 'n1' }, items: [{ blob: blobId(1) }] } }]);
   });
 
+  // Seed 5112 of the simulator.
+  test('does not delete the copy that has replaced the bad replica, if a response of the log was lost', () => {
+    const master = new Master(3);
+    master.put(1, 1, 2, 3);
+    master.ask(report);
+    master.isLogBusy = true;
+    master.verified('bad');
+    master.isLogBusy = false;
+
+    const { command } = master.of('propose')[0] as Of<'propose'>;
+    master.log.do(command);
+    const epoch = master.log.meta.state.position;
+    master.log.do({ kind: 'deleted', node: 'n1', incarnation: 1, items: [{ blob: blobId(1), epoch }] });
+    const ack = { node: 'n1', incarnation: 1, epoch: epoch + 1 };
+    master.log.do({ kind: 'add-holders', items: [{ blob: blobId(1), ack }] });
+    master.log.do(command);
+    master.wait(1_000);
+    expect(holdersOf(master)).toEqual(['n2', 'n3', 'n1']);
+  });
+
+  test('is checked again if the holders have changed meanwhile', () => {
+    const master = new Master(3);
+    master.put(1, 1, 2, 3);
+    master.ask(report);
+    master.log.do({ kind: 'down', node: 'n3', incarnation: 3 });
+    master.verified('bad');
+    expect([holdersOf(master), master.of('verify').length]).toEqual([['n1', 'n2'], 2]);
+    master.verified('bad');
+    expect(holdersOf(master)).toEqual(['n2']);
+  });
+
   test('of a copy that does not count, or of a server that is away, costs nothing; too many at once are told to come back', () => {
     const master = new Master(4);
     for (let blob = 1; blob <= 65; blob++) master.put(blob, 1, 2, 3);
@@ -424,15 +456,75 @@ describe('a report of rot', () => {
   });
 });
 
-test('a replica too many goes, from the server that holds the most', () => {
+const holdersOf = (master: Master) => master.log.meta.state.blobs.get(blobId(1))?.holders;
+
+function withSurplus(blobs = 1): Master {
   const master = new Master(4);
-  master.put(2, 1, 2, 3);
-  master.put(1, 1, 2, 3);
-  const ack = { node: 'n4', incarnation: 4, epoch: 6 };
-  master.log.do({ kind: 'add-holders', items: [{ blob: blobId(1), ack }] });
+  master.put(999, 1, 2, 3);
+  for (let blob = 1; blob <= blobs; blob++) {
+    master.put(blob, 1, 2, 3);
+    const ack = { node: 'n4', incarnation: 4, epoch: 6 };
+    master.log.do({ kind: 'add-holders', items: [{ blob: blobId(blob), ack }] });
+  }
   master.give({ type: 'applied' });
-  expect(master.of('propose')[0]).toMatchObject({ command: { kind: 'drop-holder', node: 'n1', onlyExcess: true } });
-  expect(master.log.meta.state.excess.size).toBe(0);
+  return master;
+}
+
+describe('a surplus replica', () => {
+  test('goes from the server that holds the most, when another one is found intact', () => {
+    const master = withSurplus();
+    expect([master.of('propose'), master.machine.status().idle]).toEqual([[], false]);
+    master.verified('intact');
+    expect([holdersOf(master), master.machine.status().rotReported]).toEqual([['n2', 'n3', 'n4'], 0]);
+  });
+
+  // Seed 1924 of the simulator.
+  test('stays if the other one is corrupt', () => {
+    const master = withSurplus();
+    master.verified('bad');
+    master.wait(5_000);
+    expect(holdersOf(master)).toEqual(['n1', 'n2', 'n3']);
+  });
+
+  test('stays while no holder responds, and they are asked again after a pause', () => {
+    const master = withSurplus();
+    for (let holder = 0; holder < 3; holder++) master.verified('unknown');
+    expect(master.of('verify').map(({ order }) => order.at.id)).toEqual(['n4', 'n3', 'n2']);
+    expect(holdersOf(master)).toHaveLength(4);
+
+    master.wait(1_000);
+    master.verified('intact');
+    expect(holdersOf(master)).toHaveLength(3);
+  });
+
+  test('goes although the first holder that is asked never responds', () => {
+    const master = withSurplus();
+    master.wait(masterConfig.defaults.copyTimeoutMs + 500);
+    expect(master.of('verify').map(({ order }) => order.at.id)).toEqual(['n4', 'n3']);
+    master.verified('intact');
+    expect(holdersOf(master)).toHaveLength(3);
+  });
+
+  test('costs one read, and four run at a time', () => {
+    const master = withSurplus(300);
+    expect(master.of('verify')).toHaveLength(4);
+    for (let next = 0; next < master.of('verify').length; next++)
+      master.give({
+        type: 'verified',
+        verification: master.of('verify')[next]?.order.verification ?? 0,
+        finding: 'intact',
+      });
+    expect([master.of('verify').length, master.log.meta.state.excess.size]).toEqual([300, 0]);
+  });
+
+  test('costs no read if it has just been copied from servers that retire', () => {
+    const master = new Master(6);
+    master.put(1, 1, 2, 3);
+    for (const node of ['n1', 'n2', 'n3']) retire(master, node);
+    master.wait(2_000);
+    for (const copy of master.of('copy')) master.copied(copy);
+    expect([holdersOf(master)?.toSorted(), master.of('verify')]).toEqual([['n4', 'n5', 'n6'], []]);
+  });
 });
 
 test('a server that joins takes its share', () => {

@@ -8,15 +8,14 @@ import type { MasterRequest } from '../service/requests.ts';
 import { Ages } from './ages.ts';
 import {
   MasterContext,
-  type CopyFinding,
   type DeletionOrder,
   type MasterEffect,
   type MasterInput,
   type MasterOptions,
-  type VerifyOrder,
 } from './context.ts';
 import { departureOf, intents } from './departure.ts';
-import { Repair, dropCopy, isSurplus } from './repair.ts';
+import { Repair, dropCopy, dropKey, isSurplus } from './repair.ts';
+import { Verifications } from './verifications.ts';
 import type { BlobRecord, ServerRecord, VersionRecord } from '../meta/records.ts';
 
 /**
@@ -92,7 +91,8 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     if (lost > 0)
       for (const { blob } of state.inline.entries()) if (state.blobs.copiesOf(blob)?.holders.length === 0) lost--;
     const copying = this.#repair.copying;
-    const idle = underReplicated === 0 && copying === 0 && state.deletionCount === 0 && this.#absentSince.size === 0;
+    const isDeleting = state.deletionCount > 0 || this.#verifications.hasSurplus;
+    const idle = underReplicated === 0 && copying === 0 && !isDeleting && this.#absentSince.size === 0;
     return {
       idle,
       files: state.files.size - state.removed.size,
@@ -125,7 +125,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
       case 'not-copied':
         return this.#repair.failed(this.#context, input.copy, input.problem);
       case 'verified':
-        return this.#verifications.found(input.verification, input.finding);
+        return this.#verifications.found(this.#context, input.verification, input.finding);
       case 'deleted':
         return this.#deletions.done(this.#context, input.deletion);
       case 'not-deleted':
@@ -227,7 +227,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     this.#verifications.work(context);
     this.#repair.work(context);
     this.#deletions.work(context);
-    dropExcess(context);
+    dropExcess(context, this.#repair, this.#verifications);
 
     const { now, config } = context;
     if (now >= this.#rebalanceAt) {
@@ -473,18 +473,21 @@ class Deletions {
 /**
  * If a blob has surplus replicas, the server with the most bytes deletes its replica. Servers that retire come first,
  * then those in a zone with two replicas.
+ *
+ * A replica that stays must be intact: with a factor of 1, it is the only one. A copy proves that, too, so `Repair`
+ * itself drops a replica that it has moved.
  */
-function dropExcess(context: MasterContext): void {
+function dropExcess(context: MasterContext, repair: Repair, verifications: Verifications): void {
   const { blobs } = context.state;
   if (blobs.excessCount === 0) return;
   let seen = 0;
   for (const group of blobs.groups().filter(({ holders, replicas }) => holders.length > replicas)) {
     const server = fullestHolder(context, group.holders);
     if (server === undefined || !isSurplus(context, group, server.id)) continue;
-    const { id: node, incarnation } = server;
-    for (const { blob } of blobs.blobsOf(group)) {
+    for (const copies of blobs.blobsOf(group)) {
       if (++seen > excessPerPass) return;
-      context.propose(`drop ${blob}`, { kind: 'drop-holder', blob, node, incarnation, onlyExcess: true, asOf: 0 });
+      const isDropping = copies.holders.some((id) => context.isProposed(dropKey(copies.blob, id)));
+      if (!isDropping && !repair.isCopying(copies.blob)) verifications.onSurplus(context, copies, server.id);
     }
   }
 }
@@ -560,65 +563,4 @@ function isMovable(
   return to.zone === from.zone || !others.includes(to.zone);
 }
 
-/**
- * Replicas that are checked at the same time, in the whole store. A client that reports another one must retry later.
- */
-const activeMax = 64;
-
-interface Verification {
-  readonly order: VerifyOrder;
-  readonly deadline: Millis;
-  isBad: boolean;
-}
-
-/**
- * If somebody reports a replica as bad, its server reads the replica again, and only this result counts. So neither a
- * lie nor a client with a faulty network card can remove a good replica.
- */
-class Verifications {
-  readonly #active = new Map<string, Verification>();
-  reported = 0;
-
-  onReport(context: MasterContext, { node, incarnation, blob }: Omit<RequestOf<'rot-report'>, 'kind'>): MetaReply {
-    const { state, config, now } = context;
-    const record = state.blobs.get(blob);
-    const isHolder = record?.holders.includes(node) === true && state.isCurrent(node, incarnation);
-    const key = `${blob} ${node}`;
-    if (record === undefined || !isHolder || this.#active.has(key)) return { kind: 'done' };
-    const at = context.server(node);
-    if (at === undefined || this.#active.size >= activeMax) return busy;
-    this.reported++;
-    const { bytes, sha256 } = record;
-    const order: VerifyOrder = { verification: context.number(), blob, sha256, at };
-    const deadline = now + config.copyTimeoutMs + (bytes * 1_000) / config.copyBytesPerSecondMin;
-    this.#active.set(key, { order, deadline, isBad: false });
-    context.effects.push({ type: 'verify', order });
-    return { kind: 'done' };
-  }
-
-  found(verification: number, finding: CopyFinding): void {
-    for (const [key, active] of this.#active) {
-      if (active.order.verification !== verification) continue;
-      if (finding === 'bad') active.isBad = true;
-      else this.#active.delete(key);
-      return;
-    }
-  }
-
-  work(context: MasterContext): void {
-    for (const [key, { order, deadline, isBad }] of this.#active) {
-      const { blob, at } = order;
-      const { id: node, incarnation } = at;
-      // Repeated until the log responds. Otherwise, a bad replica would still count if the log was busy.
-      if (isBad)
-        dropCopy(context, { blob, node, incarnation }, (result) => {
-          if (result !== undefined) this.#active.delete(key);
-        });
-      else if (deadline <= context.now) this.#active.delete(key);
-      else context.wakeAt(deadline);
-    }
-  }
-}
-
 const logBusy = failed('DFS_META_NO_QUORUM', 'the log did not respond', true);
-const busy = failed('DFS_BUSY', 'the replica cannot be read again at the moment');

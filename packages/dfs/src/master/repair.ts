@@ -148,7 +148,7 @@ export class Repair {
         this.copiesDone++;
         this.copyBytesDone += bytes;
       }
-      if (active.relieves !== undefined) this.#relieve(context, blob, active.relieves);
+      this.#relieve(context, blob, ack.node, active.relieves);
     });
   }
 
@@ -173,12 +173,12 @@ export class Repair {
     context.wakeAt(context.now + context.config.retryMs / 10);
   }
 
-  #relieve(context: MasterContext, blob: BlobId, node: ServerId): void {
-    const server = context.state.servers.get(node);
-    const record = context.state.blobs.get(blob);
-    if (server === undefined || record === undefined || !isSurplus(context, record, node)) return;
-    const { incarnation } = server;
-    context.propose(`drop ${blob}`, { kind: 'drop-holder', blob, node, incarnation, onlyExcess: true, asOf: 0 });
+  /** `to` has verified a new copy, so a holder that is too full, and all that retire, can delete theirs. */
+  #relieve(context: MasterContext, blob: BlobId, to: ServerId, full: ServerId | undefined): void {
+    const holders = context.state.blobs.copiesOf(blob)?.holders ?? [];
+    if (!holders.includes(to)) return;
+    for (const node of holders)
+      if (node !== to && (node === full || context.retiring.has(node))) dropSurplus(context, blob, node, 0);
   }
 
   #expire(context: MasterContext): void {
@@ -434,6 +434,17 @@ export function isSurplus(context: MasterContext, { holders, replicas }: Holders
   return context.staying(holders).filter((id) => id !== node && context.isHeard(id)).length >= replicas;
 }
 
+/**
+ * Drops a replica if enough others stay. The caller knows that one of those is intact.
+ * @param asOf the log ignores the command if the holders have changed after this position; 0: never
+ */
+export function dropSurplus(context: MasterContext, blob: BlobId, node: ServerId, asOf: number): void {
+  const copies = context.state.blobs.copiesOf(blob);
+  const incarnation = context.state.servers.get(node)?.incarnation;
+  if (copies === undefined || incarnation === undefined || !isSurplus(context, copies, node)) return;
+  context.propose(dropKey(blob, node), { kind: 'drop-holder', blob, node, incarnation, onlyExcess: true, asOf });
+}
+
 /** Drops a bad, missing or surplus replica: it no longer counts, and the server deletes it. */
 export function dropCopy(
   context: MasterContext,
@@ -442,5 +453,10 @@ export function dropCopy(
 ): void {
   const { blob, node, incarnation, asOf = 0 } = copy;
   const command = { kind: 'drop-holder', blob, node, incarnation, onlyExcess: false, asOf } as const;
-  context.propose(`drop ${blob} ${node}`, command, onResult);
+  context.propose(dropKey(blob, node), command, onResult);
+}
+
+/** The key of the proposal to drop a replica. */
+export function dropKey(blob: BlobId, node: ServerId): string {
+  return `drop ${blob} ${node}`;
 }

@@ -37,9 +37,21 @@ function noNumber(file: string, before: string): ChangedLine {
   return { file, before, after: before.replace(/'\d+'/, "'soon'"), why };
 }
 
+/** The master now asks a remaining holder to read its replica, before it drops a surplus one. */
+const verifiedSurplus: readonly ChangedLine[] = [
+  "expect(master.of('copy')).toHaveLength(orders.length);",
+  "expect(master.of('propose')[0]).toMatchObject({ command: { kind: 'drop-holder', node: 'n1', onlyExcess: true } });",
+].map((before) => ({
+  file: 'dfs/test/master.test.ts',
+  before,
+  after: `master.verified('intact'); ${before}`,
+  why: 'Without a read of another replica, the master could delete the only intact one.',
+}));
+
 /** By release. Prefer this to a meant difference if a test checks several things. */
 export const changedLines: Readonly<Record<string, readonly ChangedLine[]>> = {
   a8d621e: [
+    ...verifiedSurplus,
     {
       file: 'core/test/http.test.ts',
       before: '(undefined as never)',
@@ -60,6 +72,7 @@ export const changedLines: Readonly<Record<string, readonly ChangedLine[]>> = {
     },
   ],
   cd3d4ef: [
+    ...verifiedSurplus,
     noNumber('gms/test/embedding.test.ts', "timeoutMs: '5'"),
     noNumber('messenger/test/edge.test.ts', "drainMs: '5'"),
     noNumber('ordering/test/edge.test.ts', "timeoutMs: '5'"),
