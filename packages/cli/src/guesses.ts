@@ -109,7 +109,7 @@ export function unknownCommand(id: string, known: readonly string[]): GrpError {
     return cliError('CLI_UNKNOWN_COMMAND', { context: { command: words.join(' ') }, hint });
   };
   // "cluster stop n2" means one node, but "cluster down" stops all.
-  const namesNode = words.some((word) => /^n\d+$/.test(word));
+  const namesNode = words.some((word) => /^n?\d+$/i.test(word));
   const isHarmless = (one: string): boolean => !isDestructive(one) && !(namesNode && one === 'cluster:down');
   const suggestion = (ids: readonly string[]): string | undefined => {
     const lines = ids.filter(isHarmless).map((one) => `${grp} ${one.replace(':', ' ')}`);

@@ -191,7 +191,8 @@ test('a guess for one node gets no command for the whole cluster', () => {
   const ids = ['cluster:up', 'cluster:down', 'cluster:restart'];
   for (const guess of ['cluster:stop', 'cluster:dwn', 'clustr:down', 'down']) {
     expect(unknownCommand(guess, ids).hint).toContain('grp cluster down?');
-    expect(unknownCommand(`${guess}:n2`, ids).hint).not.toContain('Did you mean');
+    for (const node of ['n2', 'N2', '2'])
+      expect(unknownCommand(`${guess}:${node}`, ids).hint).not.toContain('Did you mean');
   }
   expect(unknownCommand('cluster:start:n2', ids).hint).toContain('grp cluster restart?');
 });
