@@ -458,11 +458,11 @@ describe('a report of rot', () => {
 
 const holdersOf = (master: Master) => master.log.meta.state.blobs.get(blobId(1))?.holders;
 
-function withSurplus(blobs = 1): Master {
-  const master = new Master(4);
-  master.put(999, 1, 2, 3);
+function withSurplus(blobs = 1, settings = {}, bytes = 100): Master {
+  const master = new Master(4, settings);
+  master.log.put('large', 999, ['n1', 'n2', 'n3'], { bytes: 1e12 });
   for (let blob = 1; blob <= blobs; blob++) {
-    master.put(blob, 1, 2, 3);
+    master.log.put(`f${blob}`, blob, ['n1', 'n2', 'n3'], { bytes });
     const ack = { node: 'n4', incarnation: 4, epoch: 6 };
     master.log.do({ kind: 'add-holders', items: [{ blob: blobId(blob), ack }] });
   }
@@ -471,6 +471,8 @@ function withSurplus(blobs = 1): Master {
 }
 
 describe('a surplus replica', () => {
+  const readersOf = (master: Master) => master.of('verify').map(({ order }) => order.at.id);
+
   test('goes from the server that holds the most, when another one is found intact', () => {
     const master = withSurplus();
     expect([master.of('propose'), master.machine.status().idle]).toEqual([[], false]);
@@ -482,39 +484,68 @@ describe('a surplus replica', () => {
   test('stays if the other one is corrupt', () => {
     const master = withSurplus();
     master.verified('bad');
-    master.wait(5_000);
-    expect(holdersOf(master)).toEqual(['n1', 'n2', 'n3']);
+    master.verified('bad');
+    master.wait(10_000);
+    expect([holdersOf(master), readersOf(master)]).toEqual([
+      ['n1', 'n2', 'n3'],
+      ['n4', 'n4'],
+    ]);
   });
 
   test('stays while no holder responds, and they are asked again after a pause', () => {
     const master = withSurplus();
-    for (let holder = 0; holder < 3; holder++) master.verified('unknown');
-    expect(master.of('verify').map(({ order }) => order.at.id)).toEqual(['n4', 'n3', 'n2']);
-    expect(holdersOf(master)).toHaveLength(4);
+    for (let holder = 0; holder < 4; holder++) master.verified('unknown');
+    master.wait(4_999);
+    expect([readersOf(master), holdersOf(master)?.length]).toEqual([['n4', 'n3', 'n2', 'n1'], 4]);
 
-    master.wait(1_000);
+    master.wait(1);
     master.verified('intact');
     expect(holdersOf(master)).toHaveLength(3);
   });
 
-  test('goes although the first holder that is asked never responds', () => {
+  test('goes from another server if only the fullest one responds', () => {
     const master = withSurplus();
-    master.wait(masterConfig.defaults.copyTimeoutMs + 500);
-    expect(master.of('verify').map(({ order }) => order.at.id)).toEqual(['n4', 'n3']);
+    for (let holder = 0; holder < 3; holder++) master.verified('unknown');
+    master.verified('intact');
+    expect(holdersOf(master)).toEqual(['n1', 'n3', 'n4']);
+  });
+
+  test('waits for a slow read, and then asks the next holder', () => {
+    const master = withSurplus(1, {}, 2 ** 30);
+    master.wait(1_000_000);
+    expect(readersOf(master)).toEqual(['n4']);
+    master.wait(100_000);
+    expect(readersOf(master)).toEqual(['n4', 'n3']);
     master.verified('intact');
     expect(holdersOf(master)).toHaveLength(3);
   });
 
-  test('costs one read, and four run at a time', () => {
-    const master = withSurplus(300);
-    expect(master.of('verify')).toHaveLength(4);
-    for (let next = 0; next < master.of('verify').length; next++)
-      master.give({
-        type: 'verified',
-        verification: master.of('verify')[next]?.order.verification ?? 0,
-        finding: 'intact',
-      });
+  test.each([
+    { bytes: 100, atOnce: 48 },
+    { bytes: 1e6, atOnce: 3 },
+  ])('of $bytes bytes costs one read, and three servers do $atOnce at a time', ({ bytes, atOnce }) => {
+    const master = withSurplus(300, { smallCopiesAsOne: 16 }, bytes);
+    expect(master.of('verify')).toHaveLength(atOnce);
+    for (let next = 0; next < master.of('verify').length; next++) {
+      const { verification } = (master.of('verify')[next] as Of<'verify'>).order;
+      master.give({ type: 'verified', verification, finding: 'intact' });
+    }
     expect([master.of('verify').length, master.log.meta.state.excess.size]).toEqual([300, 0]);
+  });
+
+  test('goes with all other surplus ones after one read', () => {
+    const master = withSurplus();
+    master.log.do({ kind: 'set-replicas', replicas: 1, blobs: [blobId(1)] });
+    master.verified('intact');
+    expect([holdersOf(master), readersOf(master)]).toEqual([['n4'], ['n4']]);
+  });
+
+  test('stays if the intact one no longer counts', () => {
+    const master = withSurplus();
+    master.log.do({ kind: 'set-replicas', replicas: 1, blobs: [blobId(1)] });
+    master.log.do({ kind: 'drop-holder', blob: blobId(1), node: 'n4', incarnation: 4, onlyExcess: false, asOf: 0 });
+    master.verified('intact');
+    expect(holdersOf(master)).toEqual(['n1', 'n2', 'n3']);
   });
 
   test('costs no read if it has just been copied from servers that retire', () => {

@@ -62,6 +62,8 @@ export interface VerifyOrder {
   readonly blob: BlobId;
   readonly sha256: string;
   readonly at: FileServer;
+  /** How long to wait for the result. Default: 10 minutes. */
+  readonly timeoutMs?: number;
 }
 
 /** The effects that the machine of the master asks for, in order. */

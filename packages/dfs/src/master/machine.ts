@@ -14,9 +14,10 @@ import {
   type MasterOptions,
 } from './context.ts';
 import { departureOf, intents } from './departure.ts';
-import { Repair, dropCopy, dropKey, isSurplus } from './repair.ts';
+import { Repair, dropCopy, isSurplus } from './repair.ts';
+import { Surplus } from './surplus.ts';
 import { Verifications } from './verifications.ts';
-import type { BlobRecord, ServerRecord, VersionRecord } from '../meta/records.ts';
+import type { BlobRecord, VersionRecord } from '../meta/records.ts';
 
 /**
  * The master is the node that leads the metadata's log. It declares servers down after a long silence, has missing
@@ -40,6 +41,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   #deletions = new Deletions();
   #reports = new Reports();
   #verifications = new Verifications();
+  #surplus = new Surplus();
   #rebalanceAt: Millis = 0;
   #purgeAt: Millis = 0;
 
@@ -91,7 +93,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     if (lost > 0)
       for (const { blob } of state.inline.entries()) if (state.blobs.copiesOf(blob)?.holders.length === 0) lost--;
     const copying = this.#repair.copying;
-    const isDeleting = state.deletionCount > 0 || this.#verifications.hasSurplus;
+    const isDeleting = state.deletionCount > 0 || this.#surplus.isBusy;
     const idle = underReplicated === 0 && copying === 0 && !isDeleting && this.#absentSince.size === 0;
     return {
       idle,
@@ -125,7 +127,8 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
       case 'not-copied':
         return this.#repair.failed(this.#context, input.copy, input.problem);
       case 'verified':
-        return this.#verifications.found(this.#context, input.verification, input.finding);
+        this.#verifications.found(input.verification, input.finding);
+        return this.#surplus.found(this.#context, input.verification, input.finding);
       case 'deleted':
         return this.#deletions.done(this.#context, input.deletion);
       case 'not-deleted':
@@ -151,6 +154,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     this.#deletions = new Deletions();
     this.#reports = new Reports();
     this.#verifications = new Verifications();
+    this.#surplus = new Surplus();
   }
 
   #onRequest(ticket: number, request: MasterRequest): void {
@@ -227,7 +231,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     this.#verifications.work(context);
     this.#repair.work(context);
     this.#deletions.work(context);
-    dropExcess(context, this.#repair, this.#verifications);
+    this.#surplus.work(context, this.#repair);
 
     const { now, config } = context;
     if (now >= this.#rebalanceAt) {
@@ -414,7 +418,6 @@ class Reports {
   }
 }
 
-const excessPerPass = 100;
 const movesExamined = 1_000;
 
 /** Has servers delete replicas that are no longer needed, and confirms the deletions to the log. */
@@ -468,38 +471,6 @@ class Deletions {
     this.#orders.delete(deletion);
     this.#retryAt.set(id, now + config.retryMs);
   }
-}
-
-/**
- * If a blob has surplus replicas, the server with the most bytes deletes its replica. Servers that retire come first,
- * then those in a zone with two replicas.
- *
- * A replica that stays must be intact: with a factor of 1, it is the only one. A copy proves that, too, so `Repair`
- * itself drops a replica that it has moved.
- */
-function dropExcess(context: MasterContext, repair: Repair, verifications: Verifications): void {
-  const { blobs } = context.state;
-  if (blobs.excessCount === 0) return;
-  let seen = 0;
-  for (const group of blobs.groups().filter(({ holders, replicas }) => holders.length > replicas)) {
-    const server = fullestHolder(context, group.holders);
-    if (server === undefined || !isSurplus(context, group, server.id)) continue;
-    for (const copies of blobs.blobsOf(group)) {
-      if (++seen > excessPerPass) return;
-      const isDropping = copies.holders.some((id) => context.isProposed(dropKey(copies.blob, id)));
-      if (!isDropping && !repair.isCopying(copies.blob)) verifications.onSurplus(context, copies, server.id);
-    }
-  }
-}
-
-function fullestHolder({ state, retiring }: MasterContext, holders: readonly ServerId[]): ServerRecord | undefined {
-  const servers = holders.flatMap((id) => state.servers.get(id) ?? []);
-  const leaving = servers.find(({ id }) => retiring.has(id));
-  if (leaving !== undefined) return leaving;
-  const isDoubled = ({ zone }: ServerRecord): boolean => servers.filter((other) => other.zone === zone).length > 1;
-  return servers.toSorted(
-    (a, b) => Number(isDoubled(b)) - Number(isDoubled(a)) || b.heldBytes - a.heldBytes || (a.id < b.id ? -1 : 1),
-  )[0];
 }
 
 const removedPerPass = 100;

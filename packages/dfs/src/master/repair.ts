@@ -1,4 +1,5 @@
 import { invariant, type Millis } from '@grp/core';
+import type { MasterConfig } from '../config.ts';
 import type { Ack, BlobId, FileServer, ServerId } from '../model.ts';
 import type { Result } from '../meta/commands.ts';
 import type { BlobCopies } from '../meta/blob-table.ts';
@@ -29,6 +30,7 @@ const queueMax = 4_000;
  * not.
  */
 const doublingsMax = 2;
+export const patienceMax = 2 ** doublingsMax;
 /**
  * Copies that took too long are remembered, because their acknowledgement still counts. This is the most that are
  * remembered.
@@ -358,9 +360,8 @@ export class Repair {
     invariant(!record.holders.includes(to.id), 'a server gets at most one replica of a blob');
     invariant(!this.#isFull(context), 'at most copiesMax copies are in progress');
     const order = { copy: context.number(), blob, bytes, sha256, from, to, epoch: state.position };
-    const patienceMs = config.copyTimeoutMs + (bytes * 1_000) / config.copyBytesPerSecondMin;
-    const deadline = now + patienceMs * this.#patience(blob);
-    const weight = bytes <= smallBytesMax ? 1 : config.smallCopiesAsOne;
+    const deadline = now + timeToCopy(config, bytes) * this.#patience(blob);
+    const weight = weightOf(config, bytes);
     this.#totalLoad += weight;
     this.#copies.set(order.copy, { order, deadline, relieves, weight, ack: undefined });
     this.#targets.set(blob, (this.#targets.get(blob) ?? new Set()).add(to.id));
@@ -421,6 +422,16 @@ export class Repair {
     context.wakeAt(until);
     return true;
   }
+}
+
+/** The time limit of a first attempt to copy or read a replica. */
+export function timeToCopy(config: MasterConfig, bytes: number): Millis {
+  return config.copyTimeoutMs + (bytes * 1_000) / config.copyBytesPerSecondMin;
+}
+
+/** What a replica counts in the limits of a server, in small replicas. */
+export function weightOf(config: MasterConfig, bytes: number): number {
+  return bytes <= smallBytesMax ? 1 : config.smallCopiesAsOne;
 }
 
 type Holders = Pick<BlobCopies, 'holders' | 'replicas'>;

@@ -205,9 +205,9 @@ export class Peer {
    * The digest that the server has stored for its replica. With `deep`, the server reads the replica.
    * @throws GrpError
    */
-  async digest(blob: string, deep: boolean): Promise<Content> {
+  async digest(blob: string, deep: boolean, deepMs = deepDigestMs): Promise<Content> {
     // Reading a large blob takes a while. Without a limit, a stopped server would block the caller forever.
-    const milliseconds = deep ? deepDigestMs : undefined;
+    const milliseconds = deep ? deepMs : undefined;
     const how = { expected: kinds.digestReply, decode: bodies.content.decode, milliseconds };
     return this.#ask(kinds.digest, bodies.digest.encode({ blob, deep }), how);
   }
@@ -386,9 +386,9 @@ export function fileServerOrders(peers: Peers): FileServerOrders {
         return problemOf(cause);
       }
     },
-    async verify({ blob, sha256, at }: VerifyOrder): Promise<CopyFinding> {
+    async verify({ blob, sha256, at, timeoutMs }: VerifyOrder): Promise<CopyFinding> {
       try {
-        const found = await peers.at(at.address).digest(blob, true);
+        const found = await peers.at(at.address).digest(blob, true, timeoutMs);
         return found.sha256 === sha256 ? 'intact' : 'bad';
       } catch (cause) {
         const { code } = cause as GrpError;
