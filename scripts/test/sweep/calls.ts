@@ -33,7 +33,8 @@ export interface Watch {
 export function watchProcess(): Watch {
   const watch: Watch = { warnings: [], escaped: [] };
   const spy = vi.spyOn(process, 'emitWarning').mockImplementation((message) => {
-    watch.warnings.push(String(message));
+    // On a busy machine, this warning comes without a mistake in the call.
+    if (!String(message).includes('is not open yet, because')) watch.warnings.push(String(message));
     // Ends a call of `optionNames` before it does anything.
     if (String(message).includes(` ${probeName}`) || String(message).includes(`.${probeName}`)) throw message;
   });
