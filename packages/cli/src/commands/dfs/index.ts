@@ -564,8 +564,10 @@ Exit code 1: replicas are still missing, and the store makes no progress or has 
         context: { name: `${prefix}…` },
         hint: `No name begins with this prefix. To list the files: ${invocation()} dfs ls`,
       });
-    const onStatus = ({ underReplicated }: RepairDocument): void =>
-      tell(`Replicas are missing for ${plural(underReplicated, 'version')}.`);
+    const onStatus = ({ underReplicated }: RepairDocument): void => {
+      if (underReplicated > 0) tell(`Replicas are missing for ${plural(underReplicated, 'version')}.`);
+      else if (flags.lower) tell('The store verifies the replicas that stay, and deletes the others.');
+    };
     const end = flags['no-wait'] ? undefined : await this.untilCopied(flags, { stillMax: 5 * patientCount, onStatus });
     // The repair counts only the replicas that the running servers could store.
     const running = end?.servers.filter(({ up }) => up).length ?? replicas;
