@@ -329,10 +329,23 @@ function show({ past, shared }: GroupState, message: ChatMessage): void {
   const { historyMax: max } = shared.config;
   // A new member asks for the messages before its first view. Meanwhile, there are newer ones.
   past.history.push({ ...message }); // listeners get the original
-  if (past.history.length >= 3 * max) past.history.splice(0, past.history.length - 2 * max);
+  if (past.history.length >= 3 * max) forget(past, past.history.length - 2 * max);
   if (shared.isIgnored(message.from)) return;
   if (!message.isOwn && !message.isReplay) past.unread++;
   shared.emit(message);
+}
+
+/** Four times the members of the largest channel. */
+const forgottenSendersMax = 1_024;
+
+/** Drops the oldest messages of the history. In FIFO order, they can be the newest ones at another member. */
+function forget({ history, forgotten }: Past, count: number): void {
+  for (const { fromId, order, sequence, wallMs } of history.splice(0, count)) {
+    if (order !== 'fifo') continue;
+    forgotten.delete(fromId);
+    forgotten.set(fromId, { sequence, wallMs });
+    if (forgotten.size > forgottenSendersMax) forgotten.delete(forgotten.keys().next().value as NodeId);
+  }
 }
 
 function onInstalled(group: GroupState, { view, isFresh }: InstalledView): void {
@@ -395,11 +408,15 @@ function endAsking(group: GroupState, messages: readonly ChatMessage[]): void {
  * Leaves out the messages that this member had before it was away. In total order, the number does not identify them: a
  * sequencer that is cut off gives numbers that the group then gives to other messages.
  */
-function unseen({ history }: Past, replayed: readonly ChatMessage[]): readonly ChatMessage[] {
+function unseen({ history, forgotten }: Past, replayed: readonly ChatMessage[]): readonly ChatMessage[] {
   const keyOf = ({ fromId, order, sequence, wallMs, text }: ChatMessage): string =>
     `${fromId} ${order === 'total' ? '' : sequence} ${wallMs} ${text}`;
   const seen = history.map(keyOf);
   return replayed.filter((message) => {
+    // Both must be old, because a sender's numbers can begin again, and its clock can go back.
+    const last = forgotten.get(message.fromId);
+    if (last !== undefined && message.sequence <= last.sequence && message.wallMs <= last.wallMs) return false;
+
     const index = seen.indexOf(keyOf(message));
     if (index >= 0) seen.splice(index, 1); // a sender may repeat a text
     return index < 0;

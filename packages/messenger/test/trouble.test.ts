@@ -205,6 +205,32 @@ test('a session that is gone is replaced: the group goes on with a new id, and t
   expect(messagesOf(room.chatter('eve'), 'tea').map(({ isReplay }) => isReplay)).toEqual([true, true, false]);
 });
 
+test('in FIFO order, a member that returns does not read again a message that has left its history', async () => {
+  const room = await openRoom();
+  await room.gather('tea', ['bob', 'ann', 'eve'], { order: 'fifo' });
+  const [ann, bob, eve] = [room.chatter('ann'), room.chatter('bob'), room.chatter('eve')];
+  const { network } = room.world;
+
+  // The message is the first at Ann, and the last at Bob, who passes on the history.
+  network.cut({ from: 'eve', to: 'bob' });
+  eve.messenger.send('tea', 'early');
+  await room.until(everybodyRead(room, ['ann'], 'early'), 'ann has it');
+  for (let number = 1; number <= 160; number++) bob.messenger.send('tea', `line ${number}`);
+  await room.until(everybodyRead(room, ['ann', 'bob'], 'line 160'), 'both have the others');
+  network.heal();
+  await room.until(everybodyRead(room, ['bob'], 'early'), 'bob has it');
+  expect(messagesOf(bob, 'tea').at(-1)?.text).toBe('early');
+
+  network.partition(['ann'], ['bob', 'eve', 'tracker']);
+  await room.until(() => viewOf(bob, 'tea').length === 2, 'ann is out');
+  eve.messenger.send('tea', 'missed');
+  await room.world.run(1_000);
+  network.heal();
+  await room.until(everybodyRead(room, ['ann'], 'missed'), 'ann is back', 60_000);
+  const fromEve = messagesOf(ann, 'tea').filter(({ from }) => from === 'eve');
+  expect(fromEve.map(({ text }) => text)).toEqual(['early', 'missed']);
+});
+
 test('after a tracker has lost its data, the notices add up to the members, and nobody is told of its own loss', async () => {
   const room = await openRoom();
   await room.gather('tea', names);
