@@ -194,6 +194,34 @@ describe('identity', () => {
     expect(await findingsOf(operator)).toEqual([]);
   });
 
+  // A founder that stopped just after the founding once fenced a server that had not heard its last proposal.
+  test('the outdated proposal of a founder is not the id of another group', async () => {
+    const operator = new Operator(1);
+    const { platform, world } = operator;
+    operator.isWriting = false;
+    const flags = { cluster: 'main', listed: ['n1', 'n2', 'n3'] };
+    for (const name of flags.listed) world.crash(operator.add({ cluster: name, join: true }));
+    // Two clocks that disagree leave the id open until the third voter comes.
+    world.setClock('n2', { jumpMs: 86_400_000 });
+    for (const name of ['n2', 'n3']) platform.start(name, flags, { disk: 'empty' });
+    await operator.untilReady(['n2', 'n3']);
+    await world.run(1_000);
+
+    world.network.cut({ from: 'n2', to: 'n3' });
+    platform.start('n1', flags, { disk: 'empty' });
+    const { keeper } = platform.host('n3');
+    await world.runUntil(() => keeper.finalId !== undefined, { withinMs: 10_000, everyMs: 1 });
+    expect(keeper.strangers()).toEqual([]);
+
+    world.crash('n2', 'host');
+    await world.run(3_000);
+    expect(keeper.strangers()).toEqual([]);
+    platform.start('n2', flags, { disk: 'empty', address: 'new' });
+    world.network.heal();
+    operator.isWriting = true;
+    expect(await findingsOf(operator)).toEqual([]);
+  });
+
   test('two clusters that reach each other at an old address do not disturb each other', async () => {
     const operator = await cluster('expect');
     await operator.platform.stop('n3');

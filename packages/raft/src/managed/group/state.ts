@@ -107,6 +107,8 @@ export interface Peer {
   facts: PeerFacts | undefined;
   /** Its last response to a question of this server. */
   verdict: PeerAnswer | undefined;
+  /** When that question was sent. */
+  verdictAskedAt?: Millis;
   heardAt: Millis;
   /** `unknown`: the first question has not ended yet. */
   reach: 'unknown' | 'answers' | 'silent';
@@ -164,6 +166,8 @@ export interface GroupState {
   lookingUpAt?: Millis;
   /** What is on disk. Nothing else is told to others. */
   memory: GroupMemory;
+  /** When the id in `memory` became final, if that was in this process. */
+  finalAt?: Millis;
   isSaving: boolean;
   readonly peers: Map<string, Peer>;
   /** The servers that have left the configuration since this process started, the last ones. */
