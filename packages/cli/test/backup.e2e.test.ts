@@ -50,6 +50,9 @@ test('no run that failed, and no restore that failed, looks complete', async () 
   // A role that only another node has.
   const other = await start(folder, 'b', { roles: ['swim', 'chat'], expect: 1, join: seedOf(node) });
   await expect.poll(() => other.status().ready).toBe(true);
+  // Until a has heard from b, a backup knows only that b may have some group.
+  const cluster = () => NodeClient.local(node.http, 5_000).get('/v1/cluster/nodes');
+  await expect.poll(cluster).toHaveProperty(['nodes', 1, 'documents', 'node.status', 'ready'], true);
   const partly = await save();
   expect(partly).toMatchObject({ code: 1, lines: [{ missing: [expect.stringContaining('chat')], kept: [path] }] });
   rmSync(String(partly.lines[0]?.['path']), { recursive: true });

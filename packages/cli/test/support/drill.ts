@@ -145,8 +145,9 @@ export function chatStore({ chat, web }: Cluster, { token, cookie }: { token: st
   return {
     async put(name, content) {
       const response = await fetch(`${folder}/${name}`, { method: 'PUT', headers: { cookie }, body: content });
-      expect(response.status).toBe(201);
-      const { version } = (await response.json()) as { version: number };
+      const text = await response.text();
+      expect(response.status, text).toBe(201);
+      const { version } = JSON.parse(text) as { version: number };
       const { id, sequence, at } = await ann.send('general', `${name} ${version}`);
       sequences.set(name, sequence);
       return `${id} ${sequence} ${at}`;
