@@ -1,5 +1,15 @@
 import { createHash, randomBytes } from 'node:crypto';
-import { appendFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { open } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -135,6 +145,36 @@ test('top and check-stop name setrep for a file with one replica, and it makes t
   expect(await json('setrep', '3', 'single/')).toMatchObject({ code: 0, document: { changed: 1, underReplicated: 0 } });
   expect(await statOf(clients, 'single/a')).toMatchObject({ replicasWanted: 3, underReplicated: false });
   expect((await json('rm', 'single/a', '--erase')).code).toBe(0);
+});
+
+test('setrep --lower keeps the only intact replica, whichever server has it', async () => {
+  const clients = await clientsOf(cluster);
+  const contents = [0, 1, 2].map(() => randomBytes(2_000_000));
+  for (const [at, content] of contents.entries()) await putBytes(clients, `lower/${at}`, content);
+  await untilRepaired(clients, { timeoutMs: 30_000 });
+
+  const stored = globSync(join(cluster, 'nodes/*/data/dfs/**'))
+    .filter((path) => (statSync(path, { throwIfNoEntry: false })?.size ?? 0) > 1_000_000)
+    .toSorted()
+    .map((path) => ({ path, bytes: readFileSync(path) }));
+  for (const [at, content] of contents.entries()) {
+    const replicas = stored
+      .map(({ path, bytes }) => ({ path, offset: bytes.indexOf(content.subarray(0, 32)) }))
+      .filter(({ offset }) => offset >= 0);
+    expect(replicas.length).toBeGreaterThanOrEqual(3);
+    for (const { path, offset } of replicas.toSpliced(at, 1)) {
+      await using file = await open(path, 'r+');
+      await file.write('corrupt', offset);
+    }
+  }
+
+  expect(await json('setrep', '1', 'lower/', '--lower')).toMatchObject({ code: 0, document: { changed: 3 } });
+  for (const [at, content] of contents.entries()) {
+    await expect
+      .poll(async () => (await json('stat', `lower/${at}`, '--verify')).document)
+      .toMatchObject({ replicas: [{ state: 'live', sha256: sha256(content) }] });
+    expect((await json('rm', `lower/${at}`, '--erase')).code).toBe(0);
+  }
 });
 
 test('setrep reports no success while there are fewer servers than replicas', async () => {

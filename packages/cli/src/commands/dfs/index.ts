@@ -587,6 +587,7 @@ Exit code 1: replicas are still missing, and the store makes no progress or has 
         higher > 0 && `Left ${plural(higher, 'version')} at a higher factor. To change that, add --lower.`,
         underReplicated === undefined && `The store makes the replicas now. To watch it: ${status}`,
         underReplicated === 0 && changed > 0 && 'All replicas are stored.',
+        flags.lower && end?.idle === false && `Surplus replicas may remain until the store is idle: ${status}`,
         underReplicated && `Replicas are still missing for ${plural(underReplicated, 'version')}. ${why}`,
       ]
         .filter(Boolean)
