@@ -339,7 +339,7 @@ function show({ past, shared }: GroupState, message: ChatMessage): void {
 const forgottenSendersMax = 1_024;
 
 /** Drops the oldest messages of the history. In FIFO order, they can be the newest ones at another member. */
-function forget({ history, forgotten }: Past, count: number): void {
+export function forget({ history, forgotten }: Past, count: number): void {
   for (const { fromId, order, sequence, wallMs } of history.splice(0, count)) {
     if (order !== 'fifo') continue;
     forgotten.delete(fromId);

@@ -1,6 +1,8 @@
 import type { Address, Transport } from '@grp/core';
 import type { Host } from '@grp/sim';
 import { expect, test } from 'vitest';
+import { forget } from '../src/group-session.ts';
+import { Past } from '../src/group.ts';
 import { messagesOf, openRoom, screen, viewOf, type Room } from './support/world.ts';
 
 const names = ['ann', 'bob', 'eve', 'joe', 'kim'];
@@ -229,6 +231,16 @@ test('in FIFO order, a member that returns does not read again a message that ha
   await room.until(everybodyRead(room, ['ann'], 'missed'), 'ann is back', 60_000);
   const fromEve = messagesOf(ann, 'tea').filter(({ from }) => from === 'eve');
   expect(fromEve.map(({ text }) => text)).toEqual(['early', 'missed']);
+});
+
+test('a member remembers the messages that have left its history for the last 1,024 senders', () => {
+  const past = new Past();
+  const senders = [...Array.from({ length: 1_024 }, (_, id) => id), 0, 1_024];
+  for (const [sequence, id] of senders.entries())
+    past.history.push({ fromId: `id${id}`, order: 'fifo', sequence, wallMs: 0 } as never);
+  forget(past, senders.length);
+  expect(past.forgotten.size).toBe(1_024);
+  expect(['id0', 'id1', 'id2'].map((id) => past.forgotten.get(id)?.sequence)).toEqual([1_024, undefined, 2]);
 });
 
 test('after a tracker has lost its data, the notices add up to the members, and nobody is told of its own loss', async () => {
