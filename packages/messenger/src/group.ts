@@ -103,7 +103,7 @@ export class GroupState {
 export class Past {
   /** The last messages, in the group's order. */
   readonly history: ChatMessage[] = [];
-  /** In FIFO order, the newest message of each sender that has left the history. */
+  /** In FIFO order, the last number and the latest time of each sender's messages that have left the history. */
   readonly forgotten = new Map<NodeId, Pick<ChatMessage, 'sequence' | 'wallMs'>>();
   unread = 0;
   /** This member may have missed messages, and reports that with its next view. */

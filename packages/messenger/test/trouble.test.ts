@@ -213,8 +213,12 @@ test('in FIFO order, a member that returns does not read again a message that ha
   const [ann, bob, eve] = [room.chatter('ann'), room.chatter('bob'), room.chatter('eve')];
   const { network } = room.world;
 
-  // The message is the first at Ann, and the last at Bob, who passes on the history.
+  // The messages are the first at Ann, and the last at Bob, who passes on the history.
   network.cut({ from: 'eve', to: 'bob' });
+  eve.messenger.send('tea', 'earlier');
+  const sentAt = eve.messenger.tracker.trackerWallMs();
+  room.world.setClock('tracker', { jumpMs: -30_000 });
+  await room.until(() => eve.messenger.tracker.trackerWallMs() < sentAt, 'the clock goes back');
   eve.messenger.send('tea', 'early');
   await room.until(everybodyRead(room, ['ann'], 'early'), 'ann has it');
   for (let number = 1; number <= 160; number++) bob.messenger.send('tea', `line ${number}`);
@@ -230,7 +234,7 @@ test('in FIFO order, a member that returns does not read again a message that ha
   network.heal();
   await room.until(everybodyRead(room, ['ann'], 'missed'), 'ann is back', 60_000);
   const fromEve = messagesOf(ann, 'tea').filter(({ from }) => from === 'eve');
-  expect(fromEve.map(({ text }) => text)).toEqual(['early', 'missed']);
+  expect(fromEve.map(({ text }) => text)).toEqual(['earlier', 'early', 'missed']);
 });
 
 test('a member remembers the messages that have left its history for the last 1,024 senders', () => {
