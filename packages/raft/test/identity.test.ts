@@ -5,9 +5,9 @@ import { describe, expect, test } from 'vitest';
 import type { GroupFacts, GroupId } from '../src/managed/group/facts.ts';
 import { admits, mustStartOver, nextGroupId, rivalOf, strangersOf } from '../src/managed/group/identity.ts';
 import { nextSteps } from '../src/managed/group/leader.ts';
-import { ManagerMachine, verdictOn, viewOf } from '../src/managed/group/machine.ts';
+import { ManagerMachine, verdictOn, viewOf, type GroupInput } from '../src/managed/group/machine.ts';
 import { reportsOf } from '../src/managed/group/reports.ts';
-import type { KnownPeer } from '../src/managed/group/state.ts';
+import type { GroupState, KnownPeer } from '../src/managed/group/state.ts';
 import type { RaftStatus } from '../src/index.ts';
 
 const final: GroupId = { value: 'x', state: 'final' };
@@ -21,8 +21,8 @@ interface Given {
   readonly peers?: Readonly<Record<string, Partial<GroupFacts>>>;
 }
 
-/** The state of the leader `a`. */
-function stateOf({ groupId = final, voters = ['a', 'b', 'c'], learners = [], lastIndex = 5, peers = {} }: Given) {
+/** The leader `a`. */
+function machineOf({ groupId = final, voters = ['a', 'b', 'c'], learners = [], lastIndex = 5, peers = {} }: Given) {
   const { random } = createWorld({ seed: 1 });
   const options = { name: 'a', address: 'a:1', label: '', hasSeeds: false, voters: { min: 3, max: 7 } };
   const machine = new ManagerMachine({ ...options, random, now: 0, wallMs: 0 });
@@ -48,8 +48,11 @@ function stateOf({ groupId = final, voters = ['a', 'b', 'c'], learners = [], las
     machine.step([{ type: 'answered', from: `${id}:1`, answer }], 0);
   }
   // The machine may have asked to start over.
-  return Object.assign(machine.state, { status });
+  machine.state.status = status;
+  return machine;
 }
+
+const stateOf = (given: Given) => machineOf(given).state as GroupState & { status: RaftStatus };
 
 describe('a server', () => {
   test('that is the only voter admits only its learners, also from a release without ids', () => {
@@ -84,6 +87,24 @@ describe('a server', () => {
   test('takes a server of another lineage for a stranger, also with the same id of the group', () => {
     const state = stateOf({ peers: { b: { lineage: 'forked' }, c: {} } });
     expect(strangersOf(state).map(({ facts }) => facts.node)).toEqual(['b']);
+  });
+
+  test('whose id has become final takes another proposal for a stranger, unless that may be outdated', () => {
+    const groupId: GroupId = { value: 'y', state: 'founded' };
+    const machine = machineOf({ groupId: { value: 'x', state: 'founded' }, peers: { b: { groupId } } });
+    const { verdict: answer, facts } = machine.state.peers.get('b:1') as KnownPeer;
+    const strangersAfter = (input: GroupInput, now: number) => {
+      machine.step([input], now);
+      return strangersOf(machine.state).map(({ address }) => address);
+    };
+    const answered = { type: 'answered', from: 'b:1', answer } as GroupInput;
+
+    expect(strangersAfter({ type: 'survey' }, 1)).toEqual([]);
+    expect(strangersAfter({ type: 'saved', memory: { groupId: final } }, 2)).toEqual([]);
+    expect(strangersAfter(answered, 3)).toEqual([]); // to the question of the survey
+    const question = { from: { ...facts, peer: 'new:1' }, isInvited: true };
+    expect(strangersAfter({ type: 'asked', question }, 4)).toEqual(['new:1']);
+    expect(strangersAfter(answered, 5)).toEqual(['b:1', 'new:1']);
   });
 
   test('takes no id from a server of another lineage', () => {

@@ -101,17 +101,8 @@ export function isCountedAsVoter(state: GroupState): boolean {
   );
 }
 
-/**
- * Whether a peer has responded to a question from after the id became final. Until then, its proposal may be outdated.
- * Example: b proposes y, then takes x, and stops. Only a hears of that. c takes the final x from a, and still sees b with y.
- */
-function hasAnsweredSinceFinal({ finalAt }: GroupState, { verdict, verdictAskedAt = -Infinity }: KnownPeer): boolean {
-  return finalAt === undefined || (verdict !== undefined && verdictAskedAt >= finalAt);
-}
-
 /** Whether a peer is known to hold the log of another group with the same name. */
-function isOfOtherGroup(state: GroupState, peer: KnownPeer): boolean {
-  const { facts, verdict } = peer;
+function isOfOtherGroup(state: GroupState, { facts, verdict, unconfirmedSince }: KnownPeer): boolean {
   const { memory, identity, status } = state;
   const { view } = facts;
   const own = memory.groupId;
@@ -123,7 +114,7 @@ function isOfOtherGroup(state: GroupState, peer: KnownPeer): boolean {
   // A server with an assigned id may belong to the group with the final one, or may have been removed from it.
   if (own.state === 'assigned') return verdict?.hasYou === false && !verdict.hasRemovedYou;
   if (other.state === 'assigned') return !hasServer(state, facts.id) && status.configurationIndex === 0;
-  return other.state === 'final' || hasAnsweredSinceFinal(state, peer);
+  return other.state === 'final' || unconfirmedSince === undefined;
 }
 
 function hasMoved(peer: KnownPeer | undefined): boolean {

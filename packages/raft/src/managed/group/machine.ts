@@ -178,7 +178,8 @@ function take(state: GroupState, input: GroupInput | Wake): void {
       onAnswer(state, input.from, input.answer);
       break;
     case 'saved':
-      if (input.memory.groupId?.state === 'final' && state.memory.groupId?.state !== 'final') state.finalAt = state.now;
+      if (input.memory.groupId?.state === 'final' && state.memory.groupId?.state !== 'final')
+        for (const peer of state.peers.values()) peer.unconfirmedSince = state.now;
       state.memory = input.memory;
       state.isSaving = false;
       tellAll(state, needsMemory);
@@ -304,7 +305,7 @@ function onAnswer(state: GroupState, from: string, answer: PeerAnswer | 'silent'
   }
   hear(state, peer, answer);
   peer.verdict = answer;
-  peer.verdictAskedAt = peer.askedAt;
+  if (peer.askedAt >= (peer.unconfirmedSince ?? Infinity)) peer.unconfirmedSince = undefined;
   if (phaseOf(state) !== 'member') return;
   // A first voter that has stored nothing joins as a new server instead.
   if (answer.isSuperseded === true && !mustStartOver(state))

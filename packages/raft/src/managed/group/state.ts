@@ -107,8 +107,11 @@ export interface Peer {
   facts: PeerFacts | undefined;
   /** Its last response to a question of this server. */
   verdict: PeerAnswer | undefined;
-  /** When that question was sent. */
-  verdictAskedAt?: Millis;
+  /**
+   * When this server's group id became final, until the peer responds to a later question. Its proposal may be outdated.
+   * Example: b proposes y, then takes x, and stops. Only a hears of that. c takes the final x from a, and still sees b with y.
+   */
+  unconfirmedSince?: Millis | undefined;
   heardAt: Millis;
   /** `unknown`: the first question has not ended yet. */
   reach: 'unknown' | 'answers' | 'silent';
@@ -166,8 +169,6 @@ export interface GroupState {
   lookingUpAt?: Millis;
   /** What is on disk. Nothing else is told to others. */
   memory: GroupMemory;
-  /** When the id in `memory` became final, if that was in this process. */
-  finalAt?: Millis;
   isSaving: boolean;
   readonly peers: Map<string, Peer>;
   /** The servers that have left the configuration since this process started, the last ones. */
