@@ -222,8 +222,9 @@ function idleText({ servers }: RepairDocument): string {
 }
 
 function stateLines(status: RepairDocument): readonly string[] {
-  const { idle, lost, gone = [] } = status;
-  if (gone.length === 0) return [idle ? idleText(status) : 'At work.'];
+  const { idle, lost, gone = [], overReplicated } = status;
+  const surplus = overReplicated ? [`Surplus replicas remain for ${plural(overReplicated, 'version')}.`] : [];
+  if (gone.length === 0) return [idle ? idleText(status) : 'At work.', ...surplus];
   return [
     'All file servers run, and none has the content of these versions:',
     ...gone.map(({ name, version }) => `GONE ${sanitizeText(name, { lengthMax: 1_100 })}, version ${version}`),

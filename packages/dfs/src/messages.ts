@@ -281,6 +281,7 @@ const statusShape = message<RepairStatus>({
   deletionsPending: uint(10),
   rotReported: uint(11),
   servers: list(12, serverShape),
+  overReplicated: optional(uint(13)),
 });
 
 const departureShape = message<Departure>({

@@ -91,6 +91,8 @@ export interface RepairStatus {
   readonly blobs: number;
   /** Blobs with fewer holders than wanted and possible. */
   readonly underReplicated: number;
+  /** Blobs with surplus replicas. Missing if there are none, and from servers before 0.4.0. */
+  readonly overReplicated?: number | undefined;
   /** Blobs without a holder. They cannot be read until one returns. */
   readonly lost: number;
   readonly copying: number;

@@ -470,6 +470,11 @@ function withSurplus(blobs = 1, settings = {}, bytes = 100): Master {
   return master;
 }
 
+function lower(master: Master, replicas: number, blobs = [1]): void {
+  master.log.do({ kind: 'set-replicas', replicas, blobs: blobs.map(blobId) });
+  master.give({ type: 'applied' });
+}
+
 describe('a surplus replica', () => {
   const readersOf = (master: Master) => master.of('verify').map(({ order }) => order.at.id);
 
@@ -546,6 +551,51 @@ describe('a surplus replica', () => {
     master.log.do({ kind: 'drop-holder', blob: blobId(1), node: 'n4', incarnation: 4, onlyExcess: false, asOf: 0 });
     master.verified('intact');
     expect(holdersOf(master)).toEqual(['n1', 'n2', 'n3']);
+  });
+
+  test('goes from the zone that has two, also if the intact one is there', () => {
+    const master = new Master(0);
+    for (const [at, zone] of ['a', 'a', 'b'].entries()) master.log.do({ ...joinOf(`n${at + 1}`), zone });
+    master.up(1, 2, 3);
+    for (const number of [1, 2, 3]) master.beat(number);
+    master.log.put('large', 999, ['n3'], { replicas: 1, bytes: 1e6 });
+    master.put(1, 3, 1, 2);
+    lower(master, 2);
+    master.verified('intact');
+    expect(holdersOf(master)).toEqual(['n3', ...readersOf(master)]);
+  });
+
+  test('stays if the other one is corrupt and slow to read', () => {
+    const master = new Master(2);
+    master.log.put('f', 1, ['n1', 'n2'], { replicas: 2, bytes: 1e9 });
+    lower(master, 1);
+    master.verified('bad');
+    const [first, second] = master.of('verify').map(({ order }) => order);
+    expect(second).toMatchObject({ at: first?.at, timeoutMs: first?.timeoutMs });
+    master.wait((first?.timeoutMs ?? 0) - 1);
+    master.give({ type: 'verified', verification: second?.verification ?? 0, finding: 'bad' });
+    expect(holdersOf(master)).toEqual(['n1']);
+  });
+
+  test('goes without a wait for a holder whose last read has hung', () => {
+    const master = new Master(2);
+    for (const blob of [1, 2]) master.log.put(`f${blob}`, blob, ['n1', 'n2'], { replicas: 2, bytes: 1e6 });
+    lower(master, 1, [1, 2]);
+    master.wait(master.of('verify')[0]?.order.timeoutMs ?? 0);
+    master.verified('intact');
+    master.verified('intact');
+    expect([readersOf(master), master.machine.status().overReplicated]).toEqual([['n2', 'n1', 'n1'], undefined]);
+  });
+
+  test('keeps its server from retiring until another one is found intact', () => {
+    const master = new Master(3);
+    master.log.put('f', 1, ['n1', 'n2'], { replicas: 2 });
+    lower(master, 1);
+    retire(master, 'n1', true);
+    expect(master.machine.status().overReplicated).toBe(1);
+    expect(departureOf(master, 'n1', 'retire')).toMatchObject({ versions: 1, lastCopies: 0 });
+    master.verified('intact');
+    expect(departureOf(master, 'n1', 'retire')).toMatchObject({ versions: 0 });
   });
 
   test('costs no read if it has just been copied from servers that retire', () => {

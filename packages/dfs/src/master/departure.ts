@@ -51,7 +51,9 @@ export function departureOf(state: MetaState, question: DepartureQuestion): Omit
     const kept = Math.min(othersMax, others.filter(({ id, isHeard }) => isHeard && holders.includes(id)).length);
     const needed = copiesNeeded(intent, replicas, others.length);
     if (intent === 'retire') serversNeeded = Math.max(serversNeeded, writeQuorumOf(replicas));
-    if (kept >= needed) continue;
+    // A surplus replica may be the only intact one, until the master has verified another one and dropped it.
+    const isUndropped = intent === 'retire' && kept >= replicas;
+    if (kept >= needed && !isUndropped) continue;
     const bytes = bytesOf(state, group, names);
     total.versions += count;
     total.lastCopies += kept === 0 ? count : 0;

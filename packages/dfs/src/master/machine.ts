@@ -101,6 +101,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
       versions: state.versionCount,
       blobs: state.blobs.size,
       underReplicated,
+      ...(state.blobs.excessCount > 0 && { overReplicated: state.blobs.excessCount }),
       lost,
       copying,
       copiesDone: this.#repair.copiesDone,

@@ -30,6 +30,8 @@ export class Surplus {
   readonly #searches = new Map<BlobId, Search>();
   /** The weights of the reads of each server. */
   readonly #load = new Map<ServerId, number>();
+  /** Servers whose last read had no result. Until then, the other holders are asked first. */
+  readonly #avoidedUntil = new Map<ServerId, Millis>();
 
   get isBusy(): boolean {
     return this.#searches.size > 0;
@@ -52,7 +54,7 @@ export class Surplus {
     for (const group of blobs.groups().filter(({ holders, replicas }) => holders.length > replicas)) {
       const fullest = fullestHolder(context, group.holders);
       if (fullest === undefined || !isSurplus(context, group, fullest.id)) continue;
-      const readers = readersOf(context, group.holders, []);
+      const readers = this.#readersOf(context, group.holders, []);
       for (const copies of blobs.blobsOf(group)) {
         if (!readers.some((id) => this.#hasRoom(context, id))) break;
         if (++seen > blobsPerPass) return;
@@ -78,11 +80,11 @@ export class Surplus {
     context.wakeAt(search.deadline);
 
     if (intact !== undefined) {
-      const others = copies.holders.filter((id) => id !== intact);
-      const fullest = fullestHolder(context, others);
+      const fullest = fullestHolder(context, copies.holders, intact);
       if (fullest !== undefined && !isChanging(context, repair, copies))
         dropSurplus(context, blob, fullest.id, state.position);
-    } else if (!search.isResting) this.#ask(context, blob, search, readersOf(context, copies.holders, search.asked));
+    } else if (!search.isResting)
+      this.#ask(context, blob, search, this.#readersOf(context, copies.holders, search.asked));
   }
 
   /** False: none of the readers can read the replica now. */
@@ -110,6 +112,8 @@ export class Surplus {
     search.read = undefined;
     search.deadline = context.now + resultRetries * context.config.retryMs;
 
+    if (finding === 'unknown') this.#avoidedUntil.set(node, context.now + (order.timeoutMs ?? 0));
+    else this.#avoidedUntil.delete(node);
     if (finding === 'intact') search.intact = node;
     if (finding !== 'bad') return;
     // The bad replica goes first, and then perhaps no other one is surplus.
@@ -117,16 +121,18 @@ export class Surplus {
     context.verify({ blob: order.blob, node, incarnation });
   }
 
+  /** The holders to ask next. The one that should go is asked only if no other one responds. */
+  #readersOf(context: MasterContext, holders: readonly ServerId[], asked: readonly ServerId[]): ServerId[] {
+    const left = context.staying(holders).filter((id) => context.isHeard(id) && !asked.includes(id));
+    const working = left.filter((id) => (this.#avoidedUntil.get(id) ?? 0) <= context.now);
+    const best = working.length > 0 ? working : left;
+    const fullest = fullestHolder(context, holders)?.id;
+    return best.length > 1 ? best.filter((id) => id !== fullest) : best;
+  }
+
   #hasRoom({ config }: MasterContext, id: ServerId): boolean {
     return (this.#load.get(id) ?? 0) < config.smallCopiesAsOne;
   }
-}
-
-/** The holders to ask next. The one that should go is asked only if no other one has responded. */
-function readersOf(context: MasterContext, holders: readonly ServerId[], asked: readonly ServerId[]): ServerId[] {
-  const left = context.staying(holders).filter((id) => context.isHeard(id) && !asked.includes(id));
-  const fullest = fullestHolder(context, holders)?.id;
-  return left.length > 1 ? left.filter((id) => id !== fullest) : left;
 }
 
 /** Whether a holder is about to be added or dropped. */
@@ -134,13 +140,21 @@ function isChanging(context: MasterContext, repair: Repair, { blob, holders }: B
   return repair.isCopying(blob) || holders.some((id) => context.isProposed(dropKey(blob, id)));
 }
 
-/** The holder that should go: one that retires, then one in a zone with two replicas, then the one with the most bytes. */
-function fullestHolder({ state, retiring }: MasterContext, holders: readonly ServerId[]): ServerRecord | undefined {
+/**
+ * The holder that should go: one that retires, then one in a zone with two replicas, then the one with the most bytes.
+ * @param kept a holder that stays, but counts for its zone
+ */
+function fullestHolder(
+  { state, retiring }: MasterContext,
+  holders: readonly ServerId[],
+  kept?: ServerId,
+): ServerRecord | undefined {
   const servers = holders.flatMap((id) => state.servers.get(id) ?? []);
-  const leaving = servers.find(({ id }) => retiring.has(id));
+  const candidates = servers.filter(({ id }) => id !== kept);
+  const leaving = candidates.find(({ id }) => retiring.has(id));
   if (leaving !== undefined) return leaving;
   const isDoubled = ({ zone }: ServerRecord): boolean => servers.filter((other) => other.zone === zone).length > 1;
-  return servers.toSorted(
+  return candidates.toSorted(
     (a, b) => Number(isDoubled(b)) - Number(isDoubled(a)) || b.heldBytes - a.heldBytes || (a.id < b.id ? -1 : 1),
   )[0];
 }

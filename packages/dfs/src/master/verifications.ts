@@ -3,7 +3,7 @@ import { failed, type MetaReply, type RequestOf } from '../messages.ts';
 import type { BlobRecord } from '../meta/records.ts';
 import type { BlobId, FileServer } from '../model.ts';
 import type { CopyFinding, MasterContext, VerifyOrder } from './context.ts';
-import { dropCopy, timeToCopy } from './repair.ts';
+import { dropCopy, patienceMax, timeToCopy } from './repair.ts';
 
 /**
  * Replicas that are checked at the same time, in the whole store. A client that reports another one must retry later.
@@ -74,8 +74,9 @@ export class Verifications {
   #begin(context: MasterContext, blob: BlobId, at: FileServer): void {
     const { state, config, now } = context;
     const { bytes, sha256 } = state.blobs.get(blob) as BlobRecord;
-    const order: VerifyOrder = { verification: context.number(), blob, sha256, at };
-    const deadline = now + timeToCopy(config, bytes);
+    const timeoutMs = timeToCopy(config, bytes) * patienceMax;
+    const order: VerifyOrder = { verification: context.number(), blob, sha256, at, timeoutMs };
+    const deadline = now + timeoutMs;
 
     this.#active.set(`${blob} ${at.id}`, { order, asOf: state.position, deadline, isBad: false });
     context.wakeAt(deadline);

@@ -114,8 +114,8 @@ abstract class DfsCommand extends GrpCommand {
   async untilCopied(flags: GlobalFlags, { isDamaged = false, stillMax = patientCount, onStatus }: CopyWait) {
     for (let [before, stillCount] = ['', 0]; ; await pause(checkPollMs)) {
       const status = await this.request(dfsApi.repair, {}, flags);
-      const { idle, copying, copiesDone, underReplicated, rotReported } = status;
-      const now = [idle, copiesDone, underReplicated, rotReported].join(' ');
+      const { idle, copying, copiesDone, underReplicated, overReplicated, rotReported } = status;
+      const now = [idle, copiesDone, underReplicated, overReplicated, rotReported].join(' ');
       stillCount = copying === 0 && now === before ? stillCount + 1 : 0;
       before = now;
       if ((idle && !isDamaged) || stillCount >= stillMax) return status;
@@ -564,9 +564,10 @@ Exit code 1: replicas are still missing, and the store makes no progress or has 
         context: { name: `${prefix}…` },
         hint: `No name begins with this prefix. To list the files: ${invocation()} dfs ls`,
       });
-    const onStatus = ({ underReplicated }: RepairDocument): void => {
+    const onStatus = ({ underReplicated, overReplicated }: RepairDocument): void => {
       if (underReplicated > 0) tell(`Replicas are missing for ${plural(underReplicated, 'version')}.`);
-      else if (flags.lower) tell('The store verifies the replicas that stay, and deletes the others.');
+      else if (overReplicated)
+        tell(`The store still verifies and reduces the replicas of ${plural(overReplicated, 'version')}.`);
     };
     const end = flags['no-wait'] ? undefined : await this.untilCopied(flags, { stillMax: 5 * patientCount, onStatus });
     // The repair counts only the replicas that the running servers could store.
@@ -587,7 +588,8 @@ Exit code 1: replicas are still missing, and the store makes no progress or has 
         higher > 0 && `Left ${plural(higher, 'version')} at a higher factor. To change that, add --lower.`,
         underReplicated === undefined && `The store makes the replicas now. To watch it: ${status}`,
         underReplicated === 0 && changed > 0 && 'All replicas are stored.',
-        flags.lower && end?.idle === false && `Surplus replicas may remain until the store is idle: ${status}`,
+        end?.overReplicated &&
+          `Surplus replicas remain for ${plural(end.overReplicated, 'version')}. The store deletes them when it has verified another one: ${status}`,
         underReplicated && `Replicas are still missing for ${plural(underReplicated, 'version')}. ${why}`,
       ]
         .filter(Boolean)
