@@ -555,7 +555,7 @@ describe('a surplus replica', () => {
 
   test('goes from the zone that has two, also if the intact one is there', () => {
     const master = new Master(0);
-    for (const [at, zone] of ['a', 'a', 'b'].entries()) master.log.do({ ...joinOf(`n${at + 1}`), zone });
+    for (const [at, zone] of ['a', 'a', 'b'].entries()) master.log.do({ ...joinOf(`n${at + 1}`), zone } as never);
     master.up(1, 2, 3);
     for (const number of [1, 2, 3]) master.beat(number);
     master.log.put('large', 999, ['n3'], { replicas: 1, bytes: 1e6 });

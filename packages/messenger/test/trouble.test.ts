@@ -238,13 +238,13 @@ test('in FIFO order, a member that returns does not read again a message that ha
 });
 
 test('a member remembers the messages that have left its history for the last 1,024 senders', () => {
-  const past = new Past();
+  const past = new Past(0);
   const senders = [...Array.from({ length: 1_024 }, (_, id) => id), 0, 1_024];
   for (const [sequence, id] of senders.entries())
     past.history.push({ fromId: `id${id}`, order: 'fifo', sequence, wallMs: 0 } as never);
   forget(past, senders.length);
   expect(past.forgotten.size).toBe(1_024);
-  expect(['id0', 'id1', 'id2'].map((id) => past.forgotten.get(id)?.sequence)).toEqual([1_024, undefined, 2]);
+  expect(['id0', 'id1', 'id2'].map((id) => past.forgotten.get(id as never)?.sequence)).toEqual([1_024, undefined, 2]);
 });
 
 test('after a tracker has lost its data, the notices add up to the members, and nobody is told of its own loss', async () => {

@@ -146,7 +146,7 @@ export function chatStore({ chat, web }: Cluster, { token, cookie }: { token: st
     async put(name, content) {
       const response = await fetch(`${folder}/${name}`, { method: 'PUT', headers: { cookie }, body: content });
       const text = await response.text();
-      expect(response.status, text).toBe(201);
+      expect(response.status, `${name}: ${text}`).toBe(201);
       const { version } = JSON.parse(text) as { version: number };
       const { id, sequence, at } = await ann.send('general', `${name} ${version}`);
       sequences.set(name, sequence);
