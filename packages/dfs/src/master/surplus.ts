@@ -30,7 +30,7 @@ export class Surplus {
   readonly #searches = new Map<BlobId, Search>();
   /** The weights of the reads of each server. */
   readonly #load = new Map<ServerId, number>();
-  /** Servers whose last read had no result. Until then, the other holders are asked first. */
+  /** If a server's last read had no result, the other holders are asked first, until this time. */
   readonly #avoidedUntil = new Map<ServerId, Millis>();
 
   get isBusy(): boolean {

@@ -566,8 +566,7 @@ Exit code 1: replicas are still missing, and the store makes no progress or has 
       });
     const onStatus = ({ underReplicated, overReplicated }: RepairDocument): void => {
       if (underReplicated > 0) tell(`Replicas are missing for ${plural(underReplicated, 'version')}.`);
-      else if (overReplicated)
-        tell(`The store still verifies and reduces the replicas of ${plural(overReplicated, 'version')}.`);
+      else if (overReplicated) tell(`Surplus replicas remain for ${plural(overReplicated, 'version')}.`);
     };
     const end = flags['no-wait'] ? undefined : await this.untilCopied(flags, { stillMax: 5 * patientCount, onStatus });
     // The repair counts only the replicas that the running servers could store.
@@ -589,7 +588,7 @@ Exit code 1: replicas are still missing, and the store makes no progress or has 
         underReplicated === undefined && `The store makes the replicas now. To watch it: ${status}`,
         underReplicated === 0 && changed > 0 && 'All replicas are stored.',
         end?.overReplicated &&
-          `Surplus replicas remain for ${plural(end.overReplicated, 'version')}. The store deletes them when it has verified another one: ${status}`,
+          `Surplus replicas remain for ${plural(end.overReplicated, 'version')}. The store first verifies the replicas that stay. To watch it: ${status}`,
         underReplicated && `Replicas are still missing for ${plural(underReplicated, 'version')}. ${why}`,
       ]
         .filter(Boolean)

@@ -108,7 +108,7 @@ export interface Peer {
   /** Its last response to a question of this server. */
   verdict: PeerAnswer | undefined;
   /**
-   * When this server's group id became final, until the peer responds to a later question. Its proposal may be outdated.
+   * The time at which this server's id became final. The peer's proposal may be outdated until it answers a later question.
    * Example: b proposes y, then takes x, and stops. Only a hears of that. c takes the final x from a, and still sees b with y.
    */
   unconfirmedSince?: Millis | undefined;
