@@ -342,7 +342,8 @@ const forgottenSendersMax = 1_024;
 export function forget({ history, forgotten }: Past, count: number): void {
   for (const { fromId, order, sequence, wallMs } of history.splice(0, count)) {
     if (order !== 'fifo') continue;
-    const latestMs = Math.max(wallMs, forgotten.get(fromId)?.wallMs ?? 0);
+    const last = forgotten.get(fromId);
+    const latestMs = last !== undefined && sequence > last.sequence ? Math.max(wallMs, last.wallMs) : wallMs;
     forgotten.delete(fromId);
     forgotten.set(fromId, { sequence, wallMs: latestMs });
     if (forgotten.size > forgottenSendersMax) forgotten.delete(forgotten.keys().next().value as NodeId);

@@ -247,6 +247,14 @@ test('a member remembers the messages that have left its history for the last 1,
   expect(['id0', 'id1', 'id2'].map((id) => past.forgotten.get(id as never)?.sequence)).toEqual([1_024, undefined, 2]);
 });
 
+test('a time in the future is forgotten when the numbers of its sender begin again', () => {
+  const past = new Past(0);
+  past.history.push({ fromId: 'eve', order: 'fifo', sequence: 7, wallMs: 9_000 } as never);
+  past.history.push({ fromId: 'eve', order: 'fifo', sequence: 1, wallMs: 1_000 } as never);
+  forget(past, 2);
+  expect([...past.forgotten.values()]).toEqual([{ sequence: 1, wallMs: 1_000 }]);
+});
+
 test('after a tracker has lost its data, the notices add up to the members, and nobody is told of its own loss', async () => {
   const room = await openRoom();
   await room.gather('tea', names);
