@@ -82,6 +82,16 @@ class Master {
   }
 }
 
+/** A master with one server for each letter, which is its zone. */
+function inZones(zones: string): Master {
+  const master = new Master(0);
+  const numbers = Array.from(zones, (_, at) => at + 1);
+  for (const number of numbers) master.log.do({ ...joinOf(`n${number}`), zone: zones[number - 1] } as never);
+  master.up(...numbers);
+  for (const number of numbers) master.beat(number);
+  return master;
+}
+
 describe('a server that is away', () => {
   test('is declared dead after the grace, not before, and not at all when it is back', () => {
     const master = new Master(4);
@@ -113,6 +123,16 @@ describe('a server that is away', () => {
   });
 });
 
+/** 400 large blobs in zone a need a second replica, and zone b has one server. */
+function raisedInZoneA(): Master {
+  const master = inZones('aaab');
+  for (let blob = 1; blob <= 400; blob++)
+    master.log.put(`f${blob}`, blob, [`n${1 + (blob % 2)}`], { replicas: 1, bytes: 1e5 });
+  master.log.do({ kind: 'set-replicas', replicas: 2, blobs: Array.from({ length: 400 }, (_, at) => blobId(at + 1)) });
+  master.give({ type: 'applied' });
+  return master;
+}
+
 describe('a copy', () => {
   test('of a new version waits for the replica that its writer is still sending', () => {
     const master = new Master(4);
@@ -132,6 +152,28 @@ describe('a copy', () => {
     master.isLogBusy = true;
     master.copied(master.of('copy')[0] as Of<'copy'>);
     expect(master.of('copy')).toHaveLength(9);
+  });
+
+  test('waits for a busy server in a zone without a replica', () => {
+    const master = raisedInZoneA();
+    master.wait(1_100);
+    for (let next = 0; next < master.of('copy').length; next++) master.copied(master.of('copy')[next] as Of<'copy'>);
+    expect(master.of('copy').map(({ order }) => order.to.id)).toEqual(Array.from({ length: 400 }, () => 'n4'));
+  });
+
+  test.each(['fails', 'hangs'])('goes to a zone that has a replica if the server of the other zone %s', (how) => {
+    const master = raisedInZoneA();
+    for (let [next, round] = [0, 0]; round < 130; round++) {
+      master.wait(100);
+      for (const copy of master.of('copy').slice(next)) {
+        next++;
+        if (copy.order.to.id !== 'n4') master.copied(copy);
+        else if (how === 'fails')
+          master.give({ type: 'not-copied', copy: copy.order.copy, problem: 'target-unreachable' });
+      }
+    }
+    // Only the attempts that n4 has at the moment are left.
+    expect(master.machine.status().underReplicated).toBeLessThanOrEqual(8);
   });
 
   test('does not wait for others that no server could take', () => {
@@ -553,11 +595,23 @@ describe('a surplus replica', () => {
     expect(holdersOf(master)).toEqual(['n1', 'n2', 'n3']);
   });
 
+  test.each(['n1', 'n2'])(
+    'of a server that returns to a factor of 1 counts, so that corrupt %s loses its own',
+    (corrupt) => {
+      const master = new Master(2);
+      master.log.put('f', 1, ['n1'], { replicas: 1 });
+      master.log.put('large', 999, ['n2'], { replicas: 1, bytes: 1e6 });
+      const blobs = [{ blob: blobId(1), epoch: 2, bytes: 100, sha256 }];
+      master.ask({ kind: 'hold-report', node: 'n2', incarnation: 2, asOf: 2, blobs });
+      expect(holdersOf(master)).toEqual(['n1', 'n2']);
+
+      for (let read = 0; read < 2; read++) master.verified(readersOf(master).at(-1) === corrupt ? 'bad' : 'intact');
+      expect(holdersOf(master)).toEqual([corrupt === 'n1' ? 'n2' : 'n1']);
+    },
+  );
+
   test('goes from the zone that has two, also if the intact one is there', () => {
-    const master = new Master(0);
-    for (const [at, zone] of ['a', 'a', 'b'].entries()) master.log.do({ ...joinOf(`n${at + 1}`), zone } as never);
-    master.up(1, 2, 3);
-    for (const number of [1, 2, 3]) master.beat(number);
+    const master = inZones('aab');
     master.log.put('large', 999, ['n3'], { replicas: 1, bytes: 1e6 });
     master.put(1, 3, 1, 2);
     lower(master, 2);

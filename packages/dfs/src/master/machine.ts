@@ -386,9 +386,14 @@ class Reports {
     // The log may still count servers that will never return, such as this disk under its former name. But if enough holders run,
     // one more would make one of them delete its replica, in favour of a replica that may be corrupt.
     const isNeeded = record.holders.filter((id) => context.up?.has(id) === true).length < record.replicas;
+    const isSpare = isSurplus(context, record, node);
+    // Invariant: one corrupt replica never costs the last intact one. Example: the factor is lowered to 1 while this server is
+    // away, and the other replica is corrupt. So this one counts, and `Surplus` verifies one of the two.
+    const isLastSpare = isSpare && isYoung && record.replicas === 1;
+
     // A good replica is kept until enough others are known to be there. Without a new epoch, it does not count.
-    if (!isGood || isSurplus(context, record, node)) dropCopy(context, { blob, node, incarnation });
-    else if (isYoung && isNeeded) found.push({ blob, ack: { node, incarnation, epoch } });
+    if (!isGood || (isSpare && !isLastSpare)) dropCopy(context, { blob, node, incarnation });
+    else if (isLastSpare || (isYoung && isNeeded)) found.push({ blob, ack: { node, incarnation, epoch } });
     return false;
   }
 

@@ -294,8 +294,9 @@ export class Repair {
       const record = state.blobs.get(blob) as BlobRecord;
       const retryAt = this.#retryAt.get(blob) ?? 0;
       if (retryAt > now) context.wakeAt(retryAt);
-      const isStarted = retryAt <= now && this.#startCopy(context, record);
-      if (!isStarted) later.push(blob);
+      const outcome = retryAt <= now ? this.#startCopy(context, record) : 'impossible';
+      if (outcome === 'busy') blocked.add(copies.holders);
+      if (outcome !== 'started') later.push(blob);
       else if (this.#missing(context, record) > 0) again.push(blob);
     }
     if (position > 0) this.#queue.splice(0, position, ...later);
@@ -308,14 +309,15 @@ export class Repair {
     return replicas - context.staying(holders).length - (this.#targets.get(blob)?.size ?? 0);
   }
 
-  /** Starts a copy of the blob if one is missing. False: not possible now. */
-  #startCopy(context: MasterContext, record: BlobRecord): boolean {
-    if (this.#missing(context, record) <= 0) return true;
+  /** Starts a copy of the blob if one is missing. `busy`: it waits until a server has ended another copy. */
+  #startCopy(context: MasterContext, record: BlobRecord): 'started' | 'busy' | 'impossible' {
+    if (this.#missing(context, record) <= 0) return 'started';
     const from = this.#sourceOf(context, record);
     const to = from === undefined ? undefined : this.#targetFor(context, record);
-    if (from === undefined || to === undefined) return false;
+    if (from === undefined || to === undefined) return 'impossible';
+    if (to === 'busy') return to;
     this.#begin(context, { record, from, to, relieves: undefined });
-    return true;
+    return 'started';
   }
 
   /** A holder that is up and not loaded, the least loaded first. */
@@ -331,17 +333,30 @@ export class Repair {
     return undefined;
   }
 
-  #targetFor(context: MasterContext, { blob, bytes, holders }: BlobRecord): FileServer | undefined {
+  /**
+   * `busy`: only fully loaded servers are in a zone without a replica. The copy waits for them, because nothing moves it to
+   * their zone later. It does not wait for a server with a late copy, whose disk may hang.
+   */
+  #targetFor(context: MasterContext, { blob, bytes, holders }: BlobRecord): FileServer | 'busy' | undefined {
     const { state, reserveBytes } = context;
     const taken = new Set([...context.staying(holders), ...(this.#targets.get(blob) ?? [])]);
     const servers = context.liveServers().map((server) => {
       const isDeleting = state.servers.get(server.id)?.deletions.has(blob) === true;
-      const isBusy = context.reporting.has(server.id) || this.#isLoaded(context, server.id);
-      const isOut = isDeleting || context.retiring.has(server.id) || this.#isAvoided(context, server.id) || isBusy;
+      const isReporting = context.reporting.has(server.id);
+      const isOut = isDeleting || context.retiring.has(server.id) || this.#isAvoided(context, server.id) || isReporting;
       return isOut && !taken.has(server.id) ? { ...server, up: false } : server;
     });
-    const avoid = [...this.#late.values()].flatMap(({ order }) => (order.blob === blob ? order.to.id : []));
-    return placeReplicas({ blob, servers, count: 1, bytes, reserveBytes, holders: [...taken], avoid })[0];
+    const late = [...this.#late.values()].map(({ order }) => order);
+    const avoid = late.flatMap((order) => (order.blob === blob ? order.to.id : []));
+    const placement = { blob, count: 1, bytes, reserveBytes, holders: [...taken], avoid };
+    const [best] = placeReplicas({ ...placement, servers });
+    if (best === undefined || !this.#isLoaded(context, best.id)) return best;
+
+    const free = servers.filter(({ id }) => taken.has(id) || !this.#isLoaded(context, id));
+    const [other] = placeReplicas({ ...placement, servers: free });
+    const zones = new Set(servers.filter(({ id }) => taken.has(id)).map(({ zone }) => zone));
+    const isWorse = other !== undefined && zones.has(other.zone) && !zones.has(best.zone);
+    return isWorse && !late.some(({ to }) => to.id === best.id) ? 'busy' : other;
   }
 
   #begin(
