@@ -2,7 +2,8 @@
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
-import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs';
+import { closeSync, mkdtempSync, openSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -115,7 +116,8 @@ export class Cluster {
         '10m',
       ]);
     await this.end(host, 'SIGTERM');
-    rmSync(join(this.dir, host.name), { recursive: true });
+    // To delete gigabytes can take seconds, and the clients that measure pauses run in this process.
+    await rm(join(this.dir, host.name), { recursive: true });
   }
 
   /** Kills a node in the next moments, and starts it again with its disk. */
