@@ -147,26 +147,37 @@ test('top and check-stop name setrep for a file with one replica, and it makes t
   expect((await json('rm', 'single/a', '--erase')).code).toBe(0);
 });
 
+/** Overwrites some bytes of the replicas of this content, except in the one at the place `kept`. */
+async function corrupt(content: Buffer, kept?: number): Promise<void> {
+  const replicas = globSync(join(cluster, 'nodes/*/data/dfs/**'))
+    .filter((path) => (statSync(path, { throwIfNoEntry: false })?.size ?? 0) > 1_000_000)
+    .toSorted()
+    .map((path) => ({ path, offset: readFileSync(path).indexOf(content.subarray(0, 32)) }))
+    .filter(({ offset }) => offset >= 0);
+  expect(replicas.length).toBeGreaterThanOrEqual(3);
+  for (const { path, offset } of replicas.filter((_, at) => at !== kept)) {
+    await using file = await open(path, 'r+');
+    await file.write('corrupt', offset);
+  }
+}
+
+test('repair ends if the last replica of a file is corrupt', async () => {
+  const clients = await clientsOf(cluster);
+  const content = randomBytes(2_000_000);
+  await putBytes(clients, 'rotten', content);
+  await untilRepaired(clients, { timeoutMs: 30_000 });
+  await corrupt(content);
+
+  expect(await json('repair')).toMatchObject({ code: 1, document: { underReplicated: 1 } });
+  expect((await json('rm', 'rotten', '--erase')).code).toBe(0);
+});
+
 test('setrep --lower keeps the only intact replica, whichever server has it', async () => {
   const clients = await clientsOf(cluster);
   const contents = [0, 1, 2].map(() => randomBytes(2_000_000));
   for (const [at, content] of contents.entries()) await putBytes(clients, `lower/${at}`, content);
   await untilRepaired(clients, { timeoutMs: 30_000 });
-
-  const stored = globSync(join(cluster, 'nodes/*/data/dfs/**'))
-    .filter((path) => (statSync(path, { throwIfNoEntry: false })?.size ?? 0) > 1_000_000)
-    .toSorted()
-    .map((path) => ({ path, bytes: readFileSync(path) }));
-  for (const [at, content] of contents.entries()) {
-    const replicas = stored
-      .map(({ path, bytes }) => ({ path, offset: bytes.indexOf(content.subarray(0, 32)) }))
-      .filter(({ offset }) => offset >= 0);
-    expect(replicas.length).toBeGreaterThanOrEqual(3);
-    for (const { path, offset } of replicas.toSpliced(at, 1)) {
-      await using file = await open(path, 'r+');
-      await file.write('corrupt', offset);
-    }
-  }
+  for (const [at, content] of contents.entries()) await corrupt(content, at);
 
   expect(await json('setrep', '1', 'lower/', '--lower')).toMatchObject({ code: 0, document: { changed: 3 } });
   for (const [at, content] of contents.entries()) {

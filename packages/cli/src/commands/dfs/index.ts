@@ -1,36 +1,22 @@
-import { randomUUID } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { join, posix } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { fromUtf8 } from '@grp/core/wire';
-import { defined, GrpError, plural, problemOf, sanitizeText, shellWord } from '@grp/core';
-import {
-  bytesText,
-  dfsApi,
-  fileQuery,
-  ordinal,
-  repairText,
-  s3Api,
-  type Fields,
-  type Given,
-  type PutDocument,
-  type RepairDocument,
-  type Route,
-} from '@grp/node/api';
+import { plural, problemOf, sanitizeText, shellWord } from '@grp/core';
+import { bytesText, dfsApi, fileQuery, ordinal, s3Api, type PutDocument } from '@grp/node/api';
 import { cliError, invocation, usageError } from '../../frame/errors.ts';
-import { command, dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
-import { GroupClient } from '../../client/group-client.ts';
+import { command, dirOf } from '../../frame/base.ts';
 import type { NodeClient } from '../../client/http-client.ts';
-import { lookUp, makeFolder } from '../cluster/state.ts';
-import { checkName, lookAlikes, fetchFile, sendFile, openSource, nameOfPut, filePath } from './files.ts';
-import { allPages } from './pages.ts';
+import { makeFolder } from '../cluster/state.ts';
+import { fetchFile, sendFile, openSource, nameOfPut, filePath } from './files.ts';
 import { transfer, writeToStdout, openTarget } from '../../frame/transfer.ts';
-import { argument, optionalArgument, text, toggle, duration } from '../../frame/flags.ts';
+import { argument, optionalArgument, text, toggle } from '../../frame/flags.ts';
 import { parseWhole } from '../../frame/values.ts';
 import { document } from '../../frame/output.ts';
 import { Flags } from '../../frame/oclif.ts';
 import type { ExportReport } from './export.ts';
 import { commandOf, flagsOf } from '../../frame/route-command.ts';
+import { DfsCommand } from './base.ts';
+import { DfsRepair, DfsSetrep } from './replicas.ts';
 
 /** Converts `0-99`, `100-` or `-100` to a range of HTTP: `bytes=…`. @throws GrpError DFS_RANGE */
 export function parseRange(text: string): string {
@@ -39,130 +25,6 @@ export function parseRange(text: string): string {
   const isWrong = match === null || (first === '' && last === '') || (first !== '' && last !== '' && +last < +first);
   if (isWrong) throw cliError('DFS_RANGE', { context: { text: text.slice(0, 60) } });
   return `bytes=${first}-${last}`;
-}
-
-/** A little longer than the store waits without progress, so that its own error arrives. */
-const transferTimeoutMs = 40_000;
-
-/** `dfs repair` asks this often. After `patientCount` times, a wait counts as long. */
-const checkPollMs = 100;
-const patientCount = 20;
-
-interface CopyWait {
-  /** The master first has a reported replica read again, and is idle meanwhile. */
-  readonly isDamaged?: boolean;
-  /** The wait ends after so many equal responses. */
-  readonly stillMax?: number;
-  readonly onStatus?: (status: RepairDocument) => void;
-}
-
-/** The base of the file commands. It chooses the nodes and shows the progress. */
-abstract class DfsCommand extends GrpCommand {
-  /** The nodes that the flags name, otherwise all running nodes of the local cluster, so that one of them may fail. */
-  async clients(flags: GlobalFlags): Promise<readonly [NodeClient, ...NodeClient[]]> {
-    return this.servingClients(
-      flags,
-      ({ roles, pid }) => roles.includes('dfs') && lookUp(pid)?.paused !== true,
-      transferTimeoutMs,
-    );
-  }
-
-  /** Sends a read request to the nodes until one responds. Names are replaced as in `storedName`. */
-  override async request<Args extends Fields, Flags extends Fields, Answer extends object>(
-    route: Route<never, Args, Flags, Answer>,
-    input: Given<Args, Flags>,
-    flags: GlobalFlags,
-  ): Promise<Answer> {
-    const { name, prefix = '', local }: { name?: string; prefix?: string; local?: boolean } = input;
-    this.sayIfLocal(local);
-    const stored = name === undefined ? input : { ...input, name: await this.storedName(flags, name, local) };
-    const ask = (given: Given<Args, Flags>) => this.ask(flags, (client) => client.ask(route, given));
-    let answer = await allPages(route, stored, ask);
-    for (const form of lookAlikes(prefix))
-      if (hasNoFiles(answer)) answer = await allPages(route, { ...stored, prefix: form }, ask);
-    return answer;
-  }
-
-  /** Lets all file servers read their replicas. The result says which of them do, given the state of the store. */
-  async check(flags: GlobalFlags, waits: boolean) {
-    const input = { everywhere: true, ...(waits && { check: randomUUID() }) };
-    const ask = () => this.ask(flags, (client) => client.ask(dfsApi.checkAll, input));
-    let begun = await ask();
-    for (let count = 0; (begun.checked?.length ?? Infinity) < (begun.checking?.length ?? 0); count++) {
-      if (count === patientCount) this.say('The nodes read their replicas. After Ctrl-C, they continue.');
-      await pause(count < patientCount ? checkPollMs : 10 * checkPollMs);
-      begun = await ask();
-    }
-    const { checking, notAsked, checked } = begun;
-    if (checked !== undefined) await this.untilCopied(flags, { isDamaged: checked.some(({ damaged }) => damaged > 0) });
-    if (checking !== undefined && notAsked !== undefined)
-      return () => ({ checking, notAsked, ...(checked && { checked }) });
-    // A node of 0.1.0 checks only itself.
-    const clients = await this.clients(flags);
-    const more =
-      clients.length === 1 ? [] : await Promise.allSettled(clients.map((one) => one.ask(dfsApi.checkAll, {})));
-    const asked = new Set([begun.node, ...more.flatMap((one) => (one.status === 'fulfilled' ? [one.value.node] : []))]);
-    return ({ servers }: RepairDocument) => ({
-      checking: [...asked],
-      notAsked: servers
-        .filter(({ node }) => !asked.has(node))
-        .map(({ node, up }) => ({ node, problem: up ? ('older' as const) : ('down' as const) })),
-    });
-  }
-
-  /** Waits while replicas are replaced. Some can never be, so it also ends when nothing has happened for a while. */
-  async untilCopied(flags: GlobalFlags, { isDamaged = false, stillMax = patientCount, onStatus }: CopyWait) {
-    for (let [before, stillCount] = ['', 0]; ; await pause(checkPollMs)) {
-      const status = await this.request(dfsApi.repair, {}, flags);
-      const { idle, copying, copiesDone, underReplicated, overReplicated, rotReported } = status;
-      const now = [idle, copiesDone, underReplicated, overReplicated, rotReported].join(' ');
-      stillCount = copying === 0 && now === before ? stillCount + 1 : 0;
-      before = now;
-      if ((idle && !isDamaged) || stillCount >= stillMax) return status;
-      onStatus?.(status);
-    }
-  }
-
-  /** Tells people that a response comes from a single node. With --json, it has `local`. */
-  sayIfLocal(isLocal: boolean | undefined): void {
-    if (isLocal) this.say("Read from one node's own replica: the last changes may be missing.");
-  }
-
-  /** Asks the nodes until one responds. @param isRepeatable false for a request that changes something */
-  async ask<Document extends object>(
-    flags: GlobalFlags,
-    question: (client: NodeClient) => Promise<Document>,
-    isRepeatable = true,
-  ): Promise<Document> {
-    const group = new GroupClient(await this.clients(flags));
-    return group.ask(question, { isRepeatable, timeoutMs: flags.timeout ?? transferTimeoutMs });
-  }
-
-  /**
-   * The name of a file in the store: as typed, or if there is no such file, with its accents in the other form, which
-   * looks the same. An unknown name is not changed.
-   * @throws GrpError DFS_NAME_INVALID
-   */
-  async storedName(flags: GlobalFlags, typed: string, local?: boolean): Promise<string> {
-    const name = await checkName(typed);
-    const others = lookAlikes(name);
-    if (others.length === 0) return name;
-    for (const form of [name, ...others]) {
-      const question = { name: form, limit: 1, local };
-      const found = await this.ask(flags, (client) => client.ask(dfsApi.versions, question)).catch((cause: unknown) => {
-        if (cause instanceof GrpError && cause.kind === 'not-found') return undefined;
-        throw cause;
-      });
-      if (found === undefined) continue;
-      if (form !== name) this.say(`The store has ${sanitizeText(form)} with its accents in another form: it is taken.`);
-      return form;
-    }
-    return name;
-  }
-}
-
-function hasNoFiles(answer: { readonly files?: readonly unknown[] }): boolean {
-  return answer.files?.length === 0;
 }
 
 const DfsBackup = command(DfsCommand, {
@@ -516,89 +378,6 @@ To list them: grp dfs versions NAME`,
   },
 });
 
-const progressMs = 1_000;
-
-const DfsSetrep = command(DfsCommand, {
-  summary: 'Raise the replication factor of stored files',
-  description: `Changes all versions of the files and S3 objects whose names start with PREFIX, and waits for their new replicas. If the command is interrupted, repeat it. New files follow --dfs-replicas of the nodes.
-At the first use, all file servers must run, and afterwards release 0.2.0 cannot open their data.
-Exit code 1: replicas are still missing, and the store makes no progress or has too few running servers.`,
-  examples: {
-    'After a single server has grown to three': 'grp dfs setrep 3',
-    'Fewer replicas for one directory': 'grp dfs setrep 2 logs/ --lower --json',
-  },
-  args: {
-    replicas: argument('replication factor: 1 to 16'),
-    prefix: optionalArgument('what the names begin with (default: all files)'),
-  },
-  flags: {
-    lower: toggle('also change versions with a higher factor, and delete their surplus replicas'),
-    'no-wait': toggle('do not wait for the new replicas'),
-  },
-  async run({ args, flags }) {
-    const { prefix = '' } = args;
-    const replicas = parseWhole(args.replicas, 1, 16);
-    let toldAt = performance.now();
-    const tell = (line: string): void => {
-      if (performance.now() - toldAt < progressMs) return;
-      toldAt = performance.now();
-      this.say(line);
-    };
-    const counts = { found: 0, changed: 0, higher: 0 };
-    for (const form of [prefix, ...lookAlikes(prefix)])
-      for (let place: object | undefined = {}; place !== undefined;) {
-        const input: { replicas: number; prefix: string; lower: boolean } = {
-          replicas,
-          prefix: form,
-          lower: flags.lower,
-          ...place,
-        };
-        const page = await this.ask(flags, (client) => client.ask(dfsApi.setrep, input));
-        for (const count of ['found', 'changed', 'higher'] as const) counts[count] += page[count];
-        place = page.next;
-        tell(`${plural(counts.changed, 'version')} changed so far.`);
-      }
-    const { found, changed, higher } = counts;
-    if (found === 0 && prefix !== '')
-      throw (await import('@grp/dfs')).dfsError('DFS_NOT_FOUND', {
-        context: { name: `${prefix}…` },
-        hint: `No name begins with this prefix. To list the files: ${invocation()} dfs ls`,
-      });
-    const onStatus = ({ underReplicated, overReplicated }: RepairDocument): void => {
-      if (underReplicated > 0) tell(`Replicas are missing for ${plural(underReplicated, 'version')}.`);
-      else if (overReplicated) tell(`Surplus replicas remain for ${plural(overReplicated, 'version')}.`);
-    };
-    const end = flags['no-wait'] ? undefined : await this.untilCopied(flags, { stillMax: 5 * patientCount, onStatus });
-    // The repair counts only the replicas that the running servers could store.
-    const running = end?.servers.filter(({ up }) => up).length ?? replicas;
-    const isShort = running < replicas && found > 0;
-    const underReplicated = isShort ? found : end?.underReplicated;
-    if (underReplicated) process.exitCode = 1;
-    const answer = document('grp.dfs.setrep/1', { replicas, prefix, ...counts, ...defined({ underReplicated }) });
-    const status = `${invocation()} dfs repair --status`;
-    const why = isShort
-      ? `The store has only ${plural(running, 'running file server')}, and makes them when more run.`
-      : `See why: ${status}`;
-    return this.show(answer, () =>
-      [
-        changed === 0
-          ? `No version needs a change.`
-          : `Set the replication factor of ${plural(changed, 'version')} to ${replicas}.`,
-        higher > 0 && `Left ${plural(higher, 'version')} at a higher factor. To change that, add --lower.`,
-        underReplicated === undefined && `The store makes the replicas now. To watch it: ${status}`,
-        underReplicated === 0 && changed > 0 && 'All replicas are stored.',
-        end?.overReplicated &&
-          `Surplus replicas remain for ${plural(end.overReplicated, 'version')}. The store first verifies the replicas that stay. To watch it: ${status}`,
-        underReplicated && `Replicas are still missing for ${plural(underReplicated, 'version')}. ${why}`,
-      ]
-        .filter(Boolean)
-        .join('\n'),
-    );
-  },
-});
-
-const watchMsDefault = 500;
-
 const jsonBytesMax = 8_388_608;
 
 export const dfsCommands = {
@@ -621,41 +400,7 @@ export const dfsCommands = {
   'dfs:setrep': DfsSetrep,
   'dfs:rm': removeCommand('rm', 'Remove a file from the store'),
   'dfs:delete': removeCommand('delete', 'The same as "dfs rm"'),
-  'dfs:repair': command(DfsCommand, {
-    summary: 'Check all stored files, or show the state of the repair',
-    description: `The nodes read every replica and replace corrupt and missing ones. They also do this by themselves, when a node fails and in regular checks.
-The command waits for the end. It shows what each node has found, and names those that it could not ask. If the content of a file is gone, the exit code is 1.
-With --status, the command only shows the state. Idle means that there is nothing to copy or delete. If too few file servers run, a version can still lack replicas: "grp dfs stat" shows them.`,
-    examples: {
-      'Show the state': 'grp dfs repair --status',
-      'Watch the state': 'grp dfs repair --status --watch --json',
-      'Check everything now': 'grp dfs repair',
-    },
-    flags: {
-      status: toggle('only show'),
-      'no-wait': toggle('only begin the check'),
-      watch: toggle('update the output until Ctrl-C'),
-      interval: duration('how often --watch updates (default: 500ms)'),
-    },
-    async run({ flags }) {
-      const { terminal } = this;
-      const waits = !flags.status && !flags['no-wait'] && !flags.watch;
-      const reach = flags.status ? undefined : await this.check(flags, waits);
-      const fetch = async () => {
-        const status = await this.request(dfsApi.repair, {}, flags);
-        if (waits && status.gone !== undefined) process.exitCode = 1;
-        return { ...status, ...reach?.(status) };
-      };
-      const draw = (status: RepairDocument): string => repairText(status, terminal);
-      return this.showLive(flags, {
-        fetch,
-        draw,
-        intervalMs: flags.interval ?? watchMsDefault,
-        write: (status) => (this.jsonEnabled() ? this.emit(status) : this.print(draw(status))),
-        key: ({ servers, ...status }) => JSON.stringify([status, servers.map(({ node, up }) => [node, up])]),
-      });
-    },
-  }),
+  'dfs:repair': DfsRepair,
   'dfs:cat': command(DfsCommand, {
     summary: 'Print a file from the store',
     description: `If the content is corrupt, the exit code says so, but the output may already be in use. "dfs get" avoids this.

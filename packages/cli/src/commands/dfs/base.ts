@@ -1,0 +1,80 @@
+import { GrpError, sanitizeText } from '@grp/core';
+import { dfsApi, type Fields, type Given, type Route } from '@grp/node/api';
+import { GrpCommand, type GlobalFlags } from '../../frame/base.ts';
+import { GroupClient } from '../../client/group-client.ts';
+import type { NodeClient } from '../../client/http-client.ts';
+import { lookUp } from '../cluster/state.ts';
+import { checkName, lookAlikes } from './files.ts';
+import { allPages } from './pages.ts';
+
+/** A little longer than the store waits without progress, so that its own error arrives. */
+const transferTimeoutMs = 40_000;
+
+/** The base of the file commands. It chooses the nodes and shows the progress. */
+export abstract class DfsCommand extends GrpCommand {
+  /** The nodes that the flags name, otherwise all running nodes of the local cluster, so that one of them may fail. */
+  async clients(flags: GlobalFlags): Promise<readonly [NodeClient, ...NodeClient[]]> {
+    return this.servingClients(
+      flags,
+      ({ roles, pid }) => roles.includes('dfs') && lookUp(pid)?.paused !== true,
+      transferTimeoutMs,
+    );
+  }
+
+  /** Sends a read request to the nodes until one responds. Names are replaced as in `storedName`. */
+  override async request<Args extends Fields, Flags extends Fields, Answer extends object>(
+    route: Route<never, Args, Flags, Answer>,
+    input: Given<Args, Flags>,
+    flags: GlobalFlags,
+  ): Promise<Answer> {
+    const { name, prefix = '', local }: { name?: string; prefix?: string; local?: boolean } = input;
+    this.sayIfLocal(local);
+    const stored = name === undefined ? input : { ...input, name: await this.storedName(flags, name, local) };
+    const ask = (given: Given<Args, Flags>) => this.ask(flags, (client) => client.ask(route, given));
+    let answer = await allPages(route, stored, ask);
+    for (const form of lookAlikes(prefix))
+      if (hasNoFiles(answer)) answer = await allPages(route, { ...stored, prefix: form }, ask);
+    return answer;
+  }
+
+  /** Tells people that a response comes from a single node. With --json, it has `local`. */
+  sayIfLocal(isLocal: boolean | undefined): void {
+    if (isLocal) this.say("Read from one node's own replica: the last changes may be missing.");
+  }
+
+  /** Asks the nodes until one responds. @param isRepeatable false for a request that changes something */
+  async ask<Document extends object>(
+    flags: GlobalFlags,
+    question: (client: NodeClient) => Promise<Document>,
+    isRepeatable = true,
+  ): Promise<Document> {
+    const group = new GroupClient(await this.clients(flags));
+    return group.ask(question, { isRepeatable, timeoutMs: flags.timeout ?? transferTimeoutMs });
+  }
+
+  /**
+   * The name of a file in the store: as typed, or if there is no such file, with its accents in the other form, which
+   * looks the same. An unknown name is not changed.
+   * @throws GrpError DFS_NAME_INVALID
+   */
+  async storedName(flags: GlobalFlags, typed: string, local?: boolean): Promise<string> {
+    const name = await checkName(typed);
+    const others = lookAlikes(name);
+    if (others.length === 0) return name;
+    for (const form of [name, ...others]) {
+      const question = { name: form, limit: 1, local };
+      const found = await this.ask(flags, (client) => client.ask(dfsApi.versions, question)).catch((cause: unknown) => {
+        if (cause instanceof GrpError && cause.kind === 'not-found') return undefined;
+        throw cause;
+      });
+      if (found === undefined) continue;
+      if (form !== name) this.say(`The store has ${sanitizeText(form)} with its accents in another form: it is taken.`);
+      return form;
+    }
+    return name;
+  }
+}
+
+function hasNoFiles(answer: { readonly files?: readonly unknown[] }): boolean {
+  return answer.files?.length === 0;
+}
