@@ -63,6 +63,7 @@ export class SendWindow {
   #receivedCount = 0;
   #order = 0; // transmissions so far
   #newestOrder = 0; // of those acknowledged
+  #newestTripMs: Millis = Infinity; // of the newest acknowledged packet that was sent once
   #highestReceived = 0;
   #recoverUntil: number; // losses before it belong to a decrease that has been made
   #reordering = reorderingMin;
@@ -308,7 +309,10 @@ export class SendWindow {
   #settle({ state, bytes, order, tries, sentAt }: Packet, now: Millis): void {
     if (state === inFlight) this.inFlightBytes -= bytes.length;
     else if (state === lost) this.#lostCount--;
-    if (((order - this.#newestOrder) | 0) > 0) this.#newestOrder = order;
+    if (((order - this.#newestOrder) | 0) > 0) {
+      this.#newestOrder = order;
+      if (tries === 1) this.#newestTripMs = now - sentAt;
+    }
     // The ack arrived less than a round trip after the packet was sent again, so the first packet was late, not lost.
     const { smoothedMs } = this.roundTrips;
     if (tries < 2 || smoothedMs === undefined || state === received) return;
@@ -330,8 +334,11 @@ export class SendWindow {
    * flight.
    */
   #findLost(now: Millis): void {
+    // After a process was paused, the smoothed round trip is far too long, and acks beyond a gap do not correct it.
+    const tripMaxMs = Math.max(4 * this.#newestTripMs, this.#settings.rtoMinMs);
+    const tripMs = Math.min(this.roundTrips.smoothedMs ?? Infinity, tripMaxMs);
     // 1.25 round trips, and more where packets overtake each other.
-    const lateBefore = now - (1 + this.#reordering / 12) * (this.roundTrips.smoothedMs ?? Infinity);
+    const lateBefore = now - (1 + this.#reordering / 12) * tripMs;
     let found = false;
     let inWindow = false;
     for (let number = this.#first; ((number - this.#highestReceived) | 0) < 0; number = (number + 1) | 0) {

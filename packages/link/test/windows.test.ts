@@ -141,6 +141,27 @@ describe('numbers', () => {
   });
 });
 
+// Seed 2803 of gms: the link was silent for longer than the failure detector waits.
+test.each([
+  { after: 'a pause', tripMs: 1, repeatedAfter: 2 },
+  { after: 'equally slow acks', tripMs: 2_000, repeatedAfter: 3 },
+])('after $after, a packet counts as lost when $repeatedAfter later ones have arrived', ({ tripMs, repeatedAfter }) => {
+  const { send, flush, arrive } = rig(1_200);
+  const sendAt = (now: number): Uint8Array => {
+    send.add(filled(10, 0));
+    return flush(now).at(-1) as Uint8Array;
+  };
+  arrive(sendAt(0), 2_000);
+  sendAt(2_000);
+  const later = [2_020, 2_100, 2_200].map((now) => ({ packet: sendAt(now), at: now + tripMs }));
+
+  const repeats = later.map(({ packet, at }) => {
+    arrive(packet, at);
+    return flush(at).length;
+  });
+  expect(repeats.indexOf(1) + 1).toBe(repeatedAfter);
+});
+
 test('greetings survive the wire, and nothing else is one', () => {
   const half = fc.integer();
   const id = fc.record({ low: half, high: half });
