@@ -75,7 +75,7 @@ const usual: Readonly<Record<string, string>> = {
   'dfs.limits.objectsMax': 'The same, in a store that S3 clients have used.',
   'dfs.limits.keepVersions': 'Earlier versions of files take too much space.',
   'dfs.master.graceMs': 'A restart of a node should not start a repair.',
-  'dfs.master.repairBytesPerSecond': 'A repair leaves clients too little of the network.',
+  'dfs.master.repairBytesPerSecond': 'A repair leaves clients too little of the network or the disks.',
   'chat.limits.stateBytesMax': 'The chat responds with `CHAT_FULL`.',
   'swim.probeIntervalMs': 'No `--preset` finds failures as fast or as slowly as you need.',
   'host.raft.snapshotEntries': 'A restart takes too long to replay the log.',
