@@ -41,7 +41,7 @@ abstract class ReplicasCommand extends DfsCommand {
     if (end?.isStuckOnCorruption) {
       process.exitCode = 1;
       this.say(
-        `The repair finds no intact replica of some versions. To name their files: ${invocation()} dfs export DIR`,
+        `The repair finds no intact replica of some versions. To save the readable files and list the others: ${invocation()} dfs export DIR`,
       );
     }
 
