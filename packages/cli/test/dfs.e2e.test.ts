@@ -148,13 +148,13 @@ test('top and check-stop name setrep for a file with one replica, and it makes t
 });
 
 /** Overwrites some bytes of the replicas of this content, except in the one at the place `kept`. */
-async function corrupt(content: Buffer, kept?: number): Promise<void> {
+async function corrupt(content: Buffer, { kept = -1, countMin = 3 } = {}): Promise<void> {
   const replicas = globSync(join(cluster, 'nodes/*/data/dfs/**'))
     .filter((path) => (statSync(path, { throwIfNoEntry: false })?.size ?? 0) > 1_000_000)
     .toSorted()
     .map((path) => ({ path, offset: readFileSync(path).indexOf(content.subarray(0, 32)) }))
     .filter(({ offset }) => offset >= 0);
-  expect(replicas.length).toBeGreaterThanOrEqual(3);
+  expect(replicas.length).toBeGreaterThanOrEqual(countMin);
   for (const { path, offset } of replicas.filter((_, at) => at !== kept)) {
     await using file = await open(path, 'r+');
     await file.write('corrupt', offset);
@@ -169,7 +169,30 @@ test('repair ends if the last replica of a file is corrupt', async () => {
   await corrupt(content);
 
   expect(await json('repair')).toMatchObject({ code: 1, document: { underReplicated: 1 } });
+  expect(await grp('dfs', 'repair', ...here)).toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining('CORRUPT rotten, version'),
+  });
   expect((await json('rm', 'rotten', '--erase')).code).toBe(0);
+});
+
+test('repair names a corrupt file with a factor of 1, and not one that it can repair', async () => {
+  const clients = await clientsOf(cluster);
+  const [single, triple] = [randomBytes(2_000_000), randomBytes(2_000_000)];
+  await grpBytes(['dfs', 'put', '-', 'single', '--replicas', '1', ...here], single);
+  await putBytes(clients, 'triple', triple);
+  await untilRepaired(clients, { timeoutMs: 30_000 });
+  const { version } = await statOf(clients, 'single');
+  await corrupt(single, { countMin: 1 });
+  await corrupt(triple, { kept: 0 });
+
+  const { code, document } = await json('repair');
+  expect(code).toBe(1);
+  expect(document.checked.flatMap(({ unrepairable }) => unrepairable ?? [])).toEqual([
+    { count: 1, versions: [{ name: 'single', version }] },
+  ]);
+  expect((await json('rm', 'single', '--erase')).code).toBe(0);
+  expect((await json('repair')).code).toBe(0);
 });
 
 test('setrep --lower keeps the only intact replica, whichever server has it', async () => {
@@ -177,7 +200,7 @@ test('setrep --lower keeps the only intact replica, whichever server has it', as
   const contents = [0, 1, 2].map(() => randomBytes(2_000_000));
   for (const [at, content] of contents.entries()) await putBytes(clients, `lower/${at}`, content);
   await untilRepaired(clients, { timeoutMs: 30_000 });
-  for (const [at, content] of contents.entries()) await corrupt(content, at);
+  for (const [at, content] of contents.entries()) await corrupt(content, { kept: at });
 
   expect(await json('setrep', '1', 'lower/', '--lower')).toMatchObject({ code: 0, document: { changed: 3 } });
   for (const [at, content] of contents.entries()) {

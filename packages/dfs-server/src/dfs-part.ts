@@ -57,6 +57,7 @@ import { NewDisk } from './new-disk.ts';
 import { objectStore } from './object-store.ts';
 import type { DfsRoleOptions } from './options.ts';
 import { OwnReplicas } from './own-replicas.ts';
+import { versionOnlyAt } from './gone.ts';
 import { DfsPeers } from './peers.ts';
 import { tapOrders } from './record.ts';
 import { Registration } from './registration.ts';
@@ -435,7 +436,17 @@ export class DfsPart {
       const missing = missingCopies(this.meta.state, this.#context.name, registration.incarnation);
       return missing?.versions === 0 && missing.lost === 0;
     };
-    return createScrubber({ store, registration, isComplete, intervalMs, bytesPerSecond, clock, logger });
+    const versionOnlyHere = (blob: string) => versionOnlyAt(this.meta, this.#context.name, blob);
+    return createScrubber({
+      store,
+      registration,
+      isComplete,
+      versionOnlyHere,
+      intervalMs,
+      bytesPerSecond,
+      clock,
+      logger,
+    });
   }
 
   #leaderAddress(): string | undefined {

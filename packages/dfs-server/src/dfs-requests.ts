@@ -218,8 +218,8 @@ export class DfsRequests {
     try {
       const reply = await this.#part.askAt(address, { kind: 'check-copies', ...defined({ check }) });
       if (reply?.kind !== 'copies-checked') return reply?.kind === 'done' ? undefined : 'older';
-      const { copies, damaged, lostFiles, problem } = reply;
-      return { copies, damaged, lostFiles, ...defined({ problem }) };
+      const { copies, damaged, lostFiles, problem, unrepairable } = reply;
+      return { copies, damaged, lostFiles, ...defined({ problem, unrepairable }) };
     } catch {
       return 'silent';
     }

@@ -15,7 +15,8 @@ type Store = Pick<DfsPart, 'meta' | 'peers' | 'digest'>;
 export const goneHint =
   'Put the file again, from its source or a backup. Or give it up: "grp dfs rm --erase NAME" deletes all its versions.';
 
-const goneListedMax = 20;
+/** So many versions are named in one response. */
+export const goneListedMax = 20;
 const answerMs = 1_000;
 const lackingCodes: readonly string[] = ['DFS_BLOB_NOT_FOUND', 'DFS_BLOB_DAMAGED'];
 
@@ -49,6 +50,14 @@ export async function goneVersions(store: Store, clock: Clock): Promise<readonly
     ),
   );
   return found.flat();
+}
+
+/** The version of this blob, if the store counts no other replica of it than the one on this node. */
+export function versionOnlyAt({ state }: Store['meta'], node: string, blob: string): GoneVersion | undefined {
+  const holders = state.blobs.copiesOf(blob)?.holders ?? [];
+  const isLast = holders.length === 1 && holders[0] === node && state.inline.get(blob) === undefined;
+  const record = isLast ? state.blobs.get(blob) : undefined;
+  return record && { name: record.name, version: record.version };
 }
 
 function withoutCopy({ meta: { state } }: Store): readonly (GoneVersion & { readonly blob: string })[] {

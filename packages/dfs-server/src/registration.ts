@@ -137,7 +137,10 @@ export class Registration {
       return { code: 'damage', reason };
     }
     const found = `${plural(size, 'replica')} ${size === 1 ? 'was' : 'were'}`;
-    return { code: 'damage', reason: `${found} corrupt on its disk; other servers replace them` };
+    return {
+      code: 'damage',
+      reason: `${found} corrupt on its disk; other servers replace those of which they have a replica`,
+    };
   }
 
   /**

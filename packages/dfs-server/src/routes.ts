@@ -197,6 +197,22 @@ function resultLine({ node, copies, damaged, lostFiles, problem }: NonNullable<C
   return `Checked ${sanitizeText(node)}: ${plural(copies, 'replica')}, ${damaged} corrupt${lost}.`;
 }
 
+function unrepairableLines({ checked = [], servers }: RepairDocument & Partial<CheckReach>): readonly string[] {
+  const found = checked.flatMap(({ unrepairable }) => unrepairable ?? []);
+  if (found.length === 0) return [];
+
+  const named = found.flatMap(({ versions }) => versions);
+  const count = found.reduce((sum, one) => sum + one.count, 0);
+  return [
+    `The last replica of ${plural(count, 'version')} is corrupt:`,
+    ...named.map(({ name, version }) => `CORRUPT ${sanitizeText(name, { lengthMax: 1_100 })}, version ${version}`),
+    ...(count > named.length
+      ? [`And ${count - named.length} more. "grp dfs export DIR" saves the readable files.`]
+      : []),
+    ...(servers.every(({ up }) => up) ? [] : ['First start the file servers that are down: they may have a replica.']),
+  ];
+}
+
 function reachLines({ checking, notAsked = [], checked = [] }: Partial<CheckReach>): readonly string[] {
   if (checking === undefined) return [];
   const running = checking.filter((one) => !checked.some(({ node }) => node === one));
@@ -221,11 +237,14 @@ function idleText({ servers }: RepairDocument): string {
   return `Idle: each version has its replicas, as far as ${running} can hold them.`;
 }
 
-function stateLines(status: RepairDocument): readonly string[] {
+function stateLines(status: RepairDocument & Partial<CheckReach>): readonly string[] {
   const { idle, lost, gone = [], overReplicated } = status;
   const surplus = overReplicated ? [`Surplus replicas remain for ${plural(overReplicated, 'version')}.`] : [];
+  const unrepairable = unrepairableLines(status);
+  if (gone.length === 0 && unrepairable.length > 0) return [...unrepairable, goneHint, ...surplus];
   if (gone.length === 0) return [idle ? idleText(status) : 'At work.', ...surplus];
   return [
+    ...unrepairable,
     'All file servers run, and none has the content of these versions:',
     ...gone.map(({ name, version }) => `GONE ${sanitizeText(name, { lengthMax: 1_100 })}, version ${version}`),
     ...(lost > gone.length ? [`No replica is known of ${plural(lost - gone.length, 'more version')}.`] : []),

@@ -1,5 +1,6 @@
 import { causeText, sleep, type Clock, type Logger, type Millis } from '@grp/core';
 import { scrub, type BlobStore } from '@grp/dfs/node';
+import { goneListedMax, type GoneVersion } from './gone.ts';
 import type { Registration } from './registration.ts';
 
 interface ScrubberOptions {
@@ -7,6 +8,8 @@ interface ScrubberOptions {
   readonly registration: Registration;
   /** Whether it is known that no stored file lacks a replica which this server could have. */
   readonly isComplete?: () => boolean;
+  /** The version of a blob, if this server has its last replica. */
+  readonly versionOnlyHere: (blob: string) => GoneVersion | undefined;
   readonly intervalMs: number;
   readonly bytesPerSecond: number;
   readonly clock: Clock;
@@ -22,6 +25,8 @@ export interface CheckResult {
   readonly lostFiles: number;
   /** Why it could not read everything. */
   readonly problem?: string | undefined;
+  /** The versions whose last replica is among the damaged ones: how many, and the first 20. Absent if there are none. */
+  readonly unrepairable?: { readonly count: number; readonly versions: readonly GoneVersion[] } | undefined;
 }
 
 type Counts = Record<'passes' | 'errors' | 'bytes', number>;
@@ -106,21 +111,26 @@ export function createScrubber(options: ScrubberOptions) {
 }
 
 async function pass(
-  { store, registration, isComplete, logger }: ScrubberOptions,
+  { store, registration, isComplete, versionOnlyHere, logger }: ScrubberOptions,
   counts: Counts,
   speed: number,
   signal: AbortSignal,
 ) {
+  const unrepairable = { count: 0, versions: [] as GoneVersion[] };
   const onDamaged = (blob: string): void => {
     counts.errors++;
     registration.damaged(blob);
+    const version = versionOnlyHere(blob);
+    if (version !== undefined && ++unrepairable.count <= goneListedMax) unrepairable.versions.push(version);
   };
   const { blobs, bytes, damaged } = await scrub(store, { bytesPerSecond: speed, onDamaged, signal });
   counts.bytes += bytes;
-  if (signal.aborted) return { copies: blobs, damaged, problem: 'the node stops' };
+  const found = { copies: blobs, damaged, ...(unrepairable.count > 0 && { unrepairable }) };
+  if (signal.aborted) return { ...found, problem: 'the node stops' };
+
   await registration.report();
   if (damaged === 0 && isComplete?.() === true) await store.removeUnnamed();
   counts.passes++;
   logger.log(damaged > 0 ? 'warn' : 'debug', 'dfs.scrubbed', { blobs, bytes, damaged });
-  return { copies: blobs, damaged };
+  return found;
 }

@@ -65,6 +65,14 @@ test.each([
   expect(await gone).toHaveLength(count);
 });
 
+test('a check names corrupt last replicas, and does not say that each version has its replicas', () => {
+  const unrepairable = { count: 3, versions: [{ name: 'a\u001b[2J', version: 4 }] };
+  const state = { idle: true, checked: [{ node: 'n1', unrepairable }], servers: [{ up: false }], copyBytesDone: 0 };
+  const text = repairText(state as never, { table: () => '' } as never);
+  expect(text).toMatch(/^The last replica of 3 .*\nCORRUPT a.*, version 4\nAnd 2 more.*\nFirst start.*\n.*backup/);
+  for (const unwanted of ['Idle', '\u001b']) expect(text).not.toContain(unwanted);
+});
+
 test('the state of the repair names what is gone, and the ways on', () => {
   const state = { idle: false, lost: 2, gone: [{ name: 'a', version: 4 }], servers: [], copyBytesDone: 0 };
   expect(repairText(state as never, { table: () => '' } as never)).toMatch(

@@ -358,11 +358,19 @@ export const replyShape = union({
   browsed: [19, message({ versions: list(1, manifestShape), prefixes: texts(2), more: bool(3) })],
   /**
    * The result of `check-copies`; until there is one, the response is `done`. `lostFiles`: removed files that the server has written
-   * again. `problem`: why it could not read everything.
+   * again. `problem`: why it could not read everything. `unrepairable`: versions whose last replica is among the damaged ones.
    */
   'copies-checked': [
     20,
-    message({ copies: uint(1), damaged: uint(2), lostFiles: uint(3), problem: optional(text(4)) }),
+    message({
+      copies: uint(1),
+      damaged: uint(2),
+      lostFiles: uint(3),
+      problem: optional(text(4)),
+      unrepairable: optional(
+        nested(5, message({ count: uint(1), versions: list(2, message({ name: text(1), version: uint(2) })) })),
+      ),
+    }),
   ],
 });
 

@@ -126,6 +126,13 @@ const replies: readonly MetaReply[] = [
   { kind: 'not-leader' },
   { kind: 'not-leader', leader: 'h:2' },
   { kind: 'copies-checked', copies: 3, damaged: 2, lostFiles: 1, problem: 'full' },
+  {
+    kind: 'copies-checked',
+    copies: 3,
+    damaged: 2,
+    lostFiles: 0,
+    unrepairable: { count: 2, versions: [{ name: 'a', version: 5 }] },
+  },
   { kind: 'failed', code: 'DFS_BUSY', message: 'no', outcomeUnknown: true },
   { kind: 'found', manifest, holders: [server] },
   { kind: 'not-found', deletedAt: 3 },

@@ -41,6 +41,28 @@ test('a check finds the removed files of a running file server, and ends when th
   expect(await cluster.outcome()).toBe('whole');
 });
 
+test('a check of a single file server counts all corrupt files, and names the first 20', async () => {
+  await using cluster = await DamagedCluster.open('dfs', 1);
+  const node = cluster.nodes[0] as Node;
+  const body = Buffer.alloc(100_000, 'rotten');
+  for (let item = 0; item < 21; item++) {
+    const answer = await fetch(`${node.http}/v1/dfs/files/rotten${item}?replicas=1`, { method: 'PUT', body });
+    expect(await answer.json()).toMatchObject({ bytes: body.length });
+  }
+
+  for (const file of await readdir(join(cluster.folder, 'dfs'), { recursive: true, withFileTypes: true })) {
+    const path = join(file.parentPath, file.name);
+    const bytes = file.isFile() ? await readFile(path) : Buffer.alloc(0);
+    const at = bytes.indexOf(body.subarray(0, 600));
+    if (at >= 0) await writeFile(path, bytes.fill(0, at, at + 6), { flag: 'r+' });
+  }
+
+  const versions = Array.from({ length: 20 }, () => ({ name: expect.stringMatching(/^rotten/) }));
+  await expect
+    .poll(async () => (await ask(node, '/v1/dfs/repair', { check: 'one' }))['checked'])
+    .toMatchObject([{ damaged: 21, unrepairable: { count: 21, versions } }]);
+});
+
 test('a file server that has lost the list of files warns, and keeps the content until the list is back', async () => {
   await using cluster = await DamagedCluster.open('dfs', 1);
   const warnings = () => ((cluster.nodes[0] as Node).status().warnings ?? []).filter(({ code }) => code === 'damage');

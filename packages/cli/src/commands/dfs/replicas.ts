@@ -38,12 +38,11 @@ abstract class ReplicasCommand extends DfsCommand {
     }
     const { checking, notAsked, checked } = begun;
     const end = checked && (await this.untilCopied(flags, { isDamaged: checked.some(({ damaged }) => damaged > 0) }));
-    if (end?.isStuckOnCorruption) {
-      process.exitCode = 1;
-      this.say(
-        `The repair finds no intact replica of some versions. To save the readable files and list the others: ${invocation()} dfs export DIR`,
-      );
-    }
+    const hasNames = checked?.some(({ unrepairable }) => unrepairable !== undefined) ?? false;
+    if (hasNames || end?.isStuckOnCorruption) process.exitCode = 1;
+    // A server names a version only if its replica was the last one when it read it.
+    if (end?.isStuckOnCorruption && !hasNames)
+      this.say('The repair finds no intact replica of some versions. To get their names, repeat the command.');
 
     if (checking !== undefined && notAsked !== undefined)
       return () => ({ checking, notAsked, ...(checked && { checked }) });
@@ -174,7 +173,7 @@ const watchMsDefault = 500;
 export const DfsRepair = command(ReplicasCommand, {
   summary: 'Check all stored files, or show the state of the repair',
   description: `The nodes read every replica and replace corrupt and missing ones. They also do this by themselves, when a node fails and in regular checks.
-The command waits for the end. It shows what each node has found, and names those that it could not ask. If the content of a file is gone, or the repair finds no intact replica to copy, the exit code is 1.
+The command waits for the end. It shows what each node has found, and names those that it could not ask. If the content of a file is gone, or its last replica is corrupt, the exit code is 1.
 With --status, the command only shows the state. Idle means that there is nothing to copy or delete. If too few file servers run, a version can still lack replicas: "grp dfs stat" shows them.`,
   examples: {
     'Show the state': 'grp dfs repair --status',

@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file grp/dfs/v1/service.proto.
  */
 export const file_grp_dfs_v1_service: GenFile = /*@__PURE__*/
-  fileDesc("ChhncnAvZGZzL3YxL3NlcnZpY2UucHJvdG8SCmdycC5kZnMudjEi7gcKB1JlcXVlc3QSJwoIb3Blbl9wdXQYASABKAsyEy5ncnAuZGZzLnYxLk9wZW5QdXRIABIrCgpjb21taXRfcHV0GAIgASgLMhUuZ3JwLmRmcy52MS5Db21taXRQdXRIABItCgthYmFuZG9uX3B1dBgDIAEoCzIWLmdycC5kZnMudjEuQWJhbmRvblB1dEgAEi0KC2FkZF9ob2xkZXJzGAQgASgLMhYuZ3JwLmRmcy52MS5BZGRIb2xkZXJzSAASJAoGbG9va3VwGAUgASgLMhIuZ3JwLmRmcy52MS5Mb29rdXBIABIgCgRsaXN0GAYgASgLMhAuZ3JwLmRmcy52MS5MaXN0SAASKAoIdmVyc2lvbnMYByABKAsyFC5ncnAuZGZzLnYxLlZlcnNpb25zSAASJAoGcmVtb3ZlGAggASgLMhIuZ3JwLmRmcy52MS5SZW1vdmVIABIgCgRzdGF0GAkgASgLMhAuZ3JwLmRmcy52MS5TdGF0SAASJgoHc2VydmVycxgKIAEoCzITLmdycC5kZnMudjEuU2VydmVyc0gAEjgKDXJlcGFpcl9zdGF0dXMYCyABKAsyHy5ncnAuZGZzLnYxLlJlcGFpclN0YXR1c1JlcXVlc3RIABItCgtob2xkX3JlcG9ydBgMIAEoCzIWLmdycC5kZnMudjEuSG9sZFJlcG9ydEgAEisKCnJvdF9yZXBvcnQYDSABKAsyFS5ncnAuZGZzLnYxLlJvdFJlcG9ydEgAEiAKBGpvaW4YDiABKAsyEC5ncnAuZGZzLnYxLkpvaW5IABIqCgloZWFydGJlYXQYDyABKAsyFS5ncnAuZGZzLnYxLkhlYXJ0YmVhdEgAEiQKBmJyb3dzZRgQIAEoCzISLmdycC5kZnMudjEuQnJvd3NlSAASKAoIYW5ub3RhdGUYESABKAsyFC5ncnAuZGZzLnYxLkFubm90YXRlSAASMQoNZm9yZ2V0X3NlcnZlchgSIAEoCzIYLmdycC5kZnMudjEuRm9yZ2V0U2VydmVySAASLwoMc2V0X3JlcGxpY2FzGBMgASgLMhcuZ3JwLmRmcy52MS5TZXRSZXBsaWNhc0gAEiYKB2FkdmFuY2UYFCABKAsyEy5ncnAuZGZzLnYxLkFkdmFuY2VIABIrCgprZWVwX2Jsb2JzGB4gASgLMhUuZ3JwLmRmcy52MS5LZWVwQmxvYnNIABIvCgxjaGVja19jb3BpZXMYHyABKAsyFy5ncnAuZGZzLnYxLkNoZWNrQ29waWVzSAASJwoIa2VlcF9hbGwYICABKAsyEy5ncnAuZGZzLnYxLktlZXBBbGxIAEIGCgRraW5kIv0GCgVSZXBseRIqCglwbGFjZW1lbnQYASABKAsyFS5ncnAuZGZzLnYxLlBsYWNlbWVudEgAEioKCWNvbW1pdHRlZBgCIAEoCzIVLmdycC5kZnMudjEuQ29tbWl0dGVkSAASKAoIY29uZmxpY3QYAyABKAsyFC5ncnAuZGZzLnYxLkNvbmZsaWN0SAASLQoLc3RhbGVfZXBvY2gYBCABKAsyFi5ncnAuZGZzLnYxLlN0YWxlRXBvY2hIABIsCgp0b21ic3RvbmVkGAUgASgLMhYuZ3JwLmRmcy52MS5Ub21ic3RvbmVkSAASKwoKbm90X2xlYWRlchgGIAEoCzIVLmdycC5kZnMudjEuTm90TGVhZGVySAASJAoGZmFpbGVkGAcgASgLMhIuZ3JwLmRmcy52MS5GYWlsZWRIABIiCgVmb3VuZBgIIAEoCzIRLmdycC5kZnMudjEuRm91bmRIABIpCglub3RfZm91bmQYCSABKAsyFC5ncnAuZGZzLnYxLk5vdEZvdW5kSAASJAoGbGlzdGVkGAogASgLMhIuZ3JwLmRmcy52MS5MaXN0ZWRIABI1Cg92ZXJzaW9uc19saXN0ZWQYCyABKAsyGi5ncnAuZGZzLnYxLlZlcnNpb25zTGlzdGVkSAASMwoOc2VydmVyc19saXN0ZWQYDCABKAsyGS5ncnAuZGZzLnYxLlNlcnZlcnNMaXN0ZWRIABI8ChNyZXBhaXJfc3RhdHVzX3JlcGx5GA0gASgLMh0uZ3JwLmRmcy52MS5SZXBhaXJTdGF0dXNSZXBseUgAEiAKBGRvbmUYDiABKAsyEC5ncnAuZGZzLnYxLkRvbmVIABIoCgh1bndhbnRlZBgPIAEoCzIULmdycC5kZnMudjEuVW53YW50ZWRIABIkCgZqb2luZWQYECABKAsyEi5ncnAuZGZzLnYxLkpvaW5lZEgAEigKCGV4cGVsbGVkGBEgASgLMhQuZ3JwLmRmcy52MS5FeHBlbGxlZEgAEiIKBWFsaXZlGBIgASgLMhEuZ3JwLmRmcy52MS5BbGl2ZUgAEiYKB2Jyb3dzZWQYEyABKAsyEy5ncnAuZGZzLnYxLkJyb3dzZWRIABIzCg5jb3BpZXNfY2hlY2tlZBgUIAEoCzIZLmdycC5kZnMudjEuQ29waWVzQ2hlY2tlZEgAQgYKBGtpbmQiNwoDQWNrEgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSDQoFZXBvY2gYAyABKAQibAoKRmlsZVNlcnZlchIKCgJpZBgBIAEoCRITCgtpbmNhcm5hdGlvbhgCIAEoBBIPCgdhZGRyZXNzGAMgASgJEgwKBHpvbmUYBCABKAkSEgoKZnJlZV9ieXRlcxgFIAEoBBIKCgJ1cBgGIAEoCCJ4CgpTZXJ2ZXJWaWV3Eg0KBWVwb2NoGAEgASgEEicKB3NlcnZlcnMYAiADKAsyFi5ncnAuZGZzLnYxLkZpbGVTZXJ2ZXISHQoQcmVwbGljYXNfZGVmYXVsdBgDIAEoBEgAiAEBQhMKEV9yZXBsaWNhc19kZWZhdWx0IiYKBVBhcnRzEg4KBnByZWZpeBgBIAEoCRINCgVieXRlcxgCIAEoBCKMAgoITWFuaWZlc3QSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEhEKBGJsb2IYAyABKAxIAIgBARINCgVieXRlcxgEIAEoBBIOCgZzaGEyNTYYBSABKAwSDwoHaG9sZGVycxgGIAMoCRIQCghyZXBsaWNhcxgHIAEoBBIKCgJhdBgIIAEoBBITCgZhdXRob3IYCSABKAlIAYgBARIXCgphdHRyaWJ1dGVzGAogASgJSAKIAQESJQoFcGFydHMYCyABKAsyES5ncnAuZGZzLnYxLlBhcnRzSAOIAQFCBwoFX2Jsb2JCCQoHX2F1dGhvckINCgtfYXR0cmlidXRlc0IICgZfcGFydHMi8AEKB09wZW5QdXQSDAoEbmFtZRgBIAEoCRISCgpyZXF1ZXN0X2lkGAIgASgJEhUKCHJlcGxpY2FzGAMgASgESACIAQESEQoEa2VlcBgEIAEoBEgBiAEBEhcKCmJ5dGVzX2hpbnQYBSABKARIAogBARINCgVhdm9pZBgGIAMoCRIXCgppZl92ZXJzaW9uGAcgASgESAOIAQESFgoJaWZfYWJzZW50GAggASgISASIAQFCCwoJX3JlcGxpY2FzQgcKBV9rZWVwQg0KC19ieXRlc19oaW50Qg0KC19pZl92ZXJzaW9uQgwKCl9pZl9hYnNlbnQixQQKCUNvbW1pdFB1dBIMCgRuYW1lGAEgASgJEhIKCnJlcXVlc3RfaWQYAiABKAkSDAoEYmxvYhgDIAEoDBINCgVlcG9jaBgEIAEoBBINCgVieXRlcxgFIAEoBBIOCgZzaGEyNTYYBiABKAwSHQoEYWNrcxgHIAMoCzIPLmdycC5kZnMudjEuQWNrEhUKCHJlcGxpY2FzGAggASgESACIAQESEQoEa2VlcBgJIAEoBEgBiAEBEhcKCmlmX3ZlcnNpb24YCiABKARIAogBARIWCglpZl9hYnNlbnQYCyABKAhIA4gBARIUCgdjb250ZW50GAwgASgMSASIAQESEwoGYXV0aG9yGA0gASgJSAWIAQESFwoKYXR0cmlidXRlcxgOIAEoCUgGiAEBEiUKBXBhcnRzGA8gASgLMhEuZ3JwLmRmcy52MS5QYXJ0c0gHiAEBEhUKCHBhcnRzX29mGBAgASgJSAiIAQESFQoIcGFydHNfYXQYESABKARICYgBARIPCgJhdBgSIAEoBEgKiAEBEh0KEHJlc3RvcmVkX3ZlcnNpb24YEyABKARIC4gBAUILCglfcmVwbGljYXNCBwoFX2tlZXBCDQoLX2lmX3ZlcnNpb25CDAoKX2lmX2Fic2VudEIKCghfY29udGVudEIJCgdfYXV0aG9yQg0KC19hdHRyaWJ1dGVzQggKBl9wYXJ0c0ILCglfcGFydHNfb2ZCCwoJX3BhcnRzX2F0QgUKA19hdEITChFfcmVzdG9yZWRfdmVyc2lvbiIrCgpBYmFuZG9uUHV0EgwKBGJsb2IYASABKAwSDwoHaG9sZGVycxgCIAMoCSI1CgdIb2xkaW5nEgwKBGJsb2IYASABKAwSHAoDYWNrGAIgASgLMg8uZ3JwLmRmcy52MS5BY2siMAoKQWRkSG9sZGVycxIiCgVpdGVtcxgBIAMoCzITLmdycC5kZnMudjEuSG9sZGluZyKKAQoGTG9va3VwEgwKBG5hbWUYASABKAkSFAoHdmVyc2lvbhgCIAEoBEgAiAEBEhcKCmlubGluZV9tYXgYAyABKARIAYgBARIYCgtyZWFkc19wYXJ0cxgEIAEoCEgCiAEBQgoKCF92ZXJzaW9uQg0KC19pbmxpbmVfbWF4Qg4KDF9yZWFkc19wYXJ0cyJDCgRMaXN0Eg4KBnByZWZpeBgBIAEoCRISCgVhZnRlchgCIAEoCUgAiAEBEg0KBWxpbWl0GAMgASgEQggKBl9hZnRlciI9CghBbm5vdGF0ZRIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSEgoKYXR0cmlidXRlcxgDIAEoCSIqCglLZWVwQmxvYnMSDgoGcmVhZGVyGAEgASgMEg0KBWJsb2JzGAIgAygMIisKC0NoZWNrQ29waWVzEhIKBWNoZWNrGAEgASgJSACIAQFCCAoGX2NoZWNrImYKDUNvcGllc0NoZWNrZWQSDgoGY29waWVzGAEgASgEEg8KB2RhbWFnZWQYAiABKAQSEgoKbG9zdF9maWxlcxgDIAEoBBIUCgdwcm9ibGVtGAQgASgJSACIAQFCCgoIX3Byb2JsZW0iHAoMRm9yZ2V0U2VydmVyEgwKBG5vZGUYASABKAkiNwoHS2VlcEFsbBIOCgZyZWFkZXIYASABKAwSEgoFZXBvY2gYAiABKARIAIgBAUIICgZfZXBvY2giGwoHQWR2YW5jZRIQCghwb3NpdGlvbhgBIAEoBCIuCgtTZXRSZXBsaWNhcxIQCghyZXBsaWNhcxgBIAEoBBINCgVibG9icxgCIAMoDCK7AQoGQnJvd3NlEg4KBnByZWZpeBgBIAEoCRISCgVhZnRlchgCIAEoCUgAiAEBEhoKDWFmdGVyX3ZlcnNpb24YAyABKARIAYgBARIWCglkZWxpbWl0ZXIYBCABKAlIAogBARINCgVsaW1pdBgFIAEoBBIUCgdoaXN0b3J5GAYgASgISAOIAQFCCAoGX2FmdGVyQhAKDl9hZnRlcl92ZXJzaW9uQgwKCl9kZWxpbWl0ZXJCCgoIX2hpc3RvcnkiRwoIVmVyc2lvbnMSDAoEbmFtZRgBIAEoCRINCgVsaW1pdBgCIAEoBBITCgZiZWZvcmUYAyABKARIAIgBAUIJCgdfYmVmb3JlIoACCgZSZW1vdmUSDAoEbmFtZRgBIAEoCRISCgpyZXF1ZXN0X2lkGAIgASgJEhcKCmlmX3ZlcnNpb24YAyABKARIAIgBARIXCgphdHRyaWJ1dGVzGAQgASgJSAGIAQESEQoEa2VlcBgFIAEoBEgCiAEBEhIKBWVyYXNlGAYgASgESAOIAQESDwoCYXQYByABKARIBIgBARIdChByZXN0b3JlZF92ZXJzaW9uGAggASgESAWIAQFCDQoLX2lmX3ZlcnNpb25CDQoLX2F0dHJpYnV0ZXNCBwoFX2tlZXBCCAoGX2VyYXNlQgUKA19hdEITChFfcmVzdG9yZWRfdmVyc2lvbiIUCgRTdGF0EgwKBG5hbWUYASABKAkiCQoHU2VydmVycyJRChNSZXBhaXJTdGF0dXNSZXF1ZXN0EhEKBG5vZGUYASABKAlIAIgBARITCgZpbnRlbnQYAiABKAlIAYgBAUIHCgVfbm9kZUIJCgdfaW50ZW50IkYKCEhlbGRCbG9iEgwKBGJsb2IYASABKAwSDQoFZXBvY2gYAiABKAQSDQoFYnl0ZXMYAyABKAQSDgoGc2hhMjU2GAQgASgMIqMBCgpIb2xkUmVwb3J0EgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSDQoFYXNfb2YYAyABKAQSEgoFYWZ0ZXIYBCABKAxIAIgBARIUCgd0aHJvdWdoGAUgASgMSAGIAQESIwoFYmxvYnMYBiADKAsyFC5ncnAuZGZzLnYxLkhlbGRCbG9iQggKBl9hZnRlckIKCghfdGhyb3VnaCI8CglSb3RSZXBvcnQSDAoEbm9kZRgBIAEoCRITCgtpbmNhcm5hdGlvbhgCIAEoBBIMCgRibG9iGAMgASgMIlUKBEpvaW4SDAoEbm9kZRgBIAEoCRIMCgRsaWZlGAIgASgJEg8KB2FkZHJlc3MYAyABKAkSDAoEem9uZRgEIAEoCRISCgpmcmVlX2J5dGVzGAUgASgEIu4BCglIZWFydGJlYXQSDAoEbm9kZRgBIAEoCRITCgtpbmNhcm5hdGlvbhgCIAEoBBISCgpmcmVlX2J5dGVzGAMgASgEEhoKDXN0b3Jlc19pbmxpbmUYBCABKAhIAIgBARIaCg1rZWVwc19kZXRhaWxzGAUgASgISAGIAQESGAoLaXNfcmV0aXJpbmcYBiABKAhIAogBARIWCglpc19jbG9zZWQYByABKAhIA4gBAUIQCg5fc3RvcmVzX2lubGluZUIQCg5fa2VlcHNfZGV0YWlsc0IOCgxfaXNfcmV0aXJpbmdCDAoKX2lzX2Nsb3NlZCJnCglQbGFjZW1lbnQSDAoEYmxvYhgBIAEoDBINCgVlcG9jaBgCIAEoBBInCgd0YXJnZXRzGAMgAygLMhYuZ3JwLmRmcy52MS5GaWxlU2VydmVyEhQKDHdyaXRlX3F1b3J1bRgEIAEoBCJJCglDb21taXR0ZWQSDwoHdmVyc2lvbhgBIAEoBBIPCgdob2xkZXJzGAIgAygJEhoKEnNlcnZlcnNfY2hhbmdlZF9hdBgDIAEoBCIsCghDb25mbGljdBIPCgd2ZXJzaW9uGAEgASgEEg8KB2RlbGV0ZWQYAiABKAgiQQoKU3RhbGVFcG9jaBIkCgR2aWV3GAEgASgLMhYuZ3JwLmRmcy52MS5TZXJ2ZXJWaWV3Eg0KBXZhbGlkGAIgAygJIjgKClRvbWJzdG9uZWQSGQoMZm9yZ290dGVuX3RvGAEgASgESACIAQFCDwoNX2ZvcmdvdHRlbl90byIrCglOb3RMZWFkZXISEwoGbGVhZGVyGAEgASgJSACIAQFCCQoHX2xlYWRlciJACgZGYWlsZWQSDAoEY29kZRgBIAEoCRIPCgdtZXNzYWdlGAIgASgJEhcKD291dGNvbWVfdW5rbm93bhgDIAEoCCJ6CgVGb3VuZBImCghtYW5pZmVzdBgBIAEoCzIULmdycC5kZnMudjEuTWFuaWZlc3QSJwoHaG9sZGVycxgCIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlchIUCgdjb250ZW50GAMgASgMSACIAQFCCgoIX2NvbnRlbnQiMgoITm90Rm91bmQSFwoKZGVsZXRlZF9hdBgBIAEoBEgAiAEBQg0KC19kZWxldGVkX2F0IlgKC0ZpbGVTdW1tYXJ5EgwKBG5hbWUYASABKAkSDwoHdmVyc2lvbhgCIAEoBBINCgVieXRlcxgDIAEoBBIKCgJhdBgEIAEoBBIPCgdob2xkZXJzGAUgAygJIj4KBkxpc3RlZBImCgVmaWxlcxgBIAMoCzIXLmdycC5kZnMudjEuRmlsZVN1bW1hcnkSDAoEbW9yZRgCIAEoCCJRCgdCcm93c2VkEiYKCHZlcnNpb25zGAEgAygLMhQuZ3JwLmRmcy52MS5NYW5pZmVzdBIQCghwcmVmaXhlcxgCIAMoCRIMCgRtb3JlGAMgASgIIjgKDlZlcnNpb25zTGlzdGVkEiYKCHZlcnNpb25zGAEgAygLMhQuZ3JwLmRmcy52MS5NYW5pZmVzdCJVCg1TZXJ2ZXJzTGlzdGVkEiQKBHZpZXcYASABKAsyFi5ncnAuZGZzLnYxLlNlcnZlclZpZXcSEwoGbGVhZGVyGAIgASgJSACIAQFCCQoHX2xlYWRlciK/AgoMUmVwYWlyU3RhdHVzEgwKBGlkbGUYASABKAgSDQoFZmlsZXMYAiABKAQSEAoIdmVyc2lvbnMYAyABKAQSDQoFYmxvYnMYBCABKAQSGAoQdW5kZXJfcmVwbGljYXRlZBgFIAEoBBIMCgRsb3N0GAYgASgEEg8KB2NvcHlpbmcYByABKAQSEwoLY29waWVzX2RvbmUYCCABKAQSFwoPY29weV9ieXRlc19kb25lGAkgASgEEhkKEWRlbGV0aW9uc19wZW5kaW5nGAogASgEEhQKDHJvdF9yZXBvcnRlZBgLIAEoBBInCgdzZXJ2ZXJzGAwgAygLMhYuZ3JwLmRmcy52MS5GaWxlU2VydmVyEhwKD292ZXJfcmVwbGljYXRlZBgNIAEoBEgAiAEBQhIKEF9vdmVyX3JlcGxpY2F0ZWQingEKCURlcGFydHVyZRIQCgh2ZXJzaW9ucxgBIAEoBBITCgtsYXN0X2NvcGllcxgCIAEoBBINCgVieXRlcxgDIAEoBBINCgVuYW1lcxgEIAMoCRIUCgd3YWl0X21zGAUgASgESACIAQESFwoPc2VydmVyc19taXNzaW5nGAYgASgEEhEKCWlzX2Nsb3NlZBgHIAEoCEIKCghfd2FpdF9tcyJ6ChFSZXBhaXJTdGF0dXNSZXBseRIoCgZzdGF0dXMYASABKAsyGC5ncnAuZGZzLnYxLlJlcGFpclN0YXR1cxItCglkZXBhcnR1cmUYAiABKAsyFS5ncnAuZGZzLnYxLkRlcGFydHVyZUgAiAEBQgwKCl9kZXBhcnR1cmUiBgoERG9uZSIoCghVbndhbnRlZBINCgVlcG9jaBgBIAEoBBINCgVibG9icxgCIAMoDCIdCgZKb2luZWQSEwoLaW5jYXJuYXRpb24YASABKAQiCgoIRXhwZWxsZWQiGAoJU2VydmVySWRzEgsKA2lkcxgBIAMoCSJRCgVBbGl2ZRINCgVlcG9jaBgBIAEoBBIsCghyZXRpcmluZxgCIAEoCzIVLmdycC5kZnMudjEuU2VydmVySWRzSACIAQFCCwoJX3JldGlyaW5nYgZwcm90bzM");
+  fileDesc("ChhncnAvZGZzL3YxL3NlcnZpY2UucHJvdG8SCmdycC5kZnMudjEi7gcKB1JlcXVlc3QSJwoIb3Blbl9wdXQYASABKAsyEy5ncnAuZGZzLnYxLk9wZW5QdXRIABIrCgpjb21taXRfcHV0GAIgASgLMhUuZ3JwLmRmcy52MS5Db21taXRQdXRIABItCgthYmFuZG9uX3B1dBgDIAEoCzIWLmdycC5kZnMudjEuQWJhbmRvblB1dEgAEi0KC2FkZF9ob2xkZXJzGAQgASgLMhYuZ3JwLmRmcy52MS5BZGRIb2xkZXJzSAASJAoGbG9va3VwGAUgASgLMhIuZ3JwLmRmcy52MS5Mb29rdXBIABIgCgRsaXN0GAYgASgLMhAuZ3JwLmRmcy52MS5MaXN0SAASKAoIdmVyc2lvbnMYByABKAsyFC5ncnAuZGZzLnYxLlZlcnNpb25zSAASJAoGcmVtb3ZlGAggASgLMhIuZ3JwLmRmcy52MS5SZW1vdmVIABIgCgRzdGF0GAkgASgLMhAuZ3JwLmRmcy52MS5TdGF0SAASJgoHc2VydmVycxgKIAEoCzITLmdycC5kZnMudjEuU2VydmVyc0gAEjgKDXJlcGFpcl9zdGF0dXMYCyABKAsyHy5ncnAuZGZzLnYxLlJlcGFpclN0YXR1c1JlcXVlc3RIABItCgtob2xkX3JlcG9ydBgMIAEoCzIWLmdycC5kZnMudjEuSG9sZFJlcG9ydEgAEisKCnJvdF9yZXBvcnQYDSABKAsyFS5ncnAuZGZzLnYxLlJvdFJlcG9ydEgAEiAKBGpvaW4YDiABKAsyEC5ncnAuZGZzLnYxLkpvaW5IABIqCgloZWFydGJlYXQYDyABKAsyFS5ncnAuZGZzLnYxLkhlYXJ0YmVhdEgAEiQKBmJyb3dzZRgQIAEoCzISLmdycC5kZnMudjEuQnJvd3NlSAASKAoIYW5ub3RhdGUYESABKAsyFC5ncnAuZGZzLnYxLkFubm90YXRlSAASMQoNZm9yZ2V0X3NlcnZlchgSIAEoCzIYLmdycC5kZnMudjEuRm9yZ2V0U2VydmVySAASLwoMc2V0X3JlcGxpY2FzGBMgASgLMhcuZ3JwLmRmcy52MS5TZXRSZXBsaWNhc0gAEiYKB2FkdmFuY2UYFCABKAsyEy5ncnAuZGZzLnYxLkFkdmFuY2VIABIrCgprZWVwX2Jsb2JzGB4gASgLMhUuZ3JwLmRmcy52MS5LZWVwQmxvYnNIABIvCgxjaGVja19jb3BpZXMYHyABKAsyFy5ncnAuZGZzLnYxLkNoZWNrQ29waWVzSAASJwoIa2VlcF9hbGwYICABKAsyEy5ncnAuZGZzLnYxLktlZXBBbGxIAEIGCgRraW5kIv0GCgVSZXBseRIqCglwbGFjZW1lbnQYASABKAsyFS5ncnAuZGZzLnYxLlBsYWNlbWVudEgAEioKCWNvbW1pdHRlZBgCIAEoCzIVLmdycC5kZnMudjEuQ29tbWl0dGVkSAASKAoIY29uZmxpY3QYAyABKAsyFC5ncnAuZGZzLnYxLkNvbmZsaWN0SAASLQoLc3RhbGVfZXBvY2gYBCABKAsyFi5ncnAuZGZzLnYxLlN0YWxlRXBvY2hIABIsCgp0b21ic3RvbmVkGAUgASgLMhYuZ3JwLmRmcy52MS5Ub21ic3RvbmVkSAASKwoKbm90X2xlYWRlchgGIAEoCzIVLmdycC5kZnMudjEuTm90TGVhZGVySAASJAoGZmFpbGVkGAcgASgLMhIuZ3JwLmRmcy52MS5GYWlsZWRIABIiCgVmb3VuZBgIIAEoCzIRLmdycC5kZnMudjEuRm91bmRIABIpCglub3RfZm91bmQYCSABKAsyFC5ncnAuZGZzLnYxLk5vdEZvdW5kSAASJAoGbGlzdGVkGAogASgLMhIuZ3JwLmRmcy52MS5MaXN0ZWRIABI1Cg92ZXJzaW9uc19saXN0ZWQYCyABKAsyGi5ncnAuZGZzLnYxLlZlcnNpb25zTGlzdGVkSAASMwoOc2VydmVyc19saXN0ZWQYDCABKAsyGS5ncnAuZGZzLnYxLlNlcnZlcnNMaXN0ZWRIABI8ChNyZXBhaXJfc3RhdHVzX3JlcGx5GA0gASgLMh0uZ3JwLmRmcy52MS5SZXBhaXJTdGF0dXNSZXBseUgAEiAKBGRvbmUYDiABKAsyEC5ncnAuZGZzLnYxLkRvbmVIABIoCgh1bndhbnRlZBgPIAEoCzIULmdycC5kZnMudjEuVW53YW50ZWRIABIkCgZqb2luZWQYECABKAsyEi5ncnAuZGZzLnYxLkpvaW5lZEgAEigKCGV4cGVsbGVkGBEgASgLMhQuZ3JwLmRmcy52MS5FeHBlbGxlZEgAEiIKBWFsaXZlGBIgASgLMhEuZ3JwLmRmcy52MS5BbGl2ZUgAEiYKB2Jyb3dzZWQYEyABKAsyEy5ncnAuZGZzLnYxLkJyb3dzZWRIABIzCg5jb3BpZXNfY2hlY2tlZBgUIAEoCzIZLmdycC5kZnMudjEuQ29waWVzQ2hlY2tlZEgAQgYKBGtpbmQiNwoDQWNrEgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSDQoFZXBvY2gYAyABKAQibAoKRmlsZVNlcnZlchIKCgJpZBgBIAEoCRITCgtpbmNhcm5hdGlvbhgCIAEoBBIPCgdhZGRyZXNzGAMgASgJEgwKBHpvbmUYBCABKAkSEgoKZnJlZV9ieXRlcxgFIAEoBBIKCgJ1cBgGIAEoCCJ4CgpTZXJ2ZXJWaWV3Eg0KBWVwb2NoGAEgASgEEicKB3NlcnZlcnMYAiADKAsyFi5ncnAuZGZzLnYxLkZpbGVTZXJ2ZXISHQoQcmVwbGljYXNfZGVmYXVsdBgDIAEoBEgAiAEBQhMKEV9yZXBsaWNhc19kZWZhdWx0IiYKBVBhcnRzEg4KBnByZWZpeBgBIAEoCRINCgVieXRlcxgCIAEoBCKMAgoITWFuaWZlc3QSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEhEKBGJsb2IYAyABKAxIAIgBARINCgVieXRlcxgEIAEoBBIOCgZzaGEyNTYYBSABKAwSDwoHaG9sZGVycxgGIAMoCRIQCghyZXBsaWNhcxgHIAEoBBIKCgJhdBgIIAEoBBITCgZhdXRob3IYCSABKAlIAYgBARIXCgphdHRyaWJ1dGVzGAogASgJSAKIAQESJQoFcGFydHMYCyABKAsyES5ncnAuZGZzLnYxLlBhcnRzSAOIAQFCBwoFX2Jsb2JCCQoHX2F1dGhvckINCgtfYXR0cmlidXRlc0IICgZfcGFydHMi8AEKB09wZW5QdXQSDAoEbmFtZRgBIAEoCRISCgpyZXF1ZXN0X2lkGAIgASgJEhUKCHJlcGxpY2FzGAMgASgESACIAQESEQoEa2VlcBgEIAEoBEgBiAEBEhcKCmJ5dGVzX2hpbnQYBSABKARIAogBARINCgVhdm9pZBgGIAMoCRIXCgppZl92ZXJzaW9uGAcgASgESAOIAQESFgoJaWZfYWJzZW50GAggASgISASIAQFCCwoJX3JlcGxpY2FzQgcKBV9rZWVwQg0KC19ieXRlc19oaW50Qg0KC19pZl92ZXJzaW9uQgwKCl9pZl9hYnNlbnQixQQKCUNvbW1pdFB1dBIMCgRuYW1lGAEgASgJEhIKCnJlcXVlc3RfaWQYAiABKAkSDAoEYmxvYhgDIAEoDBINCgVlcG9jaBgEIAEoBBINCgVieXRlcxgFIAEoBBIOCgZzaGEyNTYYBiABKAwSHQoEYWNrcxgHIAMoCzIPLmdycC5kZnMudjEuQWNrEhUKCHJlcGxpY2FzGAggASgESACIAQESEQoEa2VlcBgJIAEoBEgBiAEBEhcKCmlmX3ZlcnNpb24YCiABKARIAogBARIWCglpZl9hYnNlbnQYCyABKAhIA4gBARIUCgdjb250ZW50GAwgASgMSASIAQESEwoGYXV0aG9yGA0gASgJSAWIAQESFwoKYXR0cmlidXRlcxgOIAEoCUgGiAEBEiUKBXBhcnRzGA8gASgLMhEuZ3JwLmRmcy52MS5QYXJ0c0gHiAEBEhUKCHBhcnRzX29mGBAgASgJSAiIAQESFQoIcGFydHNfYXQYESABKARICYgBARIPCgJhdBgSIAEoBEgKiAEBEh0KEHJlc3RvcmVkX3ZlcnNpb24YEyABKARIC4gBAUILCglfcmVwbGljYXNCBwoFX2tlZXBCDQoLX2lmX3ZlcnNpb25CDAoKX2lmX2Fic2VudEIKCghfY29udGVudEIJCgdfYXV0aG9yQg0KC19hdHRyaWJ1dGVzQggKBl9wYXJ0c0ILCglfcGFydHNfb2ZCCwoJX3BhcnRzX2F0QgUKA19hdEITChFfcmVzdG9yZWRfdmVyc2lvbiIrCgpBYmFuZG9uUHV0EgwKBGJsb2IYASABKAwSDwoHaG9sZGVycxgCIAMoCSI1CgdIb2xkaW5nEgwKBGJsb2IYASABKAwSHAoDYWNrGAIgASgLMg8uZ3JwLmRmcy52MS5BY2siMAoKQWRkSG9sZGVycxIiCgVpdGVtcxgBIAMoCzITLmdycC5kZnMudjEuSG9sZGluZyKKAQoGTG9va3VwEgwKBG5hbWUYASABKAkSFAoHdmVyc2lvbhgCIAEoBEgAiAEBEhcKCmlubGluZV9tYXgYAyABKARIAYgBARIYCgtyZWFkc19wYXJ0cxgEIAEoCEgCiAEBQgoKCF92ZXJzaW9uQg0KC19pbmxpbmVfbWF4Qg4KDF9yZWFkc19wYXJ0cyJDCgRMaXN0Eg4KBnByZWZpeBgBIAEoCRISCgVhZnRlchgCIAEoCUgAiAEBEg0KBWxpbWl0GAMgASgEQggKBl9hZnRlciI9CghBbm5vdGF0ZRIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSEgoKYXR0cmlidXRlcxgDIAEoCSIqCglLZWVwQmxvYnMSDgoGcmVhZGVyGAEgASgMEg0KBWJsb2JzGAIgAygMIisKC0NoZWNrQ29waWVzEhIKBWNoZWNrGAEgASgJSACIAQFCCAoGX2NoZWNrIqwBCg1Db3BpZXNDaGVja2VkEg4KBmNvcGllcxgBIAEoBBIPCgdkYW1hZ2VkGAIgASgEEhIKCmxvc3RfZmlsZXMYAyABKAQSFAoHcHJvYmxlbRgEIAEoCUgAiAEBEjMKDHVucmVwYWlyYWJsZRgFIAEoCzIYLmdycC5kZnMudjEuVW5yZXBhaXJhYmxlSAGIAQFCCgoIX3Byb2JsZW1CDwoNX3VucmVwYWlyYWJsZSJ7CgxVbnJlcGFpcmFibGUSDQoFY291bnQYASABKAQSMgoIdmVyc2lvbnMYAiADKAsyIC5ncnAuZGZzLnYxLlVucmVwYWlyYWJsZS5WZXJzaW9uGigKB1ZlcnNpb24SDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEIhwKDEZvcmdldFNlcnZlchIMCgRub2RlGAEgASgJIjcKB0tlZXBBbGwSDgoGcmVhZGVyGAEgASgMEhIKBWVwb2NoGAIgASgESACIAQFCCAoGX2Vwb2NoIhsKB0FkdmFuY2USEAoIcG9zaXRpb24YASABKAQiLgoLU2V0UmVwbGljYXMSEAoIcmVwbGljYXMYASABKAQSDQoFYmxvYnMYAiADKAwiuwEKBkJyb3dzZRIOCgZwcmVmaXgYASABKAkSEgoFYWZ0ZXIYAiABKAlIAIgBARIaCg1hZnRlcl92ZXJzaW9uGAMgASgESAGIAQESFgoJZGVsaW1pdGVyGAQgASgJSAKIAQESDQoFbGltaXQYBSABKAQSFAoHaGlzdG9yeRgGIAEoCEgDiAEBQggKBl9hZnRlckIQCg5fYWZ0ZXJfdmVyc2lvbkIMCgpfZGVsaW1pdGVyQgoKCF9oaXN0b3J5IkcKCFZlcnNpb25zEgwKBG5hbWUYASABKAkSDQoFbGltaXQYAiABKAQSEwoGYmVmb3JlGAMgASgESACIAQFCCQoHX2JlZm9yZSKAAgoGUmVtb3ZlEgwKBG5hbWUYASABKAkSEgoKcmVxdWVzdF9pZBgCIAEoCRIXCgppZl92ZXJzaW9uGAMgASgESACIAQESFwoKYXR0cmlidXRlcxgEIAEoCUgBiAEBEhEKBGtlZXAYBSABKARIAogBARISCgVlcmFzZRgGIAEoBEgDiAEBEg8KAmF0GAcgASgESASIAQESHQoQcmVzdG9yZWRfdmVyc2lvbhgIIAEoBEgFiAEBQg0KC19pZl92ZXJzaW9uQg0KC19hdHRyaWJ1dGVzQgcKBV9rZWVwQggKBl9lcmFzZUIFCgNfYXRCEwoRX3Jlc3RvcmVkX3ZlcnNpb24iFAoEU3RhdBIMCgRuYW1lGAEgASgJIgkKB1NlcnZlcnMiUQoTUmVwYWlyU3RhdHVzUmVxdWVzdBIRCgRub2RlGAEgASgJSACIAQESEwoGaW50ZW50GAIgASgJSAGIAQFCBwoFX25vZGVCCQoHX2ludGVudCJGCghIZWxkQmxvYhIMCgRibG9iGAEgASgMEg0KBWVwb2NoGAIgASgEEg0KBWJ5dGVzGAMgASgEEg4KBnNoYTI1NhgEIAEoDCKjAQoKSG9sZFJlcG9ydBIMCgRub2RlGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEg0KBWFzX29mGAMgASgEEhIKBWFmdGVyGAQgASgMSACIAQESFAoHdGhyb3VnaBgFIAEoDEgBiAEBEiMKBWJsb2JzGAYgAygLMhQuZ3JwLmRmcy52MS5IZWxkQmxvYkIICgZfYWZ0ZXJCCgoIX3Rocm91Z2giPAoJUm90UmVwb3J0EgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSDAoEYmxvYhgDIAEoDCJVCgRKb2luEgwKBG5vZGUYASABKAkSDAoEbGlmZRgCIAEoCRIPCgdhZGRyZXNzGAMgASgJEgwKBHpvbmUYBCABKAkSEgoKZnJlZV9ieXRlcxgFIAEoBCLuAQoJSGVhcnRiZWF0EgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSEgoKZnJlZV9ieXRlcxgDIAEoBBIaCg1zdG9yZXNfaW5saW5lGAQgASgISACIAQESGgoNa2VlcHNfZGV0YWlscxgFIAEoCEgBiAEBEhgKC2lzX3JldGlyaW5nGAYgASgISAKIAQESFgoJaXNfY2xvc2VkGAcgASgISAOIAQFCEAoOX3N0b3Jlc19pbmxpbmVCEAoOX2tlZXBzX2RldGFpbHNCDgoMX2lzX3JldGlyaW5nQgwKCl9pc19jbG9zZWQiZwoJUGxhY2VtZW50EgwKBGJsb2IYASABKAwSDQoFZXBvY2gYAiABKAQSJwoHdGFyZ2V0cxgDIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlchIUCgx3cml0ZV9xdW9ydW0YBCABKAQiSQoJQ29tbWl0dGVkEg8KB3ZlcnNpb24YASABKAQSDwoHaG9sZGVycxgCIAMoCRIaChJzZXJ2ZXJzX2NoYW5nZWRfYXQYAyABKAQiLAoIQ29uZmxpY3QSDwoHdmVyc2lvbhgBIAEoBBIPCgdkZWxldGVkGAIgASgIIkEKClN0YWxlRXBvY2gSJAoEdmlldxgBIAEoCzIWLmdycC5kZnMudjEuU2VydmVyVmlldxINCgV2YWxpZBgCIAMoCSI4CgpUb21ic3RvbmVkEhkKDGZvcmdvdHRlbl90bxgBIAEoBEgAiAEBQg8KDV9mb3Jnb3R0ZW5fdG8iKwoJTm90TGVhZGVyEhMKBmxlYWRlchgBIAEoCUgAiAEBQgkKB19sZWFkZXIiQAoGRmFpbGVkEgwKBGNvZGUYASABKAkSDwoHbWVzc2FnZRgCIAEoCRIXCg9vdXRjb21lX3Vua25vd24YAyABKAgiegoFRm91bmQSJgoIbWFuaWZlc3QYASABKAsyFC5ncnAuZGZzLnYxLk1hbmlmZXN0EicKB2hvbGRlcnMYAiADKAsyFi5ncnAuZGZzLnYxLkZpbGVTZXJ2ZXISFAoHY29udGVudBgDIAEoDEgAiAEBQgoKCF9jb250ZW50IjIKCE5vdEZvdW5kEhcKCmRlbGV0ZWRfYXQYASABKARIAIgBAUINCgtfZGVsZXRlZF9hdCJYCgtGaWxlU3VtbWFyeRIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSDQoFYnl0ZXMYAyABKAQSCgoCYXQYBCABKAQSDwoHaG9sZGVycxgFIAMoCSI+CgZMaXN0ZWQSJgoFZmlsZXMYASADKAsyFy5ncnAuZGZzLnYxLkZpbGVTdW1tYXJ5EgwKBG1vcmUYAiABKAgiUQoHQnJvd3NlZBImCgh2ZXJzaW9ucxgBIAMoCzIULmdycC5kZnMudjEuTWFuaWZlc3QSEAoIcHJlZml4ZXMYAiADKAkSDAoEbW9yZRgDIAEoCCI4Cg5WZXJzaW9uc0xpc3RlZBImCgh2ZXJzaW9ucxgBIAMoCzIULmdycC5kZnMudjEuTWFuaWZlc3QiVQoNU2VydmVyc0xpc3RlZBIkCgR2aWV3GAEgASgLMhYuZ3JwLmRmcy52MS5TZXJ2ZXJWaWV3EhMKBmxlYWRlchgCIAEoCUgAiAEBQgkKB19sZWFkZXIivwIKDFJlcGFpclN0YXR1cxIMCgRpZGxlGAEgASgIEg0KBWZpbGVzGAIgASgEEhAKCHZlcnNpb25zGAMgASgEEg0KBWJsb2JzGAQgASgEEhgKEHVuZGVyX3JlcGxpY2F0ZWQYBSABKAQSDAoEbG9zdBgGIAEoBBIPCgdjb3B5aW5nGAcgASgEEhMKC2NvcGllc19kb25lGAggASgEEhcKD2NvcHlfYnl0ZXNfZG9uZRgJIAEoBBIZChFkZWxldGlvbnNfcGVuZGluZxgKIAEoBBIUCgxyb3RfcmVwb3J0ZWQYCyABKAQSJwoHc2VydmVycxgMIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlchIcCg9vdmVyX3JlcGxpY2F0ZWQYDSABKARIAIgBAUISChBfb3Zlcl9yZXBsaWNhdGVkIp4BCglEZXBhcnR1cmUSEAoIdmVyc2lvbnMYASABKAQSEwoLbGFzdF9jb3BpZXMYAiABKAQSDQoFYnl0ZXMYAyABKAQSDQoFbmFtZXMYBCADKAkSFAoHd2FpdF9tcxgFIAEoBEgAiAEBEhcKD3NlcnZlcnNfbWlzc2luZxgGIAEoBBIRCglpc19jbG9zZWQYByABKAhCCgoIX3dhaXRfbXMiegoRUmVwYWlyU3RhdHVzUmVwbHkSKAoGc3RhdHVzGAEgASgLMhguZ3JwLmRmcy52MS5SZXBhaXJTdGF0dXMSLQoJZGVwYXJ0dXJlGAIgASgLMhUuZ3JwLmRmcy52MS5EZXBhcnR1cmVIAIgBAUIMCgpfZGVwYXJ0dXJlIgYKBERvbmUiKAoIVW53YW50ZWQSDQoFZXBvY2gYASABKAQSDQoFYmxvYnMYAiADKAwiHQoGSm9pbmVkEhMKC2luY2FybmF0aW9uGAEgASgEIgoKCEV4cGVsbGVkIhgKCVNlcnZlcklkcxILCgNpZHMYASADKAkiUQoFQWxpdmUSDQoFZXBvY2gYASABKAQSLAoIcmV0aXJpbmcYAiABKAsyFS5ncnAuZGZzLnYxLlNlcnZlcklkc0gAiAEBQgsKCV9yZXRpcmluZ2IGcHJvdG8z");
 
 /**
  * @generated from message grp.dfs.v1.Request
@@ -906,6 +906,13 @@ export type CopiesChecked = Message<"grp.dfs.v1.CopiesChecked"> & {
    * @generated from field: optional string problem = 4;
    */
   problem?: string | undefined;
+
+  /**
+   * Versions whose last replica is among the damaged ones. Absent if there are none, and in releases up to 0.3.0.
+   *
+   * @generated from field: optional grp.dfs.v1.Unrepairable unrepairable = 5;
+   */
+  unrepairable?: Unrepairable | undefined;
 };
 
 /**
@@ -914,6 +921,52 @@ export type CopiesChecked = Message<"grp.dfs.v1.CopiesChecked"> & {
  */
 export const CopiesCheckedSchema: GenMessage<CopiesChecked> = /*@__PURE__*/
   messageDesc(file_grp_dfs_v1_service, 17);
+
+/**
+ * @generated from message grp.dfs.v1.Unrepairable
+ */
+export type Unrepairable = Message<"grp.dfs.v1.Unrepairable"> & {
+  /**
+   * @generated from field: uint64 count = 1;
+   */
+  count: bigint;
+
+  /**
+   * The first 20.
+   *
+   * @generated from field: repeated grp.dfs.v1.Unrepairable.Version versions = 2;
+   */
+  versions: Unrepairable_Version[];
+};
+
+/**
+ * Describes the message grp.dfs.v1.Unrepairable.
+ * Use `create(UnrepairableSchema)` to create a new message.
+ */
+export const UnrepairableSchema: GenMessage<Unrepairable> = /*@__PURE__*/
+  messageDesc(file_grp_dfs_v1_service, 18);
+
+/**
+ * @generated from message grp.dfs.v1.Unrepairable.Version
+ */
+export type Unrepairable_Version = Message<"grp.dfs.v1.Unrepairable.Version"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: uint64 version = 2;
+   */
+  version: bigint;
+};
+
+/**
+ * Describes the message grp.dfs.v1.Unrepairable.Version.
+ * Use `create(Unrepairable_VersionSchema)` to create a new message.
+ */
+export const Unrepairable_VersionSchema: GenMessage<Unrepairable_Version> = /*@__PURE__*/
+  messageDesc(file_grp_dfs_v1_service, 18, 0);
 
 /**
  * Removes a server that is permanently lost from the list of servers. Needs format level 4.
@@ -932,7 +985,7 @@ export type ForgetServer = Message<"grp.dfs.v1.ForgetServer"> & {
  * Use `create(ForgetServerSchema)` to create a new message.
  */
 export const ForgetServerSchema: GenMessage<ForgetServer> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 18);
+  messageDesc(file_grp_dfs_v1_service, 19);
 
 /**
  * As KeepBlobs, for all blobs that were stored in this epoch or before. Without an epoch, it frees them.
@@ -956,7 +1009,7 @@ export type KeepAll = Message<"grp.dfs.v1.KeepAll"> & {
  * Use `create(KeepAllSchema)` to create a new message.
  */
 export const KeepAllSchema: GenMessage<KeepAll> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 19);
+  messageDesc(file_grp_dfs_v1_service, 20);
 
 /**
  * Raises the position to this one, so that a restore can use the numbers below it. Needs format level 6.
@@ -975,7 +1028,7 @@ export type Advance = Message<"grp.dfs.v1.Advance"> & {
  * Use `create(AdvanceSchema)` to create a new message.
  */
 export const AdvanceSchema: GenMessage<Advance> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 20);
+  messageDesc(file_grp_dfs_v1_service, 21);
 
 /**
  * Sets the replication factor of the versions with these blobs, at most 1,000. Needs format level 5.
@@ -999,7 +1052,7 @@ export type SetReplicas = Message<"grp.dfs.v1.SetReplicas"> & {
  * Use `create(SetReplicasSchema)` to create a new message.
  */
 export const SetReplicasSchema: GenMessage<SetReplicas> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 21);
+  messageDesc(file_grp_dfs_v1_service, 22);
 
 /**
  * @generated from message grp.dfs.v1.Browse
@@ -1041,7 +1094,7 @@ export type Browse = Message<"grp.dfs.v1.Browse"> & {
  * Use `create(BrowseSchema)` to create a new message.
  */
 export const BrowseSchema: GenMessage<Browse> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 22);
+  messageDesc(file_grp_dfs_v1_service, 23);
 
 /**
  * @generated from message grp.dfs.v1.Versions
@@ -1070,7 +1123,7 @@ export type Versions = Message<"grp.dfs.v1.Versions"> & {
  * Use `create(VersionsSchema)` to create a new message.
  */
 export const VersionsSchema: GenMessage<Versions> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 23);
+  messageDesc(file_grp_dfs_v1_service, 24);
 
 /**
  * @generated from message grp.dfs.v1.Remove
@@ -1128,7 +1181,7 @@ export type Remove = Message<"grp.dfs.v1.Remove"> & {
  * Use `create(RemoveSchema)` to create a new message.
  */
 export const RemoveSchema: GenMessage<Remove> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 24);
+  messageDesc(file_grp_dfs_v1_service, 25);
 
 /**
  * @generated from message grp.dfs.v1.Stat
@@ -1145,7 +1198,7 @@ export type Stat = Message<"grp.dfs.v1.Stat"> & {
  * Use `create(StatSchema)` to create a new message.
  */
 export const StatSchema: GenMessage<Stat> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 25);
+  messageDesc(file_grp_dfs_v1_service, 26);
 
 /**
  * @generated from message grp.dfs.v1.Servers
@@ -1158,7 +1211,7 @@ export type Servers = Message<"grp.dfs.v1.Servers"> & {
  * Use `create(ServersSchema)` to create a new message.
  */
 export const ServersSchema: GenMessage<Servers> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 26);
+  messageDesc(file_grp_dfs_v1_service, 27);
 
 /**
  * @generated from message grp.dfs.v1.RepairStatusRequest
@@ -1184,7 +1237,7 @@ export type RepairStatusRequest = Message<"grp.dfs.v1.RepairStatusRequest"> & {
  * Use `create(RepairStatusRequestSchema)` to create a new message.
  */
 export const RepairStatusRequestSchema: GenMessage<RepairStatusRequest> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 27);
+  messageDesc(file_grp_dfs_v1_service, 28);
 
 /**
  * @generated from message grp.dfs.v1.HeldBlob
@@ -1216,7 +1269,7 @@ export type HeldBlob = Message<"grp.dfs.v1.HeldBlob"> & {
  * Use `create(HeldBlobSchema)` to create a new message.
  */
 export const HeldBlobSchema: GenMessage<HeldBlob> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 28);
+  messageDesc(file_grp_dfs_v1_service, 29);
 
 /**
  * @generated from message grp.dfs.v1.HoldReport
@@ -1258,7 +1311,7 @@ export type HoldReport = Message<"grp.dfs.v1.HoldReport"> & {
  * Use `create(HoldReportSchema)` to create a new message.
  */
 export const HoldReportSchema: GenMessage<HoldReport> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 29);
+  messageDesc(file_grp_dfs_v1_service, 30);
 
 /**
  * @generated from message grp.dfs.v1.RotReport
@@ -1285,7 +1338,7 @@ export type RotReport = Message<"grp.dfs.v1.RotReport"> & {
  * Use `create(RotReportSchema)` to create a new message.
  */
 export const RotReportSchema: GenMessage<RotReport> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 30);
+  messageDesc(file_grp_dfs_v1_service, 31);
 
 /**
  * @generated from message grp.dfs.v1.Join
@@ -1322,7 +1375,7 @@ export type Join = Message<"grp.dfs.v1.Join"> & {
  * Use `create(JoinSchema)` to create a new message.
  */
 export const JoinSchema: GenMessage<Join> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 31);
+  messageDesc(file_grp_dfs_v1_service, 32);
 
 /**
  * @generated from message grp.dfs.v1.Heartbeat
@@ -1377,7 +1430,7 @@ export type Heartbeat = Message<"grp.dfs.v1.Heartbeat"> & {
  * Use `create(HeartbeatSchema)` to create a new message.
  */
 export const HeartbeatSchema: GenMessage<Heartbeat> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 32);
+  messageDesc(file_grp_dfs_v1_service, 33);
 
 /**
  * @generated from message grp.dfs.v1.Placement
@@ -1409,7 +1462,7 @@ export type Placement = Message<"grp.dfs.v1.Placement"> & {
  * Use `create(PlacementSchema)` to create a new message.
  */
 export const PlacementSchema: GenMessage<Placement> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 33);
+  messageDesc(file_grp_dfs_v1_service, 34);
 
 /**
  * @generated from message grp.dfs.v1.Committed
@@ -1436,7 +1489,7 @@ export type Committed = Message<"grp.dfs.v1.Committed"> & {
  * Use `create(CommittedSchema)` to create a new message.
  */
 export const CommittedSchema: GenMessage<Committed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 34);
+  messageDesc(file_grp_dfs_v1_service, 35);
 
 /**
  * @generated from message grp.dfs.v1.Conflict
@@ -1458,7 +1511,7 @@ export type Conflict = Message<"grp.dfs.v1.Conflict"> & {
  * Use `create(ConflictSchema)` to create a new message.
  */
 export const ConflictSchema: GenMessage<Conflict> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 35);
+  messageDesc(file_grp_dfs_v1_service, 36);
 
 /**
  * @generated from message grp.dfs.v1.StaleEpoch
@@ -1480,7 +1533,7 @@ export type StaleEpoch = Message<"grp.dfs.v1.StaleEpoch"> & {
  * Use `create(StaleEpochSchema)` to create a new message.
  */
 export const StaleEpochSchema: GenMessage<StaleEpoch> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 36);
+  messageDesc(file_grp_dfs_v1_service, 37);
 
 /**
  * @generated from message grp.dfs.v1.Tombstoned
@@ -1499,7 +1552,7 @@ export type Tombstoned = Message<"grp.dfs.v1.Tombstoned"> & {
  * Use `create(TombstonedSchema)` to create a new message.
  */
 export const TombstonedSchema: GenMessage<Tombstoned> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 37);
+  messageDesc(file_grp_dfs_v1_service, 38);
 
 /**
  * @generated from message grp.dfs.v1.NotLeader
@@ -1516,7 +1569,7 @@ export type NotLeader = Message<"grp.dfs.v1.NotLeader"> & {
  * Use `create(NotLeaderSchema)` to create a new message.
  */
 export const NotLeaderSchema: GenMessage<NotLeader> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 38);
+  messageDesc(file_grp_dfs_v1_service, 39);
 
 /**
  * @generated from message grp.dfs.v1.Failed
@@ -1543,7 +1596,7 @@ export type Failed = Message<"grp.dfs.v1.Failed"> & {
  * Use `create(FailedSchema)` to create a new message.
  */
 export const FailedSchema: GenMessage<Failed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 39);
+  messageDesc(file_grp_dfs_v1_service, 40);
 
 /**
  * @generated from message grp.dfs.v1.Found
@@ -1572,7 +1625,7 @@ export type Found = Message<"grp.dfs.v1.Found"> & {
  * Use `create(FoundSchema)` to create a new message.
  */
 export const FoundSchema: GenMessage<Found> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 40);
+  messageDesc(file_grp_dfs_v1_service, 41);
 
 /**
  * @generated from message grp.dfs.v1.NotFound
@@ -1589,7 +1642,7 @@ export type NotFound = Message<"grp.dfs.v1.NotFound"> & {
  * Use `create(NotFoundSchema)` to create a new message.
  */
 export const NotFoundSchema: GenMessage<NotFound> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 41);
+  messageDesc(file_grp_dfs_v1_service, 42);
 
 /**
  * @generated from message grp.dfs.v1.FileSummary
@@ -1626,7 +1679,7 @@ export type FileSummary = Message<"grp.dfs.v1.FileSummary"> & {
  * Use `create(FileSummarySchema)` to create a new message.
  */
 export const FileSummarySchema: GenMessage<FileSummary> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 42);
+  messageDesc(file_grp_dfs_v1_service, 43);
 
 /**
  * @generated from message grp.dfs.v1.Listed
@@ -1648,7 +1701,7 @@ export type Listed = Message<"grp.dfs.v1.Listed"> & {
  * Use `create(ListedSchema)` to create a new message.
  */
 export const ListedSchema: GenMessage<Listed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 43);
+  messageDesc(file_grp_dfs_v1_service, 44);
 
 /**
  * @generated from message grp.dfs.v1.Browsed
@@ -1675,7 +1728,7 @@ export type Browsed = Message<"grp.dfs.v1.Browsed"> & {
  * Use `create(BrowsedSchema)` to create a new message.
  */
 export const BrowsedSchema: GenMessage<Browsed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 44);
+  messageDesc(file_grp_dfs_v1_service, 45);
 
 /**
  * @generated from message grp.dfs.v1.VersionsListed
@@ -1692,7 +1745,7 @@ export type VersionsListed = Message<"grp.dfs.v1.VersionsListed"> & {
  * Use `create(VersionsListedSchema)` to create a new message.
  */
 export const VersionsListedSchema: GenMessage<VersionsListed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 45);
+  messageDesc(file_grp_dfs_v1_service, 46);
 
 /**
  * @generated from message grp.dfs.v1.ServersListed
@@ -1716,7 +1769,7 @@ export type ServersListed = Message<"grp.dfs.v1.ServersListed"> & {
  * Use `create(ServersListedSchema)` to create a new message.
  */
 export const ServersListedSchema: GenMessage<ServersListed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 46);
+  messageDesc(file_grp_dfs_v1_service, 47);
 
 /**
  * @generated from message grp.dfs.v1.RepairStatus
@@ -1793,7 +1846,7 @@ export type RepairStatus = Message<"grp.dfs.v1.RepairStatus"> & {
  * Use `create(RepairStatusSchema)` to create a new message.
  */
 export const RepairStatusSchema: GenMessage<RepairStatus> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 47);
+  messageDesc(file_grp_dfs_v1_service, 48);
 
 /**
  * The versions that would have too few replicas without one server.
@@ -1846,7 +1899,7 @@ export type Departure = Message<"grp.dfs.v1.Departure"> & {
  * Use `create(DepartureSchema)` to create a new message.
  */
 export const DepartureSchema: GenMessage<Departure> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 48);
+  messageDesc(file_grp_dfs_v1_service, 49);
 
 /**
  * @generated from message grp.dfs.v1.RepairStatusReply
@@ -1868,7 +1921,7 @@ export type RepairStatusReply = Message<"grp.dfs.v1.RepairStatusReply"> & {
  * Use `create(RepairStatusReplySchema)` to create a new message.
  */
 export const RepairStatusReplySchema: GenMessage<RepairStatusReply> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 49);
+  messageDesc(file_grp_dfs_v1_service, 50);
 
 /**
  * @generated from message grp.dfs.v1.Done
@@ -1881,7 +1934,7 @@ export type Done = Message<"grp.dfs.v1.Done"> & {
  * Use `create(DoneSchema)` to create a new message.
  */
 export const DoneSchema: GenMessage<Done> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 50);
+  messageDesc(file_grp_dfs_v1_service, 51);
 
 /**
  * @generated from message grp.dfs.v1.Unwanted
@@ -1903,7 +1956,7 @@ export type Unwanted = Message<"grp.dfs.v1.Unwanted"> & {
  * Use `create(UnwantedSchema)` to create a new message.
  */
 export const UnwantedSchema: GenMessage<Unwanted> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 51);
+  messageDesc(file_grp_dfs_v1_service, 52);
 
 /**
  * @generated from message grp.dfs.v1.Joined
@@ -1920,7 +1973,7 @@ export type Joined = Message<"grp.dfs.v1.Joined"> & {
  * Use `create(JoinedSchema)` to create a new message.
  */
 export const JoinedSchema: GenMessage<Joined> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 52);
+  messageDesc(file_grp_dfs_v1_service, 53);
 
 /**
  * @generated from message grp.dfs.v1.Expelled
@@ -1933,7 +1986,7 @@ export type Expelled = Message<"grp.dfs.v1.Expelled"> & {
  * Use `create(ExpelledSchema)` to create a new message.
  */
 export const ExpelledSchema: GenMessage<Expelled> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 53);
+  messageDesc(file_grp_dfs_v1_service, 54);
 
 /**
  * @generated from message grp.dfs.v1.ServerIds
@@ -1950,7 +2003,7 @@ export type ServerIds = Message<"grp.dfs.v1.ServerIds"> & {
  * Use `create(ServerIdsSchema)` to create a new message.
  */
 export const ServerIdsSchema: GenMessage<ServerIds> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 54);
+  messageDesc(file_grp_dfs_v1_service, 55);
 
 /**
  * @generated from message grp.dfs.v1.Alive
@@ -1974,5 +2027,5 @@ export type Alive = Message<"grp.dfs.v1.Alive"> & {
  * Use `create(AliveSchema)` to create a new message.
  */
 export const AliveSchema: GenMessage<Alive> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 55);
+  messageDesc(file_grp_dfs_v1_service, 56);
 
