@@ -147,17 +147,29 @@ test('top and check-stop name setrep for a file with one replica, and it makes t
   expect((await json('rm', 'single/a', '--erase')).code).toBe(0);
 });
 
-/** Overwrites some bytes of the replicas of this content, except in the one at the place `kept`. */
-async function corrupt(content: Buffer, { kept = -1, countMin = 3 } = {}): Promise<void> {
-  const replicas = globSync(join(cluster, 'nodes/*/data/dfs/**'))
-    .filter((path) => (statSync(path, { throwIfNoEntry: false })?.size ?? 0) > 1_000_000)
-    .toSorted()
-    .map((path) => ({ path, offset: readFileSync(path).indexOf(content.subarray(0, 32)) }))
-    .filter(({ offset }) => offset >= 0);
-  expect(replicas.length).toBeGreaterThanOrEqual(countMin);
-  for (const { path, offset } of replicas.filter((_, at) => at !== kept)) {
-    await using file = await open(path, 'r+');
-    await file.write('corrupt', offset);
+/** Waits until no replica moves. The master balances the servers once a second, also after the repair was idle. */
+async function untilBalanced(): Promise<void> {
+  let last = { copiesDone: -1, at: 0 };
+  const also = ({ copiesDone }: RepairDocument): boolean => {
+    if (copiesDone !== last.copiesDone) last = { copiesDone, at: performance.now() };
+    return performance.now() - last.at > 1_500;
+  };
+  await untilRepaired(await clientsOf(cluster), { also, timeoutMs: 30_000 });
+}
+
+/** Overwrites some bytes of the replicas of a file, except in the one at the place `kept`. */
+async function corrupt(name: string, content: Buffer, kept?: number): Promise<void> {
+  const { replicas } = await statOf(await clientsOf(cluster), name);
+  for (const { node } of replicas.filter((_, at) => at !== kept)) {
+    const places = globSync(join(cluster, 'nodes', node, 'data/dfs/**'))
+      .filter((path) => (statSync(path, { throwIfNoEntry: false })?.size ?? 0) > 1_000_000)
+      .map((path) => ({ path, offset: readFileSync(path).lastIndexOf(content.subarray(0, 32)) }))
+      .filter(({ offset }) => offset >= 0);
+    expect(places).not.toEqual([]);
+    for (const { path, offset } of places) {
+      await using file = await open(path, 'r+');
+      await file.write('corrupt', offset);
+    }
   }
 }
 
@@ -165,10 +177,9 @@ test('repair ends if the last replica of a file is corrupt', async () => {
   const clients = await clientsOf(cluster);
   const content = randomBytes(2_000_000);
   await putBytes(clients, 'rotten', content);
-  await untilRepaired(clients, { timeoutMs: 30_000 });
-  await corrupt(content);
+  await untilBalanced();
+  await corrupt('rotten', content);
 
-  expect(await json('repair')).toMatchObject({ code: 1, document: { underReplicated: 1 } });
   expect(await grp('dfs', 'repair', ...here)).toMatchObject({
     code: 1,
     stdout: expect.stringContaining('CORRUPT rotten, version'),
@@ -181,17 +192,17 @@ test('repair names a corrupt file with a factor of 1, and not one that it can re
   const [single, triple] = [randomBytes(2_000_000), randomBytes(2_000_000)];
   await grpBytes(['dfs', 'put', '-', 'single', '--replicas', '1', ...here], single);
   await putBytes(clients, 'triple', triple);
-  await untilRepaired(clients, { timeoutMs: 30_000 });
+  await untilBalanced();
   const { version } = await statOf(clients, 'single');
-  await corrupt(single, { countMin: 1 });
-  await corrupt(triple, { kept: 0 });
+  await corrupt('single', single);
+  await corrupt('triple', triple, 0);
 
   const { code, document } = await json('repair');
   expect(code).toBe(1);
-  expect(document.checked.flatMap(({ unrepairable }) => unrepairable ?? [])).toEqual([
-    { count: 1, versions: [{ name: 'single', version }] },
-  ]);
-  expect((await json('rm', 'single', '--erase')).code).toBe(0);
+  expect(document.checked.flatMap(({ unrepairable }) => unrepairable ?? [])).toEqual([{ name: 'single', version }]);
+
+  // As the command advises.
+  await grpBytes(['dfs', 'put', '-', 'single', '--keep', '1', ...here], single);
   expect((await json('repair')).code).toBe(0);
 });
 
@@ -199,8 +210,8 @@ test('setrep --lower keeps the only intact replica, whichever server has it', as
   const clients = await clientsOf(cluster);
   const contents = [0, 1, 2].map(() => randomBytes(2_000_000));
   for (const [at, content] of contents.entries()) await putBytes(clients, `lower/${at}`, content);
-  await untilRepaired(clients, { timeoutMs: 30_000 });
-  for (const [at, content] of contents.entries()) await corrupt(content, { kept: at });
+  await untilBalanced();
+  for (const [at, content] of contents.entries()) await corrupt(`lower/${at}`, content, at);
 
   expect(await json('setrep', '1', 'lower/', '--lower')).toMatchObject({ code: 0, document: { changed: 3 } });
   for (const [at, content] of contents.entries()) {

@@ -57,7 +57,7 @@ import { NewDisk } from './new-disk.ts';
 import { objectStore } from './object-store.ts';
 import type { DfsRoleOptions } from './options.ts';
 import { OwnReplicas } from './own-replicas.ts';
-import { versionOnlyAt } from './gone.ts';
+import { unrepairableVersions } from './gone.ts';
 import { DfsPeers } from './peers.ts';
 import { tapOrders } from './record.ts';
 import { Registration } from './registration.ts';
@@ -158,7 +158,7 @@ export class DfsPart {
       streams,
       config: own.transfer ?? {},
       incarnation: () => this.registration.incarnation,
-      answer: (request) => this.#answer(request),
+      answer: (request) => (request.kind === 'check-copies' ? this.check(request.check) : this.service.answer(request)),
       onDamaged: (blob) => this.registration.damaged(blob),
       logger,
       onError,
@@ -272,11 +272,15 @@ export class DfsPart {
     return decodeReply(await this.#transfers.at(address).meta(encodeRequest(request)));
   }
 
-  #answer(request: MetaRequest): Promise<MetaReply> {
-    if (request.kind !== 'check-copies') return this.service.answer(request);
-    if (request.check === undefined) this.scrubber.hurry();
-    const result = request.check === undefined ? undefined : this.scrubber.check(request.check);
-    return Promise.resolve(result === undefined ? { kind: 'done' } : { kind: 'copies-checked', ...result });
+  /** Begins the check of this node's replicas if the id is new. The response is `done` until there is a result. */
+  async check(id: string | undefined): Promise<MetaReply> {
+    if (id === undefined) this.scrubber.hurry();
+    const findings = id === undefined ? undefined : this.scrubber.check(id);
+    if (findings === undefined) return { kind: 'done' };
+
+    const { blobs, ...result } = findings;
+    const versions = await unrepairableVersions(this, { node: this.#context.name, blobs }, this.#context.clock);
+    return { kind: 'copies-checked', ...result, ...(versions.length > 0 && { unrepairable: { versions } }) };
   }
 
   /** Asks a server for the SHA-256 of its replica. @param isRead the server computes it again. @throws GrpError */
@@ -436,17 +440,7 @@ export class DfsPart {
       const missing = missingCopies(this.meta.state, this.#context.name, registration.incarnation);
       return missing?.versions === 0 && missing.lost === 0;
     };
-    const versionOnlyHere = (blob: string) => versionOnlyAt(this.meta, this.#context.name, blob);
-    return createScrubber({
-      store,
-      registration,
-      isComplete,
-      versionOnlyHere,
-      intervalMs,
-      bytesPerSecond,
-      clock,
-      logger,
-    });
+    return createScrubber({ store, registration, isComplete, intervalMs, bytesPerSecond, clock, logger });
   }
 
   #leaderAddress(): string | undefined {

@@ -6,7 +6,7 @@ import { asDocument } from '@grp/host';
 import { isoTime } from '@grp/host/api';
 import { asked, throwIfFinal } from './asked.ts';
 import type { DfsPart } from './dfs-part.ts';
-import { goneVersions } from './gone.ts';
+import { goneVersions, type GoneVersion } from './gone.ts';
 import type { CheckResult } from './scrubber.ts';
 import { setReplicas, type Ask } from './set-replicas.ts';
 
@@ -24,7 +24,12 @@ export interface CheckReach {
   readonly checking: readonly string[];
   readonly notAsked: readonly { readonly node: string; readonly problem: NotAsked }[];
   /** Those of `checking` that have finished. Absent if the check has no id. */
-  readonly checked?: readonly ({ readonly node: string } & CheckResult)[];
+  readonly checked?: readonly ({ readonly node: string } & Checked)[];
+}
+
+interface Checked extends CheckResult {
+  /** Up to 20 versions whose last replica is among the damaged ones. Absent if there are none, or a file server is down. */
+  readonly unrepairable?: readonly GoneVersion[];
 }
 
 /** `silent`: it has not responded. `older`: its release, or that of the asked node, cannot pass a check on. */
@@ -211,15 +216,12 @@ export class DfsRequests {
   }
 
   /** Undefined: the server has begun its check. */
-  async #checkAt(node: string, check: string | undefined): Promise<CheckResult | NotAsked | undefined> {
-    if (node === this.#node) return check === undefined ? undefined : this.#part.scrubber.check(check);
+  async #checkAt(node: string, check: string | undefined): Promise<Checked | NotAsked | undefined> {
+    if (node === this.#node) return check === undefined ? undefined : checkedIn(await this.#part.check(check));
     const address = this.#part.peers.address(node, 'dfs');
     if (address === undefined) return 'down';
     try {
-      const reply = await this.#part.askAt(address, { kind: 'check-copies', ...defined({ check }) });
-      if (reply?.kind !== 'copies-checked') return reply?.kind === 'done' ? undefined : 'older';
-      const { copies, damaged, lostFiles, problem, unrepairable } = reply;
-      return { copies, damaged, lostFiles, ...defined({ problem, unrepairable }) };
+      return checkedIn(await this.#part.askAt(address, { kind: 'check-copies', ...defined({ check }) }));
     } catch {
       return 'silent';
     }
@@ -270,4 +272,10 @@ export class DfsRequests {
 
 export function putDocument({ name, version, bytes, sha256, replicas }: PutFileResult) {
   return asDocument('dfs.put', { name, version, bytes, sha256, replicas });
+}
+
+function checkedIn(reply: MetaReply | undefined): Checked | 'older' | undefined {
+  if (reply?.kind !== 'copies-checked') return reply?.kind === 'done' ? undefined : 'older';
+  const { copies, damaged, lostFiles, problem, unrepairable } = reply;
+  return { copies, damaged, lostFiles, ...defined({ problem, unrepairable: unrepairable?.versions }) };
 }

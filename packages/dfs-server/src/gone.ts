@@ -15,19 +15,22 @@ type Store = Pick<DfsPart, 'meta' | 'peers' | 'digest'>;
 export const goneHint =
   'Put the file again, from its source or a backup. Or give it up: "grp dfs rm --erase NAME" deletes all its versions.';
 
-/** So many versions are named in one response. */
-export const goneListedMax = 20;
+const goneListedMax = 20;
 const answerMs = 1_000;
 const lackingCodes: readonly string[] = ['DFS_BLOB_NOT_FOUND', 'DFS_BLOB_DAMAGED'];
 
-/** Whether every file server says that it has no good replica. Silence counts as no. */
-export async function isGone(store: Store, blob: string, clock: Clock): Promise<boolean> {
+/**
+ * Whether every file server says that it has no good replica. Silence counts as no.
+ * @param corruptAt this server has read its replica and found it corrupt, so it is not asked
+ */
+export async function isGone(store: Store, blob: string, clock: Clock, corruptAt?: string): Promise<boolean> {
   const { meta, peers } = store;
   const { servers } = meta.state;
   const running = peers.up();
   if (servers.size === 0 || running.some((id) => !servers.has(id))) return false;
   if ([...servers.values()].some(({ id, up }) => !up || !running.includes(id))) return false;
-  const answers = [...servers.values()].map(({ address }) =>
+  const asked = [...servers.values()].filter(({ id }) => id !== corruptAt);
+  const answers = asked.map(({ address }) =>
     store.digest(address, blob, false).then(
       () => false,
       (cause: unknown) => cause instanceof GrpError && lackingCodes.includes(cause.code),
@@ -52,12 +55,30 @@ export async function goneVersions(store: Store, clock: Clock): Promise<readonly
   return found.flat();
 }
 
-/** The version of this blob, if the store counts no other replica of it than the one on this node. */
-export function versionOnlyAt({ state }: Store['meta'], node: string, blob: string): GoneVersion | undefined {
-  const holders = state.blobs.copiesOf(blob)?.holders ?? [];
-  const isLast = holders.length === 1 && holders[0] === node && state.inline.get(blob) === undefined;
-  const record = isLast ? state.blobs.get(blob) : undefined;
-  return record && { name: record.name, version: record.version };
+/**
+ * The versions, at most 20, of which `node` has found the last replica corrupt.
+ *
+ * Invariant: a version is not named while an intact replica exists, because people then erase it. Example: the other holder
+ * has just returned, and has not reported its replicas yet. So the metadata is not enough, and all servers are asked.
+ */
+export async function unrepairableVersions(
+  store: Store,
+  { node, blobs }: { readonly node: string; readonly blobs: readonly string[] },
+  clock: Clock,
+): Promise<readonly GoneVersion[]> {
+  const { state } = store.meta;
+  const last = blobs.filter((blob) => {
+    const holders = state.blobs.copiesOf(blob)?.holders ?? [];
+    return holders.length === 1 && holders[0] === node && state.inline.get(blob) === undefined;
+  });
+
+  const found = await Promise.all(
+    last.slice(0, goneListedMax).map(async (blob) => {
+      const record = (await isGone(store, blob, clock, node)) ? state.blobs.get(blob) : undefined;
+      return record === undefined ? [] : [{ name: record.name, version: record.version }];
+    }),
+  );
+  return found.flat();
 }
 
 function withoutCopy({ meta: { state } }: Store): readonly (GoneVersion & { readonly blob: string })[] {

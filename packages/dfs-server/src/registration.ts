@@ -137,10 +137,7 @@ export class Registration {
       return { code: 'damage', reason };
     }
     const found = `${plural(size, 'replica')} ${size === 1 ? 'was' : 'were'}`;
-    return {
-      code: 'damage',
-      reason: `${found} corrupt on its disk; other servers replace those of which they have a replica`,
-    };
+    return { code: 'damage', reason: `${found} corrupt on its disk; "grp dfs repair" shows whether a file is lost` };
   }
 
   /**

@@ -1,7 +1,7 @@
 import { plural, sanitizeText, shellWord } from '@grp/core';
 import { bytesText, get, optional, post, text, toggle, whole, type Field, type Terminal } from '@grp/host/api';
 import type { CheckReach, DfsRequests, RepairDocument } from './dfs-requests.ts';
-import { goneHint } from './gone.ts';
+import { goneHint, type GoneVersion } from './gone.ts';
 
 /** The file store checks the name, and responds with its own error code. */
 function anyText(help: string, shown = 'NAME'): Field<string> {
@@ -197,22 +197,6 @@ function resultLine({ node, copies, damaged, lostFiles, problem }: NonNullable<C
   return `Checked ${sanitizeText(node)}: ${plural(copies, 'replica')}, ${damaged} corrupt${lost}.`;
 }
 
-function unrepairableLines({ checked = [], servers }: RepairDocument & Partial<CheckReach>): readonly string[] {
-  const found = checked.flatMap(({ unrepairable }) => unrepairable ?? []);
-  if (found.length === 0) return [];
-
-  const named = found.flatMap(({ versions }) => versions);
-  const count = found.reduce((sum, one) => sum + one.count, 0);
-  return [
-    `The last replica of ${plural(count, 'version')} is corrupt:`,
-    ...named.map(({ name, version }) => `CORRUPT ${sanitizeText(name, { lengthMax: 1_100 })}, version ${version}`),
-    ...(count > named.length
-      ? [`And ${count - named.length} more. "grp dfs export DIR" saves the readable files.`]
-      : []),
-    ...(servers.every(({ up }) => up) ? [] : ['First start the file servers that are down: they may have a replica.']),
-  ];
-}
-
 function reachLines({ checking, notAsked = [], checked = [] }: Partial<CheckReach>): readonly string[] {
   if (checking === undefined) return [];
   const running = checking.filter((one) => !checked.some(({ node }) => node === one));
@@ -237,18 +221,32 @@ function idleText({ servers }: RepairDocument): string {
   return `Idle: each version has its replicas, as far as ${running} can hold them.`;
 }
 
+function lossLine(word: string, { name, version }: GoneVersion): string {
+  const part = name.startsWith('/') ? ' (a part of an S3 object, or a record of the store)' : '';
+  return `${word} ${sanitizeText(name, { lengthMax: 1_100 })}, version ${version}${part}`;
+}
+
 function stateLines(status: RepairDocument & Partial<CheckReach>): readonly string[] {
-  const { idle, lost, gone = [], overReplicated } = status;
+  const { idle, lost, gone = [], overReplicated, checked = [] } = status;
+  const corrupt = checked.flatMap(({ unrepairable = [] }) => unrepairable);
   const surplus = overReplicated ? [`Surplus replicas remain for ${plural(overReplicated, 'version')}.`] : [];
-  const unrepairable = unrepairableLines(status);
-  if (gone.length === 0 && unrepairable.length > 0) return [...unrepairable, goneHint, ...surplus];
-  if (gone.length === 0) return [idle ? idleText(status) : 'At work.', ...surplus];
-  return [
-    ...unrepairable,
+  if (gone.length + corrupt.length === 0) return [idle ? idleText(status) : 'At work.', ...surplus];
+
+  const goneLines = [
     'All file servers run, and none has the content of these versions:',
-    ...gone.map(({ name, version }) => `GONE ${sanitizeText(name, { lengthMax: 1_100 })}, version ${version}`),
+    ...gone.map((one) => lossLine('GONE', one)),
     ...(lost > gone.length ? [`No replica is known of ${plural(lost - gone.length, 'more version')}.`] : []),
+  ];
+  const corruptLines = [
+    'The last replica of these versions is corrupt (each node names up to 20):',
+    ...corrupt.map((one) => lossLine('CORRUPT', one)),
+  ];
+  return [
+    ...(gone.length > 0 ? goneLines : []),
+    ...(corrupt.length > 0 ? corruptLines : []),
     goneHint,
+    'An older version is listed, too, while the store keeps it. After a put with --keep 1, a file keeps no older versions.',
+    '"grp dfs export DIR" saves all readable files and S3 objects, and names the others.',
   ];
 }
 

@@ -1,6 +1,5 @@
 import { causeText, sleep, type Clock, type Logger, type Millis } from '@grp/core';
 import { scrub, type BlobStore } from '@grp/dfs/node';
-import { goneListedMax, type GoneVersion } from './gone.ts';
 import type { Registration } from './registration.ts';
 
 interface ScrubberOptions {
@@ -8,8 +7,6 @@ interface ScrubberOptions {
   readonly registration: Registration;
   /** Whether it is known that no stored file lacks a replica which this server could have. */
   readonly isComplete?: () => boolean;
-  /** The version of a blob, if this server has its last replica. */
-  readonly versionOnlyHere: (blob: string) => GoneVersion | undefined;
   readonly intervalMs: number;
   readonly bytesPerSecond: number;
   readonly clock: Clock;
@@ -25,9 +22,10 @@ export interface CheckResult {
   readonly lostFiles: number;
   /** Why it could not read everything. */
   readonly problem?: string | undefined;
-  /** The versions whose last replica is among the damaged ones: how many, and the first 20. Absent if there are none. */
-  readonly unrepairable?: { readonly count: number; readonly versions: readonly GoneVersion[] } | undefined;
 }
+
+/** With the first of the damaged blobs. */
+type Findings = CheckResult & { readonly blobs: readonly string[] };
 
 type Counts = Record<'passes' | 'errors' | 'bytes', number>;
 
@@ -37,6 +35,8 @@ const askedBytesPerSecond = 1_073_741_824;
 const lookMs: Millis = 10_000;
 /** So many requested checks are remembered. One that is forgotten begins again. */
 const checksMax = 64;
+/** So many damaged blobs of a check are remembered. The next check finds those of the others that remain. */
+const damagedBlobsMax = 1_000;
 
 /**
  * Regularly and slowly reads all content of a node, and reports it to the metadata, which then knows what is missing.
@@ -48,7 +48,7 @@ export function createScrubber(options: ScrubberOptions) {
   let next = new AbortController();
   let running: Promise<unknown> | undefined;
   /** Requested checks by id, the oldest first. Undefined: it has not ended. */
-  const checks = new Map<string, CheckResult | undefined>();
+  const checks = new Map<string, Findings | undefined>();
   /** Lost files that a warning, and the result of a requested check, have told. */
   const told = { warning: 0, result: 0 };
 
@@ -64,7 +64,7 @@ export function createScrubber(options: ScrubberOptions) {
       const found = await pass(options, counts, isAsked ? askedBytesPerSecond : bytesPerSecond, signal).catch(
         (cause: unknown) => {
           logger.log('warn', 'dfs.scrub-failed', { problem: causeText(cause) });
-          return { copies: 0, damaged: 0, problem: causeText(cause) };
+          return { copies: 0, damaged: 0, blobs: [], problem: causeText(cause) };
         },
       );
       const lostFiles = noteLostFiles() - told.result;
@@ -95,7 +95,7 @@ export function createScrubber(options: ScrubberOptions) {
     /** Starts the next check now and at full speed. */
     hurry: () => next.abort(),
     /** Like `hurry` if the id is new. Undefined: this check has not ended. */
-    check(id: string): CheckResult | undefined {
+    check(id: string): Findings | undefined {
       if (checks.has(id)) return checks.get(id);
       checks.set(id, undefined);
       if (checks.size > checksMax) checks.delete(checks.keys().next().value as string);
@@ -111,21 +111,20 @@ export function createScrubber(options: ScrubberOptions) {
 }
 
 async function pass(
-  { store, registration, isComplete, versionOnlyHere, logger }: ScrubberOptions,
+  { store, registration, isComplete, logger }: ScrubberOptions,
   counts: Counts,
   speed: number,
   signal: AbortSignal,
 ) {
-  const unrepairable = { count: 0, versions: [] as GoneVersion[] };
+  const damagedBlobs: string[] = [];
   const onDamaged = (blob: string): void => {
     counts.errors++;
+    if (damagedBlobs.length < damagedBlobsMax) damagedBlobs.push(blob);
     registration.damaged(blob);
-    const version = versionOnlyHere(blob);
-    if (version !== undefined && ++unrepairable.count <= goneListedMax) unrepairable.versions.push(version);
   };
   const { blobs, bytes, damaged } = await scrub(store, { bytesPerSecond: speed, onDamaged, signal });
   counts.bytes += bytes;
-  const found = { copies: blobs, damaged, ...(unrepairable.count > 0 && { unrepairable }) };
+  const found = { copies: blobs, damaged, blobs: damagedBlobs };
   if (signal.aborted) return { ...found, problem: 'the node stops' };
 
   await registration.report();

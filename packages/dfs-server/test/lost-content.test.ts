@@ -5,7 +5,7 @@ import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test } from 'vitest';
-import { goneVersions } from '../src/gone.ts';
+import { goneVersions, unrepairableVersions } from '../src/gone.ts';
 import { repairText } from '../src/routes.ts';
 import { UnnamedContent } from '../src/unnamed-content.ts';
 
@@ -65,12 +65,29 @@ test.each([
   expect(await gone).toHaveLength(count);
 });
 
+test.each([
+  ['lacks it', true, failing('DFS_BLOB_NOT_FOUND'), [{ name: 'last', version: 4 }]],
+  ['is down', false, failing('DFS_BLOB_NOT_FOUND'), []],
+  ['has returned, and has not reported its replica yet', true, async () => 'digest', []],
+])('a corrupt replica is the last one only if the other server says so: it %s', async (_, up, answer, wanted) => {
+  const servers = new Map(['n1', 'n2'].map((id) => [id, { id, address: id, up: up || id === 'n1' }]));
+  const holders = { last: ['n1'], inline: ['n1'], moved: ['n2'], shared: ['n1', 'n2'] };
+  const blobs = { copiesOf: (blob) => ({ holders: holders[blob] }), get: (name) => ({ name, version: 4 }) };
+  const store = {
+    meta: { state: { servers, blobs, inline: new Map([['inline', new Uint8Array(1)]]) } },
+    peers: { up: () => ['n1', 'n2'] },
+    digest: async (address) => (address === 'n1' ? 'digest' : answer()),
+  };
+  const found = { node: 'n1', blobs: [...Object.keys(holders), 'erased'] };
+  expect(await unrepairableVersions(store as never, found, new ManualClock())).toEqual(wanted);
+});
+
 test('a check names corrupt last replicas, and does not say that each version has its replicas', () => {
-  const unrepairable = { count: 3, versions: [{ name: 'a\u001b[2J', version: 4 }] };
-  const state = { idle: true, checked: [{ node: 'n1', unrepairable }], servers: [{ up: false }], copyBytesDone: 0 };
+  const unrepairable = ['a\u001B[2J', '/s3/part/7/00001'].map((name) => ({ name, version: 4 }));
+  const state = { idle: true, checked: [{ node: 'n1', unrepairable }], servers: [], copyBytesDone: 0 };
   const text = repairText(state as never, { table: () => '' } as never);
-  expect(text).toMatch(/^The last replica of 3 .*\nCORRUPT a.*, version 4\nAnd 2 more.*\nFirst start.*\n.*backup/);
-  for (const unwanted of ['Idle', '\u001b']) expect(text).not.toContain(unwanted);
+  expect(text).toMatch(/^The last replica.*\nCORRUPT a, version 4\n.*part of an S3 object[^]*--keep 1[^]*dfs export/);
+  expect(text).not.toContain('Idle');
 });
 
 test('the state of the repair names what is gone, and the ways on', () => {

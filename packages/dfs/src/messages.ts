@@ -367,9 +367,7 @@ export const replyShape = union({
       damaged: uint(2),
       lostFiles: uint(3),
       problem: optional(text(4)),
-      unrepairable: optional(
-        nested(5, message({ count: uint(1), versions: list(2, message({ name: text(1), version: uint(2) })) })),
-      ),
+      unrepairable: optional(nested(5, message({ versions: list(1, message({ name: text(1), version: uint(2) })) }))),
     }),
   ],
 });

@@ -131,7 +131,7 @@ const replies: readonly MetaReply[] = [
     copies: 3,
     damaged: 2,
     lostFiles: 0,
-    unrepairable: { count: 2, versions: [{ name: 'a', version: 5 }] },
+    unrepairable: { versions: [{ name: 'a', version: 5 }] },
   },
   { kind: 'failed', code: 'DFS_BUSY', message: 'no', outcomeUnknown: true },
   { kind: 'found', manifest, holders: [server] },

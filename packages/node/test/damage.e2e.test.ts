@@ -60,7 +60,7 @@ test('a check of a single file server counts all corrupt files, and names the fi
   const versions = Array.from({ length: 20 }, () => ({ name: expect.stringMatching(/^rotten/) }));
   await expect
     .poll(async () => (await ask(node, '/v1/dfs/repair', { check: 'one' }))['checked'])
-    .toMatchObject([{ damaged: 21, unrepairable: { count: 21, versions } }]);
+    .toMatchObject([{ damaged: 21, unrepairable: versions }]);
 });
 
 test('a file server that has lost the list of files warns, and keeps the content until the list is back', async () => {

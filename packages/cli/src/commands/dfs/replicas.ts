@@ -36,13 +36,19 @@ abstract class ReplicasCommand extends DfsCommand {
       await pause(count < patientCount ? checkPollMs : 10 * checkPollMs);
       begun = await ask();
     }
-    const { checking, notAsked, checked } = begun;
-    const end = checked && (await this.untilCopied(flags, { isDamaged: checked.some(({ damaged }) => damaged > 0) }));
+    const { checking, notAsked } = begun;
+    const isDamaged = begun.checked?.some(({ damaged }) => damaged > 0) ?? false;
+    const end = begun.checked && (await this.untilCopied(flags, { isDamaged }));
+
+    // Only now is it known which corrupt replicas are the last ones. A node that has restarted has no result any more.
+    const later = isDamaged ? (await ask()).checked : undefined;
+    const checked = begun.checked?.map((one) => later?.find(({ node }) => node === one.node) ?? one);
     const hasNames = checked?.some(({ unrepairable }) => unrepairable !== undefined) ?? false;
     if (hasNames || end?.isStuckOnCorruption) process.exitCode = 1;
-    // A server names a version only if its replica was the last one when it read it.
-    if (end?.isStuckOnCorruption && !hasNames)
-      this.say('The repair finds no intact replica of some versions. To get their names, repeat the command.');
+    if (!hasNames && end?.isStuckOnCorruption)
+      this.say(
+        `The repair finds no intact replica of some versions. To save the readable files and list the others: ${invocation()} dfs export DIR`,
+      );
 
     if (checking !== undefined && notAsked !== undefined)
       return () => ({ checking, notAsked, ...(checked && { checked }) });
