@@ -43,6 +43,13 @@ describe('files', () => {
     expect(listed.documents).toMatchObject([{ files: [{ name: macos }] }]);
     expect((await runGrp('dfs', 'rm', linux, ...here)).code).toBe(0);
   }, 60_000);
+
+  test('can have the longest name, although its accents need more bytes in the other form', async () => {
+    const name = '\u00E9'.repeat(512);
+    writeFileSync(join(folder, 'long'), 'long');
+    expect((await put(join(folder, 'long'), name)).documents).toMatchObject([{ name }]);
+    expect((await runGrp('dfs', 'ls', name, ...here)).documents).toMatchObject([{ files: [{ name }] }]);
+  }, 60_000);
 });
 
 describe('a pipe into the messenger', () => {

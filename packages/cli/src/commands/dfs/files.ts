@@ -43,12 +43,16 @@ export async function nameOfPut(source: string, given: string | undefined): Prom
   throw cliError('CLI_ARGUMENT', { context: { what: 'The argument NAME is missing: a pipe has no name of its own.' } });
 }
 
+/** As in `@grp/dfs`, which is loaded only on demand. */
+const nameBytesMax = 1_024;
+
 /**
  * The same name with its accents in the other forms: a letter and its accent are one character (Linux, Windows) or two
- * (macOS). Both look the same, but the store compares bytes.
+ * (macOS). Both look the same, but the store compares bytes. A form that is too long for a name is left out.
  */
 export function lookAlikes(name: string): readonly string[] {
-  return [...new Set([name.normalize('NFC'), name.normalize('NFD')])].filter((form) => form !== name);
+  const forms = new Set([name.normalize('NFC'), name.normalize('NFD')]);
+  return [...forms].filter((form) => form !== name && Buffer.byteLength(form) <= nameBytesMax);
 }
 
 const pieceBytes = 1_048_576;
