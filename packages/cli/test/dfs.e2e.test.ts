@@ -199,7 +199,8 @@ test('repair names a corrupt file with a factor of 1, and not one that it can re
 
   const { code, document } = await json('repair');
   expect(code).toBe(1);
-  expect(document.checked.flatMap(({ unrepairable }) => unrepairable ?? [])).toEqual([{ name: 'single', version }]);
+  const checked = document?.['checked'] as readonly { unrepairable?: object[] }[];
+  expect(checked.flatMap(({ unrepairable }) => unrepairable ?? [])).toEqual([{ name: 'single', version }]);
 
   // As the command advises.
   await grpBytes(['dfs', 'put', '-', 'single', '--keep', '1', ...here], single);

@@ -27,7 +27,8 @@ export interface CheckReach {
   readonly checked?: readonly ({ readonly node: string } & Checked)[];
 }
 
-interface Checked extends CheckResult {
+/** The result of one file server. */
+export interface Checked extends CheckResult {
   /** Up to 20 versions whose last replica is among the damaged ones. Absent if there are none, or a file server is down. */
   readonly unrepairable?: readonly GoneVersion[];
 }

@@ -1,7 +1,8 @@
 // A version without a counted replica may be on a server that is down, or that has not reported it yet. Only the servers can say
 // that it is gone.
 import { GrpError, sleep, type Clock } from '@grp/core';
-import type { DfsPart } from './dfs-part.ts';
+import type { DfsMeta } from '@grp/dfs';
+import type { DfsPeers } from './peers.ts';
 
 /** A version whose content no file server has, although all of them run. */
 export interface GoneVersion {
@@ -9,7 +10,11 @@ export interface GoneVersion {
   readonly version: number;
 }
 
-type Store = Pick<DfsPart, 'meta' | 'peers' | 'digest'>;
+interface Store {
+  readonly meta: DfsMeta;
+  readonly peers: DfsPeers;
+  digest(address: string, blob: string, isRead: boolean): Promise<string>;
+}
 
 /** What helps when content is gone. */
 export const goneHint =

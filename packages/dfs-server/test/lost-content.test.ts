@@ -71,12 +71,15 @@ test.each([
   ['has returned, and has not reported its replica yet', true, async () => 'digest', []],
 ])('a corrupt replica is the last one only if the other server says so: it %s', async (_, up, answer, wanted) => {
   const servers = new Map(['n1', 'n2'].map((id) => [id, { id, address: id, up: up || id === 'n1' }]));
-  const holders = { last: ['n1'], inline: ['n1'], moved: ['n2'], shared: ['n1', 'n2'] };
-  const blobs = { copiesOf: (blob) => ({ holders: holders[blob] }), get: (name) => ({ name, version: 4 }) };
+  const holders: Record<string, string[]> = { last: ['n1'], inline: ['n1'], moved: ['n2'], shared: ['n1', 'n2'] };
+  const blobs = {
+    copiesOf: (blob: string) => ({ holders: holders[blob] }),
+    get: (name: string) => ({ name, version: 4 }),
+  };
   const store = {
     meta: { state: { servers, blobs, inline: new Map([['inline', new Uint8Array(1)]]) } },
     peers: { up: () => ['n1', 'n2'] },
-    digest: async (address) => (address === 'n1' ? 'digest' : answer()),
+    digest: async (address: string) => (address === 'n1' ? 'digest' : answer()),
   };
   const found = { node: 'n1', blobs: [...Object.keys(holders), 'erased'] };
   expect(await unrepairableVersions(store as never, found, new ManualClock())).toEqual(wanted);
