@@ -63,3 +63,7 @@ test('the classic counter of a master is not linearizable, and with its master i
 test('a put does not report a failure if its first commit made a version that is deleted by now', () => {
   expect(dfsChaosRun({ seed: 3_993, nodeCount: 5, durationMs: 15_000, network: { loss: 0 } }).violations).toEqual([]);
 });
+
+test('the faults do not corrupt every stored replica of a small file while a third holder has yet to store it', () => {
+  expect(dfsChaosRun({ seed: 3_754, nodeCount: 6, durationMs: 15_000, network: { loss: 0 } }).violations).toEqual([]);
+});

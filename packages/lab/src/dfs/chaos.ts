@@ -177,8 +177,24 @@ function canLose(run: DfsRun, name: string): boolean {
     // Acknowledgements of the lost process may still be on their way into the log.
     if (server === undefined || (server.life === wounded.life && server.up)) return false;
   }
-  for (const blob of state.blobs.keys()) if (run.claimedHolders(blob, name) === 0) return false;
+  for (const blob of state.blobs.keys()) if (!hasOtherReplica(run, blob, name)) return false;
   return true;
+}
+
+/**
+ * Whether the store must keep a blob if this server loses it.
+ *
+ * Invariant: the faults never take all replicas of a write quorum. Example: two holders of a small file have stored it, and
+ * the third crashes before it does. The log then forgets the content, so the third is no reason to corrupt both others.
+ */
+function hasOtherReplica(run: DfsRun, blob: string, name: string): boolean {
+  const { blobs, inline } = run.truth.state;
+  if (run.claimedHolders(blob, name) === 0) return false;
+  if (inline.get(blob) === undefined) return true;
+
+  const others = blobs.get(blob)?.holders.filter((holder) => holder !== name) ?? [];
+  const stored = others.flatMap((holder) => run.disk(holder).blobs.get(blob) ?? []);
+  return stored.length === 0 || stored.some(({ isBad }) => !isBad);
 }
 
 /** Corrupts a replica if the log counts other good ones. */
@@ -186,7 +202,7 @@ function rot(run: DfsRun): void {
   const name = pick(run.random, run.servers) as string;
   if (run.wounded !== undefined && !canLose(run, run.wounded.name)) return;
   for (const [blob, stored] of run.disk(name).blobs) {
-    if (!chance(run.random, 0.2) || !run.truth.state.blobs.has(blob) || run.claimedHolders(blob, name) < 1) continue;
+    if (!chance(run.random, 0.2) || !run.truth.state.blobs.has(blob) || !hasOtherReplica(run, blob, name)) continue;
     stored.isBad = true;
     run.count('rotten');
   }
