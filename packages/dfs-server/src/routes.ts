@@ -245,8 +245,8 @@ function stateLines(status: RepairDocument & Partial<CheckReach>): readonly stri
     ...(gone.length > 0 ? goneLines : []),
     ...(corrupt.length > 0 ? corruptLines : []),
     goneHint,
-    'An older version is listed, too, while the store keeps it. After a put with --keep 1, a file keeps no older versions.',
-    '"grp dfs export DIR" saves all readable files and S3 objects, and names the others.',
+    'After a new put, the bad version stays in this list. With --keep 1, the put deletes all older versions, as do later puts.',
+    '"grp dfs export DIR" saves the newest version of each file and S3 object, and names those that it cannot read.',
   ];
 }
 

@@ -24,7 +24,7 @@ export interface CheckResult {
   readonly problem?: string | undefined;
 }
 
-/** With the first of the damaged blobs. */
+/** `blobs`: the ids of the damaged blobs, up to `damagedBlobsMax`. */
 type Findings = CheckResult & { readonly blobs: readonly string[] };
 
 type Counts = Record<'passes' | 'errors' | 'bytes', number>;
@@ -35,7 +35,7 @@ const askedBytesPerSecond = 1_073_741_824;
 const lookMs: Millis = 10_000;
 /** So many requested checks are remembered. One that is forgotten begins again. */
 const checksMax = 64;
-/** So many damaged blobs of a check are remembered. The next check finds those of the others that remain. */
+/** A check remembers so many damaged blobs. It only counts further ones, so their versions get no name. */
 const damagedBlobsMax = 1_000;
 
 /**

@@ -179,7 +179,7 @@ const watchMsDefault = 500;
 export const DfsRepair = command(ReplicasCommand, {
   summary: 'Check all stored files, or show the state of the repair',
   description: `The nodes read every replica and replace corrupt and missing ones. They also do this by themselves, when a node fails and in regular checks.
-The command waits for the end. It shows what each node has found, and names those that it could not ask. If the content of a file is gone, or its last replica is corrupt, the exit code is 1.
+The command waits for the end. It shows what each node has found, and names those that it could not ask. If the content of a file is gone, or its last replica is corrupt, the exit code is 1. While a file server is down, it can be 0 even then.
 With --status, the command only shows the state. Idle means that there is nothing to copy or delete. If too few file servers run, a version can still lack replicas: "grp dfs stat" shows them.`,
   examples: {
     'Show the state': 'grp dfs repair --status',
