@@ -174,6 +174,25 @@ test('a part returns to the running store with its numbers, overwrites nothing, 
   expect((await s3.send('GET', '/docs/gone')).text).toBe('gone');
 });
 
+test('a restore says which part it takes, and fails if a new store gets none of the S3 keys', async () => {
+  const [old, fresh] = await Promise.all([storeOf(1), storeOf(1)]);
+  const [{ key }] = await Promise.all([old.withBucket('docs'), fresh.withBucket('docs')]);
+  for (const name of ['reports/may', 'reports/may', 'invoices/may']) await old.put(name, 'text');
+  const path = join(await temporaryFolder(), 'files.backup');
+  await old.dfs('backup', path);
+
+  expect((await old.dfs('restore', path, '--prefix', 'reports/')).stdout).toContain('1 of 2 files');
+  await old.dfs('revoke', key.id);
+  expect(await old.dfs('restore', path, '--json')).toMatchObject({ code: 0, lines: [{ skippedKeys: [key.id] }] });
+
+  expect(await fresh.dfs('restore', path, '--json')).toMatchObject({
+    code: 1,
+    lines: [{ put: 3, conflicts: [], skippedKeys: [key.id], lacksKeys: true }],
+    stderr: expect.stringContaining('--s3-keys'),
+  });
+  expect(await fresh.dfs('restore', path, '--s3-keys', '--json')).toMatchObject({ code: 0, lines: [{ put: 1 }] });
+});
+
 test.runIf(isLong)('a restore continues at the next node, and a backup that loses its only node fails', async () => {
   const old = await storeOf(1);
   await old.put('small', 'x');

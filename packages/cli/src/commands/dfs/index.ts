@@ -311,8 +311,8 @@ function several(description: string, helpValue: string) {
 const DfsRestore = command(DfsCommand, {
   summary: 'Restore a backup into a running file store, or check it',
   description: `Versions return with their numbers, times, attributes and S3 ids. No file of the store is overwritten. If the command is interrupted, repeat it: it continues.
-Afterwards, release 0.3.0 cannot open the store's data.
-Exit code 1: the store has other versions of a file, or the backup lacks files. The command lists them.`,
+Old numbers need format level 6, which release 0.3.0 cannot open.
+Exit code 1: the store has other versions of a file, the backup lacks files, or a new store needs --s3-keys. The command lists them.`,
   examples: {
     'Check the backup': 'grp dfs restore files.backup --check',
     'Through a node on another host': 'grp dfs restore files.backup --node http://10.0.0.1:7953',

@@ -65,10 +65,17 @@ export async function restoreFiles(
   const { result: report } = await (dryRun ? restore() : whileRestoring(dirname(file), restore, { isLastStep }));
 
   if (report.conflicts.length + report.missing.length + report.unmatched.length > 0) process.exitCode = 1;
-  return grp.show(document('grp.dfs.restore/1', { file, dryRun, ...report }), () => reportText(report, dryRun));
+  if (report.lacksKeys) {
+    process.exitCode = 1;
+    process.stderr.write('grp: The S3 clients of the backup have no access without their keys. Add --s3-keys.\n');
+  }
+  return grp.show(document('grp.dfs.restore/1', { file, dryRun, ...report }), () => reportText(report, options));
 }
 
-function reportText(report: Awaited<ReturnType<typeof restoreStore>>, dryRun: boolean): string {
+function reportText(
+  report: Awaited<ReturnType<typeof restoreStore>>,
+  { dryRun = false, choice }: Pick<StoreRestoreOptions, 'dryRun' | 'choice'>,
+): string {
   const { put, present, restored, conflicts, missing, unmatched, skippedKeys, renumbered, loweredFrom } = report;
   const dfs = `${invocation()} dfs`;
   const isBucket = (name: string): boolean => name.startsWith(bucketPrefix);
@@ -77,6 +84,7 @@ function reportText(report: Awaited<ReturnType<typeof restoreStore>>, dryRun: bo
   return [
     ...restored.map((name) => `${dryRun ? 'Would restore' : 'Restored'} ${shown(name)}`),
     `${plural(put, 'version')} ${dryRun ? 'would be ' : ''}restored${present === 0 ? '' : `, ${present} ${present === 1 ? 'was' : 'were'} there already`}.`,
+    !isWhole(choice) && `This restore covers ${report.chosenFiles} of ${plural(report.files, 'file')} of the backup.`,
     renumbered !== undefined &&
       `The versions get NEW numbers, so links in chat messages do not find them. The reason: ${shown(renumbered)}`,
     loweredFrom !== undefined &&

@@ -81,6 +81,11 @@ export interface StoreRestoreOptions {
 interface Tally {
   put: number;
   present: number;
+  /** The files of the backup, without buckets and keys, and those of them that are chosen. */
+  files: number;
+  chosenFiles: number;
+  /** The store had a file or a key of the backup, so it may be the backup's own store. */
+  hadFile: boolean;
   /** Only for a dry run or a part, because a store can have millions of names. */
   readonly restored: Set<string>;
   readonly conflicts: Set<string>;
@@ -126,6 +131,9 @@ export async function restoreStore(options: StoreRestoreOptions) {
   const tally: Tally = {
     put: 0,
     present: 0,
+    files: 0,
+    chosenFiles: 0,
+    hadFile: false,
     restored: new Set(),
     conflicts: new Set(),
     skippedKeys: new Set(),
@@ -156,6 +164,7 @@ export async function restoreStore(options: StoreRestoreOptions) {
         backup.close();
         backup = await openStoreBackup(path);
         if (options.dryRun === true) tally.put = 0;
+        [tally.files, tally.chosenFiles] = [0, 0];
         tally.present = 0 - tally.put; // the next pass finds these in the store
       }
     }
@@ -163,8 +172,11 @@ export async function restoreStore(options: StoreRestoreOptions) {
     backup.close();
   }
 
+  const { hadFile, ...counts } = tally;
   return {
-    ...tally,
+    ...counts,
+    // A store without the backup's files has hardly revoked its keys, and the clients of S3 need them.
+    lacksKeys: isWhole(choice) && tally.skippedKeys.size > 0 && !(hadFile && tally.present > 0),
     present: Math.max(0, tally.present),
     restored: [...tally.restored].filter((name) => !tally.conflicts.has(name)),
     conflicts: [...tally.conflicts],
@@ -229,10 +241,17 @@ async function* batchesOf(run: Run, versions: AsyncIterable<SavedVersion>): Asyn
   const { choice, tally, signal, onBytes } = run;
   let batch: SavedVersion[] = [];
   let bytes = 0;
+  let lastName: string | undefined;
   try {
     for await (const saved of versions) {
       signal.throwIfAborted();
       const { name } = saved.file;
+      if (name !== lastName && !name.startsWith(ownPrefix)) {
+        tally.files++;
+        if (isChosen(choice, name)) tally.chosenFiles++;
+      }
+      lastName = name;
+
       for (const typed of askingFor(choice, name)) tally.unmatched.delete(typed);
       if (!isChosen(choice, name) && !isNeededBucket(choice, name)) {
         onBytes(saved.facts.bytes);
@@ -310,6 +329,7 @@ async function isDue(run: Run, file: CurrentFile, saved: SavedVersion): Promise<
     if (index !== undefined) {
       file.passed = index + 1;
       tally.present++;
+      tally.hadFile ||= !name.startsWith(bucketPrefix);
     } else if (!isDropped) tally.conflicts.add(name);
     return false;
   }
