@@ -462,4 +462,5 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
       'reflection v1alpha names the chat service',
     ),
   ],
+  '475ed8a': [],
 };

@@ -22,6 +22,7 @@ export const releaseLevels: Readonly<Record<string, number>> = {
   ceb86d0e: 3,
   cd3d4ef7: 4,
   a8d621eb: 5,
+  '475ed8a7': 6,
   today: 6,
 };
 
