@@ -145,16 +145,12 @@ export function checkedLevel(value: unknown, format: Format): number {
 }
 
 /**
- * For the snapshot of a group without format levels. It refuses what `jsonCodec` would write without its content, such as a
- * typed array, so that Raft keeps its log.
+ * For the snapshot of a group without format levels. It refuses private fields, which `jsonCodec` would leave out, so that
+ * Raft keeps its log.
  * @throws GrpError VALUE_NOT_JSON
  */
 export function checkPlainState(state: unknown): void {
-  const format = { level: typedArrayLevel, isQuiet: true };
-  if (checkedLevel(state, format) < typedArrayLevel) return;
-
-  const walk = newWalk(format, typedArrayLevel);
-  throw notJson(state, new TypeError(lossText(lossIn(state, walk, 0), walk)));
+  checkedLevel(state, { level: typedArrayLevel, isQuiet: true });
 }
 
 /** Names the first part of a checked state that needs this format level. It warns once for each level. */
@@ -245,8 +241,8 @@ function lossInObject(value: object, walk: Walk, depth: number): string | undefi
     if (keys.length === 0) {
       const hasMore = tag !== 'Object' || Reflect.ownKeys(value).length > 0 || isIterable(value);
       if (hasMore || isHiding(prototype as object)) return `an object of the class ${name}`;
-      const unwritten = walk.level >= typedArrayLevel ? contentBehind(prototype as object) : undefined;
-      if (unwritten !== undefined) return `an object of the class ${name} with only ${unwritten} fields`;
+      if (walk.level >= typedArrayLevel && declaresPrivateFields(prototype as object))
+        return `an object of the class ${name} with only private fields`;
       warnOfEmpty(name);
     }
   } else if (keys.length === 0 && isIterable(value)) return 'an iterable';
@@ -283,21 +279,18 @@ const declaredField = /(?<=[{};\s])(?<!\bstatic\s+)#[\w$]+(?=\s*[=;}\n])/g;
 const declaresFields = new WeakMap<object, boolean>();
 
 /**
- * Content of an object without fields that `isHiding` does not find: that of `Object.create(defaults)`, and private fields
- * that are not read through `this`. Only a snapshot is refused for it, because Raft then keeps the data in its log.
+ * Also finds private fields that are not read through `this`, unlike `isHiding`. Only a snapshot is refused for them,
+ * because Raft then keeps the data in its log.
  */
-function contentBehind(prototype: object): 'inherited' | 'private' | undefined {
+function declaresPrivateFields(prototype: object): boolean {
   const parent = Object.getPrototypeOf(prototype) as object | null;
-  if (parent === null) return undefined;
+  if (parent === null) return false;
 
-  if (!Object.hasOwn(prototype, 'constructor')) {
-    const fields = Object.values(Object.getOwnPropertyDescriptors(prototype));
-    if (fields.some(({ value }) => value !== undefined && typeof value !== 'function')) return 'inherited';
-  } else if (!declaresFields.has(prototype)) {
+  if (!declaresFields.has(prototype)) {
     const source = sourceOf(prototype);
     declaresFields.set(prototype, source.match(declaredField)?.some((name) => source.includes(`.${name}`)) ?? false);
   }
-  return declaresFields.get(prototype) === true ? 'private' : contentBehind(parent);
+  return declaresFields.get(prototype) === true || declaresPrivateFields(parent);
 }
 
 function sourceOf(prototype: object): string {

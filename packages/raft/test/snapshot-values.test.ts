@@ -56,7 +56,6 @@ const lossy = [
   /a/,
   ring,
   new Private(),
-  Object.create({ inherited: 1 }) as object,
   new ArrayBuffer(1),
   new DataView(new ArrayBuffer(1)),
   new WeakMap(),
@@ -73,6 +72,7 @@ const leaves = fc.oneof(
     .tuple(fc.constantFrom(...arrayTypes), fc.uint8Array({ minLength: 64, maxLength: 64 }), fc.nat(8))
     .map(([Type, bytes, from]) => sample(new Type(new Uint8Array(bytes).buffer).subarray(from), 6)),
   fc.constantFrom(
+    sample(Object.create({ inherited: 1 }), 1, {}),
     sample(new Bits(99), 6, Object.assign(new Uint8Array(99), { used: 3 })),
     sample(runInNewContext('Int16Array.of(-2)'), 6, Int16Array.of(-2)),
     sample(
@@ -171,10 +171,12 @@ test('warnings name the data that a snapshot cannot keep', async () => {
   expect(warnings).toContainEqual(expect.stringContaining('a Map with the field limit'));
 });
 
-test('without format levels, a snapshot fails if it would lose a typed array or private fields', () => {
+test('without format levels, a snapshot has the bytes of 0.3.0, but fails if it would lose private fields', () => {
   const snapshotOf = (value: unknown) =>
     typedStateMachine({ apply() {}, snapshot: () => ({ value }), restore() {} }, jsonCodec).snapshot();
-  expect(() => snapshotOf(Uint8Array.of(1))).toThrow(/value.* a Uint8Array/);
+  expect(snapshotOf([Uint32Array.of(7), Object.create({ seats: 5 })])).toEqual(
+    jsonCodec.encode({ value: [{ 0: 7 }, {}] }),
+  );
   expect(() => snapshotOf(new Private())).toThrow('only private fields');
   expect(snapshotOf([Buffer.of(1), Number.NaN])).toEqual(jsonCodec.encode({ value: [Buffer.of(1), null] }));
 });

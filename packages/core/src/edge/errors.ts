@@ -19,7 +19,7 @@ const texts = {
   VALUE_EMPTY: {
     kind: 'usage',
     message: 'An instance of the class $name has no fields, so JSON writes {} for it.',
-    hint: 'Hidden data, as in a WeakMap or a closure, will be lost. To keep it, give the class a method toJSON.',
+    hint: 'Inherited fields and hidden data, as in a WeakMap or a closure, will be lost. To keep them, give the class a method toJSON.',
   },
   VALUE_RAISES_LEVEL: {
     kind: 'usage',
