@@ -12,6 +12,8 @@ const lookMs: Millis = 1_000;
 const refusedMs: Millis = 5_000;
 /** Leases are scarce when half of them are in use, and the abandoned ones are this share of those that are left. */
 const scarceShare = 0.1;
+/** If the format level must rise for a release, they are scarce only when no more than this share of them is left. */
+const lastShare = 0.1;
 /** Leases in one log entry. */
 const releasedMax = 10_000;
 
@@ -48,7 +50,8 @@ export class LeaseReleaser {
   get #isScarce(): boolean {
     const { leases, config } = this.#machine.state;
     const left = config.leasesMax - leases.size;
-    return left <= leases.size && this.#abandoned.size >= Math.max(1, scarceShare * left);
+    if (left > leases.size || this.#abandoned.size < Math.max(1, scarceShare * left)) return false;
+    return left <= lastShare * config.leasesMax || (this.#log.levels?.risen() ?? 1) >= growthLevel;
   }
 
   #note({ changes, lease }: AppliedCommand): void {

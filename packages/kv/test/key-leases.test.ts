@@ -41,11 +41,15 @@ test('a refreshed key ends at the time of its last put', async () => {
   expect([await kv.get('session'), await kv.leases()]).toEqual([undefined, []]);
 });
 
-test('the format level does not rise while there are enough leases', async () => {
-  const { kv, clock, servers } = oneServer({ leasesMax: 101 });
-  for (let round = 0; round < 50; round++) await kv.put('session', 'ann', hour);
+test('the format level rises only when the leases are almost used up', async () => {
+  const { kv, clock, servers } = oneServer({ leasesMax: 100 });
+  for (let round = 0; round < 89; round++) await kv.put('session', 'ann', hour);
   await clock.advance(3_000);
-  expect([servers.level, (await kv.leases()).length]).toEqual([5, 50]);
+  expect([servers.level, (await kv.leases()).length]).toEqual([5, 89]);
+
+  await kv.put('session', 'ann', hour);
+  await clock.advance(1);
+  expect(servers.level).toBe(6);
 });
 
 test('leases stay while a server cannot read the release, and go when it can', async () => {
