@@ -528,6 +528,11 @@ const warningRules: Readonly<
     'grp top',
   ],
   unfounded: [(name) => `A new role of ${name} does not work yet`, 'see which nodes have the role:', 'grp top'],
+  'snapshot-blocked': [
+    (name) => `${name} cannot take a snapshot`,
+    'see which server blocks the format level:',
+    'grp node status',
+  ],
   'open-clients': [
     (name) => `${name} accepts clients from all networks`,
     'restart it with this flag, and check the result:',

@@ -92,7 +92,7 @@ test('the limits enter the log if a server has applied entries with other ones, 
   await diverged.close();
   await using again = await openKv(second);
   await expect.poll(async () => (await again.get('short', { local: true }))?.value, patient).toBe('x');
-  expect([await again.get('refused', { local: true }), levelOf(first)]).toEqual([undefined, 5]);
+  expect([await again.get('refused', { local: true }), levelOf(first)]).toEqual([undefined, 6]);
 });
 
 test('a recovery applies the entries with limits that are not in the log', async () => {
@@ -120,7 +120,7 @@ test('a restore writes limits to the log that were not in it, and the backup lea
   await using added = await openKv({ ...second, join: [first.bind], neverVote: true });
   await expect.poll(async () => (await added.get('short', { local: true }))?.value, patient).toBe('x');
   for (const store of [restored, added]) await expect(store.put('long', long)).rejects.toMatchObject({ kind: 'usage' });
-  expect([levelOf(old), levelOf(first)]).toEqual([1, 5]);
+  expect([levelOf(old), levelOf(first)]).toEqual([1, 6]);
 });
 
 test('openKv gives config to the host and the store, takes the names of createNode, and can be cancelled', async () => {

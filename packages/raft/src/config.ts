@@ -49,6 +49,8 @@ const settings = defineConfig(
     cacheBytesMax: setting(16_777_216, 'bytes', [0, 4_294_967_296]),
     /** The data that this server holds at most, in all its states. 0: calculated from its heap and its memory. */
     memoryBudgetBytes: setting(0, 'bytes', [0, 1_099_511_627_776]),
+    /** The highest format level to which the group may rise, so that a downgrade stays possible. 0: no limit. */
+    formatLevelMax: setting(0, 'count', [0, 255]),
     /** A snapshot is taken after this many entries, once they have half the size of the last snapshot. A restart replays them. */
     snapshotEntries: setting(100_000, 'entries', [1, 1_000_000_000]),
     /** A snapshot is also taken after this many bytes of entries, on the same condition. */

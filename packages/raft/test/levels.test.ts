@@ -41,7 +41,7 @@ describe('the rules', () => {
 });
 
 /** The server `a` with the peers `b` and `c`. `steps` is what it does, in order. */
-function serverWith(peers: Record<string, Release | undefined>, { marked = 1, role = 'leader' } = {}) {
+function serverWith(peers: Record<string, Release | undefined>, { marked = 1, role = 'leader', ports = {} } = {}) {
   const clock = new ManualClock();
   const steps: string[] = [];
   const world = { marked, stateLevel: 1, index: 0, snapshotIndex: 0, isDiskFull: false };
@@ -77,6 +77,7 @@ function serverWith(peers: Record<string, Release | undefined>, { marked = 1, ro
     },
     clock,
     logger,
+    ...ports,
   });
   const machine = level.watch({ apply: () => new Uint8Array(0), snapshot: () => new Uint8Array(0), restore: () => {} });
   let network = {} as Joining;
@@ -96,6 +97,7 @@ function serverWith(peers: Record<string, Release | undefined>, { marked = 1, ro
     level,
     machine,
     world,
+    logger,
     network,
     link,
     clock,
@@ -122,6 +124,24 @@ describe('a leader', () => {
     expect([await after(5_000), level.current]).toEqual([[], 1]);
   });
 
+  test('rises up to the level that it holds, and names the setting beyond it', async () => {
+    const { level, after } = serverWith({ b: 'today', c: 'today' }, { ports: { levelMax: 2 } });
+    expect(await level.raise(3)).toEqual({
+      problem: expect.stringMatching(/a holds level 2.*formatLevelMax/),
+      isFinal: true,
+    });
+    expect([await level.raise(2), await after()]).toEqual([undefined, ['mark 2', 'propose 2']]);
+  });
+
+  test.each([
+    ['a database', true, undefined],
+    ['another state', false, expect.stringContaining('c does not respond')],
+  ])('of %s uses its first level while a later server is down: %s', async (_, isDatabase, problem) => {
+    const ports = { isEmbedded: true, isDatabase, founders: () => ['a', 'b'] };
+    const { level } = serverWith({}, { marked: 5, ports });
+    expect((await level.raise(4))?.problem).toEqual(problem);
+  });
+
   test('proposes nothing while its directory cannot be marked', async () => {
     const { level, world, after } = serverWith({ b: 'today', c: 'today' });
     world.isDiskFull = true;
@@ -140,6 +160,20 @@ describe('a server', () => {
   test('that does not lead still names an older server, which may be its leader', async () => {
     const { level } = serverWith({ b: '508310f0', c: 'today' }, { role: 'follower' });
     expect((await level.raise(3))?.problem).toMatch(/b has an older release/);
+  });
+
+  test('that holds a lower level than its group has stays in it, warns, and stops further rises', () => {
+    const { level, logger } = serverWith({}, { marked: 5, ports: { levelMax: 4 } });
+    expect(level.facts).toEqual({ formatLevel: 5, isLevelHeld: true });
+    expect(JSON.stringify(logger.lines)).toMatch(/warn.*formatLevelMax cannot lower/);
+  });
+
+  test('reports a blocked snapshot until the level has risen', async () => {
+    const { level } = serverWith({ b: 'today', c: 'today' });
+    level.blockSnapshot(3, 'c holds level 2');
+    expect(level.snapshotProblem).toBe('c holds level 2');
+    await level.raise(3);
+    expect(level.snapshotProblem).toBeUndefined();
   });
 
   test('at level 1 asks nobody', async () => {

@@ -3,6 +3,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { levelMark } from '@grp/storage/node';
 import { freePorts } from '@grp/testkit/free-ports';
+import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { openRaft, restoreRaft } from '../src/nodejs/index.ts';
@@ -21,8 +22,8 @@ async function group(ids: string) {
     };
     return { id, servers, dataDir: join(folder, id), stateMachine, autopilot: true, timeoutMs: 20_000 };
   }
-  async function open(id: string, listed = ids) {
-    const server = await openRaft(optionsOf(id, listed));
+  async function open(id: string, listed = ids, more: object = {}) {
+    const server = await openRaft({ ...optionsOf(id, listed), ...more });
     onTestFinished(() => server.close());
     return server;
   }
@@ -30,21 +31,52 @@ async function group(ids: string) {
   return { folder, optionsOf, open, levels };
 }
 
-test('a group begins at format level 5 when its last founder has run, and so does a restored one', async () => {
+test('a group begins at format level 6 when its last founder has run, and so does a restored one', async () => {
   const { folder, optionsOf, open, levels } = await group('abc');
   const [a, b] = await Promise.all([open('a'), open('b')]);
   await a.propose(1);
   expect(levels('ab')).toEqual([1, 1]);
 
   const c = await open('c');
-  await expect.poll(() => levels('abc'), patient).toEqual([5, 5, 5]);
+  await expect.poll(() => levels('abc'), patient).toEqual([6, 6, 6]);
 
   const file = join(folder, 'backup');
   await a.backup(file);
   await Promise.all([a, b, c].map((server) => server.close()));
-  rmSync(join(folder, 'a'), { recursive: true });
-  await restoreRaft(optionsOf('a'), { file });
-  expect(levels('a')).toEqual([5]);
+  for (const formatLevelMax of [0, 4]) {
+    rmSync(join(folder, 'a'), { recursive: true });
+    await restoreRaft(optionsOf('a'), { file });
+    const restored = await open('a', 'abc', { config: { formatLevelMax } });
+    await expect.poll(() => levels('a'), patient).toEqual([formatLevelMax || 6]);
+    await restored.close();
+  }
+});
+
+test('one server holds the level of its group, and without the hold it rises only for a feature, with a warning', async () => {
+  const { open, levels } = await group('ab');
+  const [logger, errors] = [recordingLogger(), [] as string[]];
+  const stateMachine = { apply: () => 0, snapshot: () => Uint8Array.of(1), restore() {} };
+  const common = { stateMachine, logger, onError: ({ message }: Error) => errors.push(message) };
+  const warnings = () => logger.lines.filter(({ level, event }) => level === 'warn' && event === 'raft.format-level');
+  const [a, held] = await Promise.all([
+    open('a', 'ab', common),
+    open('b', 'ab', { ...common, config: { formatLevelMax: 5 } }),
+  ]);
+  await a.propose(1);
+  await expect.poll(() => levels('ab'), patient).toEqual([5, 5]);
+
+  for (const server of [a, held]) server.raft.snapshot();
+  await expect
+    .poll(() => errors.filter((text) => /b holds level 5.*formatLevelMax/.test(text)), patient)
+    .toHaveLength(2);
+  await Promise.all([a.close(), held.close()]);
+
+  const [again] = await Promise.all([open('a', 'ab', common), open('b', 'ab', common)]);
+  await again.propose(1);
+  expect([levels('ab'), warnings()]).toEqual([[5, 5], []]);
+  again.raft.snapshot();
+  await expect.poll(() => levels('ab'), patient).toEqual([6, 6]);
+  expect(warnings()).toHaveLength(2);
 });
 
 test('five servers without lasting disks become three, but not by a restart alone', async () => {

@@ -143,7 +143,7 @@ test('a Map waits for a founder that has never run, and then survives a snapshot
   await (await open('c')).ready({ timeoutMs: 60_000 });
   b.raft.snapshot();
   await expect.poll(() => b.raft.status().snapshotIndex, patient).toBeGreaterThan(0);
-  await expect.poll(() => ['a', 'b'].map((id) => levelMark(join(folder, id)).read()), patient).toEqual([5, 5]);
+  await expect.poll(() => ['a', 'b'].map((id) => levelMark(join(folder, id)).read()), patient).toEqual([6, 6]);
   await b.close();
   const again = await open('b');
   ((await again.read('state', { isStale: true })) as Map<unknown, bigint>).clear();

@@ -70,6 +70,8 @@ const warnings = {
   certificate: {},
   /** The servers of a group have different states or outcomes. */
   replicas: {},
+  /** A snapshot needs a format level to which its group cannot rise, so the log grows. */
+  'snapshot-blocked': { isLasting: true },
   /** A running node of the cluster has another group with the same name. */
   'other-group': {},
   /** Raft reaches the leader, but the requests of a role do not reach its port. */

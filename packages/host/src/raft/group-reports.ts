@@ -39,6 +39,13 @@ export function differenceWarning({ check: { difference, isAside } }: ReplicaCon
   return difference === undefined || isAside ? undefined : { code: 'replicas', reason: differenceText(difference) };
 }
 
+/** The finding of a server whose snapshot waits for a format level. */
+export function snapshotWarning({ level: { snapshotProblem } }: ReplicaConsistency): Impaired | undefined {
+  return snapshotProblem === undefined
+    ? undefined
+    : { code: 'snapshot-blocked', reason: `it takes no snapshot, so its log grows: ${snapshotProblem}` };
+}
+
 /** The reason for a server with seeds but without `expect`, which has found no server of the group. */
 export function aloneReason(group: string): Unready {
   return {

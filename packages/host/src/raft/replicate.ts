@@ -24,7 +24,7 @@ import { nodeError } from '../errors.ts';
 import { encrypted } from '../network/networks.ts';
 import type { RaftContext } from '../options/options.ts';
 import { isRoleReady, type RunningRole } from '../roles/running-role.ts';
-import { differenceWarning } from './group-reports.ts';
+import { differenceWarning, snapshotWarning } from './group-reports.ts';
 import type { HostedGroup } from './hosted-group.ts';
 
 /** A state machine whose commands and responses are JSON values. Its state can also have a `Map`, `Set` or `bigint`. */
@@ -207,7 +207,7 @@ function withGroup(own: RunningRole, group: HostedGroup, closeClient: () => Prom
     },
     started: () => group.hasStarted && (own.started?.() ?? isRoleReady(own)),
     ready: () => group.notReady() === undefined && isRoleReady(own),
-    warning: () => differenceWarning(group.consistency) ?? own.warning?.(),
+    warning: () => differenceWarning(group.consistency) ?? snapshotWarning(group.consistency) ?? own.warning?.(),
     capacities: () => [...memoryCapacity('state', group.budget?.status, 'delete data'), ...(own.capacities?.() ?? [])],
     notReady: () => group.notReady() ?? own.notReady?.(),
   };

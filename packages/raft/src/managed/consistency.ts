@@ -1,6 +1,5 @@
 import type { GrpError, Millis } from '@grp/core';
 import { reporterOf } from '@grp/core/edge';
-import { newestLevel } from '@grp/storage';
 import { ReplicaCheck } from './check/replica-check.ts';
 import {
   differenceText,
@@ -132,7 +131,7 @@ export class ReplicaConsistency implements ReplicaGuard {
     if (!this.level.hear(question)) return undefined;
     this.versions.hear(question);
     const check = isCheckQuestion(question.check) ? { check: this.check.answer(question.check) } : {};
-    return { formatLevel: newestLevel, ...(this.#known > 1 && { machineVersion: this.#known }), ...check };
+    return { ...this.level.facts, ...(this.#known > 1 && { machineVersion: this.#known }), ...check };
   }
 
   async #ask(id: ServerId, question: LevelQuestion & WithCheck): Promise<(LevelFacts & WithCheck) | undefined> {

@@ -14,7 +14,6 @@ import type { GroupConflict } from '../managed/group/conflict.ts';
 import type { PeerFacts } from '../managed/group/facts.ts';
 import { GroupManager, type Origin } from '../managed/group/manager.ts';
 import type { GroupOptions, Surroundings } from '../managed/group/state.ts';
-import { firstLevel } from '../managed/level/rules.ts';
 import { lineageToAdopt, wireGroup } from '../managed/lineage.ts';
 import type { AskServer, GroupAnswers, GroupQuestion } from '../managed/questions.ts';
 import { notReadyBy, notReadyByConflict, roleNews, type NotReady } from '../managed/readiness.ts';
@@ -337,6 +336,14 @@ export class ManagedServer {
     throw raftError('RAFT_STARTING', { context: { group: this.group, reason } });
   }
 
+  get #founders(): readonly ServerId[] {
+    return this.#identity?.bootstrap?.voters ?? [];
+  }
+
+  get #levelMax(): number {
+    return Number(this.#options.raft.config?.formatLevelMax) || Infinity;
+  }
+
   #newConsistency(): ReplicaConsistency {
     const { clock, logger, network, folder, ask, onError, onFatal } = this.#ports;
     const raft = (): Raft => this.#started(this.#conflict === undefined).raft;
@@ -351,7 +358,10 @@ export class ManagedServer {
       {
         group,
         isEmbedded: this.#isEmbedded,
-        founders: () => this.#identity?.bootstrap?.voters ?? [],
+        founders: () => this.#founders,
+        isFirstLevel: (level) => !this.status()?.lastIndex || level <= this.manager.offeredLevel(this.#founders),
+        levelMax: this.#levelMax,
+        isDatabase: this.#options.state.onDisk !== undefined,
         mark: levelMark(folder.path),
         ask: async (id, question, timeoutMs) => {
           const address = network.addressOf(question.group, id);
@@ -428,7 +438,7 @@ export class ManagedServer {
   async #openNow(identity: Identity, origin: Origin, signal?: AbortSignal): Promise<void> {
     const { clock, logger, folder, onOpen } = this.#ports;
     if (this.#isStopped) return;
-    await this.manager.identify(identity, origin, origin === 'stored' ? await folder.readMemory() : {});
+    await this.manager.identify(identity, origin, origin === 'stored' ? await folder.readMemory() : {}, this.#levelMax);
     this.consistency.check.resume(await folder.readAlarm());
     if (this.#isStopped) return;
     const disk = timedDisk(nodeDisk(folder.path), clock, this.syncs);
@@ -510,8 +520,8 @@ export class ManagedServer {
     else
       this.#refusal = isChecking ? { code: 'starting', reason: 'it asks the other nodes for their group' } : undefined;
     const { level } = this.consistency;
-    if (this.#refusal === undefined && level.required < firstLevel)
-      level.follow(manager.firstLevel(this.#identity?.bootstrap?.voters ?? []));
+    if (this.#refusal === undefined && level.required < manager.offeredLevel(this.#founders))
+      level.follow(manager.firstLevel(this.#founders));
     this.#ports.onPoll();
     // Two servers with one id must not both vote, and a group that was replaced must not acknowledge writes.
     if (conflict?.isFinal !== true || this.#isFenced) return;

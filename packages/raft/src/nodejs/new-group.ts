@@ -3,7 +3,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Millis } from '@grp/core';
 import { inspectLog } from '@grp/storage';
-import { levelMark, nodeDisk, renameFile, syncFolder } from '@grp/storage/node';
+import { nodeDisk, renameFile, syncFolder } from '@grp/storage/node';
 import { raftError } from '../errors.ts';
 import { firstLevel } from '../managed/level/rules.ts';
 import type { AskServer } from '../managed/questions.ts';
@@ -37,9 +37,9 @@ export async function restoreInto(folder: ServerFolder, beginning: SnapshotBegin
     await remove(log);
     await folder.forgetGroup();
     await folder.writeIdentity({ id: beginning.id, bootstrap: undefined, lineage });
+    await folder.saveMemory({ firstLevel }); // only an offer, because the server may start with a held level
     await renameFile(draft, log);
     await syncFolder(folder.path);
-    levelMark(folder.path).write(firstLevel); // this server is the only founder
     return lineage;
   } finally {
     await remove(draft);

@@ -36,7 +36,7 @@ export function checkKnown(version: number, { known }: Numbers): void {
 interface SnapshotPorts {
   readonly codec: Codec;
   /** Absent: a snapshot is one value of the codec. */
-  readonly levels?: () => Pick<GroupLevel, 'obtain'> & Partial<Pick<GroupLevel, 'required'>>;
+  readonly levels?: () => Pick<GroupLevel, 'obtain'> & Partial<Pick<GroupLevel, 'required' | 'blockSnapshot'>>;
   readonly restore: (state: unknown) => unknown;
   readonly onDisk?: Pick<DiskState, 'appliedIndex' | 'keepsState'> | undefined;
 }
@@ -192,6 +192,10 @@ export class ValueSnapshots {
     why = level === typedArrayLevel ? 'has a typed array' : 'has a Map, a Set or a BigInt',
   ): Promise<void> {
     const refusal = await this.#ports.levels?.().obtain(level);
-    if (refusal !== undefined) throw new Error(`the state ${why}, and ${refusal.problem}`);
+    if (refusal === undefined) return;
+
+    const problem = `the state ${why}, and ${refusal.problem}`;
+    this.#ports.levels?.().blockSnapshot?.(level, problem);
+    throw new Error(problem);
   }
 }

@@ -237,10 +237,24 @@ export class GroupManager {
     return listedBeginning(this.#state) === 'first-voter';
   }
 
-  /** Call this before the log is opened. @param stored what `save` has stored last */
-  async identify(identity: ServerIdentity, origin: Origin, stored: GroupMemory = {}): Promise<void> {
-    const memory = { founded: { groupId: newGroupId(this.#state, 'founded'), firstLevel }, new: {}, stored }[origin];
-    if (origin !== 'stored') await this.#save(memory);
+  /**
+   * Call this before the log is opened.
+   * @param stored what `save` has stored last
+   * @param levelMax the held format level. A founder stores it, so that the end of the hold raises nothing.
+   */
+  async identify(
+    identity: ServerIdentity,
+    origin: Origin,
+    stored: GroupMemory = {},
+    levelMax = Infinity,
+  ): Promise<void> {
+    const found: GroupMemory = {
+      founded: { groupId: newGroupId(this.#state, 'founded'), firstLevel },
+      new: {},
+      stored,
+    }[origin];
+    const memory = (found.firstLevel ?? 1) > levelMax ? { ...found, firstLevel: levelMax } : found;
+    if (origin !== 'stored' || memory !== found) await this.#save(memory);
     // A group that an operator has created again is known to be the one that should serve.
     const hasChecked =
       origin !== 'stored' || identity.lineage !== undefined || this.#state.options.voters === undefined;
@@ -250,19 +264,29 @@ export class GroupManager {
 
   /**
    * The format level at which the group begins; 1: that of older releases, or it is not known yet. Each founder must have
-   * said once that it has founded the group with this release, because one that was never seen may have an older one. Servers
-   * that were added while a founder was missing must read the level, too.
+   * offered a level, because one that was never seen may have an older release. The lowest offer counts: 5 beside a founder
+   * of 0.4.0. Servers that were added while a founder was missing must accept that level, too.
+   * @param founders empty: this server has restored the group alone, or is no founder
    */
   firstLevel(founders: readonly ServerId[]): number {
     const { status, memory } = this.#state;
-    if (status?.leader === undefined || !founders.includes(status.id) || memory.firstLevel === undefined) return 1;
+    if (status?.leader === undefined || memory.firstLevel === undefined) return 1;
+    if (founders.length > 0 && !founders.includes(status.id)) return 1;
 
-    const others = [...new Set([...founders, ...this.servers()])].filter((id) => id !== status.id);
-    const levels = others.map((id) => {
-      const { facts, verdict } = this.peer(id) ?? {};
-      return founders.includes(id) ? (facts?.view?.firstLevel ?? 1) : levelReadBy((verdict ?? {}) as LevelFacts);
+    const offers = founders.filter((id) => id !== status.id).map((id) => this.peer(id)?.facts.view?.firstLevel ?? 1);
+    const level = Math.min(memory.firstLevel, ...offers);
+    const added = this.servers().filter((id) => id !== status.id && !founders.includes(id));
+    return added.every((id) => levelReadBy((this.peer(id)?.verdict ?? {}) as LevelFacts) >= level) ? level : 1;
+  }
+
+  /** The lowest format level that a founder is known to offer; 1 without an offer. */
+  offeredLevel(founders: readonly ServerId[]): number {
+    const { memory, identity } = this.#state;
+    const offers = this.servers().flatMap((id) => {
+      const facts = id === identity?.id ? { view: memory } : this.peer(id)?.facts;
+      return facts?.view?.firstLevel ?? (facts !== undefined && founders.includes(id) ? 1 : []);
     });
-    return levels.every((level) => level >= firstLevel) ? firstLevel : 1;
+    return offers.length === 0 ? 1 : Math.min(...offers);
   }
 
   /** Polls the server and its surroundings now. Call this when the log has been opened, or its leader has changed. */

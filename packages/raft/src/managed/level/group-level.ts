@@ -8,12 +8,12 @@ import type { Message } from '../../protocol/messages.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import { LevelGate } from './gate.ts';
 import {
-  firstLevel,
   levelEntry,
   levelInEntry,
   levelReadBy,
   markFor,
   refusalToRise,
+  type LevelAnswer,
   type LeveledState,
   type LevelFacts,
   type LevelQuestion,
@@ -27,6 +27,12 @@ export interface GroupLevelPorts {
   readonly isEmbedded?: boolean;
   /** The first voters of the group, if this server was one of them. */
   readonly founders?: () => readonly ServerId[];
+  /** Whether the group has had this level since its founding, or since before this server has joined (default false). */
+  readonly isFirstLevel?: (level: number) => boolean;
+  /** The setting `formatLevelMax` (default: no limit). */
+  readonly levelMax?: number;
+  /** The state is a database, so even its first snapshot needs a level (default false). */
+  readonly isDatabase?: boolean;
   /** Undefined: all snapshots have level 1. */
   readonly state: LeveledState | undefined;
   /** `levelMark` of `@grp/storage/node`. */
@@ -50,6 +56,9 @@ const lookMs: Millis = 200;
 const snapshotMs: Millis = 60_000;
 /** How long `obtain` waits for a leader that raises the level. */
 const obtainMs: Millis = 5_000;
+
+const riseHint = 'The format level has risen. A downgrade now needs a release that reads it.';
+const aboveHeldHint = 'The group has this format level already, and formatLevelMax cannot lower it.';
 
 /**
  * The format level of one group on this server.
@@ -78,6 +87,8 @@ export class GroupLevel {
   #cancelLook: Cancel = () => {};
   /** Why the mark could not be written the last time. */
   #markProblem: string | undefined;
+  /** The last snapshot has failed, because it needs this level. */
+  #blocked: { readonly level: number; readonly problem: string } | undefined;
 
   constructor(ports: GroupLevelPorts) {
     this.#ports = ports;
@@ -91,6 +102,15 @@ export class GroupLevel {
   /** The level that a release must read to run this server, or to get its messages. */
   get required(): number {
     return this.#level;
+  }
+
+  /**
+   * What this server reports about levels. A held level stops each rise, because a rise needs the consent of all servers.
+   * It never shuts this server out: with `formatLevelMax: 5` in a group at level 6, it reports 6.
+   */
+  get facts(): LevelFacts & { readonly formatLevel: number } {
+    const held = Math.max(this.#ports.levelMax ?? Infinity, this.#level);
+    return held < newestLevel ? { formatLevel: held, isLevelHeld: true } : { formatLevel: newestLevel };
   }
 
   /**
@@ -122,7 +142,7 @@ export class GroupLevel {
         const refusal = await (role === 'leader' ? this.raise(level) : this.#refusalOfPeers(level));
         if (refusal !== undefined) return refusal;
         if (role !== 'leader' && leader !== undefined)
-          await this.#levelReadBy(leader, { wantedLevel: level }, answerTimeoutMs);
+          await this.#requestLevel(leader, { wantedLevel: level }, answerTimeoutMs);
       } catch (cause) {
         problem = causeText(cause); // the server is starting, or the leader has changed
       }
@@ -130,6 +150,16 @@ export class GroupLevel {
     }
     if (this.#applied < level) return { problem, isFinal: false };
     return this.follow(level) ? undefined : { problem: this.#cannotWrite('this server'), isFinal: false };
+  }
+
+  /** Records that a snapshot has failed, because the group cannot rise to this level. */
+  blockSnapshot(level: number, problem: string): void {
+    this.#blocked = { level, problem };
+  }
+
+  /** Why the level blocks snapshots; undefined: it does not. */
+  get snapshotProblem(): string | undefined {
+    return this.#blocked !== undefined && this.#blocked.level > this.#applied ? this.#blocked.problem : undefined;
   }
 
   /** Acts on the question of a peer. False: as `follow`. */
@@ -142,7 +172,7 @@ export class GroupLevel {
   /** Takes over the level of a peer, or of the founding. False: this server must not get its entries yet, because the directory has no mark. */
   follow(level: number): boolean {
     if (level === 1 || level > newestLevel) return true;
-    return this.#gate !== undefined && this.#reach(level);
+    return this.#gate !== undefined && this.#reach(level, true);
   }
 
   /** Returns the state machine for the log. It tells this object about entries and snapshots of a higher level. */
@@ -161,7 +191,10 @@ export class GroupLevel {
         if (state !== undefined && state.level() > this.#state.level) this.#noteState(state.level(), index);
         return answer;
       },
-      snapshot: () => machine.snapshot(),
+      snapshot: () => {
+        this.#blocked = undefined; // the state may no longer need the level
+        return machine.snapshot();
+      },
       restore: (piece, position) => {
         const restoring = machine.restore(piece, position);
         if (position.isLast) {
@@ -184,7 +217,7 @@ export class GroupLevel {
     const gate: LevelGate = new LevelGate({
       level: () => this.#level,
       ask: async (peer, level, timeoutMs) => {
-        const reads = await this.#levelReadBy(peer, { level }, timeoutMs);
+        const { reads } = await this.#requestLevel(peer, { level }, timeoutMs);
         if (reads !== 1 || !this.#admitsPlainServers) return reads;
         plain.add(peer);
         return level;
@@ -236,7 +269,7 @@ export class GroupLevel {
     // A follower asks, too, because its leader may be the older server.
     const refusal = await this.#refusalOfPeers(level);
     if (refusal !== undefined) return refusal;
-    if (role === 'leader' && !this.#reach(level)) return { problem: this.#cannotWrite(self), isFinal: false };
+    if (role === 'leader' && !this.#reach(level, true)) return { problem: this.#cannotWrite(self), isFinal: false };
     // A follower's proposal fails with the name of the leader. If it has just become the leader, level 1 changes nothing.
     await raft.propose(levelEntry(role === 'leader' ? level : 1));
     return undefined;
@@ -247,7 +280,7 @@ export class GroupLevel {
    * level, but has used nothing above level 1. While it has one of them, it uses nothing more.
    */
   get #admitsPlainServers(): boolean {
-    return this.#ports.isEmbedded === true && this.#level === firstLevel && this.#applied === 1 && !this.#hasLevelEntry;
+    return this.#ports.isEmbedded === true && this.#applied === 1 && !this.#hasLevelEntry;
   }
 
   async #refusalOfPeers(level: number): Promise<LevelRefusal | undefined> {
@@ -255,24 +288,28 @@ export class GroupLevel {
     if (hasAgreed && !this.#admitsPlainServers) return undefined;
     const { raft, name } = this.#ports.group();
     const { id: self, configuration } = raft.status();
+    const group = this.#ports.isEmbedded === true ? undefined : name;
+    const { formatLevel, isLevelHeld: isHeld = false } = this.facts;
+    if (isHeld && formatLevel < level) return refusalToRise(group, level, [{ id: self, reads: formatLevel, isHeld }]);
+
     const ids = new Set([...configuration.voters, ...configuration.outgoing, ...configuration.learners]);
     ids.delete(self);
-    const ask = async (id: ServerId) => ({ id, reads: await this.#levelReadBy(id, {}, answerTimeoutMs) });
-    const all = await Promise.all([...ids].map(ask));
-    // The founders are known to read the first level. Any other silent server may be a plain one.
-    const known = (hasAgreed && this.#ports.founders?.()) || [];
+    const all = await Promise.all([...ids].map((id) => this.#requestLevel(id, {}, answerTimeoutMs)));
+
+    // The founders are known to read the first level. Any other silent server may be a plain one, which has no database.
+    const known = (hasAgreed && (this.#ports.isDatabase === true ? [...ids] : this.#ports.founders?.())) || [];
     const answers = all.filter(({ id, reads }) => reads !== undefined || !known.includes(id));
-    return refusalToRise(this.#ports.isEmbedded === true ? undefined : name, level, answers);
+    return refusalToRise(group, level, answers);
   }
 
-  /** Asks a server for the newest level that it reads. Undefined: it does not respond. */
-  async #levelReadBy(id: ServerId, told: LevelQuestion, timeoutMs: Millis): Promise<number | undefined> {
+  /** Asks a server for the newest level that it accepts. */
+  async #requestLevel(id: ServerId, told: LevelQuestion, timeoutMs: Millis): Promise<LevelAnswer> {
     const { ask, group } = this.#ports;
     try {
       const facts = await ask(id, { ask: 'server', group: group().wireName, ...told }, timeoutMs);
-      return facts?.id === id ? levelReadBy(facts) : undefined;
+      return { id, reads: facts?.id === id ? levelReadBy(facts) : undefined, isHeld: facts?.isLevelHeld === true };
     } catch (cause) {
-      return wasConnected(cause) ? 1 : undefined; // the oldest release does not respond to questions
+      return { id, reads: wasConnected(cause) ? 1 : undefined }; // the oldest release does not respond to questions
     }
   }
 
@@ -287,13 +324,20 @@ export class GroupLevel {
     if (this.#gate !== undefined) this.#reach(level);
   }
 
-  /** False: the directory could not be marked. */
-  #reach(level: number): boolean {
-    const { group, logger } = this.#ports;
+  /**
+   * False: the directory could not be marked.
+   * @param isNew the level comes from a decision or a peer, not from this server's own directory
+   */
+  #reach(level: number, isNew = false): boolean {
+    const { group, logger, levelMax = Infinity } = this.#ports;
     if (level <= this.#level) return this.#keepMark();
 
     this.#level = level;
-    logger.log('info', 'raft.format-level', { group: group().name, formatLevel: level });
+    const isRise = isNew && this.#ports.isFirstLevel?.(level) !== true;
+    const hint = level > levelMax ? aboveHeldHint : isRise ? riseHint : undefined;
+    const fields = { group: group().name, formatLevel: level, ...defined({ hint }) };
+    logger.log(hint === undefined ? 'info' : 'warn', 'raft.format-level', fields);
+
     const isMarked = this.#keepMark();
     this.#gate?.announce();
     return isMarked;

@@ -5,8 +5,10 @@
 export interface LevelFacts {
   /** The last release before 0.1.0 sends and reads this instead of `formatLevel`. Older releases send neither. */
   readonly commandVersion?: number;
-  /** The newest format level that it reads. */
+  /** The newest format level that it accepts. */
   readonly formatLevel?: number;
+  /** The setting `formatLevelMax` limits `formatLevel`. Leaders of older releases obey it without knowing why. */
+  readonly isLevelHeld?: boolean;
   /** The newest version that its state machine knows (default 1). */
   readonly machineVersion?: number;
 }
@@ -29,8 +31,8 @@ export function hasValidLevels(fields: Record<string, unknown>): boolean {
   );
 }
 
-/** A new group begins at this level if all its founders run this release. 0.3.0 reads it, too. */
-export const firstLevel = 5;
+/** A new group begins at this level if all its founders run this release, and none of them holds a lower one. */
+export const firstLevel = 6;
 
 /** The last release before 0.1.0 reads this level, but does not say so, and refuses a directory with a mark. */
 const unmarkedLevel = 2;
@@ -45,13 +47,15 @@ export interface LevelAnswer {
   readonly id: string;
   /** The newest level that it reads; undefined: it has not responded. */
   readonly reads: number | undefined;
+  /** Its setting is the limit, not its release. */
+  readonly isHeld?: boolean;
 }
 
 /** Why a level does not rise. */
 export interface LevelRefusal {
   /** For people: names the servers, and says what to do. */
   readonly problem: string;
-  /** A server has an older release. Otherwise, servers are silent, and may respond the next time. */
+  /** A server has an older release, or holds the level. Otherwise, servers are silent, and may respond the next time. */
   readonly isFinal: boolean;
 }
 
@@ -73,13 +77,17 @@ export function refusalToRise(
   scale: keyof typeof scales = 'format',
 ): LevelRefusal | undefined {
   const words = scales[scale];
-  const older = answers.filter(({ reads }) => reads !== undefined && reads < level).map(({ id }) => id);
+  const older = answers.filter(({ reads }) => reads !== undefined && reads < level);
   const silent = answers.filter(({ reads }) => reads === undefined).map(({ id }) => id);
   if (older.length + silent.length === 0) return undefined;
   const removal = (id: string): string =>
     group === undefined ? 'raft.change' : `"grp raft remove ${id} --group ${group}"`;
   const parts = [
-    ...older.map((id) => `${id} has ${words.older}: upgrade it`),
+    ...older.map(({ id, reads, isHeld }) =>
+      isHeld === true
+        ? `${id} holds level ${reads}: raise or remove its Raft setting formatLevelMax`
+        : `${id} has ${words.older}: upgrade it`,
+    ),
     ...silent.map((id) => `${id} does not respond: start it with ${words.start}, or remove it with ${removal(id)}`),
   ];
   return { problem: `all servers must ${words.must} ${level}, but ${parts.join('; ')}`, isFinal: older.length > 0 };
