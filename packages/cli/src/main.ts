@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { homedir, userInfo } from 'node:os';
 import type { GrpError } from '@grp/core';
 import { guardAgainstHangs } from './frame/hangs.ts';
+import { guardPipes } from './frame/pipes.ts';
 import { isOn, wantsJson } from './frame/values.ts';
 import { jsonText, tableWidth, visibleText, wrapAdvice } from './frame/output.ts';
 import { otherRolesIn } from './roles/names.ts';
@@ -127,19 +128,7 @@ function printError(error: GrpError, json: boolean): void {
   process.stderr.write(`${wrapAdvice('grp: ', visibleText(error.message), width, '     ')}\n${hint}`);
 }
 
-/** Ends without an error if the reader of a pipe has ended, as in `grp … | head`. */
-function guardPipes(): void {
-  for (const stream of [process.stdout, process.stderr]) {
-    if (stream.listeners('error').some((listener) => listener === leaveQuietly)) continue;
-    stream.prependListener('error', leaveQuietly);
-  }
-}
-
 function ignore(): void {}
-
-function leaveQuietly(error: NodeJS.ErrnoException): void {
-  if (error.code === 'EPIPE') process.exit(0);
-}
 
 function flushed(stream: NodeJS.WriteStream): Promise<void> {
   return new Promise((resolve) => stream.write('', () => resolve()));

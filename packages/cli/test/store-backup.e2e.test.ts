@@ -193,6 +193,24 @@ test('a restore says which part it takes, and fails if a new store gets none of 
   expect(await fresh.dfs('restore', path, '--s3-keys', '--json')).toMatchObject({ code: 0, lines: [{ put: 1 }] });
 });
 
+test('a restore keeps a held format level, and says when it raises one', async () => {
+  const [dataDir, path] = [await temporaryFolder(), join(await temporaryFolder(), 'files.backup')];
+  const held = await storeOf(1, { dataDir, raft: { formatLevelMax: 5 } });
+  await held.put('plan', 'text');
+  await held.dfs('backup', path);
+  await held.erase('plan');
+  expect(await held.dfs('restore', path)).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/NEW numbers.*formatLevelMax/),
+    stderr: '',
+  });
+  await held.nodes[0]?.stop({ leave: false });
+
+  const free = await storeOf(1, { dataDir });
+  await free.erase('plan');
+  expect((await free.dfs('restore', path, '--json')).stderr).toContain('dfs-meta has risen from 5 to 6');
+});
+
 test.runIf(isLong)('a restore continues at the next node, and a backup that loses its only node fails', async () => {
   const old = await storeOf(1);
   await old.put('small', 'x');

@@ -24,6 +24,9 @@ import { probeMs, quorumFailure, reworded, withTokenFile } from '../client/failu
 import { NodeClient, type NodeEvent, type NodeStatusDocument } from '../client/http-client.ts';
 import { locateNode, namedNodes } from '../client/locate.ts';
 import { globalFlags, withVariables } from './flags.ts';
+import { watchLevels } from './level-rise.ts';
+import { onlyPrints, setOnlyPrinting } from './pipes.ts';
+import { sharedEffect, sharedValueNotes } from './shared-flags.ts';
 import {
   coloursFor,
   type Colours,
@@ -65,6 +68,8 @@ export abstract class GrpCommand extends Command {
   #asked: readonly NodeClient[] = [];
   #tokenFile: string | undefined;
   #sources: readonly ValueSource[] = [];
+  /** Returns a line for each format level that has risen since the first client was opened. */
+  #levelRises: (() => Promise<readonly string[]>) | undefined;
   /** By the text in `--node`, because the search for a port takes several requests. */
   readonly #located = new Map<string | undefined, ReturnType<typeof locateNode>>();
 
@@ -83,23 +88,42 @@ export abstract class GrpCommand extends Command {
     if (this.#isStart && isFirst)
       this.#given = await loadGivenRoles(otherRolesIn(argv, process.env, config?.table['role']), this.config);
     const { flags: own, args, strict, baseFlags, enableJsonFlag } = this.ctor;
-    const input = { flags: { ...own, ...this.#given.flags }, args, strict, baseFlags, enableJsonFlag };
+    const id = this.id ?? '';
+    // A command that a program runs directly has no id.
+    const unshared = Object.keys(own).filter((name) => id !== '' && sharedEffect(id, name) === undefined);
+    const environment = without(process.env, unshared.map(envName));
+    // oclif would read the variable of such a flag itself.
+    const withoutVariables = Object.fromEntries(unshared.map((name) => [name, { ...own[name], env: undefined }]));
+    const input = {
+      flags: { ...own, ...withoutVariables, ...this.#given.flags } as typeof own,
+      args,
+      strict,
+      baseFlags,
+      enableJsonFlag,
+    };
     const table = { ...globalFlags, ...input.flags };
     refuseTypographicFlags(argv, table);
+
     const given = givenFlags(argv, table);
     const missing = Object.keys(table).filter((name) => !given.has(name));
-    const file = config === undefined ? {} : this.#valuesOf(config, argv, missing);
-    this.#sources = sourcesOf(missing, process.env, { name: config?.file, values: file });
+    const inFile = config === undefined ? {} : this.#valuesOf(config, argv, missing);
+    const file = config?.isShared === true ? without(inFile, unshared) : inFile;
+    this.#sources = sourcesOf(missing, environment, { name: config?.file, values: file });
     if (isFirst)
       for (const line of misspeltVariables(process.env, Object.keys(table), () => this.#allFlags())) this.say(line);
     const switches = missing.filter((name) => (table as Interfaces.FlagInput)[name]?.type === 'boolean');
-    for (const line of unreadableSwitches(switches, process.env, Object.keys(this.#given.flags))) this.#warnOnce(line);
+    for (const line of unreadableSwitches(switches, environment, Object.keys(this.#given.flags))) this.#warnOnce(line);
+
     const parsed = await super.parse(options ?? (input as Interfaces.Input<F, B, A>), [
-      ...completeArgv(argv, table, process.env, file),
+      ...completeArgv(argv, table, environment, file),
     ]);
     const flags = parsed.flags as unknown as GlobalFlags;
     this.#json = flags.json;
     this.#colourless = flags['no-color'];
+    const shared = this.#sources.filter(({ source }) => source !== config?.file || config.isShared);
+    for (const line of sharedValueNotes(id, shared, parsed.flags)) this.#warnOnce(line);
+    setOnlyPrinting(onlyPrints(id, parsed.flags));
+
     // oclif sorts `argv`, and thereby moves a word that occurs twice.
     const words = parsed.raw.filter(({ type }) => type === 'arg').map(({ input }) => input);
     return { ...parsed, argv: words };
@@ -214,6 +238,7 @@ export abstract class GrpCommand extends Command {
     };
     this.#tokenFile = flags['token-file'];
     this.#asked = await Promise.all(namedNodes(flags.node).map(open));
+    this.#levelRises ??= await watchLevels(this.id ?? '', flags, this.#asked);
     return this.#asked as NodeClients;
   }
 
@@ -338,6 +363,12 @@ export abstract class GrpCommand extends Command {
     throw withSources(await this.#causeOf(toGrpError(error)), this.#sources); // `runCli` prints all errors
   }
 
+  protected override async finally(error: Error | undefined): Promise<void> {
+    setOnlyPrinting(false); // the exit code of a failure is still to come
+    for (const line of (await this.#levelRises?.()) ?? []) this.#warnOnce(line);
+    await super.finally(error);
+  }
+
   /** Names the cause behind a refusal or a timeout. If time has run out, the node may know why. */
   async #causeOf(error: GrpError): Promise<GrpError> {
     if (error.kind === 'denied') return withTokenFile(error, this.#tokenFile);
@@ -361,6 +392,12 @@ export abstract class GrpCommand extends Command {
   protected override logJson(value: unknown): void {
     process.stdout.write(`${jsonText(value)}\n`);
   }
+}
+
+function without<Value>(values: Readonly<Record<string, Value>>, names: readonly string[]): Record<string, Value> {
+  // A copy of `process.env` would be case-sensitive on Windows.
+  if (names.length === 0) return values;
+  return Object.fromEntries(Object.entries(values).filter(([name]) => !names.includes(name)));
 }
 
 /** The directory of the local cluster. */

@@ -324,8 +324,8 @@ export const cliError = defineErrors({
   },
   DFS_CUT_SHORT: {
     kind: 'unreachable',
-    message: 'The connection to the node ended after $received of $expected bytes.',
-    hint: 'Nothing was saved. Try again, or use another node with --node.',
+    message: 'The node sent only $received of $expected bytes: it cannot read the rest, or the connection has failed.',
+    hint: 'Nothing was saved. Try again, or use another node with --node. "grp dfs repair" shows whether the file is corrupt.',
   },
   DFS_ALTERED: {
     kind: 'violated',

@@ -8,10 +8,12 @@ import { GrpError, systemErrorCode, sanitizeText, unlessMissing, problemOf } fro
 import { bytesText, timeText } from '@grp/node/api';
 import { cliError } from './errors.ts';
 import { type Progress, openProgress } from './output.ts';
+import { setOnlyPrinting } from './pipes.ts';
 import type { GrpCommand } from './base.ts';
 
-/** Writes bytes to stdout. Resolves when the system has them. */
+/** Writes bytes to stdout. Resolves when the system has them. If the reader has ended, the process ends. */
 export async function writeToStdout(bytes: Uint8Array): Promise<void> {
+  setOnlyPrinting(true);
   if (!process.stdout.write(bytes)) await once(process.stdout, 'drain');
   else if (process.stdout.writableLength > 0) await new Promise((resolve) => process.stdout.write('', resolve));
 }

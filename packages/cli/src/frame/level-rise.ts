@@ -1,0 +1,63 @@
+// Tells the operator when a command has raised the format level of a Raft group, because this ends a downgrade.
+import { readWhole } from '@grp/node/api';
+import { sanitizeText } from '@grp/core';
+import { sharedAbortController } from '@grp/core/compat';
+import type { NodeClient } from '../client/http-client.ts';
+
+/** By command, the highest level that it can need. */
+const neededLevels: Readonly<Record<string, number>> = {
+  'chat:close-account': 4,
+  'chat:close-room': 4,
+  'chat:create-room': 2,
+  'chat:delete-room': 4,
+  'chat:invite': 2,
+  'chat:retention': 4,
+  'dfs:bucket': 3,
+  'dfs:key': 2,
+  'dfs:restore': 6,
+  'dfs:setrep': 5,
+  'kv:txn': 6,
+  'node:forget': 4,
+  'raft:verify': 4,
+};
+
+const timeoutMs = 1_000;
+const metricsBytesMax = 4_194_304;
+const levelSample = /^grp_raft_format_level\{[^}]*\bgroup="([^"]*)"[^}]*\} (\d+)$/gm;
+
+/** Reads the levels before the command `id` acts. The result reads them again, and returns a line for each rise. Never rejects. */
+export async function watchLevels(
+  id: string,
+  flags: object,
+  clients: readonly NodeClient[],
+): Promise<() => Promise<readonly string[]>> {
+  const needed = id === 'dfs:put' && 'keep' in flags ? 2 : (neededLevels[id] ?? 1);
+  const lower = needed === 1 ? [] : [...(await readLevels(clients))].filter(([, level]) => level < needed);
+
+  return async () => {
+    if (lower.length === 0) return [];
+    const levels = await readLevels(clients);
+    return lower.flatMap(([group, before]) => {
+      const level = levels.get(group) ?? before;
+      if (level <= before || level > needed) return [];
+      return `grp: The format level of ${sanitizeText(group)} has risen from ${before} to ${level}. A downgrade now needs a release that reads it.`;
+    });
+  };
+}
+
+/** By group, from the first node that has one. Empty if none responds: the command itself reports that. */
+async function readLevels(clients: readonly NodeClient[]): Promise<ReadonlyMap<string, number>> {
+  const done = sharedAbortController();
+  const timer = setTimeout(() => done.abort(), timeoutMs);
+  const read = async (client: NodeClient): Promise<ReadonlyMap<string, number>> => {
+    const metrics = await readWhole(await client.download('/metrics', { signal: done.signal }), metricsBytesMax);
+    const samples = [...String(metrics).matchAll(levelSample)];
+    if (samples.length === 0) throw new Error('the node has no Raft group');
+    return new Map(samples.map(([, group = '', level]) => [group, Number(level)]));
+  };
+
+  const levels = await Promise.any(clients.map(read)).catch(() => new Map<string, number>());
+  clearTimeout(timer);
+  done.abort();
+  return levels;
+}

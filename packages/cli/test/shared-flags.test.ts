@@ -1,0 +1,63 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
+import { afterEach, expect, test, vi } from 'vitest';
+import { COMMANDS } from '../src/commands.ts';
+import { command, GrpCommand } from '../src/frame/base.ts';
+import { text } from '../src/frame/flags.ts';
+import { sharedEffect } from '../src/frame/shared-flags.ts';
+import { sourceOptions } from '../src/main.ts';
+import { grp } from './support/run.ts';
+
+afterEach(() => vi.unstubAllEnvs());
+
+async function configWith(content: string): Promise<string> {
+  const path = join(await temporaryFolder(), 'ops.yaml');
+  writeFileSync(path, content);
+  return path;
+}
+
+/** The URL is invalid, so the command ends before it opens a socket. */
+const notesOf = async (...argv: string[]) => (await grp(...argv, '--node', 'http://a/b', '--json')).stderr;
+
+test('a shared value that deletes or selects data is named with its source, also with --json', async () => {
+  const config = await configWith('keep: 2\nreplicas: 2\n');
+  expect(await notesOf('dfs', 'put', config, 'a', '--config', config)).toBe('');
+  vi.stubEnv('GRP_CONFIG', config);
+  expect(await notesOf('dfs', 'put', config, 'a')).toBe(`grp: --keep 2 comes from ${config}, and can delete data.\n`);
+  expect(await notesOf('dfs', 'put', config, 'a', '--keep', '3')).toBe('');
+
+  vi.stubEnv('GRP_PREFIX', 'reports/');
+  expect(await notesOf('dfs', 'restore', config)).toMatch(/--prefix reports\/ .*GRP_PREFIX.*selects/);
+  vi.stubEnv('GRP_ERASE', 'no');
+  expect(await notesOf('dfs', 'rm', 'a')).toBe('');
+});
+
+test('a flag that is not declared takes a value only from the command line or --config', async () => {
+  const flags = { prefix: text('', 'PREFIX') };
+  const Next = command(GrpCommand, {
+    summary: '',
+    description: '',
+    examples: {},
+    flags,
+    run: async (typed) => typed.flags,
+  });
+  Next.id = 'dfs:next';
+  const { root, pjson } = sourceOptions();
+  const parsed = (...argv: string[]) => Next.run(argv, { root: root.pathname, pjson, ignoreManifest: true } as never);
+
+  const config = await configWith('prefix: file/\n');
+  vi.stubEnv('GRP_CONFIG', config);
+  vi.stubEnv('GRP_PREFIX', 'variable/');
+  expect(await parsed()).not.toHaveProperty('prefix');
+  expect(await parsed('--config', config)).toMatchObject({ prefix: 'file/' });
+  expect(await parsed('--prefix', 'typed/')).toMatchObject({ prefix: 'typed/' });
+});
+
+test('all flags of 0.4.0 take shared values', () => {
+  const later: string[] = [];
+  const undeclared = Object.entries(COMMANDS).flatMap(([id, { flags = {} }]) =>
+    Object.keys(flags).flatMap((flag) => (sharedEffect(id, flag) === undefined ? `${id} --${flag}` : [])),
+  );
+  expect(undeclared).toEqual(later);
+});
