@@ -97,6 +97,8 @@ export class MasterContext {
   readonly reporting = new Map<ServerId, Millis>();
   /** The servers that run according to the failure detector. */
   up: ReadonlySet<ServerId> | undefined;
+  /** The share of its limits that the repair may use: see `Pace`. */
+  share = 1;
   now: Millis = 0;
   deadline: Millis | undefined;
   effects: MasterEffect[] = [];

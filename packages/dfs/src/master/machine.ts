@@ -14,6 +14,7 @@ import {
   type MasterOptions,
 } from './context.ts';
 import { departureOf, intents } from './departure.ts';
+import { Pace } from './pace.ts';
 import { Repair, dropCopy, isSurplus } from './repair.ts';
 import { Surplus } from './surplus.ts';
 import { Verifications } from './verifications.ts';
@@ -37,6 +38,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   readonly #absentSince = new Map<ServerId, Millis>();
   #isLeading = false;
   readonly #ages: Ages;
+  readonly #pace = new Pace();
   #repair: Repair;
   #deletions = new Deletions();
   #reports = new Reports();
@@ -72,6 +74,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     this.#context.begin(now);
     for (const input of inputs) this.#take(input);
     this.#ages.note(this.#context.state.position, now);
+    this.#context.share = this.#pace.update(this.#context, this.#repair.copying > 0);
     if (this.#isLeading) this.#work();
     return this.#context.effects;
   }

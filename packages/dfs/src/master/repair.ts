@@ -203,9 +203,9 @@ export class Repair {
     return 2 ** Math.min(doublingsMax, this.#attempts.get(blob) ?? 0);
   }
 
-  #refill({ now, config }: MasterContext): void {
+  #refill({ now, config, share }: MasterContext): void {
     const gained = ((now - this.#tokensAt) * config.repairBytesPerSecond) / 1_000;
-    this.#tokens = Math.min(config.repairBurstBytes, this.#tokens + gained);
+    this.#tokens = Math.min(share * config.repairBurstBytes, this.#tokens + share * gained);
     this.#tokensAt = now;
   }
 
@@ -410,8 +410,8 @@ export class Repair {
     return this.#load.get(id) ?? 0;
   }
 
-  #isLoaded({ config }: MasterContext, id: ServerId): boolean {
-    return this.#loadOf(id) >= config.copiesPerServerMax * config.smallCopiesAsOne;
+  #isLoaded({ config, share }: MasterContext, id: ServerId): boolean {
+    return this.#loadOf(id) >= share * config.copiesPerServerMax * config.smallCopiesAsOne;
   }
 
   #isFull({ config }: MasterContext): boolean {

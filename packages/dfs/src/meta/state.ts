@@ -587,6 +587,8 @@ export class RequestTable {
   /** Ids that are not 32 hexadecimal digits, by slot. */
   readonly #texts = new Map<number, string>();
   #first = 0;
+  /** Changes with each write of a client. It is not replicated. */
+  addedCount = 0;
 
   /** @param max how many outcomes are kept */
   constructor(max: number) {
@@ -609,6 +611,7 @@ export class RequestTable {
 
   /** The id must not be there yet. Forgets the oldest outcome if there are too many. */
   add(requestId: string, outcome: Remembered): void {
+    this.addedCount++;
     const slot = this.#slotAfter(this.size);
     const isPacked = packedId.test(requestId);
     const chunk = (this.#chunks[Math.floor(slot / chunkSlots)] ??= newChunk());
