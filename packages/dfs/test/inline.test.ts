@@ -166,6 +166,24 @@ describe('the leader', () => {
     expect(lookup(service.log.meta.state, { name: 'f1' })).toMatchObject({ kind: 'not-found' });
   });
 
+  test('spends no tombstone on a refused put, so a long upload outlasts any number of them', () => {
+    const service = new Service();
+    service.reply(put(1));
+    for (const [number, condition] of [{ ifAbsent: true }, { ifVersion: 3 }].entries())
+      expect(service.reply(put(2 + number, { name: 'f1', ...condition }))).toMatchObject({ kind: 'conflict' });
+    expect(service.log.meta.state.tombstones.size).toBe(0);
+    expect(service.log.meta.state.newest('f1')?.blob).toBe(blobId(1));
+  });
+
+  test('does not refuse a put because its own replica is behind', () => {
+    const service = new Service();
+    expect(service.ask(put(2, { name: 'f1', ifVersion: 4 }))).toEqual([{ type: 'barrier', barrier: 1 }]);
+
+    service.log.put('f1', 1, ['n1', 'n2']);
+    const [effect] = service.machine.step([{ type: 'barrier', barrier: 1, failure: undefined }], 0);
+    expect(effect?.type === 'propose' && decodeCommands(effect.bytes)).toMatchObject([{ kind: 'put', at: 5 }]);
+  });
+
   test('is the only one to take content, and takes none that is too long', () => {
     const service = new Service();
     const long = new Uint8Array(inlineBytesMax + 1);

@@ -327,8 +327,10 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   /** The master took this put for abandoned and deleted the blob. The content must be sent again with another id. */
   #onTombstoned(): void {
     if (!this.#options.replayable || ++this.#restarts > restartsMax) {
-      this.#lastProblem = 'the put took too long';
-      return this.#giveUp();
+      const context = { timeoutMs: this.#options.config.putTimeoutMs, problem: 'the put took too long' };
+      const hint =
+        'The store gives up a put if more than dfs.limits.tombstonesMax versions are deleted meanwhile. Put the file again, in parts if you can, or raise that limit.';
+      return this.#fail({ code: 'DFS_META_UNREACHABLE', context, hint });
     }
     this.#closeStreams();
     this.#streams = new PutStreams(this.#options.config, this.#quorum, this.#streams);

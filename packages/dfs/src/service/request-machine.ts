@@ -38,11 +38,15 @@ interface Waiter {
   readonly ticket: number;
   readonly command: Command;
   readonly request: MetaRequest | undefined;
+  /** The conflict that a read has found, if the command only records it. */
+  readonly refusal?: MetaReply;
 }
 
 interface Reader {
   readonly ticket: number;
   readonly request: MetaRequest;
+  /** For a small put: when it arrived. */
+  readonly wallMs?: number;
 }
 
 /**
@@ -125,10 +129,10 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     if (request.kind === 'open-put' && request.ifVersion === undefined && request.ifAbsent !== true)
       return this.#give(ticket, this.#place(request));
     if (request.kind === 'commit-put' && request.content !== undefined)
-      return this.#onInlinePut(ticket, request, wallMs);
+      return this.#onInlinePut(ticket, request, wallMs, isCurrent === true);
     const command = commandOf(this.#withoutClosed(request), this.#options.config.replicasDefault, wallMs);
     if (command === undefined && isCurrent === true) this.#give(ticket, this.#read(request));
-    else this.#queue(ticket, request, command);
+    else this.#queue({ ticket, request, command });
   }
 
   /** A server that has retired may be gone at any time, so no put may rely on it. */
@@ -157,16 +161,21 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   /**
    * A small file: its log entry contains the content, and names the servers that store it afterwards. So the put waits for one
    * sync, that of the log.
+   * @param isCurrent this replica has everything that was committed when the request arrived
    */
-  #onInlinePut(ticket: number, request: RequestOf<'commit-put'>, wallMs: number): void {
+  #onInlinePut(ticket: number, request: RequestOf<'commit-put'>, wallMs: number, isCurrent: boolean): void {
     const { leading, leader } = this.#leadership;
     // Only the leader knows which servers can do this.
     if (!leading) return this.#give(ticket, failureReply('not-leader', leader));
-    // Only the log checks the condition. It remembers a conflict, so a delayed duplicate of the request cannot succeed.
+
+    const refusal = this.#refusal(request);
+    if (refusal !== undefined && !isCurrent) return this.#queue({ ticket, request, wallMs });
+    if (refusal !== undefined) return this.#queue({ ticket, request, refusal, command: refusalCommand(request) });
+
     const acks = this.#promisesFor(request) ?? (this.#isRepeated(request) ? [] : undefined);
     if (acks === undefined) return this.#give(ticket, this.#contentFirst());
     const promised = { ...request, acks, epoch: this.#state.position };
-    this.#queue(ticket, request, commandOf(promised, this.#options.config.replicasDefault, wallMs));
+    this.#queue({ ticket, request, command: commandOf(promised, this.#options.config.replicasDefault, wallMs) });
   }
 
   /** The servers that are to store the content. Undefined: the client has to send it to them first. */
@@ -186,12 +195,13 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   }
 
   /** Without a command, the request is served by a linearizable read. */
-  #queue(ticket: number, request: MetaRequest, command: Command | undefined): void {
+  #queue(queued: Reader & Pick<Waiter, 'refusal'> & { readonly command?: Command | undefined }): void {
+    const { ticket, command } = queued;
     if (this.waitingCount >= this.#options.config.requestsWaitingMax)
       return this.#give(ticket, failureReply('busy', this.#leadership.leader));
     this.waitingCount++;
-    if (command === undefined) this.#reading.push({ ticket, request });
-    else this.#waiting.push({ ticket, command, request });
+    if (command === undefined) this.#reading.push(queued);
+    else this.#waiting.push({ ...queued, command });
   }
 
   #sendEntries(now: Millis): void {
@@ -251,12 +261,13 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     return waiters;
   }
 
-  #finish({ ticket, request }: Waiter, result: Result | undefined, failure: LogFailure): void {
+  #finish({ ticket, request, refusal }: Waiter, result: Result | undefined, failure: LogFailure): void {
     if (request === undefined) return void this.#effects.push({ type: 'result', ticket, result });
     this.waitingCount--;
     const reply = result === undefined ? undefined : replyOf(request, result, this.#state, () => this.#view());
     const { serversChangedAt, forgottenTo } = this.#state;
     if (reply?.kind === 'committed') this.#give(ticket, { ...reply, serversChangedAt });
+    else if (reply?.kind === 'conflict') this.#give(ticket, refusal ?? reply);
     else if (reply?.kind === 'tombstoned' && forgottenTo !== undefined) this.#give(ticket, { ...reply, forgottenTo });
     else this.#give(ticket, reply ?? failureReply(failure, this.#leadership.leader));
   }
@@ -265,9 +276,11 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     const readers = this.#barriers.get(barrier) ?? [];
     this.#barriers.delete(barrier);
     this.#deadlines.delete(`barrier ${barrier}`);
-    for (const { ticket, request } of readers) {
+    for (const { ticket, request, wallMs = 0 } of readers) {
       this.waitingCount--;
-      this.#give(ticket, failure === undefined ? this.#read(request) : failureReply(failure, this.#leadership.leader));
+      if (failure !== undefined) this.#give(ticket, failureReply(failure, this.#leadership.leader));
+      else if (request.kind === 'commit-put') this.#onInlinePut(ticket, request, wallMs, true);
+      else this.#give(ticket, this.#read(request));
     }
   }
 
@@ -290,8 +303,10 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   }
 
   /** Undefined: the condition of the put holds in this replica of the metadata. */
-  #refusal(request: RequestOf<'open-put'>): MetaReply | undefined {
-    return this.#isRepeated(request) ? undefined : conflictOf(this.#state, request.name, request);
+  #refusal(request: RequestOf<'open-put' | 'commit-put'>): MetaReply | undefined {
+    const { name, ifVersion, ifAbsent } = request;
+    if ((ifVersion === undefined && ifAbsent !== true) || this.#isRepeated(request)) return undefined;
+    return conflictOf(this.#state, name, { ifVersion, ifAbsent });
   }
 
   /** A put whose response was lost gets its outcome from the log, which knows its id, or at least its blob. */
@@ -332,6 +347,17 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
 function isMasterRequest(request: MetaRequest): request is MasterRequest {
   const { kind } = request;
   return kind === 'heartbeat' || kind === 'hold-report' || kind === 'rot-report' || kind === 'repair-status';
+}
+
+/**
+ * Makes the log remember that a put was refused: a removal with its request id, under a condition that never holds. The put
+ * itself would also cost a tombstone, and too many of those end the long uploads of other clients.
+ *
+ * Invariant: a request has one result. Example: a put with `ifAbsent` is refused, and the file is removed. A delayed duplicate
+ * of the put must not succeed now.
+ */
+function refusalCommand({ name, requestId }: RequestOf<'commit-put'>): Command {
+  return { kind: 'remove', name, requestId, ifVersion: Number.MAX_SAFE_INTEGER, at: 0 };
 }
 
 /** The command for a request that changes the metadata. Undefined for a request that only reads. */
