@@ -15,7 +15,7 @@ export async function setAside(
   options: {
     readonly dataDir: string;
     readonly group?: string | undefined;
-    /** Leaves the stored files in place, for a recovered group that still has their names (default false). */
+    /** The stored files also stay in place, for a recovered group that still has their names (default false). */
     readonly keepFiles?: boolean | undefined;
   },
   roles: RecoveredRoles,
@@ -29,15 +29,17 @@ export async function setAside(
     throw recoveryError('RECOVERY_NO_SERVER', { context });
   }
   const { makeFolder, renameFile, syncFolder } = await import('@grp/storage/node');
+  const { keepContent } = await import('../data/keep-content.ts');
   const dataDir = await openDataDirAsOwner(options.dataDir);
   try {
     const folder = join(dataDir.folder, 'set-aside', new Date().toISOString().replaceAll(':', '-'));
     await makeFolder(join(folder, 'raft'));
     for (const group of groups) {
-      // The content goes first. If it stayed without its log, the next group would delete it as garbage.
+      // The content goes first. The next group deletes as garbage all content for which it has no name.
       const content = replicatedFacts(roles, group)?.contentFolder;
-      if (content !== undefined && options.keepFiles !== true && existsSync(dataDir.file(content))) {
-        await renameFile(dataDir.file(content), join(folder, content));
+      if (content !== undefined && existsSync(dataDir.file(content))) {
+        const keep = options.keepFiles === true ? keepContent : renameFile;
+        await keep(dataDir.file(content), join(folder, content));
         await Promise.all([syncFolder(folder), syncFolder(dataDir.folder)]);
       }
       await renameFile(logFolder(dataDir.folder, group), logFolder(folder, group));

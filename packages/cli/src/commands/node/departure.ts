@@ -215,9 +215,10 @@ Nothing is deleted. To read the old data, start a node alone with the new direct
     if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');
     const { setAside } = await import('@grp/node');
     const { groups, folder } = await setAside({ dataDir, group: flags.group, keepFiles: flags['keep-files'] });
+    const kept = flags['keep-files'] ? ' It also keeps the content of all stored files, until you delete it.' : '';
     return this.show(
       document('grp.node.set-aside/1', { dataDir, groups, folder }),
-      () => `Moved ${groups.join(', ')} to ${folder}.\nStart the node with --join: it joins as a new server.`,
+      () => `Moved ${groups.join(', ')} to ${folder}.${kept}\nStart the node with --join: it joins as a new server.`,
     );
   },
 });
