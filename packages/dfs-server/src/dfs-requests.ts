@@ -1,14 +1,16 @@
 import { defined, type Clock } from '@grp/core';
 import { assertName, type Manifest, type MetaReply, type MetaRequest } from '@grp/dfs';
 import type { PutFileResult } from '@grp/dfs/node';
-import { assertStoredName, replicationOf } from '@grp/dfs/protocol';
+import { assertStoredName, replicationOf, writeQuorumOf } from '@grp/dfs/protocol';
 import { asDocument } from '@grp/host';
 import { isoTime } from '@grp/host/api';
-import { asked, throwIfFinal } from './asked.ts';
+import { copiedAttributes } from '@grp/s3/internal';
+import { asked, readCurrent, throwIfFinal } from './asked.ts';
 import type { DfsPart } from './dfs-part.ts';
 import { goneVersions, type GoneVersion } from './gone.ts';
 import type { CheckResult } from './scrubber.ts';
 import { setReplicas, type Ask } from './set-replicas.ts';
+import { bucketNameOf, wholeFactsOf } from './version-facts.ts';
 
 /** Response after a file was stored. */
 export type PutDocument = ReturnType<typeof putDocument>;
@@ -240,12 +242,28 @@ export class DfsRequests {
     return asDocument('dfs.setrep-page', page);
   }
 
-  async restoreVersion({ name, version }: Named & { readonly version: number }): Promise<PutDocument> {
-    const { client } = this.#part;
+  /** `loweredFrom`: too few file servers run for this replication factor, so the new version has the default one. */
+  async restoreVersion({
+    name,
+    version,
+  }: Named & { readonly version: number }): Promise<PutDocument & { readonly loweredFrom?: number }> {
+    const { client, access, meta, peers } = this.#part;
     const { stream, found } = client.get(name, { version });
     stream.on('error', () => {}); // `put` reads the stream and reports its error
     const { manifest } = await found;
-    return putDocument(await client.put(name, stream, { author: manifest.author }).finally(() => stream.destroy()));
+
+    try {
+      const { author, replicas, bytes: bytesHint } = manifest;
+      const bucket = manifest.attributes === undefined ? undefined : await access.bucket(bucketNameOf(name));
+      const facts = await readCurrent(this.#part.group, this.#clock, () => wholeFactsOf(manifest, bucket, meta));
+      const attributes = bucket ? copiedAttributes(facts, bucket.versioning !== undefined) : manifest.attributes;
+
+      const isLowered = peers.up().length < writeQuorumOf(replicas);
+      const put = await client.put(name, stream, { author, attributes, bytesHint, ...(!isLowered && { replicas }) });
+      return { ...putDocument(put), ...(isLowered && { loweredFrom: replicas }) };
+    } finally {
+      stream.destroy();
+    }
   }
 
   #ask<Kind extends MetaReply['kind']>(request: MetaRequest, kind: Kind, { local, signal }: Asking) {

@@ -36,3 +36,13 @@ export function restoredAttributes(backedUp: BackedUpVersion): string | undefine
   if (!isObject || (versionId === undefined && partBytes === undefined)) return attributes;
   return attributesOf(defined({ versionId, partBytes }), attributes);
 }
+
+/**
+ * The attributes of a new version that is a copy of an earlier one, in one piece. It gets an id of its own.
+ * @param hasVersions its bucket has, or had, versioning
+ */
+export function copiedAttributes(earlier: Pick<BackedUpVersion, 'attributes' | 'partBytes'>, hasVersions: boolean) {
+  const { attributes, partBytes } = earlier;
+  if (infoOf(earlier).etag === undefined) return attributes; // no S3 client has stored it
+  return attributesOf({ versionId: undefined, isVersioned: hasVersions, ...defined({ partBytes }) }, attributes);
+}

@@ -75,16 +75,20 @@ Exit code 1: some files are missing.`,
     );
     this.sayIfLocal(report.local);
     if (report.missing.length > 0) process.exitCode = 1;
-    return this.show(document('grp.dfs.export/1', { dir, ...report }), () => reportText(dir, report));
+    return this.show(document('grp.dfs.export/1', { dir, ...report }), () =>
+      reportText(dir, flags.prefix ?? '', report),
+    );
   },
 });
 
-function reportText(dir: string, { files, bytes, missing, renamed }: ExportReport): string {
+function reportText(dir: string, prefix: string, { files, bytes, missing, renamed }: ExportReport): string {
   const shown = (name: string): string => sanitizeText(name, { lengthMax: 1_100 });
+  const isUnmatched = prefix !== '' && files === 0;
+  const whole = isUnmatched ? `No name in the store starts with ${shown(prefix)}.` : 'Nothing is missing.';
   return [
     `${dir}: ${plural(files, 'file')}, ${bytesText(bytes)}.`,
     ...renamed.map(({ name, path }) => `${shown(name)} is not a valid path on all systems: written as ${path}`),
-    missing.length === 0 ? 'Nothing is missing.' : `MISSING: ${missing.length} files.`,
+    missing.length === 0 ? whole : `MISSING: ${missing.length} files.`,
     ...missing.map(({ name, version, problem }) => `  ${shown(name)} (version ${version}): ${shown(problem)}`),
   ].join('\n');
 }
@@ -310,15 +314,15 @@ function several(description: string, helpValue: string) {
 
 const DfsRestore = command(DfsCommand, {
   summary: 'Restore a backup into a running file store, or check it',
-  description: `Versions return with their numbers, times, attributes and S3 ids. No file of the store is overwritten. If the command is interrupted, repeat it: it continues.
+  description: `Versions return with their numbers, times, attributes and S3 ids. No file of the store is overwritten, but versions without an intact replica are repaired. If the command is interrupted, repeat it: it continues.
 Old numbers need format level 6, which release 0.3.0 cannot open.
-Exit code 1: the store has other versions of a file, the backup lacks files, or a new store needs --s3-keys. The command lists them.`,
+Exit code 1: the store has other versions of a file, a version stays unreadable, files in the backup are missing or corrupt, or a new store needs --s3-keys. The command lists them.`,
   examples: {
     'Check the backup': 'grp dfs restore files.backup --check',
     'Through a node on another host': 'grp dfs restore files.backup --node http://10.0.0.1:7953',
     'See what would return of one directory': 'grp dfs restore files.backup --prefix reports/ --dry-run',
   },
-  args: { file: argument('a file that "dfs backup" wrote') },
+  args: { file: argument('a file that "dfs backup" wrote, or - for stdin') },
   flags: {
     check: toggle('only check the file'),
     // Not --name, because GRP_NAME is the name of the node on many hosts.
@@ -363,7 +367,7 @@ function removeCommand(verb: string, summary: string) {
 
 const DfsRestoreVersion = command(DfsCommand, {
   summary: 'Make an earlier version of a file the newest one',
-  description: `Stores its content as a new version. This also brings back a removed file, while the store keeps its versions.
+  description: `Stores its content as a new version, with its replication factor and attributes. This also brings back a removed file, while the store keeps its versions.
 To list them: grp dfs versions NAME`,
   examples: {
     'Back to version 42': 'grp dfs restore-version config.json 42',
@@ -374,6 +378,10 @@ To list them: grp dfs versions NAME`,
     const version = parseWhole(args.version, 1, Number.MAX_SAFE_INTEGER);
     const name = await this.storedName(flags, args.name);
     const put = await this.ask(flags, (client) => client.ask(dfsApi.restoreVersion, { name, version }), false);
+    if (put.loweredFrom !== undefined)
+      this.say(
+        `Too few file servers run for its ${put.loweredFrom} replicas, so it has the default number. "dfs setrep" changes that.`,
+      );
     return this.show(put, () => `Version ${version} is the newest one again, as version ${put.version}.`);
   },
 });
