@@ -115,6 +115,10 @@ export const routeNotes: Readonly<Record<string, RouteNote>> = {
   'POST /v1/dfs/restore-lookup': { summary: 'For `grp dfs restore`: list the versions of up to 1,000 files.' },
   'POST /v1/dfs/restore-position': { summary: "For `grp dfs restore`: move the store's position beyond a backup's." },
   'PUT /v1/dfs/restore-batch': { summary: 'For `grp dfs restore`: store versions with their old numbers.' },
+  'POST /v1/dfs/restore-verify': {
+    summary: 'For `grp dfs restore`: find the unreadable ones of up to 1,000 versions.',
+  },
+  'PUT /v1/dfs/restore-replicas': { summary: 'For `grp dfs restore`: store replicas of existing versions.' },
   'GET /v1/chat/history': {
     summary: 'Read the messages of a room.',
     parameters: ['room', 'from?', 'limit?', 'local?'],

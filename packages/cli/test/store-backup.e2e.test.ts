@@ -30,15 +30,24 @@ async function start(options: Partial<NodeOptions>): Promise<Node> {
 }
 
 async function storeOf(count: 1 | 3, options: Partial<NodeOptions> = {}) {
-  const head = await start({ name: 'a', ...(count === 1 ? { dfsReplicas: 1 } : { expect: 3 }), ...options });
+  const dataDirs = await Promise.all(Array.from({ length: count }, () => temporaryFolder()));
+  const head = await start({
+    name: 'a',
+    dataDir: dataDirs[0],
+    ...(count === 1 ? { dfsReplicas: 1 } : { expect: 3 }),
+    ...options,
+  });
   const seeds = [`127.0.0.1:${head.status().ports['swim']}`];
-  const others = ['b', 'c'].slice(0, count - 1).map((name) => start({ name, expect: 3, join: seeds }));
+  const others = ['b', 'c']
+    .slice(0, count - 1)
+    .map((name, index) => start({ name, dataDir: dataDirs[index + 1], expect: 3, join: seeds }));
   const nodes = [head, ...(await Promise.all(others))];
   await expect.poll(() => nodes.flatMap((node) => node.status().notReady)).toEqual([]);
 
   const client = NodeClient.local(head.http, 60_000);
   return {
     nodes,
+    dataDirs,
     client,
     put: (name: string, content: string | Buffer) => putBytes([client], name, Buffer.from(content)),
     get: async (name: string) => (await getBytes([client], name)).content,
@@ -363,4 +372,125 @@ test('a node stores no version whose description is wrong', async () => {
   await expect(send(ballast)).rejects.toMatchObject({ code: 'STORAGE_NO_BACKUP' });
   expect(await sendWith({ version: 9e9 })).toMatchObject({ stored: 0, refused: ['a'] });
   expect(await store.inventory()).toEqual(['']);
+});
+
+/** Alters each place in the stored content that begins with this text. */
+function corruptContent(dataDir: string, text: string): void {
+  for (const file of readdirSync(join(dataDir, 'dfs'), { recursive: true, withFileTypes: true })) {
+    const path = join(file.parentPath, file.name);
+    const bytes = file.isFile() ? readFileSync(path) : Buffer.alloc(0);
+    for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text))
+      writeFileSync(path, bytes.fill(0, at, at + 1).subarray(0, at + 1), { flag: 'r+' });
+  }
+}
+
+const marked = (bytes: number): Buffer => Buffer.concat([randomBytes(bytes), Buffer.from('THE SPOT')]);
+
+test('a restore repairs corrupt and lost versions that nobody has noticed, and changes no version', async () => {
+  const dataDir = await temporaryFolder();
+  const store = await storeOf(1, { dataDir });
+  const { s3 } = await store.withBucket('docs');
+  const [small, large] = [marked(100_000), marked(6 * mebibyte)];
+  await store.put('lost', large);
+  const lostFiles = readdirSync(join(dataDir, 'dfs/large'));
+  const { version } = await store.put('changed', small);
+  await store.put('good', 'x');
+  await putInParts(s3, '/docs/parts', large, 5 * mebibyte + 1);
+  const path = await saved(store.client);
+
+  await store.put('changed', 'newer');
+  const before = await store.inventory();
+  for (const file of lostFiles) rmSync(join(dataDir, 'dfs/large', file));
+  corruptContent(dataDir, 'THE SPOT');
+
+  const repaired = [{ name: 'lost' }, { name: 'changed', version }, { name: 'docs/parts' }];
+  for (const flags of [['--dry-run'], []])
+    expect((await store.dfs('restore', path, '--json', ...flags)).lines).toMatchObject([
+      { put: 0, present: 3, repaired, unreadable: [], conflicts: ['changed'] },
+    ]);
+  expect(await store.inventory()).toEqual(before);
+  for (const name of ['lost', 'docs/parts']) expect((await store.get(name)).equals(large)).toBe(true);
+  expect((await getBytes([store.client], 'changed', version)).content.equals(small)).toBe(true);
+  await expect.poll(() => repairOf([store.client])).toMatchObject({ idle: true, lost: 0 });
+});
+
+test('a restore repairs a version whose three replicas are all corrupt, and the store then replaces the others', async () => {
+  const store = await storeOf(3);
+  await store.put('ledger', marked(100_000));
+  await expect.poll(() => repairOf([store.client])).toMatchObject({ idle: true });
+  const path = await saved(store.client);
+  for (const dataDir of store.dataDirs) corruptContent(dataDir, 'THE SPOT');
+
+  expect(await store.dfs('restore', path)).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining('Repaired ledger'),
+  });
+  await expect
+    .poll(async () => (await store.client.ask(dfsApi.stat, { name: 'ledger', verify: true })).replicas)
+    .toMatchObject([{ state: 'live' }, { state: 'live' }, { state: 'live' }]);
+});
+
+test('other bytes do not become a replica, and the restore names the version', async () => {
+  const dataDir = await temporaryFolder();
+  const store = await storeOf(1, { dataDir });
+  const content = 'THE SPOT'.padEnd(100_000);
+  const { version } = await store.put('a', content);
+  corruptContent(dataDir, 'THE SPOT');
+
+  const file = { type: 'file', name: 'a', keep: 5, versions: [await factsOf(version, content)] };
+  const path = await written(encoded({ kind: 'dfs' }, file, { type: 'version', index: 0 }, content.toLowerCase()));
+  expect(await store.dfs('restore', path)).toMatchObject({
+    code: 1,
+    stdout: expect.stringMatching(/UNREADABLE a.*another SHA-256/),
+  });
+});
+
+test('corrupt places in a backup cost only their own files, which the restore names', async () => {
+  const old = await storeOf(1);
+  const contents = { a: 'a', large: marked(5 * mebibyte), small: marked(9), b: 'b', 'THE SPOT': 'x', c: 'c' };
+  for (const [name, content] of Object.entries(contents)) await old.put(name, content);
+  await old.put('large', 'newer');
+  const bytes = readFileSync(await saved(old.client));
+  for (let at = bytes.indexOf('THE SPOT'); at >= 0; at = bytes.indexOf('THE SPOT')) bytes[at] = 0;
+  const path = await written([bytes]);
+
+  const fresh = await storeOf(1);
+  const report = {
+    corrupt: [{ name: 'large' }, { name: 'small' }],
+    gaps: [{ after: 'b', before: 'c' }],
+    conflicts: [],
+  };
+  expect(await fresh.dfs('restore', path, '--only', 'a')).toMatchObject({ code: 0 });
+  expect(await fresh.dfs('restore', path, '--json')).toMatchObject({ code: 1, lines: [{ ...report, put: 3 }] });
+  expect((await Promise.all(['a', 'large', 'b', 'c'].map(fresh.get))).join()).toBe('a,newer,b,c');
+  expect(await old.dfs('restore', path, '--json')).toMatchObject({ code: 1, lines: [{ ...report, put: 0 }] });
+});
+
+test('restore-version keeps the factor, the metadata and the parts of an object, but not its id', async () => {
+  const store = await storeOf(1);
+  const { s3 } = await store.withBucket('docs');
+  const headers = { 'content-type': 'text/html', 'x-amz-meta-build': '42' };
+  await s3.send('PUT', '/docs/page', { body: 'page', headers });
+  await store.client.ask(s3Api.bucket, { name: 'docs', versions: 'on' });
+  await putInParts(s3, '/docs/parts', ballast.subarray(0, 5 * mebibyte + 9), 5 * mebibyte);
+  const undo = async (name: string) => {
+    const { version } = await store.client.ask(dfsApi.stat, { name });
+    await s3.send('DELETE', `/${name}`);
+    return store.client.ask(dfsApi.restoreVersion, { name, version });
+  };
+
+  const { version } = await undo('docs/page');
+  const found = Object.fromEntries((await s3.send('GET', '/docs/page')).headers);
+  expect(found).toMatchObject({ ...headers, 'x-amz-version-id': String(version) });
+  await undo('docs/parts');
+  expect((await s3.send('GET', '/docs/parts', { query: { partNumber: '2' } })).headers.get('content-length')).toBe('9');
+
+  await store.client.ask(dfsApi.setrep, { replicas: 3, prefix: '' });
+  expect(await undo('docs/page')).toMatchObject({ loweredFrom: 3 });
+
+  const three = await storeOf(3);
+  const first = await three.put('a', 'x');
+  await three.client.ask(dfsApi.setrep, { replicas: 2, prefix: '', lower: true });
+  await three.client.ask(dfsApi.restoreVersion, { name: 'a', version: first.version });
+  expect(await three.client.ask(dfsApi.stat, { name: 'a' })).toMatchObject({ versions: 2, replicasWanted: 2 });
 });

@@ -108,7 +108,8 @@ export class DfsPart {
   readonly #context: DfsContext;
   /** Encrypted if the node has a key. */
   readonly #streams: Streams;
-  readonly #transfers: Peers;
+  /** The connections to the file servers. */
+  readonly transfers: Peers;
   readonly #stopping = sharedAbortController();
   /** Undefined: the port for S3 clients is open, or there is none. */
   #openS3: (() => Promise<number>) | undefined;
@@ -130,10 +131,10 @@ export class DfsPart {
     this.#streams = streams;
     this.store = store;
     this.peers = new DfsPeers(swim);
-    this.#transfers = new Peers({ streams, config: transferConfig.resolve(own.transfer), node: name });
+    this.transfers = new Peers({ streams, config: transferConfig.resolve(own.transfer), node: name });
     this.limits = this.#openGroup();
     this.group = this.limits.group;
-    const orders = fileServerOrders(this.#transfers);
+    const orders = fileServerOrders(this.transfers);
     const { reads, s3Domains: domains } = own;
     const levels = context.raft().levelOf(filesGroup);
     this.service = createMetaService({
@@ -269,7 +270,7 @@ export class DfsPart {
 
   /** Sends a request to exactly this server. Undefined: its response is not understood. @throws GrpError */
   async askAt(address: string, request: MetaRequest): Promise<MetaReply | undefined> {
-    return decodeReply(await this.#transfers.at(address).meta(encodeRequest(request)));
+    return decodeReply(await this.transfers.at(address).meta(encodeRequest(request)));
   }
 
   /** Begins the check of this node's replicas if the id is new. The response is `done` until there is a result. */
@@ -285,7 +286,7 @@ export class DfsPart {
 
   /** Asks a server for the SHA-256 of its replica. @param isRead the server computes it again. @throws GrpError */
   async digest(address: string, blob: string, isRead = true): Promise<string> {
-    return (await this.#transfers.at(address).digest(blob, isRead)).sha256;
+    return (await this.transfers.at(address).digest(blob, isRead)).sha256;
   }
 
   /**
@@ -303,7 +304,7 @@ export class DfsPart {
     const ending = how.cause === undefined ? this.client.close() : this.client.destroy(how.cause);
     await Promise.all([ending, this.objects.client.close(), this.#local.client.close()]);
     await Promise.all([this.registration.stop(), this.scrubber.stop(), this.#inline.close(), this.server.close()]);
-    this.#transfers.close();
+    this.transfers.close();
     await this.service.close();
     await this.#starting;
     await this.limits.stop();

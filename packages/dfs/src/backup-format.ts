@@ -101,60 +101,128 @@ export function* recordsBefore(index: number, parts: readonly PartFacts[]): Gene
 
 type Piece =
   | { readonly type: 'facts'; readonly facts: unknown }
-  | { readonly type: 'bytes'; readonly bytes: Uint8Array };
+  | { readonly type: 'bytes'; readonly bytes: Uint8Array }
+  | { readonly type: 'gap'; readonly at: number; readonly lostBytes: number };
+
+/** What the corrupt places of a backup have cost. */
+export interface Corruption {
+  readonly versions: { readonly name: string; readonly version: number }[];
+  /** Places that may have had whole files, with their names. `after` and `before` are the files around the offset `at`. */
+  readonly gaps: { readonly at: number; readonly after?: string; before?: string }[];
+}
 
 interface Reading {
   readonly onMissing?: (missing: MissingVersion) => void;
+  /** Grows while the backup is read. */
+  readonly corruption?: Corruption;
   /** Returns the error for a file whose records are invalid, or do not fit its content. */
   readonly invalid: (name: string) => Error;
+}
+
+/** Where a reader is in a backup. */
+interface Cursor {
+  /** Undefined: no file has begun, or it may have ended in a gap. */
+  file: FileFacts | undefined;
+  /** So many versions of the file have begun. */
+  begun: number;
+  /** The bytes that the last of them still lacks. */
+  left: number;
+  parts: PartFacts[];
+  /** Since the last gap, no file and no version has begun. */
+  isAfterGap: boolean;
 }
 
 /** The versions in the decoded pieces of a backup. Each content has the length that its facts state. */
 export async function* savedVersions(
   pieces: AsyncIterator<Piece>,
-  { onMissing, invalid }: Reading,
+  { onMissing, corruption = { versions: [], gaps: [] }, invalid }: Reading,
 ): AsyncGenerator<SavedVersion> {
   // Both loops look at this piece. Whichever uses it up asks for the next one.
   let next: Promise<IteratorResult<Piece>> | undefined;
   let current: VersionFacts | undefined;
+  let cursor = cursorAt(undefined);
 
   async function* contentOf({ name }: FileFacts, facts: VersionFacts): AsyncGenerator<Uint8Array> {
-    for (let left = facts.deleted === true ? 0 : facts.bytes; ;) {
+    for (;;) {
       const { done, value } = await (next ??= pieces.next());
       if (current !== facts || (done !== true && recordIn(value)?.type === 'discard')) throw new Discarded();
       if (done === true || value.type !== 'bytes') {
-        if (left > 0) throw invalid(name);
+        if (cursor.left > 0) throw done !== true && value.type === 'gap' ? new Discarded() : invalid(name);
         return;
       }
 
       next = undefined;
-      left -= value.bytes.length;
-      if (left < 0) throw invalid(name);
+      cursor.left -= value.bytes.length;
+      if (cursor.left < 0) throw invalid(name);
       if (value.bytes.length > 0) yield value.bytes;
     }
   }
 
-  let file: FileFacts | undefined;
-  let parts: PartFacts[] = [];
   for (;;) {
     const { done, value } = await (next ??= pieces.next());
-    if (done === true) return;
+    if (done === true) return noteSkipped(cursor, corruption);
     next = undefined;
 
+    const { file, parts, isAfterGap } = cursor;
     const record = recordIn(value);
-    if (record?.type === 'missing') onMissing?.(record);
-    else if (record?.type === 'file') file = record;
+    if (value.type === 'bytes') cursor.left -= value.bytes.length;
+    else if (value.type === 'gap') passGap(cursor, corruption, value);
+    else if (record?.type === 'discard') cursor.left = 0;
+    else if (record?.type === 'missing') onMissing?.(record);
+    else if (record?.type === 'file') {
+      noteSkipped(cursor, corruption);
+      const gap = corruption.gaps.at(-1);
+      if (gap !== undefined) gap.before ??= record.name;
+      cursor = cursorAt(record);
+    } else if (file === undefined && isAfterGap) continue;
     else if (record?.type === 'parts') {
       if (!Array.isArray(record.parts) || parts.length + record.parts.length > partsMax) throw invalid(`${file?.name}`);
       parts.push(...(record.parts as PartFacts[]));
     } else if (record?.type === 'version') {
       const facts = file?.versions?.[record.index];
-      if (typeof file?.name !== 'string' || !isDescribed(facts, parts)) throw invalid(`${file?.name}`);
-      current = facts;
-      yield { file, facts, parts, content: contentOf(file, facts) };
-      [current, parts] = [undefined, []];
+      // Without the description of its parts, a version returns in one piece.
+      const described = isAfterGap && !isDescribed(facts, parts) ? [] : parts;
+      if (typeof file?.name !== 'string' || !isDescribed(facts, described)) throw invalid(`${file?.name}`);
+      noteSkipped(cursor, corruption, record.index);
+
+      [current, cursor] = [facts, { ...cursorAt(file), begun: record.index + 1, left: lengthOf(facts) }];
+      yield { file, facts, parts: described, content: contentOf(file, facts) };
+      current = undefined;
     }
   }
+}
+
+function cursorAt(file: FileFacts | undefined): Cursor {
+  return { file, begun: 0, left: 0, parts: [], isAfterGap: false };
+}
+
+function lengthOf({ deleted, bytes }: VersionFacts): number {
+  return deleted === true ? 0 : bytes;
+}
+
+/**
+ * Invariant: content never returns under another file's name. Example: a gap has taken the end of `a` and the record of `b`. The
+ * next `version` belongs to `b`. So a file continues only after a gap that is no longer than the rest of its content.
+ */
+function passGap(cursor: Cursor, corruption: Corruption, { at, lostBytes }: Extract<Piece, { type: 'gap' }>): void {
+  const { file, begun, left, isAfterGap } = cursor;
+  if (file === undefined && isAfterGap) return;
+  const cut = left > 0 && !isAfterGap ? file?.versions[begun - 1] : undefined;
+  if (file !== undefined && cut !== undefined) corruption.versions.push({ name: file.name, version: cut.version });
+
+  Object.assign(cursor, { left: left - lostBytes, parts: [], isAfterGap: true });
+  const rest = file?.versions.slice(begun).reduce((sum, facts) => sum + lengthOf(facts), left);
+  if (rest !== undefined && lostBytes <= rest) return;
+
+  noteSkipped(cursor, corruption);
+  corruption.gaps.push({ at, ...(file && { after: file.name }) });
+  cursor.file = undefined;
+}
+
+/** Names the versions before the index `end` that have begun in a gap. */
+function noteSkipped({ file, begun, isAfterGap }: Cursor, corruption: Corruption, end?: number): void {
+  if (file === undefined || !isAfterGap) return;
+  for (const { version } of file.versions.slice(begun, end)) corruption.versions.push({ name: file.name, version });
 }
 
 function recordIn(piece: Piece): StoreRecord | undefined {
@@ -169,7 +237,10 @@ function isDescribed(facts: VersionFacts | undefined, parts: readonly PartFacts[
 }
 
 /** Cuts the content of a version into its parts. Read each to its end before you ask for the next one. @throws Discarded */
-export async function* contentOfParts({ parts, content }: SavedVersion) {
+export async function* contentOfParts<Part extends Pick<PartFacts, 'bytes'>>({
+  parts,
+  content,
+}: Pick<SavedVersion, 'content'> & { readonly parts: readonly Part[] }) {
   const pieces = Symbol.asyncIterator in content ? content[Symbol.asyncIterator]() : content[Symbol.iterator]();
   let rest: Uint8Array = new Uint8Array(0);
 

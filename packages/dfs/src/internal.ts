@@ -2,9 +2,10 @@
 export { backupPartBytesMax } from '@grp/storage';
 export { NativeBackupEncoder as BackupEncoder } from '@grp/storage/internal';
 export { contentOfParts, Discarded, recordsBefore, savedVersions } from './backup-format.ts';
-export type { FileFacts, MissingVersion, PartFacts, SavedVersion } from './backup-format.ts';
+export type { Corruption, FileFacts, MissingVersion, PartFacts, SavedVersion } from './backup-format.ts';
 export type { RestoreLookup, StoreFacts, StoreRecord, VersionFacts } from './backup-format.ts';
 export type { BlobRecord, FileRecord, VersionRecord } from './meta/records.ts';
 export { keptMs } from './nodejs/net/readers.ts';
 export { decodeResults, encodeCommands, type Command } from './meta/commands.ts';
 export { withGate, type ClusterGate, type ClusterName } from './nodejs/net/cluster.ts';
+export { putReplica } from './nodejs/net/put-replica.ts';

@@ -21,6 +21,8 @@ const preambleBytes = magic.length + 1;
 const kinds = { facts: 1, bytes: 2, end: 3 } as const;
 const headBytes = 12;
 const endBytes = 16;
+/** For the reader of corrupt backups. */
+export const backupLayout = { preambleBytes, kinds, headBytes, endBytes };
 
 /** A subclass can use the faster CRC-32 of its platform. */
 const portableCrc = (bytes: Uint8Array, seed: number): number => crc32(bytes, 0, bytes.length, seed);

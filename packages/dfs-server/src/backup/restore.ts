@@ -78,7 +78,8 @@ const gatheredBytesMax = 4_194_304;
 const runningMax = 256;
 const runningBytesMax = 8_388_608;
 
-function invalid(name: string): GrpError {
+/** The error for a wrong version in the body of a request. */
+export function invalid(name: string): GrpError {
   const problem = `the description of ${JSON.stringify(name.slice(0, 200))} is wrong, or does not fit its content`;
   return dfsError('DFS_REQUEST_INVALID', { context: { problem } });
 }

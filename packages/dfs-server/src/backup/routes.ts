@@ -5,12 +5,13 @@ import { sharedAbortController } from '@grp/core/compat';
 import { dfsError } from '@grp/dfs';
 import { asDocument } from '@grp/host';
 import { inQuery } from '@grp/host/internal';
-import type { FastifyInstance, FastifyReply } from 'fastify';
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { readCurrent } from '../asked.ts';
 import type { DfsServerConfig } from '../config.ts';
 import type { DfsPart } from '../dfs-part.ts';
 import type { Transfers } from '../file-routes.ts';
 import { holdInstant } from './instant.ts';
+import { findUnreadable, repairVersions, type NamedVersion } from './repair.ts';
 import { advance, lookUpNames, storeVersions, type BackupPoint } from './restore.ts';
 import { writeBackup } from './save.ts';
 
@@ -73,21 +74,45 @@ export function backupRoutes(app: FastifyInstance, { part, transfers, config, cl
     async ({ body }) => asDocument('dfs.restore-position', await advance(part, clock, body)),
   );
 
+  const version = bodyWith({ name: { type: 'string' }, version: whole }).schema.body;
+  app.post<{ Body: { readonly versions: readonly NamedVersion[] } }>(
+    '/v1/dfs/restore-verify',
+    { ...bodyWith({ versions: { ...names, items: version } }), bodyLimit: lookupBytesMax },
+    async ({ body }, reply) =>
+      asDocument('dfs.restore-verify', await findUnreadable({ part, clock, signal: endOf(reply) }, body.versions)),
+  );
+
   app.register(async (scope) => {
     scope.removeAllContentTypeParsers();
     scope.addContentTypeParser('*', (_request, _payload, done) => done(null));
-    scope.put('/v1/dfs/restore-batch', { ...inQuery({}), config: { streams: true } }, async (request, reply) => {
+    const streamed = { ...inQuery({}), config: { streams: true } };
+    scope.put('/v1/dfs/restore-batch', streamed, async (request, reply) => {
       transfers.begin(request, reply, clock);
-      const body = request.raw.iterator({ destroyOnReturn: false }) as AsyncGenerator<Buffer, void>;
-      try {
-        return asDocument('dfs.restore-batch', await storeVersions(part, body, endOf(reply)));
-      } finally {
-        // Drops the rest of the body, so that a client that is still sending receives the error.
-        body.return().then(
-          () => request.raw.resume(),
-          () => {},
-        );
-      }
+      return asDocument(
+        'dfs.restore-batch',
+        await readBody(request, (body) => storeVersions(part, body, endOf(reply))),
+      );
+    });
+    scope.put('/v1/dfs/restore-replicas', streamed, async (request, reply) => {
+      transfers.begin(request, reply, clock);
+      const repairing = { part, clock, signal: endOf(reply) };
+      return asDocument('dfs.restore-replicas', await readBody(request, (body) => repairVersions(repairing, body)));
     });
   });
+}
+
+async function readBody<Result>(
+  { raw }: FastifyRequest,
+  read: (body: AsyncIterable<Buffer>) => Promise<Result>,
+): Promise<Result> {
+  const body = raw.iterator({ destroyOnReturn: false }) as AsyncGenerator<Buffer, void>;
+  try {
+    return await read(body);
+  } finally {
+    // Drops the rest of the body, so that a client that is still sending receives the error.
+    body.return().then(
+      () => raw.resume(),
+      () => {},
+    );
+  }
 }

@@ -39,6 +39,7 @@ export const apiRoutes = rows<Needed>({
     POST /v1/chat/create-account, POST /v1/chat/close-account, POST /v1/chat/close-room, POST /v1/chat/retention,
     GET /v1/dfs/keys, GET /v1/dfs/inventory, POST /v1/dfs/key, POST /v1/dfs/revoke, POST /v1/dfs/bucket,
     GET /v1/dfs/backup, POST /v1/dfs/restore-lookup, POST /v1/dfs/restore-position, PUT /v1/dfs/restore-batch,
+    POST /v1/dfs/restore-verify, PUT /v1/dfs/restore-replicas,
     POST /v1/dfs/repair, POST /v1/dfs/setrep, POST /v1/dfs/restore-version, PUT /v1/dfs/files/*, DELETE /v1/dfs/files/*,
     POST /v1/kv/put, POST /v1/kv/delete, POST /v1/kv/txn, POST /v1/kv/batch, POST /v1/kv/compact,
     POST /v1/kv/lease-grant, POST /v1/kv/lease-revoke, POST /v1/kv/lease-keep-alive,

@@ -15,3 +15,4 @@ export {
 } from './backups.ts';
 export { replaceFile } from './replace-file.ts';
 export { diskSpace } from './disk-space.ts';
+export { salvagedParts } from './salvage.ts';

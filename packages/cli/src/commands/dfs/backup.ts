@@ -1,5 +1,6 @@
 // Saves, reads and checks the backup of a file store.
 import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { freeMemory, GrpError, plural } from '@grp/core';
@@ -8,12 +9,14 @@ import {
   contentOfParts,
   Discarded,
   savedVersions,
+  type Corruption,
   type MissingVersion,
   type SavedVersion,
   type StoreFacts,
   type StoreRecord,
 } from '@grp/dfs/internal';
-import { checkedBackup, readBackup, recoveryError } from '@grp/node';
+import { backupParts, checkedBackup, chunksOf, recoveryError } from '@grp/host/recovery';
+import { salvagedParts } from '@grp/storage/internal';
 import { unreachable } from '../../client/failure.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import type { GrpCommand } from '../../frame/base.ts';
@@ -142,9 +145,13 @@ async function copyInstant(body: AsyncIterable<Uint8Array>, { write, onHead }: S
   return { ...facts, missing };
 }
 
-/** Begins to read a backup. `missing` grows while `versions` is read. @throws GrpError BACKUP_OTHER_KIND, and as `readBackup` */
-export async function openStoreBackup(path: string) {
-  const pieces = readBackup(path);
+/**
+ * Begins to read a backup; `-` is stdin. `missing` and `corruption` grow while `versions` is read.
+ * @param decode `backupParts` fails at the first corrupt place instead
+ * @throws GrpError BACKUP_OTHER_KIND, and as `readBackup`
+ */
+export async function openStoreBackup(path: string, decode = salvagedParts) {
+  const pieces = decode(path === '-' && !existsSync(path) ? process.stdin : chunksOf(path), path);
   const first = await pieces.next();
   const head = first.done !== true && first.value.type === 'facts' ? (first.value.facts as StoreFacts) : undefined;
   if (head?.kind !== 'dfs') {
@@ -153,11 +160,13 @@ export async function openStoreBackup(path: string) {
   }
 
   const missing: (MissingVersion & { readonly type: 'missing' })[] = [];
+  const corruption: Corruption = { versions: [], gaps: [] };
   const versions = savedVersions(pieces, {
+    corruption,
     onMissing: (one) => void missing.push({ ...one, type: 'missing' }),
     invalid: (name) => altered(path, name),
   });
-  return { head, missing, versions, close: () => void pieces.return(undefined).catch(() => {}) };
+  return { head, missing, corruption, versions, close: () => void pieces.return(undefined).catch(() => {}) };
 }
 
 function altered(file: string, name: string): GrpError {
@@ -187,7 +196,7 @@ export function unlessDiscarded(cause: unknown): undefined {
 
 /** Reads a whole backup and compares every file with its SHA-256. Changes nothing. */
 export async function checkStoreBackup(path: string, onBytes: (bytes: number) => void) {
-  const { head, missing, versions } = await openStoreBackup(path);
+  const { head, missing, versions } = await openStoreBackup(path, backupParts);
   let count = 0;
   for await (const saved of versions) {
     const isGood = await isIntact({ ...saved, content: counted(saved.content, onBytes) }).catch(unlessDiscarded);

@@ -1,7 +1,7 @@
 // What `grp dfs restore` shows: its progress, its result, and the next steps.
 import { dirname } from 'node:path';
 import { plural, sanitizeText } from '@grp/core';
-import type { MissingVersion } from '@grp/dfs/internal';
+import type { Corruption, MissingVersion } from '@grp/dfs/internal';
 import { bytesText } from '@grp/node/api';
 import type { GrpCommand } from '../../frame/base.ts';
 import { invocation } from '../../frame/errors.ts';
@@ -9,7 +9,7 @@ import { document } from '../../frame/output.ts';
 import { transfer } from '../../frame/transfer.ts';
 import { whileRestoring } from '../backup/restore-mark.ts';
 import { checkStoreBackup } from './backup.ts';
-import { bucketPrefix, isWhole, keyPrefix, restoreStore, type StoreRestoreOptions } from './restore.ts';
+import { bucketPrefix, isWhole, keyPrefix, mayHideBuckets, restoreStore, type StoreRestoreOptions } from './restore.ts';
 
 const unchanged = () => ['nothing was changed', 'Run the command again.'] as const;
 const unfinished = () => ['some files are not restored', 'Run the same command again: it continues.'] as const;
@@ -22,6 +22,14 @@ function shown(name: string): string {
 
 function missingLine({ name, version }: MissingVersion): string {
   return `MISSING ${shown(name)}: the backup could not read version ${version}.`;
+}
+
+function gapLine(gap: Corruption['gaps'][number]): string {
+  const [from, to] = [gap.after ? shown(gap.after) : 'its start', gap.before ? shown(gap.before) : 'its end'];
+  const buckets = mayHideBuckets(gap)
+    ? ' Check the S3 keys and buckets: files in no bucket are open to all users.'
+    : '';
+  return `CORRUPT at byte ${gap.at}: the backup has lost any files between ${from} and ${to}, with their names.${buckets}`;
 }
 
 /** `--check` */
@@ -64,7 +72,8 @@ export async function restoreFiles(
   const isLastStep = isWhole(options.choice);
   const { result: report } = await (dryRun ? restore() : whileRestoring(dirname(file), restore, { isLastStep }));
 
-  if (report.conflicts.length + report.missing.length + report.unmatched.length > 0) process.exitCode = 1;
+  const { conflicts, missing, unmatched, unreadable, corrupt, gaps } = report;
+  if ([conflicts, missing, unmatched, unreadable, corrupt, gaps].some(({ length }) => length > 0)) process.exitCode = 1;
   if (report.lacksKeys) {
     process.exitCode = 1;
     process.stderr.write('grp: The S3 clients of the backup have no access without their keys. Add --s3-keys.\n');
@@ -83,8 +92,14 @@ function reportText(
     isBucket(name) ? 'other settings for it' : 'other versions of it, or has removed it';
   return [
     ...restored.map((name) => `${dryRun ? 'Would restore' : 'Restored'} ${shown(name)}`),
+    ...report.repaired.map(
+      ({ name, version }) =>
+        `${dryRun ? 'Would repair' : 'Repaired'} ${shown(name)}, version ${version}, which had no intact replica`,
+    ),
     `${plural(put, 'version')} ${dryRun ? 'would be ' : ''}restored${present === 0 ? '' : `, ${present} ${present === 1 ? 'was' : 'were'} there already`}.`,
     !isWhole(choice) && `This restore covers ${report.chosenFiles} of ${plural(report.files, 'file')} of the backup.`,
+    report.unverified === true &&
+      `The node has an older release, which neither verifies nor repairs the versions that were there. To verify them: ${dfs} repair`,
     renumbered !== undefined &&
       `The versions get NEW numbers, so links in chat messages do not find them. The reason: ${shown(renumbered)}`,
     loweredFrom !== undefined &&
@@ -95,6 +110,14 @@ function reportText(
     !conflicts.every(isBucket) &&
       `To undo a removal or a put, use "${dfs} versions NAME" and "${dfs} restore-version NAME VERSION". To take the file from the backup, run "${dfs} rm --erase NAME", which deletes its versions in the store, and restore again with --only NAME.`,
     ...missing.map(missingLine),
+    ...report.unreadable.map(
+      ({ name, version, problem }) => `UNREADABLE ${shown(name)}, version ${version}: ${shown(problem)}`,
+    ),
+    ...report.corrupt.map(
+      ({ name, version }) =>
+        `CORRUPT ${shown(name)}: version ${version} is corrupt in the backup. Use another backup for it.`,
+    ),
+    ...report.gaps.map(gapLine),
     ...unmatched.map((typed) => `MISSING ${shown(typed)}: the backup has no such file, prefix or bucket.`),
   ]
     .filter(Boolean)

@@ -1,7 +1,8 @@
 // The requests of a restore to one node, of this release or of an earlier one.
 import { Readable } from 'node:stream';
-import { GrpError } from '@grp/core';
+import { GrpError, systemClock } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
+import { settlesWithin } from '@grp/core/edge';
 import {
   BackupEncoder,
   recordsBefore,
@@ -36,6 +37,9 @@ const lookupPath = '/v1/dfs/restore-lookup';
 const requestsAtOnce = 16;
 /** Short pieces are sent together. */
 const gatheredBytes = 65_536;
+/** The servers have this time to read their replicas, and a further second for each MB. */
+const verifyMs = 60_000;
+const verifyBytesPerMs = 1_000;
 
 /** @throws GrpError if the node or its store does not respond */
 export async function targetAt(client: NodeClient): Promise<Target> {
@@ -68,7 +72,8 @@ export async function versionsIn(
   });
 }
 
-async function someAtOnce<Item, Result>(
+/** Runs a request for each item, several at the same time. */
+export async function someAtOnce<Item, Result>(
   items: readonly Item[],
   run: (item: Item) => Promise<Result>,
 ): Promise<Result[]> {
@@ -96,9 +101,43 @@ export async function storeAsSaved(
   versions: readonly SavedVersion[],
   signal: AbortSignal,
 ): Promise<Stored> {
+  return upload(client, '/v1/dfs/restore-batch', versions, signal);
+}
+
+/** The indexes of the versions without an intact replica. Undefined: the node has a release up to 0.4.0. */
+export async function findUnreadable(
+  { client }: Target,
+  stored: readonly { readonly name: string; readonly version: number; readonly bytes: number }[],
+  signal: AbortSignal,
+): Promise<readonly number[] | undefined> {
+  const versions = stored.map(({ name, version }) => ({ name, version }));
+  const timeoutMs = Math.min(
+    2 ** 31 - 1,
+    stored.reduce((sum, { bytes }) => sum + bytes / verifyBytesPerMs, verifyMs),
+  );
+  const request = client
+    .post<{ readonly unreadable: readonly number[] }>('/v1/dfs/restore-verify', { versions }, timeoutMs)
+    .catch(unlessNotFound);
+
+  await settlesWithin(systemClock(), request, { signal });
+  signal.throwIfAborted();
+  return (await request)?.unreadable;
+}
+
+/** Stores a content as a replica of the version with its number. Returns the problem if that fails. */
+export async function storeReplica({ client }: Target, saved: SavedVersion, signal: AbortSignal) {
+  return (await upload<{ readonly problem?: string }>(client, '/v1/dfs/restore-replicas', [saved], signal)).problem;
+}
+
+function upload<Result extends object>(
+  client: NodeClient,
+  path: string,
+  versions: readonly SavedVersion[],
+  signal: AbortSignal,
+): Promise<Result> {
   const headers = { 'content-type': 'application/octet-stream' };
   return sending(gathered(encoded(versions)), (pieces) =>
-    client.upload<Stored>('/v1/dfs/restore-batch', Readable.from(pieces, { highWaterMark: 2 }), { headers, signal }),
+    client.upload<Result>(path, Readable.from(pieces, { highWaterMark: 2 }), { headers, signal }),
   );
 }
 

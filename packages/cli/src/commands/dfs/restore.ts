@@ -2,11 +2,19 @@
 import { stat } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { parseRecord, type GrpError } from '@grp/core';
-import type { RestoreLookup, SavedVersion, StoreFacts } from '@grp/dfs/internal';
+import type { Corruption, SavedVersion, StoreFacts } from '@grp/dfs/internal';
 import { keepsAll, ownPrefix, writeQuorumOf } from '@grp/dfs/protocol';
 import type { NodeClient } from '../../client/http-client.ts';
 import { counted, isNodeLost, openStoreBackup, sha256Of, unlessDiscarded } from './backup.ts';
 import { fetchFile, lookAlikes } from './files.ts';
+import {
+  claim,
+  repairUnreadable,
+  unclaimedOf,
+  type Repairs,
+  type StoredVersion,
+  type Unclaimed,
+} from './restore-repair.ts';
 import {
   advance,
   storeAsSaved,
@@ -78,7 +86,7 @@ export interface StoreRestoreOptions {
 }
 
 /** What a restore has done, through all nodes that it has used. */
-interface Tally {
+interface Tally extends Repairs {
   put: number;
   present: number;
   /** The files of the backup, without buckets and keys, and those of them that are chosen. */
@@ -97,13 +105,12 @@ interface Tally {
   renumbered?: string;
 }
 
-type StoredVersion = RestoreLookup['files'][number][number];
-
 /** The file whose versions are being read. */
 interface CurrentFile {
   readonly name: string;
   /** Its versions in the store before the restore, oldest first. */
   readonly stored: readonly StoredVersion[];
+  readonly unclaimed: Unclaimed;
   /** So many of them, from the oldest one, have been passed. */
   passed: number;
   /** The number of its newest version, with those that the restore has sent. */
@@ -134,6 +141,8 @@ export async function restoreStore(options: StoreRestoreOptions) {
     files: 0,
     chosenFiles: 0,
     hadFile: false,
+    repaired: [],
+    unreadable: [],
     restored: new Set(),
     conflicts: new Set(),
     skippedKeys: new Set(),
@@ -150,7 +159,7 @@ export async function restoreStore(options: StoreRestoreOptions) {
         hadKeys ??= target.hadKeys;
         const { head, versions } = backup;
         options.onHead(head);
-        const sortsKeys = !hadKeys && isWhole(choice) && head.keysFirst !== true && (await stat(path)).isFile();
+        const sortsKeys = !hadKeys && isWhole(choice) && head.keysFirst !== true && (await isFile(path));
         await restoreAll(
           { ...options, choice, head, tally, target: { ...target, hadKeys }, numbers: { position: 0 } },
           sortsKeys ? withKeysFirst(versions, options) : versions,
@@ -159,13 +168,14 @@ export async function restoreStore(options: StoreRestoreOptions) {
       } catch (cause) {
         if (signal.aborted || !isNodeLost(cause) || index === clients.length - 1) throw cause;
         if (target === undefined) continue;
-        if (!(await stat(path)).isFile()) throw cause;
+        if (!(await isFile(path))) throw cause;
 
         backup.close();
         backup = await openStoreBackup(path);
-        if (options.dryRun === true) tally.put = 0;
+        if (options.dryRun === true) [tally.put, tally.repaired.length] = [0, 0];
+        tally.unreadable = [];
         [tally.files, tally.chosenFiles] = [0, 0];
-        tally.present = 0 - tally.put; // the next pass finds these in the store
+        tally.present = 0 - tally.put - tally.repaired.length; // the next pass finds these in the store
       }
     }
   } finally {
@@ -173,17 +183,44 @@ export async function restoreStore(options: StoreRestoreOptions) {
   }
 
   const { hadFile, ...counts } = tally;
+  const { versions: corrupt, gaps } = chosenOf(backup.corruption, choice);
+  const corruptNames = new Set(corrupt.map(({ name }) => name));
+  for (const name of corruptNames) for (const typed of askingFor(choice, name)) unmatched.delete(typed);
   return {
     ...counts,
     // A store without the backup's files has hardly revoked its keys, and the clients of S3 need them.
-    lacksKeys: isWhole(choice) && tally.skippedKeys.size > 0 && !(hadFile && tally.present > 0),
+    lacksKeys: isWhole(choice) && tally.skippedKeys.size > 0 && !(hadFile && tally.present + tally.repaired.length > 0),
     present: Math.max(0, tally.present),
     restored: [...tally.restored].filter((name) => !tally.conflicts.has(name)),
-    conflicts: [...tally.conflicts],
+    // The store may have just the version that is corrupt here. Nobody must be advised to erase it.
+    conflicts: [...tally.conflicts].filter((name) => !corruptNames.has(name)),
+    corrupt,
+    gaps: unmatched.size > 0 ? backup.corruption.gaps : gaps,
     skippedKeys: [...tally.skippedKeys],
     unmatched: [...unmatched],
     missing: backup.missing.filter(({ name }) => isChosen(choice, name)),
   };
+}
+
+/** False for a pipe, which can be read only once. */
+async function isFile(path: string): Promise<boolean> {
+  return (await stat(path).catch(() => undefined))?.isFile() === true;
+}
+
+/** A gap can hide any file of a prefix or a bucket. Of a name that was found, it can hide only versions next to it. */
+function chosenOf({ versions, gaps }: Corruption, choice: Choice): Corruption {
+  const isOpen = choice.prefixes.length + choice.buckets.length > 0 || choice.withKeys;
+  return {
+    versions: versions.filter(({ name }) => isChosen(choice, name) || isNeededBucket(choice, name)),
+    gaps: gaps.filter(
+      (gap) => isOpen || mayHideBuckets(gap) || [gap.after, gap.before].some((name = '') => isChosen(choice, name)),
+    ),
+  };
+}
+
+/** Keys and buckets are at the start of a backup. */
+export function mayHideBuckets({ after = ownPrefix }: Corruption['gaps'][number]): boolean {
+  return after.startsWith(ownPrefix);
 }
 
 /**
@@ -204,7 +241,7 @@ async function* withKeysFirst(
       yield saved;
     }
   } catch {
-    // The second pass reports a corrupt place, after the files before it.
+    // The second pass reports the error, after the files before it.
   } finally {
     ahead.close();
   }
@@ -236,7 +273,7 @@ function isLarge({ facts }: SavedVersion): boolean {
   return facts.bytes > smallBytesMax;
 }
 
-/** The chosen versions: many small ones, or one large one. If the backup is corrupt, those before that place still come. */
+/** The chosen versions: many small ones, or one large one. If the backup is cut off, those before that place still come. */
 async function* batchesOf(run: Run, versions: AsyncIterable<SavedVersion>): AsyncGenerator<readonly SavedVersion[]> {
   const { choice, tally, signal, onBytes } = run;
   let batch: SavedVersion[] = [];
@@ -291,17 +328,21 @@ async function dueIn(run: Run, batch: readonly SavedVersion[]): Promise<readonly
   const { target, tally } = run;
   const names = [...new Set(batch.map(({ file }) => file.name))].filter((name) => name !== run.file?.name);
   const found = await versionsIn(target, names);
-  const storedOf = new Map(names.map((name, index) => [name, found[index]]));
+  const files = new Map(run.file && [[run.file.name, run.file]]);
+  for (const [index, name] of names.entries()) {
+    const stored = found[index] ?? [];
+    files.set(name, { name, stored, unclaimed: unclaimedOf(stored), passed: 0, newest: stored.at(-1)?.version ?? 0 });
+  }
+  const unreadable = await repairBatch(run, batch, files);
 
   const due: SavedVersion[] = [];
   for (const saved of batch) {
     const { name } = saved.file;
     if (run.file?.name !== name) {
       endFile(run);
-      const stored = storedOf.get(name) ?? [];
-      run.file = { name, stored, passed: 0, newest: stored.at(-1)?.version ?? 0 };
+      run.file = files.get(name) as CurrentFile;
     }
-    if ((await isDue(run, run.file, saved).catch(unlessDiscarded)) !== true) continue;
+    if ((await isDue(run, run.file, saved, unreadable.get(saved)).catch(unlessDiscarded)) !== true) continue;
 
     const { replicas: wanted, version } = saved.facts;
     const replicas = target.serverCount > 0 && target.serverCount < writeQuorumOf(wanted) ? target.serverCount : wanted;
@@ -312,23 +353,36 @@ async function dueIn(run: Run, batch: readonly SavedVersion[]): Promise<readonly
   return due;
 }
 
+/** Repairs also the files that have a conflict. Returns the unreadable version for each saved one that was used for it. */
+async function repairBatch(run: Run, batch: readonly SavedVersion[], files: ReadonlyMap<string, CurrentFile>) {
+  const pairs = batch.flatMap((saved) => {
+    const file = files.get(saved.file.name) as CurrentFile;
+    // The content of a large version can be read only once, and a new version needs it.
+    const mayBeNew = file.passed === file.stored.length && !run.tally.conflicts.has(file.name);
+    const stored = mayBeNew || !isChosen(run.choice, file.name) ? undefined : claim(file.unclaimed, saved);
+    return stored === undefined ? [] : { saved, stored };
+  });
+  return new Map((await repairUnreadable(run, pairs)).map(({ saved, stored }) => [saved, stored]));
+}
+
 /**
  * Whether a version must be stored. Invariant: a restore only continues a history that ends with a version of the backup. For
  * example, the backup has a, b, c. A store with a, b gets c. A store with a, x or with a, b, c, x has a conflict.
+ * @param unreadable the same version in the store, if it had to be repaired
  * @throws Discarded
  */
-async function isDue(run: Run, file: CurrentFile, saved: SavedVersion): Promise<boolean> {
+async function isDue(run: Run, file: CurrentFile, saved: SavedVersion, unreadable?: StoredVersion): Promise<boolean> {
   const { choice, target, tally } = run;
   const { name, stored } = file;
   if (tally.conflicts.has(name) || (stored.length > 0 && !isChosen(choice, name))) return false;
 
   if (file.passed < stored.length) {
-    const index = await indexOfSame(run, file, saved);
+    const index = await indexOfSame(run, file, saved, unreadable);
     // The store drops a deletion marker that has become the oldest version.
     const isDropped = saved.facts.deleted === true && saved.file.keep < keepsAll && file.passed === 0;
     if (index !== undefined) {
       file.passed = index + 1;
-      tally.present++;
+      if (unreadable === undefined) tally.present++;
       tally.hadFile ||= !name.startsWith(bucketPrefix);
     } else if (!isDropped) tally.conflicts.add(name);
     return false;
@@ -356,8 +410,9 @@ async function indexOfSame(
   { target, signal }: Run,
   { name, stored, passed }: CurrentFile,
   { facts, content }: SavedVersion,
+  unreadable: StoredVersion | undefined,
 ) {
-  const sha256 = await sha256Of(content);
+  const sha256 = unreadable?.sha256 ?? (await sha256Of(content));
   const isSame = async (one: StoredVersion): Promise<boolean> => {
     if (one.deleted === true || facts.deleted === true) return one.deleted === facts.deleted;
     if (one.attributes !== undefined) return isDeepStrictEqual(settingsOf(one), settingsOf(facts));
