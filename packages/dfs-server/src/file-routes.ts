@@ -215,7 +215,10 @@ async function putFile(ask: Ask<'put'>): Promise<object> {
   const body = request.raw.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>;
   let wrong: string | undefined;
   const pieces = sha256 === undefined ? body : checked(body, sha256.toLowerCase(), (problem) => (wrong = problem));
-  const source = Readable.from(pieces, { objectMode: false, highWaterMark });
+  const source = Readable.from(userOf === undefined ? pieces : confirmed(pieces, request), {
+    objectMode: false,
+    highWaterMark,
+  });
   try {
     const isRepeatable = (bytesHint ?? Infinity) <= gatheredBytesMax;
     const content = isRepeatable ? await gathered(source) : source;
@@ -651,4 +654,10 @@ async function* checked(
     throw new Error(problem);
   }
   if (held !== undefined) yield held;
+}
+
+/** A front end can check the user's rights again when the body has arrived, which can take hours. */
+async function* confirmed(body: AsyncIterable<Buffer>, request: FastifyRequest): AsyncGenerator<Buffer> {
+  yield* body;
+  await (request as { readonly confirmUpload?: () => Promise<void> }).confirmUpload?.();
 }
