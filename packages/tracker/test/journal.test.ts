@@ -1,4 +1,4 @@
-import { silentLogger, type Disk } from '@grp/core';
+import type { Disk } from '@grp/core';
 import { createWorld, type World } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
 import { Journal } from '../src/server/journal.ts';
@@ -23,15 +23,15 @@ async function settled<Result>(world: World<Desk>, promise: Promise<Result>): Pr
 interface Opened {
   readonly journal: Journal;
   readonly entries: ReadonlyMap<string, unknown>;
-  readonly seen: { durable: number; failure: string };
+  readonly seen: { durable: number; failure: string; events: string[] };
 }
 
 async function open(world: World<Desk>): Promise<Opened> {
-  const seen = { durable: 0, failure: '' };
+  const seen = { durable: 0, failure: '', events: [] as string[] };
   const journal = new Journal({
     disk: world.node('a').disk,
     crypto,
-    logger: silentLogger,
+    logger: { log: (_, event) => void seen.events.push(event) },
     onDurable: (record) => (seen.durable = record),
     onFailure: ({ code }) => (seen.failure = code),
   });
@@ -117,6 +117,64 @@ describe('the journal', () => {
       expect((await open(world)).entries.size).toBe(0);
     },
   );
+
+  async function withTwoLines() {
+    const world = desk(1);
+    const { journal } = await open(world);
+    for (const record of [1, 2]) {
+      journal.put(record, `key${record}`, 'value');
+      await world.run(50);
+    }
+    return { world, journal, disk: world.node('a').disk };
+  }
+
+  test('tells a corrupt last line from a torn write', async () => {
+    const { world, journal, disk } = await withTwoLines();
+    await settled(world, journal.close());
+    await settled(world, disk.append(file, Uint8Array.of(65)));
+    expect((await open(world)).seen.events).toEqual(['tracker.journal-torn']);
+
+    world.disk('a').rot(file, journal.bytes - 5);
+    const { entries, seen } = await open(world);
+    expect([[...entries.keys()], seen.events]).toEqual([['key1'], ['tracker.damage']]);
+  });
+
+  test.each(['removed', 'cut'])(
+    'that is %s is refused or whole after a crash at any step of its repair',
+    async (how) => {
+      const outcomes: unknown[] = [];
+      for (let ms = 0, isRepaired = false; !isRepaired; ms += 0.2) {
+        const { world, journal, disk } = await withTwoLines();
+        journal.check('size');
+        await world.run(50);
+        const { bytes } = journal;
+        await settled(world, how === 'cut' ? disk.truncate(file, 10) : disk.remove(file));
+        journal.check('size');
+        await world.run(ms);
+        isRepaired = journal.bytes !== bytes;
+        world.restart('a');
+        outcomes.push(
+          await open(world).then(
+            ({ entries }) => entries.size,
+            ({ code }: { code: string }) => code,
+          ),
+        );
+      }
+      expect([...new Set(outcomes)]).toEqual(['TRACKER_JOURNAL_CORRUPT', 2]);
+    },
+  );
+
+  test('uses an incomplete compaction only if nothing else is left, and says so', async () => {
+    const { world, journal, disk } = await withTwoLines();
+    const firstLine = await settled(world, disk.read(file, 0, journal.bytes / 2));
+    await settled(world, disk.append('journal.new', firstLine));
+    expect((await open(world)).entries.size).toBe(2);
+
+    await settled(world, disk.append('journal.new', firstLine));
+    await settled(world, disk.remove(file));
+    const { entries, seen } = await open(world);
+    expect([entries.size, seen.events]).toEqual([1, ['tracker.damage']]);
+  });
 
   test('refuses a format that it does not know', async () => {
     const world = desk(1);

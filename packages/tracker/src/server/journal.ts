@@ -43,7 +43,7 @@ export class Journal {
   #sequence = 0;
   /** The hash of the first line. It tells this file from one that an older release has compacted since. */
   #firstHash = '';
-  /** Where the last line begins. Corruption in it looks like a power failure, so `endFile` does not count it. */
+  /** Where the last synced line begins. */
   #lastStart = 0;
   /** The text of `endFile`. */
   #noted = '';
@@ -69,14 +69,22 @@ export class Journal {
   async load(): Promise<ReadonlyMap<string, unknown>> {
     const { disk, logger } = this.#options;
     const entries = new Map<string, unknown>();
+    await this.#finishCompaction();
+
     const names = await disk.list('');
-    if (names.includes(freshFile)) await disk.remove(freshFile); // left by an interrupted compaction
     const bytes = names.includes(file) ? await disk.read(file, 0, await disk.size(file)) : undefined;
     const end = bytes === undefined ? 0 : this.#replay(bytes, entries);
-    if (names.includes(endFile)) await this.#refuseShort(bytes === undefined ? -1 : end);
+    const isLastLineLost = names.includes(endFile) && (await this.#refuseShort(bytes === undefined ? -1 : end));
+    if (names.includes(freshFile)) await disk.remove(freshFile); // it is incomplete
     if (bytes === undefined) return entries;
+
+    if (isLastLineLost) {
+      const hint =
+        'The last line was safely written, but is now corrupt or missing. The tracker starts without it. Check the latest bans and roles, and the disk.';
+      logger.log('error', 'tracker.damage', { file, hint });
+    }
     if (end < bytes.length) {
-      logger.log('warn', 'tracker.journal-torn', { bytes: bytes.length - end });
+      if (!isLastLineLost) logger.log('warn', 'tracker.journal-torn', { bytes: bytes.length - end });
       await disk.truncate(file, end);
       await disk.sync(file);
     }
@@ -110,17 +118,47 @@ export class Journal {
     await this.#noteEnd();
   }
 
-  /** @param end of the valid lines; -1: there is no file */
-  async #refuseShort(end: number): Promise<void> {
+  /** The file of an interrupted compaction may be the only good copy. It is used if it is complete, or all that is left. */
+  async #finishCompaction(): Promise<void> {
+    const { disk, logger } = this.#options;
+    const names = await disk.list('');
+    if (!names.includes(freshFile)) return;
+
+    if (!this.#isCompacted(await disk.read(freshFile, 0, await disk.size(freshFile)))) {
+      if (names.includes(file) || names.includes(endFile)) return;
+      const hint = `The file is missing. The tracker starts from ${freshFile}, which may be incomplete. Check channels, bans and roles.`;
+      logger.log('error', 'tracker.damage', { file, hint });
+    }
+    await this.#replaceFile();
+  }
+
+  /** A complete compaction begins and ends with a line without entries. */
+  #isCompacted(bytes: Uint8Array): boolean {
+    const copy = new Journal(this.#options);
+    try {
+      if (copy.#replay(bytes, new Map()) < bytes.length) return false;
+    } catch {
+      return false; // a power failure can leave holes in a file that was not synced
+    }
+    return copy.#sequence > 1 && fromUtf8(bytes.subarray(copy.#lastStart))?.endsWith('"e":[]}\n') === true;
+  }
+
+  /**
+   * Throws if more than the last synced line is missing. Returns whether that line is.
+   * @param end of the valid lines; -1: there is no file
+   */
+  async #refuseShort(end: number): Promise<boolean> {
     const text = fromUtf8(await this.#options.disk.read(endFile, 0, 128)) ?? '';
     const [firstHash = '', offset = ''] = text.split(' ');
-    if (text !== this.#endText(firstHash, Number(offset))) return; // it is corrupt itself
-    if (end < Number(offset) && (end <= 0 || firstHash === this.#firstHash)) {
+    if (text !== this.#endText(firstHash, Number(offset))) return false; // it is corrupt itself
+    const isSameFile = end <= 0 || firstHash === this.#firstHash;
+    if (end < Number(offset) && isSameFile) {
       const hint = `Restore the data directory from a copy. To continue without these records, delete ${endFile} in it.`;
       const { code, kind, message, context } = trackerError('TRACKER_JOURNAL_CORRUPT', { offset: Math.max(0, end) });
       throw new GrpError({ code, kind, message, context, hint });
     }
     this.#noted = text;
+    return end === Number(offset) && isSameFile;
   }
 
   /** Always of the same length, so that it can be overwritten in place. */
@@ -219,7 +257,15 @@ export class Journal {
       size += key.length + json.length;
       if (size > dumpBytes) await flush();
     }
-    await flush();
+    if (batch.length > 0) await flush();
+    await flush(); // marks the file as complete
+    await this.#replaceFile();
+    this.bytes = bytes;
+    logger.log('info', 'tracker.journal-compacted', { before, after: bytes });
+  }
+
+  async #replaceFile(): Promise<void> {
+    const { disk } = this.#options;
     await disk.sync(freshFile);
     if ((await disk.list(endFile)).length > 0) {
       await disk.remove(endFile);
@@ -228,8 +274,6 @@ export class Journal {
     this.#noted = '';
     await disk.rename(freshFile, file);
     await disk.syncDirectory('');
-    this.bytes = bytes;
-    logger.log('info', 'tracker.journal-compacted', { before, after: bytes });
   }
 
   #line(batch: readonly (readonly [key: string, json: string | undefined])[]): Uint8Array {
