@@ -33,6 +33,7 @@ import {
   type ResultOf,
 } from '../wire/messages.ts';
 import * as groups from './groups.ts';
+import { admitLine, heldLinesMax, type Lease } from './lease.ts';
 
 /** An input of the client's machine. */
 export type ClientInput =
@@ -97,6 +98,7 @@ interface PendingRequest {
   readonly command: Command;
   readonly line: string;
   readonly timeoutMs: Millis | undefined;
+  readonly createdAt: Millis;
   /** It was sent on the current connection. */
   isSent: boolean;
   wasSent: boolean;
@@ -148,6 +150,7 @@ export class ClientMachine implements Machine<ClientInput, ClientEffect> {
   beatMs: Millis = 2_000;
   beatAt: Millis = 0;
   missedBeats = 0;
+  readonly lease: Lease = { expiresAt: 0, held: [], heldAfterId: 0 };
   /** Smoothed; undefined before the first response. */
   rttMs: Millis | undefined;
   /** The tracker's wall clock minus this node's monotonic clock; undefined before the first session. */
@@ -233,6 +236,7 @@ function onLost(state: ClientMachine, reason: string): void {
   const { config, random } = state;
   const wasReady = state.link === 'ready';
   state.link = 'waiting';
+  state.lease.held = [];
   state.deadlines.delete('beat');
   state.deadlines.delete('greet');
   for (const pending of state.requests.values()) {
@@ -260,7 +264,7 @@ function request(state: ClientMachine, command: Command, caller?: Caller, timeou
   const line = JSON.stringify({ v: protocolVersion, id, ...command });
   if (utf8(line).length > lineBytesMax)
     return answer(state, caller, trackerError('TRACKER_LINE_TOO_LONG', { max: lineBytesMax }));
-  const pending = { id, caller, command, line, timeoutMs, isSent: false, wasSent: false };
+  const pending = { id, caller, command, line, timeoutMs, createdAt: state.now, isSent: false, wasSent: false };
   state.requests.set(id, pending);
   if (timeoutMs !== undefined) state.deadlines.set(id, state.now + timeoutMs);
   if (state.link === 'ready' || isRegistration) write(state, pending);
@@ -321,7 +325,17 @@ function onGivenUp(state: ClientMachine, { command }: PendingRequest): void {
 }
 
 function onLine(state: ClientMachine, decoded: DecodedReply): void {
+  const { lease, now, beatMs, lastId } = state;
   state.missedBeats = 0;
+
+  const confirmed = decoded.type === 'answer' ? state.requests.get(decoded.re) : undefined;
+  if (confirmed !== undefined) lease.expiresAt = Math.max(lease.expiresAt, confirmed.createdAt + 2 * beatMs);
+
+  for (const line of admitLine(lease, decoded, now, lastId)) if (isConnected(state)) useLine(state, line);
+  if (lease.held.length > heldLinesMax) hangUp(state, 'no response to heartbeats');
+}
+
+function useLine(state: ClientMachine, decoded: DecodedReply): void {
   if (decoded.type === 'malformed') return; // unknown notices come from a newer tracker
   if (decoded.type === 'notice') return onNotice(state, decoded.notice, decoded.n);
   const pending = state.requests.get(decoded.re ?? 0);
@@ -486,7 +500,8 @@ function joinAgain(state: ClientMachine): void {
     Object.assign(group, { ticket: undefined, parts: undefined, successions: [] });
   for (const pending of state.requests.values())
     if (pending.wasSent && !sessionless.has(pending.command.do)) lose(state, pending);
-  for (const join of again) ask(state, { ...join, do: 'join', create: state.options.recreate !== false });
+  // Without a timeout, because nothing else would bring this client back into its groups.
+  for (const join of again) request(state, { ...join, do: 'join', create: state.options.recreate !== false });
 }
 
 /**

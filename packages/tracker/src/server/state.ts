@@ -181,9 +181,10 @@ export class TrackerState {
   /** Sends a notice to these sessions. It is repeated after a resume until the client confirms it. */
   notify(sessions: Iterable<Session>, on: NoticeName, body: Body): void {
     const notice = JSON.stringify({ on, ...body });
+    const viewOf = on === 'view' || on === 'members' ? String(body['group']) : undefined;
     for (const { notices, connection } of sessions) {
       this.counts.notices++;
-      const line = notices.add(notice);
+      const line = notices.add(notice, viewOf);
       if (connection !== undefined) this.send(connection, line);
     }
   }
@@ -324,6 +325,8 @@ export interface Group {
   readonly firstNumber: number;
   /** The number of the current view. */
   number: number;
+  /** The next view also has a higher number than this one, which the tracker may have used and forgotten. */
+  forgottenNumber?: number;
   /** When it began; before the first one, -Infinity. */
   viewedAt: Millis;
   /** How many members joined or left with it. */
@@ -412,7 +415,7 @@ export function groupInfo({ name, order, isis, policy, topic, members }: Group):
  */
 class NoticeLog {
   readonly #bytesMax: number;
-  #kept: { readonly n: number; readonly line: string }[] = [];
+  #kept: { readonly n: number; readonly line: string; readonly viewOf: string | undefined }[] = [];
   #bytes = 0;
   /** The number of the last notice. */
   last: number;
@@ -426,11 +429,14 @@ class NoticeLog {
     this.#forgotten = before;
   }
 
-  /** Gives the notice its number. `body` is a JSON object; the line is without its newline. */
-  add(body: string): string {
+  /**
+   * Gives the notice its number. `body` is a JSON object; the line is without its newline.
+   * @param viewOf the name of the group, if the notice is a view
+   */
+  add(body: string, viewOf: string | undefined): string {
     const n = ++this.last;
     const line = `{"v":1,"n":${n},${body.slice(1)}`;
-    this.#kept.push({ n, line });
+    this.#kept.push({ n, line, viewOf });
     this.#bytes += line.length;
     if (this.#bytes <= this.#bytesMax) return line;
     this.#kept = [];
@@ -445,6 +451,12 @@ class NoticeLog {
       this.#bytes -= first.line.length;
       this.#kept.shift();
     }
+  }
+
+  /** The client is out of this group. It must not get the views that still contain it when it returns. */
+  dropViews(group: string): void {
+    this.#kept = this.#kept.filter(({ viewOf }) => viewOf !== group);
+    this.#bytes = this.#kept.reduce((sum, { line }) => sum + line.length, 0);
   }
 
   /** The notices after `seen`, or `gap` if some of them were dropped. */

@@ -1,4 +1,4 @@
-import { defined, type NodeId } from '@grp/core';
+import { below, defined, type NodeId } from '@grp/core';
 import { utf8 } from '@grp/core/wire';
 import { toWire, trackerError } from '../errors.ts';
 import type { Body } from '../ports.ts';
@@ -46,16 +46,24 @@ export function join(tracker: TrackerState, actor: MemberActor, group: Group, co
   if (group.members.size + group.joining.size >= Math.min(groupMembersMax, group.policy.limit))
     throw trackerError('TRACKER_GROUP_FULL', { group: group.name });
   checkEntry(tracker, group, session, command.key);
-  // An earlier group with this name has used the numbers up to `after`. A client could send any number. With this limit per
-  // join, 2^53 is never reached.
-  const { after = 0 } = command;
-  const isNext = after > group.number && after <= group.number + 1_000_000 * viewStride;
-  if (group.members.size === 0 && isNext) group.number = after;
+  skipForgottenViews(tracker, group, command.after ?? 0);
   session.groups.set(group.folded, group);
   enter(tracker, group, session, false, (refusal) =>
     actor.answer(refusal === undefined ? joined(group) : { error: toWire(refusal) }),
   );
   return 'later';
+}
+
+/** A client could send any number as `after`. With this limit, 2^53 is never reached. */
+const afterMax = 2 ** 48;
+
+/**
+ * An earlier group with this name has used the numbers up to `after`, and this client ignores views with them. Members that
+ * return later may know higher ones, also from another restart, so the tracker skips a random number of further views.
+ */
+function skipForgottenViews({ options }: TrackerState, group: Group, after: number): void {
+  if (after <= Math.max(group.number, group.forgottenNumber ?? 0) || after > afterMax) return;
+  group.forgottenNumber = after + (100 + below(options.random, 900)) * viewStride;
 }
 
 function joined(group: Group): Body {
@@ -119,7 +127,7 @@ export function commitViews(tracker: TrackerState, group: Group): void {
 }
 
 function commitView(tracker: TrackerState, group: Group): void {
-  const number = (Math.floor(group.number / viewStride) + 1) * viewStride;
+  const number = (Math.floor(Math.max(group.number, group.forgottenNumber ?? 0) / viewStride) + 1) * viewStride;
   let room = noticeBytesMax;
   const leaving: (readonly [NodeId, Leaving])[] = [];
   for (const [id, leaver] of group.leaving) {
@@ -164,6 +172,7 @@ function install(
     const session = members.get(id)?.session;
     if (session === undefined) continue;
     members.delete(id);
+    session.notices.dropViews(name);
     tracker.persist(memberKey(folded, id), undefined);
     removed.push({ session, leaver });
     // Deletes an ended session when no view contains it any more.
