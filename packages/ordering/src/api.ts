@@ -60,8 +60,13 @@ export interface InstalledView {
   readonly view: OrderingView;
   /** How many messages the group had delivered before this view. A new member has missed them. */
   readonly position: number;
-  /** True for a new member: it never gets messages from before this view. */
+  /** True: this member is new, or other members had views without it. It never gets the messages that it has missed. */
   readonly isFresh: boolean;
+  /**
+   * Set with `isFresh` on the side of a split that continues. This member has all messages that `position` counts, and has
+   * lost none of its own. It lacks those of the other side.
+   */
+  readonly isMerged?: boolean;
   /**
    * Own messages that were not settled when this member was excluded from a view or missed one. The other members may
    * have delivered them. They are not sent again. The event `unsettled` has named them.

@@ -65,6 +65,8 @@ export interface OrderingOptions extends Pick<OpenOptions, 'onError'> {
    */
   readonly sequencer?: boolean | undefined;
   readonly self: OrderingMemberInput;
+  /** For a member that returns with a new id: its old id and last view. Members that have missed that view report a gap. */
+  readonly previous?: { readonly id: string; readonly view: number } | undefined;
   readonly links: Links;
   readonly clock?: Clock;
   readonly logger?: Logger;
@@ -80,6 +82,10 @@ export const orderingChecks: OptionChecks<OrderingOptions> = {
   order: required(is.oneOf('fifo', 'causal', 'total')),
   sequencer: is.flag,
   self: required(is.such('an object with the strings id and address', isMember)),
+  previous: is.such(
+    'an object with the string id and the number view',
+    (value) => isRecord(value) && is.name.holds(value['id']) && Number.isSafeInteger(value['view']),
+  ),
   links: required(is.objectWith('send', 'onReceive', 'onWritable', 'onReset')),
   clock: is.objectWith('now', 'wakeAt'),
   logger: openChecks.logger,
@@ -146,7 +152,7 @@ export class OrderingNode implements Ordering {
    * @param payloads the machine keeps payloads to send them again. `shared` is for a caller that never changes them.
    */
   constructor(options: OrderingOptions, payloads: 'copied' | 'shared') {
-    const { order, sequencer, self, links, clock = systemClock(), onError, config, defer } = options;
+    const { order, sequencer, self, previous, links, clock = systemClock(), onError, config, defer } = options;
     const logger = guardedLogger(options.logger);
     this.self = { ...self } as OrderingMember;
     this.order = order;
@@ -159,7 +165,7 @@ export class OrderingNode implements Ordering {
     this.#stalls = new Stalls(clock, options.logger, 'ordering.stalled');
     this.#report = reporterOf({ onError, logger }, 'ordering.listener');
     this.#config = orderingConfig.resolve(config);
-    this.#machine = new OrderingMachine({ self: { ...this.self }, order, sequencer, config });
+    this.#machine = new OrderingMachine({ self: { ...this.self }, order, sequencer, previous, config });
     this.#events = new Listeners(['deliver', 'unsettled', ...commonEvents], this.#report);
     this.#driver = drive<Input, NodeEffect>({
       machine: this.#watched(),

@@ -1,5 +1,6 @@
 import type { Address, NodeId } from '@grp/core';
 import type { OrderingMember, OrderingView } from './api.ts';
+import { addOtherViews, fallbackCut, hasMissedView, isBaseAmbiguous, isSurvivor, type GivenState } from './merge.ts';
 import {
   greaterKey,
   noKey,
@@ -80,6 +81,9 @@ export function askAgain(state: MemberState, only?: Address): void {
   const heard = cut === undefined ? states : ready;
   const to = othersOf(target).filter((peer, index) => !heard.has(index + 1) && (only ?? peer) === peer);
   transmit(state, to, cut ?? { type: 'request', view: target.number });
+
+  const fallback = fallbackCut(state);
+  if (fallback !== undefined) transmit(state, to, fallback);
 }
 
 export function onFlushMessage(state: MemberState, from: Address, message: FlushMessage): void {
@@ -130,7 +134,7 @@ function tellState(state: MemberState, target: OrderingView): void {
     view,
     base: epoch?.view.number ?? 0,
     stored: flush.stored?.view.number ?? 0,
-    position: epoch?.position ?? 0,
+    position: epoch?.position ?? state.lastViewTag,
     storedPosition: flush.stored?.position ?? 0,
     clock: epoch?.total?.clock ?? 0,
     senders: epoch?.logs.slice(0, heard).map((log) => log.state(order === 'total')) ?? [],
@@ -150,9 +154,10 @@ function onAnswer(state: MemberState, target: OrderingView, rank: number, answer
     if (states.size < members.length) return;
     // By rank, and not by arrival: the same states give the same cut.
     const given = [...states].map(([of, told]) => ({ rank: of, state: told })).toSorted((a, b) => a.rank - b.rank);
-    const computed = computeCut(view, given, state.order === 'total');
+    const computed = decideCut(state, target, given);
     const prepare = able.size === members.length ? { ...computed, isSequenced: true } : computed;
     state.flush.cut = prepare;
+    state.flush.cutAtRetry = state.flush.retryCount;
     transmit(state, othersOf(target), prepare);
     onPrepare(state, target, prepare);
   } else {
@@ -164,6 +169,11 @@ function onAnswer(state: MemberState, target: OrderingView, rank: number, answer
     transmit(state, othersOf(target), { type: 'install', view, position });
     onInstall(state, target, position);
   }
+}
+
+function decideCut(state: MemberState, target: OrderingView, given: readonly GivenState[]): PrepareMessage {
+  const counted = isBaseAmbiguous(state, target, given, baseOf(given)) ? [] : given;
+  return addOtherViews(state, target, given, computeCut(target.number, counted, state.order === 'total'));
 }
 
 // In total order every proposed round has a key.
@@ -182,6 +192,7 @@ function onPrepare(state: MemberState, target: OrderingView, message: PrepareMes
   }
   if (!isPossible(state, target, message)) return refuse(state, 'cut');
   flush.prepare = message;
+  state.hasMissedView ||= hasMissedView(state, message);
   fetchMissing(state, target, message);
 }
 
@@ -278,12 +289,6 @@ export function endFlush(state: MemberState): void {
 /** After this number, the next view starts again from 0. Numbers of different views are never compared. */
 const clockMax = 2 ** 47;
 
-/** The member with this state: its rank in the next view. */
-export interface GivenState {
-  readonly rank: number;
-  readonly state: MessageOf<'state'>;
-}
-
 /**
  * Decides what the last view delivers, from the states of all members of the next view. One member computes the cut, and the
  * others use it unchanged.
@@ -295,7 +300,7 @@ export interface GivenState {
  */
 export function computeCut(number: number, given: readonly GivenState[], isTotal: boolean): PrepareMessage {
   const base = baseOf(given);
-  const survivors = given.filter(({ state }) => state.base === base || state.stored === base);
+  const survivors = given.filter((member) => isSurvivor(member, base));
   // A member that only has the cut of the base has no messages of the base.
   const states = survivors.map(({ rank, state }) => ({ rank, senders: state.base === base ? state.senders : [] }));
   const position = Math.max(0, ...survivors.map((member) => positionOf(member, base)));
@@ -313,7 +318,7 @@ export function computeCut(number: number, given: readonly GivenState[], isTotal
 
 function baseOf(given: readonly GivenState[]): number {
   const installed = Math.max(0, ...given.map(({ state }) => state.base));
-  const survivors = given.filter(({ state }) => state.base === installed || state.stored === installed);
+  const survivors = given.filter((member) => isSurvivor(member, installed));
   const candidate = survivors[0]?.state.stored ?? 0;
   const isHeldByAll = survivors.every(({ state }) => state.stored === candidate);
   return isHeldByAll && candidate > installed ? candidate : installed;

@@ -2,6 +2,7 @@ import type { Machine, Millis, Wake } from '@grp/core';
 import type { Order, OrderingMember, OrderingStatistics, OrderingStatus, OrderingView } from './api.ts';
 import { orderingConfig, type OrderingConfig } from './config.ts';
 import { askAgain, beginFlush, endFlush, onFlushMessage, retryFlush, waitingFor } from './flush.ts';
+import { tagOf } from './merge.ts';
 import { acknowledge, askForGaps, remind, tellAgain } from './receiving.ts';
 import { catchUp, onFull, onWritable, resendDue, tellStable } from './sending.ts';
 import { hasRoom, submitAgain } from './sequencer.ts';
@@ -15,6 +16,8 @@ export interface OrderingMachineOptions {
   readonly order: Order;
   /** See `OrderingOptions`. */
   readonly sequencer?: boolean | undefined;
+  /** See `OrderingOptions`. */
+  readonly previous?: { readonly id: string; readonly view: number } | undefined;
   readonly config?: Partial<OrderingConfig> | undefined;
 }
 
@@ -26,8 +29,9 @@ export class OrderingMachine implements Machine<Input, Effect> {
   readonly #state: MemberState;
 
   /** @throws GrpError CONFIG_INVALID */
-  constructor({ self, order, sequencer = false, config }: OrderingMachineOptions) {
+  constructor({ self, order, sequencer = false, previous, config }: OrderingMachineOptions) {
     this.#state = new MemberState(self, order, orderingConfig.resolve(config), sequencer);
+    if (previous !== undefined) this.#state.lastViewTag = tagOf(previous.view, previous.id);
   }
 
   get status(): OrderingStatus {

@@ -127,7 +127,10 @@ const bodies = {
     base: number,
     /** A view that is not installed yet, but whose cut is complete here; 0: none. */
     stored: number,
-    /** Messages delivered by the group before `base`, and before `stored`; 0: not known here. */
+    /**
+     * Messages delivered by the group before `base`, and before `stored`; 0: not known here. An excluded member has no
+     * base, and gives the tag of its last view as `position`.
+     */
     position: number,
     storedPosition: number,
     clock: number,
@@ -183,15 +186,22 @@ const codes: Readonly<Record<Kind, number>> = {
 };
 /** A `prepare` for a view with a sequencer. */
 const sequencedPrepare = 17;
+/** A `prepare` that is followed by `merge`. */
+const mergingPrepare = 19;
+const merge = record({ isSequenced: number, otherViews: list(number, membersMax) });
 const kindOf = new Map<number, Kind>(Object.entries(codes).map(([kind, code]) => [code, kind as Kind]));
-kindOf.set(sequencedPrepare, 'prepare');
+kindOf.set(sequencedPrepare, 'prepare').set(mergingPrepare, 'prepare');
 
 /** Messages of these kinds between members. */
 export type MessageOf<Type extends Kind> = Type extends Kind
   ? { readonly type: Type; readonly view: number } & ValueOf<(typeof bodies)[Type]>
   : never;
 /** The cut of the last view. `isSequenced`: the first member of the next view is its sequencer. */
-export type PrepareMessage = MessageOf<'prepare'> & { readonly isSequenced?: boolean | undefined };
+export type PrepareMessage = MessageOf<'prepare'> & {
+  readonly isSequenced?: boolean | undefined;
+  /** The tags of the last views of members that come from another side of a split. */
+  readonly otherViews?: readonly number[] | undefined;
+};
 export type OrderMessage = MessageOf<'data' | 'propose' | 'final' | 'ack' | 'stable' | 'submit'>;
 export type FlushMessage = MessageOf<Exclude<Kind, OrderMessage['type'] | 'prepare' | 'terms'>> | PrepareMessage;
 /** Any message between members. */
@@ -230,10 +240,17 @@ export function encodeMessage(message: Message): Uint8Array {
   const { type, view } = message;
   let size = 64; // more room than necessary costs less than a second buffer
   if (type === 'data' || type === 'submit') for (const { length } of message.payloads) size += length + 5;
-  const code = type === 'prepare' && message.isSequenced === true ? sequencedPrepare : codes[type];
-  const writer = new ByteWriter(size).u8(wireVersion).u8(code).varint(view);
+  const writer = new ByteWriter(size).u8(wireVersion).u8(codeOf(message)).varint(view);
   (bodies[type] as Field<Message>).write(writer, message);
+  if (type === 'prepare' && message.otherViews !== undefined)
+    merge.write(writer, { isSequenced: Number(message.isSequenced === true), otherViews: message.otherViews });
   return writer.finish();
+}
+
+function codeOf(message: Message): number {
+  if (message.type !== 'prepare') return codes[message.type];
+  if (message.otherViews !== undefined) return mergingPrepare;
+  return message.isSequenced === true ? sequencedPrepare : codes.prepare;
 }
 
 /** Why bytes are no valid message. The reason is a short word that stays the same in later versions. */
@@ -258,6 +275,10 @@ export function decodeMessage(encoded: Uint8Array): Message | Malformed {
   const body = bodies[type].read(reader) as { type: string; view: number };
   body.type = type;
   body.view = view;
+  if (encoded[1] === mergingPrepare) {
+    const { isSequenced, otherViews } = merge.read(reader);
+    Object.assign(body, { otherViews }, isSequenced > 0 && { isSequenced: true });
+  }
   const message = body as Message;
   if (reader.isBroken) return malformed('truncated');
   if (reader.remaining > 0) return malformed('trailing');

@@ -40,6 +40,14 @@ export class MemberState {
   /** The greatest known view number. */
   lastView = 0;
   isExcluded = false;
+  /** The last installed view, also after an exclusion. */
+  lastInstalled: OrderingView | undefined;
+  /** Its tag, or that of the last view under an earlier id; 0: none. See `merge.ts`. */
+  lastViewTag = 0;
+  /** By member, the last two views with it that were installed here. The member that left first comes first. */
+  readonly sharedViews = new Map<string, readonly [before: number, last: number]>();
+  /** A cut has named a view that this member has missed. The next installed view reports it, even with another cut. */
+  hasMissedView = false;
   /** The last view about which a difference was reported. */
   disagreedIn = 0;
   /** Own messages that other members may have delivered, and that are not sent again. */
@@ -277,6 +285,8 @@ export class FlushState {
   readonly ready = new Map<number, number>();
   /** The cut that it has sent. */
   cut: PrepareMessage | undefined;
+  /** The value of `retryCount` at that time. */
+  cutAtRetry = 0;
   isInstalled = false;
 }
 

@@ -1,5 +1,6 @@
 import type { Address } from '@grp/core';
 import type { Delivery, OrderingMember } from './api.ts';
+import { recordInstalled } from './merge.ts';
 import type { OrderMessage } from './messages.ts';
 import { roundBytes, type HeldRound } from './orders.ts';
 import * as receiving from './receiving.ts';
@@ -14,10 +15,13 @@ export function install(state: MemberState, { view, prepare, plan, isFresh }: St
   if (isFresh) loseOwn(state);
   else if (state.epoch !== undefined) finish(state, state.epoch, plan);
   const { unknownCount } = state;
+  const merged = state.hasMissedView && !isFresh ? { isFresh: true, isMerged: true } : {};
   state.unknownCount = 0;
+  state.hasMissedView = false;
+  recordInstalled(state, view);
   state.position = position;
   state.epoch = new Epoch(state, view, prepare);
-  state.effects.push({ type: 'install', installed: { view, position, isFresh, unknownCount } });
+  state.effects.push({ type: 'install', installed: { view, position, isFresh, unknownCount, ...merged } });
   if (state.flush.target !== undefined) return;
   // All members of the last view that are left have delivered the same messages.
   if (state.lastSequence > 0 && state.outbox.length === 0)

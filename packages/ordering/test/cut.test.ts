@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { computeCut, type GivenState } from '../src/flush.ts';
+import { computeCut } from '../src/flush.ts';
+import type { GivenState } from '../src/merge.ts';
 import type { Key, MessageOf, SenderState } from '../src/messages.ts';
 
 const key = (counter: number, proposer: number): Key => ({ counter, proposer });

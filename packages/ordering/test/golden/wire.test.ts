@@ -38,6 +38,16 @@ const messages: Readonly<Record<string, Message>> = {
     senders: [],
     isSequenced: true,
   },
+  'prepare after a split': {
+    type: 'prepare',
+    view: 3,
+    base: 2,
+    position: 9,
+    clock: 41,
+    senders: [],
+    isSequenced: true,
+    otherViews: [300],
+  },
   terms: {
     type: 'terms',
     view: 3,

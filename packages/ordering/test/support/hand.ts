@@ -28,6 +28,8 @@ export class Hand {
   readonly delivered: Record<string, string[]> = {};
   readonly positions: Record<string, number[]> = {};
   readonly installed: Record<string, number[]> = {};
+  /** Each install with `isFresh`, as the member and the view. */
+  readonly fresh: string[] = [];
   readonly effects: Effect[] = [];
   readonly #machines = new Map<string, OrderingMachine>();
 
@@ -119,7 +121,11 @@ export class Hand {
         this.delivered[name]?.push(new TextDecoder().decode(payload));
         this.positions[name]?.push(position);
       }
-    } else if (effect.type === 'install') this.installed[name]?.push(effect.installed.view.number);
+    } else if (effect.type === 'install') {
+      const { view, isFresh, isMerged } = effect.installed;
+      this.installed[name]?.push(view.number);
+      if (isFresh) this.fresh.push(`${name}${view.number}${isMerged === true ? ' merged' : ''}`);
+    }
   }
 }
 
