@@ -28,7 +28,7 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
     },
     seeds: {
       what: 'thousands of simulated runs of each protocol',
-      judges: ['swim', 'gms', 'ordering', 'raft', 'storage', 'kv', 'chat', 'dfs'],
+      judges: ['swim', 'gms', 'ordering', 'tracker', 'messenger', 'raft', 'storage', 'kv', 'chat', 'dfs'],
       minutes: 120,
     },
     'raft-explore': { what: 'every order of events in a small Raft group', judges: ['raft'], minutes: 5 },

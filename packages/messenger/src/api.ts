@@ -68,8 +68,8 @@ export type MessengerEvent<Message = string> =
   | { readonly type: 'motd'; readonly text: string }
   | { readonly type: 'tracker'; readonly state: 'lost' | 'back'; readonly reason: string }
   /**
-   * `MESSENGER_UNKNOWN_FATE`: own messages may be lost, and are not sent again. `MESSENGER_GAP`: this member was out of
-   * the group, and may have missed messages.
+   * `MESSENGER_UNKNOWN_FATE`: own messages may be lost, and are not sent again. `MESSENGER_GAP`: this member may have
+   * missed messages, because it was out of the group, or the group was split.
    */
   | {
       readonly type: 'trouble';

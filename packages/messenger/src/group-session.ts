@@ -68,6 +68,7 @@ export function openGroup(shared: Shared, joined: JoinedGroup, self: NodeId, pas
     order,
     sequencer: !group.isIsis,
     self: { id: self, address: addressOf(self) },
+    previous: past?.last,
     links,
     config: { payloadBytesMax: config.textBytesMax + 64 },
     clock,
@@ -338,10 +339,9 @@ function show({ past, shared }: GroupState, message: ChatMessage): void {
 /** Four times the members of the largest channel. */
 const forgottenSendersMax = 1_024;
 
-/** Drops the oldest messages of the history. In FIFO order, they can be the newest ones at another member. */
+/** Drops the oldest messages of the history. They can be the newest ones at another member. */
 export function forget({ history, forgotten }: Past, count: number): void {
-  for (const { fromId, order, sequence, wallMs } of history.splice(0, count)) {
-    if (order !== 'fifo') continue;
+  for (const { fromId, sequence, wallMs } of history.splice(0, count)) {
     const last = forgotten.get(fromId);
     const latestMs = last !== undefined && sequence > last.sequence ? Math.max(wallMs, last.wallMs) : wallMs;
     forgotten.delete(fromId);
@@ -350,7 +350,7 @@ export function forget({ history, forgotten }: Past, count: number): void {
   }
 }
 
-function onInstalled(group: GroupState, { view, isFresh }: InstalledView): void {
+function onInstalled(group: GroupState, { view, isFresh, isMerged = false }: InstalledView): void {
   const { shared, nicks, came: joined, went: left, self } = group;
   const { number } = view;
   const members = view.members.map(({ id }) => nicks.get(id) ?? id);
@@ -359,15 +359,21 @@ function onInstalled(group: GroupState, { view, isFresh }: InstalledView): void 
   shared.emit({ type: 'view', group: group.group, number, members, joined, left });
   setStatus(group, group.isBlocked ? 'blocked' : 'active');
 
+  const cause = isMerged ? 'the channel was split, and you' : 'you were out of the channel, and';
   if (group.past.hasGap || (isFresh && group.installed > 0))
-    trouble(group, 'MESSENGER_GAP', 'you were out of the channel, and may have missed messages');
+    trouble(group, 'MESSENGER_GAP', `${cause} may have missed messages`);
   group.past.hasGap = group.hasMissedViews = false;
 
   group.installed = number;
   const due = group.asks.filter((ask) => ask.view <= number);
   group.asks = group.asks.filter((ask) => ask.view > number);
   for (const { from, view: before, count } of due) sendHistory(group, from, before, count);
-  const others = view.members.map(({ id }) => id).filter((id) => id !== self);
+
+  // After a split, only the other side has the missing messages.
+  const ownSide = isMerged ? (group.past.last?.members ?? []) : [self];
+  const ids = view.members.map(({ id }) => id);
+  const others = ids.filter((id) => !ownSide.includes(id));
+  group.past.last = { id: self, view: number, members: ids };
   if (isFresh && others.length > 0 && shared.config.historyMax > 0) askForHistory(group, number, others);
 }
 

@@ -103,11 +103,13 @@ export class GroupState {
 export class Past {
   /** The last messages, in the group's order. */
   readonly history: ChatMessage[] = [];
-  /** In FIFO order, the last number and the latest time of each sender's messages that have left the history. */
+  /** The last number and the latest time of each sender's messages that have left the history. */
   readonly forgotten = new Map<NodeId, Pick<ChatMessage, 'sequence' | 'wallMs'>>();
   unread = 0;
   /** This member may have missed messages, and reports that with its next view. */
   hasGap = false;
+  /** The last installed view, and the id of this member in it. */
+  last: { readonly id: NodeId; readonly view: number; readonly members: readonly NodeId[] } | undefined;
   readonly startedAt: Millis;
   sent = 0;
   received = 0;

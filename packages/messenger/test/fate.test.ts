@@ -102,3 +102,28 @@ test('a sequencer that returns shows each message once, although the group has g
   await room.world.run(20_000);
   expect(screen(ann, 'tea')).toEqual(['ann: alone', 'bob: one', 'bob: two']);
 });
+
+test.each([
+  ['fifo', 'their old ids', 2_000],
+  ['total', 'new ids', 70_000],
+] as const)(
+  'in %s order, both sides of a split read what they have missed, if two return with %s',
+  async (order, _, ms) => {
+    const room = await openRoom();
+    await room.gather('tea', ['ann', 'bob', 'eve'], { order });
+    const [ann, bob] = [room.chatter('ann'), room.chatter('bob')];
+    bob.messenger.send('tea', 'before');
+    await room.world.run(1_000);
+    room.world.network.partition(['bob', 'eve']);
+    await room.until(() => viewOf(ann, 'tea').length === 1 && viewOf(bob, 'tea').length === 2, 'two sides');
+
+    bob.messenger.send('tea', 'milk?');
+    for (let count = 0; count < 160; count++) ann.messenger.send('tea', `${count}`); // more than her history keeps
+    await room.world.run(ms);
+    room.world.network.heal();
+    await room.world.run(15_000);
+
+    expect([gapCount(ann) > 0, gapCount(bob), screen(bob, 'tea').at(-1)]).toEqual([true, 1, 'ann: 159']);
+    expect(screen(ann, 'tea').filter((line) => line.startsWith('bob'))).toEqual(['bob: before', 'bob: milk?']);
+  },
+);

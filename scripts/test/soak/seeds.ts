@@ -11,6 +11,7 @@ import { chainRun } from '../../../packages/dfs/test/nodejs/simulated-chain.ts';
 import { clusterRun } from '../../../packages/dfs/test/nodejs/simulated-cluster.ts';
 import { storeRuns } from '../../../packages/dfs/test/nodejs/store-runs.ts';
 import { simProtocols, type ScenarioOptions, type SimProtocol } from '../../../packages/lab/src/index.ts';
+import { outageScenarios, runOutage } from '../../../packages/messenger/test/support/outages.ts';
 import { powerFailures } from '../../../packages/raft/test/support/databases.ts';
 import { rollOut } from '../../../packages/raft/test/support/deployment.ts';
 import { playOperator } from '../../../packages/raft/test/support/operator.ts';
@@ -44,6 +45,8 @@ const subjects: Readonly<Record<string, Subject>> = {
     durationMs: 2_000,
     loss: (seed % 4) * 0.03,
   })),
+  // Further faults while members have lost their tracker.
+  'tracker-outages': { seeds: 2_000, scenarios: outageScenarios, run: runOutage },
   raft: protocol('raft', 6, (seed) => ({ nodeCount: seed % 3 === 0 ? 5 : 3, ...short(seed) })),
   // An operator founds, grows, replaces, clones and recovers a cluster, and acts on its health checks.
   operators: { seeds: 500, run: (seed) => playOperator(seed, { count: 5 }) },
