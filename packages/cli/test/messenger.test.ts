@@ -95,6 +95,12 @@ describe('what is shown', () => {
     expect([data, talk]).toEqual([['[tea] ann: hello (replay)\n'], ['* [tea] bob was lost\n']]);
   });
 
+  test('the notice of a lost tracker is also true for a member that reaches nobody', () => {
+    expect(outputOf({ type: 'tracker', state: 'lost', reason: '' })).toMatchObject({
+      text: 'the tracker does not respond; only members that you reach directly get your messages',
+    });
+  });
+
   test('nothing of anybody reaches a terminal that it would obey, in whatever field it comes', () => {
     const evil = 'x\u001B]52;c;ZXZpbA==\u0007\u001B[2J\u202E\u200B';
     const state = {

@@ -486,7 +486,9 @@ const outputs: {
   tracker({ state, reason }) {
     const why = reason === '' ? '' : ` (${reason})`;
     const isLost = state === 'lost';
-    const text = isLost ? `does not respond${why}; you can still send messages` : `is back${why}`;
+    const text = isLost
+      ? `does not respond${why}; only members that you reach directly get your messages`
+      : `is back${why}`;
     return notice(`tracker-${state}`, '', `the tracker ${text}`);
   },
   trouble: ({ code, group, text }) => notice(code, group, text),
