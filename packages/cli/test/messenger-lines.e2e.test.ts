@@ -66,6 +66,21 @@ test('in a pipe, !e waits until the tracker has removed a crashed member', async
   expect(await ann.ended).toBe(0);
 }, 90_000);
 
+test('with --stay, a pipe whose reader has gone sends its input and ends', async () => {
+  const tracker = await openTracker({ bind: '127.0.0.1:0' });
+  const [ann, bob] = [startTalker('ann', tracker.address, '--stay'), startTalker('bob', tracker.address)];
+  onTestFinished(async () => {
+    for (const { child } of [ann, bob]) child.kill('SIGKILL');
+    await tracker.close();
+  });
+  await until(() => membersOf(ann).length === 2, 'both are in the channel');
+
+  ann.child.stdout?.destroy();
+  ann.child.stdin?.end('one\ntwo\n');
+  expect(await ann.ended).toBe(0);
+  await until(() => bob.transcript().length === 2, 'bob has both lines');
+}, 90_000);
+
 test('pasted lines are sent unchanged', async () => {
   const { conversation, result } = await meet();
   const lines = ['/exit', '// a comment', '!q'];

@@ -19,6 +19,7 @@ import { readKeyFile } from '@grp/node';
 import type { Terminal } from '@grp/node/api';
 import { storedSeed } from '@grp/tracker/node';
 import { type TableOptions, jsonText } from '../../frame/output.ts';
+import { outputClosed } from '../../frame/pipes.ts';
 import {
   type Output,
   commandTable,
@@ -267,8 +268,8 @@ export async function converse(options: PlainOptions): Promise<number> {
   const aborted = signal.aborted ? Promise.resolve() : once(signal, 'abort');
   try {
     await Promise.race([aborted, readLines(options.input, conversation, signs)]);
-    if (stay && conversation.quit === undefined) await aborted;
-    else if (!signal.aborted) await Promise.race([aborted, conversation.settled(progressMs)]);
+    if (stay && conversation.quit === undefined) await Promise.race([aborted, outputClosed]);
+    if (!signal.aborted) await Promise.race([aborted, conversation.settled(progressMs)]);
   } finally {
     await messenger.close({ ...conversation.quit, drainMs });
   }
