@@ -31,7 +31,7 @@ async function read(bytes: Buffer) {
   const reading = { corruption, invalid: (name: string) => new Error(name) };
   for await (const { file, facts, content } of savedVersions(salvagedParts(chunks, 'file'), reading)) {
     try {
-      found.set(`${file.name}${facts.version}`, Buffer.concat(await Array.fromAsync(content)));
+      found.set(`${file.name}${facts.version}`, Buffer.concat(await Readable.from(content).toArray()));
     } catch (cause) {
       if (!(cause instanceof Discarded)) throw cause;
     }

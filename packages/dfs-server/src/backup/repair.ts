@@ -30,13 +30,18 @@ interface Repairing {
   readonly signal: AbortSignal;
 }
 
+interface VersionBlobs {
+  readonly parts: readonly BlobRecord[];
+  readonly own?: { readonly record: BlobRecord; readonly content: Uint8Array } | undefined;
+}
+
 const readsAtOnce = 16;
 /** A server has this time to read a replica, and a further second for each 4 MB. */
 const readTimeoutMs = 5_000;
 const bytesPerMsMin = 4_000;
 
 /** The blobs of a version: those with its content, and for one in parts also its own. None: it is deleted. */
-function blobsOf({ meta }: DfsPart, { name, version }: NamedVersion) {
+function blobsOf({ meta }: DfsPart, { name, version }: NamedVersion): VersionBlobs {
   const record = meta.state.files.version(name, version);
   if (!hasContent(record)) return { parts: [] };
   if (record.parts === undefined) return { parts: [record] };
