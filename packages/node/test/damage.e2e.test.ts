@@ -3,7 +3,7 @@ import { readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { Node } from '../src/node.ts';
-import { goOnFromSurvivor } from '../src/recovery.ts';
+import { goOnFromSurvivor, setAside } from '../src/recovery.ts';
 import { DamagedCluster } from './support/damage-sweep.ts';
 import { ask } from './support/damaged-roles.ts';
 
@@ -78,6 +78,22 @@ test('a file server that has lost the list of files warns, and keeps the content
   await rename(`${cluster.folder}.list`, list);
   await cluster.start();
   expect([await cluster.outcome(), warnings()]).toEqual(['whole', []]);
+});
+
+test('a directory that is set aside keeps its files, although they also stay for a store that deletes them', async () => {
+  await using cluster = await DamagedCluster.open('dfs', 1);
+  await cluster.stop();
+  const { folder } = await setAside({ dataDir: cluster.folder, keepFiles: true });
+  await cluster.start();
+  expect((await ask(cluster.nodes[0] as Node, '/v1/dfs/store'))['others']).toBeGreaterThan(0);
+  await cluster.stop();
+
+  for (const name of ['dfs', 'raft']) {
+    await rm(join(cluster.folder, name), { recursive: true });
+    await rename(join(folder, name), join(cluster.folder, name));
+  }
+  await cluster.start();
+  expect(await cluster.outcome()).toBe('whole');
 });
 
 test('a file server that starts without its segments deletes no content, so putting them back restores all files', async () => {
