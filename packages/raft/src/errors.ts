@@ -243,7 +243,7 @@ export const raftError = defineErrors({
   RAFT_FOLDER_INCOMPLETE: {
     kind: 'failure',
     message: 'The directory $folder cannot be used: $problem. The server would forget its data, and could vote twice.',
-    hint: 'If the files were only moved, move them back; never use an older copy. Otherwise, empty the directory. Then start the server as a new one, or call restoreRaft if no other server has the data.',
+    hint: 'If the files were only moved, move them back; never use an older copy. Otherwise, move the directory away. Then start the server as a new one, or call restoreRaft if no other server has the data.',
   },
   RAFT_FILE_FAILED: {
     kind: 'failure',
@@ -258,7 +258,18 @@ export const raftError = defineErrors({
   RAFT_GROUP_RUNS: {
     kind: 'conflict',
     message: 'The Raft group $group still works: its leader $leader responds at $address.',
-    hint: 'Nothing was changed. A new group would stop that one permanently. If this server only lacks data, start it with an empty directory. For a separate group, restore a backup with other addresses.',
+    hint: 'Nothing was changed. A new group would stop that one permanently. If this server only lacks data, move its directory away, and start it as a new server. For a separate group, restore a backup with other addresses.',
+  },
+  RAFT_SURVIVOR_BEHIND: {
+    kind: 'conflict',
+    message:
+      '$id still runs at $address, and has more data: entries up to $lastIndex. This server has them up to $ownIndex.',
+    hint: 'Keep the directory of that server. Stop it, and recover from it instead, unless its lastTerm is lower.',
+  },
+  RAFT_RESTORE_INTERRUPTED: {
+    kind: 'failure',
+    message: 'A restore was interrupted and has left $draft, so this server starts without the data of the backup.',
+    hint: 'To get that data, stop all servers, move their directories away, and restore the backup again.',
   },
   RAFT_NOT_STARTED: { kind: 'usage', message: '$id has not been started.', hint: 'Try again when it has started.' },
 });

@@ -111,8 +111,8 @@ test('a recovery keeps the database, and a new server gets it', async () => {
   expect(errors).toEqual([]);
 });
 
-test('after a recovery that has failed, the database is not used, because it may have uncommitted commands', async () => {
-  const { root, offline, open } = await group(['a']);
+test('after a recovery that has failed, a database with only committed commands is still used', async () => {
+  const { offline, open } = await group(['a']);
   const server = await open('a');
   await server.add('tea');
   await server.close();
@@ -123,8 +123,7 @@ test('after a recovery that has failed, the database is not used, because it may
   await expect(offline((options) => recoverRaft(options, { acceptDataLoss: true }), { snapshot })).rejects.toThrow(
     'full',
   );
-  await expect(open('a')).rejects.toThrow('was interrupted');
-  rmSync(join(root, 'a-database'), { recursive: true });
+  await (await open('a')).close();
   await offline((options) => recoverRaft(options, { acceptDataLoss: true }));
   expect(await (await open('a')).texts()).toEqual(['tea']);
 });

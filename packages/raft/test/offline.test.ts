@@ -4,6 +4,7 @@ import { openLog, type Log } from '@grp/storage';
 import { describe, expect, test } from 'vitest';
 import { createRaft, encodeMapCommand, MapStateMachine, RaftNetwork, type Raft } from '../src/index.ts';
 import { beginFromSnapshot, goOnAlone, SessionedStateMachine, type Survival } from '../src/protocol.ts';
+import { indexAfterLoss } from '../src/server/offline.ts';
 
 interface App {
   readonly raft: Raft;
@@ -266,5 +267,22 @@ describe('a group that begins from a snapshot', () => {
     world.restart('n1');
     await world.runUntil(() => code !== '', { withinMs: 5_000 });
     expect(code).toBe('RAFT_LOG_TAKEN');
+  });
+});
+
+describe('the index after a loss', () => {
+  const now = Date.UTC(2030, 0);
+
+  test('passes all that an earlier restore can have counted, also for a backup of a restored group', () => {
+    for (const last of [7, indexAfterLoss(7, now - 1_000) + 7])
+      expect(indexAfterLoss(last, now + 1_000)).toBeGreaterThan(indexAfterLoss(last, now) + 200_000);
+  });
+
+  test.each([0, now - 3_600_000, Date.UTC(2300, 0)])('rises, and keeps 15 digits, if the clock says %i', (wallMs) => {
+    const last = indexAfterLoss(7, now);
+    const [first, second] = [indexAfterLoss(last, wallMs), indexAfterLoss(last, wallMs + 1_000)];
+    expect(Math.min(first, second)).toBeGreaterThanOrEqual(last + 1e9);
+    expect(Math.abs(second - first)).toBeGreaterThan(200_000);
+    expect(String(second)).toHaveLength(15);
   });
 });

@@ -1,6 +1,6 @@
-import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { silentLogger } from '@grp/core';
+import { silentLogger, type Logger } from '@grp/core';
 import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -71,4 +71,58 @@ test('if a backup is restored on all servers, those that start later acknowledge
   for (const id of ['b', 'c'])
     await expect((await open(id)).propose(1)).rejects.toMatchObject({ code: 'RAFT_OTHER_GROUP' });
   expect(await first.read(null)).toBe(101);
+});
+
+test('a recovery that has failed can be repeated with the same state machine', async () => {
+  const { optionsOf, open, a, b, c } = await group();
+  await Promise.all([a.close(), b.close(), c.close()]);
+  const options = optionsOf('a');
+  const before = filesIn(options.dataDir);
+
+  const { stateMachine } = options;
+  const failing = { ...stateMachine, snapshot: () => (stateMachine.snapshot() === 0 ? 0 : JSON.parse('{')) };
+  await expect(recoverRaft({ ...options, stateMachine: failing }, { acceptDataLoss: true })).rejects.toThrow('JSON');
+  expect(filesIn(options.dataDir)).toEqual(before);
+
+  expect(await recoverRaft(options, { acceptDataLoss: true })).toMatchObject({ voters: ids });
+  expect(await (await open('a')).read(null)).toBe(100);
+});
+
+test('a recovery names a running server that has more data', async () => {
+  const { optionsOf, a, b, c } = await group();
+  await a.close();
+  await b.propose(1);
+  await c.close();
+
+  const log = vi.fn<Logger['log']>();
+  await recoverRaft({ ...optionsOf('a'), logger: { log } }, { acceptDataLoss: false });
+  const fields = expect.objectContaining({ message: expect.stringMatching(/^b still runs/) });
+  expect(log.mock.calls).toEqual([['warn', 'raft.survivor-behind', fields]]);
+});
+
+test('a second restore of a backup gives out no session of the first one', async () => {
+  const { root, optionsOf, open, a, b, c } = await group();
+  const file = join(root, 'backup');
+  await a.backup(file);
+  await Promise.all([a.close(), b.close(), c.close()]);
+
+  async function sessionAfterRestore(): Promise<number> {
+    rmSync(join(root, 'a'), { recursive: true });
+    await restoreRaft(optionsOf('a'), { file });
+    await using server = await open('a');
+    await server.ready();
+    return await server.raft.openSession();
+  }
+  expect((await sessionAfterRestore()) + 100).toBeLessThan(await sessionAfterRestore());
+});
+
+test('a server that starts beside an interrupted restore warns', async () => {
+  const { optionsOf, a } = await group();
+  await a.close();
+  const options = { ...optionsOf('a'), logger: { log: vi.fn<Logger['log']>() } };
+  rmSync(options.dataDir, { recursive: true });
+  mkdirSync(join(options.dataDir, 'log.restoring'), { recursive: true });
+
+  await (await openRaft(options)).close();
+  expect(options.logger.log).toHaveBeenCalledWith('warn', 'raft.restore-interrupted', expect.anything());
 });

@@ -1,9 +1,10 @@
+import { existsSync } from 'node:fs';
 import type { Address } from '@grp/core';
 import type { NodeName } from '@grp/core/judgement';
 import { withResolvers } from '@grp/core/compat';
 import { settlesWithin } from '@grp/core/edge';
 import type { RaftEvent, RaftNetwork, StateMachine } from '@grp/raft';
-import { ManagedServer, ServerFolder } from '@grp/raft/internal';
+import { finishSwap, ManagedServer, ServerFolder } from '@grp/raft/internal';
 import type { FoundingQuestion, PeerQuestion } from '@grp/raft/protocol';
 import { makeFolder } from '@grp/storage/node';
 import { clockDoubt } from '../health/clock-vote.ts';
@@ -193,6 +194,7 @@ export class HostedGroup extends ServerShortcuts {
     const { name: group, server, manager } = this;
     const { path: folder } = this.#folder;
     await makeFolder(folder);
+    await finishSwap(this.#folder);
     beginSealed(group, { keyring: options.keyring, folder: dataDir.folder, logger });
     const founder = await openFounder(this.#parts, { group, folder, requests: this.#network.requests, manager });
     this.#state.founder = founder;
@@ -200,6 +202,10 @@ export class HostedGroup extends ServerShortcuts {
     if (founder.isNeeded && !founder.hasLooked) await this.#folder.forgetUnused();
     await contacts.look();
     if (await server.resume()) return;
+    for (const draft of [dataDir.file('restoring'), `${folder}.restoring`].filter((path) => existsSync(path))) {
+      const hint = `A restore was interrupted, so this node starts without the data of the backup. To get it, stop all nodes, run "grp node set-aside" on each, and restore the backup again.`;
+      logger.log('warn', 'raft.restore-interrupted', { group, draft, hint });
+    }
     // Only a server that waits to be added needs no late seed: the others may create a group.
     if (founder.isNeeded || founder.isUnderWay() || options.cluster.length > 0) await contacts.lookedUp();
     const self = { name, address: this.#address };

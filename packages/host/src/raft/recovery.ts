@@ -58,7 +58,9 @@ export async function restoreGroup(options: RestoreOptions, roles: RecoveredRole
   const { group, index, term, bytes: allBytes } = facts;
   const saved = contentOf(parts, (done) => onProgress(done, allBytes));
   const content = await restoredContent(await replicatedFacts(roles, group)?.offline(), saved, facts);
-  const lineage = await beginGroup({ dataDir, name, group, position: { index, term }, content });
+  const { indexAfterLoss } = await import('@grp/raft/internal');
+  const position = { index: indexAfterLoss(index, systemClock().wallMs()), term };
+  const lineage = await beginGroup({ dataDir, name, group, position, content });
   return { ...facts, lineage };
 }
 
@@ -118,9 +120,13 @@ export async function beginGroup({ name, group, position, content, ...given }: G
 export interface SurvivorFacts extends Remains {
   readonly group: string;
   readonly lost?: NonNullable<Remains['lost']> & {
-    /** The directory that keeps the stored content as it is now, if the group has any. */
+    /** The same as `contentKeptIn` of the facts. */
     readonly contentKeptIn?: string;
   };
+  /** The directory that keeps the stored content as it is now, if the group has any. */
+  readonly contentKeptIn?: string;
+  /** The servers of the old group that run and have longer logs, the longest first. */
+  readonly ahead?: readonly { readonly id: string; readonly address: string; readonly lastIndex: number }[];
   /** The addresses of the old group at which nobody has responded. Its servers may still run. */
   readonly silent?: readonly string[];
 }
@@ -146,40 +152,47 @@ export interface ContinuedGroup extends SurvivorFacts {
  * Turns one stopped server into a new Raft group, without the majority. Committed entries that it lacks are lost. The
  * group gets a new lineage, so that servers of the old one can never connect to it.
  * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RECOVERY_NO_SERVER, RECOVERY_GROUP_NEEDED, NODE_DATA_DIR_LOCKED, RAFT_LOG_EMPTY,
- * RAFT_SURVIVOR_INCOMPLETE
+ * RAFT_SURVIVOR_INCOMPLETE, RAFT_SNAPSHOT_UNSAVED, RAFT_RECOVERY_UNFINISHED. The call can be repeated after each of them
  */
 export async function goOnFromSurvivor(
   { dataDir: path, group: given, keyFile, confirm }: GoOnOptions,
   roles: RecoveredRoles,
 ): Promise<ContinuedGroup> {
   const group = await groupIn(path, given);
-  const { continueAlone, dialRequests, randomDigits, refuseLeader, wireGroup } = await import('@grp/raft/internal');
+  const { continueAlone, dialRequests, finishSwap, pollOldGroup, randomDigits, refuseLeader } =
+    await import('@grp/raft/internal');
   const { askNode } = await import('./questions.ts');
   const keys = defined({ keys: keyFile === undefined ? undefined : await readKeyFile(keyFile) });
-  const stopped = await stoppedRole(roles, group);
+  const lineage = randomDigits();
+  const stopped = await stoppedRole(roles, group, lineage);
   if (stopped.state === undefined) throw recoveryError('RECOVERY_ROLE_UNKNOWN', { context: { group } });
   const dataDir = await openDataDirAsOwner(path);
   try {
     const folder = await groupFolder(dataDir.folder, group);
+    await finishSwap(folder);
     const identity = await folder.readIdentity();
     if (identity === undefined) throw noServer(path, group, [group]);
-    const lineage = randomDigits();
     const hint = `Nothing was changed. A recovery would stop that group permanently. If this server only lacks data, run "grp node set-aside". For a separate cluster from a copy, run "grp raft fork --single-copy".`;
-    const old = { wireName: wireGroup(group, identity.lineage), hint };
     let facts: SurvivorFacts | undefined;
     await continueAlone(folder, {
-      ...(await stopped.survivor(folder)),
+      ...(await stopped.survivor(folder, dataDir)),
       identity,
       lineage,
       replacesGroup: true,
       async prepare(remains, addresses) {
-        const silent = await dialRequests('goOnFromSurvivor', keys, (requests) =>
-          refuseLeader(folder, { ...old, addresses, ask: (...asked) => askNode(requests, ...asked) }),
+        const polled = { remains, addresses, lineage: identity.lineage };
+        const old = await dialRequests('goOnFromSurvivor', keys, (requests) =>
+          pollOldGroup(folder, { ...polled, ask: (...asked) => askNode(requests, ...asked) }),
         );
-        const found = stopped.factsOf(remains, dataDir, lineage);
-        facts = { ...found, ...(silent.length > 0 && { silent }) };
+        refuseLeader(group, old, hint);
+
+        const { silent, ahead } = old;
+        const found = stopped.factsOf(remains, dataDir);
+        facts = { ...found, ...(silent.length > 0 && { silent }), ...(ahead.length > 0 && { ahead }) };
         await confirm(facts);
-        return stopped.lastCommands(found, dataDir);
+        // Even a whole log may lack the names of files whose replicas this server has.
+        await stopped.keepContent(dataDir, found.contentKeptIn);
+        return stopped.lastCommands(found);
       },
     });
     return { ...(facts as unknown as SurvivorFacts), lineage };
@@ -198,8 +211,11 @@ const unknownMachine = (group: string): StateMachine => ({
   },
 });
 
-/** What the role of a group does when one server continues alone. This loads all modules, before the user changes. */
-async function stoppedRole(roles: RecoveredRoles, group: string) {
+/**
+ * What the role of a group does when one server continues alone. This loads all modules, before the user changes.
+ * @param suffix makes the names in `set-aside` unique
+ */
+async function stoppedRole(roles: RecoveredRoles, group: string, suffix: string) {
   const { keepContent } = await import('../data/keep-content.ts');
   const { readFirstLimits } = await import('./agreed-limits.ts');
   const { LimitedState } = await import('./limited-state.ts');
@@ -207,21 +223,23 @@ async function stoppedRole(roles: RecoveredRoles, group: string) {
   const state = await replicatedFacts(roles, group)?.offline();
   return {
     state,
-    async survivor({ path }: ServerFolder) {
-      const { stateMachine = unknownMachine(group), rewrite } = state ?? {};
+    async survivor({ path }: ServerFolder, { folder }: DataDir) {
+      const { stateMachine = unknownMachine(group), raiseLevel, rewrite } = state ?? {};
       if (stateMachine instanceof LimitedState) stateMachine.beginWith((await readFirstLimits(path)) ?? {});
-      return { stateMachine, rewrite };
+      const keepIn = logFolder(join(folder, 'set-aside', `${group}-log-before-${suffix}`), group);
+      return { stateMachine, raiseLevel, rewrite, keepIn, keepsEntries: state === undefined };
     },
-    factsOf({ lost, ...remains }: Remains, { folder }: DataDir, lineage: string): SurvivorFacts {
-      const contentKeptIn = content && join(folder, 'set-aside', `${content}-before-${lineage}`);
-      return { group, ...remains, ...(lost && { lost: { ...lost, ...defined({ contentKeptIn }) } }) };
+    factsOf({ lost, ...remains }: Remains, { folder }: DataDir): SurvivorFacts {
+      const kept = defined({ contentKeptIn: content && join(folder, 'set-aside', `${content}-before-${suffix}`) });
+      return { group, ...remains, ...kept, ...(lost && { lost: { ...lost, ...kept } }) };
     },
-    async lastCommands({ lost }: SurvivorFacts, dataDir: DataDir): Promise<readonly Uint8Array[]> {
+    async keepContent(dataDir: DataDir, keptIn: string | undefined): Promise<void> {
+      if (content !== undefined && keptIn !== undefined) await keepContent(dataDir.file(content), keptIn);
+    },
+    lastCommands({ lost }: SurvivorFacts): readonly Uint8Array[] {
       // Lost entries need a snapshot.
       if (lost !== undefined && state === undefined)
         throw recoveryError('RECOVERY_ROLE_UNKNOWN', { context: { group } });
-      if (content !== undefined && lost?.contentKeptIn !== undefined)
-        await keepContent(dataDir.file(content), lost.contentKeptIn);
       return state?.lastCommands?.() ?? [];
     },
   };
@@ -257,9 +275,11 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
   refuseFolderOfProgram(path);
   const all = await groupsIn(path);
   if (all.length === 0) throw noServer(path, undefined, all);
-  const { continueAlone } = await import('@grp/raft/internal');
+  const { continueAlone, finishSwap, randomDigits } = await import('@grp/raft/internal');
   const { forkedMemory } = await import('@grp/raft/protocol');
-  const stoppedRoles = singleCopy ? await Promise.all(all.map((group) => stoppedRole(roles, group))) : [];
+  const stoppedRoles = singleCopy
+    ? await Promise.all(all.map((group) => stoppedRole(roles, group, randomDigits())))
+    : [];
   const dataDir = await openDataDirAsOwner(path);
   const lineage = lineageOfFork(label);
   const [groups, lackedFiles]: [string[], string[]] = [[], []];
@@ -281,6 +301,7 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
     await saveLabelOfFork(dataDir.folder, label);
     for (const [at, group] of all.entries()) {
       const folder = await groupFolder(dataDir.folder, group);
+      await finishSwap(folder);
       const identity = await folder.readIdentity();
       if (identity === undefined) continue;
       groups.push(group);
@@ -289,11 +310,13 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
       else {
         const prepare = async (remains: Remains): Promise<readonly Uint8Array[]> => {
           for (const file of (await stopped.state?.lackedFiles?.(dataDir.folder)) ?? []) lackedFiles.push(file);
-          return stopped.lastCommands(stopped.factsOf(remains, dataDir, lineage), dataDir);
+          const facts = stopped.factsOf(remains, dataDir);
+          await stopped.keepContent(dataDir, facts.lost?.contentKeptIn);
+          return stopped.lastCommands(facts);
         };
-        const { stateMachine, rewrite = stopped.state && (() => {}) } = await stopped.survivor(folder);
-        // With `rewrite`, a snapshot replaces the entries, and so the addresses in them.
-        await continueAlone(folder, { stateMachine, rewrite, identity, lineage, replacesGroup: false, prepare });
+        // A snapshot replaces the entries, and so the addresses in them.
+        const survivor = await stopped.survivor(folder, dataDir);
+        await continueAlone(folder, { ...survivor, identity, lineage, replacesGroup: false, prepare });
       }
     }
     return { groups, lineage, ...(singleCopy && { lackedFiles }) };

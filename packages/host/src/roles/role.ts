@@ -49,6 +49,8 @@ export interface ReplicatedFacts {
 /** The state machine of a group without a running node. */
 export interface OfflineState {
   readonly stateMachine: StateMachine;
+  /** Called before an entry that raises the format level is applied, as on a running node. */
+  readonly raiseLevel?: (level: number) => void;
   /** Changes the restored state before it begins a new group. */
   readonly rewrite?: () => void;
   /** Commands that end the log of the old group. */

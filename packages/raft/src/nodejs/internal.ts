@@ -10,7 +10,9 @@ export { encodeAnswer, isGroupAnswer, isGroupQuestion } from '../managed/questio
 export type { GroupAnswers, GroupQuestion } from '../managed/questions.ts';
 export { notReadyBy, notReadyByConflict, roleNews } from '../managed/readiness.ts';
 export { isListOf, isOptional, isText } from '../managed/shapes.ts';
+export { indexAfterLoss } from '../server/offline.ts';
 export { dialRequests } from './connect-raft.ts';
+export { finishSwap } from './log-swap.ts';
 export { ManagedServer } from './managed-server.ts';
-export { continueAlone, refuseLeader, restoreInto, type Remains } from './new-group.ts';
+export { continueAlone, pollOldGroup, refuseLeader, restoreInto, type Remains } from './new-group.ts';
 export { newcomer, randomDigits, ServerFolder, type FolderFormat, type Identity } from './server-folder.ts';

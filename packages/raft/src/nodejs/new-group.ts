@@ -1,27 +1,35 @@
 // Makes the directory of a stopped server the beginning of a new group: from a backup, or from what this server has.
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Millis } from '@grp/core';
-import { inspectLog } from '@grp/storage';
-import { nodeDisk, renameFile, syncFolder } from '@grp/storage/node';
+import { systemClock, type Millis } from '@grp/core';
+import { inspectLog, newestLevel, type LogInspection } from '@grp/storage';
+import { levelMark, nodeDisk, renameFile, syncFolder } from '@grp/storage/node';
 import { raftError } from '../errors.ts';
-import { firstLevel } from '../managed/level/rules.ts';
+import { firstLevel, levelInEntry } from '../managed/level/rules.ts';
+import { wireGroup } from '../managed/lineage.ts';
 import type { AskServer } from '../managed/questions.ts';
 import { lossText } from '../server/loss.ts';
 import {
   beginFromSnapshot,
   goOnAlone,
+  indexAfterLoss,
   inspectSurvivor,
+  replaySurvivor,
   type SnapshotBeginning,
   type Survival,
   type Survivor,
 } from '../server/offline.ts';
+import type { StateMachine } from '../state/state-machine.ts';
+import { copyFiles, swapLog } from './log-swap.ts';
 import { randomDigits, type Identity, type ServerFolder } from './server-folder.ts';
 
-const draftName = 'log.restoring';
+/** The log that a restore is writing. */
+export const draftName = 'log.restoring';
 const answerTimeoutMs: Millis = 2_000;
 /** Most addresses that a recovery asks. */
 const addressesMax = 256;
+/** A draft gets no entries, and must fit on the disk beside the old log. */
+const smallSegments = { firstSegmentBytes: 16_384, batchBytesMax: 1_024, entryBytesMax: 1_024 };
 
 /**
  * Replaces the log by a snapshot, and returns the lineage of the new group. If the process ends early, the directory has
@@ -68,6 +76,8 @@ export interface Remains {
     /** The corrupt or missing files. */
     readonly files: readonly string[];
   };
+  /** The directory in which a recovery keeps the old log, if it gives up a part of it. */
+  readonly logKeptIn?: string;
 }
 
 /** What a stopped server has, and the addresses of its group's servers. */
@@ -85,20 +95,39 @@ function findingOf(folder: ServerFolder, { id, bootstrap }: Identity, survival: 
 }
 
 /** Reads what a stopped server has. It writes nothing, and needs no state machine. @throws GrpError as `continueAlone` */
-export async function inspectRemains(folder: ServerFolder, identity: Identity): Promise<Finding> {
+export function inspectRemains(
+  folder: ServerFolder,
+  identity: Identity,
+): Promise<Finding & { readonly hasSnapshot: boolean }> {
+  return withInspection(folder, async (log) => ({
+    ...findingOf(folder, identity, await inspectSurvivor(log)),
+    hasSnapshot: log.recovered.snapshot !== undefined,
+  }));
+}
+
+async function withInspection<Value>(
+  folder: ServerFolder,
+  use: (log: LogInspection) => Promise<Value>,
+): Promise<Value> {
   const disk = nodeDisk(folder.path);
   try {
-    return findingOf(folder, identity, await inspectSurvivor(await inspectLog({ disk })));
+    return await use(await inspectLog({ disk }));
   } finally {
     disk.close();
   }
 }
 
-interface Continuation extends Pick<Survivor, 'stateMachine' | 'onDisk' | 'rewrite' | 'address' | 'skippedCount'> {
+interface Continuation extends Pick<Survivor, 'stateMachine' | 'onDisk' | 'rewrite' | 'address'> {
   readonly identity: Identity;
   readonly lineage: string;
   /** False: the old group continues beside the new one. True: its servers stop when they meet the new group. */
   readonly replacesGroup: boolean;
+  /** The state machine only stands for an unknown one, so the new log has the old entries, and no snapshot of them. */
+  readonly keepsEntries?: boolean;
+  /** For a state machine whose rules depend on the format level of its log. */
+  readonly raiseLevel?: ((level: number) => void) | undefined;
+  /** A new directory for the old log, if a part of it is given up. */
+  readonly keepIn: string;
   /**
    * Called when the state machine has all entries, with the addresses of the old group's servers. If it throws, the
    * directory does not change. Returns the last commands of the old log.
@@ -107,62 +136,118 @@ interface Continuation extends Pick<Survivor, 'stateMachine' | 'onDisk' | 'rewri
 }
 
 /**
- * Makes a stopped server the only voter of a new group. Committed entries that it lacks are lost.
- * @throws GrpError RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE
+ * Makes a stopped server the only voter of a new group, whole or not at all. Committed entries that it lacks are lost.
+ * @throws GrpError RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE, RAFT_SNAPSHOT_UNSAVED, RAFT_RECOVERY_UNFINISHED
  */
 export async function continueAlone(folder: ServerFolder, continuation: Continuation): Promise<Remains> {
-  const { identity, lineage, replacesGroup, prepare, ...survivor } = continuation;
+  const {
+    identity,
+    lineage,
+    replacesGroup,
+    keepsEntries = false,
+    keepIn,
+    prepare,
+    raiseLevel,
+    ...given
+  } = continuation;
   const { id } = identity;
-  const survival = await folder.withLog((log) =>
-    goOnAlone(log, {
-      ...survivor,
-      id,
-      async prepare(found) {
-        const { remains, addresses } = findingOf(folder, identity, found);
-        const commands = await prepare(remains, addresses);
-        const former = [...remains.voters, ...remains.learners].filter((other) => other !== id);
-        // This is written before the log changes. After a crash in between, no other server can connect to this one, and
-        // the call can be repeated.
-        const fencing = replacesGroup ? { former, formerLineage: identity.lineage } : {};
-        await folder.writeIdentity({ id, bootstrap: undefined, lineage, ...fencing });
-        await folder.forgetGroup();
-        return commands;
-      },
-    }),
+  const survivor = { ...given, id, stateMachine: withLevels(given.stateMachine, raiseLevel) };
+  const describe = (found: Survival): [Remains, readonly string[]] => {
+    const { remains, addresses } = findingOf(folder, identity, found);
+    return [found.isCut || found.loss !== undefined ? { ...remains, logKeptIn: keepIn } : remains, addresses];
+  };
+
+  const { survival, position, snapshot } = await withInspection(folder, (log) =>
+    replaySurvivor(log, { ...survivor, prepare: (found) => prepare(...describe(found)) }),
   );
-  return findingOf(folder, identity, survival).remains;
+  const [remains] = describe(survival);
+
+  async function writeSnapshot(draft: ServerFolder): Promise<void> {
+    const index = replacesGroup ? indexAfterLoss(position.index, systemClock().wallMs()) : position.index;
+    const beginning = { id, address: given.address, position: { ...position, index } };
+    await draft.withLog((log) => beginFromSnapshot(log, { ...beginning, content: snapshot() }), 'log', smallSegments);
+    const level = levelMark(folder.path).read();
+    if (level > 1) levelMark(draft.path).write(level);
+  }
+  async function copyEntries(draft: ServerFolder): Promise<void> {
+    await copyFiles(join(folder.path, 'log'), join(draft.path, 'log'));
+    await draft.withLog((log) => goOnAlone(log, survivor));
+  }
+
+  await swapLog(folder, {
+    identity: { id, bootstrap: undefined, lineage, ...(replacesGroup && fencingOf(identity, remains)) },
+    write: keepsEntries ? copyEntries : writeSnapshot,
+    keepIn: remains.logKeptIn,
+  });
+  return remains;
 }
 
-/**
- * Asks the servers of a stopped server's group whether it still has a leader. The question has no facts, so it changes
- * nothing there. Returns the addresses at which nobody responds.
- * @throws GrpError RAFT_GROUP_RUNS
- */
-export async function refuseLeader(
+function withLevels(machine: StateMachine, raiseLevel: Continuation['raiseLevel']): StateMachine {
+  return {
+    inPieces: machine.inPieces === true,
+    apply(command, index) {
+      const level = levelInEntry(command);
+      if (level !== undefined && level <= newestLevel) raiseLevel?.(level);
+      return machine.apply(command, index);
+    },
+    snapshot: () => machine.snapshot(),
+    restore: (piece, place) => machine.restore(piece, place),
+  };
+}
+
+/** The servers that must stop when they return. A repeated recovery finds no others, and keeps those of the first one. */
+function fencingOf(identity: Identity, { voters, learners }: Remains): Pick<Identity, 'former' | 'formerLineage'> {
+  const { id, lineage, former, formerLineage } = identity;
+  const others = [...voters, ...learners].filter((other) => other !== id);
+  if (others.length === 0 && former !== undefined) return { former, formerLineage };
+  return { former: others, formerLineage: lineage };
+}
+
+/** What the other servers of a stopped server's group respond. */
+interface OldGroup {
+  /** The addresses at which nobody responds. */
+  readonly silent: readonly string[];
+  /** The running servers whose logs are longer, the longest first. */
+  readonly ahead: readonly { readonly id: string; readonly address: string; readonly lastIndex: number }[];
+  readonly leader: { readonly id: string; readonly address: string } | undefined;
+}
+
+/** Polls the servers of a stopped server's group. The request has no facts, so it changes nothing there. */
+export async function pollOldGroup(
   folder: ServerFolder,
-  old: {
-    readonly ask: AskServer;
-    readonly wireName: string;
-    readonly addresses: readonly string[];
-    readonly hint?: string;
-  },
-): Promise<readonly string[]> {
-  const { ask, wireName, addresses, hint } = old;
+  old: Finding & { readonly ask: AskServer; readonly lineage: string | undefined },
+): Promise<OldGroup> {
+  const { ask, lineage, addresses, remains } = old;
   const { groupId } = await folder.readMemory();
+  const request = { ask: 'server', group: wireGroup(folder.group, lineage) } as const;
   const asked = new Set<string>();
   const silent: string[] = [];
+  const ahead = new Map<string, OldGroup['ahead'][number]>();
+  let leader: OldGroup['leader'];
+
   const follow = async (address: string): Promise<void> => {
     if (asked.has(address) || asked.size >= addressesMax) return;
     asked.add(address);
-    const answer = await ask(address, { ask: 'server', group: wireName }, answerTimeoutMs).catch(() => undefined);
+    const answer = await ask(address, request, answerTimeoutMs).catch(() => undefined);
     if (answer === undefined) return void silent.push(address);
     const { id, view } = answer;
     // Another group may have this address now.
     if (view === undefined || (groupId?.state === 'final' && view.groupId?.value !== groupId.value)) return;
-    if (id !== null && view.leader === id)
-      throw raftError('RAFT_GROUP_RUNS', { context: { group: folder.group, leader: id, address }, hint });
+    if (id !== null && view.leader === id) leader = { id, address };
+    if (id !== null && view.lastIndex > remains.lastIndex) ahead.set(id, { id, address, lastIndex: view.lastIndex });
     await Promise.all(view.voters.map(follow));
   };
   await Promise.all(addresses.map(follow));
-  return silent.toSorted();
+
+  return {
+    silent: silent.toSorted(),
+    ahead: [...ahead.values()].toSorted((a, b) => b.lastIndex - a.lastIndex),
+    leader,
+  };
+}
+
+/** @throws GrpError RAFT_GROUP_RUNS if the old group still has a leader */
+export function refuseLeader(group: string, { leader }: OldGroup, hint?: string): void {
+  if (leader === undefined) return;
+  throw raftError('RAFT_GROUP_RUNS', { context: { group, leader: leader.id, address: leader.address }, hint });
 }

@@ -1,3 +1,5 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import {
   causeText,
   defined,
@@ -53,6 +55,7 @@ import { checkVersioned, valueMachine, type ValueMachine } from '../state/value-
 import { resolve } from './connect-raft.ts';
 import { protection } from './keys.ts';
 import { ManagedServer } from './managed-server.ts';
+import { draftName } from './new-group.ts';
 import { advisedNotReady, adviceWatch, otherGroupError } from './program-advice.ts';
 import { claimFolder, fileFailure, firstVoter, programAsk, programQuestion } from './program-formats.ts';
 import {
@@ -262,7 +265,12 @@ async function openParts<Command, Answer, Query, Result>(
     if (question === undefined) throw new Error('that is no question for this server');
     return encodeAnswer(await server.answer(question));
   };
-  if (!(await server.resume(signal))) await server.begin(firstVoter(options), { signal });
+  if (!(await server.resume(signal))) {
+    const context = { draft: join(folder.path, draftName) };
+    if (existsSync(context.draft))
+      warnThrough(options.logger, 'raft.restore-interrupted', raftError('RAFT_RESTORE_INTERRUPTED', { context }));
+    await server.begin(firstVoter(options), { signal });
+  }
   if (autopilot) ends.push(() => giveUpVote(server));
   await meetOtherRestored(server, programAsk(network.requests, group), options);
 

@@ -1,19 +1,21 @@
 // Restores or recovers the directory of a stopped server of `openRaft`.
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { GrpError, jsonCodec, sleep, type Millis } from '@grp/core';
-import { checkOptions, guardedLogger, is, reporterOf, required } from '@grp/core/edge';
+import { join } from 'node:path';
+import { GrpError, jsonCodec, sleep, systemClock, type Millis } from '@grp/core';
+import { checkOptions, guardedLogger, is, reporterOf, required, warnThrough } from '@grp/core/edge';
 import { backupParts, contentOf, firstPart, raftFactsIn, type RaftBackupFacts } from '@grp/storage/internal';
 import { nodeDisk } from '@grp/storage/node';
 import { raftError } from '../errors.ts';
-import { wireGroup } from '../managed/lineage.ts';
 import type { AskServer } from '../managed/questions.ts';
-import { offlineError } from '../server/offline.ts';
+import { indexAfterLoss, offlineError } from '../server/offline.ts';
 import { isDatabase } from '../state/database-members.ts';
+import { SessionedStateMachine, type StateMachine } from '../state/state-machine.ts';
 import { valueMachine, type ValueMachine } from '../state/value-machine.ts';
 import { dialRequests } from './connect-raft.ts';
+import { finishSwap } from './log-swap.ts';
 import type { ManagedServer } from './managed-server.ts';
-import { continueAlone, inspectRemains, refuseLeader, restoreInto, type Remains } from './new-group.ts';
+import { continueAlone, inspectRemains, pollOldGroup, refuseLeader, restoreInto, type Remains } from './new-group.ts';
 import { fileFailure, firstVoter, ownRecord, programAsk, programFormat, type Owner } from './program-formats.ts';
 import { checkedOptions, type CheckedOptions, type RaftServerOptions } from './program-options.ts';
 import { randomDigits, ServerFolder } from './server-folder.ts';
@@ -35,12 +37,6 @@ export interface RecoverRaftOptions {
 
 /** What the server of `recoverRaft` has of its old group. */
 export type RaftRemains = Remains;
-
-/**
- * The new group leaves out so many indexes. The id of a session is an index, and clients may still have sessions that the
- * old group has opened later. So the indexes that `apply` gets do not repeat either.
- */
-const skippedCount = 1_000_000_000;
 
 /**
  * Writes a backup into the empty directory of one server, which becomes the only voter of a new group. Open it with the
@@ -80,7 +76,7 @@ export async function restoreRaft<Command, Answer, Query = Command, Result = Ans
       if (index > 0) throw offlineError('RAFT_LOG_TAKEN', { context: { index } });
       // The first start then restores a state on disk, whichever index it has.
       if (isDatabase(checked.stateMachine) && checked.stateMachine.appliedIndex) await folder.unfinished.write(true);
-      const position = { index: facts.index + skippedCount, term: facts.term };
+      const position = { index: indexAfterLoss(facts.index, systemClock().wallMs()), term: facts.term };
       await restoreInto(folder, { id, address: servers[id], position, content: contentOf(parts) });
     });
     return restored;
@@ -96,7 +92,8 @@ export async function restoreRaft<Command, Answer, Query = Command, Result = Ans
  * @param options those of `openRaft`. The state machine must be as for `openRaft`. It gets all entries that
  * it lacks, unless the call only looks or the old group still runs
  * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE,
- * RAFT_FOLDER_TAKEN, RAFT_FILE_FAILED, DISK_LOCKED
+ * RAFT_FOLDER_TAKEN, RAFT_FILE_FAILED, RAFT_SNAPSHOT_UNSAVED, RAFT_RECOVERY_UNFINISHED, DISK_LOCKED. The call can be
+ * repeated after each of them
  */
 export async function recoverRaft<Command, Answer, Query = Command, Result = Answer>(
   options: RaftServerOptions<Command, Answer, Query, Result>,
@@ -104,7 +101,7 @@ export async function recoverRaft<Command, Answer, Query = Command, Result = Ans
 ): Promise<RaftRemains> {
   const checked = checkedOptions('recoverRaft', options);
   const { acceptDataLoss } = checkOptions('recoverRaft', how, { acceptDataLoss: required(is.boolean) });
-  const { id, servers, signal } = checked;
+  const { id, group, servers, signal, logger } = checked;
   const { stateMachine, onDisk } = offlineMachine(checked);
   // The lock would create a directory whose name is mistyped.
   await stat(checked.dataDir).catch(fileFailure(checked.dataDir));
@@ -112,45 +109,56 @@ export async function recoverRaft<Command, Answer, Query = Command, Result = Ans
     if ((await folder.lastIndex()) === 0) throw offlineError('RAFT_LOG_EMPTY');
     await ownRecord(folder, checked);
     const identity = (await folder.readIdentity()) ?? firstVoter(checked);
-    const { remains, addresses } = await inspectRemains(folder, identity);
-    if (!acceptDataLoss) return remains;
+    const { remains, addresses, hasSnapshot } = await inspectRemains(folder, identity);
 
-    // A refusal comes before the first entry is applied, because the program may try again with the same state machine.
-    await askOldGroup(checked, folder, { lineage: identity.lineage, addresses });
+    const polled = { remains, lineage: identity.lineage, addresses: [...Object.values(servers), ...addresses] };
+    const old = await dialRequests('recoverRaft', checked, (requests) =>
+      pollOldGroup(folder, { ...polled, ask: programAsk(requests, group) }),
+    );
+    if (acceptDataLoss) refuseLeader(group, old);
+    for (const server of old.ahead) {
+      const context = { ...server, ownIndex: remains.lastIndex };
+      warnThrough(logger, 'raft.survivor-behind', raftError('RAFT_SURVIVOR_BEHIND', { context }));
+    }
+    if (!acceptDataLoss) return remains;
     signal?.throwIfAborted();
 
     onDisk?.useMark(folder.unfinished);
-    const continuation = {
+    const reset = hasSnapshot || onDisk !== undefined ? undefined : await captureState(stateMachine).catch(() => {});
+    const lineage = randomDigits();
+    const continued = await continueAlone(folder, {
       identity,
+      lineage,
       stateMachine,
       onDisk,
       address: servers[id],
-      skippedCount,
-      lineage: randomDigits(),
-    };
-    const continued = await continueAlone(folder, { ...continuation, replacesGroup: true, prepare: async () => [] });
+      replacesGroup: true,
+      keepIn: join(folder.path, 'set-aside', `before-${lineage}`),
+      prepare: async () => [],
+    }).catch(async (cause: unknown) => {
+      await reset?.();
+      throw cause;
+    });
     await onDisk?.trust();
     return continued;
   });
+}
+
+/**
+ * Returns a function that puts the present state back. After a failure, the program may try again with the same state
+ * machine, which would apply a log without a snapshot twice.
+ */
+async function captureState(stateMachine: StateMachine): Promise<() => void | Promise<void>> {
+  const machine = new SessionedStateMachine(stateMachine);
+  const pieces: Uint8Array[] = [];
+  for await (const piece of machine.snapshot()) pieces.push(new Uint8Array(piece));
+  return () => machine.restore(pieces);
 }
 
 function offlineMachine(options: CheckedOptions<unknown, unknown, unknown, unknown>): ValueMachine {
   const { stateMachine, codec = jsonCodec, onError, logger } = options;
   const report = reporterOf({ onError, logger: guardedLogger(logger) }, 'raft.error');
   return valueMachine(stateMachine, { codec, report, levels: () => ({ obtain: async () => undefined }) });
-}
-
-/** @throws GrpError RAFT_GROUP_RUNS */
-async function askOldGroup(
-  options: CheckedOptions<unknown, unknown, unknown, unknown>,
-  folder: ServerFolder,
-  old: { readonly lineage: string | undefined; readonly addresses: readonly string[] },
-): Promise<void> {
-  const { group, servers } = options;
-  const asked = { wireName: wireGroup(group, old.lineage), addresses: [...Object.values(servers), ...old.addresses] };
-  await dialRequests('recoverRaft', options, (requests) =>
-    refuseLeader(folder, { ...asked, ask: programAsk(requests, group) }),
-  );
 }
 
 /** A lost host delays the start of a restored server by this much. */
@@ -186,7 +194,13 @@ export async function lockedFolder(
   const release = await disk.lock().finally(() => disk.close());
   const [path, logger] = [disk.folder, guardedLogger(options.logger)];
   const format = programFormat(path, options);
-  return { folder: new ServerFolder({ path, group: options.group, format, logger }), release };
+  const folder = new ServerFolder({ path, group: options.group, format, logger });
+
+  await finishSwap(folder).catch(async (cause: unknown) => {
+    await release();
+    throw cause;
+  });
+  return { folder, release };
 }
 
 async function withFolder<Value>(

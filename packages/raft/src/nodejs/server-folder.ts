@@ -14,7 +14,7 @@ import {
   type Logger,
   type Millis,
 } from '@grp/core';
-import { inspectLog, openLog, type Log } from '@grp/storage';
+import { inspectLog, openLog, type Log, type LogConfig } from '@grp/storage';
 import { replaceFile } from '@grp/storage/internal';
 import { nodeDisk, syncFolder } from '@grp/storage/node';
 import { isAlarm, type Alarm } from '../managed/check/rules.ts';
@@ -71,7 +71,7 @@ interface FolderParts {
 }
 
 /** Two equal files. If one is corrupt, it is restored from the other. */
-const identityFiles = ['server.json', 'server-copy.json'] as const;
+export const identityFiles = ['server.json', 'server-copy.json'] as const;
 /** The id of the group, and the lists of its leader. */
 const groupFile = 'group.json';
 /** Exists after replicas have differed. */
@@ -102,6 +102,11 @@ export class ServerFolder {
     this.#format = format;
     this.#clock = clock;
     this.#logger = logger;
+  }
+
+  /** The files of the same server in another directory. */
+  at(path: string): ServerFolder {
+    return new ServerFolder({ path, group: this.group, format: this.#format, clock: this.#clock });
   }
 
   /** The corruption that was found within the last day. */
@@ -216,10 +221,14 @@ export class ServerFolder {
   }
 
   /** Opens the log of a stopped server while `use` runs. @param name of the log's directory */
-  async withLog<Result>(use: (log: Log) => Promise<Result>, name = 'log'): Promise<Result> {
+  async withLog<Result>(
+    use: (log: Log) => Promise<Result>,
+    name = 'log',
+    config: Partial<LogConfig> = {},
+  ): Promise<Result> {
     const disk = nodeDisk(this.path);
     try {
-      const log = await openLog({ disk, clock: this.#clock, folder: name, exclusive: false });
+      const log = await openLog({ disk, clock: this.#clock, folder: name, config, exclusive: false });
       return await use(log).finally(() => log.close());
     } finally {
       disk.close();

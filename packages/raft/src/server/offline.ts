@@ -1,16 +1,32 @@
 // Functions for the log of a stopped server. They create a new group from a snapshot, or from one remaining server.
-import { systemRandom, type Random, defineErrors } from '@grp/core';
-import type { Log, LogInspection } from '@grp/storage';
+import { defineErrors, invariant, systemRandom, type GrpError, type Random } from '@grp/core';
+import { isUnreadable, type Log, type LogInspection } from '@grp/storage';
 import type { PersistWrite } from '../protocol/effects.ts';
 import type { Restored } from '../protocol/state.ts';
 import { openRaftStorage, readStored, type LogStorage } from './log-storage.ts';
 import { lossOf, type Loss } from './loss.ts';
 import type { DiskState } from '../state/disk-state.ts';
 import { SessionedStateMachine, sessionRules, type SnapshotPieces, type StateMachine } from '../state/state-machine.ts';
-import type { Configuration, Entry, LogPosition, Payload, ServerId } from '../protocol/types.ts';
+import type { Configuration, Entry, LogIndex, LogPosition, Payload, ServerId } from '../protocol/types.ts';
 import { PayloadCodec } from '../protocol/payload.ts';
 
 const readBytes = 1_048_576;
+
+/** No group appends more entries on average. A higher rate would give the versions of files more than 15 digits. */
+const indexesPerMs = 250;
+/** A clock outside the years 2001 to 2084 is wrong. */
+const [wallMsMin, wallMsMax] = [1e12, 3.6e12];
+
+/**
+ * The index at which a restored or recovered group continues. Clients may know later indexes than `last`, as ids of
+ * sessions or versions of files: from the lost group, or from an earlier restore of the same backup. No group counts
+ * faster than the clock, so its reading is above them all. A wrong clock still gives each attempt another index.
+ */
+export function indexAfterLoss(last: LogIndex, wallMs: number): LogIndex {
+  const byClock = Math.floor(Math.abs(wallMs)) * indexesPerMs;
+  const isPlausible = wallMs >= wallMsMin && wallMs <= wallMsMax && byClock > last;
+  return isPlausible ? byClock : last + 1e9 + (byClock % 1e12);
+}
 
 /** The first server and the state of a new group that continues the state of another one. */
 export interface SnapshotBeginning {
@@ -48,13 +64,21 @@ async function replaceBySnapshot(
   number: number,
 ) {
   const { index: commit, term } = position;
+  let cause: GrpError | undefined;
+  storage.onUnsaved = (error) => void (cause = error);
+  const unsaved = (problem = cause?.message ?? 'The log has a newer one.'): GrpError =>
+    offlineError('RAFT_SNAPSHOT_UNSAVED', { context: { problem }, cause });
+  // A running server waits for space, but here nobody would know why.
+  const full = new Promise<'full'>((resolve) => (storage.onSpace = (isLow) => void (isLow && resolve('full'))));
+
   await new Promise<void>((resolve, reject) =>
     storage.saveSnapshot({ ...position, configuration: only(id, address) }, watched(content, reject), (saved, bug) => {
-      if (saved === undefined) reject(bug instanceof Error ? bug : offlineError('RAFT_SNAPSHOT_UNSAVED'));
+      if (saved === undefined) reject(bug instanceof Error ? bug : unsaved());
       else resolve();
     }),
   );
-  await persisted(storage, { number, reset: position, entries: [], hardState: { term, vote: undefined }, commit });
+  const write = { number, reset: position, entries: [], hardState: { term, vote: undefined }, commit };
+  if ((await Promise.race([persisted(storage, write), full])) === 'full') throw unsaved('The disk is full.');
 }
 
 /** The remaining server, and its last commands. */
@@ -67,7 +91,7 @@ export interface Survivor {
   readonly skippedCount?: number | undefined;
   /** Receives all entries of the log. If it throws an error, the server cannot continue. */
   readonly stateMachine: StateMachine;
-  /** If it keeps its state on disk. That state gets entries that were never committed, so call `trust` afterwards. */
+  /** If it keeps its state on disk. That state may get entries that were never committed, so call `trust` afterwards. */
   readonly onDisk?: DiskState | undefined;
   /**
    * Called when the state machine has applied all entries, before the log changes. The returned commands are added to
@@ -119,54 +143,114 @@ function survivalOf(log: LogInspection, { damage, log: held, snapshot, configura
  * @throws GrpError RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE, and what the state machine throws
  */
 export async function goOnAlone(log: Log, survivor: Survivor): Promise<Survival> {
-  const { id, address, skippedCount = 0, stateMachine, onDisk, prepare, rewrite, random = systemRandom() } = survivor;
-  const { storage, restored, snapshot } = await openRaftStorage(log, { payloads: new PayloadCodec(), random });
+  const { id, address, skippedCount = 0, rewrite, random = systemRandom() } = survivor;
+  const { storage, restored } = await openRaftStorage(log, { payloads: new PayloadCodec(), random });
   try {
     if (restored === undefined) throw offlineError('RAFT_LOG_EMPTY');
-    const { damage, log: held, hardState } = restored;
-    const survival = survivalOf(log, restored);
-    const { last, loss } = survival;
+    const { damage, commit } = restored;
+    const { survival, entries, position: end, snapshot } = await replay(log, restored, survivor);
+    const { loss } = survival;
+    const hardState = { term: end.term, vote: undefined };
 
-    const machine = new SessionedStateMachine(stateMachine, sessionRules, onDisk);
-    if (onDisk !== undefined) await onDisk.resume(machine, { restored, snapshot }, false);
-    else if (snapshot !== undefined) await machine.restore(snapshot);
-    await onDisk?.distrust();
-
-    const from = Math.max(held.base.index, restored.snapshot?.index ?? 0) + 1;
-    for (let next = from; next <= held.last;) {
-      const range = { from: next, to: held.last, bytesMax: readBytes };
-      const entries = await new Promise<readonly Entry[] | undefined>((done) => storage.readLog(range, done));
-      if (entries === undefined) throw offlineError('RAFT_SURVIVOR_INCOMPLETE', { context: { index: next } });
-      for (const entry of entries) machine.apply(entry);
-      next += entries.length;
-    }
-
-    const term = Math.max(hardState.term, last.term, restored.snapshot?.term ?? 0) + 1;
-    const commands = (await prepare?.(survival)) ?? [];
     if (loss === undefined && (damage.log || damage.hardState)) storage.recovered();
-    const added: Payload[] = [
-      { type: 'configuration', configuration: only(id, address) },
-      ...commands.map((command) => ({ type: 'command', session: 0, sequence: 0, acknowledged: 0, command }) as const),
-    ];
-    const entries = added.map((payload, at) => ({ index: last.index + 1 + at, term, payload }));
-    const { commit } = restored;
     if (rewrite === undefined && loss === undefined && skippedCount === 0) {
-      await persisted(storage, { number: 1, entries, hardState: { term, vote: undefined }, commit });
+      await persisted(storage, { number: 1, entries, hardState, commit });
       return survival;
     }
-    for (const entry of entries) machine.apply(entry);
-    rewrite?.();
+
     // Only the snapshot makes this server the only voter, so it never runs alone with the state as it was.
-    await persisted(storage, { number: 1, entries: [], hardState: { term, vote: undefined }, commit });
-    // The indexes of lost entries are not used again, because clients may know them.
-    const position = { index: Math.max(last.index, loss?.to ?? 0) + entries.length + skippedCount, term };
-    await replaceBySnapshot(storage, { id, address, position, content: machine.snapshot() }, 2);
+    await persisted(storage, { number: 1, entries: [], hardState, commit });
+    const position = { ...end, index: end.index + skippedCount };
+    await replaceBySnapshot(storage, { id, address, position, content: snapshot() }, 2);
     if (loss === undefined) return survival;
     storage.recovered();
     await persisted(storage, { number: 3, entries: [], commit: position.index });
     return survival;
   } finally {
     storage.close();
+  }
+}
+
+/** The state of a remaining server, after its state machine has applied its log. */
+interface Replayed {
+  readonly survival: Survival;
+  /** They end the old log, and make this server the only voter. */
+  readonly entries: readonly Entry[];
+  /** After these entries, and after the lost ones that the log knows of. */
+  readonly position: LogPosition;
+  /** Applies the entries and `rewrite`, and returns the state. Call it once. */
+  readonly snapshot: () => SnapshotPieces;
+}
+
+/** The part of `goOnAlone` that only reads the log. @throws as `goOnAlone` */
+export async function replaySurvivor(log: LogInspection, survivor: Survivor): Promise<Replayed> {
+  const { restored } = await readStored(log, new PayloadCodec());
+  if (restored === undefined) throw offlineError('RAFT_LOG_EMPTY');
+  return replay(log, restored, survivor);
+}
+
+async function replay(log: LogInspection, restored: Restored, survivor: Survivor): Promise<Replayed> {
+  const { id, address, stateMachine, onDisk, prepare, rewrite } = survivor;
+  const survival = survivalOf(log, restored);
+  const { last, loss } = survival;
+
+  const machine = new SessionedStateMachine(stateMachine, sessionRules, onDisk);
+  const saved = restored.snapshot && snapshotOf(log);
+  if (onDisk !== undefined) await onDisk.resume(machine, { restored, snapshot: saved }, false);
+  else if (saved !== undefined) await machine.restore(saved);
+
+  // If the recovery fails, a state on disk stays usable as long as it has only committed commands.
+  let trustedThrough = Math.max(restored.commit, onDisk?.through ?? Infinity);
+  for await (const batch of entriesOf(log, restored)) {
+    if (batch.some(({ index, payload }) => index > trustedThrough && payload.type === 'command')) {
+      await onDisk?.distrust();
+      trustedThrough = Infinity;
+    }
+    for (const entry of batch) machine.apply(entry);
+  }
+
+  const term = Math.max(restored.hardState.term, last.term, restored.snapshot?.term ?? 0) + 1;
+  const commands = (await prepare?.(survival)) ?? [];
+  if (commands.length > 0 || rewrite !== undefined) await onDisk?.distrust();
+  const added: Payload[] = [
+    { type: 'configuration', configuration: only(id, address) },
+    ...commands.map((command) => ({ type: 'command', session: 0, sequence: 0, acknowledged: 0, command }) as const),
+  ];
+  const entries = added.map((payload, at) => ({ index: last.index + 1 + at, term, payload }));
+
+  const position = { index: Math.max(last.index, loss?.to ?? 0) + entries.length, term };
+  const snapshot = (): SnapshotPieces => {
+    for (const entry of entries) machine.apply(entry);
+    rewrite?.();
+    return machine.snapshot();
+  };
+  return { survival, entries, position, snapshot };
+}
+
+async function* snapshotOf({ snapshots }: LogInspection): AsyncGenerator<Uint8Array> {
+  const reader = await snapshots.open();
+  try {
+    for (let offset = 0; offset < reader.info.sizeBytes;) {
+      const chunk = await reader.read(offset, readBytes);
+      offset += chunk.length;
+      yield chunk;
+    }
+  } finally {
+    reader.close();
+  }
+}
+
+/** The usable entries after the snapshot, in batches. */
+async function* entriesOf(log: LogInspection, { log: held, snapshot }: Restored): AsyncGenerator<readonly Entry[]> {
+  const payloads = new PayloadCodec();
+  for (let next = Math.max(held.base.index, snapshot?.index ?? 0) + 1; next <= held.last;) {
+    const context = { index: next };
+    const found = await log.entries.read(next, held.last, readBytes).catch((cause: unknown) => {
+      throw isUnreadable(cause) ? offlineError('RAFT_SURVIVOR_INCOMPLETE', { context, cause }) : cause;
+    });
+    invariant(found.length > 0, 'the log has the entries that were read before');
+    yield found.map(({ index, term, payload }) => ({ index, term, payload: payloads.decode(payload) as Payload }));
+    next += found.length;
   }
 }
 
@@ -209,7 +293,7 @@ export const offlineError = defineErrors({
   },
   RAFT_SNAPSHOT_UNSAVED: {
     kind: 'failure',
-    message: 'The snapshot could not be written to disk.',
-    hint: 'Check the disk for errors and free space, empty the directory, and try again.',
+    message: 'The snapshot could not be written to disk. $problem',
+    hint: 'No data is lost. Keep all files of the server. Check the disk for errors and free space, and try again.',
   },
 });

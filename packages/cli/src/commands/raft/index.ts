@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline/promises';
-import { exitCodes, shellWord, sanitizeText } from '@grp/core';
+import { defined, exitCodes, shellWord, sanitizeText } from '@grp/core';
 import { filesGroup, roleOfGroup } from '@grp/core/judgement';
 import { bytesText, nodeOfServer, raftApi, raftStatusText } from '@grp/node/api';
 import type { SurvivorFacts, LoggedEntry } from '@grp/node';
@@ -103,13 +103,15 @@ Then run "grp node set-aside --group GROUP --keep-files" on the other servers, a
       this.say(factsText(facts));
       if (!flags['accept-data-loss']) await askForName(this, facts);
     };
-    const { group, id, voters, lastIndex, lastTerm, lineage, lost } = await goOnFromSurvivor({
+    const continued = await goOnFromSurvivor({
       dataDir,
       group: flags.group,
       keyFile: flags['key-file'],
       confirm,
     });
-    const recovered = { dataDir, group, id, lastIndex, lastTerm, formerVoters: voters, lineage, ...(lost && { lost }) };
+    const { group, id, voters, lastIndex, lastTerm, lineage, lost, ahead, logKeptIn, contentKeptIn } = continued;
+    const details = defined({ lost, ahead, logKeptIn, contentKeptIn });
+    const recovered = { dataDir, group, id, lastIndex, lastTerm, formerVoters: voters, lineage, ...details };
     const steps = await nextStepsText({ group, name: nodeOfServer(id), dataDir });
     return this.show(
       document('grp.raft.recover/1', recovered),
@@ -166,7 +168,9 @@ async function askForName(
   }
 }
 
-function factsText({ group, id, voters, learners, lastIndex, lastTerm, isCut, lost, silent }: SurvivorFacts): string {
+function factsText(facts: SurvivorFacts): string {
+  const { group, id, voters, learners, lastIndex, lastTerm, isCut, lost, logKeptIn, contentKeptIn } = facts;
+  const { silent, ahead = [] } = facts;
   const others = voters.filter((voter) => voter !== id);
   return [
     `${id} has the group ${group} up to term ${lastTerm}, entry ${lastIndex}${isCut ? '; what came after it cannot be read' : ''}.`,
@@ -177,9 +181,12 @@ function factsText({ group, id, voters, learners, lastIndex, lastTerm, isCut, lo
           `Corrupt: ${lost.files.join(', ')}.`,
           `WARNING: if you continue, you give up ${lost.entries}, with all writes in them.`,
         ]),
-    ...(lost?.contentKeptIn === undefined
-      ? []
-      : [`The content of all files stays in ${lost.contentKeptIn} until you delete it.`]),
+    ...ahead.map(
+      (other) =>
+        `WARNING: ${sanitizeText(other.id)} still runs and has more data, up to entry ${other.lastIndex} (at ${sanitizeText(other.address)}). Keep its directory. Stop it, and recover there instead, unless its term is lower.`,
+    ),
+    ...(logKeptIn === undefined ? [] : [`The old log stays in ${logKeptIn} until you delete it.`]),
+    ...(contentKeptIn === undefined ? [] : [`The content of all files stays in ${contentKeptIn} until you delete it.`]),
     ...(others.length === 0 && lost === undefined ? ['It is the only voter: just start it. Nothing is lost.'] : []),
     ...(others.length === 0
       ? []

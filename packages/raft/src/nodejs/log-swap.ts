@@ -1,0 +1,130 @@
+// Replaces the log and the identity of a stopped server together.
+//
+// Invariant: a server starts with the old log and the old identity, or with both new ones. One rename decides: that of the
+// old log into the finished draft. Before it, only the draft is written. After it, `finishSwap` can repeat each step. In
+// between, the directory has no log, so an older release refuses it.
+//
+// Example: the process is killed after the first identity file. The next start finds the old log in the draft, writes both
+// files, and moves the new log into place.
+import { createReadStream } from 'node:fs';
+import { readdir, readFile, rm, stat } from 'node:fs/promises';
+import { dirname, join, relative } from 'node:path';
+import { causeText, defineErrors, systemErrorCode, unlessMissing } from '@grp/core';
+import { replaceFile } from '@grp/storage/internal';
+import { makeFolder, renameFile, syncFolder } from '@grp/storage/node';
+import { identityFiles, type Identity, type ServerFolder } from './server-folder.ts';
+
+/** The new log and identity of a server. */
+interface Swap {
+  readonly identity: Identity;
+  /** Writes the new log into the draft. */
+  readonly write: (draft: ServerFolder) => Promise<void>;
+  /** This new directory gets the old log with its small files; undefined: the log is deleted. */
+  readonly keepIn: string | undefined;
+}
+
+function pathsOf({ path }: ServerFolder) {
+  const draft = join(path, 'log.recovering');
+  const old = join(draft, 'old');
+  const logs = { log: join(path, 'log'), newLog: join(draft, 'log'), oldLog: join(old, 'log') };
+  return { ...logs, draft, old, keepInFile: join(draft, 'keep-in') };
+}
+
+/** @throws GrpError RAFT_RECOVERY_UNFINISHED. After any other error, the server has its old log and identity */
+export async function swapLog(folder: ServerFolder, { identity, write, keepIn }: Swap): Promise<void> {
+  const { log, oldLog, draft, old, keepInFile } = pathsOf(folder);
+  await finishSwap(folder);
+
+  try {
+    await makeFolder(old);
+    await write(folder.at(draft));
+    await folder.at(draft).writeIdentity(identity);
+    if (keepIn !== undefined) {
+      await makeFolder(dirname(keepIn));
+      await copyFiles(folder.path, old, (name) => keptFiles.has(name));
+      await replaceFile(keepInFile, relative(folder.path, keepIn));
+    }
+    await renameFile(log, oldLog);
+  } catch (cause) {
+    await finishSwap(folder).catch(() => {}); // frees the space of the draft, or the next start does
+    throw cause;
+  }
+
+  await finishSwap(folder);
+}
+
+/** What a server needs to run on its old log. The directory of a program may have other files, such as its database. */
+const keptFiles = new Set([...identityFiles, 'group.json', 'first-limits.json']);
+
+/**
+ * Completes a swap that is decided, and deletes the draft of one that is not. Call it before the directory is read.
+ * @throws GrpError RAFT_RECOVERY_UNFINISHED
+ */
+export async function finishSwap(folder: ServerFolder): Promise<void> {
+  const { newLog, oldLog, draft } = pathsOf(folder);
+  try {
+    if (!(await exists(draft))) return;
+    if (await exists(oldLog)) {
+      if (await exists(newLog)) await installDraft(folder);
+      await syncFolder(folder.path);
+      await keepOld(folder);
+    }
+    await rm(draft, { recursive: true, force: true });
+  } catch (cause) {
+    throw swapError('RAFT_RECOVERY_UNFINISHED', { context: { folder: folder.path, problem: causeText(cause) }, cause });
+  }
+}
+
+async function installDraft(folder: ServerFolder): Promise<void> {
+  const { log, newLog, draft, old } = pathsOf(folder);
+  for (const path of [old, folder.path]) await syncFolder(path);
+
+  await folder.forgetGroup();
+  // A rename needs no free space, which the new log may have used up.
+  for (const name of identityFiles) await renameFile(join(draft, name), join(folder.path, name)).catch(unlessMissing);
+  await syncFolder(folder.path);
+
+  await renameFile(newLog, log);
+}
+
+async function keepOld(folder: ServerFolder): Promise<void> {
+  const { old, oldLog, keepInFile } = pathsOf(folder);
+  const path = await readFile(keepInFile, 'utf8').catch(unlessMissing);
+  if (path === undefined) return;
+
+  const keepIn = join(folder.path, path);
+  await makeFolder(dirname(keepIn));
+  await renameFile(old, keepIn).catch(async (cause: unknown) => {
+    if (systemErrorCode(cause) !== 'EXDEV') throw cause; // otherwise, the log has a disk of its own
+    await copyFiles(old, keepIn);
+    await copyFiles(oldLog, join(keepIn, 'log'));
+  });
+  await syncFolder(dirname(keepIn));
+}
+
+/** Copies and syncs the files of a directory, without its subdirectories. */
+export async function copyFiles(from: string, to: string, isWanted = (_name: string) => true): Promise<void> {
+  await makeFolder(to);
+  for (const entry of await readdir(from, { withFileTypes: true }))
+    if (entry.isFile() && isWanted(entry.name))
+      await replaceFile(join(to, entry.name), chunksOf(join(from, entry.name)));
+}
+
+/** Opens the file only when somebody reads it, and so gets its errors. */
+async function* chunksOf(file: string): AsyncGenerator<Uint8Array> {
+  yield* createReadStream(file);
+}
+
+/** Unlike `existsSync`, it takes no error of the disk for a missing file. */
+async function exists(path: string): Promise<boolean> {
+  return (await stat(path).catch(unlessMissing)) !== undefined;
+}
+
+/** The error of a recovery whose last steps are still to do. */
+const swapError = defineErrors({
+  RAFT_RECOVERY_UNFINISHED: {
+    kind: 'failure',
+    message: 'The recovery in $folder is not finished: $problem.',
+    hint: 'No data is lost. Keep all files. Check the disk for errors and free space, and run the recovery again.',
+  },
+});
