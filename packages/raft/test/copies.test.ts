@@ -2,7 +2,7 @@
 import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { RaftClient } from '../src/index.ts';
-import type { Image } from './support/group-hosts.ts';
+import { Platform, type Image } from './support/group-hosts.ts';
 import { Operator, playOperator } from './support/operator.ts';
 
 const staging = { cluster: 'staging', label: 'staging', join: true } as const;
@@ -270,6 +270,30 @@ describe.runIf(isLong)('when two groups meet', () => {
     operator.isWriting = true;
     expect(await findingsOf(operator)).toEqual([]);
   });
+
+  test.each([0, 1, 3, 10, 30, 300])(
+    'of three restored servers that start %i ms apart, only one ever serves',
+    async (ms) => {
+      const platform = new Platform(ms);
+      const names = ['n1', 'n2', 'n3'];
+      for (const name of names) await platform.restore(name, ['old']);
+
+      const served = new Set<string>();
+      const watch = (forMs: number) => {
+        const note = (): boolean => {
+          for (const name of platform.running) if (platform.host(name).keeper.groupId.mayServe()) served.add(name);
+          return false;
+        };
+        return platform.world.runUntil(note, { withinMs: forMs });
+      };
+      for (const name of names) {
+        platform.start(name, { cluster: 'main', listed: names });
+        await watch(ms);
+      }
+      await watch(1_000);
+      expect([...served]).toHaveLength(1);
+    },
+  );
 
   test('of two recovered servers one goes on, and a server of the former group stops', async () => {
     const operator = await three();

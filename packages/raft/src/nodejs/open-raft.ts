@@ -64,7 +64,7 @@ import {
   type OpenRaftOptions,
   type RaftServerOptions,
 } from './program-options.ts';
-import { lockedFolder, meetOtherRestored, type RaftBackup } from './program-recovery.ts';
+import { lockedFolder, type RaftBackup } from './program-recovery.ts';
 import { lastingRaft, requestsOf } from './program-requests.ts';
 import type { ServerFolder } from './server-folder.ts';
 
@@ -272,7 +272,8 @@ async function openParts<Command, Answer, Query, Result>(
     await server.begin(firstVoter(options), { signal });
   }
   if (autopilot) ends.push(() => giveUpVote(server));
-  await meetOtherRestored(server, programAsk(network.requests, group), options);
+  // The first call to a restored server then succeeds, or says that another group has fenced it.
+  await server.manager.awaitRestoredSearch();
 
   // The server itself warns when its group has no leader.
   const asked = { servers: Object.values(servers), group, codec, logger: silentLogger, ...defined({ timeoutMs }) };

@@ -2,21 +2,19 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { GrpError, jsonCodec, sleep, systemClock, type Millis } from '@grp/core';
+import { GrpError, jsonCodec, systemClock } from '@grp/core';
 import { checkOptions, guardedLogger, is, reporterOf, required, warnThrough } from '@grp/core/edge';
 import { backupParts, contentOf, firstPart, raftFactsIn, type RaftBackupFacts } from '@grp/storage/internal';
 import { nodeDisk } from '@grp/storage/node';
 import { raftError } from '../errors.ts';
-import type { AskServer } from '../managed/questions.ts';
 import { indexAfterLoss, offlineError } from '../server/offline.ts';
 import { isDatabase } from '../state/database-members.ts';
 import { SessionedStateMachine, type StateMachine } from '../state/state-machine.ts';
 import { valueMachine, type ValueMachine } from '../state/value-machine.ts';
 import { dialRequests } from './connect-raft.ts';
 import { finishSwap } from './log-swap.ts';
-import type { ManagedServer } from './managed-server.ts';
 import { continueAlone, inspectRemains, pollOldGroup, refuseLeader, restoreInto, type Remains } from './new-group.ts';
-import { fileFailure, firstVoter, ownRecord, programAsk, programFormat, type Owner } from './program-formats.ts';
+import { fileFailure, firstVoter, ownRecord, programAsk, programFormat } from './program-formats.ts';
 import { checkedOptions, type CheckedOptions, type RaftServerOptions } from './program-options.ts';
 import { randomDigits, ServerFolder } from './server-folder.ts';
 
@@ -159,31 +157,6 @@ function offlineMachine(options: CheckedOptions<unknown, unknown, unknown, unkno
   const { stateMachine, codec = jsonCodec, onError, logger } = options;
   const report = reporterOf({ onError, logger: guardedLogger(logger) }, 'raft.error');
   return valueMachine(stateMachine, { codec, report, levels: () => ({ obtain: async () => undefined }) });
-}
-
-/** A lost host delays the start of a restored server by this much. */
-const rivalAnswerMs: Millis = 500;
-const comparisonMs: Millis = 3_000;
-const comparisonPollMs: Millis = 20;
-
-/**
- * Users of etcd restore a backup on every server. Here, each then has a group of its own, and all but one are fenced when they
- * meet. So a restored server first meets those that run. Otherwise, it would acknowledge writes and lose them a moment later.
- */
-export async function meetOtherRestored(server: ManagedServer, ask: AskServer, { id, servers }: Owner): Promise<void> {
-  const { clock, manager, identity } = server;
-  if (identity?.lineage === undefined || manager.servers().length > 1) return;
-
-  const contacts = Object.entries(servers).flatMap(([name, address]) => (name === id ? [] : address));
-  const question = { ask: 'server', group: server.wireName } as const;
-  const answers = await Promise.all(contacts.map((to) => ask(to, question, rivalAnswerMs).catch(() => undefined)));
-  const rivals = answers
-    .flatMap((answer) => answer?.view ?? [])
-    .filter(({ lineage, voters }) => lineage !== undefined && lineage !== identity.lineage && voters.length <= 1);
-
-  const deadline = clock.now() + comparisonMs;
-  while (manager.strangers().length < rivals.length && clock.now() < deadline) await sleep(clock, comparisonPollMs);
-  manager.notice();
 }
 
 /** Locks the directory of a server. Returns it, and the function that releases it. @throws GrpError DISK_LOCKED */

@@ -9,6 +9,7 @@ import { allVoters, majority } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import { abilitiesOf, countsAsVoter, hasMutePeer } from '../older-releases.ts';
 import type { GroupFacts, GroupId, GroupMemory, PeerFacts } from './facts.ts';
+import { isSearchingRestored } from './restored.ts';
 import { hasServer, isKnown, knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
 
 /** How long a majority of the listed servers waits for the others, one of which may have a group already. */
@@ -336,6 +337,7 @@ export function listedBeginning(state: GroupState): 'first-voter' | 'new-server'
  * be left from a trial, while the other nodes have the real group.
  */
 export function isChecking(state: GroupState): boolean {
+  if (state.identity?.lineage !== undefined) return isSearchingRestored(state);
   const { hasChecked, status, surroundings, now, startedAt, lookingUpAt = startedAt, memory } = state;
   if (hasChecked || now - lookingUpAt >= foundingPatienceMs) return false;
   if (status === undefined) return true;

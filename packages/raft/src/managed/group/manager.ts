@@ -255,9 +255,8 @@ export class GroupManager {
     }[origin];
     const memory = (found.firstLevel ?? 1) > levelMax ? { ...found, firstLevel: levelMax } : found;
     if (origin !== 'stored' || memory !== found) await this.#save(memory);
-    // A group that an operator has created again is known to be the one that should serve.
     const hasChecked =
-      origin !== 'stored' || identity.lineage !== undefined || this.#state.options.voters === undefined;
+      origin !== 'stored' || (identity.lineage === undefined && this.#state.options.voters === undefined);
     const mayBeCopy = origin === 'stored' && (this.#state.options.voters !== undefined || stored.groupId !== undefined);
     this.#push({ type: 'identified', identity, memory, hasChecked, mayBeCopy });
   }
@@ -287,6 +286,14 @@ export class GroupManager {
       return facts?.view?.firstLevel ?? (facts !== undefined && founders.includes(id) ? 1 : []);
     });
     return offers.length === 0 ? 1 : Math.min(...offers);
+  }
+
+  /** Resolves when a restored server has ended its search for others of its kind, or has stopped. */
+  async awaitRestoredSearch(): Promise<void> {
+    const state = this.#state;
+    if (state.identity?.lineage === undefined) return;
+    await this.#until(() => state.status === undefined || !isChecking(state));
+    this.notice();
   }
 
   /** Polls the server and its surroundings now. Call this when the log has been opened, or its leader has changed. */
