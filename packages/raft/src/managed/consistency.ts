@@ -61,6 +61,8 @@ export class ReplicaConsistency implements ReplicaGuard {
   readonly #known: number;
   #server: GuardedServer | undefined;
   #told: ReplicaDifference | undefined;
+  /** How many snapshots of this server have failed, and why the last one has. */
+  snapshotFailures: { readonly count: number; readonly cause?: unknown } = { count: 0 };
 
   constructor(ports: ConsistencyPorts, { leveled, versioned, checked = { isStrict: false } }: ConsistentState) {
     const { group, clock, isEmbedded } = ports;
@@ -106,6 +108,10 @@ export class ReplicaConsistency implements ReplicaGuard {
   /** Returns the state machine for the log. */
   watch(machine: StateMachine): StateMachine {
     return this.check.watch(this.level.watch(machine));
+  }
+
+  onSnapshotFailed(cause: unknown): void {
+    this.snapshotFailures = { count: this.snapshotFailures.count + 1, cause };
   }
 
   attach(server: GuardedServer): void {

@@ -1,5 +1,5 @@
 // The one assembly of a Raft server. `openRaft` and the host of a node both run it.
-import { defined, sleep, type Clock, type GrpError, type Logger, type Millis, type Random } from '@grp/core';
+import { causeText, defined, sleep, type Clock, type GrpError, type Logger, type Millis, type Random } from '@grp/core';
 import { within, type MemorySize, type SizedState } from '@grp/core/edge';
 import { firstNodeOf } from '@grp/core/judgement';
 import { Histogram } from '@grp/core/metrics';
@@ -288,14 +288,23 @@ export class ManagedServer {
     return this.#described({ node, peer, id: null, wantsIn: false, hasRemovedYou: false, formatLevel: newestLevel });
   }
 
-  /** Takes a snapshot of the current state. False: it was not finished within `timeoutMs`. */
+  /**
+   * Takes a snapshot of the current state. False: it was not finished within `timeoutMs`.
+   * @throws GrpError RAFT_SNAPSHOT_FAILED if the server's second attempt fails too, or the time is over after the first
+   */
   async takeSnapshot(timeoutMs: Millis, signal?: AbortSignal): Promise<boolean> {
-    const { raft, clock } = this;
+    const { raft, clock, consistency } = this;
     const deadline = clock.now() + timeoutMs;
-    const { appliedIndex } = raft.status();
+    const { id, appliedIndex } = raft.status();
+    const failedBefore = consistency.snapshotFailures.count;
     if (raft.status().snapshotIndex < appliedIndex) raft.snapshot();
+
     while (raft.status().snapshotIndex < appliedIndex) {
-      if (clock.now() > deadline) return false;
+      const { count, cause } = consistency.snapshotFailures;
+      const isLate = clock.now() > deadline;
+      if (count - failedBefore >= (isLate ? 1 : 2))
+        throw raftError('RAFT_SNAPSHOT_FAILED', { context: { id, reason: causeText(cause) }, cause });
+      if (isLate) return false;
       signal?.throwIfAborted();
       await sleep(clock, pollMs);
     }

@@ -129,6 +129,8 @@ export interface ReplicaGuard {
   /** Why a client's command must not be stored; undefined: it may be, at once. */
   readonly admit: Serving['admit'];
   attach(server: GuardedServer): void;
+  /** Called at each failure, while `onError` gets a lasting one only once a minute. */
+  onSnapshotFailed?(cause: unknown): void;
   /** Stands between the server and the network, which it joins with `join`. */
   join?(options: Parameters<Join>[0], join: Join): ReturnType<Join>;
 }
@@ -574,6 +576,7 @@ class RaftNode implements Raft {
 
   #snapshotFailed(cause: unknown): void {
     if (this.#endedFor !== undefined) return;
+    this.#options.overseer?.onSnapshotFailed?.(cause);
     const { clock } = this.#ports;
     this.#cancelSnapshot();
     this.#cancelSnapshot = clock.wakeAt(clock.now() + snapshotRetryMs, () => {
