@@ -5,6 +5,9 @@ import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isMainThread, Worker, workerData } from 'node:worker_threads';
 
+/** Before 3.51.3, a checkpoint beside a commit can lose that commit: https://sqlite.org/wal.html#the_wal_reset_bug */
+const hasWalResetBug = process.versions.sqlite.localeCompare('3.51.3', 'en', { numeric: true }) < 0;
+
 /** Flushes a file in small steps until `writing` has ended. One fsync of a gigabyte would stall all others on the disk. */
 export async function flushWhile(path, writing) {
   async function flush() {
@@ -26,7 +29,7 @@ export function viewsOf(file, writer) {
   async function close(view) {
     const db = writer();
     view.close();
-    if (!db.isOpen) return;
+    if (!db.isOpen || hasWalResetBug) return;
     db.exec('pragma wal_autocheckpoint = 0');
     await checkpoint(file);
     if (db.isOpen) db.exec('pragma wal_autocheckpoint = 1000');
@@ -52,6 +55,19 @@ async function checkpoint(file) {
   } catch (error) {
     console.warn(`The checkpoint of ${file} has failed: ${error.message}`);
   }
+}
+
+/** Reads all pages of a database on another thread. A bad one gives an error with SQLite's code for corruption. */
+export async function checkIntegrity(file) {
+  await once(new Worker(new URL(import.meta.url), { workerData: { check: file } }), 'exit');
+}
+
+if (!isMainThread && workerData?.check !== undefined) {
+  using db = new DatabaseSync(workerData.check);
+  // A row that breaks a CHECK constraint is on all servers, so it must not count as corruption.
+  db.exec('pragma ignore_check_constraints = true');
+  const { integrity_check: result } = db.prepare('pragma integrity_check(1)').get();
+  if (result !== 'ok') throw Object.assign(new Error(result), { errcode: 11 });
 }
 
 if (!isMainThread && workerData?.checkpoint !== undefined) {

@@ -4,7 +4,7 @@ import { createReadStream, mkdirSync, rmSync } from 'node:fs';
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { backup, DatabaseSync } from 'node:sqlite';
-import { flushWhile, viewsOf } from './background.js';
+import { checkIntegrity, flushWhile, viewsOf } from './background.js';
 
 // A commit needs no fsync. If the power fails, the database loses its newest commands, and the log has them.
 const settings = 'pragma journal_mode = wal; pragma synchronous = normal; pragma journal_size_limit = 8000000;';
@@ -22,6 +22,8 @@ const queries = {
 
 /** SQLite's codes for a wrong command: ERROR, TOOBIG, CONSTRAINT, MISMATCH, RANGE. Any other is a failure of this server. */
 const refusals = new Set([1, 18, 19, 20, 25]);
+/** CORRUPT and NOTADB. */
+const corruptions = new Set([11, 26]);
 
 /** Settings of Raft. On a busy disk, a checkpoint or an fsync can take a second. A crash is still noticed at once. */
 export const config = { leaderPatienceMs: 2_000, quorumTimeoutMs: 2_000, storageStallMs: 2_000 };
@@ -54,6 +56,7 @@ export function openDatabase(directory) {
     isDatabase: true,
     appliedIndex: () => run('select applied from raft')[0]?.applied ?? 0,
     isFatal: (error) => error.errcode !== undefined && !refusals.has(error.errcode & 0xff),
+    isCorruption: (error) => corruptions.has(error.errcode & 0xff),
     query: ([name, ...parameters]) => run(queries[name], ...parameters),
 
     apply([name, ...parameters], index) {
@@ -76,6 +79,7 @@ export function openDatabase(directory) {
           copy,
           backup(view, copy).finally(() => views.close(view)),
         );
+        await checkIntegrity(copy); // a bad page must not replace the last good snapshot or backup
         yield* createReadStream(copy, { encoding: 'base64' });
       } finally {
         await rm(copy, { force: true });
@@ -86,6 +90,7 @@ export function openDatabase(directory) {
       const copy = `${file}.restored`;
       mkdirSync(directory, { recursive: true });
       await flushWhile(copy, writeFile(copy, parts, 'base64'));
+      await checkIntegrity(copy);
       db?.close();
       await views.idle(); // no other thread may open the files while they are replaced
       for (const suffix of ['', '-wal', '-shm']) await rm(file + suffix, { force: true });

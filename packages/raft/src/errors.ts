@@ -111,6 +111,11 @@ export const raftError = defineErrors({
     message: 'The state on disk does not belong to this log: it has applied entry $index, but $problem.',
     hint: 'The state is unchanged. Check dataDir. If it is right, move the database away and start again: the server rebuilds it from its log, or from the other servers.',
   },
+  RAFT_STATE_CORRUPT: {
+    kind: 'failure',
+    message: 'The database of this server is corrupt: $reason.',
+    hint: 'Check the disk, and start the server again: it rebuilds the database from its snapshot and its log. If that fails too and the other servers work, move its directory and its database away, and start it as a new server.',
+  },
   RAFT_REPLICAS_DIFFER: {
     kind: 'failure',
     traits: sharedTraits.RAFT_REPLICAS_DIFFER,

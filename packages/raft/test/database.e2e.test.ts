@@ -1,5 +1,5 @@
 // Backup, restore and recovery with the SQLite of examples/sqlite. Its accidents are in the tests of the host.
-import { cpSync, existsSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { silentLogger, type GrpError } from '@grp/core';
 import { freePorts } from '@grp/testkit/free-ports';
@@ -37,6 +37,7 @@ async function group(ids: readonly string[]) {
       autopilot: true,
       logger: silentLogger,
       onError,
+      onFault: onError,
       ...wait,
     };
   }
@@ -51,8 +52,8 @@ async function group(ids: readonly string[]) {
     return await use(options);
   }
 
-  async function open(id: string) {
-    const options = optionsOf(id);
+  async function open(id: string, changes?: Partial<Notes>) {
+    const options = optionsOf(id, changes);
     const server = await openRaft(options).catch((cause: unknown) => {
       options.stateMachine[Symbol.dispose]();
       throw cause;
@@ -126,6 +127,44 @@ test('after a recovery that has failed, a database with only committed commands 
   await (await open('a')).close();
   await offline((options) => recoverRaft(options, { acceptDataLoss: true }));
   expect(await (await open('a')).texts()).toEqual(['tea']);
+});
+
+test('a bad page replaces no backup, stops its server, and is gone after the next start', async () => {
+  const { root, errors, open } = await group(['a']);
+  const [file, database] = [join(root, 'backup'), join(root, 'a-database/notes.sqlite')];
+  let server = await open('a');
+  await Promise.all(Array.from({ length: 30 }, () => server.add('x'.repeat(1_000))));
+  await server.backup(file, wait);
+  await server.add('tea');
+  await server.close();
+  const backup = readFileSync(file);
+  writeFileSync(database, readFileSync(database).fill(0, 5 * 4_096, 6 * 4_096));
+
+  server = await open('a');
+  await expect(server.backup(file, wait)).rejects.toThrow('is corrupt');
+  expect(await server.closed).toMatchObject({ code: 'RAFT_STATE_CORRUPT' });
+  expect(errors.map(({ code }) => code)).toContain('RAFT_STATE_CORRUPT');
+  expect(readFileSync(file).equals(backup)).toBe(true);
+  await server.close();
+
+  expect(await (await open('a')).texts()).toHaveLength(31);
+});
+
+test('a backup fails with the error of its snapshot, also if that was reported before', async () => {
+  const { root, open } = await group(['a']);
+  const cause = new Error('the disk is full');
+  const snapshot = (): never => {
+    throw cause;
+  };
+  const server = await open('a', { snapshot });
+  await server.add('tea');
+
+  for (const how of [{ timeoutMs: 1_000 }, {}])
+    await expect(server.backup(join(root, 'backup'), how)).rejects.toMatchObject({
+      code: 'RAFT_SNAPSHOT_FAILED',
+      cause,
+    });
+  expect(await server.texts()).toEqual(['tea']);
 });
 
 test('the database of another group with the same index is found, and its server is quarantined', async () => {

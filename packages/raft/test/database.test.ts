@@ -144,11 +144,16 @@ test('a state on disk gets only entries that are on the disk of its server', asy
 });
 
 /** A server without a network, whose log ends at `last`. */
-async function started(machine: DatabaseStateMachine<never>, last: number, isLogDamaged = false) {
+async function started(
+  machine: DatabaseStateMachine<never>,
+  last: number,
+  isLogDamaged = false,
+  tail: readonly Entry[] = [],
+) {
   const levels = () => ({ obtain: async () => undefined });
   const values = valueMachine(machine, { codec: jsonCodec, report() {}, levels });
   const sessioned = new SessionedStateMachine(values.stateMachine, sessionRules, values.onDisk);
-  const restored = { log: { last }, damage: { log: isLogDamaged } } as Restored;
+  const restored = { log: { last, tail }, damage: { log: isLogDamaged } } as Restored;
   await values.onDisk?.resume(sessioned, { restored, snapshot: undefined }, true);
   return { values, sessioned };
 }
@@ -219,6 +224,99 @@ test('a state that is ahead of a corrupt log is not read before the log has its 
   await waiting;
   expect(values.restoring()).toBeUndefined();
   expect((await started(machine, 2)).values.restoring()).toBeUndefined();
+});
+
+test('with newer code, a kept state is read as soon as the replay has passed its last migration', async () => {
+  const machine = {
+    version: 3,
+    isDatabase: true,
+    appliedIndex: () => 3,
+    apply() {},
+    snapshot: () => 0,
+    restore() {},
+  } as const;
+  const [first, second, third] = [commandAt(1, 0), commandAt(2, 0), commandAt(3, 0)];
+  expect((await started(machine, 3, false, [first, second, third])).values.restoring()).toBeUndefined();
+
+  const migration = { ...second, payload: { ...second.payload, command: versionEntry(2) } };
+  for (const tail of [[first, migration, third], [third]]) {
+    const { values, sessioned } = await started(machine, 3, false, tail);
+    sessioned.apply(first);
+    const waiting = values.restoring();
+    expect(waiting).toBeInstanceOf(Promise);
+    sessioned.apply(migration);
+    await waiting;
+    expect([values.restoring(), values.versioned.current()]).toEqual([undefined, 2]);
+  }
+});
+
+describe('corruption', () => {
+  const badPage = new Error('bad page');
+  const fail = (): never => {
+    throw badPage;
+  };
+  async function* failLater(): AsyncGenerator<number> {
+    yield 1;
+    fail();
+  }
+
+  function databaseWith(changes: object) {
+    const [marks, found]: [boolean[], GrpError[]] = [[], []];
+    const machine = {
+      version: 2,
+      isDatabase: true,
+      appliedIndex: () => 0,
+      apply() {},
+      query: () => 1,
+      snapshot: () => 0,
+      restore() {},
+      isCorruption: (error: unknown) => error === badPage,
+      ...changes,
+    };
+    const levels = () => ({ obtain: async () => undefined });
+    const onCorrupt = (error: GrpError): void => void found.push(error);
+    const values = valueMachine(machine, { codec: jsonCodec, report() {}, onCorrupt, levels });
+    values.onDisk?.useMark({ read: async () => false, write: async (isSet) => void marks.push(isSet) });
+
+    const { stateMachine, checked, onDisk, query } = values;
+    const calls = {
+      apply: async () => stateMachine.apply(jsonCodec.encode(1), 1),
+      migrate: async () => stateMachine.apply(versionEntry(2), 1),
+      query: async () => query(null),
+      appliedIndex: async () => onDisk?.appliedIndex(),
+      snapshot: async () => Array.fromAsync(stateMachine.snapshot() as AsyncIterable<Uint8Array>),
+      digest: async () => Array.fromAsync(checked.digests?.() ?? []),
+      restore: async () => stateMachine.restore(jsonCodec.encode(0), { isFirst: true, isLast: true }),
+    };
+    return { calls, marks, found };
+  }
+
+  test.each([
+    ['apply', fail],
+    ['migrate', fail],
+    ['query', fail],
+    ['appliedIndex', fail],
+    ['snapshot', fail],
+    ['snapshot', failLater],
+    ['digest', async () => fail()],
+    ['digest', failLater],
+    ['restore', async () => fail()],
+  ] as const)('in %s marks the database, and ends all use of it (%#)', async (name, failing) => {
+    const { calls, marks, found } = databaseWith({ [name]: failing });
+    for (const call of [calls[name], calls.query, calls.snapshot, calls.apply])
+      await expect(call()).rejects.toMatchObject({ code: 'RAFT_STATE_CORRUPT', cause: badPage });
+    expect([found.length, marks.at(-1)]).toEqual([1, true]);
+  });
+
+  test('is not what isFatal declares, so a full disk in a snapshot stops nobody', async () => {
+    const { calls, marks, found } = databaseWith({
+      isFatal: () => true,
+      isCorruption: () => false,
+      snapshot: failLater,
+    });
+    await expect(calls.snapshot()).rejects.toBe(badPage);
+    expect([await calls.query(), marks, found]).toEqual([1, [], []]);
+  });
 });
 
 test('a machine without appliedIndex restores the snapshot of one that has it', async () => {

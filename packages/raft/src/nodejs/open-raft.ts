@@ -88,7 +88,7 @@ export interface RaftServer<Command, Answer, Query, Result = Answer> extends Lis
    * Asks this server's `query`, or that of another server if this one has no usable state. The result contains everything that was acknowledged before the call. With
    * `isStale`, this server responds from its own replica, which needs no majority but may lack the newest commands.
    * @throws GrpError RAFT_NO_LEADER, RAFT_QUERIES_REFUSED, RAFT_QUERY_FAILED; with `isStale`, the error of `query`,
-   * RAFT_REPLICAS_DIFFER or RAFT_STOPPED
+   * RAFT_REPLICAS_DIFFER, RAFT_STARTING or RAFT_STOPPED
    */
   read(query: Query, options?: ClientReadOptions): Promise<Result>;
   /**
@@ -109,7 +109,7 @@ export interface RaftServer<Command, Answer, Query, Result = Answer> extends Lis
   /**
    * Writes a file for `restoreRaft`, with everything that was acknowledged before the call. It replaces an existing file
    * only when it is complete. The default of `timeoutMs` is 10 minutes.
-   * @throws GrpError RAFT_STARTING, RAFT_NO_LEADER, RAFT_SNAPSHOT_SLOW, RAFT_FILE_FAILED
+   * @throws GrpError RAFT_STARTING, RAFT_NO_LEADER, RAFT_SNAPSHOT_FAILED, RAFT_SNAPSHOT_SLOW, RAFT_FILE_FAILED
    */
   backup(file: string, options?: WaitOptions): Promise<RaftBackup>;
   /** Clears the alert about replicas that differ, on all servers. @throws GrpError RAFT_NO_LEADER */
@@ -161,7 +161,8 @@ export async function openRaft<Command, Answer, Query = Command, Result = Answer
   let faultError: GrpError | undefined;
   const stoppedError = (): GrpError | undefined => {
     if (!ending.isBegun) return undefined;
-    if (needsOtherCode(faultError)) return stopped(id, faultError.message, faultError);
+    if (faultError?.code === 'RAFT_STATE_CORRUPT' || needsOtherCode(faultError))
+      return stopped(id, faultError.message, faultError);
     const hint = 'Nothing was sent. Open the server again.';
     return raftError('RAFT_STOPPED', { context: { id, reason: 'it is closed' }, hint, cause: faultError });
   };
@@ -247,18 +248,33 @@ async function openParts<Command, Answer, Query, Result>(
     events.close();
     closed.resolve(error);
   };
-  const values = valueMachine(options.stateMachine, { codec, report, levels: () => server.consistency.level });
-  const server: ManagedServer = newServer(options, opening, {
-    folder,
-    network,
-    values,
-    onEvent(event) {
-      if (event.type === 'role') leaderId = event.leader;
-      events.emit(event);
+  let corruption: GrpError | undefined;
+  // `onFault` may end the process, so the mark of a corrupt database is written first.
+  const fault = (error: GrpError): void => {
+    if (corruption === undefined) return opening.fault(error);
+    void Promise.resolve(values.onDisk?.corruptionMarked).then(() => opening.fault(corruption ?? error));
+  };
+  const onCorrupt = (error: GrpError): void => {
+    corruption = error;
+    if (server.current !== undefined) fault(error); // otherwise, the start fails
+  };
+  const levels = () => server.consistency.level;
+  const values = valueMachine(options.stateMachine, { codec, report, onCorrupt, levels });
+  const server: ManagedServer = newServer(
+    options,
+    { ...opening, fault },
+    {
+      folder,
+      network,
+      values,
+      onEvent(event) {
+        if (event.type === 'role') leaderId = event.leader;
+        events.emit(event);
+      },
+      // A server that opens its log again has not ended.
+      onOpen: (raft) => void raft.closed.then((error) => server.current === raft && finish(error)),
     },
-    // A server that opens its log again has not ended.
-    onOpen: (raft) => void raft.closed.then((error) => server.current === raft && finish(error)),
-  });
+  );
   ends.push(() => server.stop().finally(finish));
   network.requests.answer = async (bytes) => {
     const question = programQuestion(bytes, group, server.wireName);
@@ -414,7 +430,9 @@ function operationsOf<Command, Answer, Query, Result>(
       checkValue('raft.backup', 'file', file, is.name);
       const { signal, timeoutMs = backupMs } = checkOptions('raft.backup', given, waitChecks);
       await ready({ ...defined({ signal }), timeoutMs: Math.min(timeoutMs, options.timeoutMs ?? answerTimeoutMs) });
-      const snapshot = await server.openBackup(timeoutMs, signal);
+      const snapshot = await server.openBackup(timeoutMs, signal).catch((cause: unknown) => {
+        throw stoppedError() ?? cause;
+      });
       const { index, term, sizeBytes: bytes } = snapshot.info;
       const at = new Date().toISOString();
       const written = replaceFile(file, raftBackup({ name: group, nodeName: id, at }, snapshot));

@@ -46,7 +46,7 @@ export interface RaftServerOptions<Command, Answer, Query, Result = Answer> exte
   readonly config?: Partial<RaftConfig>;
   /**
    * Called when this server has stopped for a reason that the others may not have: a failed disk, a lack of memory, an
-   * error for which `isFatal` holds, a failed `restore` or `migrate`, code that is too old, a copy of its directory that
+   * error for which `isFatal` or `isCorruption` holds, a failed `restore` or `migrate`, code that is too old, a copy of its directory that
    * runs already, or a bug. The server then closes itself. Default: the error ends the process.
    */
   readonly onFault?: (error: GrpError) => void;

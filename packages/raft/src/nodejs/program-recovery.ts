@@ -134,6 +134,7 @@ export async function recoverRaft<Command, Answer, Query = Command, Result = Ans
       keepIn: join(folder.path, 'set-aside', `before-${lineage}`),
       prepare: async () => [],
     }).catch(async (cause: unknown) => {
+      await onDisk?.corruptionMarked;
       await reset?.();
       throw cause;
     });

@@ -1,6 +1,6 @@
 // `propose` and `read` of a server of `openRaft`, and its `raft`.
 import { causeText, jsonCodec, type Clock, type Events, type GrpError, type Logger, type Millis } from '@grp/core';
-import { checkOptions, mayRetry, retryUntil } from '@grp/core/edge';
+import { checkOptions, mayRetry, retryUntil, within } from '@grp/core/edge';
 import {
   answerTimeoutMs,
   checkLength,
@@ -104,12 +104,24 @@ export function requestsOf<Command, Answer, Query, Result>(
     how.signal?.throwIfAborted();
     if (consistency.check.isAside) throw consistency.problem;
     if (server.isEmpty) return client.read(query, how);
-    const result = (): Result => {
-      if (values.restoring() === undefined) return copyOfResult(values.query(query) as Result);
+    const wait = { ...how, timeoutMs: how.timeoutMs ?? timeoutMs };
+    const result = (): Result | Promise<Result> => {
+      if (values.restoring() === undefined)
+        return resultWithin(copyOfResult(values.query(query) as Result), wait, clock);
+      requireOpen();
       throw raftError('RAFT_STOPPED', { context: { id, reason: 'it has not restored its snapshot' } });
     };
-    const wait = { ...how, timeoutMs: how.timeoutMs ?? timeoutMs };
-    return resultWithin((values.restoring()?.then(result) ?? result()) as Result, wait, clock);
+
+    const restoring = values.restoring();
+    if (restoring === undefined) return result();
+    const timedOut = (): GrpError => {
+      const isUnconfirmed = values.onDisk?.unconfirmed !== undefined;
+      const reason = isUnconfirmed
+        ? 'a leader must first confirm the newest entries of its database'
+        : 'it restores a snapshot';
+      return raftError('RAFT_STARTING', { context: { group, reason } });
+    };
+    return within(wait, { clock, timedOut }, () => restoring).then(result);
   }
 
   return {

@@ -11,7 +11,7 @@ export function isDatabase(machine: object): machine is DatabaseMembers {
 }
 
 /**
- * The members that count, bound to their machine. The returned `isFatal` never throws.
+ * The members that count, bound to their machine. The returned `isFatal` and `isCorruption` never throw.
  * @param canKeepState false: the server always restores its snapshot
  * @throws GrpError ARGUMENT_INVALID
  */
@@ -28,23 +28,28 @@ export function databaseMembers(machine: object, report: Report, canKeepState: b
 
   for (const name of names)
     if (machine[name] !== undefined) checkValue('The state machine', name, machine[name], is.function);
-  const { appliedIndex, isFatal, digest } = machine;
+  const { appliedIndex, isFatal, isCorruption, digest } = machine;
+  // A released database may have a field with this name.
+  const hasCheck = typeof isCorruption === 'function';
+  if (!hasCheck && isCorruption !== undefined) ignore('isCorruption', 'it is no function');
+
   return {
     appliedIndex:
       appliedIndex &&
       (canKeepState ? appliedIndex.bind(machine) : ignore('appliedIndex', 'only openRaft keeps a state on disk')),
-    isFatal: isFatal && guardedVerdict(isFatal.bind(machine), report),
+    isFatal: isFatal && guardedVerdict('isFatal', isFatal.bind(machine), report),
+    isCorruption: hasCheck ? guardedVerdict('isCorruption', isCorruption.bind(machine), report) : undefined,
     digest: digest?.bind(machine),
   };
 }
 
-/** An `isFatal` that fails does so on all servers, and again after each restart. So its error counts as not fatal. */
-function guardedVerdict(isFatal: (error: unknown) => unknown, report: Report): (error: unknown) => boolean {
+/** A check that fails does so on all servers, and again after each restart. So its error counts as not fatal. */
+function guardedVerdict(name: string, holds: (error: unknown) => unknown, report: Report): (error: unknown) => boolean {
   return (error) => {
     try {
-      return Boolean(callNow('isFatal', () => isFatal(error)));
+      return Boolean(callNow(name, () => holds(error)));
     } catch (cause) {
-      report(callbackError(`isFatal, for the error "${causeText(error)}", which now counts as not fatal,`, cause));
+      report(callbackError(`${name}, for the error "${causeText(error)}", which now counts as not fatal,`, cause));
       return false;
     }
   };

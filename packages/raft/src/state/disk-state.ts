@@ -2,11 +2,12 @@
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { callNow, checkValue, is } from '@grp/core/edge';
 import { raftError } from '../errors.ts';
+import { versionInEntry } from '../managed/level/rules.ts';
 import { allVoters } from '../protocol/configurations.ts';
 import type { Restored } from '../protocol/state.ts';
-import type { LogIndex } from '../protocol/types.ts';
+import type { Entry, LogIndex } from '../protocol/types.ts';
 
-/** A durable flag beside the log. It is set while the state on disk may be one that the group never had. */
+/** A durable flag beside the log. It is set while the state on disk may be one that the group never had, or is corrupt. */
 export interface UnfinishedMark {
   read(): Promise<boolean>;
   write(isSet: boolean): Promise<void>;
@@ -18,7 +19,9 @@ export const midMigration: LogIndex = Number.MAX_SAFE_INTEGER;
 /** What a server has found in its log. */
 interface Stored {
   readonly restored:
-    | (Pick<Restored, 'snapshot' | 'damage'> & { readonly log: { readonly last: LogIndex } })
+    | (Pick<Restored, 'snapshot' | 'damage'> & {
+        readonly log: { readonly last: LogIndex; readonly tail?: readonly Entry[] | undefined };
+      })
     | undefined;
   readonly snapshot: AsyncIterable<Uint8Array> | undefined;
 }
@@ -52,8 +55,10 @@ export class DiskState {
   #through: LogIndex = 0;
   /** The last command that was skipped. */
   #skipped: LogIndex = 0;
-  /** Until the replay has reached `#through`. */
-  #replay: (Resolvers<void> & { readonly isInLog: boolean }) | undefined;
+  /** While the state must not be read: at most until the replay has passed the entry `until`. */
+  #replay: (Resolvers<void> & { readonly isInLog: boolean; readonly until: LogIndex }) | undefined;
+  /** Set if the state is corrupt. Resolves when the mark is written, or cannot be. */
+  corruptionMarked: Promise<void> | undefined;
   /** While the server's own snapshot is read at the start. */
   #own: { readonly index: LogIndex; isNeeded: boolean } | undefined;
 
@@ -68,8 +73,8 @@ export class DiskState {
   }
 
   /**
-   * Undefined: the state may be read. It may not while the log lacks some of its entries, or while the replay has not
-   * shown which version it has.
+   * Undefined: the state may be read. It may not if it is corrupt, while the log lacks some of its entries, or while the
+   * replay has not shown which version it has.
    */
   get unconfirmed(): Promise<void> | undefined {
     const replay = this.#replay;
@@ -110,14 +115,19 @@ export class DiskState {
     if (isMarked || index === midMigration) {
       if (snapshot !== undefined) return machine.restore(snapshot);
       if (index > 0)
-        throw unfit(index, 'a restore, recovery or migration was interrupted, and the server has no snapshot');
+        throw unfit(
+          index,
+          'it is corrupt, or a restore, recovery or migration was interrupted, and the server has no snapshot',
+        );
       return this.trust();
     }
     if (index > last && !(mayRefetch && restored?.damage.log === true))
       throw unfit(index, last === 0 ? 'the log of the server is empty' : `the log of the server ends at entry ${last}`);
 
     this.#through = index;
-    if (index > snapshotIndex) this.#replay = { ...withResolvers<void>(), isInLog: index <= last };
+    const isInLog = index <= last;
+    const until = isInLog ? lastVersionChange(restored?.log.tail ?? [], index) : index;
+    if (until > snapshotIndex) this.#replay = { ...withResolvers<void>(), isInLog, until };
     if (snapshot === undefined) return;
 
     const own = { index: snapshotIndex, isNeeded: true };
@@ -163,6 +173,12 @@ export class DiskState {
     return this.#mark.write(false);
   }
 
+  /** Sends clients to other servers, and makes the next start rebuild the state. */
+  markCorrupt(): void {
+    this.#replay = { ...(this.#replay ?? withResolvers<void>()), isInLog: false, until: Infinity };
+    this.corruptionMarked = this.distrust().catch(() => {}); // the next start then meets the corruption again
+  }
+
   /** Whether the state has this command or migration already. */
   skips(index: LogIndex): boolean {
     if (index > this.#through) return false;
@@ -172,15 +188,29 @@ export class DiskState {
 
   /** Call it after each entry. @throws GrpError RAFT_STATE_UNFIT */
   passed(index: LogIndex): void {
-    if (index !== this.#through) return;
-    if (this.#skipped !== index) throw unfit(index, 'that entry of the log is no command for it');
-    this.#endReplay();
+    if (index === this.#through && this.#skipped !== index)
+      throw unfit(index, 'that entry of the log is no command for it');
+    if (this.#replay !== undefined && (index >= this.#replay.until || this.unconfirmed === undefined))
+      this.#endReplay();
   }
 
   #endReplay(): void {
     this.#replay?.resolve();
     this.#replay = undefined;
   }
+}
+
+/**
+ * The last entry up to `through` that may raise the version. The replay needs a majority only for the newest entries, which
+ * it does not know to be committed. So if these are plain commands, a stale read need not wait for them.
+ * @param tail the newest entries of the log
+ */
+function lastVersionChange(tail: readonly Entry[], through: LogIndex): LogIndex {
+  const change = tail.findLast(
+    ({ index, payload }) =>
+      index <= through && payload.type === 'command' && versionInEntry(payload.command) !== undefined,
+  );
+  return change?.index ?? Math.min(through, (tail[0]?.index ?? Infinity) - 1);
 }
 
 /** Whether a server has other voters, from which it can fetch lost entries. */

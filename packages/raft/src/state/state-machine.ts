@@ -499,6 +499,12 @@ export interface DatabaseMembers {
   // oxlint-disable-next-line typescript/no-explicit-any -- the program knows which errors its database throws
   readonly isFatal?: ((error: any) => boolean) | undefined;
   /**
+   * Whether an error of any function means that the database is corrupt. The server then stops, and its next start
+   * rebuilds the database. No command or query may be able to cause such an error.
+   */
+  // oxlint-disable-next-line typescript/no-explicit-any -- as for isFatal
+  readonly isCorruption?: ((error: any) => boolean) | undefined;
+  /**
    * What servers compare instead of their snapshots: any value that is equal for equal states, a promise of it, or a
    * generator of its parts. Like a snapshot, it shows the state at the time of the call.
    */

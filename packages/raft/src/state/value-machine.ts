@@ -13,6 +13,7 @@ import {
   reportsTo,
   textOfThrown,
 } from './callbacks.ts';
+import { CorruptionGuard } from './corruption.ts';
 import { databaseMembers } from './database-members.ts';
 import { DiskState, midMigration } from './disk-state.ts';
 import type { CheckedState } from '../managed/check/rules.ts';
@@ -49,6 +50,8 @@ export interface AnswerFormat {
 interface ValueMachineOptions {
   readonly codec: Codec;
   readonly report: Report;
+  /** The machine has declared an error as corruption, and all its calls fail from now on (default: `report`). */
+  readonly onCorrupt?: (error: GrpError) => void;
   /** Default: the format that `RaftClient` reads. */
   readonly answers?: AnswerFormat;
   /** Absent: the group has no format levels, so there are no versions, and snapshots must be plain JSON. */
@@ -111,15 +114,14 @@ export function valueMachine<Command, Answer, Query, Result>(
   // The functions of a released program may have further parameters with defaults.
   const told = (): number => (declared === undefined ? undefined : numbers.version) as number;
   const neededBy = (command: Command): number => (declared === undefined ? 1 : (machine.versionOf?.(command) ?? 1));
-  const state = (): unknown => callNow('snapshot', () => machine.snapshot(told()));
-  const query = (asked: Query): Result | undefined => machine.query?.(asked, told());
 
-  const { appliedIndex, isFatal, digest } = databaseMembers(machine, report, levels !== undefined);
-  const onDisk = appliedIndex && diskStateOf(appliedIndex, answers, numbers);
+  const { calls, onDisk, isFatal } = guardedCalls(machine, { ...options, answers, told, numbers });
+  const { query, digest } = calls;
+  const state = (): unknown => callNow('snapshot', calls.snapshot);
   const restore = (saved: unknown): unknown =>
-    onDisk === undefined ? machine.restore(saved, told()) : onDisk.replace(() => machine.restore(saved, told()));
+    onDisk === undefined ? calls.restore(saved) : onDisk.replace(() => calls.restore(saved));
   const snapshots = new ValueSnapshots(numbers, { ...options, restore, onDisk }, machine);
-  const commands = commandsOf(machine, { ...options, answers, encode, neededBy, told, numbers, isFatal });
+  const commands = commandsOf(calls.apply, { ...options, answers, encode, neededBy, numbers, isFatal });
   const resultOf = (bytes: Uint8Array): unknown => callNow('query', () => query(decoded(bytes, codec) as Query));
 
   const stateMachine: StateMachine = {
@@ -128,10 +130,7 @@ export function valueMachine<Command, Answer, Query, Result>(
       if (version === undefined && levelInEntry(bytes) === undefined)
         return onDisk?.skips(index) === true ? onDisk.lostAnswer : commands.apply(bytes, index);
       if (version !== undefined) {
-        const migrate =
-          onDisk === undefined
-            ? (next: number) => machine.migrate?.(next)
-            : migrationOnDisk(machine, onDisk, { version, index });
+        const migrate = onDisk === undefined ? calls.migrate : migrationOnDisk(calls, onDisk, { version, index });
         migrateTo(version, { migrate, isFatal }, numbers);
       }
       commands.note(outcomes.none);
@@ -157,7 +156,7 @@ export function valueMachine<Command, Answer, Query, Result>(
       outcome: commands.outcome,
       needsLevel: !isJson,
       ...(lack === undefined && { digests: () => digestsOf(state(), codec) }),
-      ...(digest && { digests: ownDigests(() => digest(told()), report), hasOwnDigest: true }),
+      ...(digest && { digests: ownDigests(digest, report), hasOwnDigest: true }),
       ...(onDisk && { skippedThrough: () => onDisk.through }),
     },
     onDisk,
@@ -170,6 +169,34 @@ export function valueMachine<Command, Answer, Query, Result>(
   };
 }
 
+/** The program's functions, with the version as their last argument, behind the guard against corruption. */
+function guardedCalls<Command, Answer, Query, Result>(
+  machine: VersionedStateMachine<Command, Answer, Query, Result>,
+  ports: ValueMachineOptions & {
+    readonly answers: AnswerFormat;
+    readonly told: () => number;
+    readonly numbers: Numbers;
+  },
+) {
+  const { report, onCorrupt = report, levels, answers, told, numbers } = ports;
+  const { appliedIndex, isFatal, isCorruption, digest } = databaseMembers(machine, report, levels !== undefined);
+  const guard: CorruptionGuard = new CorruptionGuard(isCorruption, (error) => {
+    onDisk?.markCorrupt();
+    onCorrupt(error);
+  });
+  const onDisk = appliedIndex && diskStateOf(guard.wrap(appliedIndex), answers, numbers);
+
+  const calls = {
+    apply: guard.wrap((command: Command, index: number) => machine.apply(command, index, told())),
+    query: guard.wrap((asked: Query) => machine.query?.(asked, told())),
+    migrate: guard.wrap((...step: [version: number, index?: number]) => machine.migrate?.(...step)),
+    snapshot: guard.wrapParts(() => machine.snapshot(told())),
+    restore: guard.wrap((saved: unknown): unknown => machine.restore(saved, told())),
+    digest: digest && guard.wrapParts(() => digest(told())),
+  };
+  return { calls, onDisk, isFatal: (error: unknown) => guard.error !== undefined || isFatal?.(error) === true };
+}
+
 function diskStateOf(appliedIndex: () => unknown, answers: AnswerFormat, numbers: Numbers): DiskState {
   const lostAnswer = answers.lost(answerNotKept());
   return new DiskState({ appliedIndex, lostAnswer, isNewestVersion: () => numbers.version === numbers.known });
@@ -179,16 +206,14 @@ interface CommandPorts<Command> extends ValueMachineOptions {
   readonly answers: AnswerFormat;
   readonly encode: (value: unknown) => Uint8Array;
   readonly neededBy: (command: Command) => number;
-  /** The last argument of `apply`. */
-  readonly told: () => number;
   readonly numbers: Numbers;
   readonly isFatal: DatabaseMembers['isFatal'];
 }
 
 /** Applies the program's commands, and keeps the last outcome. */
-function commandsOf<Command, Answer, Query>(
-  machine: VersionedStateMachine<Command, Answer, Query, unknown>,
-  { codec, answers, encode, neededBy, told, numbers, isFatal }: CommandPorts<Command>,
+function commandsOf<Command, Answer>(
+  applyCommand: (command: Command, index: number) => Answer,
+  { codec, answers, encode, neededBy, numbers, isFatal }: CommandPorts<Command>,
 ) {
   /** Undefined: the last command has the response `lastAnswer`. */
   let lastOutcome: number | undefined = outcomes.none;
@@ -207,7 +232,7 @@ function commandsOf<Command, Answer, Query>(
       if (neededBy(command) > numbers.version)
         throw new Error(`it needs version ${neededBy(command)}, but the group has version ${numbers.version}`);
       isCalled = true;
-      answer = machine.apply(command, index, told());
+      answer = applyCommand(command, index);
     } catch (thrown) {
       // The command stays in the log. If it stopped this server, it would stop all, and again after each restart.
       if (isOutOfMemory(thrown) || (isCalled && isFatal?.(thrown))) throw thrown;

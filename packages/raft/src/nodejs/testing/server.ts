@@ -1,5 +1,5 @@
 // One simulated server of the test kit. Raft gives all servers the same log, so the kit hands it over directly.
-import { causeText, type Codec, type GrpError } from '@grp/core';
+import { causeText, type Codec, GrpError } from '@grp/core';
 import { crc32, digestOf, joined, mix, stateDigest } from '@grp/core/wire';
 import { inspect } from 'node:util';
 import { versionEntry } from '../../managed/level/rules.ts';
@@ -155,6 +155,7 @@ export class Server {
     try {
       return withClock(this.#clock, () => this.values.stateMachine.apply(command, index));
     } catch (cause) {
+      if (cause instanceof GrpError && cause.code === 'RAFT_STATE_CORRUPT') throw cause;
       if (!isDatabase(this.#machine) || !this.#machine.isFatal?.(cause)) throw cause;
       throw new Error(
         `isFatal holds for an error that a command causes, which stops all servers: ${causeText(cause)}`,
