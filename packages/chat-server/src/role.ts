@@ -125,7 +125,11 @@ function addRoutes(app: Router, { server, machine, closed, serving }: RouteParts
 
 /** The chat without a running node. */
 export function offlineChat(): OfflineState {
-  return { stateMachine: new LimitedState({ machine: new ChatMachine(), table: stateConfig }) };
+  const machine = new ChatMachine();
+  return {
+    stateMachine: new LimitedState({ machine, table: stateConfig }),
+    raiseLevel: (level) => machine.raiseLevel(level),
+  };
 }
 
 /**

@@ -136,6 +136,11 @@ describe('a chat whose majority is gone permanently', () => {
     const survivor = await chatClient(dir, client.token, ['n1']);
     try {
       await survivor.send('general', 'the survivor goes on');
+      // New accounts now have indexes of 15 digits, which name their direct conversations.
+      for (const name of ['bob', 'eve']) await survivor.register(name, password);
+      await survivor.login('bob', password);
+      await survivor.send('@eve', 'hello');
+      expect(await survivor.history('@eve')).toMatchObject([{ from: 'bob', text: 'hello' }]);
       for (const id of ['n2', 'n3']) await restartNode(dir, id, restarted);
       // Two of three are a majority: the survivor tells them to stop.
       for (const id of ['n2', 'n3']) {

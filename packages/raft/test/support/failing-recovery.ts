@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { jsonCodec, systemClock, systemRandom, type GrpError } from '@grp/core';
 import { openLog } from '@grp/storage';
 import { levelMark, nodeDisk } from '@grp/storage/node';
+import { levelEntry } from '../../src/managed/level/rules.ts';
 import { finishSwap } from '../../src/nodejs/log-swap.ts';
 import { continueAlone } from '../../src/nodejs/new-group.ts';
 import { firstVoter, programFormat } from '../../src/nodejs/program-formats.ts';
@@ -20,7 +21,7 @@ function folderAt(path: string): ServerFolder {
   return new ServerFolder({ path, group: owner.group, format: programFormat(path, owner) });
 }
 
-/** The directory of a, whose third entry is corrupt. */
+/** The directory of a, whose fourth entry is corrupt. */
 async function createSurvivor(path: string): Promise<void> {
   mkdirSync(path);
   const disk = nodeDisk(path);
@@ -31,13 +32,13 @@ async function createSurvivor(path: string): Promise<void> {
     config: { firstSegmentBytes: 8_192, batchBytesMax: 1_024, entryBytesMax: 1_024 },
   });
   const { storage } = await openRaftStorage(log, { payloads: new PayloadCodec(), random: systemRandom() });
-  for (const [at, text] of ['tea', 'milk', 'rotten', 'bread', 'jam'].entries()) {
+  for (const [at, text] of ['tea', 'level 5', 'milk', 'rotten', 'bread', 'jam'].entries()) {
     const payload = {
       type: 'command',
       session: 0,
       sequence: 0,
       acknowledged: 0,
-      command: jsonCodec.encode(text),
+      command: text === 'level 5' ? levelEntry(5) : jsonCodec.encode(text),
     } as const;
     const write = { number: at + 1, entries: [{ index: at + 1, term: 1, payload }], commit: at };
     await new Promise((done) => storage.persist({ ...write, hardState: { term: 1, vote: 'a' } }, done));
@@ -73,6 +74,7 @@ async function recover(path: string): Promise<readonly string[]> {
     identity: (await folder.readIdentity()) as Identity,
     lineage: randomDigits(),
     stateMachine: typedStateMachine(machine, jsonCodec),
+    raiseLevel: (level) => void texts.push(`level ${level}`),
     replacesGroup: true,
     keepIn: join(path, 'set-aside/old'),
     prepare: async () => [],
@@ -105,7 +107,7 @@ async function check(path: string, before: object, error: GrpError | undefined):
 
   assert.deepEqual(readdirSync(path), ['log', 'server-copy.json', 'server.json', 'set-aside']);
   assert.equal(levelMark(path).read(), 5);
-  assert.deepEqual(await recover(path), ['tea', 'milk']);
+  assert.deepEqual(await recover(path), ['tea', 'level 5', 'milk']);
   const { former, formerLineage } = (await folder.readIdentity()) as Identity;
   assert.deepEqual([former, formerLineage], [['b', 'c'], undefined]);
   return 'whole';
