@@ -112,21 +112,42 @@ test('a recovery keeps the database, and a new server gets it', async () => {
   expect(errors).toEqual([]);
 });
 
-test('after a recovery that has failed, a database with only committed commands is still used', async () => {
-  const { offline, open } = await group(['a']);
-  const server = await open('a');
-  await server.add('tea');
-  await server.close();
-
+test('after a recovery that has failed, the database is used unless it may have got uncommitted commands', async () => {
+  const { root, offline, open } = await group(['a']);
   const snapshot = (): never => {
     throw new Error('the disk is full');
   };
-  await expect(offline((options) => recoverRaft(options, { acceptDataLoss: true }), { snapshot })).rejects.toThrow(
-    'full',
-  );
-  await (await open('a')).close();
-  await offline((options) => recoverRaft(options, { acceptDataLoss: true }));
-  expect(await (await open('a')).texts()).toEqual(['tea']);
+  const recover = (changes = {}) => offline((options) => recoverRaft(options, { acceptDataLoss: true }), changes);
+  const removeDatabase = (): void => rmSync(join(root, 'a-database'), { recursive: true });
+  async function add(text: string): Promise<void> {
+    const server = await open('a');
+    await server.add(text);
+    await server.close();
+  }
+
+  await add('tea');
+  await expect(recover({ snapshot })).rejects.toThrow('full');
+  await add('milk');
+
+  removeDatabase(); // the log does not say that its last entry is committed
+  await expect(recover({ snapshot })).rejects.toThrow('full');
+  await expect(open('a')).rejects.toThrow('was interrupted');
+  removeDatabase();
+  await recover();
+  expect(await (await open('a')).texts()).toEqual(['tea', 'milk']);
+});
+
+test('an existing database becomes a group through a backup, whose log then has its rows', async () => {
+  const { root, offline, open } = await group(['a']);
+  const file = join(root, 'backup');
+  await offline(async ({ stateMachine }) => stateMachine.apply(['add', 'old', 0], 0, 1));
+  const alone = await open('a');
+  await alone.backup(file, wait);
+  await alone.close();
+
+  for (const name of ['a', 'a-database']) rmSync(join(root, name), { recursive: true });
+  await offline((options) => restoreRaft(options, { file }));
+  expect(await (await open('a')).texts()).toEqual(['old']);
 });
 
 test('a bad page replaces no backup, stops its server, and is gone after the next start', async () => {
