@@ -260,6 +260,10 @@ describe('corruption', () => {
     fail();
   }
 
+  async function drain(parts: Iterable<unknown> | AsyncIterable<unknown>): Promise<void> {
+    for await (const _ of parts);
+  }
+
   function databaseWith(changes: object) {
     const [marks, found]: [boolean[], GrpError[]] = [[], []];
     const machine = {
@@ -284,8 +288,8 @@ describe('corruption', () => {
       migrate: async () => stateMachine.apply(versionEntry(2), 1),
       query: async () => query(null),
       appliedIndex: async () => onDisk?.appliedIndex(),
-      snapshot: async () => Array.fromAsync(stateMachine.snapshot() as AsyncIterable<Uint8Array>),
-      digest: async () => Array.fromAsync(checked.digests?.() ?? []),
+      snapshot: async () => drain(stateMachine.snapshot() as AsyncIterable<Uint8Array>),
+      digest: async () => drain(checked.digests?.() ?? []),
       restore: async () => stateMachine.restore(jsonCodec.encode(0), { isFirst: true, isLast: true }),
     };
     return { calls, marks, found };
