@@ -168,8 +168,14 @@ describe('a server', () => {
     expect(JSON.stringify(logger.lines)).toMatch(/warn.*formatLevelMax cannot lower/);
   });
 
-  test('reports a blocked snapshot until the level has risen', async () => {
-    const { level } = serverWith({ b: 'today', c: 'today' });
+  test('reports a blocked snapshot, also during a retry, until one succeeds or the level has risen', async () => {
+    const { level, machine, world } = serverWith({ b: 'today', c: 'today' });
+    level.blockSnapshot(3, 'c holds level 2');
+    machine.snapshot();
+    expect(level.snapshotProblem).toBe('c holds level 2');
+    world.snapshotIndex++;
+    expect(level.snapshotProblem).toBeUndefined();
+
     level.blockSnapshot(3, 'c holds level 2');
     expect(level.snapshotProblem).toBe('c holds level 2');
     await level.raise(3);

@@ -87,8 +87,8 @@ export class GroupLevel {
   #cancelLook: Cancel = () => {};
   /** Why the mark could not be written the last time. */
   #markProblem: string | undefined;
-  /** The last snapshot has failed, because it needs this level. */
-  #blocked: { readonly level: number; readonly problem: string } | undefined;
+  /** The last snapshot has failed, because it needs this level. `snapshotIndex` is that of the one before. */
+  #blocked: { readonly level: number; readonly problem: string; readonly snapshotIndex: number } | undefined;
 
   constructor(ports: GroupLevelPorts) {
     this.#ports = ports;
@@ -154,12 +154,22 @@ export class GroupLevel {
 
   /** Records that a snapshot has failed, because the group cannot rise to this level. */
   blockSnapshot(level: number, problem: string): void {
-    this.#blocked = { level, problem };
+    this.#blocked = { level, problem, snapshotIndex: this.#snapshotIndex };
   }
 
-  /** Why the level blocks snapshots; undefined: it does not. */
+  /** Why the level blocks snapshots; undefined: it does not. It stays during a retry, because each gap resets an alert. */
   get snapshotProblem(): string | undefined {
-    return this.#blocked !== undefined && this.#blocked.level > this.#applied ? this.#blocked.problem : undefined;
+    if (this.#blocked === undefined) return undefined;
+    const { level, problem, snapshotIndex } = this.#blocked;
+    return level > this.#applied && snapshotIndex === this.#snapshotIndex ? problem : undefined;
+  }
+
+  get #snapshotIndex(): number {
+    try {
+      return this.#ports.group().raft.status().snapshotIndex;
+    } catch {
+      return 0; // the server is starting or stopping
+    }
   }
 
   /** Acts on the question of a peer. False: as `follow`. */
@@ -191,10 +201,7 @@ export class GroupLevel {
         if (state !== undefined && state.level() > this.#state.level) this.#noteState(state.level(), index);
         return answer;
       },
-      snapshot: () => {
-        this.#blocked = undefined; // the state may no longer need the level
-        return machine.snapshot();
-      },
+      snapshot: () => machine.snapshot(),
       restore: (piece, position) => {
         const restoring = machine.restore(piece, position);
         if (position.isLast) {
@@ -389,6 +396,7 @@ export class GroupLevel {
     this.#level = 1;
     this.#applied = 1;
     this.#hasLevelEntry = false;
+    this.#blocked = undefined;
     this.#state = { level: 1, since: 0 };
     this.#snapshotLevel = 1;
   }
