@@ -36,4 +36,7 @@ test('a closed pipe stops only commands that print, and changes no exit code', a
   expect(await unread('dfs', 'cat', 'large')).toBe(0);
   expect(await unread('kv', 'watch', 'a', '--from', '1')).toBe(0);
   expect(await unread('swim', 'members', '--watch')).toBe(0);
+
+  expect(await unread('kv', 'lock', 'nightly')).toBe(0);
+  expect((await grp('kv', 'ls', '--node', node.http)).stdout).not.toContain('nightly');
 });

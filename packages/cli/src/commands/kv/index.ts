@@ -16,6 +16,7 @@ import { parseWhole } from '../../frame/values.ts';
 import { waitFor } from '../../frame/wait.ts';
 import { startGuarded } from '../../frame/guarded-command.ts';
 import { localTime, document } from '../../frame/output.ts';
+import { outputClosed } from '../../frame/pipes.ts';
 
 /** The id of a lease as the commands print it. @throws GrpError CLI_VALUE */
 function leaseIdOf(text: string): bigint {
@@ -259,7 +260,9 @@ abstract class HoldingCommand extends KvCommand {
             return;
           }
           this.print(`${lock.key} ${lock.token}`);
-          await Promise.race([interruption.wait(), lock.signal.aborted ? undefined : once(lock.signal, 'abort')]);
+          // If the reader has ended, nobody knows of the lock, so nobody would release it.
+          const lost = lock.signal.aborted ? undefined : once(lock.signal, 'abort');
+          await Promise.race([interruption.wait(), lost, outputClosed.then(() => (wasStopped = true))]);
           if (!signal.aborted) lock.check();
         };
         if (flags.once === undefined) {
