@@ -6,12 +6,16 @@ import type { NodeClient } from '../client/http-client.ts';
 
 /** By command, the highest level that it can need. */
 const neededLevels: Readonly<Record<string, number>> = {
+  'chat:add-member': 2,
   'chat:close-account': 4,
   'chat:close-room': 4,
   'chat:create-room': 2,
   'chat:delete-room': 4,
   'chat:invite': 2,
+  'chat:join': 2,
+  'chat:remove-member': 2,
   'chat:retention': 4,
+  'chat:uninvite': 2,
   'dfs:bucket': 3,
   'dfs:key': 2,
   'dfs:restore': 6,
@@ -25,13 +29,19 @@ const timeoutMs = 1_000;
 const metricsBytesMax = 4_194_304;
 const levelSample = /^grp_raft_format_level\{[^}]*\bgroup="([^"]*)"[^}]*\} (\d+)$/gm;
 
+/** The highest level that the command `id` can need with these flags. */
+export function neededLevel(id: string, flags: object): number {
+  const { keep, erase } = flags as { readonly keep?: unknown; readonly erase?: unknown };
+  return neededLevels[id] ?? (id.startsWith('dfs:') && (keep !== undefined || erase === true) ? 2 : 1);
+}
+
 /** Reads the levels before the command `id` acts. The result reads them again, and returns a line for each rise. Never rejects. */
 export async function watchLevels(
   id: string,
   flags: object,
   clients: readonly NodeClient[],
 ): Promise<() => Promise<readonly string[]>> {
-  const needed = id === 'dfs:put' && 'keep' in flags ? 2 : (neededLevels[id] ?? 1);
+  const needed = neededLevel(id, flags);
   const lower = needed === 1 ? [] : [...(await readLevels(clients))].filter(([, level]) => level < needed);
 
   return async () => {

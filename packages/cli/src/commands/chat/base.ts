@@ -12,6 +12,7 @@ import { dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { cliError } from '../../frame/errors.ts';
 import { list, text } from '../../frame/flags.ts';
 import { readTextFile } from '../../frame/input.ts';
+import { neededLevel } from '../../frame/level-rise.ts';
 import { type Colours, localTime } from '../../frame/output.ts';
 import { portOffsets, withDefaultPort } from '../../frame/values.ts';
 
@@ -105,7 +106,7 @@ export abstract class ChatCommand extends GrpCommand {
     const dir = dirOf(flags);
     const state = await readRunningState(dir);
     const known = flags.node === undefined ? undefined : state?.nodes.find(({ id }) => id === flags.node);
-    if (known !== undefined) return { all: [chatAddress(known)], kept: undefined };
+    if (known !== undefined) return this.#localServers(flags, [known]);
     const nodes = state?.nodes.filter(({ roles }) => roles.includes('chat')) ?? [];
     if (flags.node === undefined && nodes.length === 0 && login?.servers !== undefined) {
       // With --local, the response depends on the server.
@@ -118,7 +119,14 @@ export abstract class ChatCommand extends GrpCommand {
     }
     if (nodes.length === 0) throw cliError('CHAT_NO_SERVERS', { context: { place: `The cluster in ${dir}` } });
     const alive = nodes.filter((node) => isAlive(node));
-    return { all: (alive.length > 0 ? alive : nodes).map((node) => chatAddress(node)), kept: undefined };
+    return this.#localServers(flags, alive.length > 0 ? alive : nodes);
+  }
+
+  async #localServers(flags: ChatFlagValues, nodes: readonly ClusterNode[]): Promise<Servers> {
+    // Only the HTTP API shows a rise of the format level. The command itself works without it.
+    if (neededLevel(this.id ?? '', flags) > 1)
+      await this.namedClients({ ...flags, node: nodes.map(({ http }) => http).join(',') }).catch(() => {});
+    return { all: nodes.map((node) => chatAddress(node)), kept: undefined };
   }
 
   /** Asks a node over HTTP for the address of its web page for people. @throws GrpError CHAT_NO_PAGE */
