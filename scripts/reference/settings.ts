@@ -78,6 +78,7 @@ const usual: Readonly<Record<string, string>> = {
   'dfs.master.repairBytesPerSecond': 'A repair leaves clients too little of the network or the disks.',
   'chat.limits.stateBytesMax': 'The chat responds with `CHAT_FULL`.',
   'swim.probeIntervalMs': 'No `--preset` finds failures as fast or as slowly as you need.',
+  'host.raft.formatLevelMax': 'A downgrade must stay possible.',
   'host.raft.snapshotEntries': 'A restart takes too long to replay the log.',
   'host.leaveTimeoutMs': 'A node that stops needs longer to hand over its votes.',
   'host.diskLowBytes': 'The warning of a full disk comes too early or too late.',
