@@ -29,7 +29,7 @@ async function start(options: Partial<NodeOptions>): Promise<Node> {
   return node;
 }
 
-async function storeOf(count: 1 | 3, options: Partial<NodeOptions> = {}) {
+async function storeOf(count: 1 | 3, options: Partial<NodeOptions> = {}, ofLast: Partial<NodeOptions> = {}) {
   const dataDirs = await Promise.all(Array.from({ length: count }, () => temporaryFolder()));
   const head = await start({
     name: 'a',
@@ -40,7 +40,9 @@ async function storeOf(count: 1 | 3, options: Partial<NodeOptions> = {}) {
   const seeds = [`127.0.0.1:${head.status().ports['swim']}`];
   const others = ['b', 'c']
     .slice(0, count - 1)
-    .map((name, index) => start({ name, dataDir: dataDirs[index + 1], expect: 3, join: seeds }));
+    .map((name, index) =>
+      start({ name, dataDir: dataDirs[index + 1], expect: 3, join: seeds, ...(name === 'c' && ofLast) }),
+    );
   const nodes = [head, ...(await Promise.all(others))];
   await expect.poll(() => nodes.flatMap((node) => node.status().notReady)).toEqual([]);
 
@@ -242,9 +244,9 @@ test.runIf(isLong)('a restore continues at the next node, and a backup that lose
 });
 
 test.runIf(isLong)(
-  'while a server is down, a file returns with a new number, but a new store waits for it',
+  'while a server of an older store is down, a file returns with a new number, but an empty store waits for it',
   async () => {
-    const store = await storeOf(3);
+    const store = await storeOf(3, {}, { raft: { formatLevelMax: 5 } });
     for (const name of ['a', 'b']) await store.put(name, 'old');
     const path = await saved(store.client);
     await store.erase('a');
