@@ -97,8 +97,8 @@ test('after a partition, the servers of both sides find each other again', async
   const names = ['ann', 'bob', 'eve'];
   const world = groupWorld(names, () => ({ quorum: 'none' }));
   const adapters = names.map((name): Adapter => gmsAdapter(world.node(name), { onError() {} })(namespace()));
+  // Like Socket.IO 4.8.1, this never calls `init`.
   const counts = (): Promise<number[]> => Promise.all(adapters.map((adapter) => adapter.serverCount()));
-  for (const adapter of adapters) void adapter.init();
   const addresses = names.map((name) => addressOf(world, name));
   for (const name of names) void world.node(name).join(addresses, { expect: 1 });
   await world.run(10_000);

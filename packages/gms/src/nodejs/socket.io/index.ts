@@ -95,12 +95,13 @@ class Connection {
       },
     });
     this.#adapters.add(adapter);
+    adapter.announce();
     return adapter;
   }
 
   /** Tells the other servers that this one exists, and how many messages it has sent. */
   #announce(): void {
-    for (const adapter of this.#adapters) if (!adapter.isClosed) adapter.init();
+    for (const adapter of this.#adapters) if (!adapter.isClosed) adapter.announce();
   }
 
   #receive(sender: NodeId, sequence: number, payload: unknown): void {
@@ -175,6 +176,13 @@ class GmsAdapter extends ClusterAdapterWithHeartbeat {
     super(namespace, { heartbeatInterval, heartbeatTimeout: Infinity });
     this.#namespace = namespace.name;
     this.#ports = ports;
+  }
+
+  /** Socket.IO 4.8.1 never calls this, so `Connection.add` announces the server. */
+  override init(): void {}
+
+  announce(): void {
+    super.init();
   }
 
   receive(sender: NodeId, message: ClusterMessage): void {
