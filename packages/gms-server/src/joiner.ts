@@ -8,9 +8,10 @@ import {
   type Address,
   type HostPort,
 } from '@grp/core';
-import { anySignal, withResolvers } from '@grp/core/compat';
+import { anySignal } from '@grp/core/compat';
 import { resolveEarly, settlesWithin } from '@grp/core/edge';
 import type { GroupHandle, View } from '@grp/gms';
+import { joinAfterLookup, type JoinPlan } from '@grp/gms/internal';
 import { addressesOfRole, defaultPort, isOwnHost, isWildcard, type HostContext } from '@grp/host/internal';
 import { gmsOffset } from './options.ts';
 
@@ -94,43 +95,26 @@ export class GroupJoiner {
     }
   }
 
-  /**
-   * While a lookup is slow, the node asks the members that it knows. It creates no group meanwhile, because the late seeds
-   * may have one.
-   */
-  async #lookUpAndJoin(): Promise<View> {
-    const lookedUp = new AbortController();
-    const joined = withResolvers<View>();
-    let early: Promise<View> | undefined;
-    const seeds = this.#seeds((addresses) => {
-      if (addresses.length === 0 || this.#abort.signal.aborted) return;
-      if (early !== undefined) return this.#group.learn(addresses);
-      const signal = anySignal([this.#abort.signal, lookedUp.signal]);
-      early = this.#group.join(addresses, { timeoutMs: patienceMs, signal });
-      early.then(joined.resolve, () => {}); // the join with all seeds reports a lasting error
-    });
-    const first = await Promise.race([seeds, joined.promise]);
-    if (!('given' in first)) return first;
-    if (early !== undefined && this.#group.foundingId !== undefined) return early;
-    lookedUp.abort();
-
-    const { addresses, given, nodes, isListed } = first;
-    this.isJoinOnly &&= !isListed;
-    this.#given = given;
+  #lookUpAndJoin(): Promise<View> {
     this.#again = new AbortController();
-    return this.#group.join(addresses, {
-      expect: this.#context.options.given.expect ?? 1,
-      nodes,
-      joinOnly: this.isJoinOnly,
-      foundWith: given,
-      timeoutMs: patienceMs,
-      signal: anySignal([this.#abort.signal, this.#again.signal]),
-    });
+    const signal = anySignal([this.#abort.signal, this.#again.signal]);
+    const lookUp = async (onEarly: (plan: JoinPlan) => void): Promise<JoinPlan> => {
+      const found = await this.#seeds((early) => onEarly(this.#planOf(early)));
+      this.isJoinOnly &&= !found.isListed;
+      this.#given = found.given;
+      return this.#planOf(found);
+    };
+    return joinAfterLookup(this.#group, lookUp, { timeoutMs: patienceMs, signal });
+  }
+
+  #planOf({ addresses, given, nodes }: GroupSeeds): JoinPlan {
+    const { expect = 1 } = this.#context.options.given;
+    return { seeds: addresses, founding: { expect, nodes, joinOnly: this.isJoinOnly, foundWith: given } };
   }
 
   async #look(): Promise<void> {
     const { signal } = this.#abort;
-    const onEarly = (addresses: readonly Address[]): void => {
+    const onEarly = ({ addresses }: GroupSeeds): void => {
       if (!signal.aborted) this.#group.learn([...new Set([...addresses, ...this.#given])]);
     };
     while (!signal.aborted) {
@@ -165,7 +149,7 @@ interface GroupSeeds {
 }
 
 /** While the lookup of a seed is slow, `onEarly` gets all addresses that are known so far. */
-type FindSeeds = (onEarly: (addresses: readonly Address[]) => void) => Promise<GroupSeeds>;
+type FindSeeds = (onEarly: (early: GroupSeeds) => void) => Promise<GroupSeeds>;
 
 /**
  * Possible addresses of the group: members of swim with a group port, those that started first come first; the group
@@ -177,9 +161,10 @@ export function groupSeeds(context: HostContext, former: RememberedPeers, self: 
   return async (onEarly) => {
     if (options.seeds.length === 0) return seedsAt([], context, former, self());
     const early: Address[] = [];
-    const found = await resolveEarly({ resolve, clock }, options.seeds, ({ addresses }) => {
+    const found = await resolveEarly({ resolve, clock }, options.seeds, ({ addresses, pending }) => {
       early.push(...addresses);
-      onEarly(seedsAt(early, context, former, self()).addresses);
+      const seeds = seedsAt(early, context, former, self());
+      onEarly({ ...seeds, nodes: seeds.nodes + pending.length });
     });
     return seedsAt(found.addresses, context, former, self());
   };

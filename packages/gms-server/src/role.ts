@@ -234,7 +234,7 @@ function workerState(worker: Worker): StateTransfer {
 /** Leaves the group. If this takes too long or is cancelled, stops like a crash. */
 async function stopMember({ clock, logger }: GmsContext, group: GroupHandle, how: RoleStop): Promise<void> {
   const { leave, timeoutMs, signal } = how;
-  if (!leave || group.status !== 'joined') return;
+  if (!leave || group.status === 'blocked') return; // a member that still joins may count for the majority
   try {
     const left = await settlesWithin(clock, group.leave({ timeoutMs, signal }), { ms: timeoutMs, signal });
     if (!left) logger.log('warn', 'gms.leave-cut-short', { timeoutMs });

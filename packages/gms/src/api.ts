@@ -90,7 +90,7 @@ export interface GroupEvents<Message = Uint8Array> {
   readonly excluded: { readonly view: number };
   /**
    * This group ends, because a stronger group with the same name exists. The messages of this group are lost. This
-   * member joins the other group, whose leader is at `to`, and gets its state. The event `excluded` follows.
+   * member joins the other group, which has a member at `to`, and gets its state. The event `excluded` follows.
    */
   readonly yielded: { readonly view: number; readonly to: Address };
 }
@@ -165,13 +165,14 @@ export interface Group<Message = Uint8Array> {
   /**
    * Joins the group through the first seed (`host:port`) that responds. Without seeds, creates the group. Resolves when
    * this member is in its first view and has restored the state. A listener that is added right then misses no message.
-   * @throws GrpError GMS_JOIN_TIMEOUT, GMS_STATE_REFUSED, GMS_CLOSED
+   * If it fails or is cancelled after the group has added this member, it first leaves, for at most `leaveTimeoutMs`.
+   * @throws GrpError GMS_JOIN_TIMEOUT, GMS_JOIN_REFUSED, GMS_STATE_REFUSED, GMS_CLOSED
    */
   join(seeds?: readonly string[], options?: JoinOptions): Promise<View>;
   /**
    * Sends a message to all members, including this one. Resolves when it is delivered here.
    * @throws GrpError GMS_PAYLOAD_TOO_LARGE, GMS_NOT_JOINED, GMS_NO_QUORUM, GMS_BUSY (the queue is full), GMS_TIMEOUT,
-   * GMS_OUTCOME_UNKNOWN (this member was excluded or closed before it knew)
+   * GMS_OUTCOME_UNKNOWN (this member lost the majority, was excluded or was closed before it knew)
    */
   multicast(payload: Message, options?: MulticastOptions): Promise<Receipt>;
   /** Like `multicast`, but without a promise, for many messages. False: the queue is full. */
@@ -181,7 +182,8 @@ export interface Group<Message = Uint8Array> {
   messages(options?: IterateOptions): AsyncIterableIterator<Delivery<Message>>;
   /**
    * Leaves after all messages that this member has sent are delivered. Resolves when the others have a view without
-   * this member.
+   * this member. The last member with the state first finishes a transfer; if it cannot, `onError` gets
+   * GMS_TRANSFER_UNFINISHED.
    */
   leave(options?: MulticastOptions): Promise<void>;
   /** Ends at once, without telling the others. To them, it looks like a crash. Idempotent. */
@@ -247,8 +249,8 @@ export interface GroupOptions {
   readonly quorum?: QuorumRule | undefined;
   readonly state?: StateTransfer | undefined;
   /**
-   * Every node has its own name. So if a new member has the name of an old one, the old one is gone, even if the
-   * address differs. Default: only a new member at the same address proves this.
+   * Every node has its own name. So a new member replaces a silent one with the same name, even if the address differs,
+   * and is refused if that one responds. Default: only a new member at the same address replaces an old one.
    */
   readonly hasUniqueNames?: boolean | undefined;
   readonly config?: Partial<GmsConfig> | undefined;

@@ -73,6 +73,11 @@ export interface DigestedState extends StateTransfer {
   readonly [stateDigest]?: () => Promise<number>;
 }
 
+/** A `valueState` changes only after its last chunk has arrived. Any other state may change with the first one. */
+export function isRestoreAtomic(state: StateTransfer | undefined): boolean {
+  return state === undefined || stateDigest in state;
+}
+
 const stateCodec: Codec = {
   encode(value) {
     try {
@@ -241,6 +246,10 @@ const gaps = {
     reason: 'it has delivered some while it had no listener and no reader',
     advice: 'Begin to listen before join(), or right after it resolves.',
   },
+  partial: {
+    reason: 'its transfer broke off, and no member with the state is left',
+    advice: 'It has created a new group with the state that restore has left behind.',
+  },
   'no-donor': {
     reason: 'no other member has the option state, and the group has delivered some before this one joined',
     advice: 'It keeps the state that it had. Start a member with the option state before others send.',
@@ -259,6 +268,8 @@ export function captureError(cause: unknown): GrpError {
 export class Restores {
   /** What the application threw when it last refused a state. */
   lastCause: unknown;
+  /** The application may have a part of a state. */
+  isPartial = false;
   readonly #ports: TransferPorts;
   #feed: Feed | undefined;
   /** The current transfer, if the application restores the state without promises. */
@@ -280,7 +291,7 @@ export class Restores {
     const mustWait = !listeners.areReadersDone;
     if (state?.restoreChunk !== undefined && !mustWait) {
       this.#direct = { transfer, isFirst: true };
-      return;
+      return this.#noteBegun(transfer);
     }
     const feed = new Feed((bytes) => push({ type: 'consumed', transfer, bytes }));
     this.#feed = feed;
@@ -288,6 +299,7 @@ export class Restores {
     if (state === undefined) return feed.skip(() => this.#succeed(transfer));
     const attempt = (mustWait ? Promise.all([this.#last, this.#readersDone()]) : this.#last).then(async () => {
       if (feed.isAborted) return;
+      this.#noteBegun(transfer);
       await restoreFrom(state, feed);
       await feed.skipRest();
       this.#succeed(transfer);
@@ -341,7 +353,13 @@ export class Restores {
     });
   }
 
+  #noteBegun(transfer: number): void {
+    this.isPartial = !isRestoreAtomic(this.#ports.state);
+    this.#ports.push({ type: 'restoring', transfer });
+  }
+
   #succeed(transfer: number): void {
+    this.isPartial = false;
     this.#ports.listeners.isStateIncomplete = false;
     this.#ports.push({ type: 'restored', transfer, isOk: true, reason: '' });
   }

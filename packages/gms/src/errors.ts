@@ -59,6 +59,11 @@ export const gmsError = defineErrors({
     message: 'The state of the multicast group could not be restored: $reason',
     hint: 'The group continues without this member. Its version may not understand the state of the others.',
   },
+  GMS_TRANSFER_UNFINISHED: {
+    kind: 'failure',
+    message: 'This member has left before a new member had restored the state.',
+    hint: 'If no other member has the state, it is lost. Wait until the new member has joined, or leave with a longer timeout.',
+  },
   GMS_STATE_TOO_NEW: {
     kind: 'conflict',
     message: 'The state has a Map, a Set, a BigInt, NaN or Infinity, which the new member at $address cannot read.',

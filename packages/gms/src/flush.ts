@@ -21,6 +21,7 @@ type Message<Kind extends ControlBody['kind']> = Extract<ControlBody, { kind: Ki
 const applicantsMs = 250;
 const joinBurstMs = 1_000;
 const takeOverMs = 50;
+const backoffMax = 8;
 
 // The change from one view to the next, which gives all its members the same messages. The members of the last view decide it with single-decree Paxos (Lamport 1998).
 // `propose` and `promise` collect which messages each member has and what it has accepted. `sync` and `accepted` give the
@@ -62,16 +63,22 @@ function gatherMs(group: GroupState): number {
 }
 
 /** Starts a flush with a higher ballot than all known ones. */
-function propose(group: GroupState, why: string): void {
-  const { table, log, isSettled, flush } = group;
+export function propose(group: GroupState, why: string): void {
+  const { table, log, flush } = group;
   if (table === undefined) return;
   const ballot = { round: (flush.promised?.round ?? 0) + 1, rank: table.selfRank };
   logEvent(group, 'gms.flush', { view: table.view.id, round: ballot.round, rank: ballot.rank, why });
   flush.promised = ballot;
   block(group);
-  const answer = { received: log.received, isSettled, accepted: flush.accepted };
-  const promises = new Map([[table.selfRank, answer]]);
-  flush.proposing = { since: group.now, ballot, promises, proposal: undefined, accepts: new Set() };
+  const promises = new Map([[table.selfRank, ownPromise(group)]]);
+  flush.proposing = {
+    since: group.now,
+    ballot,
+    promises,
+    proposal: undefined,
+    accepts: new Set(),
+    awaitsTransfer: false,
+  };
   group.deadlines.delete('flush');
   askAgain(group, table, flush.proposing, false);
   // Asks applicants again, because a member that does not run any more would count for the next majority.
@@ -93,8 +100,16 @@ export function onPropose(
   if (proposer !== undefined) unmarkFailed(group, proposer.id); // it has responded, so it is no longer too silent
   follow(group, ballot);
   sendMissing(group, from, received, Infinity);
-  const { log, isSettled } = group;
-  send(group, from, { kind: 'promise', ballot, received: log.received, accepted: flush.accepted, isSettled });
+  send(group, from, { kind: 'promise', ballot, ...ownPromise(group) });
+}
+
+function ownPromise({ log, flush, isSettled, options }: GroupState): FlushAnswer {
+  return {
+    received: log.received,
+    accepted: flush.accepted,
+    isSettled,
+    ...(options.isStateless && { isStateless: true }),
+  };
 }
 
 export function onPromise(group: GroupState, rank: number, from: Address, message: Message<'promise'>): void {
@@ -223,9 +238,12 @@ function block(group: GroupState): void {
   if (group.isSettled) emit(group, { type: 'blocked', reason: 'flush' });
 }
 
+// Each takeover starts the flush again. If all members are slow, no proposer would ever finish, so further rounds back off.
+// A crashed proposer is replaced as soon as it is suspected.
 function armTimeout(group: GroupState): void {
-  const { deadlines, now, config, table } = group;
-  deadlines.set('flush', now + config.flushTimeoutMs + 100 * (table?.selfRank ?? 0));
+  const { deadlines, now, config, table, flush } = group;
+  const backoff = Math.min(2 ** ((flush.promised?.round ?? 1) - 1), backoffMax);
+  deadlines.set('flush', now + backoff * (config.flushTimeoutMs + 100 * (table?.selfRank ?? 0)));
 }
 
 function missing(
@@ -248,7 +266,8 @@ function askAgain(group: GroupState, table: ViewTable, own: Proposing, isRetry: 
     if (isRetry && answer !== undefined && answer.received > log.received)
       send(group, address, { kind: 'need', received: log.received });
     // Suspected members are asked, too. After a partition without a majority, their responses end the wait.
-    if (answer === undefined) {
+    // A member that is asked again says whether it has the state by now, and does not take the flush over.
+    if (answer === undefined || own.awaitsTransfer) {
       const body = { kind: 'propose', ballot, received: log.received, current: table.proposal } as const;
       send(group, address, body, isRetry);
     } else if (proposal !== undefined && !own.accepts.has(rank))
@@ -267,14 +286,18 @@ function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): vo
     goingOn = continuingRanks(group, table, own);
     if (!isQuorum(goingOn.length, table.size, options.quorum)) return;
   }
+  own.promises.set(table.selfRank, ownPromise(group));
   const answers = [...own.promises.values()];
-  if (!answers.some(({ isSettled }) => isSettled)) return; // no member here has the state
+  own.awaitsTransfer = !goingOn.some((rank) => own.promises.get(rank)?.isSettled);
+  if (own.awaitsTransfer) return; // no member here has the state
   if (answers.some(({ received }) => received > log.received)) return; // another member has more
   const { deadlines, now } = group;
   if (now < own.since + applicantsMs && silentApplicants(group, own.since).length > 0)
     return deadlines.set('retry', own.since + applicantsMs);
   const continuing = goingOn.map((rank) => table.proposal.members[rank] as ProposedMember);
-  own.proposal = highestAccepted(answers)?.proposal ?? nextProposal(group, table, continuing, own.since);
+  own.proposal = highestAccepted(answers)?.proposal ?? proposalWithState(group, table, continuing, own);
+  own.awaitsTransfer = own.proposal === undefined;
+  if (own.proposal === undefined) return;
   group.flush.accepted = { ballot: own.ballot, proposal: own.proposal };
   own.accepts.add(table.selfRank);
   for (const [rank, { received }] of own.promises) {
@@ -289,18 +312,49 @@ function continuingRanks(group: GroupState, table: ViewTable, own: Proposing): n
   return [...own.promises.keys()].filter(isIn).toSorted((a, b) => a - b);
 }
 
+/**
+ * Invariant: the last member with the state does not leave while another one waits for it. Undefined: the flush waits.
+ *
+ * Example: ann has the state, bob is receiving it, and ann leaves. Transfers continue during a flush, so ann asks bob again
+ * until his promise says that he is settled. Only then she proposes the view of bob alone.
+ */
+function proposalWithState(
+  group: GroupState,
+  table: ViewTable,
+  continuing: readonly ProposedMember[],
+  { promises, since }: Proposing,
+): Proposal | undefined {
+  const promiseOf = ({ id }: ProposedMember): FlushAnswer | undefined => promises.get(table.rankOf(id) ?? -1);
+  const stateful = continuing.filter((member) => promiseOf(member)?.isStateless !== true);
+  const holders = stateful.filter((member) => promiseOf(member)?.isSettled);
+  const proposal = nextProposal(group, table, continuing, since, true);
+  if (holders.length === 0 || holders.some((holder) => proposal.members.some(({ id }) => id === holder.id))) {
+    group.isHandingOver = false;
+    return proposal;
+  }
+
+  if (stateful.some(({ id }) => !group.membership.leavers.has(id))) {
+    group.isHandingOver = holders.some(({ id }) => id === group.self.id);
+    return undefined;
+  }
+  // New members can ask for the state only in the next view, so the leavers stay for that one.
+  const hasJoiners = proposal.members.some(({ isJoiner }) => isJoiner);
+  return hasJoiners ? nextProposal(group, table, continuing, since, false) : proposal;
+}
+
 function nextProposal(
   group: GroupState,
   table: ViewTable,
   continuing: readonly ProposedMember[],
   since: Millis,
+  mayLeave: boolean,
 ): Proposal {
   const { log, isSettled } = group;
   const cut = log.received;
   const counts = log.countsAt(cut);
   const staying = continuing.map((member) => ({ ...member, isJoiner: false }));
   // A member without the state does not know the requests of former members, so it adds no members.
-  const members = nextMembers(group, staying, isSettled ? since : undefined);
+  const members = nextMembers(group, staying, isSettled ? since : undefined, mayLeave);
   // A member that returns from the other side of a partition no longer has the requests that were delivered there. If this
   // side waited for them, it would never order a message of that member again.
   const known = members.map((member) => ({

@@ -1,5 +1,6 @@
 import { decideFounding, defined, invariant, type Address, type Millis } from '@grp/core';
-import type { ControlBody, JoinRefusal, Stamp } from './messages.ts';
+import { chooseFounder } from './history.ts';
+import type { ControlBody, JoinRefusal, Stamp, StatePosition } from './messages.ts';
 import { hashText, type ViewTable } from './log.ts';
 import { drop, emit, mayRepeat, type GroupState } from './state.ts';
 
@@ -8,6 +9,13 @@ type JoinMessage = Extract<ControlBody, { kind: 'join' }>;
 const hurryMs = 20;
 /** How many addresses a candidate asks at a time. */
 const asksMax = 16;
+/**
+ * While a group responds, a candidate asks its speaker and only so many others. Each member forwards a request, so many
+ * candidates would otherwise leave the speaker no time for the view that adds them.
+ */
+const furtherAsksMax = 2;
+/** A group that is silent for this long no longer counts as responding. */
+const respondingMs = 1_000;
 const candidatesMax = 1_024;
 /** Hashes in `listedBy` of a request. */
 const listedByMax = 64;
@@ -28,6 +36,7 @@ const peersMax = 1_024;
 /** What it waits for, in words. */
 export function whyJoining(group: GroupState): string {
   const decision = group.search.decision;
+  if (group.search.isNameTaken) return `a running member already has the name ${group.self.name}`;
   if (isJoinOnly(group) && group.search.groupHeardAt === -Infinity) return 'no member of the group has responded yet';
   if (decision === undefined) return 'it asks the members of the group to add it';
   if (decision.action === 'wait') return `there is no group yet: ${decision.reason}`;
@@ -57,14 +66,24 @@ export function askForGroup(group: GroupState): boolean {
   forgetSilentCandidates(group);
   const all = knownAddresses(group);
   deadlines.set('join', now + config.joinRetryMs);
-  const count = Math.min(all.length, founding === undefined ? 1 : asksMax);
-  for (let asked = 0; asked < count; asked++) askToJoin(group, all[group.search.turn++ % all.length] as Address);
+  for (const to of nextToAsk(group, all)) askToJoin(group, to);
   return founding !== undefined && !isJoinOnly(group) && mayFound(group, all, founding.expect);
+}
+
+function nextToAsk({ search, now, founding, self }: GroupState, all: readonly Address[]): ReadonlySet<Address> {
+  const speaker = now - search.groupHeardAt < respondingMs ? search.speaker : undefined;
+  const candidateCount = speaker === undefined ? asksMax : furtherAsksMax;
+  const length = Math.min(all.length, founding === undefined ? 1 : candidateCount);
+  const inTurn = Array.from({ length }, () => all[search.turn++ % all.length] as Address);
+  return new Set(speaker === undefined || speaker === self.address ? inTurn : [speaker, ...inTurn]);
 }
 
 /** Asks to join. `view`: confirms the request to the members of this view. */
 export function askToJoin(group: GroupState, to: Address, view?: Stamp): void {
-  const { self, options, own, founding } = group;
+  const { self, options, own, founding, search, now, config } = group;
+  if (search.isCancelled) return;
+  if (view !== undefined) search.confirmedUntil = now + config.flushTimeoutMs;
+
   const join = {
     kind: 'join',
     member: self,
@@ -80,12 +99,18 @@ export function askToJoin(group: GroupState, to: Address, view?: Stamp): void {
   const message = {
     ...join,
     isCandidate: true,
+    ...defined({ position: keptPosition(group) }),
     ...(isJoinOnly(group) && { isJoinOnly: true }),
     ...(founding.foundWith?.includes(to) === true && { listedBy: { hashes: listersOf(group) } }),
     lineage,
     epoch,
   };
   emit(group, { type: 'send', to, message, isRetry: view === undefined });
+}
+
+/** Set if the application has the state of an earlier view. */
+export function keptPosition({ kept, options }: GroupState): StatePosition | undefined {
+  return kept === undefined || options.isStateless ? undefined : { view: kept.view, sequence: kept.log.delivered };
 }
 
 /** Another node looks for the group, too. */
@@ -103,6 +128,7 @@ export function onCandidate(group: GroupState, from: Address, message: JoinMessa
   search.candidates.set(member.address, {
     name: member.name,
     isJoinOnly: waits,
+    position: message.position,
     listedBy,
     since: isSame ? known.since : now,
     heardAt: now,
@@ -110,10 +136,14 @@ export function onCandidate(group: GroupState, from: Address, message: JoinMessa
 }
 
 /** A member has told this one that the group exists. */
-export function onGroupFound(group: GroupState, from: Address): void {
+export function onGroupFound(group: GroupState, from: Address, speaker: Address): void {
+  const { search, now } = group;
+  // Each request gets a `presence`, so a request for each `presence` would never end.
+  const isNews = now - search.groupHeardAt >= respondingMs || speaker !== search.speaker;
   noteHeard(group, from);
-  group.search.groupHeardAt = group.now;
-  if (mayRepeat(group, `join ${from}`)) askToJoin(group, from);
+  search.groupHeardAt = now;
+  search.speaker = speaker;
+  if (isNews && mayRepeat(group, 'join')) askToJoin(group, from);
 }
 
 /** Handles the response of a seed. Returns a reason if further requests are useless. */
@@ -158,6 +188,8 @@ function startSearch(group: GroupState, since: Millis): void {
   search.since = since;
   search.groupHeardAt = -Infinity;
   search.decision = undefined;
+  search.confirmedUntil = -Infinity;
+  search.isNameTaken = false;
   search.candidates.clear();
   search.answered.clear();
   group.phase = 'joining';
@@ -175,20 +207,22 @@ function mayFound(group: GroupState, known: readonly Address[], expect: number):
   search.decision = undefined;
   if (now - search.groupHeardAt < groupSilenceMs) return false;
   const isUnanswered = (address: Address): boolean => !search.answered.has(address) && !search.candidates.has(address);
-  // The lowest name is chosen. So a candidate that only joins counts with a name above this member's.
-  const candidates = [...search.candidates.values()].map(({ name, isJoinOnly: waits, since }) => ({
-    name: waits ? `${self.name} ${name}` : name,
-    since,
-  }));
+  const candidates = [...search.candidates.values()];
   search.decision = decideFounding({
     self: self.name,
-    candidates,
+    // One that only joins counts for `expect`, even if it has the name of this node.
+    candidates: candidates.map((one) => (one.isJoinOnly ? { ...one, name: '' } : one)),
     expect,
     unanswered: known.filter(isUnanswered).length,
     searchingSince: search.since,
     now,
   });
-  return search.decision.action === 'found';
+  if (search.decision.action === 'wait') return false;
+
+  const willing = candidates.filter((candidate) => !candidate.isJoinOnly);
+  const name = chooseFounder({ name: self.name, position: keptPosition(group) }, willing);
+  search.decision = name === self.name ? { action: 'found' } : { action: 'follow', name };
+  return name === self.name;
 }
 
 /** Addresses of nodes that may be in another group of this name. */
@@ -206,6 +240,7 @@ export function rememberMembers(group: GroupState, table: ViewTable): void {
   }
   while (meeting.met.size > contactsMax) meeting.met.delete(meeting.met.keys().next().value as Address);
   meeting.offer = undefined;
+  meeting.tiedSince = undefined;
   meeting.committedUntil = -Infinity;
   if (founding !== undefined && deadlines.get('meet') === undefined) deadlines.set('meet', now);
 }

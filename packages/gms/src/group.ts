@@ -50,7 +50,7 @@ import type {
   View,
   ViewChange,
 } from './api.ts';
-import { Captures, incompleteState, Restores } from './application-state.ts';
+import { Captures, incompleteState, isRestoreAtomic, Restores } from './application-state.ts';
 import { addressesCheck, joinChecks, optionChecks, portChecks } from './checks.ts';
 import { Comparisons } from './comparisons.ts';
 import { gmsConfig, type GmsConfig } from './config.ts';
@@ -61,7 +61,7 @@ import { Listeners } from './listeners.ts';
 import { GroupMachine } from './machine.ts';
 import { decode, eachPayload, encode, frameBytesMin } from './messages.ts';
 import { Outbox } from './outbox.ts';
-import { failureOf, Joining, Receipts } from './promises.ts';
+import { failureOf, Joining, Receipts, type SeedLookup } from './promises.ts';
 import { OrderHash, type Batch } from './log.ts';
 
 /**
@@ -93,6 +93,12 @@ export function groupOf<Message>(
 /** The clock and the settings of a member. An object that only wraps a member gets the defaults. */
 export function environmentOf(group: object): Environment {
   return GroupNode.environmentOf(group) ?? { clock: systemClock(), config: gmsConfig.defaults };
+}
+
+/** Like `group.join`, for a caller whose options depend on the result of its own lookup. */
+export function joinAfterLookup(group: GroupHandle, lookUp: SeedLookup, options: MulticastOptions): Promise<View> {
+  if (group.status === 'closed' || group.status === 'left') return Promise.reject(gmsError('GMS_CLOSED'));
+  return GroupNode.joiningOf(group as GroupNode).join([], options, lookUp);
 }
 
 interface Environment {
@@ -186,6 +192,7 @@ class GroupNode implements OpenedGroup<unknown> {
       frameBytes: Math.max(links.frameBytes, frameBytesMin),
       hasUniqueNames: options.hasUniqueNames ?? false,
       isStateless: state === undefined,
+      isRestoreAtomic: isRestoreAtomic(state),
     });
     this.#machine = machine;
     const push = (input: Input): void => void this.#driver.push(input);
@@ -230,6 +237,10 @@ class GroupNode implements OpenedGroup<unknown> {
 
   static environmentOf(group: object): Environment | undefined {
     return #clock in group ? { clock: group.#clock, config: group.#config } : undefined;
+  }
+
+  static joiningOf(group: GroupNode): Joining {
+    return group.#joining;
   }
 
   get status(): GroupStatus {
@@ -469,7 +480,7 @@ class GroupNode implements OpenedGroup<unknown> {
       case 'blocked':
         if (effect.reason === 'minority')
           this.#receipts.rejectAll(
-            gmsError('GMS_NO_QUORUM', { hint: 'It may still be delivered when the network heals.' }),
+            gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason: 'it has lost the majority of its group' } }),
           );
         return this.#listeners.emit({ type: 'blocked', reason: effect.reason });
       case 'unblocked':
@@ -493,15 +504,27 @@ class GroupNode implements OpenedGroup<unknown> {
         this.#received.bytesMax = -1;
         return this.#beginWelcome(effect);
       case 'joined':
+        if (this.#restores.isPartial) this.#warn(incompleteState('partial'));
         return this.#joining.onJoined();
       case 'join-failed':
         return this.#onJoinFailed(effect.failure);
+      case 'join-cancelled':
+        return this.#joining.onOutside();
       case 'left':
         // After the other effects of this step, which may tell the others.
         void Promise.resolve()
           .then(() => this.#end('this member has left'))
           .catch(() => {}); // `closed` has the error
         return this.#joining.failAll(gmsError('GMS_CLOSED'));
+      default:
+        return this.#performOnState(effect);
+    }
+  }
+
+  #performOnState(effect: Effect): void {
+    switch (effect.type) {
+      case 'transfer-unfinished':
+        return this.#report(gmsError('GMS_TRANSFER_UNFINISHED'));
       case 'capture':
         return this.#captures.capture(effect.donation, effect);
       case 'draw':

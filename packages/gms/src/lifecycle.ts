@@ -38,19 +38,21 @@
 //    Message 14 arrives meanwhile: she stores and acknowledges it.
 // 4. The state after message 13 arrives. `settle` shows view 6 to the application, and delivers 14. The state contains x, so
 //    eve sends only y again, which becomes message 15. Her listeners never get 12 and 13: these are part of the state.
-import { invariant, type Address, type NodeId } from '@grp/core';
+import { invariant, type Address, type Millis, type NodeId } from '@grp/core';
 import type { GroupMember, View, ViewChange } from './api.ts';
 import {
   beginSearch,
+  keptPosition,
   learnContacts,
   learnOpening,
+  learnSeeds,
   rememberMembers,
   resetOpening,
   searchAgain,
   updateOpening,
 } from './founding.ts';
 import { askToLeave, isLeaving, isOut, noteUnheard, resetMembership, speaker, updateMembership } from './membership.ts';
-import type { ControlBody, ControlMessage, GroupMessage, PresenceBody, Proposal } from './messages.ts';
+import type { ControlBody, GroupMessage, PresenceBody, Proposal } from './messages.ts';
 import { beginDeliveries, clearEarly, confirmView, deliver, queueView, stopMulticast } from './multicast.ts';
 import { hashText, RequestCounts, Log, ViewTable } from './log.ts';
 import {
@@ -59,6 +61,7 @@ import {
   checkStateCut,
   endTransfer,
   keepDonations,
+  keepState,
   replaceLostDonor,
   stopTransfer,
 } from './state-transfer.ts';
@@ -77,8 +80,9 @@ export function becomeMember(group: GroupState, lineage: number, proposal: Propo
   if (proposal.epoch <= (group.over.get(lineage) ?? 0)) return drop(group, 'view that is over');
   const known = proposal.members.map(({ id, nextRequest }) => [id, nextRequest] as const);
   group.log = new Log(proposal.cut, new RequestCounts(new Map(known)));
-  group.hasState = false;
   group.foundedAt = group.now;
+  group.stateSince = undefined;
+  group.wantsToLeave ||= group.search.isCancelled;
   group.phase = 'member';
   resetOpening(group);
   group.deadlines.delete('join');
@@ -88,6 +92,7 @@ export function becomeMember(group: GroupState, lineage: number, proposal: Propo
 
 /** Without `founding`, a member with seeds never creates a group. */
 export function joinGroup(group: GroupState, seeds: readonly Address[], founding: Founding | undefined): void {
+  if (group.phase === 'joining' && group.search.isCancelled) endSearch(group);
   if (group.phase !== 'idle') return;
   group.founding = founding;
   learnContacts(group, seeds);
@@ -96,11 +101,47 @@ export function joinGroup(group: GroupState, seeds: readonly Address[], founding
   beginSearch(group, seeds);
 }
 
+/** A lookup has found further seeds, or has ended. The member may be in the group by now. */
+export function updateSeeds(group: GroupState, seeds: readonly Address[], founding: Founding | undefined): void {
+  const { table, search, now } = group;
+  group.founding = founding;
+  learnContacts(group, seeds);
+  learnSeeds(group, seeds);
+  search.since = Math.max(search.since, now); // the new seeds get the full time to respond
+  if (table !== undefined) updateOpening(group, table, 0);
+}
+
+/** Whether a view has this node, or may soon have it. If the node just ended, it would count as crashed there. */
+export function mayBeCounted({ phase, search }: GroupState, now: Millis): boolean {
+  return phase === 'member' || (phase === 'joining' && now < search.confirmedUntil);
+}
+
+export function cancelJoin(group: GroupState): void {
+  const { phase, search, deadlines, now } = group;
+  if (phase === 'member') return leaveGroup(group);
+  if (phase !== 'joining') return;
+  if (!mayBeCounted(group, now)) return endSearch(group);
+  search.isCancelled = true;
+  deadlines.set('join', search.confirmedUntil);
+}
+
+export function endSearch(group: GroupState): void {
+  group.deadlines.delete('join');
+  group.phase = 'idle';
+  group.search.isCancelled = false;
+  emit(group, { type: 'join-cancelled' });
+}
+
 /** Creates a group, with the state that this member has from a former one, or without a state. */
 export function foundGroup(group: GroupState): void {
   invariant(group.table === undefined, 'a node in a group creates none');
-  if (!group.hasState) group.log = new Log(0);
-  group.log.truncate(group.log.delivered);
+  const { kept, own, self } = group;
+  group.log = kept?.log ?? new Log(0);
+  group.stateSince = (keptPosition(group)?.sequence ?? 0) > 0 ? kept?.since : undefined;
+  group.kept = undefined;
+  group.multicast.emittedStable = Math.min(group.multicast.emittedStable, group.log.delivered);
+  if (kept !== undefined) forgetCovered(group, Math.max(kept.log.counts.next(self.id) ?? 1, own.firstKept));
+
   group.foundedAt = group.now;
   group.phase = 'member';
   group.isSettled = true;
@@ -132,7 +173,7 @@ export function giveWay(group: GroupState, table: ViewTable, { leader, member }:
 // A view of this member alone, as the first one of a group.
 function ownTable(group: GroupState, epoch: number): ViewTable {
   const { self, own, log } = group;
-  const nextRequest = log.countsAt(log.received).next(self.id) ?? own.firstKept;
+  const nextRequest = Math.max(log.countsAt(log.received).next(self.id) ?? 1, own.firstKept);
   const members = [{ ...self, nextRequest, isJoiner: false }];
   const founding = group.foundings++;
   const lineage = hashText(founding === 0 ? self.id : `${self.id}/${founding}`);
@@ -153,9 +194,9 @@ function sendOff(group: GroupState, table: ViewTable, leader: NodeId, survivor: 
   for (const to of table.others) emit(group, { type: 'send', to, message });
 }
 
-function yieldTo(group: GroupState, table: ViewTable, survivor: Address): void {
+export function yieldTo(group: GroupState, table: ViewTable, survivor: Address, epoch = table.view.id): void {
   if (group.isSettled) emit(group, { type: 'yielded', view: table.view.id, to: survivor });
-  dropOut(group, table.view.id, survivor);
+  dropOut(group, epoch, survivor);
 }
 
 /** A view was decided. Members that are not in it have left or were excluded. */
@@ -185,7 +226,6 @@ function enterView(group: GroupState, table: ViewTable, broughtBy: Address | und
   rememberMembers(group, table);
   deliver(group);
   if (group.isSettled) {
-    group.hasState = true;
     group.shown = table.view;
     group.own.rewind(group.log.counts.next(group.self.id) ?? 1);
     if (wasFlushing && group.opening.isOpen) emit(group, { type: 'unblocked' });
@@ -225,7 +265,7 @@ function settle(group: GroupState, table: ViewTable, head: StateHead): void {
   endTransfer(group);
   log.begin(sequence, hash, RequestCounts.from(head.requests, new Set(table.view.members.map(({ id }) => id))));
   group.isSettled = true;
-  group.hasState = true;
+  group.kept = undefined;
   group.foundedAt = Math.min(group.foundedAt, group.now - ageMs);
   learnOpening(group, isOpen);
   group.wasExcluded = false;
@@ -233,13 +273,17 @@ function settle(group: GroupState, table: ViewTable, head: StateHead): void {
   beginDeliveries(group, sequence);
   deliver(group);
   group.shown = table.view;
-  const next = log.counts.next(self.id) ?? 1;
-  group.own.forget(next);
-  emit(group, { type: 'covered', next });
+  forgetCovered(group, log.counts.next(self.id) ?? 1);
   emit(group, { type: 'joined' });
   if (group.blockedAt !== undefined) emit(group, { type: 'blocked', reason: 'flush' });
   else if (group.wasBlocked && group.opening.isOpen) emit(group, { type: 'unblocked' });
   group.wasBlocked = false;
+}
+
+/** The state contains the own messages before `next`. */
+function forgetCovered(group: GroupState, next: number): void {
+  group.own.forget(next);
+  emit(group, { type: 'covered', next });
 }
 
 // The other members decided a view without this one.
@@ -254,29 +298,6 @@ function goOut(group: GroupState, table: ViewTable, proposal: Proposal, broughtB
   }
   beginDeparture(group, table, proposal, broughtBy === undefined);
   forgetView(group);
-}
-
-export function onExcluded(
-  group: GroupState,
-  from: Address,
-  message: Extract<ControlMessage, { kind: 'excluded' }>,
-): void {
-  const { table, options, self, founding } = group;
-  onDepartureMessage(group, from, message);
-  if (table === undefined || message.lineage !== table.stamp.lineage) return;
-  // Without a majority rule, the other side of a partition has its own view without this member.
-  if (table.rankAt(from) === undefined && options.quorum === 'majority') return;
-  const newer = message.epoch - table.view.id;
-  if (message.survivor !== undefined && founding !== undefined && newer > 0)
-    return yieldTo(group, table, message.survivor);
-  // Without a majority rule, both sides of a partition may have continued. The smaller side joins the larger one.
-  const smaller = message.size - table.size || (message.leader < table.leader.id ? 1 : -1);
-  const yields = newer > 0 || (newer === 0 && options.quorum === 'none' && smaller > 0);
-  if (!yields || message.leader === self.id) return;
-  // Other members on this side must not wait for this one. They ask the larger side themselves.
-  for (const peer of table.others)
-    if (peer !== from) send(group, peer, { kind: 'leave', id: self.id, isGone: true }, true);
-  dropOut(group, message.epoch, from);
 }
 
 export function dropOut(group: GroupState, epoch: number, by?: Address): void {
@@ -310,6 +331,10 @@ function markOver(group: GroupState, epoch: number): void {
 }
 
 function forgetView(group: GroupState): void {
+  const { log, isSettled, stateSince, foundedAt } = group;
+  if (isSettled) keepState(group, new Log(log.delivered, log.counts, log.hash.state), stateSince ?? foundedAt);
+
+  group.meeting.rivals.clear();
   forgetFlush(group);
   stopMulticast(group);
   resetMembership(group);
@@ -331,21 +356,19 @@ export function leaveGroup(group: GroupState): void {
 export function leaveWhenSent(group: GroupState): void {
   const { table, phase, self, own, isSettled } = group;
   if (!group.wantsToLeave || phase === 'departing' || isLeaving(group)) return;
-  if (phase === 'left' || phase === 'idle' || phase === 'joining') return endMembership(group);
+  if (phase === 'joining' && mayBeCounted(group, group.now)) return cancelJoin(group);
+  if (phase !== 'member') return endMembership(group);
   if (table === undefined || (isSettled && !own.isDrained)) return;
   if (table.size === 1) return endMembership(group);
   askToLeave(group, self.id);
   announceLeave(group, table);
 }
 
-// The caller gave up: ends a join that has not finished, and a leave at once.
+/** The time for a leave is over. */
 export function abandon(group: GroupState): void {
-  const { phase, isSettled } = group;
-  if (phase === 'joining') {
-    group.deadlines.delete('join');
-    group.phase = 'idle';
-  } else if (group.wantsToLeave || phase === 'departing') endMembership(group);
-  else if (phase === 'member' && !isSettled) leaveGroup(group);
+  if (!group.wantsToLeave && group.phase !== 'departing') return;
+  group.isHandingOver ||= group.donor.donations.size > 0 && group.options.isStateless !== true;
+  endMembership(group);
 }
 
 function endMembership(group: GroupState): void {
@@ -435,6 +458,8 @@ function endDeparture(group: GroupState): void {
   if (group.phase === 'left') return;
   group.phase = 'left';
   group.deadlines.delete('leave');
+  group.deadlines.delete('join');
+  if (group.isHandingOver) emit(group, { type: 'transfer-unfinished' });
   emit(group, { type: 'left' });
 }
 

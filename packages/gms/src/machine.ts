@@ -7,7 +7,6 @@ import {
   learnContacts,
   learnSeeds,
   onCandidate,
-  onGroupFound,
   onOpenDeadline,
   onRefusal,
 } from './founding.ts';
@@ -28,22 +27,25 @@ import {
 import {
   abandon,
   becomeMember,
+  cancelJoin,
   checkDeparture,
   continueTransfer,
   declineMembership,
   dropOut,
+  endSearch,
   foundGroup,
   joinGroup,
   leaveGroup,
   leaveWhenSent,
+  mayBeCounted,
   onDepartureMessage,
   onDonorDeadline,
-  onExcluded,
   onLeaveDeadline,
+  updateSeeds,
 } from './lifecycle.ts';
 import { askToVerify, onDigested, onMark, onVerifyRequest } from './marks.ts';
-import { continueAfterLoss, onMeetDeadline, onPresence, tellOutsider } from './meeting.ts';
-import { askToLeave, markFailedAt, onApplication, onSlow, suspect, trust } from './membership.ts';
+import { continueAfterLoss, onMeetDeadline, onPresence, onPresenceOutside, tellOutsider } from './meeting.ts';
+import { askToLeave, markFailedAt, noteRunning, onApplication, onSlow, suspect, trust } from './membership.ts';
 import type { ControlMessage, GroupMessage, JoinRefusal } from './messages.ts';
 import {
   confirmView,
@@ -63,9 +65,11 @@ import {
   watchQueue,
 } from './multicast.ts';
 import type { ViewTable } from './log.ts';
+import { onExcluded, onOvertakeDeadline, overtakeRivals, sendExcluded } from './sides.ts';
 import {
   onCaptured,
   onCaptureFailed,
+  onDonorReset,
   onStateChunk,
   onStateConsumed,
   onStateCredit,
@@ -73,6 +77,7 @@ import {
   onStateRefused,
   onStateRequest,
   onStateRestored,
+  onStateRestoring,
   startDonations,
 } from './state-transfer.ts';
 import {
@@ -80,7 +85,6 @@ import {
   emit,
   GroupState,
   mayRepeat,
-  send,
   type DeadlineKey,
   type Effect,
   type Input,
@@ -160,6 +164,11 @@ export class GroupMachine implements Machine<Input, Effect> {
     return this.#group.table !== undefined || this.#group.search.groupHeardAt > -Infinity;
   }
 
+  /** Whether a join that fails now has to leave a group, and can. */
+  mustLeaveAt(now: Millis): boolean {
+    return mayBeCounted(this.#group, now) && !this.isMinority;
+  }
+
   /** Distinguishes groups of the same name. */
   get foundingId(): string | undefined {
     return this.#group.table?.stamp.lineage.toString(16).padStart(8, '0');
@@ -230,6 +239,10 @@ function take(group: GroupState, input: Input | Wake): void {
       return; // `endStep` does the work
     case 'join':
       return joinGroup(group, input.seeds, input.founding);
+    case 'seeds':
+      return updateSeeds(group, input.seeds, input.founding);
+    case 'cancel-join':
+      return cancelJoin(group);
     case 'contacts':
       learnContacts(group, input.addresses);
       return learnSeeds(group, input.addresses);
@@ -245,10 +258,20 @@ function take(group: GroupState, input: Input | Wake): void {
       return onReset(group, input.peer);
     case 'trouble':
       return hintAt(group, input.peer, input.isRefused);
+    default:
+      return takeFromApplication(group, input);
+  }
+}
+
+/** The inputs about the application's state. */
+function takeFromApplication(group: GroupState, input: Input): void {
+  switch (input.type) {
     case 'chunk':
       return onCaptured(group, input.donation, input.bytes, input.isLast);
     case 'capture-failed':
       return onCaptureFailed(group, input.donation);
+    case 'restoring':
+      return onStateRestoring(group, input.transfer);
     case 'consumed':
       return onStateConsumed(group, input.transfer, input.bytes);
     case 'restored':
@@ -257,6 +280,8 @@ function take(group: GroupState, input: Input | Wake): void {
       return askToVerify(group, input.round);
     case 'digested':
       return onDigested(group, input.mark, input.digest);
+    default:
+      return;
   }
 }
 
@@ -270,6 +295,7 @@ function endStep(group: GroupState): void {
   proposeIfDue(group);
   continueFlush(group);
   continueAfterLoss(group);
+  overtakeRivals(group);
   leaveWhenSent(group);
   checkDeparture(group);
   // Messages that arrived before a new view are processed after its installation.
@@ -286,7 +312,7 @@ function receive(group: GroupState, from: Address, message: GroupMessage): void 
       return onJoinRefused(group, from, message.reason);
     case 'presence':
       if (isOfOtherCluster(group, message)) return drop(group, 'another cluster');
-      if (group.phase === 'joining') return onGroupFound(group, from);
+      if (group.phase === 'joining') return onPresenceOutside(group, from, message);
       if (message.lineage !== group.table?.stamp.lineage) return onPresence(group, from, message);
       break;
     case 'excluded':
@@ -321,6 +347,7 @@ function handle(group: GroupState, rank: number, from: Address, message: GroupMe
     case 'ordered':
       return onOrdered(group, from, message);
     case 'ack':
+      noteRunning(group, rank);
       return onAck(group, rank, message);
     case 'stable':
       return onStable(group, from, message);
@@ -388,11 +415,14 @@ function onDeadline(group: GroupState, key: DeadlineKey): void {
     case 'flush':
       return onFlushTimeout(group);
     case 'join':
+      if (group.search.isCancelled) return endSearch(group);
       return askForGroup(group) ? foundGroup(group) : undefined;
     case 'open':
       return onOpenDeadline(group);
     case 'meet':
       return onMeetDeadline(group);
+    case 'overtake':
+      return onOvertakeDeadline(group);
     case 'recover':
       return; // checked at the end of each step
     case 'donor':
@@ -426,8 +456,7 @@ function receiveOther(group: GroupState, from: Address, message: GroupMessage): 
 // Any member tells an excluded one that it is excluded.
 function answerStranger(group: GroupState, from: Address, lag: number, table: ViewTable): void {
   if (lag < 0) return need(group, from);
-  if (!mayRepeat(group, `excluded ${from}`)) return;
-  send(group, from, { kind: 'excluded', size: table.size, leader: table.leader.id });
+  if (mayRepeat(group, `excluded ${from}`)) sendExcluded(group, table, from);
 }
 
 function answerLaggard(group: GroupState, from: Address, message: GroupMessage): void {
@@ -478,9 +507,12 @@ function onJoin(group: GroupState, from: Address, message: Extract<ControlMessag
 function onJoinRefused(group: GroupState, from: Address, reason: JoinRefusal): void {
   if (group.phase !== 'joining') return;
   const final = onRefusal(group, from, reason);
-  if (final === undefined || group.wasExcluded) return;
-  group.phase = 'idle';
-  group.deadlines.delete('join');
+  if (final === undefined || group.search.isCancelled) return;
+
+  // An excluded member keeps asking. It reports once that another node has taken its name meanwhile.
+  if (!group.wasExcluded) endSearch(group);
+  else if (final === 'name-taken' && !group.search.isNameTaken) group.search.isNameTaken = true;
+  else return;
   emit(group, { type: 'join-failed', failure: { kind: 'refused', reason: final } });
 }
 
@@ -492,6 +524,7 @@ function onRestored(group: GroupState, { transfer, isOk, reason }: Extract<Input
 
 function onReset(group: GroupState, peer: Address): void {
   if (group.table?.leader.address === peer) onLeaderReset(group, peer);
+  onDonorReset(group, peer);
   hintAt(group, peer, false); // links also reset a stream that is only silent
 }
 

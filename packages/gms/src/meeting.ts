@@ -1,6 +1,7 @@
 import { defined, type Address, type Millis } from '@grp/core';
-import { noteHeard, noteSending } from './founding.ts';
-import { giveWay, goOnAlone } from './lifecycle.ts';
+import { keptPosition, noteHeard, noteSending, onGroupFound } from './founding.ts';
+import { compareGroups, hasPriorMessages, losesTie, type GroupStrength } from './history.ts';
+import { foundGroup, giveWay, goOnAlone } from './lifecycle.ts';
 import { askIfGone, isOut, isUpToMe, noteLater, speaker } from './membership.ts';
 import type { PresenceState, PresenceBody, Stamp } from './messages.ts';
 import type { ViewTable } from './log.ts';
@@ -19,8 +20,6 @@ const offerMs = 1_500;
 const commitmentMs = 2 * offerMs;
 /** A group without a majority waits this long for its members before it is fenced. */
 const minorityPatienceMs = 5_000;
-/** Within this time, a new group hears of an older one that it can reach. */
-const youthMs = 10_000;
 
 // Finds other groups of the same name, for example after a partition, so that only one of them continues. Members tell
 // nodes outside their view about the group. The leader of the weaker group (`compareGroups`) offers to be fenced. The
@@ -51,6 +50,24 @@ export function tellOutsider(group: GroupState, to: Address): void {
     sendPresence(group, table, to, 'tell');
 }
 
+/**
+ * A node that looks for the group has heard of one. If restarted nodes have created that one, a join would wipe the state
+ * of this node. So it creates a group with its state, which then wins the meeting.
+ */
+export function onPresenceOutside(group: GroupState, from: Address, message: Presence): void {
+  const { kept, founding, options, search, now } = group;
+  if (search.isCancelled) return;
+  if (kept === undefined || founding === undefined) return onGroupFound(group, from, message.leader);
+
+  const history = (keptPosition(group)?.sequence ?? 0) > 0 ? 'messages' : 'empty';
+  const hasOtherState = message.lineage !== kept.lineage && message.stateAgeMs === undefined;
+  const isRival = hasOtherState && message.group === options.group && message.delivery === options.delivery;
+  // A new member does not know the age of its group. The speaker responds to each request, before it adds the node.
+  const isSpeaker = message.member.address === message.leader;
+  if (isRival && isSpeaker && hasPriorMessages({ history, ageMs: now - kept.since }, message)) foundGroup(group);
+  else onGroupFound(group, from, message.leader);
+}
+
 /** From a member of another view. */
 export function onPresence(group: GroupState, from: Address, message: Presence): void {
   const { table, options, founding } = group;
@@ -68,7 +85,9 @@ export function onPresence(group: GroupState, from: Address, message: Presence):
 function compareWith(group: GroupState, table: ViewTable, from: Address, message: Presence): void {
   const { now, meeting } = group;
   const own = strengthOf(group, table);
-  if (compareGroups(own, message) > 0) {
+  // If the other group took itself for the weaker one, its offer would have arrived by now.
+  const isTieLost = losesTie(own, message) && now - (meeting.tiedSince ??= now) >= commitmentMs;
+  if (compareGroups(own, message) > 0 && !isTieLost) {
     tellOutsider(group, from);
     if (message.leader !== from) tellOutsider(group, message.leader);
     return;
@@ -115,19 +134,20 @@ function noteMinority(group: GroupState): Millis | undefined {
 }
 
 function strengthOf(group: GroupState, table: ViewTable): GroupStrength {
-  const { now, foundedAt, log } = group;
+  const { now, foundedAt, stateSince, log } = group;
   const ageMs = Math.max(0, Math.floor(now - foundedAt));
+  const stateAgeMs = stateSince === undefined ? undefined : Math.max(ageMs, Math.floor(now - stateSince));
   const history = log.received > 0 ? 'messages' : 'empty';
-  return { state: presenceState(group), size: table.size, ageMs, history, lineage: table.stamp.lineage };
+  return { state: presenceState(group), size: table.size, ageMs, stateAgeMs, history, lineage: table.stamp.lineage };
 }
 
 function sendPresence(group: GroupState, table: ViewTable, to: Address, purpose: PresenceBody['purpose']): void {
   const { self, options } = group;
-  const { state, size, ageMs, history } = strengthOf(group, table);
+  const { state, size, ageMs, stateAgeMs, history } = strengthOf(group, table);
   const leader = (speaker(group, table) ?? self).address;
   noteSending(group, to);
   const about = { group: options.group, delivery: options.delivery, leader, size, ageMs, state, purpose, history };
-  send(group, to, { kind: 'presence', member: self, ...about, ...defined({ label: options.label }) }, true);
+  send(group, to, { kind: 'presence', member: self, ...about, ...defined({ label: options.label, stateAgeMs }) }, true);
 }
 
 // Continues a group after a majority has crashed. Restarted nodes have no state, so there is no majority for the next view.
@@ -157,39 +177,4 @@ export function continueAfterLoss(group: GroupState): void {
  */
 export function mayRecover({ founding, table, flush }: GroupState): boolean {
   return founding !== undefined || (table?.size === 2 && flush.accepted === undefined);
-}
-
-/** What decides which of two groups with the same name continues. */
-export interface GroupStrength {
-  readonly state: PresenceState;
-  readonly size: number;
-  /** How long ago it was created. */
-  readonly ageMs: number;
-  readonly history?: PresenceBody['history'];
-  readonly lineage: number;
-}
-
-const stateRank: Readonly<Record<PresenceState, number>> = { open: 2, waiting: 1, minority: 0 };
-
-/**
- * Above zero: the first group continues, and the second is fenced. Acknowledged messages win over none. Next, a group
- * that accepts messages wins over one that does not. After that, the number of members, the age, and the lower id decide.
- */
-export function compareGroups(first: GroupStrength, second: GroupStrength): number {
-  return (
-    Number(hasPriorMessages(first, second)) - Number(hasPriorMessages(second, first)) ||
-    stateRank[first.state] - stateRank[second.state] ||
-    first.size - second.size ||
-    first.ageMs - second.ageMs ||
-    second.lineage - first.lineage
-  );
-}
-
-/**
- * The first group has messages, and the second has none or has only just begun. A first node that restarts creates such a
- * group, and its program may send at once.
- */
-function hasPriorMessages(first: GroupStrength, second: GroupStrength): boolean {
-  if (first.history !== 'messages' || second.history === undefined) return false;
-  return second.history === 'empty' || second.ageMs < Math.min(youthMs, first.ageMs);
 }

@@ -18,6 +18,8 @@ const freshness = 1.2;
  * Members of 0.1.0 without `expect` do not name the view in their response. After this time, a direct request counts.
  */
 const unreachedMs = 10_000;
+/** A member that responds this long after a namesake has appeared is running. Earlier messages may have been on their way. */
+const namesakeProofMs = 1_000;
 
 // Who should be in the next view: collects joins, leaves and suspicions.
 
@@ -90,9 +92,47 @@ export function onApplication(group: GroupState, from: Address, message: JoinMes
 export function noteLater(group: GroupState, table: ViewTable, { id, name, address }: GroupMember): void {
   const { self, options } = group;
   for (const earlier of table.view.members) {
-    const isSameNode = earlier.address === address || (options.hasUniqueNames && earlier.name === name);
-    if (isSameNode && earlier.id !== id && earlier.id !== self.id) markReplaced(group, earlier.id);
+    if (earlier.id === id || earlier.id === self.id) continue;
+    if (earlier.address === address) markReplaced(group, earlier.id);
+    else if (options.hasUniqueNames && earlier.name === name) probeNamesake(group, table, earlier, id);
   }
+}
+
+/** A node at another address has the name of this member. It is the same node only if the member no longer responds. */
+function probeNamesake(group: GroupState, table: ViewTable, member: GroupMember, id: NodeId): void {
+  const { now, config, membership } = group;
+  const known = membership.namesakes.get(member.id);
+  const isOngoing = known !== undefined && now - known.probedAt <= patience * config.joinRetryMs;
+  const namesake = isOngoing ? known : { id, since: now, memberHeardAt: now, probedAt: now };
+  namesake.probedAt = now;
+  membership.namesakes.set(member.id, namesake);
+  if (isOut(group, member.id) || now - namesake.memberHeardAt >= config.silentExcludeMs)
+    return markReplaced(group, member.id);
+
+  emit(group, { type: 'hint', member: member.id });
+  send(group, member.address, { kind: 'install', proposal: table.proposal }, true); // a member responds with `ack`
+}
+
+/** The member of this rank has sent an `ack`. */
+export function noteRunning({ membership: { namesakes }, table, now }: GroupState, rank: number): void {
+  if (namesakes.size === 0) return;
+  const namesake = namesakes.get(table?.view.members[rank]?.id as NodeId);
+  if (namesake !== undefined) namesake.memberHeardAt = now;
+}
+
+/** The other member that has the name of this node, and is not known to be gone. */
+function holderOfName(group: GroupState, { id, name }: GroupMember): GroupMember | undefined {
+  if (!group.options.hasUniqueNames) return undefined;
+  return group.table?.view.members.find((other) => other.name === name && other.id !== id && !isOut(group, other.id));
+}
+
+/** Refuses the node as soon as it is certain that the member with its name runs. */
+function refuseNamesake(group: GroupState, holder: GroupMember, { id, address }: GroupMember): void {
+  const { namesakes } = group.membership;
+  const namesake = namesakes.get(holder.id);
+  const isProven = namesake !== undefined && namesake.memberHeardAt - namesake.since >= namesakeProofMs;
+  if (isProven) namesakes.delete(holder.id); // the next node needs a proof of its own
+  if (holder.id === group.self.id || (isProven && namesake.id === id)) refuse(group, address, 'name-taken');
 }
 
 function markReplaced({ membership }: GroupState, id: NodeId): void {
@@ -114,9 +154,10 @@ export function nextMembers(
   group: GroupState,
   continuing: readonly ProposedMember[],
   admitSince: Millis | undefined,
+  mayLeave: boolean,
 ): readonly ProposedMember[] {
   const { options, table } = group;
-  let leaving = leaversMax(table?.size ?? 1, options.quorum);
+  let leaving = mayLeave ? leaversMax(table?.size ?? 1, options.quorum) : 0;
   const staying = continuing.filter(({ id }) => !group.membership.leavers.has(id) || leaving-- <= 0);
   const joiners = admissible(group).filter(
     ({ member, confirmedAt }) => confirmedAt >= (admitSince ?? Infinity) && !staying.some(({ id }) => id === member.id),
@@ -170,6 +211,7 @@ export function updateMembership(group: GroupState, table: ViewTable, joinedCoun
     membership.unreached.delete(id);
   }
   for (const id of membership.leavers) if (table.rankOf(id) === undefined) membership.leavers.delete(id);
+  for (const id of membership.namesakes.keys()) if (table.rankOf(id) === undefined) membership.namesakes.delete(id);
   membership.failed.clear();
   membership.replaced.clear();
   group.deadlines.delete('gather');
@@ -181,6 +223,7 @@ export function resetMembership(group: GroupState): void {
   membership.applicants.clear();
   membership.unreached.clear();
   membership.leavers.clear();
+  membership.namesakes.clear();
   membership.failed.clear();
   membership.replaced.clear();
   group.deadlines.delete('gather');
@@ -198,6 +241,8 @@ function addApplicant(group: GroupState, table: ViewTable, message: JoinMessage)
     // An old request can arrive at any time, so only the member's response proves that it has started again.
     if (!membership.failed.has(member.id)) return askIfOutside(group, table, rank, member.address);
   }
+  const holder = holderOfName(group, member);
+  if (holder !== undefined) return refuseNamesake(group, holder, member);
   if (
     table.size + membership.applicants.size >= config.membersMax &&
     !membership.applicants.has(member.id) &&
@@ -240,13 +285,15 @@ function askIfOutside(group: GroupState, table: ViewTable, rank: number, to: Add
 
 /** The applicants that can be in the next view. */
 export function admissible(group: GroupState): Applicant[] {
-  const { now, config, table, membership } = group;
+  const { now, config, table, membership, options } = group;
   const patient = [...membership.applicants.values()].filter(({ member, at }) => {
     if (now - at > patience * config.joinRetryMs) membership.applicants.delete(member.id);
     const isFresh = now - at <= freshness * config.joinRetryMs; // a running applicant asks again
     return isFresh && membership.applicants.has(member.id) && !membership.suspects.has(member.id);
   });
-  return patient.filter(({ member }) => {
+  return patient.filter(({ member }, index) => {
+    const isSecond = options.hasUniqueNames && patient.findIndex((other) => other.member.name === member.name) < index;
+    if (isSecond || holderOfName(group, member) !== undefined) return false;
     const rank = table?.rankAt(member.address);
     const holder = rank === undefined ? undefined : table?.view.members[rank];
     return holder === undefined || isOut(group, holder.id);

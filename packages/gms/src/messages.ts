@@ -99,6 +99,8 @@ interface Promise {
   readonly received: number;
   readonly accepted: AcceptedProposal | undefined;
   readonly isSettled: boolean;
+  /** Its application keeps no state. */
+  readonly isStateless?: boolean | undefined;
 }
 const promise = converted(
   message({
@@ -107,6 +109,7 @@ const promise = converted(
     acceptedBallot: optional(nested(3, ballot)),
     accepted: optional(nested(4, proposal)),
     isSettled: bool(5),
+    isStateless: optional(bool(6)),
   }),
   ({ accepted, ...rest }: Promise) => ({ ...rest, acceptedBallot: accepted?.ballot, accepted: accepted?.proposal }),
   ({ acceptedBallot, accepted, ...rest }) => ({
@@ -156,6 +159,13 @@ const digestAnswer = message({
 });
 export type DigestAnswer = ValueOf<typeof digestAnswer>;
 
+const statePosition = message({ view: uint(1), sequence: count(2) });
+/** The last view and the last message that a state contains. */
+export type StatePosition = ValueOf<typeof statePosition>;
+
+/** As in `presence`. */
+const sideStrength = message({ state: choice(1, ['open', 'waiting']), history: choice(2, ['empty', 'messages']) });
+
 /** By kind, the number on the wire and the fields. */
 export const controlBody = union({
   join: [
@@ -174,9 +184,14 @@ export const controlBody = union({
       listedBy: optional(nested(8, message({ hashes: uints(1) }))),
       /** The cluster of the sender, if it names one. */
       label: optional(text(9)),
+      /** Set if the candidate has the state of an earlier group. */
+      position: optional(nested(10, statePosition)),
     }),
   ],
-  'join-refused': [11, message({ reason: choice(1, ['not-a-member', 'other-group', 'other-delivery', 'full']) })],
+  'join-refused': [
+    11,
+    message({ reason: choice(1, ['not-a-member', 'other-group', 'other-delivery', 'full', 'name-taken']) }),
+  ],
   /** `isGone`: the node is no longer a member and does not respond. */
   leave: [12, message({ id: id(1), isGone: bool(2) })],
   propose: [13, message({ ballot: nested(1, ballot), received: count(2), current: nested(3, proposal) })],
@@ -189,9 +204,17 @@ export const controlBody = union({
   resend: [20, message({ nextRequest: count(1) })],
   /**
    * `survivor`: the group ends, and its members join another group with the same name. The address of that group's
-   * leader.
+   * leader. `strength`: only without a majority rule.
    */
-  excluded: [21, message({ size: uint(1), leader: id(2), survivor: optional(address(3)) })],
+  excluded: [
+    21,
+    message({
+      size: uint(1),
+      leader: id(2),
+      survivor: optional(address(3)),
+      strength: optional(nested(4, sideStrength)),
+    }),
+  ],
   'state-request': [
     22,
     message({
@@ -232,6 +255,8 @@ export const controlBody = union({
       /** Whether the group has ever ordered a message. Members of 0.1.0 do not say it. */
       history: optional(choice(9, ['empty', 'messages'])),
       label: optional(text(10)),
+      /** Set if the sender has created the group with the state of an earlier one: the age of that one. */
+      stateAgeMs: optional(count(11)),
     }),
   ],
   'verify-request': [28, message({ round: uint(1) })],

@@ -1,9 +1,9 @@
-import type { Address, Cancel, Clock, GrpError } from '@grp/core';
+import type { Address, Cancel, Clock, GrpError, Millis } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
-import { resolveEarly, type EarlySeeds } from '@grp/core/edge';
+import { resolveEarly } from '@grp/core/edge';
 import type { JoinOptions, MulticastOptions, Receipt, SeedResolver, View } from './api.ts';
 import type { GmsConfig } from './config.ts';
-import type { Input, JoinFailure } from './state.ts';
+import type { Founding, Input, JoinFailure } from './state.ts';
 import { gmsError } from './errors.ts';
 import type { JoinDelay } from './status.ts';
 
@@ -98,24 +98,37 @@ interface JoiningOptions {
   readonly config: GmsConfig;
   readonly push: (input: Input) => void;
   readonly ports: { readonly resolve?: SeedResolver; readonly links: { readonly self: Address } };
-  /** It is in a group before the application has the view. */
-  readonly machine: { readonly foundingId: string | undefined };
+  readonly machine: { mustLeaveAt(now: Millis): boolean };
   readonly view: () => View | undefined;
   readonly delay: () => JoinDelay;
 }
+
+/** Whom a member asks, and whether it may create the group. */
+export interface JoinPlan {
+  readonly seeds: readonly Address[];
+  readonly founding: Founding | undefined;
+}
+
+/** Looks up the seeds. While that is slow, `onEarly` gets the plan with all addresses that are known so far. */
+export type SeedLookup = (onEarly: (plan: JoinPlan) => void) => JoinPlan | Promise<JoinPlan>;
 
 const refusalTexts = {
   'not-a-member': 'nobody there is a member',
   'other-group': 'its name is another one',
   'other-delivery': 'its delivery level is another one',
   full: 'it is full',
+  'name-taken': 'a running member already has its name',
 } as const;
 
 /** The promises of `join()` and `leave()`, with their deadlines. */
 export class Joining {
   readonly #options: JoiningOptions;
   #join: Resolvers<View> | undefined;
+  /** The join that has resolved. Its lookup may still run. */
+  #succeeded: Resolvers<View> | undefined;
   #leave: Resolvers<void> | undefined;
+  /** Each rejects a join that has failed, and whose member still leaves. */
+  readonly #rejections = new Set<() => void>();
 
   constructor(options: JoiningOptions) {
     this.#options = options;
@@ -129,65 +142,67 @@ export class Joining {
     return this.#leave !== undefined;
   }
 
-  join(seeds: readonly string[], options: JoinOptions): Promise<View> {
-    const { signal, timeoutMs, expect, nodes = seeds.length + 1, joinOnly } = options;
+  join(seeds: readonly string[], options: JoinOptions, lookUp = this.#lookupOf(seeds, options)): Promise<View> {
+    const { signal, timeoutMs = this.#options.config.joinTimeoutMs } = options;
     const view = this.#options.view();
     if (this.#join !== undefined) return this.#join.promise;
-    if (view !== undefined) return Promise.resolve(view);
+    if (view !== undefined && this.#rejections.size === 0) return Promise.resolve(view);
+
     const waiting = withResolvers<View>();
     this.#join = waiting;
-    const ms = timeoutMs ?? this.#options.config.joinTimeoutMs;
     const giveUp = (cause: unknown): void => {
       if (this.#join !== waiting) return;
-      this.#join = undefined;
-      this.#options.push({ type: 'abandon' });
-      waiting.reject(cause);
+      this.failJoin(cause);
+      this.#options.push({ type: 'cancel-join' });
     };
-    this.#bound(waiting.promise, signal, ms, giveUp, () => {
+    this.#bound(waiting.promise, signal, timeoutMs, giveUp, () => {
       const { step, hint } = this.#options.delay();
-      return gmsError('GMS_JOIN_TIMEOUT', { context: { timeoutMs: ms, seeds: seeds.join(', '), step }, hint });
+      return gmsError('GMS_JOIN_TIMEOUT', { context: { timeoutMs, seeds: seeds.join(', '), step }, hint });
     });
-    const foundWith = options.foundWith?.slice() as Address[] | undefined;
-    const founding =
-      expect === undefined ? undefined : { expect: countOf(expect), nodes: countOf(nodes), joinOnly, foundWith };
-    const ask = (addresses: readonly Address[]): void =>
-      this.#options.push({ type: 'join', seeds: addresses, founding });
-    const { resolve } = this.#options.ports;
-    if (resolve === undefined || seeds.length === 0) ask(seeds as readonly Address[]);
-    else
-      void (async () => {
-        const { addresses, failures } = await this.#lookUp(seeds, resolve, waiting);
-        if (this.#join !== waiting || this.#options.machine.foundingId !== undefined) return;
-        if (addresses.length > 0) return ask(addresses);
-        const problems = failures.map(({ seed, message }) => `${seed} (${message})`).join(', ');
-        giveUp(gmsError('GMS_SEEDS_INVALID', { context: { problems } }));
-      })().catch(giveUp);
+    this.#follow(lookUp, waiting).catch(giveUp);
     return waiting.promise;
   }
 
   /**
-   * While a lookup is slow, the member asks the seeds that it has. It creates no group meanwhile, because the late seeds
-   * may have one.
+   * While a lookup is slow, the member asks the seeds that it has, with all its options. It only creates no group meanwhile,
+   * because the late seeds may have one.
    */
-  async #lookUp(seeds: readonly string[], resolve: SeedResolver, waiting: Resolvers<View>): ReturnType<SeedResolver> {
-    const { clock, push, ports, machine } = this.#options;
-    const early: Address[] = [];
-    const onEarly = ({ addresses }: EarlySeeds): void => {
-      const isFirst = early.length === 0;
-      if (this.#join === waiting) early.push(...addresses.filter((address) => address !== ports.links.self));
-      if (this.#join !== waiting || early.length === 0) return;
-      push(
-        isFirst
-          ? { type: 'join', seeds: [...early], founding: undefined }
-          : { type: 'contacts', addresses: [...early] },
-      );
+  async #follow(lookUp: SeedLookup, waiting: Resolvers<View>): Promise<void> {
+    const { push, ports } = this.#options;
+    let hasBegun = false;
+    const apply = (plan: JoinPlan): void => {
+      if (this.#join !== waiting && this.#succeeded !== waiting) return;
+      push({ type: hasBegun ? 'seeds' : 'join', ...plan });
+      hasBegun = true;
     };
-    const found = await resolveEarly({ resolve, clock }, seeds, onEarly);
 
-    if (early.length === 0) return found;
-    if (machine.foundingId !== undefined) push({ type: 'contacts', addresses: found.addresses });
-    else if (this.#join === waiting) push({ type: 'abandon' });
-    return found;
+    const found = lookUp(({ seeds, founding }) => {
+      if (seeds.every((seed) => seed === ports.links.self)) return;
+      apply({ seeds, founding: founding && { ...founding, joinOnly: true, foundWith: undefined } });
+    });
+    apply('seeds' in found ? found : await found); // without a lookup, the join begins in this turn
+  }
+
+  #lookupOf(seeds: readonly string[], options: JoinOptions): SeedLookup {
+    const { expect, nodes = seeds.length + 1, joinOnly } = options;
+    const foundWith = options.foundWith?.slice() as Address[] | undefined;
+    const founding =
+      expect === undefined ? undefined : { expect: countOf(expect), nodes: countOf(nodes), joinOnly, foundWith };
+    const { clock } = this.#options;
+    const { resolve } = this.#options.ports;
+    if (resolve === undefined || seeds.length === 0) return () => ({ seeds: seeds as readonly Address[], founding });
+
+    return async (onEarly) => {
+      let early: readonly Address[] = [];
+      const { addresses, failures } = await resolveEarly({ resolve, clock }, seeds, (found) => {
+        early = [...early, ...found.addresses];
+        onEarly({ seeds: early, founding });
+      });
+      if (addresses.length + early.length > 0) return { seeds: addresses.length > 0 ? addresses : early, founding };
+
+      const problems = failures.map(({ seed, message }) => `${seed} (${message})`).join(', ');
+      throw gmsError('GMS_SEEDS_INVALID', { context: { problems } });
+    };
   }
 
   /** Always resolves. If nobody confirms the leave, the member ends as with `close()`. */
@@ -209,20 +224,40 @@ export class Joining {
   onJoined(): void {
     const view = this.#options.view();
     if (view !== undefined) this.#join?.resolve(view);
+    this.#succeeded ??= this.#join;
     this.#join = undefined;
   }
 
-  /** False: no call of `join` waits. */
-  failJoin(cause: GrpError): boolean {
+  /**
+   * The program may end as soon as `join` rejects. A member that the group has added would then count as crashed, and block
+   * a group of two. So it leaves first. False: no call of `join` waits.
+   */
+  failJoin(cause: unknown): boolean {
+    const { clock, config, machine } = this.#options;
     const waiting = this.#join;
+    if (waiting === undefined) return false;
     this.#join = undefined;
-    waiting?.reject(cause);
-    return waiting !== undefined;
+
+    const reject = (): void => {
+      cancel();
+      this.#rejections.delete(reject);
+      waiting.reject(cause);
+    };
+    const cancel = clock.wakeAt(clock.now() + config.leaveTimeoutMs, reject);
+    if (machine.mustLeaveAt(clock.now())) this.#rejections.add(reject);
+    else reject();
+    return true;
+  }
+
+  /** No group counts this member. */
+  onOutside(): void {
+    for (const reject of this.#rejections) reject();
   }
 
   /** The member has ended. */
   failAll(cause: GrpError): void {
     this.failJoin(cause);
+    this.onOutside();
     this.#leave?.resolve();
   }
 
@@ -249,7 +284,10 @@ export class Joining {
 /** @param cause what the application threw when it refused the state */
 export function failureOf(failure: JoinFailure, cause: unknown): GrpError {
   if (failure.kind === 'state') return gmsError('GMS_STATE_REFUSED', { context: { reason: failure.reason }, cause });
-  return gmsError('GMS_JOIN_REFUSED', { context: { reason: refusalTexts[failure.reason] } });
+  const advice = failure.reason === 'name-taken' && {
+    hint: 'Give this node another name, or stop the other one first.',
+  };
+  return gmsError('GMS_JOIN_REFUSED', { context: { reason: refusalTexts[failure.reason] }, ...advice });
 }
 
 function countOf(given: number | string): number {

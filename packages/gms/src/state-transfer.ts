@@ -1,14 +1,17 @@
-import type { Address } from '@grp/core';
+import type { Address, Millis } from '@grp/core';
 import { typedArrayLevel } from '@grp/core/wire';
 import { isOut } from './membership.ts';
 import type { ControlBody, Stamp } from './messages.ts';
-import type { ViewTable } from './log.ts';
+import { Log, RequestCounts, type ViewTable } from './log.ts';
 import { emit, send, type Donation, type GroupState } from './state.ts';
 
 type Head = Extract<ControlBody, { kind: 'state-head' }>;
 type Request = Extract<ControlBody, { kind: 'state-request' }>;
 type Refusal = Extract<ControlBody, { kind: 'state-refused' }> & Stamp;
 type Chunk = Extract<ControlBody, { kind: 'state-chunk' }>;
+
+/** A kept state counts as this much younger than its group. So it loses against that group, whose age is only estimated. */
+const keptMarginMs = 1_000;
 
 // The receiving side of a state transfer. One member, the donor, sends its state in slices, as fast as the application takes
 // them. Later messages wait until the state is complete. If the donor fails, another one starts again.
@@ -21,10 +24,17 @@ export function beginTransfer(group: GroupState): void {
   askDonor(group);
 }
 
+/** The application has a state of this view. `log` begins after it. */
+export function keepState(group: GroupState, log: Log, foundedAt: Millis): void {
+  const { table } = group;
+  group.kept = table && { log, view: table.view.id, lineage: table.stamp.lineage, since: foundedAt + keptMarginMs };
+}
+
 export function onStateHead(group: GroupState, from: Address, head: Head): void {
   const { intake } = group;
   if (!isFromDonor(group, from, head.transfer) || intake.head !== undefined) return;
   intake.head = head;
+  intake.aloneSince = undefined;
   noteDonor(group);
   emit(group, { type: 'restore', transfer: head.transfer, ...(intake.isBare && { missedCount: head.sequence }) });
 }
@@ -32,6 +42,8 @@ export function onStateHead(group: GroupState, from: Address, head: Head): void 
 export function onStateChunk(group: GroupState, from: Address, { transfer, bytes, isLast }: Chunk): void {
   if (!isFromDonor(group, from, transfer) || group.intake.head === undefined) return;
   noteDonor(group);
+  group.intake.unreadBytes += bytes.length;
+  group.intake.isComplete = isLast;
   emit(group, { type: 'restore-chunk', transfer, bytes, isLast });
 }
 
@@ -45,10 +57,25 @@ export function onStateRefused(group: GroupState, from: Address, { transfer, has
   else retrySoon(group);
 }
 
+/** Chunks have no numbers, so a transfer cannot continue after the link may have lost some. */
+export function onDonorReset(group: GroupState, peer: Address): void {
+  if (peer !== donorAddress(group) || group.intake.isComplete) return;
+  abortTransfer(group);
+  retrySoon(group);
+}
+
+/** The application has begun to replace its state. */
+export function onStateRestoring(group: GroupState, transfer: number): void {
+  const { intake, options } = group;
+  if (options.isRestoreAtomic !== true) group.kept = undefined;
+  if (transfer === intake.transfer && intake.head !== undefined) intake.isRestoring = true;
+}
+
 /** The application has processed so many bytes, so the donor may send more. */
 export function onStateConsumed(group: GroupState, transfer: number, bytes: number): void {
   const donor = donorAddress(group);
   if (transfer !== group.intake.transfer || donor === undefined) return;
+  group.intake.unreadBytes -= bytes;
   noteDonor(group);
   send(group, donor, { kind: 'state-credit', transfer, bytes });
 }
@@ -58,14 +85,23 @@ export function onStateRestored(group: GroupState, transfer: number, isOk: boole
   const { intake } = group;
   if (transfer !== intake.transfer || intake.head === undefined) return true; // belongs to an abandoned transfer
   intake.isRestored = isOk;
+  intake.isRestoring = false;
+  noteDonor(group);
+
+  const { sequence, requests, hash, ageMs = 0 } = intake.head;
+  if (isOk) keepState(group, new Log(sequence, RequestCounts.from(requests, new Set()), hash), group.now - ageMs);
   return isOk;
 }
 
 /** Asks another donor if this one is silent. False: nobody is left who has the state. */
 export function checkDonor(group: GroupState): boolean {
   const { now, config, deadlines, intake } = group;
-  if (intake.isRestored) return true; // the donor is no longer needed
   if (intake.donor === undefined) return askDonor(group);
+
+  const isOwnDelay = intake.isRestoring && (intake.isComplete || intake.unreadBytes > 0);
+  // The log reaches a restored state soon, unless the donor has crashed with the messages before it.
+  const awaitsLog = intake.isRestored && !isOut(group, intake.donor);
+  if (isOwnDelay || awaitsLog) noteDonor(group);
   const patientUntil = intake.heardAt + config.stateTimeoutMs;
   if (now < patientUntil) {
     deadlines.set('donor', patientUntil);
@@ -79,8 +115,8 @@ export function checkDonor(group: GroupState): boolean {
 
 /** Asks another donor if this one is gone. False: nobody is left who has the state. */
 export function replaceLostDonor(group: GroupState, table: ViewTable): boolean {
-  const { donor } = group.intake;
-  if (donor === undefined || (table.rankOf(donor) !== undefined && !isOut(group, donor))) return true;
+  const { donor, isComplete } = group.intake;
+  if (donor === undefined || isComplete || (table.rankOf(donor) !== undefined && !isOut(group, donor))) return true;
   abortTransfer(group);
   return askDonor(group);
 }
@@ -101,11 +137,8 @@ export function stopTransfer(group: GroupState): void {
 
 /** The state is complete. */
 export function endTransfer(group: GroupState): void {
-  const { intake } = group;
   group.donor.turnedAway = undefined;
-  intake.donor = undefined;
-  intake.head = undefined;
-  intake.isRestored = false;
+  resetIntake(group);
   group.deadlines.delete('donor');
 }
 
@@ -123,7 +156,8 @@ function askDonor(group: GroupState): boolean {
   const willing = able.filter(({ id }) => !intake.refused.has(id));
   if (willing.length === 0) {
     // All donors are busy or cannot be reached. Tries for a while, because this member already counts for the majority.
-    if (veterans.length > 0) intake.aloneSince = undefined;
+    // A flush does not end if the old members have no state either.
+    if (veterans.length > 0 && group.blockedAt === undefined) intake.aloneSince = undefined;
     else intake.aloneSince ??= now;
     intake.refused.clear();
     retrySoon(group);
@@ -148,6 +182,13 @@ function retrySoon(group: GroupState): void {
 function abortTransfer(group: GroupState): void {
   const { intake } = group;
   if (intake.head !== undefined) emit(group, { type: 'restore-abort', transfer: intake.transfer });
+  resetIntake(group);
+}
+
+function resetIntake({ intake }: GroupState): void {
+  intake.isComplete = false;
+  intake.isRestoring = false;
+  intake.unreadBytes = 0;
   intake.donor = undefined;
   intake.head = undefined;
   intake.isRestored = false;

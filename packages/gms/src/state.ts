@@ -10,6 +10,7 @@ import type {
   JoinRefusal,
   Mark,
   Proposal,
+  StatePosition,
 } from './messages.ts';
 import { Log, type Batch, type HashState, type ViewTable } from './log.ts';
 import { SendQueue } from './send-queue.ts';
@@ -39,20 +40,24 @@ export class GroupState {
   readonly own: SendQueue;
   /** This member has the state. So it sends and delivers messages, and can give the state to others. */
   isSettled = false;
-  /** This member was settled since its log began, so the application's state belongs to the log. */
-  hasState = false;
+  /** The state that the application still has while this member is not settled. */
+  kept: KeptState | undefined;
   /** Set during a flush. Messages after this sequence are not delivered before the next view. */
   blockedAt: number | undefined;
   /** Set if this member may create the group, and looks for other groups of the same name. */
   founding: Founding | undefined;
   /** When the group was created, by this member's clock. */
   foundedAt: Millis = 0;
+  /** Set if this member has created the group with a kept state: `KeptState.since`. */
+  stateSince: Millis | undefined;
   /** How many groups this member has created since its start. */
   foundings = 0;
   wasExcluded = false;
   /** The application was told that the group is blocked, before this member was excluded. */
   wasBlocked = false;
   wantsToLeave = false;
+  /** This member leaves, and no member that stays has the state yet. */
+  isHandingOver = false;
   /** By lineage, the newest view that has ended for this member. Late messages must not install it again. */
   readonly over = new Map<number, number>();
   /** The newest view that this member was in. */
@@ -86,6 +91,16 @@ export class GroupState {
   }
 }
 
+/** A group that this member creates continues from here. */
+interface KeptState {
+  /** Has no messages, and begins after the state. */
+  readonly log: Log;
+  readonly view: number;
+  readonly lineage: number;
+  /** When the history of this state began. */
+  readonly since: Millis;
+}
+
 export interface MachineOptions {
   readonly self: GroupMember;
   /** Groups with different names never mix. */
@@ -96,10 +111,12 @@ export interface MachineOptions {
   readonly quorum: QuorumRule;
   readonly config: GmsConfig;
   readonly random: Random;
-  /** Every node has its own name. So a new member with the name of an old one proves that the old one is gone. */
+  /** Every node has its own name. So a new member replaces a silent one with the same name. */
   readonly hasUniqueNames?: boolean;
   /** The application keeps no state, so this member neither needs one nor gives one. */
   readonly isStateless?: boolean;
+  /** A transfer that breaks off leaves the state of the application as it was. */
+  readonly isRestoreAtomic?: boolean;
   /** Messages are collected in frames of this size. */
   readonly frameBytes: number;
 }
@@ -122,6 +139,7 @@ export type DeadlineKey =
   | 'open'
   | 'meet'
   | 'recover'
+  | 'overtake'
   | `forget ${Address}`;
 
 /** How a group is created. */
@@ -191,7 +209,18 @@ class MembershipState {
   readonly replaced = new Set<NodeId>();
   /** Applicants that this member has failed to reach, and when. They cause no view change until they respond to it. */
   readonly unreached = new Map<NodeId, Millis>();
+  /** By the id of a member: a node at another address that has the same name. */
+  readonly namesakes = new Map<NodeId, Namesake>();
   lastJoinAt: Millis = -Infinity;
+}
+
+interface Namesake {
+  readonly id: NodeId;
+  readonly since: Millis;
+  /** When the member last acknowledged something, or `since`. */
+  memberHeardAt: Millis;
+  /** When the member was last asked to. */
+  probedAt: Millis;
 }
 
 export interface Applicant {
@@ -226,11 +255,14 @@ export interface Proposing {
   /** Set after enough promises. It does not change under this ballot. */
   proposal: Proposal | undefined;
   readonly accepts: Set<number>;
+  /** The flush waits until a new member has the state. */
+  awaitsTransfer: boolean;
 }
 
 export interface FlushAnswer {
   readonly received: number;
   readonly isSettled: boolean;
+  readonly isStateless?: boolean | undefined;
   readonly accepted: AcceptedProposal | undefined;
 }
 
@@ -248,12 +280,21 @@ class SearchState {
   readonly answered = new Set<Address>();
   since: Millis = 0;
   groupHeardAt: Millis = -Infinity;
+  /** The speaker of the group that was last heard. */
+  speaker: Address | undefined;
   decision: FoundingDecision | undefined;
+  /** This node has confirmed its request, so until then a view may arrive that adds it. */
+  confirmedUntil: Millis = -Infinity;
+  /** The join is cancelled. This node only waits for that view, in order to leave it. */
+  isCancelled = false;
+  /** A running member has the name of this node. */
+  isNameTaken = false;
 }
 
 interface Candidate {
   readonly name: string;
   readonly isJoinOnly: boolean;
+  readonly position: StatePosition | undefined;
   /** Empty unless it lists this node: see `listedBy` in `messages.ts`. */
   readonly listedBy: readonly number[];
   readonly since: Millis;
@@ -282,9 +323,13 @@ class MeetingState {
   offer: { readonly lineage: number; readonly at: Millis } | undefined;
   /** This group has accepted an offer, so it does not end before. */
   committedUntil: Millis = -Infinity;
+  /** Since when this view knows a group for which `losesTie` holds. */
+  tiedSince: Millis | undefined;
   minoritySince: Millis | undefined;
   /** Since when the majority of the view is lost. */
   lostSince: Millis | undefined;
+  /** Members of a weaker side, and the number of their view: `sides.ts`. */
+  readonly rivals = new Map<Address, number>();
 }
 
 /** The state that this member receives: `state-transfer.ts`. */
@@ -293,6 +338,12 @@ class IntakeState {
   transfer = 0;
   donor: NodeId | undefined;
   head: Extract<ControlBody, { kind: 'state-head' }> | undefined;
+  /** The last chunk has arrived. */
+  isComplete = false;
+  /** The application has begun to restore this state. */
+  isRestoring = false;
+  /** Bytes that have arrived, and that the application has not read yet. */
+  unreadBytes = 0;
   /** The application has the whole state. */
   isRestored = false;
   heardAt: Millis = 0;
@@ -347,16 +398,21 @@ export type Input =
   | { readonly type: 'trust'; readonly member: NodeId }
   /** Creates a group if there are no seeds. With `founding`, also if no member is found. */
   | { readonly type: 'join'; readonly seeds: readonly Address[]; readonly founding?: Founding | undefined }
+  /** Replaces the arguments of `join`, because a lookup has found further seeds. */
+  | { readonly type: 'seeds'; readonly seeds: readonly Address[]; readonly founding?: Founding | undefined }
+  /** Gives up the join. A member that the group has added leaves. */
+  | { readonly type: 'cancel-join' }
   /** Addresses where members of this or another group of the same name may be. */
   | { readonly type: 'contacts'; readonly addresses: readonly Address[] }
   | { readonly type: 'leave' }
-  /** Ends a join or a leave that has not finished. */
+  /** Ends a leave that has not finished. */
   | { readonly type: 'abandon' }
   /** Own messages wait in the queue. */
   | { readonly type: 'flush' }
   /** The next part of a captured state, for a new member. `failed`: the application could not provide it. */
   | { readonly type: 'chunk'; readonly donation: number; readonly bytes: Uint8Array; readonly isLast: boolean }
   | { readonly type: 'capture-failed'; readonly donation: number }
+  | { readonly type: 'restoring'; readonly transfer: number }
   /** The application has processed this many bytes of the state. */
   | { readonly type: 'consumed'; readonly transfer: number; readonly bytes: number }
   | { readonly type: 'restored'; readonly transfer: number; readonly isOk: boolean; readonly reason: string }
@@ -386,6 +442,10 @@ export type Effect =
   | { readonly type: 'excluded'; readonly view: number }
   | { readonly type: 'joined' }
   | { readonly type: 'join-failed'; readonly failure: JoinFailure }
+  /** No group has added the member whose join was given up. */
+  | { readonly type: 'join-cancelled' }
+  /** This member ends before a new member has received the state from it. */
+  | { readonly type: 'transfer-unfinished' }
   | { readonly type: 'left' }
   /** Own requests before this one were delivered here, or are part of the received state. */
   | { readonly type: 'covered'; readonly next: number }

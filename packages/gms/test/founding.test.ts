@@ -3,7 +3,7 @@ import type { World } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
 import type { GroupHandle, JoinOptions } from '../src/index.ts';
 import { membersNeeded } from '../src/founding.ts';
-import { compareGroups, type GroupStrength } from '../src/meeting.ts';
+import { compareGroups, type GroupStrength } from '../src/history.ts';
 import { Ring } from './support/ring.ts';
 import { addressOf, groupWorld } from './support/world.ts';
 

@@ -65,6 +65,7 @@ async function membersWhoseMessagesAreLost(seed: number, delivery: DeliveryLevel
   await group.write(4_000);
   for (const name of crashed) world.restart(name);
   await group.start(crashed);
+  await world.run(500); // the member that joined last still sends its pending messages
   for (const list of group.lists.values()) expect(list).toEqual(group.lists.get('d'));
   const kept = new Set(group.lists.get('d'));
   const lost = [...group.acknowledged].filter(([message]) => !kept.has(message));

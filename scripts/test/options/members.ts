@@ -210,8 +210,7 @@ const ofGroup: Effects<Group> = {
     await group.join();
     await joiner(scene, group, { name: 'cat' });
     await joiner(scene, group, { name: 'bob', id: 'bob#1' });
-    await joiner(scene, group, { name: 'bob', id: 'bob#2' });
-    await soon(() => group.view?.members.filter(({ name }) => name === 'bob')).toMatchObject([{ id: 'bob#2' }]);
+    await expect(joiner(scene, group, { name: 'bob', id: 'bob#2' })).rejects.toThrow('already has its name');
   },
 };
 

@@ -13,16 +13,19 @@ import { decode, encode } from '../../src/messages.ts';
 
 const port = 7_947;
 
-/** Makes a member look like one of release 0.1.0, which knows no comparison and no format level of states. */
+/** Makes a member look like one of release 0.1.0, which knows no comparison, no format level and no strength of a side. */
 function asReleased(links: Links): Links {
   const released: Partial<Links> = {
     send(to, bytes) {
       const message = decode(bytes);
+      if (message?.kind === 'excluded') return links.send(to, encode({ ...message, strength: undefined }));
       return links.send(to, message?.kind === 'state-request' ? encode({ ...message, level: undefined }) : bytes);
     },
     onReceive: (listener) =>
       links.onReceive((from, bytes) => {
-        if (decode(bytes)?.kind.startsWith('verify-') !== true) listener(from, bytes);
+        const message = decode(bytes);
+        if (message?.kind === 'excluded') listener(from, encode({ ...message, strength: undefined }));
+        else if (message?.kind.startsWith('verify-') !== true) listener(from, bytes);
       }),
   };
   return { ...links, ...released };
