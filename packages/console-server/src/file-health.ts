@@ -43,15 +43,21 @@ export function readSpare(model: ClusterModel): number {
 export function underReplicatedIn(model: ClusterModel): number {
   const { repair } = model;
   // The count of the master also has the versions without any replica, and those that are being put.
-  return replicationIn(model)?.underReplicated ?? number(repair['underReplicated']) - number(repair['lost']);
+  // But only the master knows which replicas are corrupt.
+  const counted = number(repair['corrupt']) > 0 ? undefined : replicationIn(model)?.underReplicated;
+  return counted ?? number(repair['underReplicated']) - number(repair['lost']);
 }
 
 const repairAdvice = { todo: 'See the state of the replicas:', commands: ['grp dfs repair'] };
 
 export function fileFindings(model: ClusterModel): readonly Finding[] {
-  return [putFinding(model), readFinding(model), singleFinding(model), repairFinding(model)].flatMap(
-    (one) => one ?? [],
-  );
+  return [
+    putFinding(model),
+    readFinding(model),
+    singleFinding(model),
+    repairFinding(model),
+    zoneFinding(model),
+  ].flatMap((one) => one ?? []);
 }
 
 function putFinding(model: ClusterModel): Finding | undefined {
@@ -76,8 +82,8 @@ function readFinding(model: ClusterModel): Finding | undefined {
     return {
       ...common,
       what: `The content of ${lost > gone ? 'at least ' : ''}${plural(gone, 'file')} is gone`,
-      why: 'all file servers run, and none has it',
-      todo: 'Put each file again, from its source or a backup, or give it up with "grp dfs rm --erase". See the names:',
+      why: 'all file servers run, and none has a good replica',
+      todo: 'Restore each file from a backup, put it again, or give it up with "grp dfs rm --erase". See the names:',
       commands: ['grp dfs repair --status'],
     };
   if (lost === 0) return undefined;
@@ -101,7 +107,26 @@ function singleFinding(model: ClusterModel): Finding | undefined {
 function repairFinding(model: ClusterModel): Finding | undefined {
   const short = underReplicatedIn(model);
   if (short <= 0) return undefined;
-  const { copying } = model.repair;
-  const why = typeof copying === 'number' && { why: `${plural(copying, 'replica')} being made now` };
-  return { level: 'notice', what: `${plural(short, 'file')} with too few replicas`, ...why, ...repairAdvice };
+  return {
+    level: 'notice',
+    what: `${plural(short, 'file')} with too few replicas`,
+    ...progressOf(model),
+    ...repairAdvice,
+  };
+}
+
+function zoneFinding(model: ClusterModel): Finding | undefined {
+  const misplaced = number(model.repair['misplaced']);
+  if (misplaced === 0) return undefined;
+  return {
+    level: 'notice',
+    what: `${plural(misplaced, 'file')} in too few zones`,
+    ...progressOf(model),
+    ...repairAdvice,
+  };
+}
+
+function progressOf({ repair: { copying, blocked } }: ClusterModel): Pick<Finding, 'why'> {
+  if (copying === 0 && number(blocked) > 0) return { why: 'no suitable file server has room' };
+  return typeof copying === 'number' ? { why: `${plural(copying, 'replica')} being made now` } : {};
 }

@@ -18,6 +18,11 @@ async function ask(client: Client, node: string, intent: Intent): Promise<Depart
   return reply?.kind === 'repair-status-reply' ? (reply.departure ?? 'older') : undefined;
 }
 
+function corruptText({ corrupt = 0, names }: Departure): string {
+  const examples = names.map((one) => sanitizeText(one)).join(', ');
+  return `all replicas of ${plural(corrupt, 'file version')} are corrupt (such as ${examples}); restore them with "grp dfs restore", or give them up with "grp dfs rm --erase"`;
+}
+
 /** See `RunningRole`. */
 export async function obstaclesTo(
   { client, meta }: { readonly client: Client; readonly meta: DfsMeta },
@@ -29,6 +34,7 @@ export async function obstaclesTo(
   if (departure === 'older') return [{ reason: olderLeader, isUnknown: true }];
   const { versions, lastCopies, bytes, names, waitMs } = departure;
   if (versions === 0) return [];
+  if (departure.corrupt !== undefined) return [{ reason: corruptText(departure) }];
   const parts = [
     ...(lastCopies > 0 ? [`${plural(lastCopies, 'file version')} would have no replica`] : []),
     ...(versions > lastCopies
@@ -102,6 +108,7 @@ export async function retire(
       bytesLeft,
       obstacle: `the files need ${plural(serversMissing, 'more running server')} for a majority of their replicas`,
     };
+  if (departure.corrupt !== undefined) return { filesLeft, bytesLeft, obstacle: corruptText(departure) };
   return {
     filesLeft,
     bytesLeft,

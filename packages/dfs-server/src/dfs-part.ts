@@ -13,6 +13,7 @@ import {
   type MetaReply,
   type MetaRequest,
   type MetaService,
+  type RepairStatus,
 } from '@grp/dfs';
 import { withGate, type ClusterName } from '@grp/dfs/internal';
 import {
@@ -52,6 +53,7 @@ import type { Network } from '@grp/transport-udp';
 import type { DfsSource } from './asked.ts';
 import { NodeGate } from './cluster-gate.ts';
 import type { DfsServerConfig } from './config.ts';
+import { CorruptReplicas } from './corrupt-replicas.ts';
 import { forgetReplaced } from './departure.ts';
 import { NewDisk } from './new-disk.ts';
 import { objectStore } from './object-store.ts';
@@ -117,12 +119,12 @@ export class DfsPart {
   /** It may still wait for other nodes. */
   hasStarted = false;
 
-  /** @param marks the files of `NewDisk` and `UnnamedContent` */
+  /** @param marks the files of `NewDisk`, `UnnamedContent` and `CorruptReplicas` */
   constructor(
     context: DfsContext,
     swim: Swim,
     store: BlobStore,
-    marks: Readonly<Record<'newDisk' | 'unnamed', string>>,
+    marks: Readonly<Record<'newDisk' | 'unnamed' | 'corrupt', string>>,
   ) {
     const { name, clock, random, logger, own, recorder, report: onError } = context;
     this.#context = context;
@@ -178,12 +180,11 @@ export class DfsPart {
     this.access = this.s3?.access ?? new Access(objects, clock);
     this.#local = { client: this.#openLocalClient(), group: this.group };
     this.unnamed = new UnnamedContent({ file: marks.unnamed, store, meta: this.meta, logger });
-    this.registration = this.#openRegistration();
+    this.registration = this.#openRegistration(marks.corrupt);
     this.leaderPort = this.#openLeaderPort();
     this.scrubber = this.#openScrubber();
     this.#inline = this.#openInlineWriter();
-    const missing = () => missingCopies(this.meta.state, name, this.registration.incarnation);
-    this.#newDisk = new NewDisk({ file: marks.newDisk, missing, onFilled: context.noteReady, clock, logger });
+    this.#newDisk = this.#openNewDisk(marks.newDisk);
     store.onFailed = (cause) => context.fail(cause);
   }
 
@@ -280,7 +281,8 @@ export class DfsPart {
     if (findings === undefined) return { kind: 'done' };
 
     const { blobs, ...result } = findings;
-    const versions = await unrepairableVersions(this, { node: this.#context.name, blobs }, this.#context.clock);
+    const lost = blobs.length > 0 ? (await this.#repairStatus())?.unrepairable?.blobs : undefined;
+    const versions = await unrepairableVersions(this, { node: this.#context.name, blobs, lost }, this.#context.clock);
     return { kind: 'copies-checked', ...result, ...(versions.length > 0 && { unrepairable: { versions } }) };
   }
 
@@ -388,7 +390,7 @@ export class DfsPart {
     });
   }
 
-  #openRegistration(): Registration {
+  #openRegistration(corruptFile: string): Registration {
     const { name, network, clock, random, logger, membership } = this.#context;
     return new Registration({
       node: name,
@@ -403,8 +405,21 @@ export class DfsPart {
       random: random.fork('dfs-life'),
       logger,
       unnamed: this.unnamed,
+      corrupt: new CorruptReplicas({ file: corruptFile, store: this.store, logger }),
       onJoined: () => void this.#joined(),
     });
+  }
+
+  #openNewDisk(file: string): NewDisk {
+    const { name, noteReady: onFilled, clock, logger } = this.#context;
+    const missing = () => missingCopies(this.meta.state, name, this.registration.incarnation);
+    return new NewDisk({ file, missing, status: () => this.#repairStatus(), onFilled, clock, logger });
+  }
+
+  /** Undefined: the master does not respond. */
+  async #repairStatus(): Promise<RepairStatus | undefined> {
+    const reply = await this.client.request({ kind: 'repair-status' }, this.#stopping.signal).catch(() => undefined);
+    return reply?.kind === 'repair-status-reply' ? reply.status : undefined;
   }
 
   #openLeaderPort(): LeaderPort {

@@ -180,8 +180,10 @@ export class DfsRequests {
   }
 
   async repair(asking: Asking) {
-    const { status } = await this.#ask({ kind: 'repair-status' }, 'repair-status-reply', asking);
-    const gone = status.lost > 0 && !asking.local ? await goneVersions(this.#part, this.#clock) : [];
+    const reply = await this.#ask({ kind: 'repair-status' }, 'repair-status-reply', asking);
+    const { unrepairable, ...status } = reply.status;
+    const gone =
+      status.lost > 0 && !asking.local ? await goneVersions(this.#part, this.#clock, unrepairable?.blobs) : [];
     return asDocument('dfs.repair', {
       ...status,
       ...(gone.length > 0 && { gone }),

@@ -8,6 +8,8 @@ import type { DfsPeers } from './peers.ts';
 export interface GoneVersion {
   readonly name: string;
   readonly version: number;
+  /** Servers have replicas, but all are corrupt. */
+  readonly isCorrupt?: boolean;
 }
 
 interface Store {
@@ -18,7 +20,7 @@ interface Store {
 
 /** What helps when content is gone. */
 export const goneHint =
-  'Put the file again, from its source or a backup. Or give it up: "grp dfs rm --erase NAME" deletes all its versions.';
+  'Restore it from a backup with "grp dfs restore", or put the file again. Or give it up: "grp dfs rm --erase NAME" deletes all its versions.';
 
 const goneListedMax = 20;
 const answerMs = 1_000;
@@ -26,15 +28,20 @@ const lackingCodes: readonly string[] = ['DFS_BLOB_NOT_FOUND', 'DFS_BLOB_DAMAGED
 
 /**
  * Whether every file server says that it has no good replica. Silence counts as no.
- * @param corruptAt this server has read its replica and found it corrupt, so it is not asked
+ * @param corruptAt these servers have read their replicas and found them corrupt, so they are not asked
  */
-export async function isGone(store: Store, blob: string, clock: Clock, corruptAt?: string): Promise<boolean> {
+export async function isGone(
+  store: Store,
+  blob: string,
+  clock: Clock,
+  corruptAt: readonly string[] = [],
+): Promise<boolean> {
   const { meta, peers } = store;
   const { servers } = meta.state;
   const running = peers.up();
   if (servers.size === 0 || running.some((id) => !servers.has(id))) return false;
   if ([...servers.values()].some(({ id, up }) => !up || !running.includes(id))) return false;
-  const asked = [...servers.values()].filter(({ id }) => id !== corruptAt);
+  const asked = [...servers.values()].filter(({ id }) => !corruptAt.includes(id));
   const answers = asked.map(({ address }) =>
     store.digest(address, blob, false).then(
       () => false,
@@ -50,14 +57,20 @@ export async function isGone(store: Store, blob: string, clock: Clock, corruptAt
   return lacking.every(Boolean);
 }
 
-/** Those of the first 20 versions without a counted replica that are gone. */
-export async function goneVersions(store: Store, clock: Clock): Promise<readonly GoneVersion[]> {
-  const found = await Promise.all(
-    withoutCopy(store).map(async ({ blob, name, version }) =>
-      (await isGone(store, blob, clock)) ? [{ name, version }] : [],
-    ),
-  );
-  return found.flat();
+/**
+ * Those of the first 20 versions without a counted replica that are gone, and those of `corrupt`.
+ * @param corrupt blobs whose counted replicas are all corrupt, according to the master
+ */
+export async function goneVersions(
+  store: Store,
+  clock: Clock,
+  corrupt: readonly string[] = [],
+): Promise<readonly GoneVersion[]> {
+  const [absent, unreadable] = await Promise.all([
+    confirmGone(store, withoutCopy(store), clock),
+    confirmGone(store, corrupt, clock, true),
+  ]);
+  return [...absent, ...unreadable.map((one) => ({ ...one, isCorrupt: true }))];
 }
 
 /**
@@ -65,33 +78,38 @@ export async function goneVersions(store: Store, clock: Clock): Promise<readonly
  *
  * Invariant: a version is not named while an intact replica exists, because people then erase it. Example: the other holder
  * has just returned, and has not reported its replicas yet. So the metadata is not enough, and all servers are asked.
+ * @param found `lost`: as `corrupt` of `goneVersions`. Masters up to 0.4.0 instead drop all corrupt replicas but one
  */
 export async function unrepairableVersions(
   store: Store,
-  { node, blobs }: { readonly node: string; readonly blobs: readonly string[] },
+  found: { readonly node: string; readonly blobs: readonly string[]; readonly lost?: readonly string[] | undefined },
   clock: Clock,
 ): Promise<readonly GoneVersion[]> {
   const { state } = store.meta;
+  const { node, blobs, lost = [] } = found;
   const last = blobs.filter((blob) => {
     const holders = state.blobs.copiesOf(blob)?.holders ?? [];
-    return holders.length === 1 && holders[0] === node && state.inline.get(blob) === undefined;
+    return (holders.length === 1 || lost.includes(blob)) && holders[0] === node && state.inline.get(blob) === undefined;
   });
+  return confirmGone(store, last.slice(0, goneListedMax), clock, true);
+}
 
+async function confirmGone(store: Store, blobs: readonly string[], clock: Clock, areHoldersCorrupt = false) {
+  const { state } = store.meta;
   const found = await Promise.all(
-    last.slice(0, goneListedMax).map(async (blob) => {
-      const record = (await isGone(store, blob, clock, node)) ? state.blobs.get(blob) : undefined;
+    blobs.map(async (blob) => {
+      const corruptAt = areHoldersCorrupt ? state.blobs.copiesOf(blob)?.holders : [];
+      const record = (await isGone(store, blob, clock, corruptAt)) ? state.blobs.get(blob) : undefined;
       return record === undefined ? [] : [{ name: record.name, version: record.version }];
     }),
   );
   return found.flat();
 }
 
-function withoutCopy({ meta: { state } }: Store): readonly (GoneVersion & { readonly blob: string })[] {
-  const found = [];
+function withoutCopy({ meta: { state } }: Store): readonly string[] {
+  const found: string[] = [];
   for (const group of state.blobs.groups().filter(({ holders }) => holders.length === 0))
-    for (const { blob } of state.blobs.blobsOf(group)) {
-      const record = state.inline.get(blob) === undefined ? state.blobs.get(blob) : undefined;
-      if (record !== undefined && found.push(record) === goneListedMax) return found;
-    }
+    for (const { blob } of state.blobs.blobsOf(group))
+      if (state.inline.get(blob) === undefined && found.push(blob) === goneListedMax) return found;
   return found;
 }

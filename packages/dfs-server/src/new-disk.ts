@@ -1,11 +1,13 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { causeText, plural, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
+import type { RepairStatus } from '@grp/dfs';
 import type { MissingCopies } from '@grp/dfs/protocol';
 import type { Unready } from '@grp/host';
 import { writeAtomically } from '@grp/host/internal';
 
 const lookMs: Millis = 100;
+const pollMs: Millis = 2_000;
 /**
  * Versions without any replica are waited for until their number has not changed for this time. Their servers may still
  * be reporting them. After that, a new disk cannot help them.
@@ -24,6 +26,8 @@ interface NewDiskPorts {
   readonly file: string;
   /** Undefined: this is not known yet. */
   readonly missing: () => MissingCopies | undefined;
+  /** Asks the master. Never rejects. */
+  readonly status?: () => Promise<RepairStatus | undefined>;
   readonly onFilled: () => void;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -38,6 +42,9 @@ export class NewDisk {
   #isNew: boolean;
   #missing: MissingCopies | undefined;
   #lostChangedAt: Millis = 0;
+  /** The master has said that only lost versions miss replicas, when this many had a holder. */
+  #corruptCount = 0;
+  #pollAt: Millis = 0;
   #cancel: Cancel = () => {};
 
   constructor(ports: NewDiskPorts) {
@@ -61,9 +68,25 @@ export class NewDisk {
     return { code: 'behind', reason };
   }
 
+  /** The log counts corrupt replicas, too. Only the master knows that a version with holders cannot be copied. */
+  #withCorruptAsLost(missing: MissingCopies | undefined): MissingCopies | undefined {
+    const { status, clock } = this.#ports;
+    if (missing === undefined || missing.versions === 0) return missing;
+    if (missing.versions === this.#corruptCount) return { versions: 0, lost: missing.lost + missing.versions };
+
+    if (clock.now() >= this.#pollAt) {
+      this.#pollAt = clock.now() + pollMs;
+      void status?.().then((found) => {
+        if (found?.unrepairable !== undefined && found.underReplicated === found.lost)
+          this.#corruptCount = missing.versions;
+      });
+    }
+    return missing;
+  }
+
   #look(): void {
     const { file, missing: find, onFilled, clock, logger } = this.#ports;
-    const missing = find();
+    const missing = this.#withCorruptAsLost(find());
     if (missing?.lost !== this.#missing?.lost) this.#lostChangedAt = clock.now();
     this.#missing = missing;
     const waitsForLost = missing?.lost !== 0 && clock.now() - this.#lostChangedAt < lostPatienceMs;

@@ -4,6 +4,7 @@ import type { MetaReply, MetaRequest } from '@grp/dfs';
 import type { BlobStore, StoredBlob } from '@grp/dfs/node';
 import { blobIdFrom } from '@grp/dfs/protocol';
 import type { Impaired } from '@grp/host';
+import type { CorruptReplicas } from './corrupt-replicas.ts';
 import type { UnnamedContent } from './unnamed-content.ts';
 
 interface RegistrationOptions {
@@ -21,6 +22,7 @@ interface RegistrationOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly onJoined: () => void;
+  readonly corrupt?: CorruptReplicas;
   readonly unnamed?: Pick<UnnamedContent, 'joined' | 'reportable'>;
 }
 
@@ -95,6 +97,7 @@ export class Registration {
   async stop(): Promise<void> {
     this.#stop.abort();
     await this.#running;
+    await this.#options.corrupt?.saving;
     this.#incarnation = 0;
   }
 
@@ -115,11 +118,17 @@ export class Registration {
 
   /** Reports a corrupt replica on this server to the metadata, which then creates a new replica. */
   damaged(blob: string): void {
+    this.#options.corrupt?.add(blob);
     if (this.#rotten.has(blob) || this.#rotten.size >= rotReportsMax) return;
     this.#rotten.add(blob);
     if (this.#damaged.size < rotReportsMax) this.#damaged.add(blob);
     this.#damagedAt = this.#options.clock.now();
     void this.#reportRot(blob).finally(() => this.#rotten.delete(blob));
+  }
+
+  /** A scrub has read all replicas. */
+  scrubbed(): void {
+    this.#options.corrupt?.scrubbed();
   }
 
   /** So many files were removed or replaced since the start. */
@@ -238,12 +247,14 @@ export class Registration {
     const { signal } = this.#stop;
     while (!signal.aborted) {
       const { freeBytes } = store.status();
+      const blobs = this.#options.corrupt?.refresh() ?? [];
       const reply = await this.#ask({
         kind: 'heartbeat',
         node,
         incarnation,
         freeBytes,
         ...abilities,
+        ...(blobs.length > 0 && { corrupt: { blobs } }),
         ...this.#stage(),
       });
       if (reply?.kind === 'alive') {

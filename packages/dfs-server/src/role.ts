@@ -43,7 +43,11 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
   });
   const newDiskFile = dataDir.file('dfs-new-disk');
   if (store.status().blobs === 0) await markNewDisk(newDiskFile);
-  const part = new DfsPart(context, member, store, { newDisk: newDiskFile, unnamed: dataDir.file('dfs-names-lost') });
+  const part = new DfsPart(context, member, store, {
+    newDisk: newDiskFile,
+    corrupt: dataDir.file('dfs-corrupt'),
+    unnamed: dataDir.file('dfs-names-lost'),
+  });
   const s3 = await part.checkS3();
   return {
     service: part.client,
@@ -150,13 +154,15 @@ function dfsMetrics(part: DfsPart, registry: Registry): void {
     });
   // Only the master counts these. The other servers report 0, so that every node has the same series.
   const idle = { copying: 0, lost: 0, copiesDone: 0, copyBytesDone: 0, rotReported: 0 };
-  const repair = async (): Promise<Pick<RepairStatus, keyof typeof idle>> => {
+  const repair = async (): Promise<Pick<RepairStatus, keyof typeof idle | 'corrupt' | 'misplaced'>> => {
     const reply = await service.answer({ kind: 'repair-status' });
     return reply.kind === 'repair-status-reply' ? reply.status : idle;
   };
   registry.add(repair, {
     grp_dfs_repair_copying: ['Replicas being made, on the master.', ({ copying }) => copying],
-    grp_dfs_lost_files: ['Versions without any replica, on the master.', ({ lost }) => lost],
+    grp_dfs_lost_files: ['Versions without a good replica, on the master.', ({ lost }) => lost],
+    grp_dfs_corrupt_files: ['Versions with a corrupt replica, on the master.', ({ corrupt = 0 }) => corrupt],
+    grp_dfs_misplaced_files: ['Versions in too few zones, on the master.', ({ misplaced = 0 }) => misplaced],
     grp_dfs_repair_copies_total: ['Replicas made by this master.', ({ copiesDone }) => copiesDone],
     grp_dfs_repair_bytes_total: ['Bytes of replicas made by this master.', ({ copyBytesDone }) => copyBytesDone],
     grp_dfs_rot_reported_total: [

@@ -226,27 +226,44 @@ function lossLine(word: string, { name, version }: GoneVersion): string {
   return `${word} ${sanitizeText(name, { lengthMax: 1_100 })}, version ${version}${part}`;
 }
 
+function pendingLines({ overReplicated, corrupt, misplaced, blocked }: RepairDocument): readonly string[] {
+  return [
+    overReplicated && `Surplus replicas remain for ${plural(overReplicated, 'version')}.`,
+    corrupt && `Corrupt replicas remain for ${plural(corrupt, 'version')}, until a good one is verified.`,
+    misplaced && `The replicas of ${plural(misplaced, 'version')} are in too few zones.`,
+    blocked &&
+      `No suitable server has room for a replica of ${plural(blocked, 'version')}. Free space, or add a file server.`,
+  ].filter((line) => typeof line === 'string');
+}
+
 function stateLines(status: RepairDocument & Partial<CheckReach>): readonly string[] {
-  const { idle, lost, gone = [], overReplicated, checked = [] } = status;
-  const corrupt = checked.flatMap(({ unrepairable = [] }) => unrepairable);
-  const surplus = overReplicated ? [`Surplus replicas remain for ${plural(overReplicated, 'version')}.`] : [];
-  if (gone.length + corrupt.length === 0) return [idle ? idleText(status) : 'At work.', ...surplus];
+  const { idle, lost, blocked = 0, copying, gone: named = [], checked = [] } = status;
+  const gone = named.filter(({ isCorrupt }) => isCorrupt !== true);
+  const corrupt = [
+    ...named.filter(({ isCorrupt }) => isCorrupt),
+    ...checked.flatMap(({ unrepairable = [] }) => unrepairable),
+  ];
+  const work = idle ? idleText(status) : 'At work.';
+  if (gone.length + corrupt.length === 0)
+    return [blocked > 0 && copying === 0 ? 'Blocked.' : work, ...pendingLines(status)];
 
   const goneLines = [
     'All file servers run, and none has the content of these versions:',
     ...gone.map((one) => lossLine('GONE', one)),
-    ...(lost > gone.length ? [`No replica is known of ${plural(lost - gone.length, 'more version')}.`] : []),
   ];
   const corruptLines = [
     'The last replica of these versions is corrupt (each node names up to 20):',
-    ...corrupt.map((one) => lossLine('CORRUPT', one)),
+    ...new Set(corrupt.map((one) => lossLine('CORRUPT', one))),
   ];
+  const more = lost - gone.length - (corruptLines.length - 1);
   return [
     ...(gone.length > 0 ? goneLines : []),
     ...(corrupt.length > 0 ? corruptLines : []),
+    ...(more > 0 ? [`No ${status.corrupt ? 'good ' : ''}replica is known of ${plural(more, 'more version')}.`] : []),
     goneHint,
     'After a new put, the bad version stays in this list. With --keep 1, the put deletes all older versions, as do later puts.',
     '"grp dfs export DIR" saves the newest version of each file and S3 object, and names those that it cannot read.',
+    ...pendingLines(status),
   ];
 }
 

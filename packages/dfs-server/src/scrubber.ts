@@ -127,6 +127,7 @@ async function pass(
   const found = { copies: blobs, damaged, blobs: damagedBlobs };
   if (signal.aborted) return { ...found, problem: 'the node stops' };
 
+  registration.scrubbed();
   await registration.report();
   if (damaged === 0 && isComplete?.() === true) await store.removeUnnamed();
   counts.passes++;

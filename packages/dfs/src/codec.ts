@@ -93,6 +93,8 @@ function wrongIn(request: MetaRequest): string | undefined {
       return 'only a file server keeps blobs';
     case 'check-copies':
       return 'only a file server checks its replicas';
+    case 'heartbeat':
+      return tooMany(request.corrupt?.blobs.length ?? 0, itemsMax) ?? first(request.corrupt?.blobs ?? [], wrongBlob);
     case 'rot-report':
       return wrongBlob(request.blob);
     case 'join':

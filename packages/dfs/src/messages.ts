@@ -38,6 +38,7 @@ export interface Conditions {
 }
 
 const nothing = message({});
+const blobIds = message({ blobs: hexes(1) });
 
 export const requestShape = union({
   /**
@@ -183,6 +184,8 @@ export const requestShape = union({
       isRetiring: optional(bool(6)),
       /** It retires, has reported its replicas, and expects no more puts. Its further acknowledgements do not count. */
       isClosed: optional(bool(7)),
+      /** The replicas that it has found corrupt, so that a new master learns of them. At most 10,000. */
+      corrupt: optional(nested(8, blobIds)),
     }),
   ],
   /**
@@ -282,6 +285,10 @@ const statusShape = message<RepairStatus>({
   rotReported: uint(11),
   servers: list(12, serverShape),
   overReplicated: optional(uint(13)),
+  corrupt: optional(uint(14)),
+  misplaced: optional(uint(15)),
+  blocked: optional(uint(16)),
+  unrepairable: optional(nested(17, blobIds)),
 });
 
 const departureShape = message<Departure>({
@@ -292,6 +299,7 @@ const departureShape = message<Departure>({
   waitMs: optional(uint(5)),
   serversMissing: uint(6),
   isClosed: bool(7),
+  corrupt: optional(uint(8)),
 });
 
 export const replyShape = union({

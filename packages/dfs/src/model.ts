@@ -89,12 +89,20 @@ export interface RepairStatus {
   readonly files: number;
   readonly versions: number;
   readonly blobs: number;
-  /** Blobs with fewer holders than wanted and possible. */
+  /** Blobs with fewer good replicas than wanted and possible. */
   readonly underReplicated: number;
   /** Blobs with surplus replicas. Missing if there are none, and from servers before 0.4.0. */
   readonly overReplicated?: number | undefined;
-  /** Blobs without a holder. They cannot be read until one returns. */
+  /** Blobs without a good replica. They cannot be read until a holder returns, or a backup is restored. */
   readonly lost: number;
+  /** Blobs with a corrupt replica. Like the next three, it is missing if there are none, and from servers up to 0.4.0. */
+  readonly corrupt?: number | undefined;
+  /** Blobs with enough replicas, but in too few zones. */
+  readonly misplaced?: number | undefined;
+  /** Blobs that need a copy for which no server has room. */
+  readonly blocked?: number | undefined;
+  /** Up to 20 of the lost blobs that have corrupt replicas. */
+  readonly unrepairable?: { readonly blobs: readonly BlobId[] } | undefined;
   readonly copying: number;
   readonly copiesDone: number;
   readonly copyBytesDone: number;
@@ -109,6 +117,8 @@ export interface Departure {
   readonly versions: number;
   /** Those of them that have no replica on another running server. */
   readonly lastCopies: number;
+  /** Those of them that have only corrupt replicas. Missing if there are none. */
+  readonly corrupt?: number | undefined;
   /** Their size; an estimate if they are many. */
   readonly bytes: number;
   /** The names of some of them. */

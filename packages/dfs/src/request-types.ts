@@ -60,6 +60,7 @@ const fields: Readonly<Record<FieldOf<MetaRequest>, Holds>> = {
   bytesHint: isCount,
   check: isId,
   content: (value) => is.bytes.holds(value),
+  corrupt: recordWith({ blobs: listOf(isString) }),
   delimiter: isString,
   epoch: isCount,
   erase: isCount,

@@ -1,96 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { masterConfig, type MasterConfig } from '../src/config.ts';
-import { MasterMachine } from '../src/master/machine.ts';
-import type { CopyFinding, MasterEffect, MasterInput } from '../src/master/context.ts';
-import type { MetaReply } from '../src/messages.ts';
-import { blobId, joinOf, Log, sha256 } from './support.ts';
-
-type Of<Type extends MasterEffect['type']> = Extract<MasterEffect, { type: Type }>;
-
-/** A master under test, whose proposals the log carries out at once. */
-class Master {
-  readonly log = new Log();
-  readonly machine: MasterMachine;
-  readonly effects: MasterEffect[] = [];
-  now = 1_000;
-  isLogBusy = false;
-
-  constructor(servers: number, settings: Partial<MasterConfig> = {}) {
-    this.log.join(servers);
-    const config = masterConfig.resolve({ rebalanceIntervalMs: 86_400_000, ...settings });
-    this.machine = new MasterMachine({ meta: this.log.meta, config, service: { reserveBytes: 0 } });
-    this.up(...Array.from({ length: servers }, (_, index) => index + 1));
-    this.give({ type: 'lead', leading: true, wallMs: 0 });
-    for (let number = 1; number <= servers; number++) this.beat(number);
-  }
-
-  beat(number: number): void {
-    const node = `n${number}`;
-    const incarnation = this.log.meta.state.servers.get(node)?.incarnation ?? 0;
-    this.ask({ kind: 'heartbeat', node, incarnation, freeBytes: 1e12 });
-  }
-
-  up(...servers: readonly number[]): void {
-    this.give({ type: 'up', servers: servers.map((number) => `n${number}`) });
-  }
-
-  give(...inputs: readonly MasterInput[]): void {
-    const effects = this.machine.step(inputs, this.now);
-    this.effects.push(...effects);
-    for (const effect of effects) {
-      if (effect.type !== 'propose') continue;
-      const result = this.isLogBusy ? undefined : this.log.one(effect.command);
-      this.give({ type: 'result', ticket: effect.ticket, result }, { type: 'applied' });
-    }
-  }
-
-  wait(ms: number): void {
-    const until = this.now + ms;
-    for (let at = this.machine.nextDeadline(); at !== undefined && at <= until; at = this.machine.nextDeadline()) {
-      this.now = at;
-      this.give({ type: 'wake' } as never);
-    }
-    this.now = until;
-  }
-
-  of<Type extends MasterEffect['type']>(type: Type): readonly Of<Type>[] {
-    return this.effects.filter((effect): effect is Of<Type> => effect.type === type);
-  }
-
-  put(blob: number, ...nodes: readonly number[]): void {
-    this.log.put(
-      `f${blob}`,
-      blob,
-      nodes.map((number) => `n${number}`),
-    );
-    this.give({ type: 'applied' });
-  }
-
-  copied({ order }: Of<'copy'>): void {
-    const { id: node, incarnation } = order.to;
-    this.give({ type: 'copied', copy: order.copy, ack: { node, incarnation, epoch: order.epoch } });
-  }
-
-  verified(finding: CopyFinding): void {
-    const { order } = this.of('verify').at(-1) as Of<'verify'>;
-    this.give({ type: 'verified', verification: order.verification, finding });
-  }
-
-  ask(request: Extract<MasterInput, { type: 'request' }>['request']): MetaReply | undefined {
-    this.give({ type: 'request', ticket: 1, request });
-    return this.of('reply').at(-1)?.reply;
-  }
-}
-
-/** A master with one server for each letter, which is its zone. */
-function inZones(zones: string): Master {
-  const master = new Master(0);
-  const numbers = Array.from(zones, (_, at) => at + 1);
-  for (const number of numbers) master.log.do({ ...joinOf(`n${number}`), zone: zones[number - 1] } as never);
-  master.up(...numbers);
-  for (const number of numbers) master.beat(number);
-  return master;
-}
+import { departureOf, holdersOf, inZones, Master, retire, type Of } from './master-support.ts';
+import { blobId, joinOf, sha256 } from './support.ts';
 
 describe('a server that is away', () => {
   test('is declared dead after the grace, not before, and not at all when it is back', () => {
@@ -202,7 +112,7 @@ describe('a copy', () => {
     expect(master.machine.status()).toMatchObject({ idle: true, copiesDone: 2 });
   });
 
-  test('from a bad source drops the source and is made from another', () => {
+  test('from a bad source is made from another, and then the bad replica goes', () => {
     const master = new Master(4);
     master.put(1, 1, 2, 3);
     master.log.do({ kind: 'down', node: 'n3', incarnation: 3 });
@@ -213,7 +123,8 @@ describe('a copy', () => {
     expect(master.of('verify')).toMatchObject([{ order: { blob: blobId(1), sha256, at: { id: bad } } }]);
     master.verified('bad');
     master.wait(150);
-    expect(master.of('propose')).toMatchObject([{ command: { kind: 'drop-holder', node: bad, onlyExcess: false } }]);
+    expect(master.of('propose')).toEqual([]);
+    master.copied(master.of('copy').at(-1) as Of<'copy'>);
     expect(master.of('copy').at(-1)?.order.from.id).not.toBe(bad);
     expect(master.of('delete')).toMatchObject([{ order: { at: { id: bad }, items: [{ blob: blobId(1) }] } }]);
   });
@@ -231,7 +142,6 @@ describe('a copy', () => {
     expect(master.log.meta.state.deficient.size).toBe(0);
     for (const late of orders.slice(1)) master.copied(late);
     master.wait(10_000);
-    master.verified('intact');
     expect(master.of('copy')).toHaveLength(orders.length);
     expect(master.log.meta.state.blobs.get(blobId(1))?.holders).toHaveLength(3);
   });
@@ -311,14 +221,23 @@ describe('reports', () => {
     });
   });
 
-  test('make a copy count that is wanted, and go that is not', () => {
+  test('make each replica count, and a surplus one goes after the returned one is verified', () => {
     const master = new Master(4);
-    master.put(1, 1, 2);
-    master.put(2, 1, 2, 3);
-    const blobs = [1, 2].map((blob) => ({ ...held, blob: blobId(blob) }));
-    master.ask({ kind: 'hold-report', node: 'n4', incarnation: 4, asOf: 6, blobs });
-    expect(master.log.meta.state.blobs.get(blobId(1))?.holders).toEqual(['n1', 'n2', 'n4']);
-    expect(master.of('delete')).toMatchObject([{ order: { at: { id: 'n4' }, items: [{ blob: blobId(2) }] } }]);
+    master.put(1, 1, 2, 3);
+    master.ask({ kind: 'hold-report', node: 'n4', incarnation: 4, asOf: 5, blobs: [{ ...held, blob: blobId(1) }] });
+    expect([holdersOf(master), master.of('delete')]).toEqual([['n1', 'n2', 'n3', 'n4'], []]);
+    master.verified('intact');
+    expect(holdersOf(master)).toEqual(['n2', 'n3', 'n4']);
+  });
+
+  test('of other content have it deleted only after a holder is verified', () => {
+    const master = new Master(4);
+    master.put(1, 1, 2, 3);
+    const blobs = [{ ...held, bytes: 99, blob: blobId(1) }];
+    master.ask({ kind: 'hold-report', node: 'n4', incarnation: 4, asOf: 5, blobs });
+    expect(master.of('propose')).toEqual([]);
+    master.verified('intact');
+    expect(master.of('delete')).toMatchObject([{ order: { at: { id: 'n4' } } }]);
   });
 
   test.each([
@@ -342,59 +261,28 @@ describe('reports', () => {
     const blobs = [{ ...held, blob: blobId(1) }];
     master.give({ type: 'lead', leading: false, wallMs: 0 }, { type: 'lead', leading: true, wallMs: 0 });
     const report = { kind: 'hold-report', node: 'n4', incarnation: 4, asOf: 5, blobs } as const;
-    for (const number of [1, 2, 4]) {
-      expect(master.ask(report)?.kind).toBe('failed');
-      master.beat(number);
-    }
+    for (const number of [1, 2, 4]) master.beat(number);
     master.ask(report);
-    expect(master.of('propose')).toEqual([]);
+    master.serve(500);
+    expect(holdersOf(master)).toHaveLength(4);
     master.beat(3);
-    master.ask(report);
-    expect(master.of('delete')).toMatchObject([{ order: { at: { id: 'n4' }, items: [{ blob: blobId(1) }] } }]);
+    master.serve(500);
+    expect(holdersOf(master)).toHaveLength(3);
   });
 
-  test.each([
-    ['it is down', (master: Master) => master.up(1, 2, 4), true],
-    ['ten seconds have passed', (master: Master) => void (master.now += 10_000), false],
-  ])('are repeated for a holder that the master has not heard, until %s', (_, decide, counts) => {
-    const master = new Master(4);
-    master.put(1, 1, 2, 3);
-    master.give({ type: 'lead', leading: false, wallMs: 0 }, { type: 'lead', leading: true, wallMs: 0 });
-    const blobs = [{ ...held, blob: blobId(1) }];
-    const report = { kind: 'hold-report', node: 'n4', incarnation: 4, asOf: 5, blobs } as const;
-    expect(master.ask(report)?.kind).toBe('failed');
-
-    decide(master);
-    expect(master.ask(report)?.kind).toBe('unwanted');
-    expect(master.log.meta.state.blobs.get(blobId(1))?.holders.includes('n4')).toBe(counts);
-  });
-
-  // Seed 336 of the simulator: both replicas were corrupt, and the master deleted the only good one as surplus.
-  test('of two servers at once give a blob only the replicas that it lacks', () => {
+  // Seeds 336 and 1305 of the simulator.
+  test('of corrupt replicas do not displace the only good one', () => {
     const master = new Master(4);
     master.put(1, 1, 2);
+    for (const number of [2, 3, 4]) master.rot(1, number);
     const blobs = [{ ...held, blob: blobId(1) }];
-    const [third, fourth] = [3, 4].map((ticket): MasterInput => {
+    for (const ticket of [3, 4]) {
       const request = { kind: 'hold-report', node: `n${ticket}`, incarnation: ticket, asOf: 5, blobs } as const;
-      return { type: 'request', ticket, request };
-    }) as [MasterInput, MasterInput];
-
-    master.give(third, fourth);
-    master.wait(100);
-    expect(master.log.meta.state.blobs.get(blobId(1))?.holders).toEqual(['n1', 'n2', 'n3']);
-    expect(master.of('reply').find(({ ticket }) => ticket === 4)?.reply.kind).toBe('failed');
-  });
-
-  // Seed 1305 of the simulator: the reported replica was corrupt, and the master deleted the only good one.
-  test('to a new master do not displace the replica of a running holder', () => {
-    const master = new Master(4);
-    master.put(1, 1, 2, 3);
-    master.give({ type: 'lead', leading: false, wallMs: 0 }, { type: 'lead', leading: true, wallMs: 0 });
-
-    master.ask({ kind: 'hold-report', node: 'n4', incarnation: 4, asOf: 5, blobs: [{ ...held, blob: blobId(1) }] });
-    for (const number of [1, 2, 3, 4]) master.beat(number);
-    master.wait(100);
-    expect(master.log.meta.state.blobs.get(blobId(1))?.holders).toEqual(['n1', 'n2', 'n3']);
+      master.give({ type: 'request', ticket, request });
+    }
+    master.serve(3_000);
+    expect(holdersOf(master)).toContain('n1');
+    expect([holdersOf(master)?.length, master.corrupt.size]).toEqual([3, 0]);
   });
 
   test('are answered when the log knows the copies, so that the server can repeat them', () => {
@@ -414,9 +302,11 @@ describe('reports', () => {
     const master = new Master(4);
     master.put(1, 1, 2, 3);
     master.ask({ kind: 'hold-report', node: 'n1', incarnation: 1, asOf: 4, blobs: [] });
-    expect(master.of('propose')).toEqual([]);
+    expect(master.machine.status().idle).toBe(true);
+    master.rot(1, 1);
     master.ask({ kind: 'hold-report', node: 'n1', incarnation: 1, asOf: 5, blobs: [] });
-    expect(master.of('propose')).toMatchObject([{ command: { kind: 'drop-holder', node: 'n1', asOf: 5 } }]);
+    master.serve(1_500);
+    expect(holdersOf(master)).toEqual(['n2', 'n3', 'n4']);
   });
 
   test('of a blob of no version have it given up, after the time that a put may take', () => {
@@ -435,7 +325,7 @@ describe('a report of rot', () => {
   const report = { kind: 'rot-report', node: 'n1', incarnation: 1, blob: blobId(1) } as const;
 
   test('takes nothing away that its server finds intact, and what it finds bad goes even when the log is busy first', () => {
-    const master = new Master(4);
+    const master = new Master(3);
     master.put(1, 1, 2, 3);
     expect([master.ask(report), master.ask(report)]).toEqual([{ kind: 'done' }, { kind: 'done' }]);
     expect(master.of('verify')).toMatchObject([{ order: { blob: blobId(1), sha256, at: { id: 'n1' } } }]);
@@ -447,6 +337,7 @@ describe('a report of rot', () => {
     master.ask(report);
     master.isLogBusy = true;
     master.verified('bad');
+    master.verified('intact');
     master.isLogBusy = false;
     master.wait(1_000);
     expect(master.log.meta.state.blobs.get(blobId(1))?.holders).toEqual(['n2', 'n3']);
@@ -460,6 +351,7 @@ describe('a report of rot', () => {
     master.ask(report);
     master.isLogBusy = true;
     master.verified('bad');
+    master.verified('intact');
     master.isLogBusy = false;
 
     const { command } = master.of('propose')[0] as Of<'propose'>;
@@ -471,17 +363,6 @@ describe('a report of rot', () => {
     master.log.do(command);
     master.wait(1_000);
     expect(holdersOf(master)).toEqual(['n2', 'n3', 'n1']);
-  });
-
-  test('is checked again if the holders have changed meanwhile', () => {
-    const master = new Master(3);
-    master.put(1, 1, 2, 3);
-    master.ask(report);
-    master.log.do({ kind: 'down', node: 'n3', incarnation: 3 });
-    master.verified('bad');
-    expect([holdersOf(master), master.of('verify').length]).toEqual([['n1', 'n2'], 2]);
-    master.verified('bad');
-    expect(holdersOf(master)).toEqual(['n2']);
   });
 
   test('of a copy that does not count, or of a server that is away, costs nothing; too many at once are told to come back', () => {
@@ -497,8 +378,6 @@ describe('a report of rot', () => {
     expect(master.ask({ ...report, blob: blobId(65) })).toMatchObject({ code: 'DFS_BUSY' });
   });
 });
-
-const holdersOf = (master: Master) => master.log.meta.state.blobs.get(blobId(1))?.holders;
 
 function withSurplus(blobs = 1, settings = {}, bytes = 100): Master {
   const master = new Master(4, settings);
@@ -531,28 +410,36 @@ describe('a surplus replica', () => {
   test('stays if the other one is corrupt', () => {
     const master = withSurplus();
     master.verified('bad');
-    master.verified('bad');
+    master.wait(50);
+    expect(holdersOf(master)).toHaveLength(4);
+    master.verified('intact');
     master.wait(10_000);
     expect([holdersOf(master), readersOf(master)]).toEqual([
       ['n1', 'n2', 'n3'],
-      ['n4', 'n4'],
+      ['n4', 'n3'],
     ]);
   });
 
   test('stays while no holder responds, and they are asked again after a pause', () => {
     const master = withSurplus();
-    for (let holder = 0; holder < 4; holder++) master.verified('unknown');
-    master.wait(4_999);
+    for (let holder = 0; holder < 4; holder++) {
+      master.verified('unknown');
+      master.wait(50);
+    }
+    master.wait(4_700);
     expect([readersOf(master), holdersOf(master)?.length]).toEqual([['n4', 'n3', 'n2', 'n1'], 4]);
 
-    master.wait(1);
+    master.wait(200);
     master.verified('intact');
     expect(holdersOf(master)).toHaveLength(3);
   });
 
   test('goes from another server if only the fullest one responds', () => {
     const master = withSurplus();
-    for (let holder = 0; holder < 3; holder++) master.verified('unknown');
+    for (let holder = 0; holder < 3; holder++) {
+      master.verified('unknown');
+      master.wait(50);
+    }
     master.verified('intact');
     expect(holdersOf(master)).toEqual(['n1', 'n3', 'n4']);
   });
@@ -605,7 +492,8 @@ describe('a surplus replica', () => {
       master.ask({ kind: 'hold-report', node: 'n2', incarnation: 2, asOf: 2, blobs });
       expect(holdersOf(master)).toEqual(['n1', 'n2']);
 
-      for (let read = 0; read < 2; read++) master.verified(readersOf(master).at(-1) === corrupt ? 'bad' : 'intact');
+      master.rot(1, Number(corrupt[1]));
+      master.serve(500);
       expect(holdersOf(master)).toEqual([corrupt === 'n1' ? 'n2' : 'n1']);
     },
   );
@@ -617,18 +505,6 @@ describe('a surplus replica', () => {
     lower(master, 2);
     master.verified('intact');
     expect(holdersOf(master)).toEqual(['n3', ...readersOf(master)]);
-  });
-
-  test('stays if the other one is corrupt and slow to read', () => {
-    const master = new Master(2);
-    master.log.put('f', 1, ['n1', 'n2'], { replicas: 2, bytes: 1e9 });
-    lower(master, 1);
-    master.verified('bad');
-    const [first, second] = master.of('verify').map(({ order }) => order);
-    expect(second).toMatchObject({ at: first?.at, timeoutMs: first?.timeoutMs });
-    master.wait((first?.timeoutMs ?? 0) - 1);
-    master.give({ type: 'verified', verification: second?.verification ?? 0, finding: 'bad' });
-    expect(holdersOf(master)).toEqual(['n1']);
   });
 
   test('goes without a wait for a holder whose last read has hung', () => {
@@ -682,16 +558,6 @@ test('a master that is no longer one does nothing more', () => {
   master.wait(60_000);
   expect(master.of('propose')).toEqual([]);
 });
-
-function departureOf(master: Master, node: string, intent: string) {
-  const reply = master.ask({ kind: 'repair-status', node, intent });
-  return reply?.kind === 'repair-status-reply' ? reply.departure : reply;
-}
-
-function retire(master: Master, node: string, isClosed = false): MetaReply | undefined {
-  const incarnation = master.log.meta.state.servers.get(node)?.incarnation ?? 0;
-  return master.ask({ kind: 'heartbeat', node, incarnation, freeBytes: 1e12, isRetiring: true, isClosed });
-}
 
 describe('a server that is to go', () => {
   test('is told which versions would lose their last copy or their majority, and for how long', () => {

@@ -47,7 +47,7 @@ test.each([
     { keepsInline: false },
     { nodeCount: 4, kinds: ['crash'] },
   ],
-  ['repair without epochs', { fencesDrops: false }, { nodeCount: 3, replicas: 2, kinds: ['rot', 'rot', 'echo'] }],
+  ['repair without epochs', { fencesDrops: false }, { nodeCount: 2, replicas: 2, kinds: ['rot', 'rot', 'echo'] }],
 ] as const)('%s loses files, and with the rule none', (_, rules, options) => {
   const seed = seedThatShows(options, rules);
   expect(seenIn(seed, options)).toEqual([]);

@@ -1,5 +1,5 @@
 import type { Command, Deletion, Result } from '../meta/commands.ts';
-import type { MetaReply } from '../messages.ts';
+import { failed, type MetaReply } from '../messages.ts';
 import type { Ack, BlobId, FileServer, ServerId } from '../model.ts';
 import type { MasterRequest } from '../service/requests.ts';
 import { Deadlines, type Millis } from '@grp/core';
@@ -7,6 +7,9 @@ import type { MasterConfig, ServiceConfig } from '../config.ts';
 import type { DfsMeta } from '../meta/meta.ts';
 import { serverOf } from '../meta/reads.ts';
 import type { MetaState } from '../meta/state.ts';
+import { Ages } from './ages.ts';
+import { Findings, type ReplicaAt } from './findings.ts';
+import type { Replicas, RunningServers } from './rule.ts';
 
 /** Why a copy failed. The next attempt depends on it. */
 export type CopyProblem = 'source-bad' | 'source-unreachable' | 'target-unreachable' | 'target-full';
@@ -32,6 +35,8 @@ export type MasterInput =
   | { readonly type: 'copied'; readonly copy: number; readonly ack: Ack }
   | { readonly type: 'not-copied'; readonly copy: number; readonly problem: CopyProblem }
   | { readonly type: 'verified'; readonly verification: number; readonly finding: CopyFinding }
+  /** The log has taken an `add-holders` request. Its replicas may have replaced corrupt ones. */
+  | { readonly type: 'stored'; readonly items: readonly { readonly blob: BlobId; readonly ack: Ack }[] }
   | { readonly type: 'deleted'; readonly deletion: number }
   | { readonly type: 'not-deleted'; readonly deletion: number };
 
@@ -81,14 +86,29 @@ export interface MasterOptions {
   readonly service: Pick<ServiceConfig, 'reserveBytes'> & Partial<Pick<ServiceConfig, 'replicasDefault'>>;
 }
 
-const restMs = 10;
+/** A replica that was read or copied at the time `at`, and was intact. `leaving`: the one that it is to replace. */
+interface Proof extends ReplicaAt {
+  readonly at: Millis;
+  readonly leaving?: ServerId | undefined;
+}
+
+export const logBusy = failed('DFS_META_NO_QUORUM', 'the log did not respond', true);
+export const restMs = 10;
 
 /** What the parts of the master share: the time, the servers, and the proposals to the log. */
 export class MasterContext {
   readonly config: MasterConfig;
   readonly reserveBytes: number;
-  /** Has a server read its replica again, because somebody reported it as bad. */
-  readonly verify: (copy: { readonly blob: BlobId; readonly node: ServerId; readonly incarnation: number }) => void;
+  findings = new Findings();
+  rotReported = 0;
+  readonly proofs = new Map<BlobId, Proof>();
+  /** Which versions are older than `settleMs`. */
+  readonly settled: Ages;
+  /** The tickets of requests without a response. */
+  readonly requests = new Set<number>();
+  /** Counts the changes of which servers run, are heard or retire. */
+  serverChanges = 0;
+  #running: RunningServers | undefined;
   /** Free space of the servers, as last reported. */
   readonly free = new Map<ServerId, number>();
   /** Servers whose replicas are to move away, as they have said to this master. Their free space counts as 0. */
@@ -115,11 +135,11 @@ export class MasterContext {
   readonly #rests = new Deadlines<string>();
   #number = 0;
 
-  constructor({ meta, config, service }: MasterOptions, verify: MasterContext['verify']) {
+  constructor({ meta, config, service }: MasterOptions) {
     this.#meta = meta;
     this.config = config;
     this.reserveBytes = service.reserveBytes;
-    this.verify = verify;
+    this.settled = new Ages(config.settleMs);
   }
 
   /** A restored snapshot replaces it. */
@@ -132,15 +152,23 @@ export class MasterContext {
     this.effects = [];
     this.now = now;
     this.deadline = undefined;
+    this.#running = undefined;
+    this.settled.note(this.state.position, now);
     while (this.#rests.takeDue(now) !== undefined);
     for (const [id, until] of this.reporting) if (until <= now) this.reporting.delete(id);
   }
 
-  /** Forgets all proposals, because another master has begun. */
+  /** Forgets all requests, facts and proposals, because another master has begun. */
   forget(): void {
-    this.#proposals.clear();
-    this.#tickets.clear();
+    for (const ticket of this.requests) this.reply(ticket, { kind: 'not-leader' });
+    for (const known of [this.free, this.retiring, this.proofs, this.#proposals, this.#tickets]) known.clear();
+    [this.findings, this.rotReported, this.#running] = [new Findings(), 0, undefined];
     while (this.#rests.takeDue(Infinity) !== undefined);
+  }
+
+  /** Only the first reply to a request is sent. */
+  reply(ticket: number, reply: MetaReply): void {
+    if (this.requests.delete(ticket)) this.effects.push({ type: 'reply', ticket, reply });
   }
 
   /** A new number, unique within this machine. */
@@ -186,21 +214,41 @@ export class MasterContext {
     return server?.up === true && this.up?.has(id) !== false ? serverOf(server, this.free) : undefined;
   }
 
-  /** The holders that do not retire. */
-  staying(holders: readonly ServerId[]): readonly ServerId[] {
-    return this.retiring.size === 0 ? holders : holders.filter((id) => !this.retiring.has(id));
-  }
-
   /** Up according to both the failure detector and the log. */
-  liveServers(): readonly FileServer[] {
-    return [...this.state.servers.keys()].flatMap((id) => this.server(id) ?? []);
+  get running(): RunningServers {
+    return (this.#running ??= new Map(
+      [...this.state.servers.values()].flatMap(({ id, zone, heldBytes }) => {
+        const freeBytes = this.server(id)?.freeBytes;
+        if (freeBytes === undefined) return [];
+        const facts = { id, zone, heldBytes, isHeard: this.free.has(id), isRetiring: this.retiring.has(id) };
+        return [[id, { ...facts, roomBytes: freeBytes - this.reserveBytes }] as const];
+      }),
+    ));
   }
 
-  /**
-   * The server is up and has sent a heartbeat to this master, so the replicas that the log counts are there. After a power
-   * failure, the log still counts those of servers that have not started again.
-   */
-  isHeard(id: ServerId): boolean {
-    return this.free.has(id) && this.server(id) !== undefined;
+  /** @param isChanged more than their free space has changed */
+  noteServers(isChanged: boolean): void {
+    this.#running = undefined;
+    if (isChanged) this.serverChanges++;
+  }
+
+  /** Undefined: no version has this blob. */
+  replicasOf(blob: BlobId): Replicas | undefined {
+    const copies = this.state.blobs.copiesOf(blob);
+    if (copies === undefined) return undefined;
+    const { replicas: factor, bytes, holders } = copies;
+    const corrupt = this.findings.of(this.state, blob).flatMap(({ node, isCorrupt }) => (isCorrupt ? node : []));
+    return { factor, bytes, good: holders.filter((id) => !corrupt.includes(id)), corrupt };
+  }
+
+  /** Has a holder read its replica, unless that is known to be corrupt. False: not possible now. */
+  suspect(blob: BlobId, node: ServerId, unreadMax = Infinity): boolean {
+    const { state, findings } = this;
+    const known = findings.at(state, blob, node);
+    if (this.replicasOf(blob)?.good.includes(node) !== true || (known && findings.unread.has(known))) return true;
+    if (!this.running.has(node) || findings.unread.size >= unreadMax) return false;
+    this.rotReported++;
+    if (this.proofs.get(blob)?.node === node) this.proofs.delete(blob);
+    return findings.record({ blob, node, asOf: state.position, isCorrupt: false });
   }
 }

@@ -1,8 +1,11 @@
-// What it means for the files if a server leaves or has lost its disk. These rules only read the metadata.
+// What it means for the files if a server leaves or has lost its disk.
 import type { BlobGroup } from '../meta/blob-table.ts';
 import { writeQuorumOf } from '../meta/records.ts';
 import type { MetaState } from '../meta/state.ts';
 import type { Departure, ServerId } from '../model.ts';
+import type { MasterContext } from './context.ts';
+import { decide } from './rule.ts';
+import { cohortsOf, sampleOf } from './survey.ts';
 
 /** `stop`: the server returns with its disk. `retire`: its replicas are being moved, and then its disk is given up. */
 export const intents = ['stop', 'discard-disk', 'retire'] as const;
@@ -10,19 +13,9 @@ export const intents = ['stop', 'discard-disk', 'retire'] as const;
 /** What is planned for a server. */
 export type Intent = (typeof intents)[number];
 
-/** A running file server, as the master knows it. */
-export interface RunningServer {
-  readonly id: ServerId;
-  /** It has sent a heartbeat to this master, so the replicas that the log counts are there. */
-  readonly isHeard: boolean;
-  readonly isRetiring: boolean;
-  readonly hasRoom: boolean;
-}
-
 export interface DepartureQuestion {
   readonly node: ServerId;
   readonly intent: Intent;
-  readonly running: readonly RunningServer[];
   /** The replicas of new files. */
   readonly replicasDefault: number;
   /** The speed of the repair. */
@@ -34,18 +27,23 @@ const sampleBlobs = 256;
 const namesMax = 3;
 
 /** The versions that have too few replicas without a server. */
-export function departureOf(state: MetaState, question: DepartureQuestion): Omit<Departure, 'isClosed'> {
-  const { node, intent, running, speed } = question;
-  const others = running.filter(({ id, isRetiring }) => id !== node && (intent === 'stop' || !isRetiring));
-  const total = { versions: 0, lastCopies: 0, bytes: 0, copies: 0, copyBytes: 0 };
+export function departureOf(context: MasterContext, question: DepartureQuestion): Omit<Departure, 'isClosed'> {
+  const { state, running } = context;
+  const { node, intent, speed } = question;
+  const others = [...running.values()].filter(
+    ({ id, isRetiring }) => id !== node && (intent === 'stop' || !isRetiring),
+  );
+  const total = { versions: 0, lastCopies: 0, corrupt: 0, bytes: 0, copies: 0, copyBytes: 0 };
   const names = new Set<string>();
   let serversNeeded = intent === 'retire' ? writeQuorumOf(question.replicasDefault) : 0;
   let isRepairable = true;
-  for (const group of state.blobs.groups().toSorted((a, b) => a.holders.length - b.holders.length)) {
-    const { holders, replicas, count } = group;
+
+  for (const cohort of cohortsOf(context)) {
+    const { good: holders, factor: replicas, count } = cohort;
     const isHolder = holders.includes(node);
+    const isCorrupt = cohort.corrupt.includes(node) && intent !== 'stop';
     // A disk can have replicas that the log does not count, for example while its server is down.
-    if (!isHolder && intent !== 'discard-disk') continue;
+    if (!isHolder && !isCorrupt && intent !== 'discard-disk') continue;
     // The master may soon delete a surplus replica, and then keeps that of a server that does not retire.
     const othersMax = isHolder && intent !== 'retire' ? replicas - 1 : replicas;
     const kept = Math.min(othersMax, others.filter(({ id, isHeard }) => isHeard && holders.includes(id)).length);
@@ -53,20 +51,31 @@ export function departureOf(state: MetaState, question: DepartureQuestion): Omit
     if (intent === 'retire') serversNeeded = Math.max(serversNeeded, writeQuorumOf(replicas));
     // A surplus replica may be the only intact one, until the master has verified another one and dropped it.
     const isUndropped = intent === 'retire' && kept >= replicas;
-    if (kept >= needed && !isUndropped) continue;
-    const bytes = bytesOf(state, group, names);
+    if (kept >= needed && !isUndropped && !isCorrupt) continue;
+
+    const sample = sampleOf(state, cohort, sampleBlobs);
+    const bytes = Math.ceil((sample.reduce((sum, one) => sum + one.bytes, 0) * count) / sample.length);
+    const firstBytes = sample[0]?.bytes ?? 0;
+    const isLost = decide({ ...cohort, bytes: firstBytes }, running).kind === 'lost';
+    // Only the operator can help these, so `names` has no others. Their cohorts come first.
+    const isUnrepairable = isLost && cohort.corrupt.length > 0;
+    if (isUnrepairable) total.corrupt += count;
+    if (isUnrepairable || total.corrupt === 0)
+      for (const { blob } of sample) if (names.size < namesMax) names.add(state.blobs.get(blob)?.name ?? '');
     total.versions += count;
     total.lastCopies += kept === 0 ? count : 0;
     total.bytes += bytes;
-    total.copies += count * (needed - kept);
-    total.copyBytes += bytes * (needed - kept);
-    const possible = others.filter(({ id, hasRoom }) => hasRoom || holders.includes(id)).length;
-    if (holders.length === 0 || Math.min(othersMax, possible) < needed) isRepairable = false;
+    total.copies += count * Math.max(0, needed - kept);
+    total.copyBytes += bytes * Math.max(0, needed - kept);
+    const possible = others.filter(({ id, roomBytes }) => roomBytes >= firstBytes || holders.includes(id)).length;
+    if (isLost || Math.min(othersMax, possible) < needed) isRepairable = false;
   }
+
   const waitMs = Math.ceil(Math.max(total.copyBytes / speed.bytesPerMs, total.copies / speed.copiesPerMs));
-  const { versions, lastCopies, bytes } = total;
+  const { versions, lastCopies, bytes, corrupt } = total;
   const serversMissing = Math.max(0, serversNeeded - others.length);
-  return { versions, lastCopies, bytes, names: [...names], serversMissing, ...(isRepairable && { waitMs }) };
+  const optional = { ...(isRepairable && { waitMs }), ...(corrupt > 0 && { corrupt }) };
+  return { versions, lastCopies, bytes, names: [...names], serversMissing, ...optional };
 }
 
 /**
@@ -76,17 +85,6 @@ export function departureOf(state: MetaState, question: DepartureQuestion): Omit
 function copiesNeeded(intent: Intent, replicas: number, otherCount: number): number {
   if (intent === 'retire') return Math.max(writeQuorumOf(replicas), Math.min(replicas, otherCount));
   return Math.max(1, Math.min(writeQuorumOf(replicas), replicas - 1));
-}
-
-/** Also adds the first names of the group to `names`. */
-function bytesOf({ blobs }: MetaState, group: BlobGroup, names: Set<string>): number {
-  let [count, bytes] = [0, 0];
-  for (const copies of blobs.blobsOf(group)) {
-    if (names.size < namesMax) names.add(blobs.get(copies.blob)?.name ?? '');
-    bytes += copies.bytes;
-    if (++count === sampleBlobs) break;
-  }
-  return Math.ceil((bytes * group.count) / count);
 }
 
 /** The versions that wait for a server with a new disk. */

@@ -155,10 +155,16 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     return this.#groups.filter(({ count }) => count > 0);
   }
 
-  /** The blobs of a group, those first that have been in it longest. */
-  *blobsOf({ first, count }: BlobGroup): Generator<BlobCopies> {
-    let slot = first as Slot;
-    for (let left = count; left > 0; left--) {
+  groupOf(blob: BlobId): BlobGroup | undefined {
+    const slot = this.slotOf(blob);
+    return slot === undefined ? undefined : this.#groups[this.#groupAt(slot)];
+  }
+
+  /** The blobs of a group, those first that have been in it longest. If it has the blob `after`, the ring begins after that. */
+  *blobsOf(group: BlobGroup, after?: BlobId): Generator<BlobCopies> {
+    const isResumed = after !== undefined && this.groupOf(after) === group;
+    let slot = isResumed ? this.#rings.next(this.slotOf(after) as Slot) : (group.first as Slot);
+    for (let left = group.count; left > 0; left--) {
       yield this.#copiesAt(slot);
       slot = this.#rings.next(slot);
     }

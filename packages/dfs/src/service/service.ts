@@ -294,7 +294,11 @@ export class MetaMachines {
    */
   answer(request: MetaRequest, isCurrent: boolean, done: (reply: MetaReply) => void): void {
     const ticket = ++this.#ticket;
-    this.#waiting.set(ticket, done);
+    this.#waiting.set(ticket, (reply) => {
+      if (reply.kind === 'done' && request.kind === 'add-holders')
+        this.#master.push({ type: 'stored', items: request.items });
+      done(reply);
+    });
     if (!this.#requests.push({ type: 'request', ticket, request, wallMs: this.#clock.wallMs(), isCurrent }))
       this.#reply(ticket, stopped);
   }

@@ -9,6 +9,8 @@ export interface StoredBlob {
   epoch: number;
   /** The content no longer matches its checksum. */
   isBad: boolean;
+  /** A scrub has noticed that. */
+  isFound?: boolean;
 }
 
 interface PendingWrite {
@@ -88,6 +90,19 @@ export class BlobDisk {
       bytes: content.length,
       sha256: digestOf(content),
     }));
+  }
+
+  /** Finds most of the corrupt blobs. */
+  *scrub(random: Random): Generator<BlobId> {
+    for (const [blob, stored] of this.blobs) {
+      if (!stored.isBad || !chance(random, 0.8)) continue;
+      stored.isFound = true;
+      yield blob;
+    }
+  }
+
+  foundCorrupt(): BlobId[] {
+    return [...this.blobs].flatMap(([blob, { isBad, isFound }]) => (isBad && isFound === true ? blob : []));
   }
 
   hasGood(blob: BlobId): boolean {

@@ -205,7 +205,9 @@ function joinStore(host: Host, store: Store, calls: Calls): { readonly incarnati
     const stage = store.settings.retirement?.(name);
     const retirement = stage && { isRetiring: true, isClosed: stage === 'closed' && reportedIn === incarnation };
     const request = { node: name, incarnation, freeBytes: 1e9, storesInline: true, ...retirement };
-    calls.request({ kind: 'heartbeat', ...request }, (reply) => take(incarnation, reply));
+    calls.request({ kind: 'heartbeat', ...request, corrupt: { blobs: disk.foundCorrupt() } }, (reply) =>
+      take(incarnation, reply),
+    );
   }
 
   function report(): void {
@@ -230,8 +232,7 @@ function joinStore(host: Host, store: Store, calls: Calls): { readonly incarnati
   function scrub(): void {
     const { incarnation } = server;
     if (incarnation === undefined) return;
-    for (const [blob, { isBad }] of disk.blobs) {
-      if (!isBad || !chance(random, 0.8)) continue;
+    for (const blob of disk.scrub(random)) {
       count('rot-found');
       calls.request({ kind: 'rot-report', node: name, incarnation, blob });
     }

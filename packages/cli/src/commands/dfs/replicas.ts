@@ -67,21 +67,24 @@ abstract class ReplicasCommand extends DfsCommand {
 
   /**
    * Waits while replicas are replaced. Some can never be, so it also ends when nothing has happened for a while, or only
-   * reports of corruption: a corrupt last replica causes one at each attempt to copy it.
+   * reports of corruption: with a master up to 0.4.0, a corrupt last replica causes one at each attempt to copy it.
    */
   async untilCopied(flags: GlobalFlags, { isDamaged = false, stillMax = patientCount, onStatus }: CopyWait) {
     const reportCounts = new Set<number>();
     for (let [before, stillCount] = ['', 0]; ; await pause(checkPollMs)) {
       const status = await this.request(dfsApi.repair, {}, flags);
-      const { idle, copying, copiesDone, underReplicated, overReplicated, rotReported } = status;
-      const now = [idle, copiesDone, underReplicated, overReplicated].join(' ');
+      const { idle, copying, copiesDone, underReplicated, overReplicated, rotReported, lost, corrupt = 0 } = status;
+      const now = [idle, copiesDone, underReplicated, overReplicated, corrupt].join(' ');
       if (now !== before) reportCounts.clear();
       reportCounts.add(rotReported);
       stillCount = copying === 0 && now === before ? stillCount + 1 : 0;
       before = now;
 
       if ((idle && !isDamaged) || stillCount >= stillMax || reportCounts.size > futileReportsMax)
-        return { ...status, isStuckOnCorruption: underReplicated > 0 && reportCounts.size > 1 };
+        return {
+          ...status,
+          isStuckOnCorruption: (lost > 0 && corrupt > 0) || (underReplicated > 0 && reportCounts.size > 1),
+        };
       onStatus?.(status);
     }
   }

@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file grp/dfs/v1/service.proto.
  */
 export const file_grp_dfs_v1_service: GenFile = /*@__PURE__*/
-  fileDesc("ChhncnAvZGZzL3YxL3NlcnZpY2UucHJvdG8SCmdycC5kZnMudjEi7gcKB1JlcXVlc3QSJwoIb3Blbl9wdXQYASABKAsyEy5ncnAuZGZzLnYxLk9wZW5QdXRIABIrCgpjb21taXRfcHV0GAIgASgLMhUuZ3JwLmRmcy52MS5Db21taXRQdXRIABItCgthYmFuZG9uX3B1dBgDIAEoCzIWLmdycC5kZnMudjEuQWJhbmRvblB1dEgAEi0KC2FkZF9ob2xkZXJzGAQgASgLMhYuZ3JwLmRmcy52MS5BZGRIb2xkZXJzSAASJAoGbG9va3VwGAUgASgLMhIuZ3JwLmRmcy52MS5Mb29rdXBIABIgCgRsaXN0GAYgASgLMhAuZ3JwLmRmcy52MS5MaXN0SAASKAoIdmVyc2lvbnMYByABKAsyFC5ncnAuZGZzLnYxLlZlcnNpb25zSAASJAoGcmVtb3ZlGAggASgLMhIuZ3JwLmRmcy52MS5SZW1vdmVIABIgCgRzdGF0GAkgASgLMhAuZ3JwLmRmcy52MS5TdGF0SAASJgoHc2VydmVycxgKIAEoCzITLmdycC5kZnMudjEuU2VydmVyc0gAEjgKDXJlcGFpcl9zdGF0dXMYCyABKAsyHy5ncnAuZGZzLnYxLlJlcGFpclN0YXR1c1JlcXVlc3RIABItCgtob2xkX3JlcG9ydBgMIAEoCzIWLmdycC5kZnMudjEuSG9sZFJlcG9ydEgAEisKCnJvdF9yZXBvcnQYDSABKAsyFS5ncnAuZGZzLnYxLlJvdFJlcG9ydEgAEiAKBGpvaW4YDiABKAsyEC5ncnAuZGZzLnYxLkpvaW5IABIqCgloZWFydGJlYXQYDyABKAsyFS5ncnAuZGZzLnYxLkhlYXJ0YmVhdEgAEiQKBmJyb3dzZRgQIAEoCzISLmdycC5kZnMudjEuQnJvd3NlSAASKAoIYW5ub3RhdGUYESABKAsyFC5ncnAuZGZzLnYxLkFubm90YXRlSAASMQoNZm9yZ2V0X3NlcnZlchgSIAEoCzIYLmdycC5kZnMudjEuRm9yZ2V0U2VydmVySAASLwoMc2V0X3JlcGxpY2FzGBMgASgLMhcuZ3JwLmRmcy52MS5TZXRSZXBsaWNhc0gAEiYKB2FkdmFuY2UYFCABKAsyEy5ncnAuZGZzLnYxLkFkdmFuY2VIABIrCgprZWVwX2Jsb2JzGB4gASgLMhUuZ3JwLmRmcy52MS5LZWVwQmxvYnNIABIvCgxjaGVja19jb3BpZXMYHyABKAsyFy5ncnAuZGZzLnYxLkNoZWNrQ29waWVzSAASJwoIa2VlcF9hbGwYICABKAsyEy5ncnAuZGZzLnYxLktlZXBBbGxIAEIGCgRraW5kIv0GCgVSZXBseRIqCglwbGFjZW1lbnQYASABKAsyFS5ncnAuZGZzLnYxLlBsYWNlbWVudEgAEioKCWNvbW1pdHRlZBgCIAEoCzIVLmdycC5kZnMudjEuQ29tbWl0dGVkSAASKAoIY29uZmxpY3QYAyABKAsyFC5ncnAuZGZzLnYxLkNvbmZsaWN0SAASLQoLc3RhbGVfZXBvY2gYBCABKAsyFi5ncnAuZGZzLnYxLlN0YWxlRXBvY2hIABIsCgp0b21ic3RvbmVkGAUgASgLMhYuZ3JwLmRmcy52MS5Ub21ic3RvbmVkSAASKwoKbm90X2xlYWRlchgGIAEoCzIVLmdycC5kZnMudjEuTm90TGVhZGVySAASJAoGZmFpbGVkGAcgASgLMhIuZ3JwLmRmcy52MS5GYWlsZWRIABIiCgVmb3VuZBgIIAEoCzIRLmdycC5kZnMudjEuRm91bmRIABIpCglub3RfZm91bmQYCSABKAsyFC5ncnAuZGZzLnYxLk5vdEZvdW5kSAASJAoGbGlzdGVkGAogASgLMhIuZ3JwLmRmcy52MS5MaXN0ZWRIABI1Cg92ZXJzaW9uc19saXN0ZWQYCyABKAsyGi5ncnAuZGZzLnYxLlZlcnNpb25zTGlzdGVkSAASMwoOc2VydmVyc19saXN0ZWQYDCABKAsyGS5ncnAuZGZzLnYxLlNlcnZlcnNMaXN0ZWRIABI8ChNyZXBhaXJfc3RhdHVzX3JlcGx5GA0gASgLMh0uZ3JwLmRmcy52MS5SZXBhaXJTdGF0dXNSZXBseUgAEiAKBGRvbmUYDiABKAsyEC5ncnAuZGZzLnYxLkRvbmVIABIoCgh1bndhbnRlZBgPIAEoCzIULmdycC5kZnMudjEuVW53YW50ZWRIABIkCgZqb2luZWQYECABKAsyEi5ncnAuZGZzLnYxLkpvaW5lZEgAEigKCGV4cGVsbGVkGBEgASgLMhQuZ3JwLmRmcy52MS5FeHBlbGxlZEgAEiIKBWFsaXZlGBIgASgLMhEuZ3JwLmRmcy52MS5BbGl2ZUgAEiYKB2Jyb3dzZWQYEyABKAsyEy5ncnAuZGZzLnYxLkJyb3dzZWRIABIzCg5jb3BpZXNfY2hlY2tlZBgUIAEoCzIZLmdycC5kZnMudjEuQ29waWVzQ2hlY2tlZEgAQgYKBGtpbmQiNwoDQWNrEgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSDQoFZXBvY2gYAyABKAQibAoKRmlsZVNlcnZlchIKCgJpZBgBIAEoCRITCgtpbmNhcm5hdGlvbhgCIAEoBBIPCgdhZGRyZXNzGAMgASgJEgwKBHpvbmUYBCABKAkSEgoKZnJlZV9ieXRlcxgFIAEoBBIKCgJ1cBgGIAEoCCJ4CgpTZXJ2ZXJWaWV3Eg0KBWVwb2NoGAEgASgEEicKB3NlcnZlcnMYAiADKAsyFi5ncnAuZGZzLnYxLkZpbGVTZXJ2ZXISHQoQcmVwbGljYXNfZGVmYXVsdBgDIAEoBEgAiAEBQhMKEV9yZXBsaWNhc19kZWZhdWx0IiYKBVBhcnRzEg4KBnByZWZpeBgBIAEoCRINCgVieXRlcxgCIAEoBCKMAgoITWFuaWZlc3QSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEhEKBGJsb2IYAyABKAxIAIgBARINCgVieXRlcxgEIAEoBBIOCgZzaGEyNTYYBSABKAwSDwoHaG9sZGVycxgGIAMoCRIQCghyZXBsaWNhcxgHIAEoBBIKCgJhdBgIIAEoBBITCgZhdXRob3IYCSABKAlIAYgBARIXCgphdHRyaWJ1dGVzGAogASgJSAKIAQESJQoFcGFydHMYCyABKAsyES5ncnAuZGZzLnYxLlBhcnRzSAOIAQFCBwoFX2Jsb2JCCQoHX2F1dGhvckINCgtfYXR0cmlidXRlc0IICgZfcGFydHMi8AEKB09wZW5QdXQSDAoEbmFtZRgBIAEoCRISCgpyZXF1ZXN0X2lkGAIgASgJEhUKCHJlcGxpY2FzGAMgASgESACIAQESEQoEa2VlcBgEIAEoBEgBiAEBEhcKCmJ5dGVzX2hpbnQYBSABKARIAogBARINCgVhdm9pZBgGIAMoCRIXCgppZl92ZXJzaW9uGAcgASgESAOIAQESFgoJaWZfYWJzZW50GAggASgISASIAQFCCwoJX3JlcGxpY2FzQgcKBV9rZWVwQg0KC19ieXRlc19oaW50Qg0KC19pZl92ZXJzaW9uQgwKCl9pZl9hYnNlbnQixQQKCUNvbW1pdFB1dBIMCgRuYW1lGAEgASgJEhIKCnJlcXVlc3RfaWQYAiABKAkSDAoEYmxvYhgDIAEoDBINCgVlcG9jaBgEIAEoBBINCgVieXRlcxgFIAEoBBIOCgZzaGEyNTYYBiABKAwSHQoEYWNrcxgHIAMoCzIPLmdycC5kZnMudjEuQWNrEhUKCHJlcGxpY2FzGAggASgESACIAQESEQoEa2VlcBgJIAEoBEgBiAEBEhcKCmlmX3ZlcnNpb24YCiABKARIAogBARIWCglpZl9hYnNlbnQYCyABKAhIA4gBARIUCgdjb250ZW50GAwgASgMSASIAQESEwoGYXV0aG9yGA0gASgJSAWIAQESFwoKYXR0cmlidXRlcxgOIAEoCUgGiAEBEiUKBXBhcnRzGA8gASgLMhEuZ3JwLmRmcy52MS5QYXJ0c0gHiAEBEhUKCHBhcnRzX29mGBAgASgJSAiIAQESFQoIcGFydHNfYXQYESABKARICYgBARIPCgJhdBgSIAEoBEgKiAEBEh0KEHJlc3RvcmVkX3ZlcnNpb24YEyABKARIC4gBAUILCglfcmVwbGljYXNCBwoFX2tlZXBCDQoLX2lmX3ZlcnNpb25CDAoKX2lmX2Fic2VudEIKCghfY29udGVudEIJCgdfYXV0aG9yQg0KC19hdHRyaWJ1dGVzQggKBl9wYXJ0c0ILCglfcGFydHNfb2ZCCwoJX3BhcnRzX2F0QgUKA19hdEITChFfcmVzdG9yZWRfdmVyc2lvbiIrCgpBYmFuZG9uUHV0EgwKBGJsb2IYASABKAwSDwoHaG9sZGVycxgCIAMoCSI1CgdIb2xkaW5nEgwKBGJsb2IYASABKAwSHAoDYWNrGAIgASgLMg8uZ3JwLmRmcy52MS5BY2siMAoKQWRkSG9sZGVycxIiCgVpdGVtcxgBIAMoCzITLmdycC5kZnMudjEuSG9sZGluZyKKAQoGTG9va3VwEgwKBG5hbWUYASABKAkSFAoHdmVyc2lvbhgCIAEoBEgAiAEBEhcKCmlubGluZV9tYXgYAyABKARIAYgBARIYCgtyZWFkc19wYXJ0cxgEIAEoCEgCiAEBQgoKCF92ZXJzaW9uQg0KC19pbmxpbmVfbWF4Qg4KDF9yZWFkc19wYXJ0cyJDCgRMaXN0Eg4KBnByZWZpeBgBIAEoCRISCgVhZnRlchgCIAEoCUgAiAEBEg0KBWxpbWl0GAMgASgEQggKBl9hZnRlciI9CghBbm5vdGF0ZRIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSEgoKYXR0cmlidXRlcxgDIAEoCSIqCglLZWVwQmxvYnMSDgoGcmVhZGVyGAEgASgMEg0KBWJsb2JzGAIgAygMIisKC0NoZWNrQ29waWVzEhIKBWNoZWNrGAEgASgJSACIAQFCCAoGX2NoZWNrIqwBCg1Db3BpZXNDaGVja2VkEg4KBmNvcGllcxgBIAEoBBIPCgdkYW1hZ2VkGAIgASgEEhIKCmxvc3RfZmlsZXMYAyABKAQSFAoHcHJvYmxlbRgEIAEoCUgAiAEBEjMKDHVucmVwYWlyYWJsZRgFIAEoCzIYLmdycC5kZnMudjEuVW5yZXBhaXJhYmxlSAGIAQFCCgoIX3Byb2JsZW1CDwoNX3VucmVwYWlyYWJsZSJsCgxVbnJlcGFpcmFibGUSMgoIdmVyc2lvbnMYASADKAsyIC5ncnAuZGZzLnYxLlVucmVwYWlyYWJsZS5WZXJzaW9uGigKB1ZlcnNpb24SDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEIhwKDEZvcmdldFNlcnZlchIMCgRub2RlGAEgASgJIjcKB0tlZXBBbGwSDgoGcmVhZGVyGAEgASgMEhIKBWVwb2NoGAIgASgESACIAQFCCAoGX2Vwb2NoIhsKB0FkdmFuY2USEAoIcG9zaXRpb24YASABKAQiLgoLU2V0UmVwbGljYXMSEAoIcmVwbGljYXMYASABKAQSDQoFYmxvYnMYAiADKAwiuwEKBkJyb3dzZRIOCgZwcmVmaXgYASABKAkSEgoFYWZ0ZXIYAiABKAlIAIgBARIaCg1hZnRlcl92ZXJzaW9uGAMgASgESAGIAQESFgoJZGVsaW1pdGVyGAQgASgJSAKIAQESDQoFbGltaXQYBSABKAQSFAoHaGlzdG9yeRgGIAEoCEgDiAEBQggKBl9hZnRlckIQCg5fYWZ0ZXJfdmVyc2lvbkIMCgpfZGVsaW1pdGVyQgoKCF9oaXN0b3J5IkcKCFZlcnNpb25zEgwKBG5hbWUYASABKAkSDQoFbGltaXQYAiABKAQSEwoGYmVmb3JlGAMgASgESACIAQFCCQoHX2JlZm9yZSKAAgoGUmVtb3ZlEgwKBG5hbWUYASABKAkSEgoKcmVxdWVzdF9pZBgCIAEoCRIXCgppZl92ZXJzaW9uGAMgASgESACIAQESFwoKYXR0cmlidXRlcxgEIAEoCUgBiAEBEhEKBGtlZXAYBSABKARIAogBARISCgVlcmFzZRgGIAEoBEgDiAEBEg8KAmF0GAcgASgESASIAQESHQoQcmVzdG9yZWRfdmVyc2lvbhgIIAEoBEgFiAEBQg0KC19pZl92ZXJzaW9uQg0KC19hdHRyaWJ1dGVzQgcKBV9rZWVwQggKBl9lcmFzZUIFCgNfYXRCEwoRX3Jlc3RvcmVkX3ZlcnNpb24iFAoEU3RhdBIMCgRuYW1lGAEgASgJIgkKB1NlcnZlcnMiUQoTUmVwYWlyU3RhdHVzUmVxdWVzdBIRCgRub2RlGAEgASgJSACIAQESEwoGaW50ZW50GAIgASgJSAGIAQFCBwoFX25vZGVCCQoHX2ludGVudCJGCghIZWxkQmxvYhIMCgRibG9iGAEgASgMEg0KBWVwb2NoGAIgASgEEg0KBWJ5dGVzGAMgASgEEg4KBnNoYTI1NhgEIAEoDCKjAQoKSG9sZFJlcG9ydBIMCgRub2RlGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEg0KBWFzX29mGAMgASgEEhIKBWFmdGVyGAQgASgMSACIAQESFAoHdGhyb3VnaBgFIAEoDEgBiAEBEiMKBWJsb2JzGAYgAygLMhQuZ3JwLmRmcy52MS5IZWxkQmxvYkIICgZfYWZ0ZXJCCgoIX3Rocm91Z2giPAoJUm90UmVwb3J0EgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSDAoEYmxvYhgDIAEoDCJVCgRKb2luEgwKBG5vZGUYASABKAkSDAoEbGlmZRgCIAEoCRIPCgdhZGRyZXNzGAMgASgJEgwKBHpvbmUYBCABKAkSEgoKZnJlZV9ieXRlcxgFIAEoBCLuAQoJSGVhcnRiZWF0EgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSEgoKZnJlZV9ieXRlcxgDIAEoBBIaCg1zdG9yZXNfaW5saW5lGAQgASgISACIAQESGgoNa2VlcHNfZGV0YWlscxgFIAEoCEgBiAEBEhgKC2lzX3JldGlyaW5nGAYgASgISAKIAQESFgoJaXNfY2xvc2VkGAcgASgISAOIAQFCEAoOX3N0b3Jlc19pbmxpbmVCEAoOX2tlZXBzX2RldGFpbHNCDgoMX2lzX3JldGlyaW5nQgwKCl9pc19jbG9zZWQiZwoJUGxhY2VtZW50EgwKBGJsb2IYASABKAwSDQoFZXBvY2gYAiABKAQSJwoHdGFyZ2V0cxgDIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlchIUCgx3cml0ZV9xdW9ydW0YBCABKAQiSQoJQ29tbWl0dGVkEg8KB3ZlcnNpb24YASABKAQSDwoHaG9sZGVycxgCIAMoCRIaChJzZXJ2ZXJzX2NoYW5nZWRfYXQYAyABKAQiLAoIQ29uZmxpY3QSDwoHdmVyc2lvbhgBIAEoBBIPCgdkZWxldGVkGAIgASgIIkEKClN0YWxlRXBvY2gSJAoEdmlldxgBIAEoCzIWLmdycC5kZnMudjEuU2VydmVyVmlldxINCgV2YWxpZBgCIAMoCSI4CgpUb21ic3RvbmVkEhkKDGZvcmdvdHRlbl90bxgBIAEoBEgAiAEBQg8KDV9mb3Jnb3R0ZW5fdG8iKwoJTm90TGVhZGVyEhMKBmxlYWRlchgBIAEoCUgAiAEBQgkKB19sZWFkZXIiQAoGRmFpbGVkEgwKBGNvZGUYASABKAkSDwoHbWVzc2FnZRgCIAEoCRIXCg9vdXRjb21lX3Vua25vd24YAyABKAgiegoFRm91bmQSJgoIbWFuaWZlc3QYASABKAsyFC5ncnAuZGZzLnYxLk1hbmlmZXN0EicKB2hvbGRlcnMYAiADKAsyFi5ncnAuZGZzLnYxLkZpbGVTZXJ2ZXISFAoHY29udGVudBgDIAEoDEgAiAEBQgoKCF9jb250ZW50IjIKCE5vdEZvdW5kEhcKCmRlbGV0ZWRfYXQYASABKARIAIgBAUINCgtfZGVsZXRlZF9hdCJYCgtGaWxlU3VtbWFyeRIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSDQoFYnl0ZXMYAyABKAQSCgoCYXQYBCABKAQSDwoHaG9sZGVycxgFIAMoCSI+CgZMaXN0ZWQSJgoFZmlsZXMYASADKAsyFy5ncnAuZGZzLnYxLkZpbGVTdW1tYXJ5EgwKBG1vcmUYAiABKAgiUQoHQnJvd3NlZBImCgh2ZXJzaW9ucxgBIAMoCzIULmdycC5kZnMudjEuTWFuaWZlc3QSEAoIcHJlZml4ZXMYAiADKAkSDAoEbW9yZRgDIAEoCCI4Cg5WZXJzaW9uc0xpc3RlZBImCgh2ZXJzaW9ucxgBIAMoCzIULmdycC5kZnMudjEuTWFuaWZlc3QiVQoNU2VydmVyc0xpc3RlZBIkCgR2aWV3GAEgASgLMhYuZ3JwLmRmcy52MS5TZXJ2ZXJWaWV3EhMKBmxlYWRlchgCIAEoCUgAiAEBQgkKB19sZWFkZXIivwIKDFJlcGFpclN0YXR1cxIMCgRpZGxlGAEgASgIEg0KBWZpbGVzGAIgASgEEhAKCHZlcnNpb25zGAMgASgEEg0KBWJsb2JzGAQgASgEEhgKEHVuZGVyX3JlcGxpY2F0ZWQYBSABKAQSDAoEbG9zdBgGIAEoBBIPCgdjb3B5aW5nGAcgASgEEhMKC2NvcGllc19kb25lGAggASgEEhcKD2NvcHlfYnl0ZXNfZG9uZRgJIAEoBBIZChFkZWxldGlvbnNfcGVuZGluZxgKIAEoBBIUCgxyb3RfcmVwb3J0ZWQYCyABKAQSJwoHc2VydmVycxgMIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlchIcCg9vdmVyX3JlcGxpY2F0ZWQYDSABKARIAIgBAUISChBfb3Zlcl9yZXBsaWNhdGVkIp4BCglEZXBhcnR1cmUSEAoIdmVyc2lvbnMYASABKAQSEwoLbGFzdF9jb3BpZXMYAiABKAQSDQoFYnl0ZXMYAyABKAQSDQoFbmFtZXMYBCADKAkSFAoHd2FpdF9tcxgFIAEoBEgAiAEBEhcKD3NlcnZlcnNfbWlzc2luZxgGIAEoBBIRCglpc19jbG9zZWQYByABKAhCCgoIX3dhaXRfbXMiegoRUmVwYWlyU3RhdHVzUmVwbHkSKAoGc3RhdHVzGAEgASgLMhguZ3JwLmRmcy52MS5SZXBhaXJTdGF0dXMSLQoJZGVwYXJ0dXJlGAIgASgLMhUuZ3JwLmRmcy52MS5EZXBhcnR1cmVIAIgBAUIMCgpfZGVwYXJ0dXJlIgYKBERvbmUiKAoIVW53YW50ZWQSDQoFZXBvY2gYASABKAQSDQoFYmxvYnMYAiADKAwiHQoGSm9pbmVkEhMKC2luY2FybmF0aW9uGAEgASgEIgoKCEV4cGVsbGVkIhgKCVNlcnZlcklkcxILCgNpZHMYASADKAkiUQoFQWxpdmUSDQoFZXBvY2gYASABKAQSLAoIcmV0aXJpbmcYAiABKAsyFS5ncnAuZGZzLnYxLlNlcnZlcklkc0gAiAEBQgsKCV9yZXRpcmluZ2IGcHJvdG8z");
+  fileDesc("ChhncnAvZGZzL3YxL3NlcnZpY2UucHJvdG8SCmdycC5kZnMudjEi7gcKB1JlcXVlc3QSJwoIb3Blbl9wdXQYASABKAsyEy5ncnAuZGZzLnYxLk9wZW5QdXRIABIrCgpjb21taXRfcHV0GAIgASgLMhUuZ3JwLmRmcy52MS5Db21taXRQdXRIABItCgthYmFuZG9uX3B1dBgDIAEoCzIWLmdycC5kZnMudjEuQWJhbmRvblB1dEgAEi0KC2FkZF9ob2xkZXJzGAQgASgLMhYuZ3JwLmRmcy52MS5BZGRIb2xkZXJzSAASJAoGbG9va3VwGAUgASgLMhIuZ3JwLmRmcy52MS5Mb29rdXBIABIgCgRsaXN0GAYgASgLMhAuZ3JwLmRmcy52MS5MaXN0SAASKAoIdmVyc2lvbnMYByABKAsyFC5ncnAuZGZzLnYxLlZlcnNpb25zSAASJAoGcmVtb3ZlGAggASgLMhIuZ3JwLmRmcy52MS5SZW1vdmVIABIgCgRzdGF0GAkgASgLMhAuZ3JwLmRmcy52MS5TdGF0SAASJgoHc2VydmVycxgKIAEoCzITLmdycC5kZnMudjEuU2VydmVyc0gAEjgKDXJlcGFpcl9zdGF0dXMYCyABKAsyHy5ncnAuZGZzLnYxLlJlcGFpclN0YXR1c1JlcXVlc3RIABItCgtob2xkX3JlcG9ydBgMIAEoCzIWLmdycC5kZnMudjEuSG9sZFJlcG9ydEgAEisKCnJvdF9yZXBvcnQYDSABKAsyFS5ncnAuZGZzLnYxLlJvdFJlcG9ydEgAEiAKBGpvaW4YDiABKAsyEC5ncnAuZGZzLnYxLkpvaW5IABIqCgloZWFydGJlYXQYDyABKAsyFS5ncnAuZGZzLnYxLkhlYXJ0YmVhdEgAEiQKBmJyb3dzZRgQIAEoCzISLmdycC5kZnMudjEuQnJvd3NlSAASKAoIYW5ub3RhdGUYESABKAsyFC5ncnAuZGZzLnYxLkFubm90YXRlSAASMQoNZm9yZ2V0X3NlcnZlchgSIAEoCzIYLmdycC5kZnMudjEuRm9yZ2V0U2VydmVySAASLwoMc2V0X3JlcGxpY2FzGBMgASgLMhcuZ3JwLmRmcy52MS5TZXRSZXBsaWNhc0gAEiYKB2FkdmFuY2UYFCABKAsyEy5ncnAuZGZzLnYxLkFkdmFuY2VIABIrCgprZWVwX2Jsb2JzGB4gASgLMhUuZ3JwLmRmcy52MS5LZWVwQmxvYnNIABIvCgxjaGVja19jb3BpZXMYHyABKAsyFy5ncnAuZGZzLnYxLkNoZWNrQ29waWVzSAASJwoIa2VlcF9hbGwYICABKAsyEy5ncnAuZGZzLnYxLktlZXBBbGxIAEIGCgRraW5kIv0GCgVSZXBseRIqCglwbGFjZW1lbnQYASABKAsyFS5ncnAuZGZzLnYxLlBsYWNlbWVudEgAEioKCWNvbW1pdHRlZBgCIAEoCzIVLmdycC5kZnMudjEuQ29tbWl0dGVkSAASKAoIY29uZmxpY3QYAyABKAsyFC5ncnAuZGZzLnYxLkNvbmZsaWN0SAASLQoLc3RhbGVfZXBvY2gYBCABKAsyFi5ncnAuZGZzLnYxLlN0YWxlRXBvY2hIABIsCgp0b21ic3RvbmVkGAUgASgLMhYuZ3JwLmRmcy52MS5Ub21ic3RvbmVkSAASKwoKbm90X2xlYWRlchgGIAEoCzIVLmdycC5kZnMudjEuTm90TGVhZGVySAASJAoGZmFpbGVkGAcgASgLMhIuZ3JwLmRmcy52MS5GYWlsZWRIABIiCgVmb3VuZBgIIAEoCzIRLmdycC5kZnMudjEuRm91bmRIABIpCglub3RfZm91bmQYCSABKAsyFC5ncnAuZGZzLnYxLk5vdEZvdW5kSAASJAoGbGlzdGVkGAogASgLMhIuZ3JwLmRmcy52MS5MaXN0ZWRIABI1Cg92ZXJzaW9uc19saXN0ZWQYCyABKAsyGi5ncnAuZGZzLnYxLlZlcnNpb25zTGlzdGVkSAASMwoOc2VydmVyc19saXN0ZWQYDCABKAsyGS5ncnAuZGZzLnYxLlNlcnZlcnNMaXN0ZWRIABI8ChNyZXBhaXJfc3RhdHVzX3JlcGx5GA0gASgLMh0uZ3JwLmRmcy52MS5SZXBhaXJTdGF0dXNSZXBseUgAEiAKBGRvbmUYDiABKAsyEC5ncnAuZGZzLnYxLkRvbmVIABIoCgh1bndhbnRlZBgPIAEoCzIULmdycC5kZnMudjEuVW53YW50ZWRIABIkCgZqb2luZWQYECABKAsyEi5ncnAuZGZzLnYxLkpvaW5lZEgAEigKCGV4cGVsbGVkGBEgASgLMhQuZ3JwLmRmcy52MS5FeHBlbGxlZEgAEiIKBWFsaXZlGBIgASgLMhEuZ3JwLmRmcy52MS5BbGl2ZUgAEiYKB2Jyb3dzZWQYEyABKAsyEy5ncnAuZGZzLnYxLkJyb3dzZWRIABIzCg5jb3BpZXNfY2hlY2tlZBgUIAEoCzIZLmdycC5kZnMudjEuQ29waWVzQ2hlY2tlZEgAQgYKBGtpbmQiNwoDQWNrEgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSDQoFZXBvY2gYAyABKAQibAoKRmlsZVNlcnZlchIKCgJpZBgBIAEoCRITCgtpbmNhcm5hdGlvbhgCIAEoBBIPCgdhZGRyZXNzGAMgASgJEgwKBHpvbmUYBCABKAkSEgoKZnJlZV9ieXRlcxgFIAEoBBIKCgJ1cBgGIAEoCCJ4CgpTZXJ2ZXJWaWV3Eg0KBWVwb2NoGAEgASgEEicKB3NlcnZlcnMYAiADKAsyFi5ncnAuZGZzLnYxLkZpbGVTZXJ2ZXISHQoQcmVwbGljYXNfZGVmYXVsdBgDIAEoBEgAiAEBQhMKEV9yZXBsaWNhc19kZWZhdWx0IiYKBVBhcnRzEg4KBnByZWZpeBgBIAEoCRINCgVieXRlcxgCIAEoBCKMAgoITWFuaWZlc3QSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEhEKBGJsb2IYAyABKAxIAIgBARINCgVieXRlcxgEIAEoBBIOCgZzaGEyNTYYBSABKAwSDwoHaG9sZGVycxgGIAMoCRIQCghyZXBsaWNhcxgHIAEoBBIKCgJhdBgIIAEoBBITCgZhdXRob3IYCSABKAlIAYgBARIXCgphdHRyaWJ1dGVzGAogASgJSAKIAQESJQoFcGFydHMYCyABKAsyES5ncnAuZGZzLnYxLlBhcnRzSAOIAQFCBwoFX2Jsb2JCCQoHX2F1dGhvckINCgtfYXR0cmlidXRlc0IICgZfcGFydHMi8AEKB09wZW5QdXQSDAoEbmFtZRgBIAEoCRISCgpyZXF1ZXN0X2lkGAIgASgJEhUKCHJlcGxpY2FzGAMgASgESACIAQESEQoEa2VlcBgEIAEoBEgBiAEBEhcKCmJ5dGVzX2hpbnQYBSABKARIAogBARINCgVhdm9pZBgGIAMoCRIXCgppZl92ZXJzaW9uGAcgASgESAOIAQESFgoJaWZfYWJzZW50GAggASgISASIAQFCCwoJX3JlcGxpY2FzQgcKBV9rZWVwQg0KC19ieXRlc19oaW50Qg0KC19pZl92ZXJzaW9uQgwKCl9pZl9hYnNlbnQixQQKCUNvbW1pdFB1dBIMCgRuYW1lGAEgASgJEhIKCnJlcXVlc3RfaWQYAiABKAkSDAoEYmxvYhgDIAEoDBINCgVlcG9jaBgEIAEoBBINCgVieXRlcxgFIAEoBBIOCgZzaGEyNTYYBiABKAwSHQoEYWNrcxgHIAMoCzIPLmdycC5kZnMudjEuQWNrEhUKCHJlcGxpY2FzGAggASgESACIAQESEQoEa2VlcBgJIAEoBEgBiAEBEhcKCmlmX3ZlcnNpb24YCiABKARIAogBARIWCglpZl9hYnNlbnQYCyABKAhIA4gBARIUCgdjb250ZW50GAwgASgMSASIAQESEwoGYXV0aG9yGA0gASgJSAWIAQESFwoKYXR0cmlidXRlcxgOIAEoCUgGiAEBEiUKBXBhcnRzGA8gASgLMhEuZ3JwLmRmcy52MS5QYXJ0c0gHiAEBEhUKCHBhcnRzX29mGBAgASgJSAiIAQESFQoIcGFydHNfYXQYESABKARICYgBARIPCgJhdBgSIAEoBEgKiAEBEh0KEHJlc3RvcmVkX3ZlcnNpb24YEyABKARIC4gBAUILCglfcmVwbGljYXNCBwoFX2tlZXBCDQoLX2lmX3ZlcnNpb25CDAoKX2lmX2Fic2VudEIKCghfY29udGVudEIJCgdfYXV0aG9yQg0KC19hdHRyaWJ1dGVzQggKBl9wYXJ0c0ILCglfcGFydHNfb2ZCCwoJX3BhcnRzX2F0QgUKA19hdEITChFfcmVzdG9yZWRfdmVyc2lvbiIrCgpBYmFuZG9uUHV0EgwKBGJsb2IYASABKAwSDwoHaG9sZGVycxgCIAMoCSI1CgdIb2xkaW5nEgwKBGJsb2IYASABKAwSHAoDYWNrGAIgASgLMg8uZ3JwLmRmcy52MS5BY2siMAoKQWRkSG9sZGVycxIiCgVpdGVtcxgBIAMoCzITLmdycC5kZnMudjEuSG9sZGluZyKKAQoGTG9va3VwEgwKBG5hbWUYASABKAkSFAoHdmVyc2lvbhgCIAEoBEgAiAEBEhcKCmlubGluZV9tYXgYAyABKARIAYgBARIYCgtyZWFkc19wYXJ0cxgEIAEoCEgCiAEBQgoKCF92ZXJzaW9uQg0KC19pbmxpbmVfbWF4Qg4KDF9yZWFkc19wYXJ0cyJDCgRMaXN0Eg4KBnByZWZpeBgBIAEoCRISCgVhZnRlchgCIAEoCUgAiAEBEg0KBWxpbWl0GAMgASgEQggKBl9hZnRlciI9CghBbm5vdGF0ZRIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSEgoKYXR0cmlidXRlcxgDIAEoCSIqCglLZWVwQmxvYnMSDgoGcmVhZGVyGAEgASgMEg0KBWJsb2JzGAIgAygMIisKC0NoZWNrQ29waWVzEhIKBWNoZWNrGAEgASgJSACIAQFCCAoGX2NoZWNrIqwBCg1Db3BpZXNDaGVja2VkEg4KBmNvcGllcxgBIAEoBBIPCgdkYW1hZ2VkGAIgASgEEhIKCmxvc3RfZmlsZXMYAyABKAQSFAoHcHJvYmxlbRgEIAEoCUgAiAEBEjMKDHVucmVwYWlyYWJsZRgFIAEoCzIYLmdycC5kZnMudjEuVW5yZXBhaXJhYmxlSAGIAQFCCgoIX3Byb2JsZW1CDwoNX3VucmVwYWlyYWJsZSJsCgxVbnJlcGFpcmFibGUSMgoIdmVyc2lvbnMYASADKAsyIC5ncnAuZGZzLnYxLlVucmVwYWlyYWJsZS5WZXJzaW9uGigKB1ZlcnNpb24SDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEIhwKDEZvcmdldFNlcnZlchIMCgRub2RlGAEgASgJIjcKB0tlZXBBbGwSDgoGcmVhZGVyGAEgASgMEhIKBWVwb2NoGAIgASgESACIAQFCCAoGX2Vwb2NoIhsKB0FkdmFuY2USEAoIcG9zaXRpb24YASABKAQiLgoLU2V0UmVwbGljYXMSEAoIcmVwbGljYXMYASABKAQSDQoFYmxvYnMYAiADKAwiuwEKBkJyb3dzZRIOCgZwcmVmaXgYASABKAkSEgoFYWZ0ZXIYAiABKAlIAIgBARIaCg1hZnRlcl92ZXJzaW9uGAMgASgESAGIAQESFgoJZGVsaW1pdGVyGAQgASgJSAKIAQESDQoFbGltaXQYBSABKAQSFAoHaGlzdG9yeRgGIAEoCEgDiAEBQggKBl9hZnRlckIQCg5fYWZ0ZXJfdmVyc2lvbkIMCgpfZGVsaW1pdGVyQgoKCF9oaXN0b3J5IkcKCFZlcnNpb25zEgwKBG5hbWUYASABKAkSDQoFbGltaXQYAiABKAQSEwoGYmVmb3JlGAMgASgESACIAQFCCQoHX2JlZm9yZSKAAgoGUmVtb3ZlEgwKBG5hbWUYASABKAkSEgoKcmVxdWVzdF9pZBgCIAEoCRIXCgppZl92ZXJzaW9uGAMgASgESACIAQESFwoKYXR0cmlidXRlcxgEIAEoCUgBiAEBEhEKBGtlZXAYBSABKARIAogBARISCgVlcmFzZRgGIAEoBEgDiAEBEg8KAmF0GAcgASgESASIAQESHQoQcmVzdG9yZWRfdmVyc2lvbhgIIAEoBEgFiAEBQg0KC19pZl92ZXJzaW9uQg0KC19hdHRyaWJ1dGVzQgcKBV9rZWVwQggKBl9lcmFzZUIFCgNfYXRCEwoRX3Jlc3RvcmVkX3ZlcnNpb24iFAoEU3RhdBIMCgRuYW1lGAEgASgJIgkKB1NlcnZlcnMiUQoTUmVwYWlyU3RhdHVzUmVxdWVzdBIRCgRub2RlGAEgASgJSACIAQESEwoGaW50ZW50GAIgASgJSAGIAQFCBwoFX25vZGVCCQoHX2ludGVudCJGCghIZWxkQmxvYhIMCgRibG9iGAEgASgMEg0KBWVwb2NoGAIgASgEEg0KBWJ5dGVzGAMgASgEEg4KBnNoYTI1NhgEIAEoDCKjAQoKSG9sZFJlcG9ydBIMCgRub2RlGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEg0KBWFzX29mGAMgASgEEhIKBWFmdGVyGAQgASgMSACIAQESFAoHdGhyb3VnaBgFIAEoDEgBiAEBEiMKBWJsb2JzGAYgAygLMhQuZ3JwLmRmcy52MS5IZWxkQmxvYkIICgZfYWZ0ZXJCCgoIX3Rocm91Z2giPAoJUm90UmVwb3J0EgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSDAoEYmxvYhgDIAEoDCJVCgRKb2luEgwKBG5vZGUYASABKAkSDAoEbGlmZRgCIAEoCRIPCgdhZGRyZXNzGAMgASgJEgwKBHpvbmUYBCABKAkSEgoKZnJlZV9ieXRlcxgFIAEoBCKlAgoJSGVhcnRiZWF0EgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSEgoKZnJlZV9ieXRlcxgDIAEoBBIaCg1zdG9yZXNfaW5saW5lGAQgASgISACIAQESGgoNa2VlcHNfZGV0YWlscxgFIAEoCEgBiAEBEhgKC2lzX3JldGlyaW5nGAYgASgISAKIAQESFgoJaXNfY2xvc2VkGAcgASgISAOIAQESKQoHY29ycnVwdBgIIAEoCzITLmdycC5kZnMudjEuQmxvYklkc0gEiAEBQhAKDl9zdG9yZXNfaW5saW5lQhAKDl9rZWVwc19kZXRhaWxzQg4KDF9pc19yZXRpcmluZ0IMCgpfaXNfY2xvc2VkQgoKCF9jb3JydXB0IhgKB0Jsb2JJZHMSDQoFYmxvYnMYASADKAwiZwoJUGxhY2VtZW50EgwKBGJsb2IYASABKAwSDQoFZXBvY2gYAiABKAQSJwoHdGFyZ2V0cxgDIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlchIUCgx3cml0ZV9xdW9ydW0YBCABKAQiSQoJQ29tbWl0dGVkEg8KB3ZlcnNpb24YASABKAQSDwoHaG9sZGVycxgCIAMoCRIaChJzZXJ2ZXJzX2NoYW5nZWRfYXQYAyABKAQiLAoIQ29uZmxpY3QSDwoHdmVyc2lvbhgBIAEoBBIPCgdkZWxldGVkGAIgASgIIkEKClN0YWxlRXBvY2gSJAoEdmlldxgBIAEoCzIWLmdycC5kZnMudjEuU2VydmVyVmlldxINCgV2YWxpZBgCIAMoCSI4CgpUb21ic3RvbmVkEhkKDGZvcmdvdHRlbl90bxgBIAEoBEgAiAEBQg8KDV9mb3Jnb3R0ZW5fdG8iKwoJTm90TGVhZGVyEhMKBmxlYWRlchgBIAEoCUgAiAEBQgkKB19sZWFkZXIiQAoGRmFpbGVkEgwKBGNvZGUYASABKAkSDwoHbWVzc2FnZRgCIAEoCRIXCg9vdXRjb21lX3Vua25vd24YAyABKAgiegoFRm91bmQSJgoIbWFuaWZlc3QYASABKAsyFC5ncnAuZGZzLnYxLk1hbmlmZXN0EicKB2hvbGRlcnMYAiADKAsyFi5ncnAuZGZzLnYxLkZpbGVTZXJ2ZXISFAoHY29udGVudBgDIAEoDEgAiAEBQgoKCF9jb250ZW50IjIKCE5vdEZvdW5kEhcKCmRlbGV0ZWRfYXQYASABKARIAIgBAUINCgtfZGVsZXRlZF9hdCJYCgtGaWxlU3VtbWFyeRIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSDQoFYnl0ZXMYAyABKAQSCgoCYXQYBCABKAQSDwoHaG9sZGVycxgFIAMoCSI+CgZMaXN0ZWQSJgoFZmlsZXMYASADKAsyFy5ncnAuZGZzLnYxLkZpbGVTdW1tYXJ5EgwKBG1vcmUYAiABKAgiUQoHQnJvd3NlZBImCgh2ZXJzaW9ucxgBIAMoCzIULmdycC5kZnMudjEuTWFuaWZlc3QSEAoIcHJlZml4ZXMYAiADKAkSDAoEbW9yZRgDIAEoCCI4Cg5WZXJzaW9uc0xpc3RlZBImCgh2ZXJzaW9ucxgBIAMoCzIULmdycC5kZnMudjEuTWFuaWZlc3QiVQoNU2VydmVyc0xpc3RlZBIkCgR2aWV3GAEgASgLMhYuZ3JwLmRmcy52MS5TZXJ2ZXJWaWV3EhMKBmxlYWRlchgCIAEoCUgAiAEBQgkKB19sZWFkZXIi6gMKDFJlcGFpclN0YXR1cxIMCgRpZGxlGAEgASgIEg0KBWZpbGVzGAIgASgEEhAKCHZlcnNpb25zGAMgASgEEg0KBWJsb2JzGAQgASgEEhgKEHVuZGVyX3JlcGxpY2F0ZWQYBSABKAQSDAoEbG9zdBgGIAEoBBIPCgdjb3B5aW5nGAcgASgEEhMKC2NvcGllc19kb25lGAggASgEEhcKD2NvcHlfYnl0ZXNfZG9uZRgJIAEoBBIZChFkZWxldGlvbnNfcGVuZGluZxgKIAEoBBIUCgxyb3RfcmVwb3J0ZWQYCyABKAQSJwoHc2VydmVycxgMIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlchIcCg9vdmVyX3JlcGxpY2F0ZWQYDSABKARIAIgBARIUCgdjb3JydXB0GA4gASgESAGIAQESFgoJbWlzcGxhY2VkGA8gASgESAKIAQESFAoHYmxvY2tlZBgQIAEoBEgDiAEBEi4KDHVucmVwYWlyYWJsZRgRIAEoCzITLmdycC5kZnMudjEuQmxvYklkc0gEiAEBQhIKEF9vdmVyX3JlcGxpY2F0ZWRCCgoIX2NvcnJ1cHRCDAoKX21pc3BsYWNlZEIKCghfYmxvY2tlZEIPCg1fdW5yZXBhaXJhYmxlIsABCglEZXBhcnR1cmUSEAoIdmVyc2lvbnMYASABKAQSEwoLbGFzdF9jb3BpZXMYAiABKAQSDQoFYnl0ZXMYAyABKAQSDQoFbmFtZXMYBCADKAkSFAoHd2FpdF9tcxgFIAEoBEgAiAEBEhcKD3NlcnZlcnNfbWlzc2luZxgGIAEoBBIRCglpc19jbG9zZWQYByABKAgSFAoHY29ycnVwdBgIIAEoBEgBiAEBQgoKCF93YWl0X21zQgoKCF9jb3JydXB0InoKEVJlcGFpclN0YXR1c1JlcGx5EigKBnN0YXR1cxgBIAEoCzIYLmdycC5kZnMudjEuUmVwYWlyU3RhdHVzEi0KCWRlcGFydHVyZRgCIAEoCzIVLmdycC5kZnMudjEuRGVwYXJ0dXJlSACIAQFCDAoKX2RlcGFydHVyZSIGCgREb25lIigKCFVud2FudGVkEg0KBWVwb2NoGAEgASgEEg0KBWJsb2JzGAIgAygMIh0KBkpvaW5lZBITCgtpbmNhcm5hdGlvbhgBIAEoBCIKCghFeHBlbGxlZCIYCglTZXJ2ZXJJZHMSCwoDaWRzGAEgAygJIlEKBUFsaXZlEg0KBWVwb2NoGAEgASgEEiwKCHJldGlyaW5nGAIgASgLMhUuZ3JwLmRmcy52MS5TZXJ2ZXJJZHNIAIgBAUILCglfcmV0aXJpbmdiBnByb3RvMw");
 
 /**
  * @generated from message grp.dfs.v1.Request
@@ -1418,6 +1418,13 @@ export type Heartbeat = Message<"grp.dfs.v1.Heartbeat"> & {
    * @generated from field: optional bool is_closed = 7;
    */
   isClosed?: boolean | undefined;
+
+  /**
+   * The replicas that it has found corrupt.
+   *
+   * @generated from field: optional grp.dfs.v1.BlobIds corrupt = 8;
+   */
+  corrupt?: BlobIds | undefined;
 };
 
 /**
@@ -1426,6 +1433,23 @@ export type Heartbeat = Message<"grp.dfs.v1.Heartbeat"> & {
  */
 export const HeartbeatSchema: GenMessage<Heartbeat> = /*@__PURE__*/
   messageDesc(file_grp_dfs_v1_service, 33);
+
+/**
+ * @generated from message grp.dfs.v1.BlobIds
+ */
+export type BlobIds = Message<"grp.dfs.v1.BlobIds"> & {
+  /**
+   * @generated from field: repeated bytes blobs = 1;
+   */
+  blobs: Uint8Array[];
+};
+
+/**
+ * Describes the message grp.dfs.v1.BlobIds.
+ * Use `create(BlobIdsSchema)` to create a new message.
+ */
+export const BlobIdsSchema: GenMessage<BlobIds> = /*@__PURE__*/
+  messageDesc(file_grp_dfs_v1_service, 34);
 
 /**
  * @generated from message grp.dfs.v1.Placement
@@ -1457,7 +1481,7 @@ export type Placement = Message<"grp.dfs.v1.Placement"> & {
  * Use `create(PlacementSchema)` to create a new message.
  */
 export const PlacementSchema: GenMessage<Placement> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 34);
+  messageDesc(file_grp_dfs_v1_service, 35);
 
 /**
  * @generated from message grp.dfs.v1.Committed
@@ -1484,7 +1508,7 @@ export type Committed = Message<"grp.dfs.v1.Committed"> & {
  * Use `create(CommittedSchema)` to create a new message.
  */
 export const CommittedSchema: GenMessage<Committed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 35);
+  messageDesc(file_grp_dfs_v1_service, 36);
 
 /**
  * @generated from message grp.dfs.v1.Conflict
@@ -1506,7 +1530,7 @@ export type Conflict = Message<"grp.dfs.v1.Conflict"> & {
  * Use `create(ConflictSchema)` to create a new message.
  */
 export const ConflictSchema: GenMessage<Conflict> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 36);
+  messageDesc(file_grp_dfs_v1_service, 37);
 
 /**
  * @generated from message grp.dfs.v1.StaleEpoch
@@ -1528,7 +1552,7 @@ export type StaleEpoch = Message<"grp.dfs.v1.StaleEpoch"> & {
  * Use `create(StaleEpochSchema)` to create a new message.
  */
 export const StaleEpochSchema: GenMessage<StaleEpoch> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 37);
+  messageDesc(file_grp_dfs_v1_service, 38);
 
 /**
  * @generated from message grp.dfs.v1.Tombstoned
@@ -1547,7 +1571,7 @@ export type Tombstoned = Message<"grp.dfs.v1.Tombstoned"> & {
  * Use `create(TombstonedSchema)` to create a new message.
  */
 export const TombstonedSchema: GenMessage<Tombstoned> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 38);
+  messageDesc(file_grp_dfs_v1_service, 39);
 
 /**
  * @generated from message grp.dfs.v1.NotLeader
@@ -1564,7 +1588,7 @@ export type NotLeader = Message<"grp.dfs.v1.NotLeader"> & {
  * Use `create(NotLeaderSchema)` to create a new message.
  */
 export const NotLeaderSchema: GenMessage<NotLeader> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 39);
+  messageDesc(file_grp_dfs_v1_service, 40);
 
 /**
  * @generated from message grp.dfs.v1.Failed
@@ -1591,7 +1615,7 @@ export type Failed = Message<"grp.dfs.v1.Failed"> & {
  * Use `create(FailedSchema)` to create a new message.
  */
 export const FailedSchema: GenMessage<Failed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 40);
+  messageDesc(file_grp_dfs_v1_service, 41);
 
 /**
  * @generated from message grp.dfs.v1.Found
@@ -1620,7 +1644,7 @@ export type Found = Message<"grp.dfs.v1.Found"> & {
  * Use `create(FoundSchema)` to create a new message.
  */
 export const FoundSchema: GenMessage<Found> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 41);
+  messageDesc(file_grp_dfs_v1_service, 42);
 
 /**
  * @generated from message grp.dfs.v1.NotFound
@@ -1637,7 +1661,7 @@ export type NotFound = Message<"grp.dfs.v1.NotFound"> & {
  * Use `create(NotFoundSchema)` to create a new message.
  */
 export const NotFoundSchema: GenMessage<NotFound> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 42);
+  messageDesc(file_grp_dfs_v1_service, 43);
 
 /**
  * @generated from message grp.dfs.v1.FileSummary
@@ -1674,7 +1698,7 @@ export type FileSummary = Message<"grp.dfs.v1.FileSummary"> & {
  * Use `create(FileSummarySchema)` to create a new message.
  */
 export const FileSummarySchema: GenMessage<FileSummary> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 43);
+  messageDesc(file_grp_dfs_v1_service, 44);
 
 /**
  * @generated from message grp.dfs.v1.Listed
@@ -1696,7 +1720,7 @@ export type Listed = Message<"grp.dfs.v1.Listed"> & {
  * Use `create(ListedSchema)` to create a new message.
  */
 export const ListedSchema: GenMessage<Listed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 44);
+  messageDesc(file_grp_dfs_v1_service, 45);
 
 /**
  * @generated from message grp.dfs.v1.Browsed
@@ -1723,7 +1747,7 @@ export type Browsed = Message<"grp.dfs.v1.Browsed"> & {
  * Use `create(BrowsedSchema)` to create a new message.
  */
 export const BrowsedSchema: GenMessage<Browsed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 45);
+  messageDesc(file_grp_dfs_v1_service, 46);
 
 /**
  * @generated from message grp.dfs.v1.VersionsListed
@@ -1740,7 +1764,7 @@ export type VersionsListed = Message<"grp.dfs.v1.VersionsListed"> & {
  * Use `create(VersionsListedSchema)` to create a new message.
  */
 export const VersionsListedSchema: GenMessage<VersionsListed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 46);
+  messageDesc(file_grp_dfs_v1_service, 47);
 
 /**
  * @generated from message grp.dfs.v1.ServersListed
@@ -1764,7 +1788,7 @@ export type ServersListed = Message<"grp.dfs.v1.ServersListed"> & {
  * Use `create(ServersListedSchema)` to create a new message.
  */
 export const ServersListedSchema: GenMessage<ServersListed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 47);
+  messageDesc(file_grp_dfs_v1_service, 48);
 
 /**
  * @generated from message grp.dfs.v1.RepairStatus
@@ -1834,6 +1858,28 @@ export type RepairStatus = Message<"grp.dfs.v1.RepairStatus"> & {
    * @generated from field: optional uint64 over_replicated = 13;
    */
   overReplicated?: bigint | undefined;
+
+  /**
+   * @generated from field: optional uint64 corrupt = 14;
+   */
+  corrupt?: bigint | undefined;
+
+  /**
+   * @generated from field: optional uint64 misplaced = 15;
+   */
+  misplaced?: bigint | undefined;
+
+  /**
+   * @generated from field: optional uint64 blocked = 16;
+   */
+  blocked?: bigint | undefined;
+
+  /**
+   * Up to 20 of the lost blobs that have corrupt replicas.
+   *
+   * @generated from field: optional grp.dfs.v1.BlobIds unrepairable = 17;
+   */
+  unrepairable?: BlobIds | undefined;
 };
 
 /**
@@ -1841,7 +1887,7 @@ export type RepairStatus = Message<"grp.dfs.v1.RepairStatus"> & {
  * Use `create(RepairStatusSchema)` to create a new message.
  */
 export const RepairStatusSchema: GenMessage<RepairStatus> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 48);
+  messageDesc(file_grp_dfs_v1_service, 49);
 
 /**
  * The versions that would have too few replicas without one server.
@@ -1887,6 +1933,13 @@ export type Departure = Message<"grp.dfs.v1.Departure"> & {
    * @generated from field: bool is_closed = 7;
    */
   isClosed: boolean;
+
+  /**
+   * Those that have only corrupt replicas.
+   *
+   * @generated from field: optional uint64 corrupt = 8;
+   */
+  corrupt?: bigint | undefined;
 };
 
 /**
@@ -1894,7 +1947,7 @@ export type Departure = Message<"grp.dfs.v1.Departure"> & {
  * Use `create(DepartureSchema)` to create a new message.
  */
 export const DepartureSchema: GenMessage<Departure> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 49);
+  messageDesc(file_grp_dfs_v1_service, 50);
 
 /**
  * @generated from message grp.dfs.v1.RepairStatusReply
@@ -1916,7 +1969,7 @@ export type RepairStatusReply = Message<"grp.dfs.v1.RepairStatusReply"> & {
  * Use `create(RepairStatusReplySchema)` to create a new message.
  */
 export const RepairStatusReplySchema: GenMessage<RepairStatusReply> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 50);
+  messageDesc(file_grp_dfs_v1_service, 51);
 
 /**
  * @generated from message grp.dfs.v1.Done
@@ -1929,7 +1982,7 @@ export type Done = Message<"grp.dfs.v1.Done"> & {
  * Use `create(DoneSchema)` to create a new message.
  */
 export const DoneSchema: GenMessage<Done> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 51);
+  messageDesc(file_grp_dfs_v1_service, 52);
 
 /**
  * @generated from message grp.dfs.v1.Unwanted
@@ -1951,7 +2004,7 @@ export type Unwanted = Message<"grp.dfs.v1.Unwanted"> & {
  * Use `create(UnwantedSchema)` to create a new message.
  */
 export const UnwantedSchema: GenMessage<Unwanted> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 52);
+  messageDesc(file_grp_dfs_v1_service, 53);
 
 /**
  * @generated from message grp.dfs.v1.Joined
@@ -1968,7 +2021,7 @@ export type Joined = Message<"grp.dfs.v1.Joined"> & {
  * Use `create(JoinedSchema)` to create a new message.
  */
 export const JoinedSchema: GenMessage<Joined> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 53);
+  messageDesc(file_grp_dfs_v1_service, 54);
 
 /**
  * @generated from message grp.dfs.v1.Expelled
@@ -1981,7 +2034,7 @@ export type Expelled = Message<"grp.dfs.v1.Expelled"> & {
  * Use `create(ExpelledSchema)` to create a new message.
  */
 export const ExpelledSchema: GenMessage<Expelled> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 54);
+  messageDesc(file_grp_dfs_v1_service, 55);
 
 /**
  * @generated from message grp.dfs.v1.ServerIds
@@ -1998,7 +2051,7 @@ export type ServerIds = Message<"grp.dfs.v1.ServerIds"> & {
  * Use `create(ServerIdsSchema)` to create a new message.
  */
 export const ServerIdsSchema: GenMessage<ServerIds> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 55);
+  messageDesc(file_grp_dfs_v1_service, 56);
 
 /**
  * @generated from message grp.dfs.v1.Alive
@@ -2022,5 +2075,5 @@ export type Alive = Message<"grp.dfs.v1.Alive"> & {
  * Use `create(AliveSchema)` to create a new message.
  */
 export const AliveSchema: GenMessage<Alive> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 56);
+  messageDesc(file_grp_dfs_v1_service, 57);
 

@@ -1,0 +1,118 @@
+import type { Millis } from '@grp/core';
+import type { BlobGroup } from '../meta/blob-table.ts';
+import type { BlobId } from '../model.ts';
+import type { MasterContext } from './context.ts';
+import type { Drops } from './drops.ts';
+import type { Outcome, Repair } from './repair.ts';
+import { decide, type CopyVerdict, type DropVerdict } from './rule.ts';
+import { cohortsOf, sampleOf, type Cohort } from './survey.ts';
+
+interface Queue {
+  readonly cohort: Cohort;
+  readonly verdict: CopyVerdict | DropVerdict;
+  /** The lowest comes first: the number of good replicas. Moves to another zone come last. */
+  readonly rank: number;
+  /** Taken from the cohort when its servers are first free. */
+  page?: BlobId[];
+}
+
+const surveyMs = 50;
+/** A larger survey is repeated less often. */
+const surveyedPerMs = 10;
+/** The queues share `queuedMax` blobs, within these limits for one of them. */
+const [queuedMax, pageMin, pageMax] = [4_000, 32, 1_000];
+
+/**
+ * Finds the versions that need a copy or a drop.
+ *
+ * Invariant: a version that cannot be repaired never stops the repair of another. So each cohort has a queue of its own, and
+ * lost and blocked ones have none. Example: 300 versions have their only replica on a disk that hangs.
+ */
+export class Backlog {
+  #queues: Queue[] = [];
+  #surveyAt: Millis = 0;
+  /** The servers for which `#healthy` holds. */
+  #serversSeen = '';
+  #healthy = new WeakSet<BlobGroup>();
+  /** The next page begins after the last blob that no server could take, and later if the page had only such blobs. */
+  readonly #cursors = new WeakMap<BlobGroup, { readonly after: BlobId; readonly at: Millis }>();
+
+  get hasDrops(): boolean {
+    return this.#queues.some(({ verdict }) => verdict.kind === 'drop');
+  }
+
+  work(context: MasterContext, repair: Repair, drops: Drops): void {
+    const servers = `${context.state.serversChangedAt} ${context.serverChanges}`;
+    if (servers !== this.#serversSeen) [this.#serversSeen, this.#healthy, this.#surveyAt] = [servers, new WeakSet(), 0];
+    const isDue = context.now >= this.#surveyAt;
+    if (isDue) this.#survey(context);
+    if (!isDue || this.#queues.length > 0) context.wakeAt(this.#surveyAt);
+
+    const queues = this.#queues;
+    for (let at = 0; at < queues.length; at++) {
+      const queue = queues[at] as Queue;
+      if (!this.#startOne(context, queue, repair, drops)) continue;
+      // Queues of the same rank take turns, so that the work spreads over the servers.
+      const last = queues.findLastIndex(({ rank }) => rank === queue.rank);
+      queues.copyWithin(at, at + 1, last + 1)[last] = queue;
+      at--;
+    }
+  }
+
+  #survey(context: MasterContext): void {
+    const { state, findings, now } = context;
+    findings.prune(state);
+    this.#queues = [];
+    for (const cohort of cohortsOf(context, this.#healthy)) {
+      const verdict = decide({ ...cohort, bytes: 0 }, context.running);
+      const rank = verdict.need === 'zone' ? Number.MAX_SAFE_INTEGER : cohort.good.length;
+      if (verdict.kind === 'healthy') this.#healthy.add(cohort.group);
+      if (verdict.kind === 'copy' || verdict.kind === 'drop') this.#queues.push({ cohort, verdict, rank });
+    }
+    this.#queues.sort((a, b) => a.rank - b.rank);
+
+    const pauseMs = Math.floor((state.blobs.groups().length + findings.byBlob.size) / surveyedPerMs);
+    this.#surveyAt = now + Math.max(pauseMs, this.#queues.length > 0 ? surveyMs : 0);
+  }
+
+  /** False: no copy or read can begin now. */
+  #startOne(context: MasterContext, queue: Queue, repair: Repair, drops: Drops): boolean {
+    const { now, config } = context;
+    const usual = queue.verdict;
+    if (queue.page?.length === 0) return false;
+    if (!(usual.kind === 'copy' ? repair.canStart(context, usual) : drops.canStart(context, usual))) return false;
+
+    const servers = repair.usableServers(context);
+    let isStuck = queue.page === undefined;
+    let after: BlobId | undefined;
+    let outcome: Outcome = 'skipped';
+    const page = (queue.page ??= this.#pageOf(context, queue));
+
+    while (outcome === 'skipped' && page.length > 0) {
+      const blob = page.shift() as BlobId;
+      const replicas = context.replicasOf(blob);
+      const verdict = replicas && decide(replicas, servers);
+      if (verdict?.kind === 'blocked') after = blob;
+      else isStuck = false;
+
+      if (verdict?.kind === 'copy') outcome = repair.start(context, blob, verdict);
+      if (verdict?.kind === 'drop' && !repair.isCopying(blob)) outcome = drops.start(context, blob, verdict);
+      if (outcome === 'busy') page.unshift(blob);
+      if (outcome === 'again') page.push(blob);
+    }
+    if (after !== undefined) this.#cursors.set(queue.cohort.group, { after, at: isStuck ? now + config.retryMs : now });
+    return outcome === 'started' || outcome === 'again';
+  }
+
+  #pageOf({ state, now, settled }: MasterContext, { cohort, verdict }: Queue): BlobId[] {
+    const { after, at = now } = this.#cursors.get(cohort.group) ?? {};
+    const size = Math.min(pageMax, Math.max(pageMin, queuedMax / this.#queues.length));
+    if (cohort.blobs !== undefined) return cohort.blobs.map(({ blob }) => blob);
+
+    // The writer of a new version may still be sending its last replica.
+    return (at > now ? [] : sampleOf(state, cohort, size, after))
+      .filter(({ version, changedAt }) => verdict.kind === 'drop' || changedAt !== version || settled.isOld(version))
+      .toSorted((a, b) => a.version - b.version)
+      .map(({ blob }) => blob);
+  }
+}

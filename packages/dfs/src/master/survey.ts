@@ -1,0 +1,85 @@
+// Applies the rule to the whole store. The time depends on the groups of holders and the corrupt replicas, not on all blobs.
+import type { BlobCopies, BlobGroup } from '../meta/blob-table.ts';
+import type { MetaState } from '../meta/state.ts';
+import type { BlobId, RepairStatus } from '../model.ts';
+import type { MasterContext } from './context.ts';
+import { decide, type Replicas } from './rule.ts';
+
+/** Versions with the same factor, and the same good and corrupt replicas. */
+export interface Cohort extends Omit<Replicas, 'bytes'> {
+  readonly group: BlobGroup;
+  count: number;
+  /** Only for versions with a corrupt replica. */
+  readonly blobs?: BlobCopies[];
+}
+
+const unrepairableMax = 20;
+
+/** All versions, those with the fewest good replicas first. @param skipped groups of which only corrupt versions matter */
+export function cohortsOf(context: MasterContext, skipped?: WeakSet<BlobGroup>): readonly Cohort[] {
+  const { blobs } = context.state;
+  const plain = new Map<BlobGroup, Cohort>();
+  for (const group of blobs.groups())
+    if (skipped?.has(group) !== true)
+      plain.set(group, { group, factor: group.replicas, good: group.holders, corrupt: [], count: group.count });
+
+  const corrupt = new Map<string, Cohort>();
+  for (const blob of context.findings.byBlob.keys()) {
+    const replicas = context.replicasOf(blob);
+    if (replicas === undefined || replicas.corrupt.length === 0) continue;
+    const group = blobs.groupOf(blob) as BlobGroup;
+    const key = JSON.stringify([replicas.factor, replicas.good, replicas.corrupt]);
+    const cohort: Cohort = corrupt.get(key) ?? { ...replicas, group, count: 0, blobs: [] };
+    corrupt.set(key, cohort);
+    cohort.blobs?.push(blobs.copiesOf(blob) as BlobCopies);
+    cohort.count++;
+    const rest = plain.get(group);
+    if (rest !== undefined && --rest.count === 0) plain.delete(group);
+  }
+  return [...corrupt.values(), ...plain.values()].toSorted((a, b) => a.good.length - b.good.length);
+}
+
+/** The first blobs of a cohort. */
+export function sampleOf({ blobs }: MetaState, cohort: Cohort, max: number, after?: BlobId): BlobCopies[] {
+  const sample: BlobCopies[] = [];
+  for (const copies of cohort.blobs ?? blobs.blobsOf(cohort.group, after)) if (sample.push(copies) >= max) break;
+  return sample;
+}
+
+type Health = Pick<RepairStatus, 'idle' | 'underReplicated' | 'lost'> & Partial<RepairStatus>;
+
+/** Counts the verdicts. */
+export function healthOf(context: MasterContext): Health {
+  const { state, running } = context;
+  const counts = { underReplicated: 0, overReplicated: 0, lost: 0, corrupt: 0, misplaced: 0, blocked: 0 };
+  const unrepairable: BlobId[] = [];
+  let hasWork = false;
+
+  for (const cohort of cohortsOf(context)) {
+    const { factor, good, corrupt, count, blobs = [] } = cohort;
+    // The blobs that fit on a server leave the cohort, so in the end the first one stands for all.
+    const verdict = decide({ factor, good, corrupt, bytes: sampleOf(state, cohort, 1)[0]?.bytes ?? 0 }, running);
+    hasWork ||= verdict.kind === 'copy' || verdict.kind === 'drop';
+    if (good.length < Math.min(factor, Math.max(1, running.size))) counts.underReplicated += count;
+    if (good.length > factor) counts.overReplicated += count;
+    if (corrupt.length > 0) counts.corrupt += count;
+    if (verdict.need === 'zone') counts.misplaced += count;
+    if (verdict.kind === 'blocked' && verdict.reason === 'no-room') counts.blocked += count;
+    if (verdict.kind !== 'lost') continue;
+    counts.lost += count;
+    for (const { blob } of blobs) if (state.inline.get(blob) === undefined) unrepairable.push(blob);
+  }
+
+  // The log itself has the content of these.
+  if (counts.lost > 0)
+    for (const { blob } of state.inline.entries()) if (context.replicasOf(blob)?.good.length === 0) counts.lost--;
+
+  const { underReplicated, lost, ...optional } = counts;
+  return {
+    idle: !hasWork && underReplicated === 0,
+    underReplicated,
+    lost,
+    ...Object.fromEntries(Object.entries(optional).filter(([, count]) => count > 0)),
+    ...(unrepairable.length > 0 && { unrepairable: { blobs: unrepairable.slice(0, unrepairableMax) } }),
+  };
+}
