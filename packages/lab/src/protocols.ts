@@ -1,6 +1,6 @@
 import type { Millis } from '@grp/core';
 import type { TraceOptions } from '@grp/sim';
-import { dfsChaosRun, dfsReadsRun, type DfsChaosKind } from './dfs/chaos.ts';
+import { chooseLayout, dfsChaosRun, dfsReadsRun, type DfsChaosKind } from './dfs/chaos.ts';
 import type { RunOptions, RunReport } from './engine/run.ts';
 import { gmsFoundingRun } from './gms/founding.ts';
 import { gmsChaosRun, gmsLimitsRun, gmsPathRun } from './gms/run.ts';
@@ -95,10 +95,13 @@ const atLeastFour = (options: TimedRunOptions): TimedRunOptions => ({
   nodeCount: Math.max(4, options.nodeCount),
 });
 const dfsWith = (options: TimedRunOptions, ...kinds: readonly DfsChaosKind[]): RunReport =>
-  dfsChaosRun({ ...atLeastFour(options), kinds, swarm: false });
+  dfsChaosRun({ ...chooseLayout(options.seed), ...atLeastFour(options), kinds, swarm: false });
+
+/** Hundreds of them are lost, which must not keep the others from being repaired. */
+const manyFiles = { storedFiles: 600, factors: [1, 1, 1, 2, 3], zoneCount: 3 };
 
 const ofDfs = {
-  chaos: (options) => dfsChaosRun(atLeastFour(options)),
+  chaos: (options) => dfsChaosRun({ ...chooseLayout(options.seed), ...atLeastFour(options) }),
   wipe: (options) => dfsWith(options, 'wipe', 'crash'),
   master: (options) => dfsWith(options, 'master', 'log'),
   partition: (options) => dfsWith(options, 'partition', 'suspicion', 'pause'),
@@ -106,6 +109,7 @@ const ofDfs = {
   lease: (options) => dfsReadsRun('bounded', atLeastFour(options)),
   clocks: (options) => dfsReadsRun('any', { ...atLeastFour(options), reads: 'majority' }),
   steady: (options) => dfsWith(options, 'client'),
+  repair: (options) => dfsWith({ ...manyFiles, ...options }, 'wipe', 'rot', 'disk', 'crash', 'master'),
 } satisfies Scenarios;
 
 /** The name of a scenario of swim. */

@@ -64,6 +64,16 @@ test('a put does not report a failure if its first commit made a version that is
   expect(dfsChaosRun({ seed: 3_993, nodeCount: 5, durationMs: 15_000, network: { loss: 0 } }).violations).toEqual([]);
 });
 
-test('the faults do not corrupt every stored replica of a small file while a third holder has yet to store it', () => {
-  expect(dfsChaosRun({ seed: 3_754, nodeCount: 6, durationMs: 15_000, network: { loss: 0 } }).violations).toEqual([]);
+test('the faults destroy all replicas of some versions, and the store reports just these', () => {
+  const { violations, figures } = dfsChaosRun({
+    seed: 1,
+    nodeCount: 4,
+    durationMs,
+    storedFiles: 40,
+    factors: [1, 3],
+    kinds: ['rot'],
+    swarm: false,
+  });
+  expect(violations).toEqual([]);
+  expect(figures['lostVersions']).toBeGreaterThan(0);
 });

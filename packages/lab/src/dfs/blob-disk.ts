@@ -39,6 +39,10 @@ export class BlobDisk {
   readonly #pending = new Set<PendingWrite>();
   trouble: { readonly slowMs?: Millis; readonly fails?: boolean; readonly full?: boolean } = {};
 
+  get freeBytes(): number {
+    return this.trouble.full === true ? 0 : 1e9;
+  }
+
   /** Calls back when the blob is on disk, or with the reason why it was not stored. */
   write(
     write: { readonly blob: BlobId; readonly content: string; readonly epoch: number },

@@ -66,6 +66,8 @@ export interface StoreSettings {
   readonly pauseMs: Millis;
   /** Replicas of every file (default 3). */
   readonly replicas: number;
+  /** Instead of `replicas`: each put takes one of these replication factors. */
+  readonly factors?: readonly number[] | undefined;
   readonly master: Partial<MasterConfig>;
   /** How far a server is with its retirement (default: none retires). `closed`: it expects no more puts. */
   readonly retirement?: ((name: string) => 'moving' | 'closed' | undefined) | undefined;
@@ -98,6 +100,10 @@ export interface Store {
   readonly observe: (observation: DfsObservation) => void;
   /** Called for each entry that a replica of the metadata applies. */
   readonly onApplied: (name: string, index: number, entry: Uint8Array, answer: Uint8Array) => void;
+  /** The zone of a server (default: none). */
+  readonly zoneOf?: (name: string) => string;
+  /** Called when a server has read or copied a replica, and it is intact. */
+  readonly onVerified?: (name: string, blob: BlobId) => void;
   readonly onStored: (name: string) => void;
   readonly onFatal: (name: string, cause: unknown) => void;
 }

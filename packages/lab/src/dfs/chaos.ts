@@ -1,7 +1,10 @@
 import { below, chance, pick, sample } from '@grp/core';
+import { blobIdFrom } from '@grp/dfs/protocol';
 import { seededRandom } from '@grp/sim';
 import { chaos, kindsOf, partition, type Faults } from '../engine/chaos.ts';
 import { stopClocks, strainLeases } from '../raft/lease-faults.ts';
+import { findShortfall } from './best-state.ts';
+import { digestOf } from './blob-disk.ts';
 import { DfsNode } from './node.ts';
 import { DfsRun, type DfsRunOptions, type DfsRunReport } from './run.ts';
 
@@ -64,13 +67,16 @@ export interface DfsChaosOptions extends DfsRunOptions {
   readonly swarm?: boolean;
   /** Whether all faults end at last, so that the store must repair everything (default true). */
   readonly settles?: boolean;
+  /** Further files that are stored before the faults begin (default 0). */
+  readonly storedFiles?: number;
 }
 
-/** Random faults; then all faults end, and the store must serve all clients and repair all replicas. */
+/** Random faults; then all faults end, and the store must serve all clients and repair all that they have left. */
 export function dfsChaosRun(options: DfsChaosOptions): DfsRunReport {
   const kinds = chooseKinds(options);
   const run = new DfsRun(options);
   const { world, random } = run;
+  storeFiles(run, options);
   const endsAt = world.now + options.durationMs;
   world.runFor(200 + below(random, 600));
   chaos(run, {
@@ -85,8 +91,18 @@ export function dfsChaosRun(options: DfsChaosOptions): DfsRunReport {
       revive(run);
     },
   });
-  if (!run.hasViolations && options.settles !== false) run.figure('calmMs', settle(run, 20_000));
+  if (run.hasViolations || options.settles === false) return run.finish();
+
+  run.figure('calmMs', settle(run, 20_000));
+  if (!run.hasViolations && kinds.includes('disk') && kinds.includes('wipe')) repairWithFullDisks(run);
+  run.figure('lostVersions', run.master()?.status().lost ?? 0);
   return run.finish();
+}
+
+/** Zones and replication factors that differ from seed to seed. */
+export function chooseLayout(seed: number): Pick<DfsRunOptions, 'zoneCount' | 'factors'> {
+  const random = seededRandom(seed).fork('layout');
+  return { zoneCount: 1 + below(random, 3), factors: pick(random, [undefined, [2, 3], [1, 2, 3, 4]]) };
 }
 
 /**
@@ -123,16 +139,11 @@ function revive(run: DfsRun): void {
     if (!run.servers.includes(name) && world.state(name) === 'crashed') world.restart(name);
 }
 
-/**
- * Restarts a node with an empty disk. All its replicas are lost, so the next wipe must wait until the log knows of this
- * one and every file is on two disks again.
- */
+/** Restarts a node with an empty disk, whatever only this disk had. */
 function wipe(run: DfsRun, name: string): void {
-  if (!canLose(run, name)) return run.count('wipes-not-allowed');
   run.count('wipes');
-  run.wounded = { name, life: run.truth.state.servers.get(name)?.life };
   run.crash(name, 'host');
-  run.disk(name).wipe();
+  run.losses.wipe(name);
   // Sometimes it restarts before the others notice.
   run.world.at(run.world.now + below(run.random, chance(run.random, 0.5) ? 30 : 1_500), () => {
     if (run.world.state(name) === 'crashed') run.restart(name);
@@ -169,42 +180,14 @@ function strikeTwice(run: DfsRun, name: string): void {
   }
 }
 
-function canLose(run: DfsRun, name: string): boolean {
-  const { state } = run.truth;
-  const { wounded } = run;
-  if (wounded !== undefined) {
-    const server = state.servers.get(wounded.name);
-    // Acknowledgements of the lost process may still be on their way into the log.
-    if (server === undefined || (server.life === wounded.life && server.up)) return false;
-  }
-  for (const blob of state.blobs.keys()) if (!hasOtherReplica(run, blob, name)) return false;
-  return true;
-}
-
-/**
- * Whether the store must keep a blob if this server loses it.
- *
- * Invariant: the faults never take all replicas of a write quorum. Example: two holders of a small file have stored it, and
- * the third crashes before it does. The log then forgets the content, so the third is no reason to corrupt both others.
- */
-function hasOtherReplica(run: DfsRun, blob: string, name: string): boolean {
-  const { blobs, inline } = run.truth.state;
-  if (run.claimedHolders(blob, name) === 0) return false;
-  if (inline.get(blob) === undefined) return true;
-
-  const others = blobs.get(blob)?.holders.filter((holder) => holder !== name) ?? [];
-  const stored = others.flatMap((holder) => run.disk(holder).blobs.get(blob) ?? []);
-  return stored.length === 0 || stored.some(({ isBad }) => !isBad);
-}
-
-/** Corrupts a replica if the log counts other good ones. */
+/** Corrupts some replicas of one server. Sometimes, all other replicas of these blobs become corrupt, too. */
 function rot(run: DfsRun): void {
-  const name = pick(run.random, run.servers) as string;
-  if (run.wounded !== undefined && !canLose(run, run.wounded.name)) return;
-  for (const [blob, stored] of run.disk(name).blobs) {
-    if (!chance(run.random, 0.2) || !run.truth.state.blobs.has(blob) || !hasOtherReplica(run, blob, name)) continue;
-    stored.isBad = true;
-    run.count('rotten');
+  const { random, servers, losses } = run;
+  const name = pick(random, servers) as string;
+  const victims = chance(random, 0.1) ? servers : [name];
+  for (const blob of run.disk(name).blobs.keys()) {
+    if (!chance(random, 0.2)) continue;
+    for (const one of victims) if (losses.corrupt(one, blob)) run.count('rotten');
   }
 }
 
@@ -219,7 +202,7 @@ function restartClient(run: DfsRun): void {
   run.count('clients-crashed');
 }
 
-/** Ends all faults. Then all clients must be served, and all replicas must be restored. */
+/** Ends all faults. Then all clients must be served, and the repair must end. */
 function settle(run: DfsRun, withinMs: number): number {
   const { world } = run;
   for (const name of world.names) if (world.state(name) === 'paused') world.resume(name);
@@ -236,22 +219,46 @@ function settle(run: DfsRun, withinMs: number): number {
   );
   for (const client of run.clients()) client.stop();
   run.until(() => run.clients().every(({ isIdle }) => isIdle), withinMs, 'the last operations', 20);
-  run.figure(
-    'repairMs',
-    run.until(() => isWhole(run), withinMs, 'having every replica again, and no other', 20),
-  );
+  run.figure('repairMs', awaitRepair(run, withinMs));
   return tookMs;
 }
 
-/** Whether every blob has exactly the right number of good replicas, and the disks have no other blobs. */
-function isWhole(run: DfsRun): boolean {
-  const { state } = run.truth;
-  if (state.blobs.deficientCount + state.blobs.excessCount > 0 || state.deletionCount > 0) return false;
-  if (state.inline.size > 0) return false;
-  for (const [blob, { replicas }] of state.blobs) if (run.goodHolders(blob) !== replicas) return false;
-  return run.servers.every((name) => [...run.disk(name).blobs.keys()].every((blob) => isHeld(run, name, blob)));
+/** The store must reach the best state that its good replicas allow, and report it truly. */
+function awaitRepair(run: DfsRun, withinMs: number): number {
+  const shortfall = () => findShortfall(run, run.master()?.status());
+  const tookMs = run.wait(() => shortfall() === undefined, withinMs, 50);
+  if (shortfall() !== undefined) run.violate('liveness', `after ${withinMs} ms without faults, ${shortfall()}.`);
+  return tookMs;
 }
 
-function isHeld(run: DfsRun, name: string, blob: string): boolean {
-  return run.truth.state.blobs.get(blob)?.holders.includes(name) === true;
+/** One more disk is lost while others are full. The repair must do what it can, and the rest when there is room again. */
+function repairWithFullDisks(run: DfsRun): void {
+  const { world, random, servers } = run;
+  for (const name of sample(random, servers, 1 + below(random, servers.length - 1)))
+    run.disk(name).trouble = { full: true };
+  wipe(run, victim(run));
+  world.runFor(1_500);
+  awaitRepair(run, 20_000);
+
+  for (const name of servers) run.disk(name).trouble = {};
+  awaitRepair(run, 20_000);
+}
+
+/** Stores files that no client changes. They begin on any servers, so some are in too few zones. */
+function storeFiles(run: DfsRun, { storedFiles = 0, replicas = 3, factors = [replicas] }: DfsChaosOptions): void {
+  const { random, servers, truth } = run;
+  if (storedFiles === 0) return;
+  run.wait(() => truth.state.servers.size === servers.length && run.master() !== undefined, 20_000, 20);
+
+  for (let number = 0; number < storedFiles; number++) {
+    const [name, blob, epoch] = [`stored${number}`, blobIdFrom(random), truth.state.position];
+    const factor = pick(random, factors) ?? replicas;
+    const acks = sample(random, [...truth.state.servers.values()], factor).map(({ id: node, incarnation }) => {
+      run.disk(node).blobs.set(blob, { content: name, epoch, isBad: false });
+      return { node, incarnation, epoch };
+    });
+    const put = { name, requestId: name, blob, epoch, bytes: name.length, sha256: digestOf(name), acks };
+    run.master()?.answer({ kind: 'commit-put', ...put, replicas: factor }, ({ kind }) => run.count(`stored-${kind}`));
+    if (number % 20 === 0) run.world.runFor(10);
+  }
 }

@@ -1,4 +1,4 @@
-import { below, chance, drive, type Driver } from '@grp/core';
+import { below, chance, drive, pick, type Driver } from '@grp/core';
 import { fromUtf8, utf8 } from '@grp/core/wire';
 import { clientConfig, type Manifest, type MetaReply, type MetaRequest, type ServerView } from '@grp/dfs';
 import {
@@ -23,6 +23,8 @@ const config = clientConfig.resolve({
   retryMaxMs: 200,
   lateMs: 400,
 });
+/** For most gets. Otherwise, clients would do little else than wait for lost versions. */
+const shortConfig = { ...config, getTimeoutMs: 300 };
 const resendMs = 60;
 const sendsMax = 4;
 const pieces = 3;
@@ -88,7 +90,8 @@ export class DfsClient {
     const operation = history.begin({ process: client, f: 'read', key: name });
     observe({ type: 'began', client, name });
     const prefer = [servers[below(this.#host.random, servers.length)] as string];
-    this.#runGet(new GetMachine({ name, isWhole: true, prefer, config, takesContent: true }), (ended) => {
+    const limits = chance(this.#host.random, 0.2) ? config : shortConfig;
+    this.#runGet(new GetMachine({ name, isWhole: true, prefer, config: limits, takesContent: true }), (ended) => {
       if ('manifest' in ended) {
         const { version } = ended.manifest;
         const value = ended.content.split('|')[0] as string;
@@ -103,8 +106,8 @@ export class DfsClient {
 
   #put(name: string, kind: 'write' | 'cas'): void {
     const { history, observe, settings } = this.#store;
-    const { replicas } = settings;
     const { random, incarnation, name: client } = this.#host;
+    const replicas = (settings.factors && pick(random, settings.factors)) ?? settings.replicas;
     const value = `${client}.${incarnation}.${++this.#number}`;
     const content = `${value}|${'x'.repeat(below(random, 40))}`;
     const seen = this.#seen.get(name);

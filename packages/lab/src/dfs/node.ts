@@ -184,7 +184,8 @@ function joinStore(host: Host, store: Store, calls: Calls): { readonly incarnati
     server.incarnation = undefined;
     const number = ++joins;
     const life = `${name}-${host.incarnation}-${number}`;
-    const request = { kind: 'join', node: name, life, address: calls.self, zone: '', freeBytes: 1e9 } as const;
+    const zone = store.zoneOf?.(name) ?? '';
+    const request = { kind: 'join', node: name, life, address: calls.self, zone, freeBytes: disk.freeBytes } as const;
     const ask = (): void =>
       calls.request(request, (reply) => {
         if (number !== joins) return;
@@ -204,7 +205,7 @@ function joinStore(host: Host, store: Store, calls: Calls): { readonly incarnati
     if (incarnation === undefined) return;
     const stage = store.settings.retirement?.(name);
     const retirement = stage && { isRetiring: true, isClosed: stage === 'closed' && reportedIn === incarnation };
-    const request = { node: name, incarnation, freeBytes: 1e9, storesInline: true, ...retirement };
+    const request = { node: name, incarnation, freeBytes: disk.freeBytes, storesInline: true, ...retirement };
     calls.request({ kind: 'heartbeat', ...request, corrupt: { blobs: disk.foundCorrupt() } }, (reply) =>
       take(incarnation, reply),
     );
@@ -267,9 +268,10 @@ function serveFiles(host: Host, store: Store, meta: DfsMeta, calls: Calls): Answ
       call.end();
       if (told === 'unreachable') return tell('source-unreachable');
       if (typeof told === 'string' || digestOf(told.content) !== sha256) return tell('source-bad');
-      save({ blob, epoch, content: told.content }, (stored) =>
-        tell(stored === 'full' ? 'target-full' : stored === 'refused' ? 'target-unreachable' : stored),
-      );
+      save({ blob, epoch, content: told.content }, (stored) => {
+        if (typeof stored !== 'string') store.onVerified?.(host.name, blob);
+        tell(stored === 'full' ? 'target-full' : stored === 'refused' ? 'target-unreachable' : stored);
+      });
     });
   }
 
@@ -307,13 +309,11 @@ function serveFiles(host: Host, store: Store, meta: DfsMeta, calls: Calls): Answ
       save(write, tell);
     },
     read(part, tell) {
-      const stored = find(part.blob);
-      if (typeof stored === 'string') tell(stored);
-      else if (stored.isBad) tell('bad');
-      else for (const piece of piecesOf(stored.content, part)) tell(piece);
+      for (const piece of piecesOf(find(part.blob), part)) tell(piece);
     },
     check: (blob, tell) => {
       const stored = find(blob);
+      if (disk.hasGood(blob)) store.onVerified?.(host.name, blob);
       tell(typeof stored === 'string' ? stored : { sha256: stored.isBad ? '' : digestOf(stored.content) });
     },
     copy,
@@ -328,7 +328,16 @@ function serveFiles(host: Host, store: Store, meta: DfsMeta, calls: Calls): Answ
   };
 }
 
-function* piecesOf(content: string, { offset, length, pieces }: Talk['read']['asked']) {
+function* piecesOf(
+  stored: StoredBlob | 'unreachable' | 'missing',
+  { offset, length, pieces }: Talk['read']['asked'],
+): Generator<Talk['read']['told'], void> {
+  if (typeof stored === 'string' || stored.isBad) {
+    yield typeof stored === 'string' ? stored : 'bad';
+    return;
+  }
+
+  const { content } = stored;
   const size = Math.max(1, Math.ceil(length / pieces));
   for (let at = offset; at < offset + length; at += size)
     yield { offset: at, content: content.slice(at, Math.min(at + size, offset + length)) };

@@ -13,11 +13,14 @@ import { dfsPort, type DfsMessage, type LogTrouble, type Store, type StoreSettin
 import { acknowledgedIsKept, oneDigestPerVersion, versionsOnlyGrow, type DfsObservation } from './checkers.ts';
 import { DfsClient } from './client.ts';
 import { formerLog, type FormerLog } from './former-log.ts';
+import { Losses } from './losses.ts';
 import { DfsNode } from './node.ts';
 
 /** A simulated file store and its clients. */
 export interface DfsRunOptions extends RunOptions, Partial<StoreSettings> {
   readonly clientCount?: number;
+  /** The servers are in so many zones, in turn (default: in none). */
+  readonly zoneCount?: number;
 }
 
 export type DfsApp = DfsNode | DfsClient;
@@ -62,7 +65,9 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
   readonly #random: Random;
   /** Servers that nodes wrongly believe to be down. */
   readonly suspected = new Set<string>();
-  /** The server that was wiped last, until all its files have enough replicas again. */
+  /** Destroys replicas, and knows which versions may be lost by that. */
+  readonly losses: Losses = new Losses(this);
+  /** @deprecated The faults no longer wait for the repair, so it has no effect. */
   wounded: { readonly name: string; readonly life: string | undefined } | undefined;
   /** Called when a server has acknowledged a blob. This is the worst moment to lose its disk. */
   onStored: (name: string) => void = () => {};
@@ -118,6 +123,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
       files = 4,
       pauseMs = 30,
       replicas = 3,
+      factors,
       reports = true,
       reads = 'lease',
       rules = {},
@@ -126,7 +132,17 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     } = this.#options;
     const bus = new TypedMessages<DfsMessage>();
     return {
-      settings: { files, pauseMs, replicas, reports, reads, rules, retirement, master: { ...quickMaster, ...master } },
+      settings: {
+        files,
+        pauseMs,
+        replicas,
+        factors,
+        reports,
+        reads,
+        rules,
+        retirement,
+        master: { ...quickMaster, ...master },
+      },
       servers,
       history: this.#history,
       // A leader is known by its address, which is how it announces itself.
@@ -140,6 +156,8 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
       count: (what) => this.count(what),
       observe: (observation) => this.observe(observation),
       onApplied: (...applied) => this.#onApplied(...applied),
+      zoneOf: (name) => this.zoneOf(name),
+      onVerified: (name, blob) => this.losses.verified(name, blob, world.now),
       onStored: (name) => this.onStored(name),
       onFatal: (name, cause) => this.#onFatal(name, cause),
     };
@@ -158,6 +176,16 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     const disk = this.#disks.get(name) ?? new BlobDisk();
     this.#disks.set(name, disk);
     return disk;
+  }
+
+  zoneOf(name: string): string {
+    const { zoneCount = 1 } = this.#options;
+    return zoneCount > 1 ? `z${(this.servers.indexOf(name) % zoneCount) + 1}` : '';
+  }
+
+  /** The node of the leader. */
+  master(): DfsNode | undefined {
+    return this.#running(this.leader() ?? '');
   }
 
   clients(): readonly DfsClient[] {
@@ -228,11 +256,11 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     return holders.filter((name) => name !== without && this.disk(name).blobs.get(blob)?.isBad !== true).length;
   }
 
-  /** Looks for versions without a good replica, on a disk or in the log. */
+  /** Looks for versions without a good replica, on a disk or in the log, that no fault explains. */
   inspect(): void {
     for (const { blob, name, version } of this.truth.state.blobs.values()) {
       const goodCopies = this.servers.filter((server) => this.disk(server).hasGood(blob)).length;
-      if (goodCopies > 0 || this.truth.state.inline.get(blob) !== undefined) continue;
+      if (goodCopies > 0 || this.truth.state.inline.get(blob) !== undefined || this.losses.isExcused(blob)) continue;
       this.#isLost = true;
       this.observe({ type: 'left', name, version, goodCopies });
     }
@@ -259,8 +287,13 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
 
   /** The first server that applies an entry decides its response. */
   #onApplied(name: string, index: number, entry: Uint8Array, answer: Uint8Array): void {
+    const { position } = this.truth.state;
     const known = this.#answers.get(index) ?? this.truth.apply(entry, index);
-    if (!this.#answers.has(index)) this.count('entries');
+    if (!this.#answers.has(index)) {
+      this.count('entries');
+      for (const problem of this.losses.judgeDrops(position, this.world.now))
+        this.violate('acknowledged is kept', problem);
+    }
     this.#answers.set(index, known);
     this.#lastIndex = Math.max(this.#lastIndex, index);
     if (!equalBytes(answer, known))
