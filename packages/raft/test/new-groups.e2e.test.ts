@@ -79,6 +79,25 @@ test('one server holds the level of its group, and without the hold it rises onl
   expect(warnings()).toHaveLength(2);
 });
 
+test('a rise gets its warning after the founder that has held the level was removed', async () => {
+  const { open, levels } = await group('ab');
+  const logger = recordingLogger();
+  const stateMachine = { apply: () => 0, snapshot: () => Uint8Array.of(1), restore() {} };
+  const common = { stateMachine, autopilot: false };
+  const [a, held] = await Promise.all([
+    open('a', 'ab', { ...common, logger }),
+    open('b', 'ab', { ...common, config: { formatLevelMax: 5 } }),
+  ]);
+  await expect.poll(() => levels('ab'), patient).toEqual([5, 5]);
+  await a.change([{ type: 'remove', id: 'b' }]);
+  await a.propose(1);
+  await held.close();
+
+  a.raft.snapshot();
+  await expect.poll(() => levels('a'), patient).toEqual([6]);
+  expect(logger.lines.findLast(({ event }) => event === 'raft.format-level')?.level).toBe('warn');
+});
+
 test('five servers without lasting disks become three, but not by a restart alone', async () => {
   const { folder, open } = await group('abcde');
   const [a, b, c, d, e] = await Promise.all([open('a'), open('b'), open('c'), open('d'), open('e')]);

@@ -281,9 +281,12 @@ export class GroupManager {
   /** The lowest format level that a founder is known to offer; 1 without an offer. */
   offeredLevel(founders: readonly ServerId[]): number {
     const { memory, identity } = this.#state;
-    const offers = this.servers().flatMap((id) => {
+    const servers = this.servers();
+    const offers = [...servers, ...founders].flatMap((id) => {
       const facts = id === identity?.id ? { view: memory } : this.peer(id)?.facts;
-      return facts?.view?.firstLevel ?? (facts !== undefined && founders.includes(id) ? 1 : []);
+      // The offer of a removed founder is no longer known, and may have been the lowest.
+      const hasNoOffer = founders.includes(id) && (facts !== undefined || !servers.includes(id));
+      return facts?.view?.firstLevel ?? (hasNoOffer ? 1 : []);
     });
     return offers.length === 0 ? 1 : Math.min(...offers);
   }
