@@ -1,5 +1,5 @@
 // A group that continues from one of three servers after the disks of the others were lost, and forks of copies.
-import { cp, rm, writeFile } from 'node:fs/promises';
+import { cp, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DfsClient } from '@grp/dfs/node';
 import { freePorts } from '@grp/testkit/free-ports';
@@ -97,4 +97,26 @@ test('beside a running original, a copy is not recovered, and its forks have the
     expect(known.filter((address: string) => original.addresses.includes(address))).toEqual([]);
   }
   await writeAtLeader(running, 'later');
+});
+
+test('a recovery of a whole log keeps the content of the files, and passes all version numbers that may be lost', async () => {
+  const dataDir = await temporaryFolder();
+  async function putAndRead(): Promise<number> {
+    await using node = await createNode({ roles: ['dfs'], name: 'a', dataDir, bind: '127.0.0.1:0', dfsReplicas: 1 });
+    await node.start();
+    await expect.poll(() => node.status().ready).toBe(true);
+    await using client = new DfsClient({ servers: [`127.0.0.1:${node.status().ports.dfs}`] });
+    const { version } = await client.put('file', new Uint8Array(200_000));
+    expect(await client.read('file', { version })).toHaveLength(200_000);
+    return version;
+  }
+
+  const first = await putAndRead();
+  const { contentKeptIn = '', logKeptIn } = await goOnFromSurvivor({ dataDir, confirm: async () => {} });
+  expect(await readdir(contentKeptIn)).toEqual(await readdir(join(dataDir, 'dfs')));
+  expect(logKeptIn).toBeUndefined();
+
+  const second = await putAndRead();
+  expect(second).toBeGreaterThan(first + 1e12);
+  expect(await putAndRead()).toBeGreaterThan(second);
 });

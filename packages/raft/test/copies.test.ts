@@ -271,30 +271,6 @@ describe.runIf(isLong)('when two groups meet', () => {
     expect(await findingsOf(operator)).toEqual([]);
   });
 
-  test.each([0, 1, 3, 10, 30, 300])(
-    'of three restored servers that start %i ms apart, only one ever serves',
-    async (ms) => {
-      const platform = new Platform(ms);
-      const names = ['n1', 'n2', 'n3'];
-      for (const name of names) await platform.restore(name, ['old']);
-
-      const served = new Set<string>();
-      const watch = (forMs: number) => {
-        const note = (): boolean => {
-          for (const name of platform.running) if (platform.host(name).keeper.groupId.mayServe()) served.add(name);
-          return false;
-        };
-        return platform.world.runUntil(note, { withinMs: forMs });
-      };
-      for (const name of names) {
-        platform.start(name, { cluster: 'main', listed: names });
-        await watch(ms);
-      }
-      await watch(1_000);
-      expect([...served]).toHaveLength(1);
-    },
-  );
-
   test('of two recovered servers one goes on, and a server of the former group stops', async () => {
     const operator = await three();
     for (const name of operator.nodes) operator.world.crash(name);
@@ -411,3 +387,26 @@ describe.runIf(isLong)('a group that was replaced', () => {
     expect(await findingsOf(operator)).toEqual([]);
   });
 });
+
+test.each([0, 1, 3, 10, 30, 300])(
+  'of three restored servers that start %i ms apart, only one ever serves',
+  async (ms) => {
+    const platform = new Platform(ms);
+    const names = ['n1', 'n2', 'n3'];
+    for (const name of names) await platform.restore(name, ['old']);
+
+    const served = new Set<string>();
+    async function watch(forMs: number): Promise<void> {
+      for (let left = forMs; left > 0; left -= 5) {
+        await platform.world.run(Math.min(left, 5));
+        for (const name of platform.running) if (platform.host(name).keeper.groupId.mayServe()) served.add(name);
+      }
+    }
+    for (const name of names) {
+      platform.start(name, { cluster: 'main', listed: names });
+      await watch(ms);
+    }
+    await watch(1_000);
+    expect([...served]).toHaveLength(1);
+  },
+);
