@@ -7,11 +7,18 @@ import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { markNewDisk, NewDisk } from '../src/new-disk.ts';
 
-async function newDisk() {
+async function newDisk(repair?: object) {
   const [clock, logger, file] = [new ManualClock(), recordingLogger(), join(await temporaryFolder(), 'mark')];
   const store: { missing: MissingCopies | undefined } = { missing: undefined };
   const start = (): NewDisk => {
-    const disk = new NewDisk({ file, missing: () => store.missing, onFilled: () => {}, clock, logger });
+    const disk = new NewDisk({
+      file,
+      missing: () => store.missing,
+      status: async () => repair as never,
+      onFilled: () => {},
+      clock,
+      logger,
+    });
     disk.start();
     return disk;
   };
@@ -48,3 +55,21 @@ test('it waits for versions without any copy while servers report them, and warn
   expect(disk.notReady()).toBeUndefined();
   expect(logger.lines).toMatchObject([{ event: 'dfs.versions-lost', versions: 4 }]);
 });
+
+test.each([
+  [1, undefined],
+  [2, 'behind'],
+])(
+  'it does not wait for a version whose replicas are all corrupt, but for others (%i missing)',
+  async (versions, code) => {
+    const { clock, store, start } = await newDisk({
+      underReplicated: versions,
+      lost: 1,
+      unrepairable: { blobs: ['a'] },
+    });
+    store.missing = { versions, lost: 0 };
+    const disk = start();
+    for (const ms of [100, 31_000]) await clock.advance(ms);
+    expect(disk.notReady()?.code).toBe(code);
+  },
+);

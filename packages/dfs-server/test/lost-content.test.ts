@@ -99,3 +99,17 @@ test('the state of the repair names what is gone, and the ways on', () => {
     /^All file servers run.*\nGONE a, version 4\nNo replica is known of 1 more version\.\n.*backup.*rm --erase/,
   );
 });
+
+test('the status says what is blocked, and names a corrupt version once', () => {
+  const [state, terminal] = [{ servers: [], copyBytesDone: 0, copying: 0 }, { table: () => '' } as never];
+  expect(repairText({ ...state, idle: true, misplaced: 2, blocked: 2 } as never, terminal)).toMatch(
+    /^Blocked.\n.*too few zones.\n.*has room/,
+  );
+
+  const gone = [{ name: 'a', version: 4, isCorrupt: true }];
+  const text = repairText(
+    { ...state, lost: 1, gone, checked: [{ node: 'n1', unrepairable: gone }] } as never,
+    terminal,
+  );
+  expect(text.match(/CORRUPT a|GONE|more version/g)).toEqual(['CORRUPT a']);
+});

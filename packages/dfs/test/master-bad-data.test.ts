@@ -46,18 +46,32 @@ describe('a version is repaired beside many others', () => {
     expect(holdersOf(master)).toHaveLength(3);
   });
 
-  test('that are corrupt, of which the master remembers 10,000', () => {
+  test('that are missing on their only holder, of which the master remembers 10,000', () => {
     const master = new Master(4);
     const blobs = putMany(master, 12_001, ['n4'], { replicas: 1 });
-    master.put(1, 1, 2, 3);
-    const report = { kind: 'hold-report', node: 'n4', incarnation: 4, asOf: master.log.meta.state.position } as const;
-    expect(master.ask({ ...report, blobs: [] })).toMatchObject({ code: 'DFS_BUSY' });
-    for (const blob of blobs) master.corrupt.add(`${blob} n4`);
-    master.rot(1, 1);
-    master.beat(1, { corrupt: { blobs: [blobId(1)] } });
-    master.serve(1_500);
-    expect([holdersOf(master), master.machine.status().lost]).toEqual([['n2', 'n3', 'n4'], 10_000]);
+    master.put(1, 1, 2, 4);
+    expect(reportNothing(master)).toMatchObject({ kind: 'unwanted' });
+    master.beat(4, { corrupt: { blobs: blobs.slice(-5) } });
+    master.wait(2_500);
+    expect(master.of('copy')).toMatchObject([{ order: { blob: blobId(1), to: { id: 'n3' } } }]);
+    expect(master.machine.status().lost).toBe(10_000);
   });
+});
+
+function reportNothing(master: Master) {
+  return master.ask({
+    kind: 'hold-report',
+    node: 'n4',
+    incarnation: 4,
+    asOf: master.log.meta.state.position,
+    blobs: [],
+  });
+}
+
+test('a server repeats a report that lacks more than 12,000 replicas', () => {
+  const master = new Master(4);
+  putMany(master, 12_001, ['n3', 'n4'], { replicas: 2 });
+  expect(reportNothing(master)).toMatchObject({ code: 'DFS_BUSY' });
 });
 
 function allCorrupt(): Master {

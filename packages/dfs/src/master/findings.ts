@@ -15,7 +15,7 @@ export interface Finding extends ReplicaAt {
 
 const findingsMax = 12_000;
 /** Findings that no repair will end, such as those of lost versions. They must leave room for the others. */
-const lastingMax = 10_000;
+export const lastingMax = 10_000;
 
 /**
  * Invariant: what is known about a replica never applies to its successor. Example: a corrupt replica is dropped, the log's

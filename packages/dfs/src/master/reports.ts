@@ -4,6 +4,7 @@ import { failed, type HeldBlob, type MetaReply, type RequestOf } from '../messag
 import type { BlobId, ServerId } from '../model.ts';
 import { logBusy, type MasterContext } from './context.ts';
 import { suspectsMax } from './drops.ts';
+import { lastingMax } from './findings.ts';
 
 const orphansMax = 100_000;
 const copiesPerCommand = 1_000;
@@ -103,14 +104,17 @@ function recordHeld(
 }
 
 /** Records the blobs that the server should have, and that are not in its report. False: there is no room for all. */
-function recordMissing({ state, findings }: MasterContext, report: RequestOf<'hold-report'>): boolean {
+function recordMissing(context: MasterContext, report: RequestOf<'hold-report'>): boolean {
+  const { state, findings } = context;
   const { node, asOf, after = '', through = 'g', blobs } = report;
   const there = new Set(blobs.map(({ blob }) => blob));
   for (const { blob, changedAt } of state.heldBy(node, { after, through })) {
     // The server stores the content of a log entry a moment after it has applied it.
     if (there.has(blob) || changedAt > asOf || !state.inline.isStoredBy(blob, node)) continue;
-    const isKnown = findings.at(state, blob, node)?.isCorrupt === true;
-    if (!isKnown && !findings.record({ blob, node, asOf, isCorrupt: true })) return false;
+    const good = context.replicasOf(blob)?.good ?? [];
+    // No room ever becomes free for further lost versions, so the report must not wait for it.
+    if (!good.includes(node) || (good.length === 1 && findings.byBlob.size >= lastingMax)) continue;
+    if (!findings.record({ blob, node, asOf, isCorrupt: true })) return false;
   }
   return true;
 }
