@@ -15,6 +15,8 @@ export class LogImage {
   hardState: HardStateCopy | undefined;
   commitHint = 0;
   unsettled: Unsettled | undefined;
+  /** As in `Log`, until the corruption is settled. */
+  lostLast: LogPoint | undefined;
   #isBegun = false;
 
   get last(): LogPoint {
@@ -48,7 +50,7 @@ export class LogImage {
           this.unsettled = { ...this.unsettled, isHardStateSuspect: false };
       } else if (type === frameTypes.mark && payload.length >= 8) this.commitHint = getUint53(viewOf(payload), 0);
       else if (type === frameTypes.compact && payload.length >= 16) this.#compact(pointAt(payload));
-      else if (type === frameTypes.settle) this.unsettled = undefined;
+      else if (type === frameTypes.settle) this.#settle();
     }
   }
 
@@ -97,7 +99,8 @@ export class LogImage {
       kept.push({ term: index.term(at), position: index.position(at) });
     const missing = index.first - 1 - compacted.index;
     index.reset(compacted.index);
-    for (let count = 0; count < missing; count++) index.pushHole();
+    for (let count = 0; count < missing; count++)
+      index.pushHole(index.last + 1 === this.#base.index ? this.#base.term : 0);
     for (const { term, position } of kept) index.push(term, position.segment, position.offset, position.bytes);
   }
 
@@ -124,6 +127,13 @@ export class LogImage {
     }
     if (this.index.last > index) this.index.truncate(index + 1);
     while (this.index.last < index) this.index.pushHole(this.index.last + 1 === index ? term : 0);
+    if (this.index.holeCount > 0 && this.index.has(index) && this.index.term(index) === 0)
+      this.index.replace(index, term, this.index.position(index));
+  }
+
+  #settle(): void {
+    this.unsettled = undefined;
+    this.lostLast = undefined;
   }
 
   #resetTo(point: LogPoint): void {

@@ -15,7 +15,7 @@ import type { StateFile } from './state-file.ts';
 import type { Position } from './entry-index.ts';
 import type { PreviousSegment } from './recovery.ts';
 import type { ScanTail } from './scan.ts';
-import type { Ticket } from './types.ts';
+import type { LogPoint, Ticket } from './types.ts';
 
 interface Parts extends LogGround {
   readonly image: LogImage;
@@ -67,6 +67,8 @@ export class LogWriter {
   #syncedEnd = 0;
   /** The end that the state file names. Without it, zeros in place of the newest batches would look like the end of the log. */
   #savedEnd = 0;
+  /** The last entry that is synced and still in the log. */
+  #syncedIndex = 0;
   #cancelNote: Cancel | undefined;
   #cancelRetry: Cancel = () => {};
   #isStopped = false;
@@ -121,6 +123,7 @@ export class LogWriter {
     await disk.sync(segment.file);
     this.#durableId = segment.id;
     this.#syncedEnd = batch.changesEnd;
+    this.#syncedIndex = image.index.last;
     this.queuedBytes = 0;
     await this.saveState();
   }
@@ -130,7 +133,7 @@ export class LogWriter {
     const { image, state } = this.#parts;
     const { compacted, hardState } = image;
     const [activeId, syncedEnd] = [this.#durableId, this.#syncedEnd];
-    await state.write({ activeId, syncedEnd, compacted, hardState });
+    await state.write({ activeId, syncedEnd, syncedLast: this.#syncedLast(), compacted, hardState });
     this.#savedId = activeId;
     this.#savedEnd = syncedEnd;
   }
@@ -196,6 +199,15 @@ export class LogWriter {
     this.#onIdle?.();
   }
 
+  // After a lost end, the state file alone knows how far the log went. So that entry stays until a later one is synced.
+  #syncedLast(): LogPoint {
+    const { image } = this.#parts;
+    const index = Math.max(this.#syncedIndex, image.compacted.index);
+    const term = image.term(index) ?? 0;
+    const { lostLast = { index: 0, term: 0 } } = image;
+    return term > 0 && (term - lostLast.term || index - lostLast.index) > 0 ? { index, term } : lostLast;
+  }
+
   get #isNoted(): boolean {
     return this.#savedId === this.#durableId && this.#savedEnd === this.#syncedEnd;
   }
@@ -225,6 +237,7 @@ export class LogWriter {
 
   // Entries above this index are replaced, so those in unfinished batches no longer count.
   #cutBack(last: number): void {
+    this.#syncedIndex = Math.min(this.#syncedIndex, last);
     for (const batch of [this.#inFlight, ...this.#full, this.#open])
       if (batch !== undefined) batch.lastIndex = Math.min(batch.lastIndex, last);
   }
@@ -339,6 +352,7 @@ export class LogWriter {
   #finish(batch: Batch): void {
     this.#inFlight = undefined;
     if (batch.changesEnd > 0 || batch.segment.id !== this.#durableId) this.#syncedEnd = batch.changesEnd;
+    if (batch.changesEnd > 0) this.#syncedIndex = batch.lastIndex;
     this.#durableId = batch.segment.id;
     this.#noteLater();
     this.queuedBytes -= batch.usedBytes;

@@ -61,6 +61,11 @@ export interface Log extends Listenable<LogEvent>, Closable {
   readonly recovered: Recovered;
   /** Where the corruption of `recovered` is. */
   readonly damageSites?: DamageSites;
+  /**
+   * If the end of the log is lost or unreadable: the last entry that is known to have been synced. Entries of the last
+   * second before a crash may have followed it.
+   */
+  readonly lostLast?: LogPoint | undefined;
   readonly entries: LogEntries;
   readonly snapshots: Snapshots;
   /** The setting `entryBytesMax`. */
@@ -123,6 +128,7 @@ const sideBytes = 2 * frameBytes(8 + hardStateBytesMax);
 export class OpenLog implements Log, LogOwner {
   readonly recovered: Recovered;
   readonly damageSites: DamageSites;
+  readonly lostLast: LogPoint | undefined;
   readonly entries: LogEntries;
   readonly snapshots: SnapshotStore;
   readonly entryBytesMax: number;
@@ -165,6 +171,7 @@ export class OpenLog implements Log, LogOwner {
     this.#ground = ground;
     this.#patience = patience;
     this.damageSites = found.sites;
+    this.lostLast = image.lostLast;
     this.#unlock = unlock;
     this.#image = image;
     this.#stateFile = state;

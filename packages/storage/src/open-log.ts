@@ -85,7 +85,7 @@ async function markEnd(disk: Disk, folder: string, { sites, isEndMarked }: Recov
 }
 
 /** The contents of a log on disk. */
-export interface LogInspection extends Pick<Log, 'entries' | 'recovered' | 'damageSites'> {
+export interface LogInspection extends Pick<Log, 'entries' | 'recovered' | 'damageSites' | 'lostLast'> {
   readonly snapshots: Pick<SnapshotStore, 'latest' | 'open'>;
 }
 
@@ -103,7 +103,13 @@ export async function inspectLog(options: Pick<OpenLogOptions, 'disk' | 'logger'
 function inspectionOf(disk: Disk, folder: string, { found, snapshots }: Finding): LogInspection {
   const { image, sites } = found;
   const entries = entriesOf(image, new TailCache(0), new LogReader(disk, folder, image), () => {});
-  return { recovered: describe(image, snapshots.latest), damageSites: sites, snapshots, entries };
+  return {
+    recovered: describe(image, snapshots.latest),
+    damageSites: sites,
+    lostLast: image.lostLast,
+    snapshots,
+    entries,
+  };
 }
 
 async function find(disk: Disk, folder: string, logger: Logger): Promise<Finding> {

@@ -103,12 +103,14 @@ export async function recover(options: RecoverOptions): Promise<RecoveredLog> {
     if (end !== undefined) ends.set(segment.id, end);
   }
   if (!ends.has(scan.tail.segment)) ends.set(scan.tail.segment, scan.tail.end + frameHeaderBytes);
-  const isShort = endsEarly(scan.tail, used, found);
+  const isShort = endsEarly(scan.tail, used, found, image.index.last);
   const isUncertain = isShort || scan.isUncertain || lacksSuccessor({ used, unused, isSealed: scan.isSealed, found });
   judge(image, { found, snapshot, isUncertain });
   const { damageCount } = scan;
   const isEndMarked = files.includes(lostEndFile(folder));
   const sites = sitesOf(options, { scan, image, used, activeId: found.record?.activeId ?? 0, isShort, isEndMarked });
+  const syncedLast = found.record?.syncedLast;
+  if ((sites.isEndLost || image.last.term === 0) && syncedLast?.index !== 0) image.lostLast = syncedLast;
   if (damageCount > 0 || isUncertain)
     logger.log('warn', 'storage.damage', { folder, damageCount, isUncertain, files: sites.files.join(' ') });
   const idMax = Math.max(0, found.record?.activeId ?? 0, ...candidates.map(({ id }) => id));
@@ -236,9 +238,10 @@ function sortOut(candidates: readonly Candidate[], activeId: number): { used: Ca
 
 // Whether the newest segment ends before the place up to which it was synced. A note about an older segment says nothing,
 // because the next start, perhaps of an older release, has decided where that one ends.
-function endsEarly(tail: ScanTail, used: readonly Candidate[], { record }: StateFound): boolean {
+function endsEarly(tail: ScanTail, used: readonly Candidate[], { record }: StateFound, lastIndex: number): boolean {
   if (record === undefined || record.activeId !== used.at(-1)?.id) return false;
-  return (tail.segment === record.activeId ? tail.end : 0) < record.syncedEnd;
+  if (tail.segment === record.activeId) return tail.end < record.syncedEnd;
+  return record.syncedEnd > 0 || lastIndex < record.syncedLast.index;
 }
 
 interface Ending {

@@ -9,6 +9,7 @@ import { isLost, unlessGone } from './lost-files.ts';
 const slotBytes = 4_096;
 const magic = 0x534c_4f47; // "GOLS"
 const bodyBytes = 64;
+const syncedLastOffset = 4_072;
 
 /** The second copy of the most important data of a log. */
 export interface StateRecord {
@@ -16,6 +17,8 @@ export interface StateRecord {
   readonly activeId: number;
   /** The frames of the active segment were synced up to this offset. 0: unknown, as older releases write it. */
   readonly syncedEnd: number;
+  /** The last entry that was synced. Index 0: unknown, as older releases write it. */
+  readonly syncedLast: LogPoint;
   readonly compacted: LogPoint;
   readonly hardState: HardStateCopy | undefined;
 }
@@ -89,7 +92,8 @@ export class StateFile {
   }
 }
 
-function encodeSlot({ activeId, syncedEnd, compacted, hardState }: StateRecord, generation: number): Uint8Array {
+function encodeSlot(record: StateRecord, generation: number): Uint8Array {
+  const { activeId, syncedEnd, syncedLast, compacted, hardState } = record;
   const bytes = new Uint8Array(slotBytes);
   const view = viewOf(bytes);
   view.setUint32(0, magic, true);
@@ -98,6 +102,7 @@ function encodeSlot({ activeId, syncedEnd, compacted, hardState }: StateRecord, 
   view.setUint32(48, hardState?.bytes.length ?? 0, true);
   view.setUint32(52, syncedEnd, true);
   if (hardState !== undefined) bytes.set(hardState.bytes, bodyBytes);
+  bytes.set(numbers(syncedLast.index, syncedLast.term), syncedLastOffset);
   view.setUint32(slotBytes - 4, crc32(bytes, 0, slotBytes - 4), true);
   return bytes;
 }
@@ -120,6 +125,7 @@ function decodeSlot(
     record: {
       activeId: getUint53(view, 16),
       syncedEnd: view.getUint32(52, true),
+      syncedLast: { index: getUint53(view, syncedLastOffset), term: getUint53(view, syncedLastOffset + 8) },
       compacted: { index: getUint53(view, 24), term: getUint53(view, 32) },
       hardState: sequence === 0 ? undefined : { sequence, bytes: bytes.slice(bodyBytes, end) },
     },

@@ -321,6 +321,7 @@ describe('zeros up to the end of the newest segment', () => {
     for (let run = 0; run < 3; run++) {
       await using log = await openLog({ disk: memoryDisk(damaged), clock, config: smallConfig });
       expect([log.recovered.damage?.uncertainFrom, log.damageSites?.isEndLost]).toEqual([15, true]);
+      expect(log.lostLast).toEqual({ index: 20, term: 1 });
     }
   });
 
