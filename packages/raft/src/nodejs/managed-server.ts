@@ -180,6 +180,7 @@ export class ManagedServer {
   get isEmpty(): boolean {
     if (this.#isFenced) return false;
     const status = this.status();
+    if (status?.loss !== undefined) return false;
     return status === undefined || (status.lastIndex === 0 && status.configuration.voters.length === 0);
   }
 

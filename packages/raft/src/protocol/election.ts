@@ -3,7 +3,7 @@ import type { VoteRequest, VoteResponse } from './messages.ts';
 import type { ServerId, Term } from './types.ts';
 import { allVoters, comparePriorities, majority } from './configurations.ts';
 import { beginLeading } from './leader.ts';
-import { endRecovery, mayVoteFor } from './follower.ts';
+import { endRecovery, mayVoteFor } from './recovery.ts';
 import { becomeFollower, electionTimeoutMs, isPatient, stepDown, waitForElection } from './roles.ts';
 import { drop, send, setTerm, setVote, type RaftState } from './state.ts';
 
@@ -63,7 +63,7 @@ export function onElectionTimeout(state: RaftState): void {
   if (!isElectable(state)) {
     if (leader !== undefined && election.connected.has(leader) && isPatient(state)) election.doubted.add(leader);
     // A learner starts no election, but must not report a leader that it no longer hears.
-    if (role !== 'follower' || !state.isVoter || state.isAside) stepDown(state);
+    if (role !== 'follower' || !state.isVoter || state.isAside || state.recovery.isNeeded) stepDown(state);
     return waitForElection(state, state.now + electionTimeoutMs(state));
   }
   if (role !== 'follower') election.failedRounds++;

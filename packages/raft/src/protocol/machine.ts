@@ -8,14 +8,15 @@ import * as election from './election.ts';
 import * as follower from './follower.ts';
 import * as leader from './leader.ts';
 import * as reads from './reads.ts';
+import * as recovery from './recovery.ts';
 import { becomeFollower } from './roles.ts';
-import { drop, emit, RaftState, refuse, send, type RaftMachineOptions } from './state.ts';
+import { drop, emit, knownConfiguration, RaftState, refuse, send, type RaftMachineOptions } from './state.ts';
 
 /** If a timer fires this much too late, the process or the machine was paused. */
 const lateMs = 3;
 
 /** The status of a server: role, term and indexes. */
-export interface RaftStatus {
+export interface RaftStatus extends recovery.RecoveryStatus {
   readonly id: ServerId;
   readonly role: RoleName;
   readonly term: Term;
@@ -115,6 +116,7 @@ export class RaftMachine implements Machine<Input, Effect> {
   status(): RaftStatus {
     const state = this.#state;
     const { log, configurations, election, leading } = state;
+    const known = knownConfiguration(state);
     return {
       id: state.id,
       role: state.role,
@@ -128,11 +130,12 @@ export class RaftMachine implements Machine<Input, Effect> {
       durableIndex: log.durable,
       firstIndex: log.base.index + 1,
       snapshotIndex: state.snapshot?.index ?? 0,
-      configuration: state.configuration,
-      configurationIndex: configurations.newest.index,
+      configuration: known.configuration,
+      configurationIndex: known.index,
       committedConfiguration: configurations.entryAt(state.commit),
       isCaughtUp: isCaughtUp(state),
       isRecovering: state.recovery.isNeeded,
+      ...recovery.recoveryStatus(state),
       ...(state.isLowOnSpace && { isLowOnSpace: true }),
       stoppedFor: state.stoppedFor,
       followers: Object.fromEntries(
@@ -174,7 +177,7 @@ const inputHandlers: {
 } = {
   wake: () => {},
   start(state) {
-    follower.startRecovery(state);
+    recovery.startRecovery(state);
     election.startElections(state);
   },
   receive: (state, { from, message }) => receive(state, from, message),
@@ -244,12 +247,10 @@ const messageHandlers: { readonly [Type in Message['type']]: MessageHandler<Extr
   'read-index-request': reads.onReadIndexRequest,
   'read-index-response': reads.onReadIndexResponse,
   'recovery-request'(state, from, { life }) {
-    const isLeader = state.role === 'leader';
-    if (isLeader) leader.onFollowerLoss(state, from, life);
-    // The response need not wait for the disk, because it guarantees nothing.
-    send(state, from, { type: 'recovery-response', term: state.term, life, last: state.log.last, isLeader });
+    if (state.role === 'leader') leader.onFollowerLoss(state, from, life);
+    recovery.onRecoveryRequest(state, from, life);
   },
-  'recovery-response': follower.onRecoveryResponse,
+  'recovery-response': recovery.onRecoveryResponse,
 };
 
 /** Whether this server accepts proposals. */
@@ -274,7 +275,7 @@ function runDeadlines(state: RaftState): void {
     // No entries followed that could have carried the commit index, so it is sent alone.
     else if (name === 'news') state.leading.mustTell = true;
     else if (name === 'transfer') leader.onHandoverTimeout(state);
-    else if (name === 'recovery') follower.askForRecovery(state);
+    else if (name === 'recovery') recovery.askForRecovery(state);
     else {
       state.isStalled = state.disk.waitingSince !== undefined;
       if (state.isStalled) leader.escape(state);

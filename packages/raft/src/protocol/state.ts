@@ -2,7 +2,17 @@ import { Deadlines, invariant, type Millis, type Random } from '@grp/core';
 import type { RaftConfig } from '../config.ts';
 import type { Effect, Refusal, Ticket } from './effects.ts';
 import type { AppendResponse, Message, RecoveryResponse } from './messages.ts';
-import type { Configuration, Entry, HardState, LogIndex, RoleName, ServerId, SnapshotInfo, Term } from './types.ts';
+import type {
+  Configuration,
+  Entry,
+  HardState,
+  LogIndex,
+  LogPosition,
+  RoleName,
+  ServerId,
+  SnapshotInfo,
+  Term,
+} from './types.ts';
 import { allServers, Configurations, emptyConfiguration, isVoter, type ConfigurationEntry } from './configurations.ts';
 import { DiskQueue, LogView, type LogContents } from './log.ts';
 import type { Progress } from './progress.ts';
@@ -158,6 +168,12 @@ export interface Damage {
   readonly hardState: boolean;
   /** Set if more than a torn write is lost: entries up to here are known to have been committed. */
   readonly committed?: LogIndex;
+  /** The last entry that the server is known to have held, if its usable log ends before that one. */
+  readonly held?: LogPosition;
+  /** The server has certainly held no entry after `held`, or after its log. */
+  readonly isEndKnown?: boolean;
+  /** The newest configuration that the server is known to have held. */
+  readonly configuration?: ConfigurationEntry;
 }
 
 type DeadlineName = 'election' | 'heartbeat' | 'news' | 'stall' | 'transfer' | 'recovery';
@@ -313,11 +329,14 @@ class RecoveryState {
   readonly reports = new Map<ServerId, RecoveryResponse>();
   goal: { readonly term: Term; readonly through: LogIndex } | undefined;
 
-  /** As in `Damage`. */
-  readonly committed: LogIndex | undefined;
+  /** What the start has found; empty after the recovery. */
+  damage: Partial<Damage>;
+  /** When other voters have last said that they recover. */
+  readonly requestedAt = new Map<ServerId, Millis>();
 
-  constructor({ log, hardState, committed }: Damage) {
-    this.committed = committed;
+  constructor(damage: Damage) {
+    const { log, hardState } = damage;
+    this.damage = damage;
     this.isNeeded = log || hardState;
     this.isTermUnknown = hardState;
   }
@@ -359,8 +378,8 @@ class Patience {
 /** If the log has entries of a later term, this term had started. A vote in it would be on disk. */
 function hardStateOf(restored: Restored | undefined): HardState {
   if (restored === undefined) return { term: 0, vote: undefined };
-  const { hardState, log, snapshot } = restored;
-  const seen = Math.max(log.runs.at(-1)?.term ?? log.base.term, snapshot?.term ?? 0);
+  const { hardState, log, snapshot, damage } = restored;
+  const seen = Math.max(log.runs.at(-1)?.term ?? log.base.term, snapshot?.term ?? 0, damage.held?.term ?? 0);
   return seen > hardState.term ? { term: seen, vote: undefined } : hardState;
 }
 
@@ -434,8 +453,14 @@ export function installed(state: RaftState, snapshot: SnapshotInfo, isOnDisk = t
   tellConfiguration(state);
 }
 
-function tellConfiguration(state: RaftState): void {
-  emit(state, { type: 'configuration', ...state.configurations.newest });
+/** The newest configuration of the log, or a later one that a corrupt log has lost and not got back yet. */
+export function knownConfiguration({ recovery, log, configurations }: RaftState): ConfigurationEntry {
+  const lost = recovery.damage.configuration;
+  return lost !== undefined && lost.index > log.lastIndex ? lost : configurations.newest;
+}
+
+export function tellConfiguration(state: RaftState): void {
+  emit(state, { type: 'configuration', ...knownConfiguration(state) });
 }
 
 /** What a server that is quarantined reports, below every priority of a program. So leaders do not hand over to it. */

@@ -39,6 +39,11 @@ export interface LogPosition {
   readonly term: Term;
 }
 
+/** Negative: a log that ends at `a` is less up-to-date than one that ends at `b`. */
+export function comparePositions(a: LogPosition, b: LogPosition): number {
+  return a.term - b.term || a.index - b.index;
+}
+
 /** The data that must survive a crash in addition to the log. */
 export interface HardState {
   readonly term: Term;

@@ -18,7 +18,8 @@ import type {
   SnapshotPosition,
   SnapshotRange,
 } from '../protocol/effects.ts';
-import { lossOf } from './loss.ts';
+import { readDamage, readOrNothing } from './damage.ts';
+import { decodeHardState, encodeHardState } from './hard-state.ts';
 import { busyRhythm, idleRhythm, Pace, type Rhythm } from './pace.ts';
 import type { ConfigurationEntry } from '../protocol/configurations.ts';
 import type { TermRun } from '../protocol/log.ts';
@@ -81,25 +82,17 @@ export async function readStored(log: LogInspection, payloads: PayloadCodec) {
   const base: LogPosition = isReachable ? compacted : { index: info?.index ?? 0, term: info?.term ?? 0 };
   const { configurations, ...found } = await scan(log, base, isReachable ? endOf(log) : base.index, payloads);
   const isNew = hardState === undefined && damage === undefined && found.last === 0 && info === undefined;
-  const stored = readHardState(hardState);
-  const restored: Restored | undefined = isNew
-    ? undefined
-    : { ...stored, log: found, configurations, snapshot: info, commit, damage: damageOf(log, stored.damage) };
-  return { found, restored };
-}
+  if (isNew) return { found, restored: undefined };
 
-/** What this start has found, and what an earlier one has noted before it removed the corrupt entries. */
-function damageOf(log: LogInspection, noted: Damage): Damage {
-  const { damage, compacted, commitHint } = log.recovered;
-  const isLogDamaged =
-    damage !== undefined &&
-    (damage.corrupt.length > 0 || damage.uncertainFrom !== undefined || damage.snapshotLost !== undefined);
-  const isLoss = lossOf(log) !== undefined || noted.committed !== undefined;
-  return {
-    log: isLogDamaged || noted.log,
-    hardState: damage?.hardState === 'suspect' || noted.hardState,
-    ...(isLoss && { committed: Math.max(commitHint, compacted.index, noted.committed ?? 0) }),
+  const restored: Restored = {
+    hardState: decodeHardState(hardState).hardState,
+    log: found,
+    configurations,
+    snapshot: info,
+    commit,
+    damage: await readDamage(log, { index: found.last, term: found.runs.at(-1)?.term ?? base.term }),
   };
+  return { found, restored };
 }
 
 /** A change of the log, which returns its ticket. `done` is called when it is synced, or with the reason of a failure. */
@@ -121,11 +114,9 @@ export class LogStorage implements RaftStorage {
   /** Whether the log begins after a lost snapshot. Only the start can tell, because a compaction moves the beginning, too. */
   readonly #hasGap: boolean;
   #hardState: HardState;
-  /**
-   * Stored with the hard state until the server has recovered, because the log forgets corruption in entries that it
-   * removes.
-   */
+  /** These two are stored with the hard state. */
   #damage: Damage | undefined;
+  #configuration: ConfigurationEntry | undefined;
   /** Changes that the log has no space for, in order. */
   readonly #blocked: Change[] = [];
   /** Changes that are not synced yet, by ticket. */
@@ -152,9 +143,10 @@ export class LogStorage implements RaftStorage {
       readonly hasGap?: boolean;
     },
   ) {
-    const { hardState = noHardState, damage } = options.restored ?? {};
+    const { hardState = { term: 0, vote: undefined }, damage } = options.restored ?? {};
     this.#hardState = hardState;
     this.#damage = damage?.log === true || damage?.hardState === true ? damage : undefined;
+    if (damage?.committed !== undefined) this.#configuration = decodeHardState(log.recovered.hardState).configuration;
     this.#log = log;
     this.#payloads = options.payloads;
     this.#random = options.random;
@@ -189,7 +181,7 @@ export class LogStorage implements RaftStorage {
         if (entries.length > 0 || truncateFrom !== undefined || reset !== undefined) this.#dropDamaged();
         if (reset !== undefined) log.reset(reset);
         if (truncateFrom !== undefined && truncateFrom <= log.entries.lastIndex) log.truncate(truncateFrom);
-        ticket = log.append(pieces[0] ?? [], hardState && writeHardState(hardState, this.#damage), handedOver);
+        ticket = log.append(pieces[0] ?? [], hardState && this.#encode(hardState), handedOver);
         this.#hardState = hardState ?? this.#hardState;
         next = 1;
       }
@@ -223,8 +215,20 @@ export class LogStorage implements RaftStorage {
       const ticket = this.#log.settle();
       if (this.#damage === undefined) return ticket;
       this.#damage = undefined;
-      return this.#log.append([], writeHardState(this.#hardState, undefined));
+      return this.#log.append([], this.#encode(this.#hardState));
     });
+  }
+
+  /** Stores the newest configuration beside the log, so that no corrupt entry or snapshot hides who votes. */
+  saveConfiguration({ index, configuration }: ConfigurationEntry): void {
+    const isFirst = this.#configuration === undefined;
+    if (isFirst && configuration.voters.length === 0) return;
+    this.#configuration = { index, configuration };
+
+    // An empty log stays empty until its first term, and a restart repeats no write.
+    const stored = decodeHardState(this.#log.recovered.hardState).configuration;
+    if (isFirst && (stored === undefined ? this.#hardState.term === 0 : stored.index === index)) return;
+    this.#change(() => this.#log.append([], this.#encode(this.#hardState)));
   }
 
   saveSnapshot(
@@ -353,7 +357,11 @@ export class LogStorage implements RaftStorage {
   }
 
   #noteDamage(): void {
-    if (this.#damage !== undefined) this.#log.append([], writeHardState(this.#hardState, this.#damage));
+    if (this.#damage !== undefined) this.#log.append([], this.#encode(this.#hardState));
+  }
+
+  #encode(hardState: HardState): Uint8Array {
+    return encodeHardState({ hardState, damage: this.#damage, configuration: this.#configuration });
   }
 
   /** Changes the log, at once or when there is space. Later changes wait for earlier ones. */
@@ -425,17 +433,7 @@ function newest(entries: readonly Entry[]): Entry[] {
 
 function endOf({ recovered }: LogInspection): LogIndex {
   const { damage, lastIndex } = recovered;
-  const hole = damage?.corrupt[0]?.from ?? Infinity;
-  return Math.min(lastIndex, hole - 1, (damage?.uncertainFrom ?? Infinity) - 1);
-}
-
-async function readOrNothing(log: LogInspection, from: LogIndex, to: LogIndex) {
-  try {
-    return await log.entries.read(from, to, readBytes);
-  } catch (cause) {
-    if (cause instanceof GrpError && cause.code === 'STORAGE_DAMAGED') return [];
-    throw cause;
-  }
+  return Math.min(lastIndex, (damage?.corrupt[0]?.from ?? Infinity) - 1);
 }
 
 /** Stops before an entry that cannot be decoded. */
@@ -510,40 +508,4 @@ function readMetadata({ metadata }: { readonly metadata: Uint8Array }) {
   if (reader.varint() !== 1) return undefined;
   const label = { id: reader.text(), configuration: readConfiguration(reader) };
   return reader.isBroken ? undefined : label;
-}
-
-const noHardState: HardState = { term: 0, vote: undefined };
-const damageBits = { log: 1, hardState: 2, committed: 4 } as const;
-
-/** Older releases read only the term and the vote. */
-function writeHardState({ term, vote }: HardState, damage: Damage | undefined): Uint8Array {
-  const writer = new ByteWriter(64)
-    .varint(term)
-    .varint(vote === undefined ? 0 : 1)
-    .text(vote ?? '');
-  if (damage === undefined) return writer.finish();
-  const bits =
-    (damage.log ? damageBits.log : 0) |
-    (damage.hardState ? damageBits.hardState : 0) |
-    (damage.committed === undefined ? 0 : damageBits.committed);
-  return writer
-    .varint(bits)
-    .varint(damage.committed ?? 0)
-    .finish();
-}
-
-function readHardState(bytes: Uint8Array | undefined): Pick<Restored, 'hardState' | 'damage'> {
-  const reader = new ByteReader(bytes ?? writeHardState(noHardState, undefined));
-  const term = reader.varint();
-  const hasVote = reader.varint() === 1;
-  const vote = reader.text();
-  const [bits, committed] = reader.remaining > 0 ? [reader.varint(), reader.varint()] : [0, 0];
-  return {
-    hardState: { term, vote: hasVote ? vote : undefined },
-    damage: {
-      log: (bits & damageBits.log) !== 0,
-      hardState: (bits & damageBits.hardState) !== 0,
-      ...((bits & damageBits.committed) !== 0 && { committed }),
-    },
-  };
 }

@@ -1,12 +1,11 @@
-import { defineErrors, GrpError } from '@grp/core';
+import { defineErrors } from '@grp/core';
 import type { LogInspection } from '@grp/storage';
 import { configurationOf } from './log-storage.ts';
 import { lossOf, lossText } from './loss.ts';
-import { PayloadCodec } from '../protocol/payload.ts';
+import { readNewestConfiguration } from './damage.ts';
+import { decodeHardState } from './hard-state.ts';
 import { allVoters } from '../protocol/configurations.ts';
-import type { Configuration, ServerId } from '../protocol/types.ts';
-
-const readBytes = 1_048_576;
+import type { ServerId } from '../protocol/types.ts';
 
 /** The server whose log is opened. */
 interface LogUser {
@@ -15,7 +14,7 @@ interface LogUser {
   readonly folder: string;
   /** The first voters of its group, if it was one of them. */
   readonly firstVoters: readonly ServerId[] | undefined;
-  /** Whether it knows of other servers. This counts only if the log no longer says who votes. */
+  /** Whether it knows of other servers. This counts only if the hard state does not say who votes. */
   readonly hasPeers: boolean;
   /** The command of a node that gives up the lost entries. Absent: a program runs the server. */
   readonly recoverCommand?: string | undefined;
@@ -29,11 +28,14 @@ export async function refuseLoss(found: LogInspection, server: LogUser): Promise
   const { id, folder, firstVoters, hasPeers, recoverCommand } = server;
   const loss = lossOf(found);
   if (loss === undefined) return;
-  const { snapshot } = found.recovered;
-  const newest = (await newestConfiguration(found)) ?? (snapshot && configurationOf(snapshot));
+  const { snapshot, hardState } = found.recovered;
+  const newest = (await readNewestConfiguration(found))?.configuration ?? (snapshot && configurationOf(snapshot));
   const voters = newest === undefined ? (loss.isSnapshotLost ? undefined : firstVoters) : allVoters(newest);
   const hasOthers = (voters ?? firstVoters ?? []).some((voter) => voter !== id);
-  if (hasOthers || (voters === undefined && hasPeers)) return;
+  // Releases up to 0.4.0 keep the voters only in the log, so its lost part may have added some.
+  const mayHaveGrown = decodeHardState(hardState).configuration === undefined;
+  if (hasOthers || (mayHaveGrown && hasPeers)) return;
+
   const files = (loss.files.length > 0 ? loss.files : ['log']).map((file) => `${folder}/${file}`).join(', ');
   const isProgram = recoverCommand === undefined;
   const how = isProgram
@@ -42,28 +44,6 @@ export async function refuseLoss(found: LogInspection, server: LogUser): Promise
   const giveUp = loss.isSnapshotLost ? '' : ` Or continue without these entries; ${how}`;
   const hint = `Nothing was changed. Move the directory away and restore a backup${isProgram ? ' with restoreRaft' : ''}.${giveUp}`;
   throw lossError('RAFT_DATA_LOST', { context: { files, entries: lossText(loss) }, hint });
-}
-
-/** Also looks behind corrupt entries, because the group may have grown since. */
-async function newestConfiguration({ entries, recovered }: LogInspection): Promise<Configuration | undefined> {
-  const payloads = new PayloadCodec();
-  let newest: Configuration | undefined;
-  const first = Math.max(entries.firstIndex, (recovered.snapshot?.index ?? 0) + 1);
-  for (let next = first; next <= entries.lastIndex;) {
-    const hole = recovered.damage?.corrupt.find(({ from, to }) => from <= next && next <= to);
-    const read = hole === undefined ? await entries.read(next, entries.lastIndex, readBytes).catch(noneIfDamaged) : [];
-    for (const { payload: bytes } of read) {
-      const payload = payloads.decode(bytes);
-      if (payload?.type === 'configuration') newest = payload.configuration;
-    }
-    next = (read.at(-1)?.index ?? hole?.to ?? next) + 1;
-  }
-  return newest;
-}
-
-function noneIfDamaged(cause: unknown): [] {
-  if (cause instanceof GrpError && cause.code === 'STORAGE_DAMAGED') return [];
-  throw cause;
 }
 
 /** The error of a server that cannot get its data back. */

@@ -377,6 +377,7 @@ class RaftNode implements Raft {
       peers,
       clock,
       onEffect: (effect) => {
+        if (effect.type === 'configuration') storage.saveConfiguration(effect);
         if (effect.type === 'role' || effect.type === 'configuration' || effect.type === 'recovered')
           this.#events.emit(effect);
         else if (effect.type === 'apply')
@@ -389,7 +390,11 @@ class RaftNode implements Raft {
       ...(defer && { defer }),
     });
     const serving = this.#serving(replica, sessioned);
-    peers.configure(machine.status().configuration);
+    const { configuration, configurationIndex } = machine.status();
+    peers.configure(configuration);
+    // A corrupt log of an older release may show outdated voters.
+    if (restored?.damage.committed === undefined)
+      storage.saveConfiguration({ index: configurationIndex, configuration });
     this.#parts = { replica, storage, scrubber: this.#watchDamage(replica, storage), peers };
     storage.onSpace = (isLow) => replica.setLowOnSpace(isLow);
     storage.onUnsaved = (error) => this.#snapshotFailed(error);
@@ -678,8 +683,13 @@ function withoutOriginal(restored: Restored, forkedAt: LogIndex | undefined): Re
   if (forkedAt === undefined) return restored;
   const forget = <Entry extends ConfigurationEntry>(entry: Entry): Entry =>
     entry.index > forkedAt ? entry : { ...entry, configuration: { ...entry.configuration, addresses: {} } };
-  const { snapshot, configurations } = restored;
-  return { ...restored, snapshot: snapshot && forget(snapshot), configurations: configurations.map(forget) };
+  const { snapshot, configurations, damage } = restored;
+  return {
+    ...restored,
+    snapshot: snapshot && forget(snapshot),
+    configurations: configurations.map(forget),
+    damage: { ...damage, ...(damage.configuration && { configuration: forget(damage.configuration) }) },
+  };
 }
 
 const fullDiskHint =

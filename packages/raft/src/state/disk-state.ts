@@ -219,7 +219,7 @@ export function hasOtherVoters(
   restored: Restored | undefined,
   firstVoters: readonly string[] = [],
 ): boolean {
-  const newest = restored?.configurations.at(-1) ?? restored?.snapshot;
+  const newest = restored?.damage.configuration ?? restored?.configurations.at(-1) ?? restored?.snapshot;
   const voters = newest === undefined ? firstVoters : allVoters(newest.configuration);
   // A server that was added and has lost its snapshot knows no voters.
   return voters.length === 0 || voters.some((voter) => voter !== id);

@@ -73,7 +73,7 @@ export function admits(state: GroupState, from: ServerId, greeting: string): boo
   if (status === undefined) return false;
   if (mayHaveLostDisk(state) && !hasCleared(state, from)) return false;
   // Nobody can lead a group without its only voter. This holds even before the group has an id.
-  const isOnlyVoter = allVoters(status.configuration).join(' ') === status.id;
+  const isOnlyVoter = allVoters(status.configuration).join(' ') === status.id && status.loss === undefined;
   if (isOnlyVoter && !hasServer(state, from)) return false;
   const own = greetingOf(memory);
   if (own === '' || greeting === '' || own.slice(1) === greeting.slice(1)) return true;
@@ -295,6 +295,8 @@ function agreedId(state: GroupState, own: GroupId): GroupId {
  * because no other server responded when it started. It has stored nothing, so it can still become a new server.
  */
 export function mustStartOver(state: GroupState): boolean {
+  if (state.status?.loss !== undefined) return false;
+
   const { groupId: own } = state.memory;
   if (mayHaveLostDisk(state)) return isCountedAsVoter(state);
   if (own?.state !== 'founded' || state.status?.lastIndex !== 0) return false;

@@ -205,6 +205,7 @@ export interface GroupState {
 export function phaseOf({ identity, looking, status }: GroupState): Phase {
   if (identity === undefined) return looking === undefined ? 'starting' : 'looking';
   if (status === undefined) return 'starting';
+  if (status.loss !== undefined) return 'member';
   return allServers(status.configuration).length === 0 && status.lastIndex === 0 ? 'new' : 'member';
 }
 
