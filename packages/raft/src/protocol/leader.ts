@@ -219,6 +219,7 @@ export function onAppendResponse(state: RaftState, from: ServerId, response: App
   progress.isLowOnSpace = response.isLowOnSpace;
   progress.isPatient = response.isPatient === true;
   const { recoveringLife: life, mismatch, match } = response;
+  const wasRecovering = progress.recovery !== undefined;
   if (life !== undefined) {
     if (progress.recovery?.life !== life) return onFollowerLoss(state, from, life);
   } else if (!isSetBack(state, progress, response)) {
@@ -227,6 +228,8 @@ export function onAppendResponse(state: RaftState, from: ServerId, response: App
   }
   if (mismatch !== undefined) onMismatch(state, progress, mismatch);
   else onMatch(state, progress, match);
+  // What it has acknowledged during its recovery counts from now on.
+  if (wasRecovering && progress.recovery === undefined) advanceCommit(state);
 }
 
 /**
