@@ -148,6 +148,14 @@ describe('a server', () => {
     expect([0, 1].map((lastIndex) => mustStartOver(stateOf({ ...given, lastIndex })))).toEqual([true, false]);
   });
 
+  test('that has lost its log is neither new nor alone', () => {
+    const peers = { b: { groupId: final } };
+    const emptied = stateOf({ groupId: { value: 'y', state: 'founded' }, voters: [], lastIndex: 0, peers });
+    const first = stateOf({ voters: ['a'] });
+    for (const { status } of [emptied, first]) Object.assign(status, { loss: { silentVoters: [] } });
+    expect([viewOf(emptied).phase, mustStartOver(emptied), admits(first, 'b', '=x')]).toEqual(['member', false, true]);
+  });
+
   test('tells a server of its removal also if that has a snapshot from after the removal', () => {
     const state = stateOf({});
     Object.assign(state.status, { committedConfiguration: { index: 3, configuration: state.status.configuration } });

@@ -1,5 +1,9 @@
 // Several servers with corrupt logs at once. The group heals while each committed entry has a good copy, or it stops.
+import { scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
+import { encodeMapCommand } from '../src/index.ts';
+import { decodeHardState, encodeHardState } from '../src/server/hard-state.ts';
+import { corruptionRun } from './support/corruption-run.ts';
 import { Cluster, keys, port } from './support/disk-cluster.ts';
 
 const three = ['a', 'b', 'c'];
@@ -91,6 +95,60 @@ describe('a group elects no leader', () => {
   });
 });
 
+describe('a group heals', () => {
+  test('if one log has a corrupt entry, one is cut short, and one is behind', async () => {
+    const cluster = await withOneBehind();
+    cluster.rot('a', 'key-105', '.seg');
+    await truncate(cluster, 'b', 'key-130');
+    await run(cluster);
+    expect(three.flatMap((id) => cluster.missing(id))).toEqual([]);
+  });
+
+  test('two corrupt logs from each other while the third server is down, and they stay repaired', async () => {
+    const cluster = await withOneBehind();
+    await cluster.settle(cluster.world.host('a').disk.remove(cluster.rot('a', 'key-100', '.seg')));
+    cluster.rot('b', 'key-150', '.seg');
+    await run(cluster, ['a', 'b']);
+    expect([cluster.missing('a'), cluster.missing('b')]).toEqual([[], []]);
+    await stopAll(cluster);
+    for (const id of ['a', 'b']) expect((await cluster.start(id)).log.recovered.damage).toBeUndefined();
+  });
+
+  test('if only a server that is behind has a good snapshot', async () => {
+    const cluster = await grown();
+    await run(cluster, ['a', 'b'], ['a']);
+    await cluster.write(['late']);
+    await stopAll(cluster);
+    for (const id of ['a', 'b']) cluster.rot(id, 'key-110', '.snapshot');
+    await run(cluster, three, ['a']);
+    expect(three.flatMap((id) => cluster.missing(id))).toEqual([]);
+    expect(cluster.servers.get('c')?.map.get('late')).toBeDefined();
+  });
+
+  test.each([2, 3])('if one of %i voters has a corrupt entry that was never committed', async (count) => {
+    const ids = three.slice(0, count);
+    const cluster = new Cluster(ids);
+    await run(cluster, ids, ids);
+    await cluster.write(['first']);
+    const leader = await cluster.leader();
+    const { id } = leader.status();
+    for (const other of ids) if (other !== id) cluster.cut(other);
+    for (const key of ['stranded', 'behind']) {
+      leader.propose(encodeMapCommand({ type: 'put', key, value: '' })).catch(() => {});
+      await cluster.world.run(30);
+    }
+    cluster.cut(id);
+    cluster.rot(id, 'stranded', '.seg');
+    expect((await run(cluster, ids, ids)).filter(({ isRecovering }) => isRecovering)).toEqual([]);
+  });
+});
+
+test('under random corruption of any servers, a group heals or rightly stops', async () => {
+  const outcomes = new Set<string>();
+  for (let seed = 1; seed <= scaled(32); seed++) outcomes.add(await corruptionRun(seed));
+  expect([...outcomes]).toEqual(expect.arrayContaining(['healed', 'lost']));
+});
+
 describe('in a group that has grown from one server', () => {
   test.each(['a', 'b'])('%s knows the voters without its snapshot', async (id) => {
     const cluster = await grown();
@@ -104,4 +162,21 @@ describe('in a group that has grown from one server', () => {
     await run(cluster, three, ['a']);
     expect(three.flatMap((id) => cluster.missing(id))).toEqual([]);
   });
+});
+
+test('the hard state keeps as much of a large configuration as fits', () => {
+  const kept = (voterCount: number, learnerCount: number) => {
+    const ids = Array.from({ length: voterCount + learnerCount }, (_, at) => `server-${at}`);
+    const addresses = Object.fromEntries(ids.map((id) => [id, `${id}.example:7950`]));
+    const configuration = {
+      voters: ids.slice(0, voterCount),
+      outgoing: [],
+      learners: ids.slice(voterCount),
+      addresses,
+    };
+    const bytes = encodeHardState({ hardState: { term: 1, vote: 'a' }, configuration: { index: 5, configuration } });
+    const found = decodeHardState(bytes).configuration?.configuration;
+    return found && [found.voters.length, found.learners.length, Object.keys(found.addresses).length];
+  };
+  expect([kept(3, 2), kept(7, 50), kept(50, 0), kept(200, 0)]).toEqual([[3, 2, 5], [7, 0, 7], [50, 0, 0], undefined]);
 });

@@ -73,6 +73,16 @@ const messages: Message[] = [
   { type: 'read-index-response', term: 4, ticket: 5 },
   { type: 'recovery-request', term: 4, life: 6 },
   { type: 'recovery-response', term: 4, life: 6, last, isLeader: true },
+  { type: 'repair-request', term: 4, lacksEntries: true, wanted: last },
+  { type: 'repair-request', term: 4, lacksEntries: false },
+  {
+    type: 'repair-response',
+    term: 4,
+    held: last,
+    isEndKnown: true,
+    histories: [[{ term: 2, from: 1, to: 9 }], []],
+    entries: [{ index: 5, term: 2, payload: { type: 'no-op' } }],
+  },
 ];
 
 test.each(messages)('$type there and back', (message) => {

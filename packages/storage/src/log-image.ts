@@ -38,6 +38,8 @@ export class LogImage {
       this.#endAt({ index: index - 1, term: 0 });
       this.index.push(term, position.segment, position.offset, position.bytes);
     } else if (type === frameTypes.repair) {
+      // The segment with the corrupt entry may be gone.
+      if (index > this.compacted.index && index < this.index.first) this.completeFront();
       if (this.index.has(index)) this.index.replace(index, term, position);
     } else if (type === frameTypes.truncate) this.#endAt({ index: index - 1, term });
     else if (type === frameTypes.reset) this.#resetTo({ index, term });

@@ -115,6 +115,8 @@ export type Effect =
       /** All entries are removed first, and the log starts after this position. */
       readonly reset?: LogPosition;
       readonly entries: readonly Entry[];
+      /** The entries up to here are proven to be those of the corrupt log, so the stored entries behind them stay. */
+      readonly repairThrough?: LogIndex;
       readonly hardState?: HardState;
       /** For the next start: everything up to here is committed. It need not be synced. */
       readonly commit: LogIndex;

@@ -101,7 +101,7 @@ export function onVoteRequest(state: RaftState, from: ServerId, request: VoteReq
   if (!request.isTransfer && heedsLeader(state)) return drop(state, 'vote-against-living-leader');
   if (request.term > state.term) becomeFollower(state, request.term, undefined);
   const isFree = state.vote === undefined || state.vote === from;
-  if (!isFree || !mayVoteFor(state, request.last) || !rules.isUpToDate(request.last, log.last)) return refuse();
+  if (!isFree || !mayVoteFor(state, request.last, from) || !rules.isUpToDate(request.last, log.last)) return refuse();
   setVote(state, from);
   waitForElection(state, state.now + electionTimeoutMs(state) + slowVoteMs(state));
   const response = { type: 'vote-response', term: state.term, isPreVote: false, isGranted: true } as const;
@@ -113,7 +113,7 @@ function onPreVoteRequest(state: RaftState, from: ServerId, request: VoteRequest
   const isWelcome =
     request.term > state.term &&
     !heedsLeader(state) &&
-    mayVoteFor(state, request.last) &&
+    mayVoteFor(state, request.last, from) &&
     state.rules.isUpToDate(request.last, state.log.last);
   const isGranted = isWelcome && !objects(state, from, request);
   const term = isGranted ? request.term : state.term;

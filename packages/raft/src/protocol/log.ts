@@ -219,6 +219,7 @@ export class DiskQueue {
   #hardStateNumber = 0;
   #truncateFrom: LogIndex | undefined;
   #reset: LogPosition | undefined;
+  #repairThrough: LogIndex | undefined;
   // Only the newest message for each peer. An older one may be lost, like any message.
   readonly #held = new Map<ServerId, { readonly number: number; readonly message: Message }>();
 
@@ -231,7 +232,13 @@ export class DiskQueue {
     this.#isHardStateDirty = true;
   }
 
+  /** As `repairThrough` of the next write. It never covers entries that are appended after this call. */
+  repaired(through: LogIndex): void {
+    this.#repairThrough = Math.min(through, this.#log.lastIndex);
+  }
+
   truncated(from: LogIndex): void {
+    this.#repairThrough = undefined;
     if (from > this.#written) return; // these entries were never written
     this.#truncateFrom = Math.min(this.#truncateFrom ?? from, from);
     this.#written = from - 1;
@@ -311,7 +318,7 @@ export class DiskQueue {
     this.#truncateFrom = undefined;
     this.#reset = undefined;
     this.#open.push({ number, at: now });
-    return {
+    const write = {
       type: 'persist',
       number,
       ...(truncateFrom !== undefined && { truncateFrom }),
@@ -319,7 +326,11 @@ export class DiskQueue {
       entries,
       ...(isHardState && { hardState }),
       commit,
-    };
+    } as const;
+
+    const repairThrough = this.#repairThrough;
+    this.#repairThrough = undefined;
+    return repairThrough === undefined ? write : { ...write, repairThrough };
   }
 
   #isDirty(): boolean {

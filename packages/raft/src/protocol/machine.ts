@@ -9,6 +9,7 @@ import * as follower from './follower.ts';
 import * as leader from './leader.ts';
 import * as reads from './reads.ts';
 import * as recovery from './recovery.ts';
+import * as repair from './repair.ts';
 import { becomeFollower } from './roles.ts';
 import { drop, emit, knownConfiguration, RaftState, refuse, send, type RaftMachineOptions } from './state.ts';
 
@@ -195,6 +196,7 @@ const inputHandlers: {
     state.disk.confirm(number, state.now);
     leader.advanceCommit(state);
     election.countVotes(state);
+    repair.continueRepair(state);
   },
   'persist-failed': (state, { reason }) => onDiskFailure(state, reason),
   space(state, { isLow }) {
@@ -213,6 +215,7 @@ const inputHandlers: {
     election.onDisconnected(state, peer);
   },
   'log-read'(state, { ticket, entries }) {
+    if (repair.onRepairRead(state, ticket, entries)) return;
     if (entries === undefined) state.noReadBefore = state.now + state.config.heartbeatMs;
     if (!applier.onCommittedRead(state, ticket, entries)) leader.onEntriesRead(state, ticket, entries);
   },
@@ -251,6 +254,8 @@ const messageHandlers: { readonly [Type in Message['type']]: MessageHandler<Extr
     recovery.onRecoveryRequest(state, from, life);
   },
   'recovery-response': recovery.onRecoveryResponse,
+  'repair-request': repair.onRepairRequest,
+  'repair-response': repair.onRepairResponse,
 };
 
 /** Whether this server accepts proposals. */
@@ -275,8 +280,10 @@ function runDeadlines(state: RaftState): void {
     // No entries followed that could have carried the commit index, so it is sent alone.
     else if (name === 'news') state.leading.mustTell = true;
     else if (name === 'transfer') leader.onHandoverTimeout(state);
-    else if (name === 'recovery') recovery.askForRecovery(state);
-    else {
+    else if (name === 'recovery') {
+      recovery.askForRecovery(state);
+      if (recovery.lacksEntries(state)) repair.pollRepair(state);
+    } else {
       state.isStalled = state.disk.waitingSince !== undefined;
       if (state.isStalled) leader.escape(state);
     }

@@ -1,5 +1,6 @@
 import { ByteReader, ByteWriter } from '@grp/core/wire';
 import type { Entry, LogIndex, LogPosition, SnapshotInfo, Term } from './types.ts';
+import type { History, TermSpan } from './history.ts';
 import { type PayloadCodec, readSnapshotInfo, writeSnapshotInfo } from './payload.ts';
 
 /** RequestVote (§5.2), or a pre-vote (Ongaro 2014, §9.6), which asks the same but changes nothing. */
@@ -115,6 +116,33 @@ export interface RecoveryResponse {
   readonly isLeader: boolean;
 }
 
+/** A server without a leader asks for the terms of another log, and for entries. Releases up to 0.4.0 drop it. */
+export interface RepairRequest {
+  readonly type: 'repair-request';
+  readonly term: Term;
+  /** The sender has held entries that it cannot use, so the receiver looks for good copies, too. */
+  readonly lacksEntries: boolean;
+  /** The first entry to send. */
+  readonly wanted?: LogPosition;
+}
+
+/** What a server knows about its log. */
+export interface LogReport {
+  /** The last entry that it is known to have held. */
+  readonly held: LogPosition;
+  /** It has certainly held no later one. */
+  readonly isEndKnown: boolean;
+  /** Those of its usable log, and of the corrupt log that its start has found. */
+  readonly histories: readonly [History, History];
+}
+
+export interface RepairResponse extends LogReport {
+  readonly type: 'repair-response';
+  readonly term: Term;
+  /** Empty: the sender has no good copy of the wanted entry. */
+  readonly entries: readonly Entry[];
+}
+
 /** All messages between servers. */
 export type Message =
   | VoteRequest
@@ -127,7 +155,9 @@ export type Message =
   | ReadIndexRequest
   | ReadIndexResponse
   | RecoveryRequest
-  | RecoveryResponse;
+  | RecoveryResponse
+  | RepairRequest
+  | RepairResponse;
 
 type Fields<Type extends Message['type']> = Omit<Extract<Message, { type: Type }>, 'type' | 'term'>;
 
@@ -169,14 +199,8 @@ const formats: { readonly [Type in Message['type']]: Format<Type> } = {
       const commit = reader.varint();
       const round = reader.varint();
       const rank = reader.varint();
-      const entries: Entry[] = [];
-      for (let count = reader.count(); count > 0; count--) {
-        const entryTerm = reader.varint();
-        const payload = payloads.decode(reader.bytes());
-        const before = entries.at(-1)?.term ?? previous.term;
-        if (payload === undefined || entryTerm < before || entryTerm > term) return undefined;
-        entries.push({ index: previous.index + 1 + entries.length, term: entryTerm, payload });
-      }
+      const entries = readEntries(reader, previous, term, payloads);
+      if (entries === undefined) return undefined;
       return { previous, entries, commit, round, rank, ...(recovery && { recovery }), ...(isChosen && { isChosen }) };
     },
   },
@@ -246,6 +270,34 @@ const formats: { readonly [Type in Message['type']]: Format<Type> } = {
       return { life, isLeader, last: readPosition(reader) };
     },
   },
+  // Its kind is also the one byte of a keep-alive, but a message is always longer.
+  'repair-request': {
+    write(writer, { lacksEntries, wanted }) {
+      flags(writer, lacksEntries, wanted !== undefined);
+      if (wanted !== undefined) position(writer, wanted);
+    },
+    read(reader) {
+      const [lacksEntries, isWanted] = readFlags(reader);
+      return { lacksEntries, ...(isWanted && { wanted: readPosition(reader) }) };
+    },
+  },
+  'repair-response': {
+    write(writer, { isEndKnown, held, histories, entries }, entriesCodec) {
+      position(flags(writer, isEndKnown), held);
+      for (const history of histories) {
+        writer.varint(history.length);
+        for (const { term, from, to } of history) writer.varint(term).varint(from).varint(to);
+      }
+      entriesCodec.write(writer.varint((entries[0]?.index ?? 1) - 1), entries);
+    },
+    read(reader, term, payloads) {
+      const [isEndKnown] = readFlags(reader);
+      const held = readPosition(reader);
+      const [usable, stored] = [readHistory(reader), readHistory(reader)];
+      const entries = readEntries(reader, { index: reader.varint(), term: 0 }, term, payloads);
+      return usable && stored && entries && { isEndKnown, held, histories: [usable, stored], entries };
+    },
+  },
 };
 const kinds = Object.keys(formats) as Message['type'][];
 
@@ -296,6 +348,36 @@ export function decodeMessage(bytes: Uint8Array, payloads: PayloadCodec): Messag
   return fields === undefined || reader.isBroken || reader.remaining > 0
     ? undefined
     : ({ type, term, ...fields } as Message);
+}
+
+/** Undefined: a payload is invalid, or the terms fall or rise above `termMax`. */
+function readEntries(
+  reader: ByteReader,
+  previous: LogPosition,
+  termMax: Term,
+  payloads: PayloadCodec,
+): Entry[] | undefined {
+  const entries: Entry[] = [];
+  for (let count = reader.count(); count > 0; count--) {
+    const term = reader.varint();
+    const payload = payloads.decode(reader.bytes());
+    const before = entries.at(-1)?.term ?? previous.term;
+    if (payload === undefined || term < before || term > termMax) return undefined;
+    entries.push({ index: previous.index + 1 + entries.length, term, payload });
+  }
+  return entries;
+}
+
+/** Undefined: the spans do not ascend. */
+function readHistory(reader: ByteReader): History | undefined {
+  const history: TermSpan[] = [];
+  for (let count = reader.count(); count > 0; count--) {
+    const span = { term: reader.varint(), from: reader.varint(), to: reader.varint() };
+    const before = history.at(-1) ?? { term: -1, to: -1 };
+    if (span.term <= before.term || span.from <= before.to || span.to < span.from) return undefined;
+    history.push(span);
+  }
+  return history;
 }
 
 function position(writer: ByteWriter, { index, term }: LogPosition): void {

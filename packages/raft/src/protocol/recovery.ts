@@ -41,11 +41,30 @@ export function onRecoveryResponse(state: RaftState, from: ServerId, response: R
 }
 
 /** Whether this server may vote for a log that ends here, or start an election with it. */
-export function mayVoteFor(state: RaftState, last: LogPosition): boolean {
+export function mayVoteFor(state: RaftState, last: LogPosition, candidate = state.id): boolean {
   const { rules, recovery } = state;
   if (!recovery.isNeeded || rules.recoveringMayVote) return true;
+  if (hasAllCommitted(state, candidate, last)) return true;
+
   const bar = lowestLog(state);
   return bar !== undefined && rules.isUpToDate(last, bar);
+}
+
+/**
+ * Of two voters, each is in every quorum. So a candidate that has this configuration has held all committed entries, and it
+ * stands only with all that it has held. What this server has held beyond that was never committed.
+ */
+function hasAllCommitted(state: RaftState, candidate: ServerId, last: LogPosition): boolean {
+  const { committed = 0, isEndKnown, history = [] } = state.recovery.damage;
+  const { index, configuration } = knownConfiguration(state);
+  const { voters, outgoing } = configuration;
+  const isPartner = voters.length === 2 && outgoing.length === 0 && otherVoters(state).includes(candidate);
+  if (!isPartner || (isEndKnown !== true && lowestLog(state) === undefined)) return false;
+
+  // A later entry has at least the term of the configuration.
+  const term =
+    index === 0 ? 0 : (state.log.term(index) ?? history.find(({ to }) => to >= index)?.term ?? lastHeld(state).term);
+  return last.index >= committed && comparePositions(last, { index, term }) >= 0;
 }
 
 /** The leader has seen that this server lacks entries that it has acknowledged. */
@@ -119,11 +138,16 @@ export function lastHeld({ recovery, log }: RaftState): LogPosition {
   return held !== undefined && comparePositions(held, log.last) > 0 ? held : log.last;
 }
 
-function otherServers(state: RaftState): ServerId[] {
+/** Whether it has held entries that it cannot use now. */
+export function lacksEntries(state: RaftState): boolean {
+  return comparePositions(lastHeld(state), state.log.last) > 0;
+}
+
+export function otherServers(state: RaftState): ServerId[] {
   return allServers(knownConfiguration(state).configuration).filter((id) => id !== state.id);
 }
 
-function otherVoters(state: RaftState): ServerId[] {
+export function otherVoters(state: RaftState): ServerId[] {
   return allVoters(knownConfiguration(state).configuration).filter((id) => id !== state.id);
 }
 
@@ -156,7 +180,7 @@ export function recoveryStatus(state: RaftState): RecoveryStatus | undefined {
   const recoveringVoters = voters.filter((id) => (recovery.requestedAt.get(id) ?? -Infinity) > since);
 
   const { committed } = recovery.damage;
-  const isMissing = comparePositions(lastHeld(state), log.last) > 0 || log.lastIndex < (committed ?? 0);
+  const isMissing = lacksEntries(state) || log.lastIndex < (committed ?? 0);
   const silentVoters = voters.filter((id) => !recovery.reports.has(id));
   const loss = { ...(isMissing && { missingIndex: log.lastIndex + 1 }), silentVoters };
   return {

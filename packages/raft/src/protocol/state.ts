@@ -1,7 +1,7 @@
 import { Deadlines, invariant, type Millis, type Random } from '@grp/core';
 import type { RaftConfig } from '../config.ts';
 import type { Effect, Refusal, Ticket } from './effects.ts';
-import type { AppendResponse, Message, RecoveryResponse } from './messages.ts';
+import type { AppendResponse, LogReport, Message, RecoveryResponse } from './messages.ts';
 import type {
   Configuration,
   Entry,
@@ -14,6 +14,7 @@ import type {
   Term,
 } from './types.ts';
 import { allServers, Configurations, emptyConfiguration, isVoter, type ConfigurationEntry } from './configurations.ts';
+import type { History } from './history.ts';
 import { DiskQueue, LogView, type LogContents } from './log.ts';
 import type { Progress } from './progress.ts';
 import { paperRules, type Rules } from './rules.ts';
@@ -76,6 +77,7 @@ export class RaftState {
   readonly reads = new ReadsState();
   readonly applier = new ApplierState();
   readonly recovery: RecoveryState;
+  readonly repair = new RepairState();
 
   constructor({ id, priority = 0, config, rules, random, bootstrap, restored, onDiskThrough }: RaftMachineOptions) {
     this.id = id;
@@ -174,6 +176,10 @@ export interface Damage {
   readonly isEndKnown?: boolean;
   /** The newest configuration that the server is known to have held. */
   readonly configuration?: ConfigurationEntry;
+  /** The terms of the stored entries, also behind corrupt ones. The storage then reads those, and heeds `repairThrough`. */
+  readonly history?: History;
+  /** The stored entries do not follow this index, because a snapshot is lost. */
+  readonly gapAfter?: LogIndex;
 }
 
 type DeadlineName = 'election' | 'heartbeat' | 'news' | 'stall' | 'transfer' | 'recovery';
@@ -342,6 +348,17 @@ class RecoveryState {
   }
 }
 
+/** The search for good copies of entries while there is no leader: `repair.ts`. */
+class RepairState {
+  readonly reports = new Map<ServerId, LogReport>();
+  /** The server for which each read from disk is. */
+  readonly reads = new Map<Ticket, ServerId>();
+  /** The server that has supplied the entries which are being written. */
+  source: ServerId | undefined;
+  polledAt: Millis = -Infinity;
+  pollCount = 0;
+}
+
 /** Longest additional time. */
 const extraMsMax = 3_000;
 /** After this time without a false alarm, the additional time is halved. */
@@ -402,6 +419,7 @@ export function drop(state: RaftState, reason: string): void {
 
 export function setTerm(state: RaftState, term: Term, vote: ServerId | undefined): void {
   invariant(term > state.term, 'terms only rise');
+  state.repair.reports.clear();
   state.term = term;
   state.vote = vote;
   state.disk.touchHardState();

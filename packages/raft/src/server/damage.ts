@@ -2,6 +2,7 @@
 import { GrpError } from '@grp/core';
 import type { LogInspection } from '@grp/storage';
 import type { ConfigurationEntry } from '../protocol/configurations.ts';
+import { addSpan, type History, type TermSpan } from '../protocol/history.ts';
 import { PayloadCodec } from '../protocol/payload.ts';
 import type { Damage } from '../protocol/state.ts';
 import { comparePositions, type LogIndex, type LogPosition } from '../protocol/types.ts';
@@ -25,7 +26,8 @@ export async function readDamage(log: LogInspection, usable: LogPosition): Promi
   };
   if (lossOf(log) === undefined && noted?.committed === undefined) return found;
 
-  const stored = lastKnown(log);
+  const history = historyOf(log);
+  const stored = { index: history.at(-1)?.to ?? 0, term: history.at(-1)?.term ?? 0 };
   const held = [stored, log.lostLast ?? stored, noted?.held ?? stored].toSorted(comparePositions).at(-1) as LogPosition;
   const wasEndKnown = noted === undefined || noted.isEndKnown === true;
   const configuration = await readNewestConfiguration(log);
@@ -35,16 +37,19 @@ export async function readDamage(log: LogInspection, usable: LogPosition): Promi
     ...(comparePositions(held, usable) > 0 && { held }),
     isEndKnown: wasEndKnown && !isEndUncertain && !found.hardState && stored.index === lastIndex,
     ...(configuration && { configuration }),
+    history,
+    ...(compacted.index > usable.index && { gapAfter: usable.index }),
   };
 }
 
-/** The last entry whose term is known. */
-function lastKnown({ entries, recovered }: LogInspection): LogPosition {
-  for (let index = entries.lastIndex; index >= entries.firstIndex; index--) {
+/** The terms that the log still knows. */
+function historyOf({ entries }: LogInspection): History {
+  const history: TermSpan[] = [];
+  for (let index = entries.firstIndex - 1; index <= entries.lastIndex; index++) {
     const term = entries.term(index);
-    if (term !== undefined) return { index, term };
+    if (term !== undefined) addSpan(history, { term, from: index, to: index });
   }
-  return recovered.compacted;
+  return history;
 }
 
 /** The newest configuration after the snapshot: from the hard state, or from an entry, also behind a corrupt one. */

@@ -107,10 +107,10 @@ export class LogStorage implements RaftStorage {
   readonly #payloads: PayloadCodec;
   readonly #random: Random;
   readonly #clock: Clock | undefined;
-  /**
-   * The part of the log that the machine knows. Other entries are corrupt, and are removed before new ones are added.
-   */
-  #shown: { readonly base: LogPosition; readonly last: LogIndex } | undefined;
+  /** The part of the log that the machine knows. The rest is corrupt or behind a corrupt entry: see `#repair`. */
+  #shown: { readonly base: LogPosition; last: LogIndex } | undefined;
+  /** The entries that the start could not read. */
+  readonly #corrupt: readonly { readonly from: LogIndex; readonly to: LogIndex }[];
   /** Whether the log begins after a lost snapshot. Only the start can tell, because a compaction moves the beginning, too. */
   readonly #hasGap: boolean;
   #hardState: HardState;
@@ -151,7 +151,9 @@ export class LogStorage implements RaftStorage {
     this.#payloads = options.payloads;
     this.#random = options.random;
     this.#clock = options.clock;
-    this.#shown = options.shown;
+    const { base, last } = options.shown;
+    this.#shown = { base, last };
+    this.#corrupt = [{ from: last + 1, to: endOf(log) }, ...(log.recovered.damage?.corrupt ?? [])];
     this.#hasGap = options.hasGap ?? false;
     this.#cancel = log.on((event) => {
       if (event.type === 'durable') {
@@ -175,12 +177,13 @@ export class LogStorage implements RaftStorage {
     /** A refused change continues with this piece. */
     let next = 0;
     this.#change(() => {
-      pieces ??= inPieces(entries, this.#payloads, log.entryBytesMax);
+      const fresh = this.#shown === undefined ? entries : this.#repair(write);
+      pieces ??= inPieces(fresh, this.#payloads, log.entryBytesMax);
       if (next === 0) {
-        log.hintCommit(commit);
-        if (entries.length > 0 || truncateFrom !== undefined || reset !== undefined) this.#dropDamaged();
+        if (fresh.length > 0 || truncateFrom !== undefined || reset !== undefined) this.#dropDamaged();
         if (reset !== undefined) log.reset(reset);
         if (truncateFrom !== undefined && truncateFrom <= log.entries.lastIndex) log.truncate(truncateFrom);
+        log.hintCommit(commit); // not before, because the hint must never cover the entries that go
         ticket = log.append(pieces[0] ?? [], hardState && this.#encode(hardState), handedOver);
         this.#hardState = hardState ?? this.#hardState;
         next = 1;
@@ -192,6 +195,7 @@ export class LogStorage implements RaftStorage {
 
   readLog({ from, to, bytesMax }: LogRange, done: Done<readonly Entry[]>): void {
     const { entries } = this.#log;
+    const isShown = from <= (this.#shown?.last ?? Infinity);
     const read = from < entries.firstIndex ? Promise.resolve([]) : entries.read(from, to, bytesMax);
     read.then(
       (found) => {
@@ -199,7 +203,7 @@ export class LogStorage implements RaftStorage {
         done(decoded.length === 0 ? undefined : decoded);
       },
       (cause: unknown) => {
-        if (isUnreadable(cause)) this.onDamage(cause, from);
+        if (isUnreadable(cause) && isShown) this.onDamage(cause, from);
         done(undefined);
       },
     );
@@ -343,6 +347,29 @@ export class LogStorage implements RaftStorage {
       this.#reader = { id, reader };
     }
     return bytesMax === 0 ? new Uint8Array(0) : this.#reader.reader.read(offset, bytesMax);
+  }
+
+  /**
+   * Puts entries in place of their corrupt copies, and keeps the good entries behind them, which may be the last copies.
+   * An entry is the same as the stored one if it, or a later one of the write, has the stored term (log matching).
+   * Returns the other entries. After a refusal of the log, it can be called again.
+   */
+  #repair({ entries, truncateFrom, reset, repairThrough = 0 }: PersistWrite): readonly Entry[] {
+    const log = this.#log;
+    const shown = this.#shown;
+    if (shown === undefined || this.#hasGap || truncateFrom !== undefined || reset !== undefined) return entries;
+
+    const matching = entries.findLast(({ index, term }) => log.entries.term(index) === term)?.index ?? 0;
+    const through = Math.min(Math.max(matching, repairThrough), log.entries.lastIndex);
+    const same = entries.filter(({ index }) => index > shown.last && index <= through);
+    const corrupt = same.filter(({ index }) => this.#corrupt.some(({ from, to }) => from <= index && index <= to));
+    for (const piece of corrupt.length > 0 ? inPieces(corrupt, this.#payloads, log.entryBytesMax) : []) {
+      log.repair(piece);
+      shown.last = (piece.at(-1) as StoredEntry).index;
+    }
+
+    shown.last = same.at(-1)?.index ?? shown.last;
+    return entries.filter(({ index }) => index > shown.last);
   }
 
   /** Removes the entries that the machine does not know, because they are corrupt or follow a gap. */

@@ -48,6 +48,15 @@ const messages: Readonly<Record<string, Message>> = {
   'read-index-response': { type: 'read-index-response', term: 3, ticket: 11, index: 17 },
   'recovery-request': { type: 'recovery-request', term: 3, life: 2 },
   'recovery-response': { type: 'recovery-response', term: 3, life: 2, last: position, isLeader: true },
+  'repair-request': { type: 'repair-request', term: 3, lacksEntries: true, wanted: position },
+  'repair-response': {
+    type: 'repair-response',
+    term: 3,
+    held: position,
+    isEndKnown: true,
+    histories: [[{ term: 1, from: 1, to: 4 }], [{ term: 2, from: 9, to: 16 }]],
+    entries: [{ ...position, payload: command }],
+  },
 };
 const hello = { group: 'chat', from: 'n1', to: 'n2', address: '10.0.0.1:7950' as never };
 /** These are on the disk, too: the entries of the log. */
