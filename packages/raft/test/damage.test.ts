@@ -158,7 +158,7 @@ describe('of three servers', () => {
     }
   });
 
-  test('one that loses power before it has fetched its dropped entries again gives no vote to a short log', async () => {
+  test('one that loses power before it has fetched its corrupt entries again gives no vote to a short log', async () => {
     const cluster = await new Cluster(['a', 'b', 'c'], { config: { appendBytesMax: 1, inflightMax: 1 } }).fill();
     const { world } = cluster;
     const late = keys.map((key) => `late-${key}`);
@@ -170,7 +170,7 @@ describe('of three servers', () => {
     cluster.cut('c');
     await cluster.write(late);
     cluster.cut('a');
-    cluster.rot('a', 'late-key-101', '.seg');
+    for (const key of late.slice(1, -1)) cluster.rot('a', key, '.seg');
     const { raft } = await cluster.start('a');
     const shown = raft.status().durableIndex;
     await restart('b');
@@ -281,6 +281,28 @@ describe('a running server', () => {
         expect.anything(),
       ]);
     }
+  });
+
+  test('that cannot store the snapshot of its leader reports this once, and continues when it can', async () => {
+    const cluster = new Cluster(['a', 'b'], { config: { trailingEntries: 0 } });
+    for (const id of ['a', 'b']) await cluster.start(id, { voters: ['a'] });
+    await cluster.write(keys);
+    const raft = await cluster.leader();
+    raft.snapshot();
+    await cluster.world.run(200);
+    const { snapshots } = (cluster.servers.get('b') as Server).log;
+    const create = snapshots.create.bind(snapshots);
+    snapshots.create = (label) => {
+      cluster.world.disk('b').setFaults({ full: true });
+      return create(label);
+    };
+    await cluster.settle(raft.change([{ type: 'add-learner', id: 'b', address: cluster.world.address('b', port) }]));
+    await cluster.world.run(2_000);
+    expect(cluster.errors).toMatchObject([{ code: 'RAFT_SNAPSHOT_FAILED', cause: { code: 'DISK_FULL' } }]);
+    snapshots.create = create;
+    cluster.world.disk('b').setFaults({});
+    await cluster.world.run(2_000);
+    expect(cluster.missing('b')).toEqual([]);
   });
 
   test('that leads mends an entry which a new server needs', async () => {

@@ -130,7 +130,7 @@ export class LogStorage implements RaftStorage {
   #loggedBytes = 0;
   /** Called when the disk is nearly full, and when there is space again. */
   onSpace: (isLow: boolean) => void = () => {};
-  /** Called when a snapshot could not be saved for a reason that is no bug, such as a full disk. */
+  /** Called when a snapshot, also a received one, could not be saved for a reason that is no bug, such as a full disk. */
   onUnsaved: (error: GrpError) => void = () => {};
   /** Called when this entry cannot be read; without an index, the newest snapshot. */
   onDamage: (error: GrpError, index?: LogIndex) => void = () => {};
@@ -279,12 +279,18 @@ export class LogStorage implements RaftStorage {
     if (arriving?.id !== id || arriving.writer.sizeBytes !== offset) return queueMicrotask(() => done(false));
     arriving.writer.write(bytes).then(
       () => done(true),
-      () => done(false),
+      (cause: unknown) => {
+        if (cause instanceof GrpError && this.#arriving === arriving) this.onUnsaved(cause);
+        done(false);
+      },
     );
   }
 
   installSnapshot(snapshot: SnapshotInfo, done: Done<SnapshotPieces>): void {
-    this.#install(snapshot).then(done, () => done(undefined));
+    this.#install(snapshot).then(done, (cause: unknown) => {
+      if (cause instanceof GrpError) this.onUnsaved(cause);
+      done(undefined);
+    });
   }
 
   /** Stops using the log. Its owner must close it. */

@@ -590,8 +590,9 @@ class RaftNode implements Raft {
     });
     const reason = causeText(cause);
     const last = this.#snapshotProblem;
-    if (reason === last.reason && clock.now() < last.reportedAt + snapshotReportMs) return;
-    this.#snapshotProblem = { reason, reportedAt: clock.now() };
+    const problem = reason.replace(/[\d-]+\.snapshot\.\d+\.tmp/g, ''); // each attempt has another file
+    if (problem === last.reason && clock.now() < last.reportedAt + snapshotReportMs) return;
+    this.#snapshotProblem = { reason: problem, reportedAt: clock.now() };
     this.#report(raftError('RAFT_SNAPSHOT_FAILED', { context: { id: this.#options.id, reason }, cause }));
   }
 

@@ -1,4 +1,5 @@
 // Whole servers with their real storage, on the simulator's disks and network.
+import type { GrpError } from '@grp/core';
 import { createWorld, type Host, type World } from '@grp/sim';
 import { openLog, type Log } from '@grp/storage';
 import { createRaft, encodeMapCommand, MapStateMachine, RaftNetwork, type Raft } from '../../src/index.ts';
@@ -19,6 +20,8 @@ export const keys = Array.from({ length: 60 }, (_, at) => `key-${100 + at}`);
 export class Cluster {
   readonly world: World<Host>;
   readonly servers = new Map<string, Server>();
+  /** What the servers have passed to `onError`. */
+  readonly errors: GrpError[] = [];
   readonly #names: readonly string[];
   readonly #config: object;
 
@@ -49,7 +52,7 @@ export class Cluster {
     const first = voters.includes(id) && { bootstrap: { voters, addresses } };
     const raft = createRaft(
       { log, network, clock, random, logger },
-      { id, stateMachine: map, config: this.#config, ...first },
+      { id, stateMachine: map, config: this.#config, onError: (error) => this.errors.push(error), ...first },
     );
     await this.settle(raft.start());
     this.servers.set(id, { raft, map, log });
