@@ -21,6 +21,13 @@ test('a voter or a learner is ready when it has a leader and has caught up', () 
   expect(reason({ isRecovering: true })).toMatch(/lost entries/);
 });
 
+test('in a group that corrupt logs have stopped, each server says what is missing', () => {
+  const stopped = { leader: undefined, isRecovering: true };
+  expect(reason({ ...stopped, loss: { missingIndex: 7, silentVoters: ['c'] } })).toMatch(/no leader: it waits for c$/);
+  expect(reason({ ...stopped, loss: { missingIndex: 7, silentVoters: [] } })).toMatch(/a good copy of entry 7$/);
+  expect(reason({ leader: undefined, recoveringVoters: ['b', 'c'] })).toMatch(/no leader: the log is corrupt on b, c/);
+});
+
 test('a server that is no member is not ready, and says what to do', () => {
   expect(reason({ id: 'e' })).toBe(
     'it waits to be added to the Raft group chat; if its leader has an older release, run this on another server: grp raft add e --address h:7950 --group chat',

@@ -12,6 +12,7 @@ import {
   majorityWatch,
   strangerWatch,
   withCommand,
+  withRecoverAdvice,
 } from './group-reports.ts';
 
 /** All that decides the readiness of a server. */
@@ -64,6 +65,11 @@ export function notReady(state: Readiness): Unready | undefined {
     if (server.manager.finalId !== undefined)
       return { code: 'not-added', reason: `it waits for the leader of the Raft group ${group} to add it` };
   }
+
+  const { leader, loss } = server.status() ?? {};
+  if (found.code === 'recovering' && leader === undefined && loss !== undefined)
+    return withRecoverAdvice(found, group, parts.dataDir.folder);
+
   const id = server.identity?.id ?? '';
   return withCommand(found, { group, id, address: state.address, dataDir: parts.dataDir.folder });
 }

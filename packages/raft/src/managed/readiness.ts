@@ -40,23 +40,38 @@ export function notReadyBy(
   isRemoved: boolean,
   known: readonly ServerOnNode[] = [],
 ): NotReady | undefined {
-  const { id, configuration, leader, isRecovering, isCaughtUp } = status;
+  const { id, configuration, leader, isRecovering, isCaughtUp, recoveringVoters } = status;
   const { voters } = configuration;
+  const names = (ids: readonly ServerId[]): string => ids.map((voter) => currentNodeOf(voter, known)).join(', ');
   if (isRecovering)
-    return { code: 'recovering', reason: 'its log has lost entries, and it fetches them from the other servers' };
+    return { code: 'recovering', reason: `its log has lost entries, and ${recoveryText(status, names)}` };
   if (isRemoved) return { code: 'removed', reason: `it was removed from the Raft group ${group}` };
   if (!allServers(configuration).includes(id))
     return { code: 'not-added', reason: `it waits to be added to the Raft group ${group}` };
   if (leader === undefined && status.isLowOnSpace === true)
     return { code: 'disk', reason: 'its disk is full, so it cannot lead; free some space, and it continues by itself' };
+  if (leader === undefined && recoveringVoters !== undefined)
+    return {
+      code: 'no-leader',
+      reason: `there is no leader: the log is corrupt on ${names(recoveringVoters)}, and the repair may need all of ${names(voters)}`,
+    };
   if (leader === undefined)
     return voters.length === 1
       ? { code: 'starting', reason: 'it is not the leader yet' }
       : {
           code: 'no-leader',
-          reason: `there is no leader: a majority of ${voters.map((voter) => currentNodeOf(voter, known)).join(', ')} must run`,
+          reason: `there is no leader: a majority of ${names(voters)} must run`,
         };
   return isCaughtUp ? undefined : { code: 'behind', reason: 'it has not caught up with the leader yet' };
+}
+
+/** What a server with a corrupt log does or waits for. */
+function recoveryText({ leader, loss }: RaftStatus, names: (ids: readonly ServerId[]) => string): string {
+  if (leader !== undefined) return 'it fetches them from the other servers';
+  if (loss === undefined) return 'it waits for a leader, whose election may need all voters';
+  if (loss.silentVoters.length > 0) return `there is no leader: it waits for ${names(loss.silentVoters)}`;
+  if (loss.missingIndex === undefined) return 'there is no leader: another voter may lack entries';
+  return `there is no leader: no server has supplied a good copy of entry ${loss.missingIndex}`;
 }
 
 /** The reason for a server whose directory does not fit the other servers. */

@@ -34,6 +34,9 @@ function adviceOn({ code }: NotReady, server: ManagedServer, options: Advised) {
   switch (code) {
     case 'no-leader':
       return `if their disks are lost permanently, ${recover}`;
+    case 'recovering':
+      if (server.status()?.leader !== undefined || server.status()?.loss === undefined) return undefined;
+      return 'if this lasts while all voters run the same release, keep their directories, stop all servers, and call restoreRaft, or recoverRaft on the one with the most data';
     case 'not-added':
       if (isLeaderless(server))
         return `that needs a leader, and the group has none; start a majority of its voters, or if their disks are lost permanently, ${recover}`;
