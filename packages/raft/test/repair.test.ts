@@ -105,3 +105,19 @@ test('of two voters, a corrupt one gives no vote to a log from before their conf
   });
   expect(votes).toEqual([undefined, 'a']);
 });
+
+// Seeds 244 and 437 of the corruption runs.
+test.each([
+  ['11', true, 'candidate'],
+  ['11', false, 'follower'],
+  ['111', true, 'follower'],
+])(
+  'a server has lost its entry 3; if another one has held %s (certain: %s), it becomes a %s',
+  (log, isEndKnown, role) => {
+    const script = server('11', '1111');
+    offer(script, 'a', '11', 9, true);
+    offer(script, 'c', log, 9, isEndKnown);
+    script.elect('b');
+    expect(script.status('b').role).toBe(role);
+  },
+);

@@ -1,8 +1,8 @@
 // A server that may have lost entries which it acknowledged (protocol-aware recovery; Alagappan et al., FAST 2018).
 //
-// Invariant: it never helps to elect a log that is less up-to-date than one that it has held. Example: its entry 12 of 30
-// is corrupt. It can use 11 entries, but votes and reports as a server with 30. If it does not know where its log has
-// ended, it asks all voters, and the best log that any of them has held is the minimum.
+// Invariant: it never helps to elect a log that lacks an entry which it has held, and which may be committed. Example: its
+// entry 12 of 30 is corrupt. It can use 11 entries, but votes and reports as a server with 30. If it does not know where its
+// log has ended, it asks all voters, and the best log that any of them has held is the minimum.
 //
 // It does not count for commits and leases until it is elected, or has received everything that a leader's log contained
 // when the leader heard of the loss. This includes each committed entry that it has acknowledged (leader completeness).
@@ -44,15 +44,32 @@ export function onRecoveryResponse(state: RaftState, from: ServerId, response: R
 export function mayVoteFor(state: RaftState, last: LogPosition, candidate = state.id): boolean {
   const { rules, recovery } = state;
   if (!recovery.isNeeded || rules.recoveringMayVote) return true;
-  if (hasAllCommitted(state, candidate, last)) return true;
+  if (candidate === state.id ? lacksOnlyUncommitted(state) : hasAllCommitted(state, candidate, last)) return true;
 
   const bar = lowestLog(state);
   return bar !== undefined && rules.isUpToDate(last, bar);
 }
 
 /**
+ * Whether no other voter has held more than this server's usable log, and each quorum has a voter that is certain of that.
+ * Then the rest was never committed. This lets the server lead if it has the only good snapshot.
+ */
+function lacksOnlyUncommitted(state: RaftState): boolean {
+  const { recovery, repair, log, rules } = state;
+  const { index, configuration } = knownConfiguration(state);
+  if (recovery.isTermUnknown || log.lastIndex < Math.max(index, recovery.damage.committed ?? 0)) return false;
+
+  const hasNoMore = (id: ServerId): boolean => {
+    const report = repair.reports.get(id);
+    return report !== undefined && rules.isUpToDate(log.last, report.held);
+  };
+  const isUncertain = (id: ServerId): boolean => repair.reports.get(id)?.isEndKnown !== true;
+  return otherVoters(state).every(hasNoMore) && !rules.isElected(configuration, isUncertain);
+}
+
+/**
  * Of two voters, each is in every quorum. So a candidate that has this configuration has held all committed entries, and it
- * stands only with all that it has held. What this server has held beyond that was never committed.
+ * stands only if it still has them. What this server has held beyond that was never committed.
  */
 function hasAllCommitted(state: RaftState, candidate: ServerId, last: LogPosition): boolean {
   const { committed = 0, isEndKnown, history = [] } = state.recovery.damage;
@@ -73,6 +90,7 @@ export function heedSetBack(state: RaftState, leader: ServerId, { recovery }: Ap
     return;
   state.recovery.isNeeded = true;
   state.recovery.goal = undefined;
+  state.repair.reports.clear();
   // It may also have forgotten its vote in this term.
   if (state.vote === undefined) setVote(state, leader);
   startRecovery(state);

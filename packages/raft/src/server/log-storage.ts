@@ -1,6 +1,7 @@
 import {
   isUnreadable,
   type Entry as StoredEntry,
+  type IndexRange,
   type Log,
   type LogInspection,
   type SnapshotInfo as HeldSnapshot,
@@ -69,7 +70,9 @@ export interface OpenedStorage {
 export async function openRaftStorage(log: Log, ports: StoragePorts): Promise<OpenedStorage> {
   const { found, restored } = await readStored(log, ports.payloads);
   const hasGap = found.base.index !== log.entries.firstIndex - 1;
-  const storage = new LogStorage(log, { ...ports, shown: found, restored, hasGap });
+  const undecodable = found.last < endOf(log) ? [{ from: found.last + 1, to: endOf(log) }] : [];
+  const corrupt = hasGap ? [] : [...undecodable, ...(log.recovered.damage?.corrupt ?? [])];
+  const storage = new LogStorage(log, { ...ports, shown: found, restored, hasGap, corrupt });
   return { storage, restored, snapshot: restored?.snapshot && piecesOf(log, restored.snapshot.id) };
 }
 
@@ -109,8 +112,8 @@ export class LogStorage implements RaftStorage {
   readonly #clock: Clock | undefined;
   /** The part of the log that the machine knows. The rest is corrupt or behind a corrupt entry: see `#repair`. */
   #shown: { readonly base: LogPosition; last: LogIndex } | undefined;
-  /** The entries that the start could not read. */
-  readonly #corrupt: readonly { readonly from: LogIndex; readonly to: LogIndex }[];
+  /** The entries that the start could not read, and that can be repaired in place. */
+  readonly #corrupt: readonly IndexRange[];
   /** Whether the log begins after a lost snapshot. Only the start can tell, because a compaction moves the beginning, too. */
   readonly #hasGap: boolean;
   #hardState: HardState;
@@ -141,6 +144,7 @@ export class LogStorage implements RaftStorage {
       readonly shown: { readonly base: LogPosition; readonly last: LogIndex };
       readonly restored?: Restored | undefined;
       readonly hasGap?: boolean;
+      readonly corrupt?: readonly IndexRange[];
     },
   ) {
     const { hardState = { term: 0, vote: undefined }, damage } = options.restored ?? {};
@@ -153,7 +157,7 @@ export class LogStorage implements RaftStorage {
     this.#clock = options.clock;
     const { base, last } = options.shown;
     this.#shown = { base, last };
-    this.#corrupt = [{ from: last + 1, to: endOf(log) }, ...(log.recovered.damage?.corrupt ?? [])];
+    this.#corrupt = options.corrupt ?? [];
     this.#hasGap = options.hasGap ?? false;
     this.#cancel = log.on((event) => {
       if (event.type === 'durable') {
@@ -363,7 +367,8 @@ export class LogStorage implements RaftStorage {
   #repair({ entries, truncateFrom, reset, repairThrough = 0 }: PersistWrite): readonly Entry[] {
     const log = this.#log;
     const shown = this.#shown;
-    if (shown === undefined || this.#hasGap || truncateFrom !== undefined || reset !== undefined) return entries;
+    if (shown === undefined || this.#corrupt.length === 0 || truncateFrom !== undefined || reset !== undefined)
+      return entries;
 
     const matching = entries.findLast(({ index, term }) => log.entries.term(index) === term)?.index ?? 0;
     const through = Math.min(Math.max(matching, repairThrough), log.entries.lastIndex);
