@@ -32,6 +32,7 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
       minutes: 120,
     },
     'raft-explore': { what: 'every order of events in a small Raft group', judges: ['raft'], minutes: 5 },
+    'raft-corruption': { what: 'corrupt logs and snapshots on any servers', judges: ['raft', 'storage'], minutes: 4 },
   },
   'Faults on real nodes': {
     histories: {
