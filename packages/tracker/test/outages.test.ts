@@ -89,3 +89,16 @@ test('a client with a new session returns to its group although the network fail
   await world.run(10_000);
   expect(nicks(bob, 'tea')).toEqual(['bob', 'ann']);
 });
+
+test('a lost client returns to its group although the tracker crashes between its resume and the view', async () => {
+  const { world, ann, bob } = await gather({ config: { viewDelayMs: 500 } });
+  world.network.partition(['ann']);
+  await world.run(10_000);
+  world.network.heal();
+  await world.runUntil(() => ann.client.state === 'ready');
+  for (let count = 0; count < 2; count++) {
+    world.restart('tracker'); // the second restart changes nothing
+    await world.run(5_000);
+  }
+  expect([nicks(bob, 'tea'), viewsOf(bob).length]).toEqual([['bob', 'ann'], 2]);
+});

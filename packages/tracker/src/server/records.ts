@@ -84,11 +84,16 @@ const groupShape = {
 
 export function saveSession(tracker: TrackerState, session: Session): void {
   const { id, nick, folded, key, tokenHash, address, reflexive, away, host } = session;
-  const back = session.state === 'lost' ? [...session.groups.keys()] : [];
+  const back = [...session.groups.values()].filter((group) => isReturning(group, session)).map((group) => group.folded);
   const hasEnded = !tracker.sessions.has(id);
   // An ended session is stored while views contain it, so that the views are the same after a restart.
   const record = { id, nick, folded, key, tokenHash, address, reflexive, away, host, back, hasEnded };
   tracker.persist(`session/${id}`, hasEnded && session.viewCount === 0 ? undefined : record);
+}
+
+/** Whether a session is out of one of its groups for now. No stored view shows that it belongs there. */
+function isReturning({ members, joining }: Group, { id, state }: Session): boolean {
+  return state === 'lost' || (!members.has(id) && joining.get(id)?.isBack !== false);
 }
 
 export function saveNick(tracker: TrackerState, folded: string, { nick, reserved }: Nick): void {

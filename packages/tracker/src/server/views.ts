@@ -105,6 +105,7 @@ export function removeMember(tracker: TrackerState, group: Group, session: Sessi
   }
   const joining = group.joining.get(id);
   group.joining.delete(id);
+  if (joining?.isBack === true) saveSession(tracker, session);
   for (const call of joining?.done ?? []) call(trackerError('TRACKER_NOT_MEMBER', { group: group.name }));
   if (!group.members.has(id)) return done();
   const earlier = group.leaving.get(id);
@@ -177,12 +178,14 @@ function install(
     removed.push({ session, leaver });
     // Deletes an ended session when no view contains it any more.
     if (--session.viewCount === 0 && !tracker.sessions.has(id)) saveSession(tracker, session);
+    else if (session.state === 'here' && session.groups.has(folded)) saveSession(tracker, session); // it may return
   }
   const stayed = sessionsOf(group);
-  for (const { session } of joining) {
+  for (const { session, isBack } of joining) {
     members.set(session.id, { session, since: number });
     session.viewCount++;
     tracker.persist(memberKey(folded, session.id), { since: number });
+    if (isBack) saveSession(tracker, session);
   }
   group.number = number;
   group.viewedAt = tracker.now;
