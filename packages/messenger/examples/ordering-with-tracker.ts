@@ -11,7 +11,8 @@ async function join(tracker: string, nick: string) {
   member.on('view', ({ isFresh }) => isFresh && console.log(`${nick} may have missed messages`));
 
   const client = await openTrackerClient({ tracker, nick, address: member.self.address });
-  client.on('view', ({ view: { number, members } }) => {
+  client.on('view', ({ view: { number, members }, isFresh, left }) => {
+    if (isFresh && left.length > 0) console.log(`${nick} may have missed messages of members that have left`);
     member.setView({ number, members: members.map(({ address }) => address) }).catch(console.error);
   });
   await client.join('tea', { create: true });

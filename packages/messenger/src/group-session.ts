@@ -409,17 +409,18 @@ function askDonor(group: GroupState): void {
 function endAsking(group: GroupState, messages: readonly ChatMessage[]): void {
   group.asking?.cancel();
   group.asking = undefined;
-  for (const message of [...unseen(group.past, messages), ...group.held.splice(0)]) show(group, message);
+  for (const message of [...unseen(group, messages), ...group.held.splice(0)]) show(group, message);
 }
 
 /**
  * Leaves out the messages that this member had before it was away. In total order, the number does not identify them: a
  * sequencer that is cut off gives numbers that the group then gives to other messages.
  */
-function unseen({ history, forgotten }: Past, replayed: readonly ChatMessage[]): readonly ChatMessage[] {
+function unseen({ past, held }: GroupState, replayed: readonly ChatMessage[]): readonly ChatMessage[] {
+  const { history, forgotten } = past;
   const keyOf = ({ fromId, order, sequence, wallMs, text }: ChatMessage): string =>
     `${fromId} ${order === 'total' ? '' : sequence} ${wallMs} ${text}`;
-  const seen = history.map(keyOf);
+  const seen = [...history, ...held].map(keyOf); // messages are held across views if a second request follows the first
   return replayed.filter((message) => {
     // Both must be old, because a sender's numbers can begin again, and its clock can go back.
     const last = forgotten.get(message.fromId);

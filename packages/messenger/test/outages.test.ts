@@ -8,6 +8,11 @@ test.each(Array.from({ length: scaled(12) }, (_, index) => index + 13))(
   async (seed) => expect((await runOutage(seed)).violations).toEqual([]),
 );
 
+test.each([
+  ['a second replay repeats no message that waits for the first', 486],
+  ['a member that the others have removed returns after a restart of the tracker', 981],
+])('%s', async (_, seed) => expect((await runOutage(seed, 'messenger')).violations).toEqual([]));
+
 test.each<[string, Partial<SentMessage>, Partial<MemberHistory>, Partial<MemberHistory>]>([
   ['silent', {}, {}, { delivered: [], gapsAt: [1] }],
   ['refused', { isRefused: true }, {}, {}],

@@ -60,9 +60,11 @@ function checkMessage(
   if (isReported) return undefined;
   if (missing.includes(sender)) return `silent: ${sender.name} has lost its own "${text}"`;
 
-  // A crashed sender reports nothing. Its message counts if it was settled, and a survivor knows of it.
-  if (sender.isCrashed && (typeof settled !== 'object' || readers.every(({ isCrashed }) => isCrashed)))
-    return undefined;
+  // A crashed sender reports nothing. Its message counts if it was settled, and a survivor was in that view.
+  const view = typeof settled === 'object' ? sender.views.findLast((one) => one.at <= settled.at) : undefined;
+  const isWitness = ({ isCrashed, views }: MemberHistory): boolean =>
+    !isCrashed && views.some(({ number }) => number === view?.number);
+  if (sender.isCrashed && !readers.some(isWitness)) return undefined;
 
   // A new member gets no earlier messages. An earlier notice of a gap does not excuse this one.
   const unaware = missing.find(({ views, gapsAt }) => (views[0]?.at ?? Infinity) < at && (gapsAt.at(-1) ?? 0) < at);
