@@ -75,10 +75,8 @@ export function openDatabase(directory) {
     async *snapshot() {
       const [view, copy] = [views.open(), join(drafts, randomUUID())];
       try {
-        await flushWhile(
-          copy,
-          backup(view, copy).finally(() => views.close(view)),
-        );
+        const copying = backup(view, copy).finally(() => views.close(view));
+        await flushWhile(copy, copying);
         await checkIntegrity(copy); // a bad page must not replace the last good snapshot or backup
         yield* createReadStream(copy, { encoding: 'base64' });
       } finally {

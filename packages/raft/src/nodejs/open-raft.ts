@@ -228,7 +228,7 @@ async function openParts<Command, Answer, Query, Result>(
   opening: Opening,
 ): Promise<Parts<Command, Answer, Query, Result>> {
   const { clock, logger, report, ends } = opening;
-  const { id, group, servers, autopilot = false, codec = jsonCodec, timeoutMs, signal } = options;
+  const { id, group, servers, autopilot = false, codec = jsonCodec, timeoutMs } = options;
   const protect = protection('openRaft', options);
   const { folder, release } = await lockedFolder(options);
   ends.push(release);
@@ -248,48 +248,27 @@ async function openParts<Command, Answer, Query, Result>(
     events.close();
     closed.resolve(error);
   };
-  let corruption: GrpError | undefined;
-  // `onFault` may end the process, so the mark of a corrupt database is written first.
-  const fault = (error: GrpError): void => {
-    if (corruption === undefined) return opening.fault(error);
-    void Promise.resolve(values.onDisk?.corruptionMarked).then(() => opening.fault(corruption ?? error));
-  };
-  const onCorrupt = (error: GrpError): void => {
-    corruption = error;
-    if (server.current !== undefined) fault(error); // otherwise, the start fails
-  };
-  const levels = () => server.consistency.level;
-  const values = valueMachine(options.stateMachine, { codec, report, onCorrupt, levels });
-  const server: ManagedServer = newServer(
-    options,
-    { ...opening, fault },
-    {
-      folder,
-      network,
-      values,
-      onEvent(event) {
-        if (event.type === 'role') leaderId = event.leader;
-        events.emit(event);
-      },
-      // A server that opens its log again has not ended.
-      onOpen: (raft) => void raft.closed.then((error) => server.current === raft && finish(error)),
+  const { values, fault } = openState(options, opening, () => server);
+  const server: ManagedServer = newServer(options, opening, {
+    folder,
+    network,
+    values,
+    fault,
+    onEvent(event) {
+      if (event.type === 'role') leaderId = event.leader;
+      events.emit(event);
     },
-  );
+    // A server that opens its log again has not ended.
+    onOpen: (raft) => void raft.closed.then((error) => server.current === raft && finish(error)),
+  });
   ends.push(() => server.stop().finally(finish));
   network.requests.answer = async (bytes) => {
     const question = programQuestion(bytes, group, server.wireName);
     if (question === undefined) throw new Error('that is no question for this server');
     return encodeAnswer(await server.answer(question));
   };
-  if (!(await server.resume(signal))) {
-    const context = { draft: join(folder.path, draftName) };
-    if (existsSync(context.draft))
-      warnThrough(options.logger, 'raft.restore-interrupted', raftError('RAFT_RESTORE_INTERRUPTED', { context }));
-    await server.begin(firstVoter(options), { signal });
-  }
+  await startServer(server, folder, options);
   if (autopilot) ends.push(() => giveUpVote(server));
-  // The first call to a restored server then succeeds, or says that another group has fenced it.
-  await server.manager.awaitRestoredSearch();
 
   // The server itself warns when its group has no leader.
   const asked = { servers: Object.values(servers), group, codec, logger: silentLogger, ...defined({ timeoutMs }) };
@@ -302,10 +281,47 @@ async function openParts<Command, Answer, Query, Result>(
   return { server, raft: lastingRaft(server, events, closed.promise), network, client, values };
 }
 
+/** The state machine, and a `fault` that first marks a corrupt database, because `onFault` may end the process. */
+function openState<Command, Answer, Query, Result>(
+  { stateMachine, codec = jsonCodec }: CheckedOptions<Command, Answer, Query, Result>,
+  opening: Opening,
+  server: () => ManagedServer,
+): { readonly values: ValueMachine<Result, Query>; readonly fault: Opening['fault'] } {
+  let corruption: GrpError | undefined;
+  const fault = (error: GrpError): void => {
+    if (corruption === undefined) return opening.fault(error);
+    void Promise.resolve(values.onDisk?.corruptionMarked).then(() => opening.fault(corruption ?? error));
+  };
+  const onCorrupt = (error: GrpError): void => {
+    corruption = error;
+    if (server().current !== undefined) fault(error); // otherwise, the start fails
+  };
+
+  const levels = () => server().consistency.level;
+  const values = valueMachine(stateMachine, { codec, report: opening.report, onCorrupt, levels });
+  return { values, fault };
+}
+
+async function startServer(
+  server: ManagedServer,
+  folder: ServerFolder,
+  options: CheckedOptions<unknown, unknown, unknown, unknown>,
+): Promise<void> {
+  const { signal, logger } = options;
+  // The first call to a restored server then succeeds, or says that another group has fenced it.
+  if (await server.resume(signal)) return server.manager.awaitRestoredSearch();
+
+  const context = { draft: join(folder.path, draftName) };
+  if (existsSync(context.draft))
+    warnThrough(logger, 'raft.restore-interrupted', raftError('RAFT_RESTORE_INTERRUPTED', { context }));
+  return server.begin(firstVoter(options), { signal });
+}
+
 function newServer<Command, Answer, Query, Result>(
   options: CheckedOptions<Command, Answer, Query, Result>,
-  { clock, logger, report, fault }: Opening,
+  { clock, logger, report }: Opening,
   own: {
+    readonly fault: Opening['fault'];
     readonly folder: ServerFolder;
     readonly network: RaftNetwork;
     readonly values: ValueMachine<Result, Query>;
@@ -315,7 +331,7 @@ function newServer<Command, Answer, Query, Result>(
 ): ManagedServer {
   const { id, group, servers, autopilot = false, codec = jsonCodec, memory, onError } = options;
   const { priority = 0, preset = 'lan', config = {} } = options;
-  const { values, ...ports } = own;
+  const { values, fault, ...ports } = own;
   const { network, folder } = ports;
   const contacts = Object.entries(servers).flatMap(([name, address]) => (name === id ? [] : address));
   const bytes = budgetOf(memoryLimits, config.memoryBudgetBytes);

@@ -60,6 +60,15 @@ function answerTo(
   }
 }
 
+/** The error of a stale read that has waited in vain for a whole state. */
+function stateNotReady(group: string, { onDisk }: Pick<ValueMachine, 'onDisk'>): GrpError {
+  const reason =
+    onDisk?.unconfirmed === undefined
+      ? 'it restores a snapshot'
+      : 'a leader must first confirm the newest entries of its database';
+  return raftError('RAFT_STARTING', { context: { group, reason } });
+}
+
 /** `propose` and `read` of a server. */
 export function requestsOf<Command, Answer, Query, Result>(
   options: CheckedOptions<Command, Answer, Query, Result>,
@@ -114,14 +123,7 @@ export function requestsOf<Command, Answer, Query, Result>(
 
     const restoring = values.restoring();
     if (restoring === undefined) return result();
-    const timedOut = (): GrpError => {
-      const isUnconfirmed = values.onDisk?.unconfirmed !== undefined;
-      const reason = isUnconfirmed
-        ? 'a leader must first confirm the newest entries of its database'
-        : 'it restores a snapshot';
-      return raftError('RAFT_STARTING', { context: { group, reason } });
-    };
-    return within(wait, { clock, timedOut }, () => restoring).then(result);
+    return within(wait, { clock, timedOut: () => stateNotReady(group, values) }, () => restoring).then(result);
   }
 
   return {

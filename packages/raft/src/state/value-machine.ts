@@ -211,8 +211,8 @@ interface CommandPorts<Command> extends ValueMachineOptions {
 }
 
 /** Applies the program's commands, and keeps the last outcome. */
-function commandsOf<Command, Answer>(
-  applyCommand: (command: Command, index: number) => Answer,
+function commandsOf<Command>(
+  applyCommand: (command: Command, index: number) => unknown,
   { codec, answers, encode, neededBy, numbers, isFatal }: CommandPorts<Command>,
 ) {
   /** Undefined: the last command has the response `lastAnswer`. */
@@ -224,7 +224,7 @@ function commandsOf<Command, Answer>(
   };
 
   function apply(bytes: Uint8Array, index: number): Uint8Array {
-    let answer: Answer;
+    let answer: unknown;
     let isCalled = false;
     try {
       const command = decoded(bytes, codec) as Command;
