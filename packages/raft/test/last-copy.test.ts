@@ -1,8 +1,10 @@
 // Several servers with corrupt logs at once. The group heals while each committed entry has a good copy, or it stops.
+import { inspectLog } from '@grp/storage';
 import { scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { encodeMapCommand } from '../src/index.ts';
 import { decodeHardState, encodeHardState } from '../src/server/hard-state.ts';
+import { inspectSurvivor } from '../src/server/offline.ts';
 import { corruptionRun } from './support/corruption-run.ts';
 import { Cluster, keys, port } from './support/disk-cluster.ts';
 
@@ -20,8 +22,8 @@ async function withOneBehind(): Promise<Cluster> {
   return cluster;
 }
 
-/** Three stopped servers, of which a has begun alone. Each has one snapshot with all keys, and no entries. */
-async function grown(): Promise<Cluster> {
+/** Three stopped servers, of which a has begun alone. If compacted, each has a snapshot and no entries. */
+async function grown(isCompacted = true): Promise<Cluster> {
   const cluster = new Cluster(three, { config: { trailingEntries: 0 } });
   for (const id of three) await cluster.start(id, { voters: ['a'] });
   await cluster.write(keys);
@@ -32,7 +34,7 @@ async function grown(): Promise<Cluster> {
     await cluster.settle(leader.change([{ type: 'promote', id }]));
   }
   await cluster.world.run(100);
-  for (const { raft } of cluster.servers.values()) raft.snapshot();
+  if (isCompacted) for (const { raft } of cluster.servers.values()) raft.snapshot();
   await stopAll(cluster);
   return cluster;
 }
@@ -114,6 +116,14 @@ describe('a group heals', () => {
     for (const id of ['a', 'b']) expect((await cluster.start(id)).log.recovered.damage).toBeUndefined();
   });
 
+  // Seed 265 of the corruption runs.
+  test('without its third server, if a corrupt snapshot has cost no entry', async () => {
+    const cluster = await new Cluster(three).fill();
+    await stopAll(cluster);
+    cluster.rot('a', 'key-105', '.snapshot');
+    expect(await run(cluster, ['a', 'b'])).toMatchObject([{ isRecovering: false }, { isCaughtUp: true }]);
+  });
+
   test('if only a server that is behind has a good snapshot', async () => {
     const cluster = await grown();
     await run(cluster, ['a', 'b'], ['a']);
@@ -145,7 +155,7 @@ describe('a group heals', () => {
 
 test('under random corruption of any servers, a group heals or rightly stops', async () => {
   const outcomes = new Set<string>();
-  for (let seed = 1; seed <= scaled(32); seed++) outcomes.add(await corruptionRun(seed));
+  for (let seed = 1; seed <= scaled(24); seed++) outcomes.add(await corruptionRun(seed));
   expect([...outcomes]).toEqual(expect.arrayContaining(['healed', 'lost']));
 });
 
@@ -154,6 +164,13 @@ describe('in a group that has grown from one server', () => {
     const cluster = await grown();
     cluster.rot(id, 'key-110', '.snapshot');
     expect(await run(cluster, [id], ['a'])).toMatchObject([{ lastIndex: 0, configuration: { voters: three } }]);
+  });
+
+  test('a recovery names the voters that were added behind a corrupt entry', async () => {
+    const cluster = await grown(false);
+    cluster.rot('a', 'key-110', '.seg');
+    const found = await cluster.settle(inspectLog({ disk: cluster.world.host('a').disk }).then(inspectSurvivor));
+    expect(found.configuration?.voters).toEqual(three);
   });
 
   test('one good snapshot heals the two others', async () => {

@@ -24,18 +24,18 @@ export async function readDamage(log: LogInspection, usable: LogPosition): Promi
       isEndUncertain || (damage?.corrupt.length ?? 0) > 0 || damage?.snapshotLost !== undefined || noted?.log === true,
     hardState: damage?.hardState === 'suspect' || noted?.hardState === true,
   };
-  if (lossOf(log) === undefined && noted?.committed === undefined) return found;
+  const isEndKnown = (noted === undefined || noted.isEndKnown === true) && !isEndUncertain && !found.hardState;
+  if (lossOf(log) === undefined && noted?.committed === undefined) return found.log ? { ...found, isEndKnown } : found;
 
   const history = historyOf(log);
   const stored = { index: history.at(-1)?.to ?? 0, term: history.at(-1)?.term ?? 0 };
   const held = [stored, log.lostLast ?? stored, noted?.held ?? stored].toSorted(comparePositions).at(-1) as LogPosition;
-  const wasEndKnown = noted === undefined || noted.isEndKnown === true;
   const configuration = await readNewestConfiguration(log);
   return {
     ...found,
     committed: Math.max(commitHint, compacted.index, noted?.committed ?? 0),
     ...(comparePositions(held, usable) > 0 && { held }),
-    isEndKnown: wasEndKnown && !isEndUncertain && !found.hardState && stored.index === lastIndex,
+    isEndKnown: isEndKnown && stored.index === lastIndex,
     ...(configuration && { configuration }),
     history,
     ...(compacted.index > usable.index && { gapAfter: usable.index }),

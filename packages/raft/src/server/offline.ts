@@ -132,7 +132,7 @@ function survivalOf(log: LogInspection, { damage, log: held, snapshot, configura
   if (held.last === 0 && snapshot === undefined && loss === undefined) throw offlineError('RAFT_LOG_EMPTY');
 
   const last = { index: Math.max(held.last, snapshot?.index ?? 0), term: held.runs.at(-1)?.term ?? held.base.term };
-  const configuration = configurations.at(-1)?.configuration ?? snapshot?.configuration;
+  const configuration = (damage.configuration ?? configurations.at(-1) ?? snapshot)?.configuration;
   return { configuration, last, isCut: damage.log, ...(loss && { loss }) };
 }
 
