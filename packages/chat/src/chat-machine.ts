@@ -84,7 +84,9 @@ export class ChatMachine {
     if (isFirst) this.#restorer = new StateRestorer(this.#state.limits);
     this.#restorer.push(piece);
     if (!isLast) return;
-    this.#state = this.#restorer.finish();
+    const state = this.#restorer.finish();
+    state.inherit(this.#state);
+    this.#state = state;
     this.#restorer = new StateRestorer(this.#state.limits);
     for (const listener of this.#restored) listener();
   }

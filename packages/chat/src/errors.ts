@@ -53,6 +53,11 @@ const texts = {
     message: 'Only the owner can delete a room.',
     hint: 'Ask the member who has been there longest, or the operator.',
   },
+  CHAT_FILE_DENIED: {
+    kind: 'denied',
+    message: 'This file was stored before the room existed, so only its author can use it.',
+    hint: 'Choose another name, or ask the author to send it again.',
+  },
   CHAT_USER_UNKNOWN: {
     kind: 'not-found',
     message: 'There is no such user.',
@@ -131,12 +136,39 @@ export function knownError(code: string): ErrorText | undefined {
   return Object.hasOwn(texts, code) ? (texts as Readonly<Record<string, ErrorText>>)[code] : undefined;
 }
 
+const roomDenied = { code: 'CHAT_ROOM_DENIED', kind: 'denied' } as const;
+
+/** Errors that have the code of a more general one. */
+export const specialErrors = {
+  roomDeleted: {
+    code: 'CHAT_ROOM_UNKNOWN',
+    kind: 'not-found',
+    message: 'This room was deleted.',
+    hint: 'To use its name again, create a private room, or join it to create a public one.',
+  },
+  notOwner: {
+    ...roomDenied,
+    message: 'Only the owner of a private room can invite, add and remove people.',
+    hint: 'Ask the member who has been there longest.',
+  },
+  notPrivate: {
+    ...roomDenied,
+    message: 'People can be added and removed only in a private room.',
+    hint: 'Everybody can join and leave a public room.',
+  },
+  linkNotYours: {
+    ...roomDenied,
+    message: 'Somebody else has created this invitation.',
+    hint: 'Ask that person to take it back, or the owner if the room is private.',
+  },
+} as const;
+
 /**
- * The way out of a limit that deleting messages does not help with. It is found by the setting in the error's text,
- * because gRPC carries no hint.
+ * The hint of a special error, or for a limit that deleting messages does not help with. It is found by the error's
+ * text, because gRPC carries no hint.
  */
 export function specialHint(code: string, text: string): string | undefined {
-  if (code !== 'CHAT_FULL') return undefined;
+  if (code !== 'CHAT_FULL') return Object.values(specialErrors).find(({ message }) => message === text)?.hint;
   if (text.includes('accountsMax'))
     return 'Raise chat.limits.accountsMax on all servers. A closed account keeps its name, and so it still counts.';
   return text.includes('roomsMax') ? 'Delete rooms, or raise chat.limits.roomsMax on all servers.' : undefined;

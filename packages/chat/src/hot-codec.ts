@@ -42,9 +42,14 @@ export class AskedSend {
 /** A `Command` with a `send`. */
 export function encodeSend(
   { requestId, room, text }: AskedSend,
-  { atMs, tokenHash }: { readonly atMs: number; readonly tokenHash: string },
+  {
+    atMs,
+    tokenHash,
+    incarnation = '',
+  }: { readonly atMs: number; readonly tokenHash: string; readonly incarnation?: string },
 ): Uint8Array {
-  const send = bytesSize(tokenHash.length) + bytesSize(room.length) + bytesSize(text.length);
+  const send =
+    bytesSize(tokenHash.length) + bytesSize(room.length) + bytesSize(text.length) + bytesSize(incarnation.length);
   const bytes = Buffer.allocUnsafe(bytesSize(requestId.length) + numberSize(atMs) + bytesSize(send));
   const writer = new FieldWriter(bytes)
     .bytes(field(1), requestId)
@@ -52,7 +57,8 @@ export function encodeSend(
     .open(field(8), send)
     .key(field(1), tokenHash)
     .bytes(field(2), room)
-    .bytes(field(3), text);
+    .bytes(field(3), text)
+    .key(field(4), incarnation);
   return writer.at === bytes.length ? bytes : bytes.subarray(0, writer.at);
 }
 

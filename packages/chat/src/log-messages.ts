@@ -43,7 +43,7 @@ export const Command = message({
     logout: nested(5, message({ tokenHash })),
     changePassword: nested(6, message({ tokenHash, passwordHash: text(2), passwordIndex: uint(3) })),
     deleteAccount: nested(7, message({ tokenHash })),
-    send: nested(8, message({ tokenHash, room, text: text(3) })),
+    send: nested(8, message({ tokenHash, room, text: text(3), incarnation: optional(text(4)) })),
     deleteMessage: nested(9, message({ tokenHash, room, sequence })),
     markRead: nested(10, message({ tokenHash, room, sequence })),
     join: nested(11, message({ tokenHash, room, invitation: optional(blob(3)) })),
@@ -123,7 +123,10 @@ export function decodeOutcome(bytes: Uint8Array): Outcome {
   return outcomeOf(record);
 }
 
-type SendChange = { readonly case: 'send'; readonly value: Pick<LoggedSend, 'tokenHash' | 'room' | 'text'> };
+type SendChange = {
+  readonly case: 'send';
+  readonly value: Pick<LoggedSend, 'tokenHash' | 'room' | 'text'> & { readonly incarnation?: string | undefined };
+};
 /** The change in a log entry. */
 export type Change = Exclude<Command['change'], { case: 'send' }> | SendChange;
 /** A change that needs a session. */
@@ -144,7 +147,7 @@ export function decodeCommand(
   const { atMs, change } = command;
   const requestId = keyOf(new ByteRange(command.requestId));
   if (change.case !== 'send') return { requestId, atMs, change };
-  const { tokenHash, room, text } = change.value;
-  const value = { tokenHash: keyOf(new ByteRange(tokenHash)), room, text: utf8(text) };
+  const { tokenHash, room, text, incarnation } = change.value;
+  const value = { tokenHash: keyOf(new ByteRange(tokenHash)), room, text: utf8(text), incarnation };
   return { requestId, atMs, change: { case: 'send', value } };
 }

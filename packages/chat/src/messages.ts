@@ -48,7 +48,7 @@ const RoomsRequest = message({ limit: uint(1), from: uint64(2) });
 const RoomsResponse = message({ rooms: list(1, Room), next: uint(2) });
 const RoomRequest = message({ requestId, room });
 const SequenceRequest = message({ requestId, room, sequence: uint64(3) });
-const SendRequest = message({ requestId, room, text: text(3) });
+const SendRequest = message({ requestId, room, text: text(3), incarnation: optional(text(4)) });
 
 /** The methods of the service `grp.chat.v1.Chat` with one request and one response: the name, the request, the response. */
 export const methods = {
@@ -81,7 +81,15 @@ export const methods = {
   describeRoom: [
     'DescribeRoom',
     message({ room: text(1), from: uint(2) }),
-    message({ id: text(1), invitedOnly: bool(2), members: texts(3), invitations: list(4, Invitation), next: uint(5) }),
+    message({
+      id: text(1),
+      invitedOnly: bool(2),
+      members: texts(3),
+      invitations: list(4, Invitation),
+      next: uint(5),
+      incarnation: optional(text(6)),
+      createdAtMs: optional(uint(7)),
+    }),
   ],
   setMember: ['SetMember', message({ requestId, room, name: text(3), isRemoved: bool(4) }), done],
   invite: ['Invite', message({ requestId, room, token: text(3), expiresAtMs: uint(4) }), done],
@@ -103,7 +111,7 @@ export const serviceName = 'grp.chat.v1.Chat';
 export type ConverseRequest = ValueOf<typeof ConverseRequest>;
 export const ConverseRequest = message({
   request: oneof({
-    follow: nested(1, message({ room: text(1), afterSequence: uint64(2) })),
+    follow: nested(1, message({ room: text(1), afterSequence: uint64(2), incarnation: optional(text(3)) })),
     send: nested(2, SendRequest),
     markRead: nested(3, SequenceRequest),
   }),
@@ -115,6 +123,6 @@ export const ConverseResponse = message({
     message: nested(1, Message),
     sent: nested(2, message({ requestId, message: optional(nested(2, Message)) })),
     failure: nested(3, message({ requestId, code: text(2), message: text(3), retry: bool(4) })),
-    following: nested(4, message({ room: text(1), sequence: uint(2) })),
+    following: nested(4, message({ room: text(1), sequence: uint(2), incarnation: optional(text(3)) })),
   }),
 });

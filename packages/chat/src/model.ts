@@ -62,6 +62,14 @@ export interface DeletedRoom {
   readonly count: number;
 }
 
+/** What a server has seen end. It is in no snapshot, and no outcome of a log entry depends on it. */
+export interface Endings {
+  /** The names whose last deleted room was private. */
+  readonly privateRooms: Set<string>;
+  /** By index of a closed account: its private rooms, and the hashes of the invitations that they had then. */
+  readonly accounts: Map<number, { readonly rooms: readonly string[]; readonly invitations: readonly string[] }>;
+}
+
 /** A link with which people can join a room, and get an account. */
 export interface Invitation {
   /** The hash of its token, in the form of `keyOf`. */

@@ -14,6 +14,8 @@ export interface ReplicatedLog {
    * @throws GrpError as `propose`
    */
   readBarrier(options: { readonly signal?: AbortSignal }): Promise<void>;
+  /** The term, while this server leads. Without it, each message to a private or new room needs a `readBarrier`. */
+  leadingTerm?(): number | undefined;
   /** The leader's address for clients, if known. */
   leader(): string | undefined;
   /** The current addresses for clients of all servers, the leader's first. */

@@ -7,6 +7,7 @@ import {
   MessageList,
   type Account,
   type DeletedRoom,
+  type Endings,
   type Invitation,
   type MessagePage,
   type MessageRecord,
@@ -57,6 +58,7 @@ export class ChatState implements ChatView {
   /** Indexes of deleted accounts. */
   readonly #deleted = new Set<number>();
   readonly #deletedRooms = new Map<string, DeletedRoom>();
+  readonly endings: Endings = { privateRooms: new Set(), accounts: new Map() };
   readonly retention = new Retention();
   /** That of the newest command, or the format level of the log. Older releases refuse the snapshots. */
   version = 1;
@@ -210,6 +212,15 @@ export class ChatState implements ChatView {
 
   // Functions to restore a snapshot. Accounts must come before their data.
 
+  /** Keeps the endings of the state that this one replaces, and adds its private rooms that were deleted since. */
+  inherit(earlier: ChatState): void {
+    for (const name of this.#deletedRooms.keys())
+      if (earlier.room(name)?.invitedOnly ?? earlier.endings.privateRooms.has(name))
+        this.endings.privateRooms.add(name);
+    for (const [index, left] of earlier.endings.accounts)
+      if (this.#deleted.has(index)) this.endings.accounts.set(index, left);
+  }
+
   restoreHead(appliedIndex: number, nowMs: number, version = 1): void {
     this.appliedIndex = appliedIndex;
     this.nowMs = nowMs;
@@ -347,16 +358,24 @@ export class ChatState implements ChatView {
     if (account.passwordIndex !== change.passwordIndex) return failed('password-changed');
     for (const changes of this.#watching) changes.account(account);
     Object.assign(account, { passwordHash: change.passwordHash, passwordIndex: index });
-    if (isDeleted(account)) {
-      this.#deleted.add(account.index);
-      // The next member then owns the room.
-      for (const room of this.#rooms.values()) if (room.invitedOnly) this.#membersOf(room).delete(account.index);
-    }
+    if (isDeleted(account)) this.#close(account);
     const kept = keyOf(new ByteRange(change.tokenHash));
     for (const [key, session] of this.#sessions) {
       if (session.account === account && key !== kept) this.#sessions.delete(key);
     }
     return this.#done(index);
+  }
+
+  /** Removes a deleted account from its private rooms. The next member then owns each. */
+  #close({ index }: Account): void {
+    this.#deleted.add(index);
+    const rooms = new Set<string>();
+    for (const room of this.#rooms.values())
+      if (room.invitedOnly && this.#membersOf(room).delete(index)) rooms.add(room.name);
+    if (rooms.size === 0) return;
+
+    const invitations = [...this.#invitations.values()].flatMap(({ room, hash }) => (rooms.has(room) ? hash : []));
+    this.endings.accounts.set(index, { rooms: [...rooms], invitations });
   }
 
   /**
@@ -477,6 +496,7 @@ export class ChatState implements ChatView {
     const { name, messages } = room;
     this.#shrink(room, () => messages.forget(messages.length));
     this.#rooms.delete(name);
+    this.endings.privateRooms[room.invitedOnly ? 'add' : 'delete'](name);
     this.sizeBytes -= overheadBytes + name.length;
     this.retention.set(name, 0);
     for (const old of this.#invitations.values()) if (old.room === name) this.#dropInvitation(old);

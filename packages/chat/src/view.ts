@@ -1,5 +1,5 @@
 import type { StateConfig } from './config.ts';
-import type { Account, DeletedRoom, Invitation, MessageRecord, OutcomeError, Room, Session } from './model.ts';
+import type { Account, DeletedRoom, Endings, Invitation, MessageRecord, OutcomeError, Room, Session } from './model.ts';
 import type { RecentRooms } from './recent-rooms.ts';
 import type { Retention } from './retention.ts';
 
@@ -19,6 +19,8 @@ export interface ChatView {
   rooms(): Iterable<Room>;
   /** An index for the search. Without it, each search visits all rooms. */
   readonly recentRooms?: RecentRooms;
+  /** What this server remembers of deleted rooms and closed accounts. */
+  readonly endings?: Endings;
   /** Returns what stays of the deleted rooms with this name. */
   deletedRoom(name: string): DeletedRoom | undefined;
   deletedRooms(): Iterable<DeletedRoom>;

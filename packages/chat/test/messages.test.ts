@@ -11,7 +11,13 @@ function samplesOf({ fields = {} }: Pick<Shape<unknown>, 'fields'>): readonly ob
   for (const [name, { cases }] of entries)
     if (cases !== undefined)
       return Object.entries(cases).map(([kind, field]) => ({ [name]: { case: kind, value: valueOf(field) } }));
-  return [Object.fromEntries(entries.map(([key, field]) => [key, field.repeated ? [valueOf(field)] : valueOf(field)]))];
+  return [Object.fromEntries(entries.map(([key, field]) => [key, sampleOf(key, field)]))];
+}
+
+function sampleOf(key: string, field: Field<unknown>): unknown {
+  // An optional field has no empty value that shows its type.
+  if (key === 'incarnation') return '0-1';
+  return field.repeated ? [valueOf(field)] : valueOf(field);
 }
 
 function valueOf({ shape, number, empty }: Field<unknown>): unknown {

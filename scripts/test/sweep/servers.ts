@@ -204,7 +204,7 @@ export const chatClientSubject = subject<chat.ChatClient, string>({
     deleteAccount: withAccount([password, wait]),
     ...each('logout rooms unread servers whoAmI', [wait]),
     users: ['*', wait],
-    ...each('join history', ['general', wait]),
+    ...each('join history lastRead', ['general', wait]),
     createRoom: () => [fresh(), wait],
     ...each('deleteRoom describeRoom members leave', async (client: chat.ChatClient) => [await ownRoom(client), wait]),
     ...each('addMember removeMember', async (client: chat.ChatClient, other: string) => [
@@ -244,6 +244,7 @@ const chatSubjects: readonly Subject[] = [
       deleteRoom: async (_, client) => [await signedUp(client).then(() => ownRoom(client)), never()],
       setRetention: [{ ageMs: 0 }, never()],
       start: startedOnce,
+      admit: [bytes],
       noteServing: [],
       setTls: [tls],
       close: [0],

@@ -73,6 +73,8 @@ export interface CallOptions {
 export interface SendOptions extends CallOptions {
   /** 16 random bytes (default: new ones). If you send a message again with the same id, it is stored only once. */
   readonly requestId?: Uint8Array | undefined;
+  /** From `describeRoom` with `identity`. If that room is gone, the call fails with CHAT_ROOM_UNKNOWN. */
+  readonly incarnation?: string | undefined;
 }
 
 /** The options of `join` and `register`. */
@@ -279,11 +281,18 @@ export class ChatClient {
     await this.#call('deleteRoom', { requestId: this.#id(), room }, options);
   }
 
-  /** Returns the people in a room. @throws GrpError CHAT_ROOM_DENIED */
-  async describeRoom(room: string, given?: CallOptions): Promise<ChatRoomDetails> {
-    const options = checked('describeRoom', { room }, given);
-    const { invitations, next: _next, ...details } = await this.#call('describeRoom', { room }, options);
-    return { ...details, invitations: invitations.map(invitationOf) };
+  /**
+   * Returns the people in a room. @param given `identity`: also returns `incarnation` and `createdAt`
+   * @throws GrpError CHAT_ROOM_DENIED
+   */
+  async describeRoom(
+    room: string,
+    given: CallOptions & { readonly identity?: boolean } = {},
+  ): Promise<ChatRoomDetails> {
+    const { identity, ...options } = checked('describeRoom', { room }, given, { identity: is.boolean });
+    const { id, invitedOnly, members, invitations, ...more } = await this.#call('describeRoom', { room }, options);
+    const details = { id, invitedOnly, members, invitations: invitations.map(invitationOf) };
+    return identity === true ? { ...details, incarnation: more.incarnation, createdAt: more.createdAtMs } : details;
   }
 
   /** Returns all members of a room, in the order in which they have joined. `describeRoom` has only the first 1,000. */
@@ -365,9 +374,10 @@ export class ChatClient {
    * @throws GrpError CHAT_TEXT_TOO_LONG, CHAT_USER_UNKNOWN, …
    */
   async send(room: string, text: string, given: SendOptions = {}): Promise<ChatMessage> {
-    const { requestId: own, ...options } = checked('send', { room, text }, given, { requestId: is.bytes });
+    const checks = { requestId: is.bytes, incarnation: wordCheck };
+    const { requestId: own, incarnation, ...options } = checked('send', { room, text }, given, checks);
     const requestId = own === undefined ? this.#id() : Uint8Array.from(own);
-    const { message } = await this.#call('send', { requestId, room, text }, options);
+    const { message } = await this.#call('send', { requestId, room, text, incarnation }, options);
     return messageOf(message);
   }
 
@@ -379,6 +389,12 @@ export class ChatClient {
   async markRead(room: string, sequence: number, given?: CallOptions): Promise<void> {
     const options = checked('markRead', { room, sequence }, given);
     await this.#call('markRead', { requestId: this.#id(), room, sequence: BigInt(sequence) }, options);
+  }
+
+  /** Returns the sequence up to which this account has read a room. Undefined: it is not in the room. */
+  async lastRead(room: string, given?: CallOptions): Promise<number | undefined> {
+    const options = checked('lastRead', { room }, given);
+    return (await this.#call('history', { room, limit: 1 }, options)).read;
   }
 
   /**
@@ -419,20 +435,22 @@ export class ChatClient {
   /**
    * Returns the messages of a room after `after`, and then the new ones, each once and in order, also after failovers,
    * until `signal` aborts or the client is closed.
-   * @throws GrpError for final errors: CHAT_NOT_LOGGED_IN, CHAT_ROOM_INVALID, …
+   * @throws GrpError for final errors, such as CHAT_ROOM_UNKNOWN when a private room, or that of `incarnation`, is gone
    */
   watch(
     room: string,
-    given: { readonly after?: number; readonly signal?: AbortSignal } = {},
+    given: { readonly after?: number; readonly signal?: AbortSignal; readonly incarnation?: string | undefined } = {},
   ): AsyncGenerator<ChatMessage, void> {
     checkValue('ChatClient.watch', 'room', room, is.string);
-    const { after = 0, signal } = checkOptions('ChatClient.watch', given, { after: countCheck, signal: is.signal });
+    const checks = { after: countCheck, signal: is.signal, incarnation: wordCheck };
+    const { after = 0, signal, incarnation } = checkOptions('ChatClient.watch', given, checks);
     const options = {
       ...this.#parts(),
       channels: this.#shared.channels,
       token: this.#token,
       room,
       after: numberOf(after),
+      incarnation,
     };
     return watchRoom(options, [signal, this.#closing.signal, this.#parent && this.#parent.#closing.signal]);
   }

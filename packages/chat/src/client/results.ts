@@ -37,6 +37,10 @@ export interface ChatRoomDetails {
   /** At most 1,000. The first one owns the room. */
   readonly members: readonly string[];
   readonly invitations: readonly ChatInvitation[];
+  /** With the option `identity`, if the room exists. No other room with this name has the same one. */
+  readonly incarnation?: string | undefined;
+  /** With `identity`: Unix ms, or 0 for a missing room. Servers up to 0.4.0 send neither this nor `incarnation`. */
+  readonly createdAt?: number | undefined;
 }
 
 /** A link with which people can join a room. */

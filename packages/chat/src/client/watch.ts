@@ -25,6 +25,8 @@ interface WatchOptions {
   readonly room: string;
   /** Sequence of the last message that the reader has. */
   readonly after: number;
+  /** The watch ends with this room. For a private room, the server names it. */
+  incarnation: string | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -77,6 +79,7 @@ async function* messagesOf(options: WatchOptions): AsyncGenerator<ChatMessage, v
     try {
       if (isOver()) return;
       for await (const response of responses) {
+        if (response.response.case === 'following') options.incarnation ||= response.response.value.incarnation;
         if (response.response.case !== 'message') continue;
         const message = messageOf(response.response.value);
         if (!position.advance(message)) continue;
@@ -110,8 +113,11 @@ function probedIn({ response }: ConverseResponse, sequence: number): Probed {
 
 /** Opens a stream that starts at the sequence `from`. Tries servers until one responds. */
 async function follow(options: WatchOptions, from: number): Promise<Followed> {
-  const { channels, token, room, timings } = options;
-  const request = { case: 'follow', value: { room, afterSequence: BigInt(Math.max(0, from - 1)) } } as const;
+  const { channels, token, room, incarnation, timings } = options;
+  const request = {
+    case: 'follow',
+    value: { room, incarnation, afterSequence: BigInt(Math.max(0, from - 1)) },
+  } as const;
   const streams = new Set<ConverseStream>();
   const attempt = async (server: string, over: AbortSignal): Promise<Followed | Setback> => {
     const opened = await channels.converse(server, token);

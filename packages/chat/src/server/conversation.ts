@@ -2,12 +2,13 @@ import { GrpError, isGranted, type Cancel } from '@grp/core';
 import { mayRetry } from '@grp/core/edge';
 import { encodeShape } from '@grp/core/wire';
 import type { ChatMachine } from '../chat-machine.ts';
-import { chatError } from '../errors.ts';
+import { chatError, specialErrors } from '../errors.ts';
 import { ByteRange, utf8 } from '../fields.ts';
 import { AskedSend, encodeMessageResponse, encodeSentResponse } from '../hot-codec.ts';
 import { ConverseResponse, type ConverseRequest } from '../messages.ts';
 import { grantsIn, type Account, type Room } from '../model.ts';
 import type { ReplicatedLog } from '../ports.ts';
+import { incarnationOf, isDeletedPrivate, roomNameOf } from './access.ts';
 import type { Caller, ChatOperations } from './operations.ts';
 
 export interface ConversationOptions {
@@ -29,6 +30,8 @@ interface Followed {
   /** The last sequence written to this stream. */
   last: number;
   isLive: boolean;
+  /** The stream ends when this room is gone. Undefined: it follows each public room of the name. */
+  incarnation: string | undefined;
   readonly cancel: Cancel;
 }
 
@@ -116,9 +119,9 @@ export class Conversation {
       case 'follow':
         return this.#follow(request.value);
       case 'send': {
-        const { requestId, room, text } = request.value;
+        const { requestId, room, text, incarnation } = request.value;
         this.#open++;
-        return this.#send(new AskedSend(new ByteRange(requestId), utf8(room), utf8(text)));
+        return this.#send(new AskedSend(new ByteRange(requestId), utf8(room), utf8(text)), incarnation);
       }
       case 'markRead':
         return this.#answer(request.value.requestId, async () => {
@@ -133,14 +136,14 @@ export class Conversation {
   }
 
   /** This is called for each message, so it uses only one promise. */
-  #send(asked: AskedSend): void {
+  #send(asked: AskedSend, incarnation?: string): void {
     if (this.#sending >= sendsAtOnceMax) {
       this.#tooMuch(asked.requestId.view());
       return this.#closed();
     }
     this.#sending++;
     const { operations, caller } = this.#options;
-    operations.sendBytes(asked, caller).then(
+    operations.sendBytes(asked, caller, incarnation).then(
       (message) => {
         try {
           this.#writeBytes(encodeSentResponse(asked.requestId, asked.room, message));
@@ -158,18 +161,22 @@ export class Conversation {
     );
   }
 
-  async #follow({ room: wanted, afterSequence }: Follow): Promise<void> {
+  async #follow({ room: wanted, afterSequence, incarnation: meant }: Follow): Promise<void> {
     const { operations, log, caller, followsMax } = this.#options;
     await log.readBarrier(caller); // afterwards, the replica contains all earlier messages, so none is missed
     const account = operations.account(caller);
     const name = operations.canonicalRoom(account, wanted);
+    if (afterSequence > 0 && isDeletedPrivate(this.#options.machine.view, name))
+      throw new GrpError(specialErrors.roomDeleted);
     if (this.#followed.size >= followsMax && !this.#followed.has(name)) {
       throw chatError('CHAT_BUSY', { context: { retryAfterMs: 1_000 } });
     }
     if (this.#isClosed) return;
     this.#followed.get(name)?.cancel();
     const cancel = this.#options.machine.follow(name, (room) => this.#advance(room));
-    this.#followed.set(name, { label: wanted, room: utf8(wanted), last: Number(afterSequence), isLive: false, cancel });
+    const incarnation = meant === '' || roomNameOf(name) === undefined ? undefined : meant;
+    const last = Number(afterSequence);
+    this.#followed.set(name, { label: wanted, room: utf8(wanted), last, isLive: false, incarnation, cancel });
     this.#pump();
   }
 
@@ -201,7 +208,7 @@ export class Conversation {
     const followed = this.#followed.get(room.name);
     if (followed === undefined || this.#isFull) return;
     const account = this.#account();
-    if (account !== undefined && this.#mayRead(room, account)) this.#writeFrom(room, followed);
+    if (account !== undefined && this.#mayRead(room, followed, account)) this.#writeFrom(room, followed);
   }
 
   /**
@@ -216,7 +223,7 @@ export class Conversation {
       if (account === undefined) return;
       for (const [name, followed] of this.#followed) {
         const room = this.#options.machine.view.room(name);
-        if (room !== undefined && !this.#mayRead(room, account)) return;
+        if (!this.#mayRead(room, followed, account)) return;
         for (let isMore = true; isMore && !this.#isFull;) isMore = this.#writeFrom(room, followed);
       }
     } finally {
@@ -234,11 +241,16 @@ export class Conversation {
     }
   }
 
-  /** The account may have been removed from the room. Then the stream ends. */
-  #mayRead(room: Room, account: Account): boolean {
-    const isAllowed = isGranted('read', grantsIn(room, account));
-    if (!isAllowed) this.#options.fail(chatError('CHAT_ROOM_DENIED'));
-    return isAllowed;
+  /** The room may be gone, or the account may have been removed from it. Then the stream ends. */
+  #mayRead(room: Room | undefined, followed: Followed, account: Account): boolean {
+    const { machine, fail } = this.#options;
+    if (room?.invitedOnly === true) followed.incarnation ??= incarnationOf(machine.view, room.name);
+
+    if (followed.incarnation !== undefined && followed.incarnation !== (room && incarnationOf(machine.view, room.name)))
+      fail(new GrpError(specialErrors.roomDeleted));
+    else if (room !== undefined && !isGranted('read', grantsIn(room, account))) fail(chatError('CHAT_ROOM_DENIED'));
+    else return true;
+    return false;
   }
 
   /** True: a whole page was written, so there may be more. */
@@ -257,7 +269,8 @@ export class Conversation {
     }
     if (!followed.isLive && followed.last >= (messages?.length ?? 0)) {
       followed.isLive = true;
-      this.#write({ case: 'following', value: { room: followed.label, sequence: followed.last } });
+      const { label, last, incarnation } = followed;
+      this.#write({ case: 'following', value: { room: label, sequence: last, incarnation } });
     }
     return isPage;
   }

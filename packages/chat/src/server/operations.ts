@@ -1,12 +1,10 @@
-import { GrpError, isGranted } from '@grp/core';
-import { encodeShape } from '@grp/core/wire';
-import { createHash, randomBytes } from 'node:crypto';
-import { deletedHash, foldName, isDeleted, matchesPattern, nameProblem, parseRoom } from '../names.ts';
-import { chatError, outcomeCodes, specialHint } from '../errors.ts';
+import { isGranted } from '@grp/core';
+import { randomBytes } from 'node:crypto';
+import { foldName, isDeleted, matchesPattern, nameProblem, parseRoom } from '../names.ts';
+import { chatError, outcomeCodes } from '../errors.ts';
 import { ByteRange, keyOf, textOf, utf8 } from '../fields.ts';
-import { limitReached } from '../fullness.ts';
 import { AskedSend, encodeSend } from '../hot-codec.ts';
-import { Command, decodeOutcome } from '../log-messages.ts';
+import type { Command } from '../log-messages.ts';
 import type { ResponseOf } from '../messages.ts';
 import {
   grantsIn,
@@ -16,35 +14,35 @@ import {
   type Account,
   type Invitation,
   type MessageRecord,
-  type Outcome,
   type Room,
   type Session,
   type StoredMessage,
 } from '../model.ts';
-import type { PasswordHasher, ReplicatedLog } from '../ports.ts';
+import type { PasswordHasher } from '../ports.ts';
 import { allRooms } from '../retention.ts';
 import { invitedVersion, newestVersion } from '../state.ts';
 import type { ChatView } from '../view.ts';
-import type { ServerConfig } from '../config.ts';
+import { incarnationOf, isHonoured, roomNameOf } from './access.ts';
+import { closeAccount, closeByName, resetPassword } from './closing.ts';
 import { formerConversation, isFormer, labelOf, otherSide } from './labels.ts';
+import {
+  checkRequestId,
+  hashOf,
+  invalid,
+  newToken,
+  Proposer,
+  tokenOf,
+  type Caller,
+  type ProposerOptions,
+  type Success,
+} from './proposer.ts';
 import { readableRooms, searchLimit, searchRooms } from './search.ts';
-import type { Upkeep } from './upkeep.ts';
+import { unreadCounter, type CountUnread } from './unread.ts';
 
-export interface OperationsOptions {
-  readonly log: ReplicatedLog;
-  /** Returns this server's current replica of the state. */
-  readonly view: () => ChatView;
+export { hashOf, type Caller };
+
+export interface OperationsOptions extends ProposerOptions {
   readonly hasher: PasswordHasher;
-  /** Unix ms. */
-  readonly nowMs: () => number;
-  readonly config: ServerConfig;
-  readonly upkeep: Upkeep;
-}
-
-/** The sender of a request: its token, and a signal that aborts when it no longer waits. */
-export interface Caller {
-  readonly token: string | undefined;
-  readonly signal: AbortSignal;
 }
 
 /** A room from the view of one account. */
@@ -115,21 +113,12 @@ type Change = Changes extends infer One
     : never
   : never;
 
-type Success = Extract<Outcome, { ok: true }>;
-type Refusal = Exclude<Outcome, Success> & { readonly problem?: string };
-
 const listLimit = 1_000;
 /** Each reads thousands of messages. */
 const searchesMax = 4;
 /** Bytes of a message besides its text, when it is sent to a client. */
 const messageOverheadBytes = 128;
 const none = new MessageList('');
-/** How long a new password may take to be stored. */
-const resetMs = 60_000;
-
-function newToken(): string {
-  return randomBytes(32).toString('base64url');
-}
 
 /**
  * The operations of the chat, for any transport. They check requests, hash passwords, propose commands and read the
@@ -137,21 +126,38 @@ function newToken(): string {
  */
 export class ChatOperations {
   readonly #options: OperationsOptions;
+  readonly #proposer: Proposer;
   /** Hashes, as keys. */
   readonly #tokens = new WeakMap<Caller, string>();
   #searches = 0;
 
   constructor(options: OperationsOptions) {
     this.#options = options;
+    this.#proposer = new Proposer(options);
   }
 
-  async register(requestId: Uint8Array, name: string, password: string, caller: Caller): Promise<void> {
+  /** @param invitation the token of an invitation that must still be valid when the account is created */
+  async register(
+    requestId: Uint8Array,
+    name: string,
+    password: string,
+    caller: Caller,
+    invitation?: string,
+  ): Promise<void> {
     const problem = nameProblem(name);
     if (problem !== undefined) throw chatError('CHAT_NAME_INVALID', { context: { problem } });
     if (this.#options.view().isReserved(name)) throw chatError('CHAT_NAME_TAKEN');
     this.#checkPassword(password);
     const passwordHash = await this.#options.hasher.hash(normalised(password));
-    await this.#propose(requestId, { case: 'register', value: { name, passwordHash } }, caller);
+    if (invitation !== undefined) await this.admitGuest(requestId, invitation, caller);
+    await this.#proposer.propose(requestId, { case: 'register', value: { name, passwordHash } }, caller);
+  }
+
+  /** Checks the invitation of a registration, unless that is a repeated one. @throws GrpError CHAT_INVITATION_ENDED */
+  async admitGuest(requestId: Uint8Array, invitation: string, caller: Caller): Promise<void> {
+    await this.findInvitation(invitation, caller).catch((cause: unknown) => {
+      if (!this.#hasTakenEffect(requestId)) throw cause;
+    });
   }
 
   /** Logs in. A wrong name and a wrong password give the same error after the same time. */
@@ -163,31 +169,13 @@ export class ChatOperations {
     const { log, view, hasher, config } = this.#options;
     await log.readBarrier(caller); // so that a new account from another server is known here
     const known = view().account(name);
-    const account = known === undefined || isDeleted(known) ? undefined : known;
+    // A copy, so that the state refuses the login if the password changes while it is being checked.
+    const account = known === undefined || isDeleted(known) ? undefined : { ...known };
     const given = password.slice(0, config.passwordBytesMax + 1);
     const right = await isRightPassword(hasher, given, account?.passwordHash);
     if (!right || account === undefined) throw chatError('CHAT_LOGIN_REFUSED');
     const token = newToken();
-    const expiresAtMs = (await this.#sessionStart()) + config.sessionMs;
-    await this.#openSession(account, { token, expiresAtMs }, caller);
-    return { token, expiresAtMs };
-  }
-
-  /** While older servers keep the time of the log in the future, a session must last beyond that time. */
-  async #sessionStart(): Promise<number> {
-    const { upkeep, view, nowMs } = this.#options;
-    if (upkeep.isTimeStuck(nowMs())) await upkeep.mendTime();
-    return view().version < newestVersion ? Math.max(nowMs(), view().nowMs) : nowMs();
-  }
-
-  async #openSession(
-    { name, index: accountIndex, passwordIndex }: Account,
-    { token, expiresAtMs }: { readonly token: string; readonly expiresAtMs: number },
-    caller: Caller,
-  ): Promise<void> {
-    const value = { name, tokenHash: hashOf(token), expiresAtMs, accountIndex, passwordIndex };
-    // A new id each time. If a login is tried again, it gets a new token, and the first one expires.
-    await this.#propose(randomBytes(16), { case: 'login', value }, caller);
+    return { token, expiresAtMs: await this.#proposer.openSession(account, config.sessionMs, { ...caller, token }) };
   }
 
   /**
@@ -197,17 +185,12 @@ export class ChatOperations {
   async resetPassword(name: string, password: string, signal: AbortSignal): Promise<void> {
     this.#checkPassword(password);
     const passwordHash = await this.#options.hasher.hash(normalised(password));
-    const { account, caller } = await this.#actAs(name, signal);
-    const value = { tokenHash: hashOf(caller.token), passwordHash, passwordIndex: account.passwordIndex };
-    await this.#propose(randomBytes(16), { case: 'changePassword', value }, caller);
-    await this.logout(caller);
+    await resetPassword(this.#proposer, name, passwordHash, { token: undefined, signal });
   }
 
   /** Deletes somebody's account with its sessions and invitations. It asks for no password, so only operators may use it. */
   async closeAccount(name: string, signal: AbortSignal): Promise<void> {
-    const { account, caller } = await this.#actAs(name, signal);
-    await this.#delete(account, randomBytes(16), caller);
-    await this.logout(caller);
+    await closeByName(this.#proposer, name, { token: undefined, signal });
   }
 
   /** Deletes a room for an operator. */
@@ -216,7 +199,7 @@ export class ChatOperations {
     await this.#options.log.readBarrier(caller);
     this.#namedRoom(room);
     await this.#raise(newestVersion, 'Rooms cannot be deleted');
-    await this.#propose(randomBytes(16), { case: 'purgeRoom', value: { room, ifAbandoned: false } }, caller);
+    await this.#proposer.propose(randomBytes(16), { case: 'purgeRoom', value: { room, ifAbandoned: false } }, caller);
   }
 
   /** Sets how long messages stay, for an operator, and forgets the older ones. */
@@ -231,7 +214,7 @@ export class ChatOperations {
     };
     if (ageMs === 0 && !view().retention.ages.has(value.room)) return;
     await this.#raise(newestVersion, 'A retention cannot be set');
-    await this.#propose(randomBytes(16), { case: 'setRetention', value }, caller);
+    await this.#proposer.propose(randomBytes(16), { case: 'setRetention', value }, caller);
     await upkeep.forgetOld();
   }
 
@@ -244,44 +227,8 @@ export class ChatOperations {
     return room;
   }
 
-  /** Opens a short session of an account for an operator. */
-  async #actAs(name: string, signal: AbortSignal) {
-    const { log, view } = this.#options;
-    const caller = { token: newToken(), signal };
-    await log.readBarrier(caller);
-    const account = view().account(name);
-    if (account === undefined || isDeleted(account)) throw chatError('CHAT_USER_UNKNOWN');
-    const expiresAtMs = (await this.#sessionStart()) + resetMs;
-    await this.#openSession(account, { token: caller.token, expiresAtMs }, caller);
-    return { account, caller };
-  }
-
-  /** Invitations end first, because an interrupted deletion cannot be repeated. Other sessions may add some meanwhile. */
-  async #delete(account: Account, requestId: Uint8Array, caller: Caller): Promise<void> {
-    const value = {
-      tokenHash: hashOf(tokenOf(caller)),
-      passwordHash: deletedHash,
-      passwordIndex: account.passwordIndex,
-    };
-    await this.#endInvitations(account, caller);
-    await this.#propose(requestId, { case: 'changePassword', value }, caller);
-    await this.#endInvitations(account, caller);
-  }
-
-  async #endInvitations({ index }: Account, caller: Caller): Promise<void> {
-    const own = Array.from(this.#options.view().invitations()).filter(({ from }) => from === index);
-    for (const { hash } of own) {
-      const value = { tokenHash: hashOf(tokenOf(caller)), invitation: Buffer.from(hex(hash), 'hex') };
-      await this.#propose(randomBytes(16), { case: 'uninvite', value }, caller).catch((cause: GrpError) => {
-        if (cause.code !== 'CHAT_INVITATION_ENDED') throw cause;
-      });
-    }
-  }
-
-  async logout(caller: Caller): Promise<void> {
-    const tokenHash = hashOf(tokenOf(caller));
-    // The id follows from the token, so a repeated logout changes nothing.
-    await this.#propose(tokenHash.subarray(0, 16), { case: 'logout', value: { tokenHash } }, caller);
+  logout(caller: Caller): Promise<void> {
+    return this.#proposer.logout(caller);
   }
 
   async changePassword(
@@ -290,13 +237,15 @@ export class ChatOperations {
     caller: Caller,
   ) {
     const { account, tokenHash } = await this.#current(caller);
+    // For a repeated request, the old password is no longer right.
+    if (this.#hasTakenEffect(requestId)) return;
     this.#checkPassword(passwords.new);
     const { hasher } = this.#options;
     const { passwordIndex } = account;
     if (!(await isRightPassword(hasher, passwords.old, account.passwordHash))) throw chatError('CHAT_LOGIN_REFUSED');
     const passwordHash = await hasher.hash(normalised(passwords.new));
     const value = { tokenHash, passwordHash, passwordIndex };
-    await this.#propose(requestId, { case: 'changePassword', value }, caller);
+    await this.#proposer.propose(requestId, { case: 'changePassword', value }, caller);
   }
 
   /**
@@ -305,30 +254,50 @@ export class ChatOperations {
    */
   async deleteAccount(requestId: Uint8Array, password: string, caller: Caller): Promise<void> {
     await this.#options.log.readBarrier(caller);
-    // The request is a repetition and has already succeeded, because its session has ended.
-    if (this.#options.view().hasTakenEffect(keyOf(new ByteRange(requestId))) && !this.#hasSession(caller)) return;
-    const { account } = await this.#current(caller);
-    if (!isDeleted(account)) {
+    const session = this.#options.view().session(this.#tokenHash(caller), this.#options.nowMs());
+    const isRepeated = this.#hasTakenEffect(requestId);
+    // The logout is the last step, so without a session, an earlier attempt has finished.
+    if (isRepeated && session === undefined) return;
+
+    const isInterrupted = isRepeated && session !== undefined && isDeleted(session.account);
+    const account = { ...(isInterrupted ? session : this.#session(caller)).account };
+    if (!isInterrupted) {
       const isRight = await isRightPassword(this.#options.hasher, password, account.passwordHash);
       if (!isRight) throw chatError('CHAT_LOGIN_REFUSED');
-      await this.#delete(account, requestId, caller);
+      if (!this.#hasTakenEffect(requestId)) this.#session(caller); // an ended session must end no link
     }
+
+    await closeAccount(this.#proposer, { account, requestId }, caller);
     await this.logout(caller);
   }
 
-  async send(requestId: Uint8Array, room: string, text: string, caller: Caller): Promise<LabelledMessage> {
-    const record = await this.sendBytes(new AskedSend(new ByteRange(requestId), utf8(room), utf8(text)), caller);
-    return { room, message: storedMessage(record) };
+  /** @param incarnation of the room that the caller means; empty: any room of this name */
+  async send(
+    requestId: Uint8Array,
+    room: string,
+    text: string,
+    caller: Caller,
+    incarnation = '',
+  ): Promise<LabelledMessage> {
+    const asked = new AskedSend(new ByteRange(requestId), utf8(room), utf8(text));
+    return { room, message: storedMessage(await this.sendBytes(asked, caller, incarnation)) };
   }
 
   /** The same without decoding texts. The result shares memory, so use it at once. */
-  sendBytes(asked: AskedSend, caller: Caller): Promise<MessageRecord> {
+  sendBytes(asked: AskedSend, caller: Caller, incarnation = ''): Promise<MessageRecord> {
     try {
       checkRequestId(asked.requestId);
+      if (!/^[\d-]{0,40}$/.test(incarnation)) throw invalid('the incarnation is not one from DescribeRoom');
       this.#checkReader(asked);
       const tokenHash = this.#tokenHash(caller);
       const atMs = this.#options.nowMs();
-      return this.#submit(encodeSend(asked, { atMs, tokenHash }), atMs, caller, this.#sent);
+      const room = roomNameOf(textOf(asked.room) ?? '');
+      const intent = { case: 'send', tokenHash, room, incarnation: incarnation || undefined } as const;
+      return this.#proposer.submit(
+        { command: encodeSend(asked, { atMs, tokenHash, incarnation }), intent, caller },
+        atMs,
+        this.#sent,
+      );
     } catch (cause) {
       return Promise.reject(cause);
     }
@@ -338,16 +307,20 @@ export class ChatOperations {
   async join(requestId: Uint8Array, room: string, token: string, caller: Caller): Promise<void> {
     await (token === '' ? this.#freeName(room, caller) : this.#requireInvited(caller));
     const value = { tokenHash: hashOf(tokenOf(caller)), room, ...(token !== '' && { invitation: hashOf(token) }) };
-    await this.#propose(requestId, { case: 'join', value }, caller);
+    await this.#proposer.propose(requestId, { case: 'join', value }, caller);
   }
 
   /** Carries out a command. @throws GrpError CHAT_UPGRADE_NEEDED if it is one of version 2, during an upgrade */
   async change(requestId: Uint8Array, change: Change, caller: Caller): Promise<void> {
     if (newCases.some((one) => one === change.case)) await this.#requireInvited(caller);
+    // The gate lets it pass for a closed account, because the closing needs it.
+    if (change.case === 'uninvite') await this.#current(caller);
     if (change.case === 'createRoom') await this.#freeName(change.value.room, caller);
+
+    const left = roomLeftBy(this.#options.view(), change);
     const value = { ...change.value, tokenHash: hashOf(tokenOf(caller)) };
-    await this.#propose(requestId, { case: change.case, value } as Command['change'], caller);
-    if (change.case === 'leave') await this.#options.upkeep.freeName(change.value.room);
+    await this.#proposer.propose(requestId, { case: change.case, value } as Command['change'], caller);
+    if (left !== undefined) await this.#options.upkeep.freeName(left);
   }
 
   async deleteRoom(requestId: Uint8Array, room: string, caller: Caller): Promise<void> {
@@ -381,7 +354,7 @@ export class ChatOperations {
     const { log, view, nowMs } = this.#options;
     await log.readBarrier(caller);
     const invitation = view().invitation(keyOf(new ByteRange(hashOf(token))), nowMs());
-    if (invitation === undefined) throw chatError('CHAT_INVITATION_ENDED');
+    if (invitation === undefined || !isHonoured(view(), invitation)) throw chatError('CHAT_INVITATION_ENDED');
     return this.#invitationFacts(invitation);
   }
 
@@ -399,8 +372,10 @@ export class ChatOperations {
       id: deleted === undefined ? name : `${name}:${deleted.count}`,
       invitedOnly: room?.invitedOnly ?? false,
       members: members.flatMap((member) => (member === undefined || isDeleted(member) ? [] : member.name)),
-      invitations: invitations.map((one) => this.#invitationFacts(one)),
+      invitations: invitations.filter((one) => isHonoured(view(), one)).map((one) => this.#invitationFacts(one)),
       next: end < (room?.members.size ?? 0) ? end : 0,
+      incarnation: room && incarnationOf(view(), name),
+      createdAtMs: room?.createdAtMs ?? 0,
     };
   }
 
@@ -414,8 +389,14 @@ export class ChatOperations {
     try {
       const max = Math.min(limit || searchLimit, searchLimit);
       const { found, more } = await searchRooms(rooms, { text, max, bytesMax: this.#options.config.messageBytesMax });
-      const messages = found.map(({ label, record }) => {
-        return { room: label, message: storedMessage(view.withAuthor(record)) };
+
+      // Other requests have run meanwhile.
+      const reader = this.account(caller);
+      const now = this.#options.view();
+      const messages = found.flatMap(({ label, name, record }) => {
+        const room = now.room(name);
+        const isShown = room?.messages.record(record.sequence)?.deleted === false && labelOf(now, reader, room);
+        return isShown ? { room: label, message: storedMessage(now.withAuthor(record)) } : [];
       });
       return { messages, more };
     } finally {
@@ -447,10 +428,11 @@ export class ChatOperations {
     const { account } = await this.#current(caller);
     const view = this.#options.view();
     const rooms: RoomFacts[] = [];
+    const countUnread = unreadCounter(account);
     let position = 0;
     for (const room of view.rooms()) {
       if (position++ < from) continue;
-      const facts = this.#facts(room, account);
+      const facts = this.#facts(room, account, countUnread);
       if (facts === undefined || (unread && facts.unread === 0)) continue;
       if (limit > 0 && rooms.length === limit) return { rooms, next: position - 1 };
       rooms.push(facts);
@@ -507,7 +489,7 @@ export class ChatOperations {
   /** Waits until this server knows a session that another server has created. @throws GrpError CHAT_NOT_LOGGED_IN */
   async admit(caller: Caller): Promise<void> {
     tokenOf(caller);
-    if (!this.#hasSession(caller)) await this.#current(caller);
+    if (this.#findSession(caller) === undefined) await this.#current(caller);
   }
 
   /** Servers of older releases would refuse or misunderstand commands of version 2. */
@@ -539,16 +521,22 @@ export class ChatOperations {
   }
 
   #session(caller: Caller): Session {
-    const session = this.#options.view().session(this.#tokenHash(caller), this.#options.nowMs());
+    const session = this.#findSession(caller);
     if (session === undefined) throw chatError('CHAT_NOT_LOGGED_IN');
     return session;
   }
 
-  #hasSession(caller: Caller): boolean {
-    return this.#options.view().session(this.#tokenHash(caller), this.#options.nowMs()) !== undefined;
+  /** The state can have sessions of closed accounts: during the closing, and from servers of older releases. */
+  #findSession(caller: Caller): Session | undefined {
+    const session = this.#options.view().session(this.#tokenHash(caller), this.#options.nowMs());
+    return session === undefined || isDeleted(session.account) ? undefined : session;
   }
 
-  #facts(room: Room, account: Account): RoomFacts | undefined {
+  #hasTakenEffect(requestId: Uint8Array): boolean {
+    return this.#options.view().hasTakenEffect(keyOf(new ByteRange(requestId)));
+  }
+
+  #facts(room: Room, account: Account, countUnread: CountUnread): RoomFacts | undefined {
     const view = this.#options.view();
     const label = labelOf(view, account, room);
     if (label === undefined) return undefined;
@@ -556,7 +544,7 @@ export class ChatOperations {
     const read = members.get(account.index);
     const { length: lastSequence, forgotten } = messages;
     // In a conversation with a removed account, messages cannot be marked as read.
-    const unread = read === undefined || isFormer(view, account, room) ? 0 : lastSequence - Math.max(read, forgotten);
+    const unread = read === undefined || isFormer(view, account, room) ? 0 : countUnread(messages, read);
     const count = members.size - view.deletedAmong(members);
     const gone = { deletedMessages: messages.deletedCount + forgotten, ...(forgotten > 0 && { forgotten }) };
     return { label, lastSequence, members: count, joined: read !== undefined, unread, invitedOnly, ...gone };
@@ -596,71 +584,15 @@ export class ChatOperations {
     const context = { min, max, size: size < min ? 'short' : 'long' };
     if (size < min || size > max) throw chatError('CHAT_PASSWORD_SIZE', { context });
   }
-
-  async #propose(requestId: Uint8Array, change: Command['change'], caller: Caller): Promise<void> {
-    checkRequestId(requestId);
-    const atMs = this.#options.nowMs();
-    await this.#submit(encodeShape(Command, { requestId, atMs, change }), atMs, caller, () => {});
-  }
-
-  /** A command that succeeds needs only one promise. @throws GrpError with the reason if the state has refused it */
-  #submit<Result>(command: Uint8Array, atMs: number, caller: Caller, take: (done: Success) => Result): Promise<Result> {
-    const { log, upkeep } = this.#options;
-    upkeep.beginSteadyTime();
-    const proposed = upkeep.isTimeStuck(atMs)
-      ? upkeep.mendTime().then(() => log.propose(command, caller))
-      : log.propose(command, caller);
-    const refused = (refusal: Refusal): Promise<Result> => this.#afterRefusal(refusal, command, caller).then(take);
-    return proposed.then(
-      (answer) => {
-        const outcome = decodeOutcome(answer);
-        return outcome.ok ? take(outcome) : refused(outcome);
-      },
-      (cause: unknown) => refused(lackOfMemory(cause)),
-    );
-  }
-
-  async #afterRefusal(refusal: Refusal, command: Uint8Array, caller: Caller): Promise<Success> {
-    const { log, view, upkeep, config } = this.#options;
-    const hasSpace = refusal.error === 'full' && (await upkeep.freeSpace());
-    const outcome: Success | Refusal = hasSpace
-      ? await log.propose(command, caller).then(decodeOutcome, lackOfMemory)
-      : refusal;
-    if (outcome.ok) return outcome;
-    const problem =
-      outcome.error === 'full'
-        ? (outcome.problem ?? limitReached(view(), command))
-        : 'the server did not understand what it proposed itself';
-    const code = outcomeCodes[outcome.error];
-    throw chatError(code, { context: { max: config.textBytesMax, problem }, hint: specialHint(code, problem) });
-  }
 }
 
-/** The refusal of a leader that knows a server without the memory for a command. Throws all other errors. */
-function lackOfMemory(cause: unknown): Refusal {
-  if (!(cause instanceof GrpError) || cause.code !== 'RAFT_FULL') throw cause;
-  return { ok: false, error: 'full', problem: String(cause.context['problem']) };
+/** The room that loses a member or a link by a change, so that it may be abandoned afterwards. */
+function roomLeftBy(view: ChatView, change: Change): string | undefined {
+  if (change.case === 'uninvite') return view.invitation(keyOf(new ByteRange(change.value.invitation)), 0)?.room;
+  return change.case === 'leave' || change.case === 'setMember' ? change.value.room : undefined;
 }
 
 const atSign = 0x40;
-
-function checkRequestId(requestId: { readonly length: number }): void {
-  if (requestId.length !== 16) throw invalid(`request_id must have 16 bytes, and has ${requestId.length}`);
-}
-
-function invalid(problem: string): Error {
-  return chatError('CHAT_REQUEST_INVALID', { context: { problem } });
-}
-
-/** The SHA-256 that is stored instead of a token. A token has 256 random bits, so it cannot be found from its hash. */
-export function hashOf(token: string): Uint8Array {
-  return new Uint8Array(createHash('sha256').update(token).digest());
-}
-
-function tokenOf({ token }: Caller): string {
-  if (token === undefined) throw chatError('CHAT_NOT_LOGGED_IN');
-  return token;
-}
 
 /**
  * Normalises a password before it is hashed (RFC 8265 §4.2). Systems encode accents as a part of the letter or as a

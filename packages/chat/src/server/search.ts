@@ -9,13 +9,15 @@ import { labelOf } from './labels.ts';
 /** A room, with its name for the person who searches. */
 interface SearchedRoom {
   readonly label: string;
+  /** Its name in the state. */
+  readonly name: string;
   readonly messages: MessageList;
   /** The next message to read, and its log index. */
   readonly sequence: number;
   readonly index: number;
 }
 
-interface Found extends Pick<SearchedRoom, 'label'> {
+interface Found extends Pick<SearchedRoom, 'label' | 'name'> {
   readonly record: MessageRecord;
 }
 
@@ -31,7 +33,7 @@ export function* readableRooms(view: ChatView, account: Account): Generator<Sear
   for (const { name, sequence, index } of (view.recentRooms ?? new RecentRooms()).newestFirst(() => view.rooms())) {
     const room = view.room(name);
     const label = room && labelOf(view, account, room);
-    if (room !== undefined && label !== undefined) yield { label, messages: room.messages, sequence, index };
+    if (room !== undefined && label !== undefined) yield { label, name, messages: room.messages, sequence, index };
   }
 }
 
@@ -43,12 +45,12 @@ export async function searchRooms(
   rooms: Iterable<SearchedRoom>,
   { text, max, bytesMax }: { readonly text: string; readonly max: number; readonly bytesMax: number },
 ): Promise<{ readonly found: readonly Found[]; readonly more: boolean }> {
-  const words = text.toLowerCase().split(/\s+/).filter(Boolean);
+  const words = text.toLowerCase().normalize().split(/\s+/).filter(Boolean);
   const found: Found[] = [];
   let read = 0;
   for (const one of words.length === 0 ? [] : newestFirst(rooms)) {
     if (++read > readMax) break;
-    const content = (textOf(one.record.text) ?? '').toLowerCase();
+    const content = (textOf(one.record.text) ?? '').toLowerCase().normalize();
     if (words.every((word) => content.includes(word))) found.push(one);
     // One more than wanted shows that there are more.
     if (found.length > max) break;
@@ -79,11 +81,11 @@ function* newestFirst(rooms: Iterable<SearchedRoom>): Generator<Found, void, voi
   let firstUnread = admitNext();
   for (let room = waiting.takeDue(Infinity); room !== undefined; room = waiting.takeDue(Infinity)) {
     if (room === firstUnread) firstUnread = admitNext();
-    const { label, messages } = room;
+    const { label, name, messages } = room;
     const otherIndex = -(waiting.earliest() ?? 0);
     let record = messages.record(room.sequence);
     for (; record !== undefined && record.index >= otherIndex; record = messages.record(record.sequence - 1))
-      yield { label, record };
+      yield { label, name, record };
     if (record !== undefined) waiting.set({ ...room, sequence: record.sequence, index: record.index }, -record.index);
   }
 }

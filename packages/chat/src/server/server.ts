@@ -111,7 +111,8 @@ export interface ChatServer {
    */
   resetPassword(name: string, password: string, signal: AbortSignal): Promise<void>;
   /**
-   * Deletes an account with its sessions and invitations. It asks for no password, so only operators may use it.
+   * Deletes an account with its sessions, its invitations, and those to its private rooms. It asks for no password, so
+   * only operators may use it.
    * @throws GrpError CHAT_USER_UNKNOWN, and errors of the log
    */
   closeAccount(name: string, signal: AbortSignal): Promise<void>;
@@ -129,6 +130,11 @@ export interface ChatServer {
     retention: { readonly room?: string | undefined; readonly ageMs: number },
     signal: AbortSignal,
   ): Promise<void>;
+  /**
+   * For a leader with `log.leadingTerm`: checks a command from the `forwardingLog` of another server. Undefined: propose
+   * it now, without an `await`. Otherwise, resolves with the refusal, or without one if it must be checked again.
+   */
+  admit?(command: Uint8Array): Promise<GrpError | undefined> | undefined;
   /** @throws GrpError CHAT_PORT_IN_USE */
   start(): Promise<{ readonly port: number }>;
   /** Call this when `log.serving` may have changed, to update the health service and end open streams. */
@@ -187,6 +193,10 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
       statusOf: (cause) => statusOf(cause, 'local', log, logger),
     },
     ...operatorCalls(own.operations),
+    admit(command) {
+      checkValue('ChatServer.admit', 'command', command, is.bytes);
+      return upkeep.gate.admit(log, command);
+    },
     noteServing,
     setTls: (tls) => server.setTls(tls),
     async start() {
@@ -454,7 +464,7 @@ function unaryHandlers(
     leaveRoom: ({ request: { requestId, room }, caller }) =>
       operations.change(requestId, { case: 'leave', value: { room } }, caller),
     send: async ({ request, caller }) => {
-      const sent = await operations.send(request.requestId, request.room, request.text, caller);
+      const sent = await operations.send(request.requestId, request.room, request.text, caller, request.incarnation);
       return { message: messageOf(sent) };
     },
     deleteMessage: ({ request: { requestId, ...value }, caller }) =>
@@ -489,15 +499,22 @@ function unaryHandlers(
 function registration(operations: ChatOperations, config: HandlerConfig, now: () => number): UnaryHandlers['register'] {
   const registrations = new AttemptWindows(registrationWindowMs, now);
   return async ({ request, caller, peer }) => {
+    const { requestId, name, password, invitation } = request;
+    if (config.invitedOnly && invitation === '') throw chatError('CHAT_INVITATION_NEEDED');
+
+    // An open chat ignores an invitation that has ended. One that ends meanwhile counts, because the page relies on it.
+    let isInvited = invitation !== '';
+    if (isInvited)
+      await operations.admitGuest(requestId, invitation, caller).catch((cause: GrpError) => {
+        if (config.invitedOnly || cause.code !== 'CHAT_INVITATION_ENDED') throw cause;
+        isInvited = false;
+      });
+
     const { count, waitMs } = registrations.of(peer);
     const seconds = Math.ceil(waitMs / 1_000);
     if (count >= config.registrationsMax) throw chatError('CHAT_TOO_MANY_ACCOUNTS', { context: { seconds } });
-    if (config.invitedOnly) {
-      if (request.invitation === '') throw chatError('CHAT_INVITATION_NEEDED');
-      await operations.findInvitation(request.invitation, caller);
-    }
     registrations.add(peer);
-    return operations.register(request.requestId, request.name, request.password, caller);
+    return operations.register(requestId, name, password, caller, isInvited ? invitation : undefined);
   };
 }
 

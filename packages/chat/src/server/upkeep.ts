@@ -7,6 +7,8 @@ import type { ReplicatedLog } from '../ports.ts';
 import { clockErrorMaxMs, followClock } from '../retention.ts';
 import { newestVersion } from '../state.ts';
 import type { ChatView } from '../view.ts';
+import { intentOf } from './access.ts';
+import { Gate } from './gate.ts';
 
 interface UpkeepOptions {
   readonly log: ReplicatedLog;
@@ -25,6 +27,8 @@ const askAgainMs = 10_000;
 
 /** The changes that a server makes by itself: it corrects the time of the log, forgets messages, and frees names. */
 export class Upkeep {
+  /** All commands of this server pass it. */
+  readonly gate: Gate;
   readonly #options: UpkeepOptions;
   #cancel: Cancel | undefined;
   #refusedAt = -Infinity;
@@ -35,13 +39,14 @@ export class Upkeep {
   #sessions = { lookedAt: -Infinity, wereTooLong: false };
   #steady: { last?: { readonly timeMs: number; readonly readAt: number } } = {};
 
-  constructor(options: UpkeepOptions) {
+  constructor(options: UpkeepOptions, gate = new Gate(options.view)) {
+    this.gate = gate;
     this.#options = options;
   }
 
   /** For the same server's requests that take another way to the log. A server has only one steady time. */
   through(log: ReplicatedLog): Upkeep {
-    const other = new Upkeep({ ...this.#options, log });
+    const other = new Upkeep({ ...this.#options, log }, this.gate);
     other.#steady = this.#steady;
     return other;
   }
@@ -180,6 +185,7 @@ export class Upkeep {
 
   async #propose(change: Command['change']): Promise<void> {
     const { log, clock } = this.#options;
-    await log.propose(encodeShape(Command, { requestId: randomBytes(16), atMs: clock.wallMs(), change }), {});
+    const command = encodeShape(Command, { requestId: randomBytes(16), atMs: clock.wallMs(), change });
+    await this.gate.propose(log, { command, intent: intentOf(change), caller: {} });
   }
 }
