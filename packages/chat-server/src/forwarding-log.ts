@@ -1,5 +1,5 @@
-import type { ForwardingLog, ReplicatedLog } from '@grp/chat';
-import { GrpError, type Millis } from '@grp/core';
+import type { ChatServer, ForwardingLog, ReplicatedLog } from '@grp/chat';
+import { GrpError, type ErrorKind, type Millis } from '@grp/core';
 import type { RoleContext } from '@grp/host';
 import { encrypted, isLoopback } from '@grp/host/internal';
 import { Forwarding, type GroupLevel, type HostedGroup } from '@grp/host/raft';
@@ -10,6 +10,23 @@ const refusedMs: Millis = 60_000;
 /** A forwarded command has passed the check of the password, so a leader takes none on a port that is open to strangers. */
 export function takesForwarded({ keyring, hostOf }: Pick<RoleContext['options'], 'keyring' | 'hostOf'>): boolean {
   return keyring !== undefined || isLoopback(hostOf('raft'));
+}
+
+/**
+ * The leader's check of a forwarded command, in the form that Raft expects: a text refuses the command, and after a
+ * rejection, the follower sends it again.
+ */
+export function admitForwarded(server: ChatServer, command: Uint8Array): Promise<string> | undefined {
+  return server.admit?.(command)?.then((refusal) => {
+    if (refusal === undefined) throw new Error('the command must be checked again');
+    return `${refusal.message} (${refusal.code}, ${refusal.kind})`;
+  });
+}
+
+/** The refusal of `admitForwarded` in an error of Raft. */
+function refusalIn({ context }: GrpError): GrpError | undefined {
+  const [, message = '', code, kind] = /^(.+) \((CHAT_\w+), ([\w-]+)\)$/.exec(String(context['problem'])) ?? [];
+  return code === undefined ? undefined : new GrpError({ code, kind: kind as ErrorKind, message });
 }
 
 /** The log of the chat for the page and for operators: a follower sends their commands to the leader. */
@@ -37,12 +54,14 @@ export function forwardingLog(
         await own.readBarrier(options); // the caller reads the result in this server's replica
         return answer;
       } catch (cause) {
-        if (!(cause instanceof GrpError) || cause.code !== 'RAFT_CLIENTS_REFUSED') throw cause;
+        if (!(cause instanceof GrpError)) throw cause;
+        if (cause.code !== 'RAFT_CLIENTS_REFUSED') throw refusalIn(cause) ?? cause;
         refused = { term: group.raft.status().term, until: clock.now() + refusedMs };
         return own.propose(command, options); // its error sends the caller to the leader
       }
     },
     readBarrier: (options) => own.readBarrier(options),
+    leadingTerm: () => own.leadingTerm?.(),
     leader: () => own.leader(),
     servers: () => own.servers?.() ?? [],
     levels: levels && {

@@ -4,11 +4,11 @@ import type { Registry, RoleContext, RoleStop, Router, RunningRole } from '@grp/
 import { isVouchedFor, type OfflineState } from '@grp/host/internal';
 import { AgreedLimits, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/raft';
 import { ClosedAccounts } from './closed-accounts.ts';
-import { forwardingLog, takesForwarded } from './forwarding-log.ts';
+import { admitForwarded, forwardingLog, takesForwarded } from './forwarding-log.ts';
 import type { ChatRoleOptions } from './options.ts';
 import { watchRedirects } from './redirects.ts';
 import { chatRoutes, operatorRoutes } from './routes.ts';
-import { chatCapacities, checkedChat } from './state.ts';
+import { chatCapacities, checkedChat, openInvitations } from './state.ts';
 
 const chatGroup = 'chat';
 const graceMs = 300;
@@ -36,19 +36,21 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
       leveled,
       checked: checkedChat(machine),
       sized: machine.sized,
+      admit: (command) => (leadingTerm(group) === undefined ? undefined : admitForwarded(server, command)),
     },
   );
-  const { group } = limits;
+  const group: HostedGroup = limits.group;
   const { options, clock, logger } = context;
   const log = replicatedLog(group, {
     clock,
     leader: () => group.leaderClientAddress(),
     levels: context.raft().levelOf(chatGroup),
   });
+  Object.assign(log, { leadingTerm: () => leadingTerm(group) });
   const leaderPort = watchRedirects(context, group, log);
   const forwarding = forwardingLog(context, group, log);
   const closed = new ClosedAccounts(context, () => (log.serving ? machine.view : undefined));
-  const server = createChatServer({
+  const server: ChatServer = createChatServer({
     bind: formatAddress(options.hostOf('chat'), options.portOf('chat')),
     listener: context.clients.listener('chat'),
     machine,
@@ -90,6 +92,11 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
   };
 }
 
+function leadingTerm(group: HostedGroup): number | undefined {
+  const status = group.serving ? group.raft.status() : undefined;
+  return status?.role === 'leader' ? status.term : undefined;
+}
+
 interface RouteParts {
   readonly server: ChatServer;
   readonly machine: ChatMachine;
@@ -113,6 +120,7 @@ function addRoutes(app: Router, { server, machine, closed, serving }: RouteParts
         )
       );
     },
+    invitations: () => openInvitations(machine.view),
     serving,
   });
   operatorRoutes(app, {

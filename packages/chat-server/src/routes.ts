@@ -1,6 +1,7 @@
 import {
   chatError,
   type Caller,
+  type ChatInvitation,
   type ChatReads,
   type ChatServer,
   type LabelledMessage,
@@ -14,6 +15,8 @@ const tokenHeader = 'grp-chat-token';
 /** Most messages in one document. */
 const messagesMax = 10_000;
 const roomsMax = 100_000;
+/** Most links that the response to `close-account` names. */
+const invitationsMax = 100;
 const sequenceMax = Number.MAX_SAFE_INTEGER;
 
 export interface ChatRouteOptions {
@@ -22,6 +25,8 @@ export interface ChatRouteOptions {
   readonly createAccount: ChatServer['createAccount'];
   /** Resolves with whether the account's S3 keys have ended, too. */
   readonly closeAccount: (name: string, signal: AbortSignal) => Promise<boolean>;
+  /** The links that work. */
+  readonly invitations?: () => readonly ChatInvitation[];
   /** Whether this server's replica can be read. */
   readonly serving: () => boolean;
 }
@@ -61,7 +66,10 @@ export function chatRoutes(app: Router, options: ChatRouteOptions): void {
     async ({ body: { name } }, reply) => {
       if (!serving()) throw chatError('CHAT_RECOVERING');
       const keysEnded = await closeAccount(name, goneSignal(reply));
-      return asDocument('chat.close-account', { name, keysEnded });
+      const open = options.invitations?.() ?? [];
+      const invitations = open.slice(0, invitationsMax).map(({ id, room, from }) => ({ id, room, from }));
+      const links = open.length > 0 && { invitations, invitationCount: open.length };
+      return asDocument('chat.close-account', { name, keysEnded, ...links });
     },
   );
   app.post<{ Body: { readonly name: string; readonly password: string } }>(

@@ -1,5 +1,5 @@
 // The chat as a replicated state: what replicas compare, and what can fill up.
-import type { ChatMachine } from '@grp/chat';
+import type { ChatInvitation, ChatMachine, ChatView } from '@grp/chat';
 import { digestsOfFrames } from '@grp/core/wire';
 import type { Capacity } from '@grp/host';
 import { fullest, memoryCapacity, type HostedGroup } from '@grp/host/raft';
@@ -25,4 +25,13 @@ export function chatCapacities({ view }: ChatMachine, { budget }: HostedGroup): 
     { name: 'accounts', used: view.accountCount, max: accountsMax, wayOut: 'raise chat.limits.accountsMax' },
     { name: 'rooms', used: view.roomCount, max: roomsMax, wayOut: 'delete rooms, or raise chat.limits.roomsMax' },
   ];
+}
+
+/** The links that work, the newest first. */
+export function openInvitations(view: ChatView): readonly ChatInvitation[] {
+  return [...view.invitations()].toReversed().flatMap(({ hash, room, from: author, expiresAtMs: expiresAt }) => {
+    const from = view.accountAt(author)?.name ?? '';
+    if (expiresAt <= view.nowMs || view.isReserved(from)) return [];
+    return { id: Buffer.from(hash, 'latin1').toString('hex'), room, from, expiresAt };
+  });
 }
