@@ -22,6 +22,8 @@ import type { ServerId } from '../protocol/types.ts';
 
 /** What a state machine offers besides commands and snapshots. */
 export interface ConsistentState {
+  /** Sees each command of a client before it is proposed. Not for a state with `versioned`, which has its own check. */
+  readonly admit?: ReplicaGuard['admit'];
   /** For features above format level 1. */
   readonly leveled?: LeveledState | undefined;
   readonly versioned?: VersionedState | undefined;
@@ -64,7 +66,7 @@ export class ReplicaConsistency implements ReplicaGuard {
   /** How many snapshots of this server have failed, and why the last one has. */
   snapshotFailures: { readonly count: number; readonly cause?: unknown } = { count: 0 };
 
-  constructor(ports: ConsistencyPorts, { leveled, versioned, checked = { isStrict: false } }: ConsistentState) {
+  constructor(ports: ConsistencyPorts, { leveled, versioned, admit, checked = { isStrict: false } }: ConsistentState) {
     const { group, clock, isEmbedded } = ports;
     const raft = () => group().raft;
     this.#ports = ports;
@@ -79,7 +81,7 @@ export class ReplicaConsistency implements ReplicaGuard {
       ask: (id, question) => this.#ask(id, question),
       clock,
     });
-    this.admit = versioned && ((command) => this.versions.admit(command));
+    this.admit = versioned ? (command) => this.versions.admit(command) : admit;
     this.check = new ReplicaCheck({
       state: checked,
       version: checked.hasOwnDigest === true ? -this.#known : this.#known,
