@@ -12,6 +12,7 @@ import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { freeBasePorts } from '../src/commands/cluster/up.ts';
 import { cliEntry } from '../src/entry.ts';
+import { grpWith } from './support/grp-with.ts';
 import { startGrp } from './support/process.ts';
 import { grp } from './support/run.ts';
 
@@ -123,6 +124,28 @@ test.skipIf(python === undefined)(
     talk.type('\u001B[200~/exit\u001B[201~\r/quit\r');
     expect(await talk.ended).toBe(0);
     expect((await grp('chat', 'history', 'genral', ...where)).stdout).toMatch(/six\n.*ann: \/exit\n$/);
+
+    const secret = String((await grp('chat', 'create-account', 'bob', '--json', ...where)).lines[0]?.['password']);
+    await grp('chat', 'create-room', 'plans', ...where);
+    const link = (await grp('chat', 'invite', 'plans', '--page', 'http://127.0.0.1', ...where)).stdout.trim();
+    await grpWith(`${secret}\n`, 'chat', 'login', 'bob', '--password-stdin', ...where);
+    expect((await grp('chat', 'join', link, ...where)).stdout).toBe('plans is one of your rooms.\n');
+    await grp('chat', 'send', 'plans', 'unread so far', '--as', 'ann', ...where);
+
+    const bob = inTerminal(['chat', 'watch', 'plans', '--talk', ...where]);
+    await bob.sees('ann: unread so far');
+    bob.type('/help\r/msg ann only for you\r//etc\r');
+    await bob.sees(/\/\/TEXT[^]*Not sent: \/msg[^]* 2 {2}bob: \/etc/);
+    await grp('chat', 'delete-room', 'plans', '--as', 'ann', ...where);
+    expect([await bob.ended, bob.screen()]).toEqual([3, expect.stringContaining('This room was deleted')]);
+
+    // A pipe without a reader ends after its last line.
+    const piped = spawn(process.execPath, [...cliEntry(), 'chat', 'watch', 'new', '--talk', ...where]);
+    onTestFinished(() => void piped.kill());
+    piped.stdout.destroy();
+    piped.stdin.end('/help\n//two\n');
+    expect(await once(piped, 'exit')).toEqual([0, null]);
+    expect((await grp('chat', 'history', 'new', ...where)).stdout).toMatch(/bob: \/help\n.*bob: \/\/two\n$/);
     node.child.kill('SIGTERM');
     await node.ended;
   },

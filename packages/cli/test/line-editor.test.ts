@@ -1,5 +1,5 @@
 import { PassThrough } from 'node:stream';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { openLineEditor, type LineEditorOptions } from '../src/frame/line-editor.ts';
 import { ScreenModel } from './support/screen.ts';
 
@@ -43,6 +43,24 @@ test.each([1, 14, 15, 16, 35, 50])(
     await expect.poll(() => output.rows).toEqual(['above', 'tea> ']);
     input.write(`${'x'.repeat(length)}\r${'y'.repeat(length)}\r\n!h\r`);
     await expect.poll(() => output.rows).toEqual(['above', 'tea> !h', 'tea> ']);
+  },
+);
+
+test.each([80, 30, 12])(
+  'a window that gets %i columns keeps its messages, and shows the line once',
+  async (columns) => {
+    vi.stubEnv('TERM', 'tmux');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const { input, output, editor } = open();
+    const line = `tea> ${'x'.repeat(45)}`;
+    input.write(line.slice(5));
+    editor.print('one\ntwo');
+    await expect.poll(() => output.rows.join('')).toBe(`onetwo${line}`);
+
+    const rows = ['one', 'two', ...(line.match(new RegExp(`.{1,${columns}}`, 'g')) ?? [])];
+    Object.assign(output, { columns, rows: [...rows], row: rows.length - 1, column: line.length % columns });
+    output.emit('resize');
+    expect(output.rows).toEqual(rows);
   },
 );
 

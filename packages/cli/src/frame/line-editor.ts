@@ -20,7 +20,7 @@ export interface Entry {
 
 export interface LineEditorOptions {
   readonly input: NodeJS.ReadableStream;
-  readonly output: NodeJS.WritableStream & { readonly isTTY?: boolean };
+  readonly output: NodeJS.WritableStream & { readonly isTTY?: boolean; readonly columns?: number };
   readonly prompt: () => string;
   /** Default: a tab is text. */
   readonly complete?: (line: string) => [string[], string];
@@ -46,6 +46,7 @@ export function openLineEditor(options: LineEditorOptions): LineEditor {
   const { input, output, prompt, complete: completer, onEnd } = options;
   const editor = createInterface({ input, output, terminal: true, historySize, prompt: prompt(), completer });
   const keys = watchKeys(editor, options);
+  followResizes(editor, output);
   let waiting = '';
   let timer: NodeJS.Timeout | undefined;
   let state: 'editing' | 'ending' | 'closed' = 'editing';
@@ -157,6 +158,27 @@ function watchKeys(editor: Interface, { input, output }: LineEditorOptions) {
       setMode(paste.off);
     },
   };
+}
+
+/**
+ * After a resize, readline moves up by the rows that the line had at the old width, and erases everything below. But
+ * most terminals have wrapped the line again by then. xterm and the Linux console have not.
+ */
+function followResizes(editor: Interface, output: LineEditorOptions['output']): void {
+  const { TERM = '', XTERM_VERSION } = process.env;
+  const keepsRows = TERM === 'linux' || (TERM.startsWith('xterm') && XTERM_VERSION !== undefined);
+  let width = output.columns ?? 1;
+
+  const onResize = (): void => {
+    const [{ rows, cols }, before] = [editor.getCursorPos(), width];
+    width = output.columns ?? 1;
+    // A terminal can inherit these variables from another one. The smaller number erases no message in either.
+    const rowsBefore = Math.floor((rows * width + cols) / before);
+    if (!keepsRows && rows > 0 && cols === 0) output.write(' '); // as in `erase`
+    Object.assign(editor, { prevRows: keepsRows ? Math.min(rows, rowsBefore) : rows });
+  };
+  output.prependListener('resize', onResize);
+  editor.once('close', () => output.off('resize', onResize));
 }
 
 /** Removes the prompt and the typed line from the screen, even if they have several rows. */

@@ -1,12 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { sanitizeText } from '@grp/core';
-import type { ChatClient, ChatRoom } from '@grp/chat';
-import { anySignal } from '@grp/core/compat';
+import type { ChatRoom } from '@grp/chat';
 import { Args } from '../../frame/oclif.ts';
 import type { Terminal } from '@grp/node/api';
 import { cliError, usageError } from '../../frame/errors.ts';
-import { openLineEditor, type LineEditor } from '../../frame/line-editor.ts';
-import { readStdin, pipedLines } from '../../frame/input.ts';
+import { readStdin } from '../../frame/input.ts';
 import { document, jsonText } from '../../frame/output.ts';
 import { command, dirOf, GrpCommand } from '../../frame/base.ts';
 import { text, argument, toggle, optionalArgument, whole } from '../../frame/flags.ts';
@@ -22,6 +20,7 @@ import {
 } from './base.ts';
 import { findLogin, forgetLogins, keepLogins } from './logins.ts';
 import { roomCommands } from './rooms.ts';
+import { ChatWatch, pipedTexts } from './watch.ts';
 import { nextStepsText } from '../raft/index.ts';
 
 interface PasswordQuestion {
@@ -53,101 +52,6 @@ async function readPasswords(fromStdin: boolean, questions: readonly PasswordQue
   return passwords;
 }
 
-const pauseMs = 1_000;
-const timeoutMs = 1_000;
-
-/**
- * Marks the messages that a person has seen as read, at most once a second, because each mark is a log entry. Failures
- * are ignored, because people who have not joined the room have no mark.
- */
-function readMark(client: ChatClient, room: string) {
-  let seen = 0;
-  let marked = 0;
-  let hasMark = true;
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const flush = async (): Promise<void> => {
-    clearTimeout(timer);
-    timer = undefined;
-    if (!hasMark || seen === marked) return;
-    marked = seen;
-    await client.markRead(room, seen, { timeoutMs }).catch(({ code }: { readonly code?: string }) => {
-      if (code === 'CHAT_ROOM_DENIED') hasMark = false;
-    });
-  };
-  const saw = (sequence: number): void => {
-    seen = sequence;
-    timer ??= setTimeout(() => void flush(), pauseMs);
-  };
-  return { saw, flush };
-}
-
-/** The limit of the servers. */
-const lineBytesMax = 4_096;
-
-interface Talk {
-  readonly client: ChatClient;
-  readonly room: string;
-  /** Ends the talk. */
-  readonly signal: AbortSignal;
-  /** Gets the report about a line that was not sent. The next ones are still sent. */
-  readonly onRefused: (text: string) => void;
-}
-
-async function sendLine({ client, room, signal, onRefused }: Talk, text: string): Promise<void> {
-  if (text === '') return;
-  await client.send(room, text).catch((cause: Error & { readonly kind?: string }) => {
-    if (signal.aborted) return;
-    const isRefused = ['usage', 'denied', 'not-found'].includes(cause.kind ?? '');
-    onRefused(`${sanitizeText(cause.message)}\n${isRefused ? 'Not sent' : 'Possibly not sent'}: ${shownLine(text)}`);
-  });
-}
-
-function shownLine(text: string): string {
-  return sanitizeText(text, { lengthMax: lineBytesMax });
-}
-
-/** Sends the lines of a pipe, in order. @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG */
-async function talkPiped(talk: Talk): Promise<void> {
-  talk.signal.addEventListener('abort', () => void process.stdin.destroy(), { once: true });
-  try {
-    for await (const text of pipedTexts()) await sendLine(talk, text);
-  } catch (cause) {
-    if (!talk.signal.aborted) throw cause;
-  }
-}
-
-/** The lines with which people leave other chats. They are text if they are pasted or come from a pipe. */
-const leavingLines: readonly string[] = ['/quit', '/exit', '!q'];
-
-/** Sends what a person types. The editor is on stderr if stdout is for a program. */
-function talkTyped(talk: Omit<Talk, 'onRefused'>, output: NodeJS.WriteStream, onEnd: () => void): LineEditor {
-  let sending = '';
-  const editor: LineEditor = openLineEditor({
-    input: process.stdin,
-    output,
-    prompt: () => `${sending === '' ? '' : '[sending] '}${sanitizeText(talk.room)}> `,
-    stays: () => output !== process.stdout,
-    async onLine(text, { isPasted }) {
-      if (talk.signal.aborted) return editor.print(`Not sent: ${shownLine(text)}`);
-      if (!isPasted && leavingLines.includes(text.trim())) return onEnd();
-      sending = text;
-      await sendLine({ ...talk, onRefused: editor.print }, text);
-      sending = '';
-    },
-    onEnd,
-  });
-  const nameUnanswered = (): void => {
-    if (sending !== '') editor.print(`Possibly not sent: ${shownLine(sending)}`);
-  };
-  talk.signal.addEventListener('abort', nameUnanswered, { once: true });
-  return editor;
-}
-
-/** The lines of a pipe that are messages. @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG */
-async function* pipedTexts(): AsyncGenerator<string, void> {
-  for await (const { text } of pipedLines(process.stdin, { lineBytesMax })) if (text !== '') yield text;
-}
-
 function roomsText(rooms: readonly ChatRoom[], { table }: Terminal): string {
   if (rooms.length === 0) return 'None.';
   return table(rooms, [
@@ -157,6 +61,24 @@ function roomsText(rooms: readonly ChatRoom[], { table }: Terminal): string {
     { title: 'MEMBERS', text: ({ members }) => String(members), align: 'right' },
     { title: 'JOINED', text: ({ joined }) => (joined ? 'yes' : '') },
   ]);
+}
+
+/** The response of a node. Older ones send fewer fields. */
+interface ClosedAccount {
+  readonly keysEnded?: boolean;
+  /** The newest of the links that still work. */
+  readonly invitations?: readonly { readonly id: string; readonly room: string; readonly from: string }[];
+  readonly invitationCount?: number;
+}
+
+function openLinksText(name: string, { invitations = [], invitationCount = 0 }: ClosedAccount): string {
+  const lines = [
+    `These links still work. If ${name} knows one, its author can end it with: grp chat uninvite ID`,
+    ...invitations.map(({ id, room, from }) => `  ${id} to ${room}, from ${from}`),
+  ];
+  if (invitationCount > invitations.length)
+    lines.push(`  and ${invitationCount - invitations.length} more: see "grp chat members ROOM"`);
+  return lines.map((line) => sanitizeText(line)).join('\n');
 }
 
 const passwordFlag = { 'password-stdin': toggle('the password is the first line of stdin') };
@@ -266,13 +188,22 @@ export const chatCommands = {
     flags: {
       ...chatFlags,
       ...passwordFlag,
-      invitation: text('link from "chat invite", if the chat creates accounts only by invitation', 'LINK'),
+      invitation: text('link from "chat invite": the account also enters its room', 'LINK'),
     },
     async run({ args, flags }) {
       const invitation = flags.invitation?.split('/').at(-1);
       const question = { message: 'Password', isNew: true };
       const [password = ''] = await readPasswords(flags['password-stdin'], [question]);
-      await this.withServers(flags, (client) => client.register(args.name, password, { invitation }));
+      await this.withServers(flags, async (client) => {
+        await client.register(args.name, password, { invitation });
+        if (invitation === undefined) return;
+        try {
+          await client.login(args.name, password);
+          await client.join('', { invitation }).finally(() => client.logout());
+        } catch (cause) {
+          this.say(`${sanitizeText((cause as Error).message)} To enter the room after the login: grp chat join LINK`);
+        }
+      });
       const where = {
         servers: flags.servers?.join(','),
         'cluster-config': flags['cluster-config'],
@@ -396,7 +327,7 @@ export const chatCommands = {
   'chat:close-account': command(GrpCommand, {
     summary: "Close somebody's account, with its sessions, invitation links and S3 keys",
     description:
-      'For the operator: asks a node over its HTTP API. The messages stay, and nobody can register the name again.',
+      'For the operator: asks a node over its HTTP API. The links from this person and to their private rooms end, and the command names those that still work. Private rooms without other members are deleted. Other messages stay, and nobody can register the name again.',
     examples: {
       'Of the chat on this host': 'grp chat close-account cleo',
       'Of a node elsewhere': 'grp chat close-account cleo --node 10.0.0.1:7953 --token-file token --json',
@@ -405,24 +336,34 @@ export const chatCommands = {
     async run({ args: { name }, flags }) {
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       const options = { isRepeatable: false, timeoutMs, group: 'chat' };
-      const { keysEnded = false } = await this.askLeader(
+      const {
+        keysEnded = false,
+        invitations = [],
+        invitationCount = 0,
+      } = await this.askLeader(
         flags,
-        (client) => client.post<{ readonly keysEnded?: boolean }>('/v1/chat/close-account', { name }, timeoutMs),
+        (client) => client.post<ClosedAccount>('/v1/chat/close-account', { name }, timeoutMs),
         options,
       );
       if (!keysEnded)
         this.say(
           `If @${sanitizeText(name)} has S3 keys, check with "grp dfs keys" that they have ended; "grp dfs revoke" ends one.`,
         );
+      if (invitationCount > 0) this.say(openLinksText(name, { invitations, invitationCount }));
       return this.show(
-        document('grp.chat.close-account/1', { name, keysEnded }),
+        document('grp.chat.close-account/1', {
+          name,
+          keysEnded,
+          ...(invitationCount > 0 && { invitations, invitationCount }),
+        }),
         () => `The account ${sanitizeText(name)} is closed.`,
       );
     },
   }),
   'chat:delete-account': command(ChatCommand, {
     summary: 'Delete your account',
-    description: 'All your sessions end. Your messages keep your name, and nobody else can register it.',
+    description:
+      'Your sessions and the links to your private rooms end, and private rooms without other members are deleted. Other messages keep your name, and nobody else can register it.',
     examples: {
       'Asks for the password': 'grp chat delete-account',
       'In a script': 'grp chat delete-account --password-stdin --json < password',
@@ -532,56 +473,7 @@ With --local, the server in --node responds from its own replica. This works wit
       );
     },
   }),
-  'chat:watch': command(ChatCommand, {
-    summary: 'Show new messages of a room until Ctrl-C',
-    description:
-      'Starts with the messages after --after (default: only new ones). Shows each message once and in order, even if servers fail. With --talk, sends what you type, or the lines of stdin; in a terminal, /quit or Ctrl-D ends. With --json, prints one document per line.',
-    examples: {
-      'Listen and talk': 'grp chat watch general --talk',
-      'The next hundred messages, from the first on': 'grp chat watch general --after 0 --count 100 --json',
-    },
-    args: { room: argument('general, or @bob') },
-    flags: {
-      ...sessionFlags,
-      after: whole('begin after this message of the room', 0, Number.MAX_SAFE_INTEGER),
-      count: whole('stop after this many messages', 1, 1_000_000_000),
-      talk: toggle('send the lines of stdin'),
-    },
-    async run({ args, flags }) {
-      const { signal } = this.armSignals();
-      await this.withChat(flags, async (client, name) => {
-        const after = flags.after ?? (await client.history(args.room, { limit: 1 })).at(-1)?.sequence ?? 0;
-        const leaving = process.stdin.isTTY ? ' /quit or Ctrl-D leaves.' : '';
-        if (flags.talk) this.say(`You write as ${sanitizeText(name)}.${leaving}`);
-        const mark = readMark(client, args.room);
-        const over = new AbortController();
-        const either = anySignal([signal, over.signal]);
-        const talk = { client, room: args.room, signal: either };
-        const screen = process.stdout.isTTY && !this.jsonEnabled() ? process.stdout : process.stderr;
-        const editor = flags.talk && process.stdin.isTTY ? talkTyped(talk, screen, () => over.abort()) : undefined;
-        let problem: unknown;
-        if (flags.talk && editor === undefined)
-          talkPiped({ ...talk, onRefused: (text) => this.say(text) }).catch((cause: unknown) => {
-            problem = cause;
-            over.abort();
-          });
-        let seen = 0;
-        try {
-          for await (const message of client.watch(args.room, { after, signal: either })) {
-            if (this.jsonEnabled()) this.emit({ schema: 'grp.chat.message/1', ...messageFields(message) });
-            else (screen === process.stdout ? (editor ?? this) : this).print(messageText(message, this.colours));
-            mark.saw(message.sequence);
-            if (++seen === flags.count) break;
-          }
-        } finally {
-          over.abort();
-          editor?.close();
-        }
-        await mark.flush();
-        if (problem !== undefined) throw problem;
-      });
-    },
-  }),
+  'chat:watch': ChatWatch,
   'chat:invite': command(ChatCommand, {
     summary: 'Create a link with which people get an account and enter a room',
     description:

@@ -67,11 +67,22 @@ function retentionText({ days, rooms }: Retention): string {
 }
 
 export const roomCommands = {
-  'chat:join': roomCommand('join', {
+  'chat:join': command(ChatCommand, {
     summary: 'Enter a room, so that it counts your unread messages',
-    description: 'If the room does not exist, this creates it for everybody.',
-    done: 'is one of your rooms',
-    change: (client, room) => client.join(room),
+    description:
+      'If the room does not exist, this creates it for everybody. For a private room, pass the link of an invitation.',
+    examples: { 'The room plans': 'grp chat join plans', 'In a script': 'grp chat join plans --json' },
+    args: { room: argument('name of the room, or a link from "chat invite"') },
+    flags: sessionFlags,
+    async run({ args, flags }) {
+      const invitation = /\/invitation\/([\w-]+)$/.exec(args.room)?.[1];
+      const room = await this.withChat(flags, async (client) => {
+        const { room: wanted } = invitation === undefined ? args : await client.findInvitation(invitation);
+        await client.join(wanted, { invitation });
+        return wanted;
+      });
+      return this.show(document('grp.chat.join/1', { room }), () => `${sanitizeText(room)} is one of your rooms.`);
+    },
   }),
   'chat:leave': command(ChatCommand, {
     summary: 'Leave a room of the chat',
