@@ -565,7 +565,9 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
       await ann.getByRole('button', { name: 'People' }).click();
       await ann.getByRole('button', { name: 'Delete this room' }).click();
       await other.getByText('This room was deleted').waitFor();
+      await ann.request.post('/api/rooms/join', { data: { room: 'tset' } });
       await say(ann, 'tset', ['again', 'a new room']);
+      await other.getByRole('button', { name: 'Open the room that has this name now' }).click();
       await other.getByText('a new room').waitFor();
       expect((await ann.request.get(file)).status()).toBe(403);
       await ann.context().close();

@@ -1,5 +1,6 @@
+import { once } from 'node:events';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { get, type IncomingMessage } from 'node:http';
+import { get, request as httpRequest, type IncomingMessage } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ChatClient } from '@grp/chat';
@@ -178,6 +179,80 @@ test('an invitation makes an account that is in the room, and the files of a roo
   expect(await names('prefix=.rooms/ours/')).toEqual([name]);
   for (const query of ['', 'prefix=.room', 'prefix=.rooms/']) expect(await names(query)).not.toContain(name);
   expect(await names('')).toContain('zebra.txt');
+});
+
+async function arrive(name: string): Promise<{ readonly headers: { readonly cookie: string } }> {
+  const chat = new ChatClient({ servers: [`127.0.0.1:${node.status().ports.chat}`] });
+  await chat.register(name, password);
+  const token = await chat.login(name, password).finally(() => chat.close());
+  return { headers: { cookie: `grp-session=${token}.${name}` } };
+}
+
+async function store(name: string, person: Asking): Promise<{ readonly version: number }> {
+  return (await ask(`/v1/dfs/files/${name}?replicas=1`, { ...person, method: 'PUT', body: {} })).json() as never;
+}
+
+test('the files of a missing room are closed, also to whoever takes its name', async () => {
+  const [dora, emil] = [await arrive('dora'), await arrive('emil')];
+  const name = '.rooms/hr/pay.txt';
+  const { version } = await store(name, dora);
+  const list = async () => (await ask('/v1/dfs/files?prefix=.rooms/hr/&limit=1', emil)).text();
+  const expectClosed = async (): Promise<void> => {
+    const responses = await Promise.all([
+      ...['GET', 'HEAD', 'PUT', 'DELETE'].map((method) => ask(`/v1/dfs/files/${name}`, { ...emil, method })),
+      ask(`/v1/dfs/files/${name}?version=${version}`, emil),
+      ask(`/v1/dfs/versions?name=${name}`, emil),
+      ask('/v1/dfs/restore-version', { ...emil, body: { name, version } }),
+    ]);
+    expect(responses.map(({ status }) => status)).toEqual(responses.map(() => 403));
+    expect(await list()).not.toContain('pay');
+  };
+
+  await expectClosed();
+  await ask('/api/messages', {
+    ...emil,
+    body: { room: 'hr', id: 'c'.repeat(32), text: `${name} (version ${version})` },
+  });
+  await store('.rooms/hr/rota.txt', dora);
+  await expectClosed();
+  expect(await list()).toContain('rota');
+
+  await store(name, dora);
+  expect((await ask(`/v1/dfs/files/${name}`, emil)).status).toBe(200);
+  expect((await ask(`/v1/dfs/files/${name}?version=${version}`, emil)).status).toBe(403);
+  expect(await (await ask(`/v1/dfs/versions?name=${name}`, emil)).json()).toMatchObject({ versions: [{}] });
+});
+
+test('a first message carries a file, which stays when its author leaves', async () => {
+  const [finn, gina] = [await arrive('finn'), await arrive('gina')];
+  for (const [at, room] of ['news', '@gina'].entries()) {
+    const { id } = (await (await ask(`/api/rooms/people?room=${room}`, finn)).json()) as { readonly id: string };
+    const name = `.rooms/${id}/first.txt`;
+    const text = `${name} (version ${(await store(name, finn)).version}, 2 bytes)`;
+    await ask('/api/messages', { ...finn, body: { room, id: `d${at}`.repeat(16), text } });
+
+    expect((await ask(`/v1/dfs/files/${name}`, gina)).status).toBe(200);
+    await ask('/api/rooms/leave', { ...finn, body: { room } });
+    expect((await ask(`/v1/dfs/files/${name}`, gina)).status).toBe(200);
+  }
+});
+
+test.each([2, 2_000_000])('somebody who is removed during an upload of %i bytes stores nothing', async (bytes) => {
+  const [room, name] = [`slow${bytes}`, `hugo${bytes}`];
+  const [ann, hugo] = [{ headers: { cookie: (await logIn()).cookie } }, await arrive(name)];
+  await ask('/api/rooms/create', { ...ann, body: { room } });
+  await ask('/api/rooms/add', { ...ann, body: { room, name } });
+  const path = `/v1/dfs/files/.rooms/${room}/late.txt`;
+  const headers = { ...hugo.headers, 'content-length': bytes };
+  const upload = httpRequest(`${web}${path}?replicas=1`, { method: 'PUT', headers });
+  const responded = once(upload, 'response');
+  await new Promise((resolve) => upload.write('a', resolve));
+  await store(`.rooms/${room}/meanwhile.txt`, hugo);
+
+  await ask('/api/rooms/remove', { ...ann, body: { room, name } });
+  upload.end(Buffer.alloc(bytes - 1));
+  expect(((await responded)[0] as IncomingMessage).resume().statusCode).toBe(403);
+  expect((await ask(path, ann)).status).toBe(404);
 });
 
 test('the rights to a bucket are those of S3 clients', async () => {

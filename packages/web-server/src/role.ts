@@ -9,7 +9,7 @@ import { PageFiles, pageRoutes } from '@grp/http-server/api';
 import { createServer, isCrossSite, isLink, isLivenessProbe, isSameOrigin, listen } from '@grp/http-server/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { createChatAccess } from './chat-access.ts';
-import { fileScope } from './file-routes.ts';
+import { fileScope, type FileScopeParts } from './file-routes.ts';
 import { messageStream } from './message-stream.ts';
 import type { WebPageOptions } from './options.ts';
 import { roomRoutes } from './room-routes.ts';
@@ -86,7 +86,8 @@ export function openWebRole(context: RoleContext, own: WebPageOptions): RunningR
   });
   roomRoutes(app, chat);
   messageStream(app, chat);
-  if (routes !== undefined) fileScope(app, routes, chat, hasCommon);
+  const store = host.roles.get('dfs')?.service as FileScopeParts['store'];
+  if (routes !== undefined) fileScope(app, { routes, store, chat, clock, hasCommon });
   let port = 0;
   let { cert } = tls ?? {};
   return {

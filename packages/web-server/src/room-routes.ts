@@ -18,10 +18,10 @@ export function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
   const post = <Given extends Fields>(
     path: string,
     fields: Given,
-    run: (client: ChatClient, body: BodyOf<Given>) => Promise<object | void>,
+    run: (client: ChatClient, body: BodyOf<Given>, query: Query) => Promise<object | void>,
   ): void => {
     server.post(path, withBody(fields), async (request) => {
-      return (await run(chat.as(sessionOf(request)), request.body as BodyOf<Given>)) ?? {};
+      return (await run(chat.as(sessionOf(request)), request.body as BodyOf<Given>, request.query as Query)) ?? {};
     });
   };
   const get = (
@@ -40,7 +40,7 @@ export function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
     rooms: await client.rooms({ ...options, ...changeOptions }),
   }));
   app.get('/api/rooms/people', ['room'], (client, query, options) =>
-    client.describeRoom(neededRoom(query), { ...options, ...changeOptions }),
+    client.describeRoom(neededRoom(query), { ...options, ...changeOptions, identity: true }),
   );
   app.post('/api/rooms/join', { room, invitation: { ...invitation, default: '' } }, (client, body) =>
     client.join(body.room, { invitation: body.invitation }),
@@ -74,9 +74,11 @@ export function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
   // A message that is sent again with the same id is stored only once.
   const id = { type: 'string', pattern: '^[0-9a-f]{32}$' } as const;
   const text = { type: 'string', minLength: 1, maxLength: 65_536 } as const;
-  app.post('/api/messages', { room, text, id }, async (client, body) =>
-    pageMessage(await client.send(body.room, body.text, { requestId: Buffer.from(body.id, 'hex') })),
-  );
+  // `?incarnation=` names the room that the page has open. In the body, nodes of older releases would refuse it.
+  app.post('/api/messages', { room, text, id }, async (client, body, { incarnation }) => {
+    const options = { requestId: Buffer.from(body.id, 'hex'), incarnation };
+    return pageMessage(await client.send(body.room, body.text, options));
+  });
   app.post('/api/messages/delete', { room, sequence }, (client, body) =>
     client.deleteMessage(body.room, body.sequence),
   );

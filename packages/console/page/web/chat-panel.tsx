@@ -145,20 +145,25 @@ function OpenRoom(props: ChatPanelProps & { readonly room: string }): JSX.Elemen
           <Composer {...props} />
         </>
       ) : (
-        <Refusal room={room} refusal={refusal} />
+        <Refusal chat={chat} room={room} refusal={refusal} />
       )}
     </section>
   );
 }
 
 /** Why this room cannot be opened, and the nearest one that can. */
-function Refusal({ room, refusal }: { readonly room: string; readonly refusal: ApiError }): JSX.Element {
+function Refusal({
+  chat,
+  room,
+  refusal,
+}: Pick<ComposerProps, 'chat' | 'room'> & { readonly refusal: ApiError }): JSX.Element {
   const nearest = refusal.code === 'CHAT_ROOM_INVALID' && !room.startsWith('@') ? nearestRoom(room) : '';
   return (
     <div class="refusal" role="alert">
       <p>
         {refusal.message} {refusal.hint}
       </p>
+      {chat.hasSuccessor && <button onClick={() => chat.reopen()}>Open the room that has this name now</button>}
       {nearest !== '' && (
         <a class="button" href={hashOf({ part: 'chat', room: nearest })}>
           Open the room {nearest}

@@ -9,11 +9,11 @@ import {
   type RoomDetails,
 } from '../../src/web/messages.ts';
 import { hashOf, type Unsent } from '../../src/web/place.ts';
-import { mentions } from '../../src/web/text.ts';
+import { mentions, type SharedFile } from '../../src/web/text.ts';
 import { forgetOrRemember, remembered } from '../browser.ts';
 import { Notifier } from './notifier.ts';
 import { StreamTurn } from './stream-turn.ts';
-import { ApiError, away, requestId, type SessionStore } from './session.ts';
+import { ApiError, away, fileUrl, requestId, type SessionStore } from './session.ts';
 import type { Outbox } from './outbox.ts';
 
 const pageSize = 100;
@@ -62,6 +62,8 @@ export class ChatStore {
   readonly notifier = new Notifier();
   #room: string | undefined;
   #at: number | undefined;
+  /** The open room when it was first seen. Messages go only to that one, and not to a later one with its name. */
+  #opened: RoomDetails | undefined;
   readonly #turn = new StreamTurn();
   /** Aborts when the open room is left. */
   #visit = new AbortController();
@@ -97,6 +99,22 @@ export class ChatStore {
   /** @param at the sequence of a message that somebody looks for */
   open(room: string | undefined, at?: number): void {
     if (room === this.#room && at === this.#at) return;
+    if (room !== this.#room) this.#opened = undefined;
+    this.#show(room, at);
+  }
+
+  /** Whether the open room is gone, and another one has its name. */
+  get hasSuccessor(): boolean {
+    return this.refusal.value?.code === goneCode && this.listed !== undefined;
+  }
+
+  /** Opens the room that has this name now. */
+  reopen(): void {
+    this.#opened = undefined;
+    this.#show(this.#room, this.#at);
+  }
+
+  #show(room: string | undefined, at: number | undefined): void {
     this.#visit.abort();
     this.#room = room;
     this.#at = at;
@@ -163,14 +181,22 @@ export class ChatStore {
 
   /** Asks again who is in the open room, and who has an account. */
   async lookAtPeople(): Promise<void> {
-    const room = this.#room;
+    const [room, opened] = [this.#room, this.#opened];
     const { ask } = this.#sessions;
     const [people, details] = await Promise.all([
       ask<{ readonly users: readonly string[] }>('/api/users').catch(() => undefined),
       room === undefined ? undefined : ask<RoomDetails>(peopleUrl(room)).catch(() => undefined),
     ]);
     if (people !== undefined) this.people.value = people.users;
-    if (room === this.#room) this.details.value = details;
+    if (room !== this.#room) return;
+
+    if (details?.incarnation !== undefined && !room?.startsWith('@')) this.#opened ??= details;
+    const isOther =
+      this.#opened !== undefined &&
+      details?.createdAt !== undefined &&
+      details.incarnation !== this.#opened.incarnation;
+    if (!isOther) this.details.value = details;
+    else if (opened === this.#opened) this.#close(); // otherwise, a later response has overtaken this one
   }
 
   /** Changes the people in the open room. Resolves with the response. Undefined: refused, and the page says why. */
@@ -209,13 +235,13 @@ export class ChatStore {
     if (this.#room === undefined) return;
     this.toEnd();
     this.#turn.take();
-    this.#send({ id: requestId(), room: this.#room, text });
+    this.#send({ id: requestId(), room: this.#room, text, incarnation: this.#opened?.incarnation });
   }
 
   /** Sends a message that was refused. */
   sendAgain(one: Unsent): void {
     this.#drop(one);
-    this.#send({ id: one.id, room: one.room, text: one.text });
+    this.#send({ ...one, problem: undefined });
   }
 
   /** Moves a message that was refused back to the field. */
@@ -225,8 +251,16 @@ export class ChatStore {
     this.outbox.setDraft(one.room, draft === '' ? one.text : `${one.text}\n${draft}`);
   }
 
-  async remove({ room, sequence }: Message): Promise<void> {
+  /** @param files are deleted first, so that the message stays for another try if that fails */
+  async remove({ room, sequence }: Message, files: readonly SharedFile[]): Promise<void> {
     await this.#attempt(async () => {
+      for (const { path, version } of files) {
+        const url = `${fileUrl(path)}${version === undefined ? '' : `?if-version=${version}`}`;
+        await this.#sessions.ask(url, { method: 'DELETE' }).catch((cause: ApiError) => {
+          // It is deleted already, or somebody has replaced it.
+          if (cause.code !== 'DFS_NOT_FOUND' && cause.code !== 'DFS_CONFLICT') throw cause;
+        });
+      }
       await this.#post('/api/messages/delete', { room, sequence });
       this.messages.value = this.messages.value.map((one) =>
         one.sequence === sequence ? { ...one, deleted: true, text: '' } : one,
@@ -272,8 +306,13 @@ export class ChatStore {
   #noteGone(wasListed: boolean): void {
     const [room, isListed] = [this.#room, this.listed !== undefined];
     if (room === undefined) return;
-    if (isListed && this.refusal.value?.code === goneCode) this.#enter(room);
-    if (isListed || !wasListed) return;
+    // What somebody has begun to write for a private room must not turn up in the field of another one.
+    if (this.hasSuccessor && this.#opened?.invitedOnly !== true) this.reopen();
+    if (wasListed && !isListed) this.#close();
+  }
+
+  #close(): void {
+    this.#wantsToJoin = false;
     this.#visit.abort();
     this.messages.value = [];
     this.details.value = undefined;
@@ -333,7 +372,7 @@ export class ChatStore {
     if (room !== undefined && !this.isLoaded.value) return;
     try {
       if (room !== undefined && deleted !== seen.deleted) await this.#findDeleted(room);
-      if (members !== seen.members) await this.lookAtPeople();
+      if (members !== seen.members || deleted !== seen.deleted) await this.lookAtPeople();
       if (deletedAnywhere !== seen.deletedAnywhere && this.results.value !== undefined) await this.#find();
       if (this.#seen === seen) this.#seen = { deleted, members, deletedAnywhere };
     } catch {
@@ -410,6 +449,7 @@ export class ChatStore {
           continue;
         }
         await this.#listen(room, left);
+        if (!left.aborted) await this.lookAtPeople(); // the stream also ends with its room
       } catch (cause) {
         if (left.aborted) return;
         if (!(cause as ApiError).isPassing) {
@@ -463,9 +503,10 @@ export class ChatStore {
     this.#isDelivering = true;
     const next = (): Unsent | undefined => this.outbox.unsent.find(({ problem }) => problem === undefined);
     for (let one = next(); one !== undefined; one = next()) {
-      const { id, room, text } = one;
+      const { id, room, text, incarnation } = one;
       try {
-        const message = await this.#post<Message>('/api/messages', { id, room, text });
+        const query = incarnation === undefined ? '' : `?${new URLSearchParams({ incarnation })}`;
+        const message = await this.#post<Message>(`/api/messages${query}`, { id, room, text });
         if (isSameRoom(room, this.#room) && !this.isInPast.value) this.#take([message]);
         this.#drop(one);
       } catch (cause) {

@@ -185,6 +185,10 @@ export class FileStore {
     let { name } = upload;
     for (let copy = 2; !signal.aborted;) {
       const newest = await this.#repeated(upload, signal, () => this.#newest(name));
+      if (newest === 'closed') {
+        name = copyName(upload.name, copy++);
+        continue;
+      }
       const isOwn = newest?.author !== undefined && newest.author === this.#session.value?.name && !isAttached;
       const isDecided = isAttached || name !== upload.name;
       if (newest !== undefined && !isOwn && (isDecided || (await this.#answer(id, newest)) === 'keep both')) {
@@ -235,13 +239,14 @@ export class FileStore {
     return undefined;
   }
 
-  /** The newest version of a file. Undefined: there is none, or it was deleted. @throws ApiError */
-  async #newest(name: string): Promise<FileVersion | undefined> {
+  /** The newest version of a file. Undefined: there is none, or it was deleted. `closed`: it is not this room's. */
+  async #newest(name: string): Promise<FileVersion | 'closed' | undefined> {
     const [newest] = await this.versions(name, 1).catch((cause: ApiError) => {
       if (cause.code === 'DFS_NOT_FOUND') return [];
+      if (cause.code === 'CHAT_FILE_DENIED') return ['closed'] as const;
       throw cause;
     });
-    return newest?.deleted === true ? undefined : newest;
+    return newest !== 'closed' && newest?.deleted === true ? undefined : newest;
   }
 
   async #answer(id: string, { author }: FileVersion): Promise<'replace' | 'keep both'> {

@@ -66,7 +66,9 @@ export function OneMessage({ chat, message, before, self, isWanted, place }: One
   const remove = ({ currentTarget }: Event): void => {
     if (!confirm('Delete this message for everybody?')) return;
     (currentTarget as HTMLElement).closest('article')?.focus();
-    void chat.remove(message);
+    const files = parts.filter((part) => part.kind === 'file');
+    const names = files.map(({ name }) => name).join(', ');
+    void chat.remove(message, files.length > 0 && confirm(`Also delete ${names} from the room's files?`) ? files : []);
   };
   return (
     <>

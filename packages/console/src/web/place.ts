@@ -21,6 +21,8 @@ export interface Unsent {
   readonly id: string;
   readonly room: string;
   readonly text: string;
+  /** Of the room that was open. Undefined: there was none, so the message may create it. */
+  readonly incarnation?: string | undefined;
   /** Why it was not sent. Then it waits until its author sends it again. */
   readonly problem?: string | undefined;
 }
@@ -100,7 +102,7 @@ export function writtenIn(text: string | undefined): Written {
 }
 
 function isUnsent(value: unknown): value is Unsent {
-  const { id, room, text, problem = '' } = (value ?? {}) as Partial<Unsent>;
+  const { id, room, text, problem = '', incarnation = '' } = (value ?? {}) as Partial<Unsent>;
   const isId = typeof id === 'string' && /^[0-9a-f]{32}$/.test(id);
-  return isId && [room, text, problem].every((one) => typeof one === 'string');
+  return isId && [room, text, problem, incarnation].every((one) => typeof one === 'string');
 }

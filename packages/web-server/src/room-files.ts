@@ -1,0 +1,54 @@
+// Which files in the directory of a room belong to it. After a restore of the chat, the directory can have the files of
+// a lost room with the same id. But the files of a first message are older than their room, too.
+import type { ChatMessage, ChatRoomDetails } from '@grp/chat';
+
+/** A version of a file. */
+export interface FileVersion {
+  readonly name: string;
+  readonly version: number;
+  /** Unix ms. */
+  readonly at: number;
+  readonly author?: string | undefined;
+}
+
+/** A person who can read a room. */
+export interface RoomVisit {
+  readonly user: string;
+  readonly room: ChatRoomDetails;
+  /** Unix ms. */
+  readonly nowMs: number;
+  /** Returns the first `firstMessagesMax` messages. */
+  readonly firstMessages: () => Promise<readonly Pick<ChatMessage, 'from' | 'text' | 'at'>[]>;
+}
+
+export const firstMessagesMax = 1_000;
+/** A room that begins further in the future was created by a wrong clock. */
+const clockErrorMaxMs = 600_000;
+
+/** Whether a version was stored since the room exists. */
+export function isSinceRoom({ room, nowMs }: RoomVisit, at: number): boolean {
+  const { createdAt, invitedOnly, members } = room;
+  // Servers up to 0.4.0 do not send the time.
+  if (createdAt === undefined) return invitedOnly || members.length > 0;
+  return createdAt > 0 && (at >= createdAt || createdAt > nowMs + clockErrorMaxMs);
+}
+
+/**
+ * Invariant: a version from before the room is open to others only if its own author has sent it to this room. For
+ * example, cleo takes the name of ann's lost room, and names ann's file in a message. It stays closed to her.
+ */
+export async function isOpen(visit: RoomVisit, file: FileVersion): Promise<boolean> {
+  if (isSinceRoom(visit, file.at) || file.author === visit.user) return true;
+
+  // A message is older than its room if the clock has been set back since.
+  const messages = await visit.firstMessages();
+  return messages.some(({ from, text, at }) => at <= file.at || (from === file.author && isAttached(text, file)));
+}
+
+/** The page writes `NAME (version 8, …)`. Before 0.1.0, it wrote `NAME` or `NAME 80x60`. */
+function isAttached(text: string, { name, version }: FileVersion): boolean {
+  if (!text.includes(name)) return false;
+
+  const facts = new RegExp(`^(?: \\(version ${version}[,)].*| \\d+x\\d+)?$`);
+  return text.split('\n').some((line) => line.startsWith(name) && facts.test(line.slice(name.length)));
+}
