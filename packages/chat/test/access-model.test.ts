@@ -147,7 +147,9 @@ function* explain(model: Model, steps: readonly Step[]): Generator<Model, void, 
   for (const step of steps) {
     const [next, rest] = [after(model, step.request), steps.filter((other) => other !== step)];
     if (next !== undefined && step.isDone !== false) yield* explain(next, rest);
-    if (step.isDone === undefined || (next === undefined && !step.isDone)) yield* explain(model, rest);
+    // An empty room is deleted a moment after its last member has left. Until then, people can leave it again.
+    const isIdle = step.request.kind === 'leave' && model.deletedPrivate.has(step.request.room);
+    if (step.isDone === undefined || isIdle || (next === undefined && !step.isDone)) yield* explain(model, rest);
   }
 }
 
@@ -189,7 +191,9 @@ async function round(run: Run): Promise<void> {
     [...seen.sessions].every(([id, visible]) => isDeepStrictEqual(visibleTo(model, id), visible));
   const models = run.models.flatMap((model) => [...explain(model, stepsOf(requests, results))]).filter(fits);
   if (models.length === 0)
-    expect.fail(inspect({ before: run.models, requests, results, seen }, { depth: 8, breakLength: 200, compact: 5 }));
+    throw new Error(
+      inspect({ before: run.models, requests, results, seen }, { depth: 8, breakLength: 200, compact: 5 }),
+    );
 
   run.models = models.filter((model, at) => models.findIndex((other) => isDeepStrictEqual(other, model)) === at);
   for (const [id, visible] of seen.sessions) if (visible === undefined) tokens.delete(id);
@@ -213,6 +217,7 @@ async function replenish(run: Run): Promise<void> {
     expect(run.models, `the password of ${name}`).not.toEqual([]);
     if (token === undefined) continue;
 
+    await readAll(run, chat.client(token));
     tokens.set(++run.lastId, token);
     for (const model of run.models) model.sessions.set(run.lastId, name);
   }

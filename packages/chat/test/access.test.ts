@@ -105,6 +105,30 @@ describe('the gate', () => {
     expect([chat.counts.barriers, chat.entries.length]).toEqual([barriers, entries + 4]);
   });
 
+  test('waits for the entries of earlier terms, also if its server is elected while it reads', async () => {
+    const { chat, bob } = await open();
+    const { barriers } = chat.counts;
+    const sent = chat.client(bob.token, 1).send('plans', 'secret');
+    for (let step = 0; step < 100 && chat.counts.barriers === barriers; step++) await Promise.resolve();
+    chat.entries.push(
+      encode(requestId(1), chat.clock.wallMs(), { case: 'purgeRoom', value: { room: 'plans', ifAbandoned: false } }),
+    );
+    chat.elect();
+
+    await expect(sent).rejects.toMatchObject(gone);
+  });
+
+  test.each([1, 2, 3])('lets no session create a room behind the closing of its account (seed %i)', async (seed) => {
+    const { chat, machine, bob } = await open({ seed });
+    const client = chat.client(bob.token);
+    const create = async (name: string): Promise<void> => {
+      for (let count = 0; ; count++) await client.createRoom(`${name}${count}`);
+    };
+
+    await chat.withFaults(() => Promise.allSettled([bob.deleteAccount('password'), ...['a', 'b', 'c'].map(create)]));
+    expect([...machine.view.rooms()].map(({ name }) => name)).toEqual(['plans']);
+  });
+
   test('keeps the order of a caller whose first message has to wait', async () => {
     const { machine, ann } = await open();
     const proposed: number[] = [];

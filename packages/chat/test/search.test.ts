@@ -16,7 +16,13 @@ function roomOf(label: string, texts: Readonly<Record<number, string>>) {
   const messages = new MessageList(label);
   for (const [index, text] of Object.entries(texts))
     messages.append(recordOf(messages.length + 1, Number(index), text));
-  return { label, messages, sequence: messages.length, index: messages.record(messages.length)?.index ?? 0 };
+  return {
+    label,
+    name: label,
+    messages,
+    sequence: messages.length,
+    index: messages.record(messages.length)?.index ?? 0,
+  };
 }
 
 /** A room with a million messages, at the even indexes. It counts how many are read. */
@@ -25,6 +31,7 @@ function largeRoom() {
   const record = (sequence: number) => (room.reads++, { ...green, sequence, index: 2 * sequence });
   const room = {
     label: 'builds',
+    name: 'builds',
     messages: { length: 1e6, record } as MessageList,
     sequence: 1e6,
     index: 2e6,

@@ -57,6 +57,11 @@ export class SimulatedChat {
     return (this.#clients[id] as ChatClient).as(token);
   }
 
+  /** The other server becomes the leader. It may have entries that it has neither checked nor applied. */
+  elect(): void {
+    this.#leader = { id: 1 - this.#leader.id, term: 1 + ++this.counts.elections, firstIndex: this.entries.length };
+  }
+
   below(count: number): number {
     return this.#random.nextU32() % count;
   }
@@ -120,9 +125,7 @@ export class SimulatedChat {
       }
 
     const index = this.entries.push(command);
-    // The new leader has entries that it has neither checked nor applied.
-    if (this.#happens(10))
-      this.#leader = { id: 1 - this.#leader.id, term: 1 + ++this.counts.elections, firstIndex: index };
+    if (this.#happens(10)) this.elect();
     await this.delay(8);
     this.#apply(id, index);
     return this.#responses[index] as Uint8Array;

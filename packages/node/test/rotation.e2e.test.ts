@@ -78,6 +78,33 @@ test('each node serves the page and the commands for accounts, and leads clients
   }
 });
 
+test('no page creates a private room again while another node deletes it', async () => {
+  const chat = new ChatClient({ servers: nodes.map((node) => `localhost:${portOf(node, 'chat')}`), tls: trusted });
+  onTestFinished(() => chat.close());
+  const name = `writer-${randomBytes(4).toString('hex')}`;
+  await chat.register(name, password);
+  const headers = { cookie: `grp-session=${await chat.login(name, password)}.${name}` };
+
+  for (const deleting of nodes) {
+    const room = `${name}-${deleting.name}`;
+    await chat.createRoom(room);
+    const write = async (node: Node): Promise<void> => {
+      for (let count = 0; count < 200; count++) {
+        const body = { room, text: 'secret', id: randomBytes(16).toString('hex') };
+        const { status } = await ask(portOf(node, 'web'), 'POST /api/messages', { headers, body });
+        if (status === 404) return;
+        expect(status).toBe(200);
+      }
+    };
+    const writers = Promise.all([...nodes, ...nodes, ...nodes].map(write));
+    await vi.waitUntil(async () => (await chat.history(room)).length > 0, 30_000);
+
+    await ask(portOf(deleting, 'http'), 'POST /v1/chat/close-room', { token: oldToken, body: { room } });
+    await writers;
+    expect(await chat.history(room)).toEqual([]);
+  }
+});
+
 test('a node without the role chat serves the page', async () => {
   const [first] = nodes as [Node];
   const node = await createNode({

@@ -19,6 +19,8 @@ export interface Intent {
   readonly incarnation?: string | undefined;
   /** The hash of the invitation that it uses, in the form of `keyOf`. */
   readonly invitation?: string | undefined;
+  /** It closes the account. The state keeps the session that does this. */
+  readonly isClosing?: boolean;
 }
 
 export function intentOf(change: Change | Command['change']): Intent {
@@ -30,6 +32,7 @@ export function intentOf(change: Change | Command['change']): Intent {
     case: change.case,
     tokenHash: 'tokenHash' in value ? keyIn(value.tokenHash) : undefined,
     room: 'room' in value ? roomNameOf(value.room) : undefined,
+    isClosing: change.case === 'changePassword' && isDeleted(change.value),
     incarnation: change.case === 'send' ? change.value.incarnation : undefined,
     invitation: change.case === 'join' ? change.value.invitation && keyIn(change.value.invitation) : undefined,
   };
@@ -94,7 +97,9 @@ export function dependsOnRoom({ case: kind }: Intent): boolean {
   return kind === 'send' || kind === 'invite' || kind === 'deleteMessage';
 }
 
-/** Whether the command can delete its room, or remove somebody else from it. */
-export function endsAccess({ case: kind }: Intent): boolean {
-  return kind === 'deleteRoom' || kind === 'purgeRoom' || kind === 'setMember';
+/** The name of the room, or the hash of the session, whose access a command can end. Undefined: the state has none. */
+export function endedBy(view: ChatView, { case: kind, room = '', tokenHash, isClosing }: Intent): string | undefined {
+  if (isClosing === true) return tokenHash;
+  if (kind !== 'deleteRoom' && kind !== 'purgeRoom' && kind !== 'setMember') return undefined;
+  return (view.room(room) ?? view.deletedRoom(room))?.name;
 }

@@ -1,9 +1,10 @@
 import type { GrpError } from '@grp/core';
+import { checkValue, is } from '@grp/core/edge';
 import { encodeShape } from '@grp/core/wire';
 import { Command, decodeCommand } from '../log-messages.ts';
 import type { ReplicatedLog } from '../ports.ts';
 import type { ChatView } from '../view.ts';
-import { dependsOnRoom, endsAccess, intentOf, refusalOf, type Intent } from './access.ts';
+import { dependsOnRoom, endedBy, intentOf, refusalOf, type Intent } from './access.ts';
 
 /** A command on its way to the log. */
 export interface Proposal {
@@ -23,7 +24,7 @@ const fence = encodeShape(Command, {
 /**
  * Checks each command with `refusalOf`, and proposes it in the same step.
  *
- * Invariant: the check has seen every entry that precedes the command in the log and ends access to its room. For
+ * Invariant: the check has seen every entry that precedes the command in the log and ends its room or account. For
  * example, the deletion of a private room is proposed, and a message arrives before it is applied. The replica still has
  * the room, but the message would follow the deletion, and create a public room. So the message waits, and is refused.
  *
@@ -31,7 +32,7 @@ const fence = encodeShape(Command, {
  */
 export class Gate {
   readonly #view: () => ChatView;
-  /** By room, the last proposal that ends access and may not be applied yet. Only names that the state has are keys. */
+  /** By `endedBy`, the last proposal that may not be applied yet. So there is at most one for each room and closing. */
   readonly #pending = new Map<string, Intent>();
   /** By caller, the last proposal that waits. */
   readonly #waiting = new WeakMap<object, Promise<void>>();
@@ -57,6 +58,7 @@ export class Gate {
 
   /** As `ChatServer.admit`. */
   admit(log: ReplicatedLog, command: Uint8Array): Promise<GrpError | undefined> | undefined {
+    checkValue('ChatServer.admit', 'command', command, is.bytes);
     const change = decodeCommand(command)?.change;
     if (change === undefined) return undefined;
 
@@ -69,7 +71,7 @@ export class Gate {
   async #passAfter(earlier: Promise<void> | undefined, log: ReplicatedLog, proposal: Proposal) {
     await earlier;
     if (!this.#isClear(log, proposal)) await this.#catchUp(log, proposal);
-    while (this.#pendingFor(proposal.intent) !== undefined) await this.#catchUp(log, proposal);
+    while (this.#isBehind(log, proposal.intent)) await this.#catchUp(log, proposal);
 
     const refusal = this.#refusalOf(proposal);
     if (refusal !== undefined) throw refusal;
@@ -88,11 +90,23 @@ export class Gate {
   /** Whether the command may be proposed now. */
   #isClear(log: ReplicatedLog, proposal: Proposal): boolean {
     const { intent } = proposal;
-    if (this.#pendingFor(intent) !== undefined || this.#refusalOf(proposal) !== undefined) return false;
-    if (intent.room === undefined || !dependsOnRoom(intent)) return true;
+    if (this.#isBehind(log, intent) || this.#refusalOf(proposal) !== undefined) return false;
+    // Other servers read first, because the leader may have an older release, which checks nothing.
+    return !dependsOnRoom(intent) || this.#isPublic(intent) || log.leadingTerm?.() !== undefined;
+  }
 
-    const isPublic = this.#view().room(intent.room)?.invitedOnly === false;
-    return isPublic || (this.#currentTerm !== undefined && this.#currentTerm === log.leadingTerm?.());
+  /** Whether this server's log may have an entry that would change the result of the check. */
+  #isBehind(log: ReplicatedLog, intent: Intent): boolean {
+    if (this.#pendingFor(intent) !== undefined) return true;
+    if (intent.case === 'send' && intent.incarnation === undefined && this.#isPublic(intent)) return false;
+
+    const term = log.leadingTerm?.();
+    return term !== undefined && term !== this.#currentTerm;
+  }
+
+  /** A conversation counts, too, because it cannot be deleted. */
+  #isPublic({ room }: Intent): boolean {
+    return room === undefined || this.#view().room(room)?.invitedOnly === false;
   }
 
   async #catchUp(log: ReplicatedLog, { intent, caller }: Proposal): Promise<void> {
@@ -111,20 +125,19 @@ export class Gate {
   }
 
   #pendingFor(intent: Intent): Intent | undefined {
-    return intent.room !== undefined && dependsOnRoom(intent) ? this.#pending.get(intent.room) : undefined;
+    if (this.#pending.size === 0) return undefined;
+    const { room = '', tokenHash = '' } = intent;
+    return this.#pending.get(tokenHash) ?? (dependsOnRoom(intent) ? this.#pending.get(room) : undefined);
   }
 
   #note(intent: Intent): boolean {
-    const { room } = intent;
-    if (room === undefined || !endsAccess(intent)) return false;
-    if ((this.#view().room(room) ?? this.#view().deletedRoom(room)) === undefined) return false;
-
-    this.#pending.set(room, intent);
-    return true;
+    const key = endedBy(this.#view(), intent);
+    if (key !== undefined) this.#pending.set(key, intent);
+    return key !== undefined;
   }
 
   #settle(intent: Intent): void {
-    const { room = '' } = intent;
-    if (this.#pending.get(room) === intent) this.#pending.delete(room);
+    for (const key of [intent.room ?? '', intent.tokenHash ?? ''])
+      if (this.#pending.get(key) === intent) this.#pending.delete(key);
   }
 }

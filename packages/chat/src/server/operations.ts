@@ -327,6 +327,7 @@ export class ChatOperations {
     const { view } = this.#options;
     // A request that is refused must not end the chance to downgrade.
     const { account } = await this.#current(caller);
+    if (!this.#hasTakenEffect(requestId)) this.#namedRoom(room); // the gate notes only deletions of known rooms
     if (view().version < newestVersion && view().ownerOf(this.#namedRoom(room)) !== account.index)
       throw chatError('CHAT_ROOM_NOT_YOURS');
     await this.#raise(newestVersion, 'Rooms cannot be deleted');

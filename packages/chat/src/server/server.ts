@@ -193,10 +193,7 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
       statusOf: (cause) => statusOf(cause, 'local', log, logger),
     },
     ...operatorCalls(own.operations),
-    admit(command) {
-      checkValue('ChatServer.admit', 'command', command, is.bytes);
-      return upkeep.gate.admit(log, command);
-    },
+    admit: (command) => upkeep.gate.admit(log, command),
     noteServing,
     setTls: (tls) => server.setTls(tls),
     async start() {
