@@ -544,6 +544,36 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     await page.context().close();
   });
 
+  test('a message goes with its file, and a late one does not reach the next room of the name', async () => {
+    const room = `pay-${randomBytes(2).toString('hex')}`;
+    const ann = await openAs('ann', `${nodes[0]?.url}/`);
+    ann.on('dialog', (dialog) => void dialog.accept());
+    await makeRoom(ann, room, 'Private room');
+    await ann
+      .getByRole('region', { name: `Room ${room}` })
+      .getByRole('button', { name: 'People' })
+      .waitFor();
+    await ann
+      .getByLabel('Add files')
+      .setInputFiles({ name: 'a.txt', mimeType: 'text/plain', buffer: Buffer.from('9') });
+    await ann.getByRole('button', { name: 'Remove' }).waitFor();
+    await ann.getByRole('button', { name: 'Send' }).click();
+    await ann.getByRole('button', { name: /^Delete your message/ }).dispatchEvent('click');
+    await ann.getByText('This message was deleted.').waitFor();
+    expect((await ann.request.get(`/v1/dfs/files/.rooms/${room}/a.txt`)).status()).toBe(404);
+
+    await ann.route('**/api/messages', async (route) => {
+      for (const step of ['delete', 'join']) await ann.request.post(`/api/rooms/${step}`, { data: { room } });
+      await route.continue();
+    });
+    await ann.getByLabel(`Message to ${room}`).fill('the raise is 9 percent');
+    await ann.keyboard.press('Enter');
+    await ann.getByRole('button', { name: 'Open the room that has this name now' }).click();
+    await ann.getByText('Not sent: This room was deleted.').waitFor();
+    expect(await (await ann.request.get(`/api/messages?room=${room}`)).json()).toEqual({ messages: [] });
+    await ann.context().close();
+  });
+
   test.runIf(isLong)(
     'the page asks before it creates a room, and a deleted room takes its files out of reach',
     async () => {

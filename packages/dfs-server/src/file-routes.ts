@@ -214,11 +214,15 @@ async function putFile(ask: Ask<'put'>): Promise<object> {
   // It can be cancelled without closing the connection, so that the client still gets its response.
   const body = request.raw.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>;
   let wrong: string | undefined;
+  let refusal: unknown;
   const pieces = sha256 === undefined ? body : checked(body, sha256.toLowerCase(), (problem) => (wrong = problem));
-  const source = Readable.from(userOf === undefined ? pieces : confirmed(pieces, request), {
-    objectMode: false,
-    highWaterMark,
-  });
+  const source = Readable.from(
+    userOf === undefined ? pieces : confirmed(pieces, request, (cause) => (refusal = cause)),
+    {
+      objectMode: false,
+      highWaterMark,
+    },
+  );
   try {
     const isRepeatable = (bytesHint ?? Infinity) <= gatheredBytesMax;
     const content = isRepeatable ? await gathered(source) : source;
@@ -236,6 +240,7 @@ async function putFile(ask: Ask<'put'>): Promise<object> {
     source.destroy();
     // Reads and drops the rest of the body, so that a client that is still sending receives the error.
     request.raw.resume();
+    if (refusal !== undefined) throw refusal;
     throw wrong === undefined ? cause : dfsError('DFS_REQUEST_INVALID', { context: { problem: wrong } });
   }
 }
@@ -657,7 +662,14 @@ async function* checked(
 }
 
 /** A front end can check the user's rights again when the body has arrived, which can take hours. */
-async function* confirmed(body: AsyncIterable<Buffer>, request: FastifyRequest): AsyncGenerator<Buffer> {
+async function* confirmed(
+  body: AsyncIterable<Buffer>,
+  request: FastifyRequest,
+  onRefused: (cause: unknown) => unknown,
+): AsyncGenerator<Buffer> {
   yield* body;
-  await (request as { readonly confirmUpload?: () => Promise<void> }).confirmUpload?.();
+  await (request as { readonly confirmUpload?: () => Promise<void> }).confirmUpload?.().catch((cause: unknown) => {
+    onRefused(cause);
+    throw cause;
+  });
 }

@@ -190,7 +190,7 @@ async function withoutClosed(store: Store, visit: RoomVisit, name: string, paylo
 }
 
 async function isListed(store: Store, visit: RoomVisit, { name, at }: ListedFile): Promise<boolean> {
-  if (isSinceRoom(visit, Date.parse(at))) return true;
+  if (isSinceRoom(visit, Date.parse(at ?? ''))) return true;
   const [newest] = await versionsOf(store, name, 1);
   return newest?.blob !== undefined && isOpen(visit, newest);
 }

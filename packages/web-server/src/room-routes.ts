@@ -1,7 +1,7 @@
 import type { ChatClient } from '@grp/chat';
 import { defined } from '@grp/core';
-import { checkQuery, goneSignal, wholeOf, type Query } from '@grp/host/internal';
-import type { FastifyInstance } from 'fastify';
+import { checkQuery, goneSignal, headerOf, wholeOf, type Query } from '@grp/host/internal';
+import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { changeOptions, type ChatAccess } from './chat-access.ts';
 import { invitation, name, neededRoom, pageMessage, withBody, type BodyOf, type Fields } from './fields.ts';
 import { sessionOf } from './session.ts';
@@ -18,10 +18,10 @@ export function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
   const post = <Given extends Fields>(
     path: string,
     fields: Given,
-    run: (client: ChatClient, body: BodyOf<Given>, query: Query) => Promise<object | void>,
+    run: (client: ChatClient, body: BodyOf<Given>, request: FastifyRequest) => Promise<object | void>,
   ): void => {
     server.post(path, withBody(fields), async (request) => {
-      return (await run(chat.as(sessionOf(request)), request.body as BodyOf<Given>, request.query as Query)) ?? {};
+      return (await run(chat.as(sessionOf(request)), request.body as BodyOf<Given>, request)) ?? {};
     });
   };
   const get = (
@@ -74,9 +74,9 @@ export function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
   // A message that is sent again with the same id is stored only once.
   const id = { type: 'string', pattern: '^[0-9a-f]{32}$' } as const;
   const text = { type: 'string', minLength: 1, maxLength: 65_536 } as const;
-  // `?incarnation=` names the room that the page has open. In the body, nodes of older releases would refuse it.
-  app.post('/api/messages', { room, text, id }, async (client, body, { incarnation }) => {
-    const options = { requestId: Buffer.from(body.id, 'hex'), incarnation };
+  // A header names the room that the page has open, because nodes of older releases refuse unknown fields.
+  app.post('/api/messages', { room, text, id }, async (client, body, request) => {
+    const options = { requestId: Buffer.from(body.id, 'hex'), incarnation: headerOf(request, 'grp-incarnation') };
     return pageMessage(await client.send(body.room, body.text, options));
   });
   app.post('/api/messages/delete', { room, sequence }, (client, body) =>

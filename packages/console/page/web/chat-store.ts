@@ -505,8 +505,8 @@ export class ChatStore {
     for (let one = next(); one !== undefined; one = next()) {
       const { id, room, text, incarnation } = one;
       try {
-        const query = incarnation === undefined ? '' : `?${new URLSearchParams({ incarnation })}`;
-        const message = await this.#post<Message>(`/api/messages${query}`, { id, room, text });
+        const request = { method: 'POST', body: { id, room, text }, incarnation } as const;
+        const message = await this.#sessions.ask<Message>('/api/messages', request);
         if (isSameRoom(room, this.#room) && !this.isInPast.value) this.#take([message]);
         this.#drop(one);
       } catch (cause) {

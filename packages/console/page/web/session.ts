@@ -179,6 +179,8 @@ const timeoutMs = 20_000;
 interface Question {
   readonly method?: 'GET' | 'POST' | 'DELETE';
   readonly body?: object;
+  /** Of the room for which a message is meant. */
+  readonly incarnation?: string | undefined;
 }
 
 /**
@@ -186,8 +188,16 @@ interface Question {
  * @param proof of the session for which the page asks. All tabs share the cookie, and another one may have replaced it
  * @throws ApiError
  */
-async function ask<Answer>(path: string, { method = 'GET', body }: Question, proof?: string): Promise<Answer> {
-  const headers = { ...(body && { 'content-type': 'application/json' }), ...(proof && { 'grp-session': proof }) };
+async function ask<Answer>(
+  path: string,
+  { method = 'GET', body, incarnation }: Question,
+  proof?: string,
+): Promise<Answer> {
+  const headers = {
+    ...(body && { 'content-type': 'application/json' }),
+    ...(proof && { 'grp-session': proof }),
+    ...(incarnation && { 'grp-incarnation': incarnation }),
+  };
   const content = body && { body: JSON.stringify(body) };
   let response: Response;
   try {
