@@ -1,4 +1,4 @@
-// Compares the chat with `access-model.ts`, through the public client. In each round, up to three requests overlap.
+// Compares the chat with `access-model.ts`, through the public client. In each round, up to five requests overlap.
 // Afterwards, all sessions read all that they can, and some order of the requests must explain what they see.
 import { GrpError } from '@grp/core';
 import { scaled } from '@grp/testkit/long';
@@ -70,6 +70,7 @@ function draw(run: Run): readonly Request[] {
 
   const kinds = Array.from({ length: 1 + chat.below(3) }, () => pick(person === undefined ? roomKinds : accountKinds));
   if (known === undefined && chat.below(3) > 0) kinds[0] = 'createRoom';
+  if (kinds.some((kind) => kind.endsWith('Password')) && chat.below(4) > 0) kinds.push('login', 'login');
   return kinds.map((kind, at): Request => {
     const [name, message] = [person ?? pick(names), pick(known?.messages.filter(({ text }) => text !== '') ?? [])];
     const likely = kind === 'deleteMessage' ? message?.from : known?.members[0];
@@ -125,14 +126,19 @@ function unlessRefused<Value>(call: Promise<Value>): Promise<Value | undefined> 
 
 /** In the form of `visibleTo`. */
 async function readAll({ sequences, incarnations }: Run, client: ChatClient): Promise<object> {
-  const seen: Record<string, { isPrivate: boolean; members: readonly string[]; texts: string[] }> = {};
+  const seen: Record<string, { isPrivate: boolean; members: readonly string[]; links: number; texts: string[] }> = {};
   for (const room of ['a', 'b']) {
     const messages = await unlessRefused(client.history(room));
     if (messages === undefined) continue;
-    const { invitedOnly, members, incarnation } = await client.describeRoom(room, { identity: true });
+    const { invitedOnly, members, invitations, incarnation } = await client.describeRoom(room, { identity: true });
     if (incarnation === undefined) continue;
 
-    seen[room] = { isPrivate: invitedOnly, members, texts: messages.map(({ text }) => text) };
+    seen[room] = {
+      isPrivate: invitedOnly,
+      members,
+      links: invitations.length,
+      texts: messages.map(({ text }) => text),
+    };
     incarnations.set(room, incarnation);
     for (const { text, sequence } of messages) sequences.set(text, sequence);
   }
@@ -164,7 +170,10 @@ function stepsOf(requests: readonly Request[], results: readonly boolean[]): rea
   const closings = steps.filter(({ request }) => request.kind === 'closeAccount' || request.kind === 'deleteAccount');
   const sure = closings.filter(({ isDone }) => isDone).toSorted((a, b) => a.request.kind.localeCompare(b.request.kind));
   return [
-    ...steps.map((step) => ({ ...step, isDone: (step.isDone && sure.indexOf(step) < 1) || undefined })),
+    // Nobody has the token of a refused login.
+    ...steps
+      .filter(({ request, isDone }) => isDone || request.kind !== 'login')
+      .map((step) => ({ ...step, isDone: (step.isDone && sure.indexOf(step) < 1) || undefined })),
     ...closings
       .slice(0, 1)
       .map(({ request }): Step => ({ request: { ...request, kind: 'endLinks' }, isDone: undefined })),

@@ -161,14 +161,15 @@ export function after(before: Model, request: Request): Model | undefined {
 }
 
 /** What a session can read, by room. Undefined: it has ended. */
-export function visibleTo({ sessions, rooms }: Model, session: number): object | undefined {
+export function visibleTo({ sessions, rooms, links }: Model, session: number): object | undefined {
   const self = sessions.get(session);
   if (self === undefined) return undefined;
 
   const readable = [...rooms].filter(([, room]) => mayRead(room, self));
   return Object.fromEntries(
     readable.map(([name, { isPrivate, members, messages }]) => {
-      return [name, { isPrivate, members, texts: messages.map(({ text }) => text) }];
+      const own = [...links.values()].filter(({ room }) => room === name);
+      return [name, { isPrivate, members, links: own.length, texts: messages.map(({ text }) => text) }];
     }),
   );
 }

@@ -22,7 +22,8 @@ export class SimulatedChat {
   readonly counts = { barriers: 0, lostResponses: 0, elections: 0 };
   readonly hasher = {
     hash: (password: string) => this.delay(12).then(() => `$${password}`),
-    verify: (password: string, stored: string | undefined) => this.delay(40).then(() => stored === `$${password}`),
+    verify: (password: string, stored: string | undefined) =>
+      this.delay(this.below(2) === 0 ? 10 : 150).then(() => stored === `$${password}`),
   };
   readonly #random: Random;
   readonly #clients: readonly ChatClient[];
