@@ -78,6 +78,8 @@ export function becomeMember(group: GroupState, lineage: number, proposal: Propo
   const member = proposal.members.find(({ id }) => id === group.self.id);
   if (group.phase !== 'joining' || member?.isJoiner !== true) return;
   if (proposal.epoch <= (group.over.get(lineage) ?? 0)) return drop(group, 'view that is over');
+  // This node was in another group since that request. The leader would wait for ever for messages that it no longer has.
+  if (member.nextRequest < group.own.firstKept) return drop(group, 'view of an outdated request');
   const known = proposal.members.map(({ id, nextRequest }) => [id, nextRequest] as const);
   group.log = new Log(proposal.cut, new RequestCounts(new Map(known)));
   group.foundedAt = group.now;
@@ -197,6 +199,10 @@ function sendOff(group: GroupState, table: ViewTable, leader: NodeId, survivor: 
 export function yieldTo(group: GroupState, table: ViewTable, survivor: Address, epoch = table.view.id): void {
   if (group.isSettled) emit(group, { type: 'yielded', view: table.view.id, to: survivor });
   dropOut(group, epoch, survivor);
+
+  // If the winner ends before this member has joined it, a state of the winner must still come first.
+  const hasLost = table.rankAt(survivor) === undefined;
+  if (hasLost && group.kept?.lineage === table.stamp.lineage) group.kept = { ...group.kept, view: 0 };
 }
 
 /** A view was decided. Members that are not in it have left or were excluded. */

@@ -95,6 +95,7 @@ export class GroupState {
 interface KeptState {
   /** Has no messages, and begins after the state. */
   readonly log: Log;
+  /** 0: its group has lost against another one. */
   readonly view: number;
   readonly lineage: number;
   /** When the history of this state began. */

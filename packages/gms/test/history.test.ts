@@ -28,6 +28,20 @@ describe('an excluded member whose group crashes', () => {
     expect(lists.world.node('a').delivered.sequence).toBe(1);
   });
 
+  // Seed 981 of the second faults during an exclusion.
+  test('comes before the members of a new group that has yielded to it', async () => {
+    const lists = await withSurvivor('receives the state');
+    lists.world.network.partition(['c']);
+    await lists.world.run(1_000);
+    for (const name of ['a', 'b']) void lists.join(name, ['a'], { expect: 1 });
+    await lists.untilWhole(['a', 'b']);
+    for (const name of ['a', 'b']) void lists.send(name, 'hello');
+    await lists.world.run(500);
+    lists.world.network.heal();
+    await lists.untilWhole();
+    expect(lists.process('a').items).toEqual(['milk']);
+  });
+
   test('does not give up its state for a group that the restarted nodes have just created', async () => {
     const lists = await withSurvivor('asks to join');
     lists.world.network.partition(['c']);

@@ -1,8 +1,8 @@
 import type { Address } from '@grp/core';
 import { expect, test } from 'vitest';
+import { Lists } from './support/lists.ts';
 import { Ring } from './support/ring.ts';
 import { wholeRing } from './support/small.ts';
-import { groupWorld, joinAll } from './support/world.ts';
 
 test('a candidate does not flood a slow leader through the other members', () => {
   const ring = new Ring({ seed: 1 });
@@ -19,13 +19,42 @@ test('a candidate does not flood a slow leader through the other members', () =>
   expect(requestCount).toBeLessThan(50);
 });
 
-test('a view change ends although a round trip takes longer than flushTimeoutMs', async () => {
-  const world = groupWorld(['a', 'b', 'c', 'd', 'e'], () => ({ config: { flushTimeoutMs: 300 } }));
-  await joinAll(world);
-  world.network.set({ delay: 400 });
-  void world.node('e').leave({ timeoutMs: 60_000 });
-  await world.run(10_000);
-  expect([world.node('a').status, world.node('a').view?.members.length]).toEqual(['joined', 4]);
+test('a view change ends although each round takes longer than flushTimeoutMs', () => {
+  const ring = wholeRing(4);
+  const begunAt = new Map<number, number>();
+  ring.loses = (to, message) => {
+    if (message.kind !== 'propose' || to !== 'n4') return false;
+    const { round } = message.ballot;
+    if (!begunAt.has(round)) begunAt.set(round, ring.now);
+    return ring.now - (begunAt.get(round) ?? 0) < 2_500;
+  };
+  ring.tell('n3', { type: 'leave' });
+  ring.runFor(9_000);
+  expect(
+    ring
+      .peer('n1')
+      .machine.view?.members.map(({ name }) => name)
+      .toSorted(),
+  ).toEqual(['n1', 'n2', 'n4']);
+});
+
+// Seed 737 of the second faults during a join.
+test('a node can send after a paused leader has added it, although it had a group of its own meanwhile', async () => {
+  const lists = new Lists(['a', 'b', 'c']);
+  const { world } = lists;
+  await lists.form(['a', 'b'], { expect: 1 });
+  void lists.join('c', ['a', 'b'], { expect: 1 });
+  await world.runUntil(() => world.node('a').status === 'blocked');
+  for (const name of ['a', 'b']) world.pause(name);
+  await lists.untilWhole(['c']);
+  void lists.send('c', 'lost');
+  await world.run(1_500);
+
+  for (const name of ['a', 'b']) world.resume(name);
+  await lists.untilWhole();
+  void lists.send('c', 'tea');
+  await world.run(1_000);
+  expect(lists.process('a').items).toEqual(['milk', 'tea']);
 });
 
 test('a transfer starts again if the link to the donor is reset', () => {
