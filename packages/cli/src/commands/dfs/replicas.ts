@@ -43,7 +43,7 @@ abstract class ReplicasCommand extends DfsCommand {
     // Only now is it known which corrupt replicas are the last ones. A node that has restarted has no result any more.
     const later = isDamaged ? (await ask()).checked : undefined;
     const checked = begun.checked?.map((one) => later?.find(({ node }) => node === one.node) ?? one);
-    const hasNames = checked?.some(({ unrepairable }) => unrepairable !== undefined) ?? false;
+    const hasNames = end?.gone !== undefined || checked?.some(({ unrepairable }) => unrepairable !== undefined);
     if (hasNames || end?.isStuckOnCorruption) process.exitCode = 1;
     if (!hasNames && end?.isStuckOnCorruption)
       this.say(
