@@ -1,7 +1,7 @@
 // The master when some data is already lost, corrupt or misplaced, or has no room.
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { departureOf, holdersOf, inZones, Master, retire } from './master-support.ts';
-import { blobId, sha256 } from './support.ts';
+import { blobId, joinOf, sha256 } from './support.ts';
 
 function putMany(master: Master, count: number, nodes: string[], how: { replicas: number; bytes?: number }): string[] {
   const first = 1_000 + master.log.meta.state.blobs.size;
@@ -27,6 +27,17 @@ describe('a version is repaired beside many others', () => {
     master.up(1, 2, 3);
     master.serve(3_500);
     expect([holdersOf(master), master.machine.status().lost]).toEqual([['n1', 'n2', 'n3'], 300]);
+  });
+
+  test('whose last replica is corrupt on the same server', () => {
+    const master = new Master(2);
+    const blobs = putMany(master, 1_000, ['n1'], { replicas: 1 });
+    master.log.put('f', 1, ['n1'], { replicas: 1 });
+    master.beat(1, { corrupt: { blobs } });
+    master.log.do({ kind: 'set-replicas', replicas: 2, blobs: [...blobs, blobId(1)] });
+    master.give({ type: 'applied' });
+    master.wait(2_500);
+    expect(master.of('copy')).toMatchObject([{ order: { blob: blobId(1) } }]);
   });
 
   test('that fit on no server', () => {
@@ -119,6 +130,18 @@ describe('a version whose replicas are all corrupt', () => {
     master.beat(1, { corrupt: { blobs: [blob] } });
     expect([holdersOf(master), master.machine.status().idle]).toEqual([['n1', 'n3'], true]);
   });
+});
+
+test('the status examines healthy groups again only when a server has changed', () => {
+  const master = inZones('aaa');
+  master.put(1, 1, 2, 3);
+  const examined = vi.spyOn(master.log.meta.state.blobs, 'blobsOf');
+  expect([master.machine.status().idle, examined.mock.calls]).toEqual([true, []]);
+
+  master.log.do({ ...joinOf('n4'), zone: 'b' } as never);
+  master.up(1, 2, 3, 4);
+  master.beat(4);
+  expect(master.machine.status()).toMatchObject({ idle: false, misplaced: 1 });
 });
 
 test('a server may not stop if the other replica is corrupt', () => {

@@ -31,10 +31,9 @@ const [queuedMax, pageMin, pageMax] = [4_000, 32, 1_000];
 export class Backlog {
   #queues: Queue[] = [];
   #surveyAt: Millis = 0;
-  /** The servers for which `#healthy` holds. */
-  #serversSeen = '';
-  #healthy = new WeakSet<BlobGroup>();
-  /** The next page begins after the last blob that no server could take, and later if the page had only such blobs. */
+  /** Another one means that the servers have changed. */
+  #healthy: WeakSet<BlobGroup> | undefined;
+  /** The next page begins after the last blob that was lost or blocked, and later if the page had only such blobs. */
   readonly #cursors = new WeakMap<BlobGroup, { readonly after: BlobId; readonly at: Millis }>();
 
   get hasDrops(): boolean {
@@ -42,8 +41,7 @@ export class Backlog {
   }
 
   work(context: MasterContext, repair: Repair, drops: Drops): void {
-    const servers = `${context.state.serversChangedAt} ${context.serverChanges}`;
-    if (servers !== this.#serversSeen) [this.#serversSeen, this.#healthy, this.#surveyAt] = [servers, new WeakSet(), 0];
+    if (context.healthy !== this.#healthy) [this.#healthy, this.#surveyAt] = [context.healthy, 0];
     const isDue = context.now >= this.#surveyAt;
     if (isDue) this.#survey(context);
     if (!isDue || this.#queues.length > 0) context.wakeAt(this.#surveyAt);
@@ -60,13 +58,13 @@ export class Backlog {
   }
 
   #survey(context: MasterContext): void {
-    const { state, findings, now } = context;
+    const { state, findings, healthy, now } = context;
     findings.prune(state);
     this.#queues = [];
-    for (const cohort of cohortsOf(context, this.#healthy)) {
+    for (const cohort of cohortsOf(context, healthy)) {
       const verdict = decide({ ...cohort, bytes: 0 }, context.running);
       const rank = verdict.need === 'zone' ? Number.MAX_SAFE_INTEGER : cohort.good.length;
-      if (verdict.kind === 'healthy') this.#healthy.add(cohort.group);
+      if (verdict.kind === 'healthy') healthy.add(cohort.group);
       if (verdict.kind === 'copy' || verdict.kind === 'drop') this.#queues.push({ cohort, verdict, rank });
     }
     this.#queues.sort((a, b) => a.rank - b.rank);
@@ -92,7 +90,8 @@ export class Backlog {
       const blob = page.shift() as BlobId;
       const replicas = context.replicasOf(blob);
       const verdict = replicas && decide(replicas, servers);
-      if (verdict?.kind === 'blocked') after = blob;
+      // A page comes from the whole group, so it also has the versions whose replicas are all corrupt.
+      if (verdict?.kind === 'blocked' || verdict?.kind === 'lost') after = blob;
       else isStuck = false;
 
       if (verdict?.kind === 'copy') outcome = repair.start(context, blob, verdict);

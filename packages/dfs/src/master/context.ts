@@ -4,6 +4,7 @@ import type { Ack, BlobId, FileServer, ServerId } from '../model.ts';
 import type { MasterRequest } from '../service/requests.ts';
 import { Deadlines, type Millis } from '@grp/core';
 import type { MasterConfig, ServiceConfig } from '../config.ts';
+import type { BlobGroup } from '../meta/blob-table.ts';
 import type { DfsMeta } from '../meta/meta.ts';
 import { serverOf } from '../meta/reads.ts';
 import type { MetaState } from '../meta/state.ts';
@@ -106,8 +107,7 @@ export class MasterContext {
   readonly settled: Ages;
   /** The tickets of requests without a response. */
   readonly requests = new Set<number>();
-  /** Counts the changes of which servers run, are heard or retire. */
-  serverChanges = 0;
+  #healthy: { readonly serversChangedAt: number; readonly groups: WeakSet<BlobGroup> } | undefined;
   #running: RunningServers | undefined;
   /** Free space of the servers, as last reported. */
   readonly free = new Map<ServerId, number>();
@@ -162,7 +162,8 @@ export class MasterContext {
   forget(): void {
     for (const ticket of this.requests) this.reply(ticket, { kind: 'not-leader' });
     for (const known of [this.free, this.retiring, this.proofs, this.#proposals, this.#tickets]) known.clear();
-    [this.findings, this.rotReported, this.#running] = [new Findings(), 0, undefined];
+    [this.findings, this.rotReported] = [new Findings(), 0];
+    this.noteServers(true);
     while (this.#rests.takeDue(Infinity) !== undefined);
   }
 
@@ -226,10 +227,18 @@ export class MasterContext {
     ));
   }
 
+  /** Groups that the rule has found healthy, since the last change of which servers run, are heard or retire. */
+  get healthy(): WeakSet<BlobGroup> {
+    const { serversChangedAt } = this.state;
+    if (this.#healthy?.serversChangedAt !== serversChangedAt)
+      this.#healthy = { serversChangedAt, groups: new WeakSet() };
+    return this.#healthy.groups;
+  }
+
   /** @param isChanged more than their free space has changed */
   noteServers(isChanged: boolean): void {
     this.#running = undefined;
-    if (isChanged) this.serverChanges++;
+    if (isChanged) this.#healthy = undefined;
   }
 
   /** Undefined: no version has this blob. */

@@ -55,7 +55,7 @@ export function healthOf(context: MasterContext): Health {
   const unrepairable: BlobId[] = [];
   let hasWork = false;
 
-  for (const cohort of cohortsOf(context)) {
+  for (const cohort of cohortsOf(context, context.healthy)) {
     const { factor, good, corrupt, count, blobs = [] } = cohort;
     // The blobs that fit on a server leave the cohort, so in the end the first one stands for all.
     const verdict = decide({ factor, good, corrupt, bytes: sampleOf(state, cohort, 1)[0]?.bytes ?? 0 }, running);
