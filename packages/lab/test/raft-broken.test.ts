@@ -24,7 +24,7 @@ const mutants: readonly Mutant[] = [
     finds: 'election safety',
     rules: { votesWaitForDisk: false },
     kinds: ['aimed', 'crash', 'disk'],
-    from: 299,
+    from: 434,
   },
   {
     name: 'reads are answered before the first commit of the term',
