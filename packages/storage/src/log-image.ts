@@ -4,6 +4,12 @@ import { decodeStart, type HardStateCopy, type Unsettled } from './segment.ts';
 import type { LogPoint } from './types.ts';
 
 /**
+ * A longer run of missing entries never existed: the frame of a reset is lost. Example: a restored Raft group jumps from
+ * index 0 to one of 15 digits, and no memory could hold a hole for each.
+ */
+const holesMax = 100_000_000;
+
+/**
  * The state of a log after its frames. The recovery applies the frames that it reads, and the writer those that it
  * writes. So the log is the same before and after a restart.
  */
@@ -84,7 +90,9 @@ export class LogImage {
 
   /** The log continues after a snapshot, which replaces all entries before it. */
   startAfter(point: LogPoint): void {
-    const isWithin = point.index < this.index.last && point.index >= this.index.first - 1;
+    if (point.index < this.index.first - 1) return this.#compact(point); // the entries in between are corrupt
+
+    const isWithin = point.index < this.index.last;
     // If this entry has another term, the log differs from the snapshot. If it is corrupt, it may be equal; then the
     // comparison with the leader's log decides about later entries.
     const term = isWithin ? (this.term(point.index) ?? 0) : undefined;
@@ -92,8 +100,14 @@ export class LogImage {
     else this.#resetTo(point);
   }
 
-  /** Adds the entries that are missing between the compacted index and the first entry, as corrupt ones. */
-  completeFront(): void {
+  /**
+   * Adds the entries that are missing between the compacted index and the first entry, as corrupt ones. After a lost
+   * reset, the log begins at the snapshot, or else lacks one.
+   */
+  completeFront(snapshot: LogPoint = this.#base): void {
+    const isFar = (point: LogPoint): boolean => this.index.first - point.index > holesMax;
+    if (isFar(this.compacted)) this.#compact(isFar(snapshot) ? this.#base : snapshot);
+
     const { index, compacted } = this;
     if (index.first <= compacted.index + 1) return;
     const kept: { term: number; position: Position }[] = [];
@@ -119,8 +133,9 @@ export class LogImage {
 
   // A valid frame says that the log ends here. Missing entries before it are corrupt, and later ones were truncated.
   #endAt({ index, term }: LogPoint): void {
-    // This is the first existing frame, or a truncation went back to before it. Older segments are not needed any more.
-    if (!this.#isBegun || index < this.index.first - 1) {
+    // This is the first existing frame, a truncation went back to before it, or a reset is lost. Older segments are not
+    // needed any more.
+    if (!this.#isBegun || index < this.index.first - 1 || index - this.index.last > holesMax) {
       this.#isBegun = true;
       const base = index < this.compacted.index ? this.compacted : { index, term };
       this.index.reset(base.index);

@@ -274,7 +274,7 @@ function judge(image: LogImage, { found, snapshot, isUncertain }: Evidence): voi
   const { info, lost } = snapshot;
   if (info !== undefined && info.index >= image.index.first - 1 && image.index.first > image.compacted.index + 1)
     image.startAfter(info);
-  image.completeFront();
+  image.completeFront(info);
   if (isUncertain) noteUncertainEnd(image);
   if ((record?.hardState?.sequence ?? 0) > (image.hardState?.sequence ?? 0)) image.hardState = record?.hardState;
   // An intact state file has every acknowledged hard state.

@@ -26,6 +26,8 @@ interface Run {
 /** Corruption at the end of the last second's writes looks like a power failure: see `docs/guarantees.md`. */
 const lastWritesMs = 1_200;
 const healingMs = 8_000;
+/** A restore continues from the clock. */
+const restoredIndex = 450_000_000_000_007;
 
 /** @throws if the group loses an acknowledged write or a last good copy, stops without a reason, or stops in silence */
 export async function corruptionRun(seed: number): Promise<Outcome> {
@@ -80,7 +82,7 @@ async function restore({ cluster: { world }, committed, acknowledged, random }: 
   const map = new MapStateMachine();
   map.apply(encodeMapCommand({ type: 'put', key: 'restored', value: 'v' }));
   acknowledged.push('restored');
-  committed.set(7, 2);
+  committed.set(restoredIndex, 2);
 
   const { disk, clock } = world.host('a');
   await using log = await openLog({ disk, clock, config: small });
@@ -88,7 +90,7 @@ async function restore({ cluster: { world }, committed, acknowledged, random }: 
   await beginFromSnapshot(log, {
     id: 'a',
     address: world.address('a', port),
-    position: { index: 7, term: 2 },
+    position: { index: restoredIndex, term: 2 },
     content,
     random,
   });
