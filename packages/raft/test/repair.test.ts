@@ -65,6 +65,18 @@ describe('a server without a leader', () => {
     expect(offer(script, 'c', '13', 2)).toBe(2);
   });
 
+  test('commits no replaced entry when the leader of its term returns', () => {
+    const config = { ...bare, preVote: true, electionTimeoutMs: 1_000 };
+    const script = new Script({ voters: ['a', 'b', 'c'], logs: { b: { terms: [1, 2, 2], term: 9 } }, config });
+    const heartbeat = { type: 'append-request', term: 9, entries: [], round: 1, rank: 0 } as const;
+    script.receive('b', 'a', { ...heartbeat, previous: lastOf('122'), commit: 1 });
+    script.pass(5_000, ['b']);
+    expect(offer(script, 'c', '13', 2, true)).toBe(2);
+
+    script.receive('b', 'a', { ...heartbeat, previous: lastOf('1'), commit: 4 });
+    expect(script.status('b').commitIndex).toBe(1);
+  });
+
   test('puts no entry of another log in the place of one that it has lost', () => {
     expect(offer(server('1', '1', { held: { index: 4, term: 3 } }), 'a', '12', 2)).toBe(1);
   });

@@ -114,7 +114,7 @@ export function onRepairResponse(state: RaftState, from: ServerId, response: Rep
 
 /** Appends the entries that are proven to be those of a target. */
 function takeEntries(state: RaftState, source: ServerId, entries: readonly Entry[]): void {
-  const { log, disk, repair } = state;
+  const { log, disk, repair, following } = state;
   const [first] = entries;
   if (first === undefined || !mayRepair(state)) return;
   const plan = planRepairs(state).find(({ next }) => comparePositions(next, first) === 0);
@@ -123,6 +123,9 @@ function takeEntries(state: RaftState, source: ServerId, entries: readonly Entry
   const end = entries.findIndex(({ index, term }) => index > plan.to || termAt(plan.history, index) !== term);
   stepDown(state); // its votes were given for another log
   if (first.index <= log.lastIndex) truncateFrom(state, first.index);
+  // The leader of this term may return, and its commit index says nothing about these entries.
+  following.verified = Math.min(following.verified, first.index - 1);
+  following.acknowledged = Math.min(following.acknowledged, first.index - 1);
   appendToLog(state, end < 0 ? entries : entries.slice(0, end));
   disk.repaired(plan.repairThrough);
   repair.source = source;
