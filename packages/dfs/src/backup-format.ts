@@ -130,6 +130,8 @@ interface Cursor {
   parts: PartFacts[];
   /** Since the last gap, no file and no version has begun. */
   isAfterGap: boolean;
+  /** The offset of that gap. */
+  gapAt?: number;
 }
 
 /** The versions in the decoded pieces of a backup. Each content has the length that its facts state. */
@@ -160,11 +162,13 @@ export async function* savedVersions(
 
   for (;;) {
     const { done, value } = await (next ??= pieces.next());
+    const record = done === true ? undefined : recordIn(value);
+    if (done === true || record?.type === 'file') checkGap(cursor, corruption);
+    else if (record?.type === 'version') checkGap(cursor, corruption, record.index);
     if (done === true) return noteSkipped(cursor, corruption);
     next = undefined;
 
     const { file, parts, isAfterGap } = cursor;
-    const record = recordIn(value);
     if (value.type === 'bytes') cursor.left -= value.bytes.length;
     else if (value.type === 'gap') passGap(cursor, corruption, value);
     else if (record?.type === 'discard') cursor.left = 0;
@@ -209,6 +213,7 @@ function passGap(cursor: Cursor, corruption: Corruption, { at, lostBytes }: Extr
   if (file === undefined && isAfterGap) return;
   const cut = left > 0 && !isAfterGap ? file?.versions[begun - 1] : undefined;
   if (file !== undefined && cut !== undefined) corruption.versions.push({ name: file.name, version: cut.version });
+  cursor.gapAt = at;
 
   Object.assign(cursor, { left: left - lostBytes, parts: [], isAfterGap: true });
   const rest = file?.versions.slice(begun).reduce((sum, facts) => sum + lengthOf(facts), left);
@@ -217,6 +222,17 @@ function passGap(cursor: Cursor, corruption: Corruption, { at, lostBytes }: Extr
   noteSkipped(cursor, corruption);
   corruption.gaps.push({ at, ...(file && { after: file.name }) });
   cursor.file = undefined;
+}
+
+/**
+ * Ends the file if its lengths do not add up at the first version or file after a gap. A version that the backup could not read
+ * is shorter than its facts say, so the gap may have reached other files. @param end the index of that version
+ */
+function checkGap(cursor: Cursor, corruption: Corruption, end = Infinity): void {
+  const { file, begun, left, gapAt: at } = cursor;
+  if (file === undefined || at === undefined) return;
+  const rest = file.versions.slice(begun, end).reduce((sum, facts) => sum + lengthOf(facts), left);
+  if (rest > 0 || end < begun) passGap(cursor, corruption, { type: 'gap', at, lostBytes: Infinity });
 }
 
 /** Names the versions before the index `end` that have begun in a gap. */

@@ -5,8 +5,8 @@ import { Discarded, savedVersions, type Corruption } from '../src/backup-format.
 
 const mebibyte = 1_048_576;
 
-/** A backup of files with these versions, and the offset at which each file ends. */
-function backupOf(files: Readonly<Record<string, readonly Buffer[]>>) {
+/** A backup of files with these versions, and the offset at which each file ends. It lacks the content `missing`. */
+function backupOf(files: Readonly<Record<string, readonly Buffer[]>>, missing?: Buffer) {
   const encoder = new NativeBackupEncoder();
   const pieces = [encoder.begin(), encoder.facts({ kind: 'dfs' })];
   const ends = [Buffer.concat(pieces).length];
@@ -15,8 +15,10 @@ function backupOf(files: Readonly<Record<string, readonly Buffer[]>>) {
     pieces.push(encoder.facts({ type: 'file', name, versions }));
     for (const [index, content] of contents.entries()) {
       pieces.push(encoder.facts({ type: 'version', index }));
-      for (let at = 0; at < content.length; at += mebibyte)
-        pieces.push(encoder.headOf(content.subarray(at, at + mebibyte)), content.subarray(at, at + mebibyte));
+      if (content === missing) pieces.push(encoder.facts({ type: 'discard' }));
+      else
+        for (let at = 0; at < content.length; at += mebibyte)
+          pieces.push(encoder.headOf(content.subarray(at, at + mebibyte)), content.subarray(at, at + mebibyte));
     }
     ends.push(Buffer.concat(pieces).length);
   }
@@ -66,6 +68,15 @@ test.each([1, 200])(
     expect(faults).toEqual([]);
   },
 );
+
+test('a gap hides no file behind a version that the backup could not read', async () => {
+  const missing = Buffer.alloc(9_000);
+  const { bytes, ends } = backupOf({ a: [missing], b: [Buffer.from('B')], c: [Buffer.from('C')] }, missing);
+  for (let to = (ends[1] as number) + 1; to <= (ends[2] as number); to += 5) {
+    const { found, gaps } = await read(Buffer.from(bytes).fill(0, bytes.indexOf('discard'), to));
+    expect([[...found.keys()], gaps]).toMatchObject([['c0'], [{ after: 'a', before: 'c' }]]);
+  }
+});
 
 test.each([10, 400_000])('a backup inside a backup stays content, with files of %i bytes', async (size) => {
   const inner = backupOf(Object.fromEntries('uvwxyz'.split('').map((name) => [name, [Buffer.alloc(size)]])));
