@@ -1,7 +1,7 @@
 // Finds versions without an intact replica, and gives them one from a backup. The master does the rest.
 import { hash } from 'node:crypto';
 import { GrpError, type Clock } from '@grp/core';
-import { dfsError } from '@grp/dfs';
+import { dfsError, type FileServerInfo } from '@grp/dfs';
 import {
   contentOfParts,
   Discarded,
@@ -36,6 +36,12 @@ interface VersionBlobs {
 }
 
 const readsAtOnce = 16;
+/** Repairs share a list of servers for this time. With thousands of corrupt versions, a status keeps the leader busy. */
+const serversKeptMs = 1_000;
+const serverLists = new WeakMap<
+  DfsPart,
+  { readonly at: number; readonly servers: Promise<readonly FileServerInfo[]> }
+>();
 /** A server has this time to read a replica, and a further second for each 4 MB. */
 const readTimeoutMs = 5_000;
 const bytesPerMsMin = 4_000;
@@ -136,18 +142,28 @@ async function repairVersion(repairing: Repairing, saved: SavedVersion): Promise
   if (own !== undefined) await storeReplica(repairing, own.record, [own.content]);
 }
 
+/** Only the leader knows which servers have room. */
+function listServers(part: DfsPart, clock: Clock): Promise<readonly FileServerInfo[]> {
+  const last = serverLists.get(part);
+  if (last !== undefined && clock.now() - last.at < serversKeptMs) return last.servers;
+
+  const reply = asked(part, { request: { kind: 'repair-status' }, kind: 'repair-status-reply', clock });
+  const servers = reply.then(({ status }) => status.servers);
+  serverLists.set(part, { at: clock.now(), servers });
+  return servers;
+}
+
 async function storeReplica({ part, clock, signal }: Repairing, record: BlobRecord, content: SavedVersion['content']) {
   const { group, meta, peers } = part;
   const { name, blob, bytes } = record;
   const asking = { clock, signal };
 
-  // Only the leader knows which servers have room.
-  const { status } = await asked(part, { request: { kind: 'repair-status' }, kind: 'repair-status-reply', ...asking });
-  const servers = status.servers.filter(({ id }) => peers.up().includes(id));
+  const known = await listServers(part, clock);
+  const servers = known.filter(({ id }) => peers.up().includes(id));
   const avoid = [...meta.state.servers.values()].flatMap(({ id, deletions }) => (deletions.has(blob) ? id : []));
   const [target] = placeReplicas({ blob, servers, count: 1, bytes, reserveBytes: 1, avoid });
   if (target === undefined) {
-    const context = { name, needed: 1, usable: 0, known: status.servers.length };
+    const context = { name, needed: 1, usable: 0, known: known.length };
     throw dfsError('DFS_NO_SERVERS', { context });
   }
 
