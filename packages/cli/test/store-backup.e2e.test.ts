@@ -432,6 +432,21 @@ test('a restore repairs a version whose three replicas are all corrupt, and the 
     .toMatchObject([{ state: 'live' }, { state: 'live' }, { state: 'live' }]);
 });
 
+test('a restore continues after an object that was overwritten in parts, and is corrupt now', async () => {
+  const store = await storeOf(1);
+  const { s3 } = await store.withBucket('docs');
+  await putInParts(s3, '/docs/image', marked(6 * mebibyte), 5 * mebibyte);
+  await store.put('later', marked(100_000));
+  const path = await saved(store.client);
+  await putInParts(s3, '/docs/image', marked(6 * mebibyte), 5 * mebibyte);
+  await expect.poll(() => repairOf([store.client])).toMatchObject({ idle: true });
+  for (const dataDir of store.dataDirs) corruptContent(dataDir, 'THE SPOT');
+
+  expect(await store.dfs('restore', path, '--json')).toMatchObject({
+    lines: [{ repaired: [{ name: 'later' }], conflicts: ['docs/image'] }],
+  });
+});
+
 test('other bytes do not become a replica, and the restore names the version', async () => {
   const dataDir = await temporaryFolder();
   const store = await storeOf(1, { dataDir });
@@ -466,6 +481,24 @@ test('corrupt places in a backup cost only their own files, which the restore na
   expect(await fresh.dfs('restore', path, '--json')).toMatchObject({ code: 1, lines: [{ ...report, put: 3 }] });
   expect((await Promise.all(['a', 'large', 'b', 'c'].map(fresh.get))).join()).toBe('a,newer,b,c');
   expect(await old.dfs('restore', path, '--json')).toMatchObject({ code: 1, lines: [{ ...report, put: 0 }] });
+});
+
+test('objects whose bucket is corrupt in the backup return only into a bucket', async () => {
+  const old = await storeOf(1);
+  for (const name of ['hidden', 'kept']) await old.withBucket(name);
+  for (const name of ['hidden/a', 'kept/a', 'plain/a']) await old.put(name, 'x');
+  const bytes = readFileSync(await saved(old.client));
+  bytes[bytes.indexOf('bucket/hidden')] = 0;
+  const path = await written([bytes]);
+
+  const fresh = await storeOf(1);
+  const first = await fresh.dfs('restore', path);
+  await expect(fresh.get('hidden/a')).rejects.toMatchObject({ kind: 'not-found' });
+  expect(first).toMatchObject({ code: 1, stdout: expect.stringContaining('objects of the bucket hidden') });
+  expect((await Promise.all(['kept/a', 'plain/a'].map(fresh.get))).join()).toBe('x,x');
+
+  await fresh.withBucket('hidden');
+  expect((await fresh.dfs('restore', path, '--json')).lines).toMatchObject([{ put: 1, skippedBuckets: [] }]);
 });
 
 test('restore-version keeps the factor, the metadata and the parts of an object, but not its id', async () => {

@@ -72,8 +72,9 @@ export async function restoreFiles(
   const isLastStep = isWhole(options.choice);
   const { result: report } = await (dryRun ? restore() : whileRestoring(dirname(file), restore, { isLastStep }));
 
-  const { conflicts, missing, unmatched, unreadable, corrupt, gaps } = report;
-  if ([conflicts, missing, unmatched, unreadable, corrupt, gaps].some(({ length }) => length > 0)) process.exitCode = 1;
+  const { conflicts, missing, unmatched, unreadable, corrupt, gaps, skippedBuckets } = report;
+  if ([conflicts, missing, unmatched, unreadable, corrupt, gaps, skippedBuckets].some(({ length }) => length > 0))
+    process.exitCode = 1;
   if (report.lacksKeys) {
     process.exitCode = 1;
     process.stderr.write('grp: The S3 clients of the backup have no access without their keys. Add --s3-keys.\n');
@@ -118,6 +119,10 @@ function reportText(
         `CORRUPT ${shown(name)}: version ${version} is corrupt in the backup. Use another backup for it.`,
     ),
     ...report.gaps.map(gapLine),
+    ...report.skippedBuckets.map(
+      (name) =>
+        `Left out the objects of the bucket ${shown(name)}, because all users could read them without it. Create the bucket, and restore again.`,
+    ),
     ...unmatched.map((typed) => `MISSING ${shown(typed)}: the backup has no such file, prefix or bucket.`),
   ]
     .filter(Boolean)

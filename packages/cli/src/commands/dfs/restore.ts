@@ -17,6 +17,7 @@ import {
 } from './restore-repair.ts';
 import {
   advance,
+  findUnreadable,
   storeAsSaved,
   storeRenumbered,
   targetAt,
@@ -99,6 +100,8 @@ interface Tally extends Repairs {
   readonly conflicts: Set<string>;
   readonly skippedKeys: Set<string>;
   readonly unmatched: Set<string>;
+  /** Buckets that the backup has lost and the store lacks, so their objects were left out. */
+  readonly skippedBuckets: Set<string>;
   /** The highest replication factor for which the store has too few servers. */
   loweredFrom?: number;
   /** Why the versions have new numbers. */
@@ -121,6 +124,9 @@ interface CurrentFile {
 interface Run extends StoreRestoreOptions {
   readonly choice: Choice;
   readonly head: StoreFacts;
+  readonly corruption: Corruption;
+  /** The buckets found so far, in the backup or the store. */
+  readonly buckets: Set<string>;
   readonly target: Target;
   readonly tally: Tally;
   numbers: Numbers;
@@ -146,6 +152,7 @@ export async function restoreStore(options: StoreRestoreOptions) {
     restored: new Set(),
     conflicts: new Set(),
     skippedKeys: new Set(),
+    skippedBuckets: new Set(),
     unmatched,
   };
   let backup = await openStoreBackup(path);
@@ -157,11 +164,12 @@ export async function restoreStore(options: StoreRestoreOptions) {
       try {
         target = await targetAt(client);
         hadKeys ??= target.hadKeys;
-        const { head, versions } = backup;
+        const { head, corruption, versions } = backup;
         options.onHead(head);
         const sortsKeys = !hadKeys && isWhole(choice) && head.keysFirst !== true && (await isFile(path));
+        const pass = { head, corruption, buckets: new Set<string>(), numbers: { position: 0 } };
         await restoreAll(
-          { ...options, choice, head, tally, target: { ...target, hadKeys }, numbers: { position: 0 } },
+          { ...options, ...pass, choice, tally, target: { ...target, hadKeys } },
           sortsKeys ? withKeysFirst(versions, options) : versions,
         );
         break;
@@ -197,6 +205,7 @@ export async function restoreStore(options: StoreRestoreOptions) {
     corrupt,
     gaps: unmatched.size > 0 ? backup.corruption.gaps : gaps,
     skippedKeys: [...tally.skippedKeys],
+    skippedBuckets: [...tally.skippedBuckets],
     unmatched: [...unmatched],
     missing: backup.missing.filter(({ name }) => isChosen(choice, name)),
   };
@@ -343,6 +352,8 @@ async function dueIn(run: Run, batch: readonly SavedVersion[]): Promise<readonly
       run.file = files.get(name) as CurrentFile;
     }
     if ((await isDue(run, run.file, saved, unreadable.get(saved)).catch(unlessDiscarded)) !== true) continue;
+    if (await lacksBucket(run, saved)) continue;
+    if (name.startsWith(bucketPrefix)) run.buckets.add(name.slice(bucketPrefix.length));
 
     const { replicas: wanted, version } = saved.facts;
     const replicas = target.serverCount > 0 && target.serverCount < writeQuorumOf(wanted) ? target.serverCount : wanted;
@@ -351,6 +362,18 @@ async function dueIn(run: Run, batch: readonly SavedVersion[]): Promise<readonly
     run.file.newest = version;
   }
   return due;
+}
+
+/** Invariant: a corrupt place opens no object to all users, as a file in no bucket is. Only objects have an id. */
+async function lacksBucket({ corruption, buckets, target, tally }: Run, { file, facts }: SavedVersion) {
+  if (facts.id === undefined || corruption.gaps.length + corruption.versions.length === 0) return false;
+
+  const bucket = file.name.slice(0, file.name.indexOf('/'));
+  if (!buckets.has(bucket) && !tally.skippedBuckets.has(bucket)) {
+    const newest = (await versionsIn(target, [bucketPrefix + bucket]))[0]?.at(-1);
+    (newest === undefined || newest.deleted === true ? tally.skippedBuckets : buckets).add(bucket);
+  }
+  return tally.skippedBuckets.has(bucket);
 }
 
 /** Repairs also the files that have a conflict. Returns the unreadable version for each saved one that was used for it. */
@@ -419,6 +442,7 @@ async function indexOfSame(
     if (one.bytes !== facts.bytes) return false;
     if (one.sha256 === sha256 || one.sha256 === facts.sha256) return true;
     if (one.parts !== true) return false;
+    if ((await findUnreadable(target, [{ ...one, name }], signal))?.length === 1) return false;
 
     // The store knows only a digest of the parts, which depends on where the content was cut.
     const read = { clients: [target.client], name, version: one.version, signal, onFound() {}, write: async () => {} };
