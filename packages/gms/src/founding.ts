@@ -190,6 +190,7 @@ function startSearch(group: GroupState, since: Millis): void {
   search.decision = undefined;
   search.confirmedUntil = -Infinity;
   search.isNameTaken = false;
+  search.outdated = undefined;
   search.candidates.clear();
   search.answered.clear();
   group.phase = 'joining';

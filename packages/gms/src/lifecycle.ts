@@ -78,8 +78,7 @@ export function becomeMember(group: GroupState, lineage: number, proposal: Propo
   const member = proposal.members.find(({ id }) => id === group.self.id);
   if (group.phase !== 'joining' || member?.isJoiner !== true) return;
   if (proposal.epoch <= (group.over.get(lineage) ?? 0)) return drop(group, 'view that is over');
-  // This node was in another group since that request. The leader would wait for ever for messages that it no longer has.
-  if (member.nextRequest < group.own.firstKept) return drop(group, 'view of an outdated request');
+  if (declineOutdated(group, proposal.epoch, member.nextRequest)) return drop(group, 'view of an outdated request');
   const known = proposal.members.map(({ id, nextRequest }) => [id, nextRequest] as const);
   group.log = new Log(proposal.cut, new RequestCounts(new Map(known)));
   group.foundedAt = group.now;
@@ -90,6 +89,16 @@ export function becomeMember(group: GroupState, lineage: number, proposal: Propo
   group.deadlines.delete('join');
   enterView(group, new ViewTable(proposal, lineage, group.self), undefined);
   beginTransfer(group);
+}
+
+/**
+ * True: this node was in another group since its request, so the leader would wait for ever for messages that it no longer
+ * has. A leader of 0.3.0 repeats that number in each view. The second one is accepted, or the views would never end.
+ */
+function declineOutdated({ own, search }: GroupState, epoch: number, nextRequest: number): boolean {
+  if (nextRequest >= own.firstKept) return false;
+  if (search.outdated?.nextRequest !== nextRequest) search.outdated = { epoch, nextRequest };
+  return epoch <= search.outdated.epoch;
 }
 
 /** Without `founding`, a member with seeds never creates a group. */

@@ -65,7 +65,7 @@ import {
   watchQueue,
 } from './multicast.ts';
 import type { ViewTable } from './log.ts';
-import { onExcluded, onOvertakeDeadline, overtakeRivals, sendExcluded } from './sides.ts';
+import { onExcluded, onOvertakeDeadline, overtakeRivals, recheckRivals, sendExcluded } from './sides.ts';
 import {
   onCaptured,
   onCaptureFailed,
@@ -292,6 +292,7 @@ function endStep(group: GroupState): void {
   while (hasMoreToOrder(group));
   startDonations(group);
   continueTransfer(group);
+  recheckRivals(group);
   proposeIfDue(group);
   continueFlush(group);
   continueAfterLoss(group);

@@ -96,6 +96,8 @@ function compareWith(group: GroupState, table: ViewTable, from: Address, message
   const isBusy = now < meeting.committedUntil || (meeting.offer !== undefined && now - meeting.offer.at < offerMs);
   if (isPatient || isBusy || !mayTakeOver(message, own)) return;
   meeting.offer = { lineage: message.lineage, at: now };
+  // The other group may offer as well. Without a pause after this offer, each would refuse the other's for ever.
+  if (isTieLost) meeting.tiedSince = now + offerMs;
   sendPresence(group, table, message.leader, 'offer');
 }
 

@@ -32,15 +32,28 @@ export function onExcluded(group: GroupState, from: Address, message: Excluded):
     return yieldTo(group, table, message.survivor);
   if (message.leader === self.id) return;
 
-  const own = sideOf(group, table);
-  const size = rank !== undefined && isLater ? remainingSize(group, table, message) : own.size;
-  const verdict = judgeView({ ...own, size }, message);
+  const verdict = judgeRival(group, table, from, message);
   if (verdict === 'yield') return yieldToSide(group, table, from, message.epoch);
   if (verdict === 'overtake') {
     if (rank !== undefined) markFailedAt(group, rank);
-    if (meeting.rivals.size < config.membersMax) meeting.rivals.set(from, message.epoch);
+    if (meeting.rivals.size < config.membersMax) meeting.rivals.set(from, message);
   } else if (rank === undefined && message.strength !== undefined && mayRepeat(group, `excluded ${from}`))
     sendExcluded(group, table, from); // the side with the older view has to act
+}
+
+/**
+ * Called in each step before a flush can end. Invariant: a side overtakes only while it is the stronger one.
+ *
+ * Example: eve is paused in a view of three. Bob crashes, and ann continues alone. When eve hears of ann's view, she still
+ * counts bob for her side. As soon as she suspects him, she yields.
+ */
+export function recheckRivals(group: GroupState): void {
+  const { table } = group;
+  const { rivals } = group.meeting;
+  if (rivals.size === 0 || table === undefined) return;
+
+  for (const [address, rival] of rivals)
+    if (judgeRival(group, table, address, rival) === 'yield') return yieldToSide(group, table, address, rival.epoch);
 }
 
 /** Called after all inputs of a step. Tells the rivals that are overtaken, and plans a further view for the others. */
@@ -49,7 +62,7 @@ export function overtakeRivals(group: GroupState): void {
   const { rivals } = group.meeting;
   if (rivals.size === 0 || table === undefined) return;
 
-  for (const [address, epoch] of rivals) {
+  for (const [address, { epoch }] of rivals) {
     if (epoch >= table.view.id) continue;
     rivals.delete(address);
     if (table.rankAt(address) === undefined) sendExcluded(group, table, address);
@@ -62,6 +75,12 @@ export function overtakeRivals(group: GroupState): void {
 
 export function onOvertakeDeadline(group: GroupState): void {
   if (group.meeting.rivals.size > 0 && group.blockedAt === undefined) propose(group, 'a weaker side has a newer view');
+}
+
+function judgeRival(group: GroupState, table: ViewTable, from: Address, other: Side): ReturnType<typeof judgeView> {
+  const own = sideOf(group, table);
+  const isOutdated = table.rankAt(from) !== undefined && other.epoch > own.epoch;
+  return judgeView(isOutdated ? { ...own, size: remainingSize(group, table, other) } : own, other);
 }
 
 function sideOf({ options, opening, isSettled, log }: GroupState, table: ViewTable) {

@@ -12,6 +12,7 @@ import type {
   Proposal,
   StatePosition,
 } from './messages.ts';
+import type { Side } from './history.ts';
 import { Log, type Batch, type HashState, type ViewTable } from './log.ts';
 import { SendQueue } from './send-queue.ts';
 import { Pace, type Sequencer } from './sequencer.ts';
@@ -290,6 +291,8 @@ class SearchState {
   isCancelled = false;
   /** A running member has the name of this node. */
   isNameTaken = false;
+  /** The first view that has added this node with this outdated request number. */
+  outdated: { readonly epoch: number; readonly nextRequest: number } | undefined;
 }
 
 interface Candidate {
@@ -329,8 +332,8 @@ class MeetingState {
   minoritySince: Millis | undefined;
   /** Since when the majority of the view is lost. */
   lostSince: Millis | undefined;
-  /** Members of a weaker side, and the number of their view: `sides.ts`. */
-  readonly rivals = new Map<Address, number>();
+  /** Members of a weaker side, and their view: `sides.ts`. */
+  readonly rivals = new Map<Address, Side>();
 }
 
 /** The state that this member receives: `state-transfer.ts`. */
