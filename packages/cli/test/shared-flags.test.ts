@@ -56,7 +56,7 @@ test('a flag that is not declared takes a value only from the command line or --
 
 test('all flags of 0.4.0 take shared values', () => {
   const later: string[] = [];
-  const undeclared = Object.entries(COMMANDS).flatMap(([id, { flags = {} }]) =>
+  const undeclared = Object.entries(COMMANDS).flatMap(([id, { flags }]) =>
     Object.keys(flags).flatMap((flag) => (sharedEffect(id, flag) === undefined ? `${id} --${flag}` : [])),
   );
   expect(undeclared).toEqual(later);

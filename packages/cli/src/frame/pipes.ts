@@ -39,7 +39,7 @@ export function setOnlyPrinting(value: boolean): void {
 
 /** Whether the command `id` has no other work than its output. A conversation first sends the lines of a pipe or file. */
 export function onlyPrints(id: string, flags: Readonly<Record<string, unknown>>): boolean {
-  if (id === 'messenger' || flags['talk'] === true) return process.stdin.isTTY === true;
+  if (id === 'messenger' || flags['talk'] === true) return process.stdin.isTTY;
   return printingCommands.has(id) || flags['watch'] === true;
 }
 
