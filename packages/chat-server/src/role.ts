@@ -45,6 +45,7 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
     clock,
     leader: () => group.leaderClientAddress(),
     levels: context.raft().levelOf(chatGroup),
+    recheck: (command) => (leadingTerm(group) === undefined ? undefined : server.admit?.(command)),
   });
   Object.assign(log, { leadingTerm: () => leadingTerm(group) });
   const leaderPort = watchRedirects(context, group, log);

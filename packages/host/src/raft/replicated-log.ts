@@ -32,14 +32,23 @@ export function replicatedLog<Leader extends string>(
     readonly reads?: 'lease' | 'majority' | undefined;
     /** For a service with features above format level 1. */
     readonly levels?: GroupLevel | undefined;
+    /**
+     * For a service that checks its commands: checks one again that has waited for a handover. Undefined: it may be
+     * proposed now. Otherwise, resolves with the refusal, or without one if it must be checked again.
+     */
+    readonly recheck?: (command: Uint8Array) => Promise<GrpError | undefined> | undefined;
   },
 ) {
-  const { clock, leader, reads = 'lease', levels } = options;
+  const { clock, leader, reads = 'lease', levels, recheck } = options;
+  const propose = (command: Uint8Array, timeoutMs: number, hasWaited: boolean): Promise<Uint8Array> =>
+    (hasWaited ? recheck?.(command) : undefined)?.then((refusal) => {
+      if (refusal !== undefined) throw refusal;
+      return propose(command, timeoutMs, true);
+    }) ?? group.raft.propose(command, { timeoutMs: Math.max(0, Math.min(timeoutMs, answerMsMax)) });
+
   return {
     propose: (command: Uint8Array, { signal, timeoutMs = answerMsMax }: Asking): Promise<Uint8Array> =>
-      acrossHandover(clock, signal, () =>
-        group.raft.propose(command, { timeoutMs: Math.max(0, Math.min(timeoutMs, answerMsMax)) }),
-      ),
+      acrossHandover(clock, signal, (waitedMs) => propose(command, timeoutMs, waitedMs > 0)),
     readBarrier: ({ signal }: Asking): Promise<void> =>
       acrossHandover(clock, signal, () => group.server.read(() => undefined)),
     /** Whether this server's replica contains everything that is committed now: true on a leader with a lease. */
@@ -61,7 +70,7 @@ export function replicatedLog<Leader extends string>(
 function acrossHandover<Value>(
   clock: Clock,
   signal: AbortSignal | undefined,
-  ask: () => Promise<Value>,
+  ask: (waitedMs: number) => Promise<Value>,
 ): Promise<Value> {
   const retriesAfter = (error: GrpError): boolean => {
     if (error.code === 'RAFT_OVERLOADED') throw overloaded(error);
