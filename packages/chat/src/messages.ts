@@ -59,7 +59,7 @@ export const methods = {
   deleteAccount: ['DeleteAccount', message({ requestId, password: text(2) }), done],
   listUsers: [
     'ListUsers',
-    message({ pattern: text(1), limit: uint(2), after: text(3) }),
+    message({ pattern: text(1), limit: uint(2), after: text(3), registeredByMs: optional(uint(4)) }),
     message({ names: texts(1), more: bool(2) }),
   ],
   listRooms: ['ListRooms', RoomsRequest, RoomsResponse],

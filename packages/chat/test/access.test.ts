@@ -1,6 +1,7 @@
 // Access that has ended stays ended. `access-model.test.ts` has the requests that overlap.
 import { describe, expect, test } from 'vitest';
 import type { ChatClient, ChatMachine, ChatServer } from '../src/index.ts';
+import { decodeCommand } from '../src/log-messages.ts';
 import { deletedHash } from '../src/names.ts';
 import { Gate } from '../src/server/gate.ts';
 import { hashOf } from '../src/server/proposer.ts';
@@ -105,6 +106,22 @@ describe('the gate', () => {
     expect([chat.counts.barriers, chat.entries.length]).toEqual([barriers, entries + 4]);
   });
 
+  test.each(['addMember', 'a refused deletion'])('lets no message wait for %s, which ends no room', async (call) => {
+    const { chat, ann, bob } = await open();
+    await ann.join('other').then(() => ann.deleteRoom('other')); // raises the format level
+    const repeat = async (): Promise<void> => {
+      for (let count = 0; count < 5; count++)
+        await (call === 'addMember' ? ann.addMember('plans', 'bob') : bob.deleteRoom('plans').catch(() => {}));
+    };
+    const send = async (): Promise<void> => {
+      for (let count = 0; count < 3; count++) await ann.send('plans', 'hello');
+    };
+
+    await chat.withFaults(() => Promise.all([...Array.from({ length: 8 }, repeat), send()]));
+    const fences = chat.entries.filter((entry) => decodeCommand(entry)?.requestId === '');
+    expect(fences).toHaveLength(0);
+  });
+
   test('waits for the entries of earlier terms, also if its server is elected while it reads', async () => {
     const { chat, bob } = await open();
     const { barriers } = chat.counts;
@@ -203,6 +220,16 @@ test('a removed member deletes nothing', async () => {
   await ann.removeMember('plans', 'bob');
 
   await expect(bob.deleteMessage('plans', 1)).rejects.toMatchObject({ code: 'CHAT_ROOM_DENIED' });
+});
+
+test('the accounts that were registered by a time include closed ones, and no later ones', async () => {
+  const { chat, server, ann } = await open();
+  const registeredByMs = chat.clock.wallMs();
+  await chat.clock.advance(1);
+  await server.createAccount('cleo', 'password', signal);
+  await server.closeAccount('bob', signal);
+
+  expect(await ann.users('*', { registeredByMs })).toEqual(['ann', 'bob']);
 });
 
 test('a refusal names its cause', async () => {

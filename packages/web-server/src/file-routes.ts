@@ -126,7 +126,9 @@ async function visitRoom(
     return name === undefined ? [] : client.history(name, { from: 1, limit: firstMessagesMax, ...changeOptions });
   };
   let messages: ReturnType<typeof read> | undefined;
-  return { user, room, nowMs: clock.wallMs(), firstMessages: () => (messages ??= read()) };
+  const wasRegistered: RoomVisit['wasRegistered'] = async (name, registeredByMs) =>
+    (await client.users(name, { registeredByMs, ...changeOptions })).includes(name);
+  return { user, room, nowMs: clock.wallMs(), firstMessages: () => (messages ??= read()), wasRegistered };
 }
 
 /** The person's name for a room. Undefined: it is a conversation that does not exist. */

@@ -19,11 +19,15 @@ export interface RoomVisit {
   readonly nowMs: number;
   /** Returns the first `firstMessagesMax` messages. */
   readonly firstMessages: () => Promise<readonly Pick<ChatMessage, 'from' | 'text' | 'at'>[]>;
+  /** Whether the account that has this name now was registered by this time. */
+  readonly wasRegistered: (name: string, byMs: number) => Promise<boolean>;
 }
 
 export const firstMessagesMax = 1_000;
 /** A room that begins further in the future was created by a wrong clock. */
 const clockErrorMaxMs = 600_000;
+/** The clock of the file store may be so far behind that of the chat. A restore and a registration take longer. */
+const clockSkewMaxMs = 1_000;
 
 /** Whether a version was stored since the room exists. */
 export function isSinceRoom({ room, nowMs }: RoomVisit, at: number): boolean {
@@ -38,11 +42,20 @@ export function isSinceRoom({ room, nowMs }: RoomVisit, at: number): boolean {
  * example, cleo takes the name of ann's lost room, and names ann's file in a message. It stays closed to her.
  */
 export async function isOpen(visit: RoomVisit, file: FileVersion): Promise<boolean> {
-  if (isSinceRoom(visit, file.at) || file.author === visit.user) return true;
+  if (isSinceRoom(visit, file.at)) return true;
+  if (file.author === visit.user && (await hasSameAuthor(visit, file))) return true;
 
   // A message is older than its room if the clock has been set back since.
   const messages = await visit.firstMessages();
-  return messages.some(({ from, text, at }) => at <= file.at || (from === file.author && isAttached(text, file)));
+  if (messages.some(({ at }) => at <= file.at)) return true;
+  return (
+    messages.some(({ from, text }) => from === file.author && isAttached(text, file)) && hasSameAuthor(visit, file)
+  );
+}
+
+/** A restore can lose the author's account, too. Then anybody can register its name. */
+async function hasSameAuthor({ room, wasRegistered }: RoomVisit, { author = '', at }: FileVersion): Promise<boolean> {
+  return room.createdAt === undefined || wasRegistered(author, Math.ceil(at) + clockSkewMaxMs);
 }
 
 /** The page writes `NAME (version 8, …)`. Before 0.1.0, it wrote `NAME` or `NAME 80x60`. */

@@ -8,6 +8,9 @@ test.each([
   ['is open if it is newer than the room', { createdAt: 100 }, true],
   ['of a missing room is closed', { createdAt: 0 }, false],
   ['of a missing room is open to its author', { createdAt: 0, user: 'ann' }, true],
+  ["is closed to a later account with its author's name", { createdAt: 0, user: 'ann', registeredAt: 5_000 }, false],
+  ['is closed if that account sends it', { messages: said('ann', ' (version 8)'), registeredAt: 5_000 }, false],
+  ['is open to its author if the clocks differ a little', { createdAt: 0, user: 'ann', registeredAt: 600 }, true],
   ['is closed in a later room', {}, false],
   ['is open if its author has sent it', { messages: said('ann', ' (version 8, 9 bytes)') }, true],
   ['is open if its author has sent it with an old page', { messages: said('ann', ' 80x60') }, true],
@@ -21,6 +24,9 @@ test.each([
 ])('a file %s', async (_, given, expected) => {
   const { user, createdAt, members, messages } = { user: 'cleo', createdAt: 200, members: [], messages: [], ...given };
   const room = { id: 'hr', invitedOnly: false, members, invitations: [], createdAt };
+  const wasRegistered = async (_name: string, byMs: number) => ({ registeredAt: 0, ...given }).registeredAt <= byMs;
 
-  expect(await isOpen({ user, room, nowMs: 300, firstMessages: async () => messages }, file)).toBe(expected);
+  expect(await isOpen({ user, room, nowMs: 300, firstMessages: async () => messages, wasRegistered }, file)).toBe(
+    expected,
+  );
 });

@@ -236,12 +236,18 @@ export class ChatClient {
     this.#token = undefined;
   }
 
-  /** Returns the names that match a pattern with `*` and `?`, in alphabetical order. */
-  async users(pattern = '*', given?: CallOptions): Promise<readonly string[]> {
-    const options = checked('users', { pattern }, given);
+  /**
+   * Returns the names that match a pattern with `*` and `?`, in alphabetical order.
+   * @param given `registeredByMs`: the accounts up to this Unix time, also closed ones. Servers up to 0.4.0 ignore it
+   */
+  async users(
+    pattern = '*',
+    given: CallOptions & { readonly registeredByMs?: number } = {},
+  ): Promise<readonly string[]> {
+    const { registeredByMs, ...options } = checked('users', { pattern }, given, { registeredByMs: is.whole() });
     const names: string[] = [];
     for (let more = true; more;) {
-      const page = await this.#call('listUsers', { pattern, after: names.at(-1) ?? '' }, options);
+      const page = await this.#call('listUsers', { pattern, after: names.at(-1) ?? '', registeredByMs }, options);
       names.push(...page.names);
       more = page.more && page.names.length > 0;
     }

@@ -101,5 +101,12 @@ export function dependsOnRoom({ case: kind }: Intent): boolean {
 export function endedBy(view: ChatView, { case: kind, room = '', tokenHash, isClosing }: Intent): string | undefined {
   if (isClosing === true) return tokenHash;
   if (kind !== 'deleteRoom' && kind !== 'purgeRoom' && kind !== 'setMember') return undefined;
-  return (view.room(room) ?? view.deletedRoom(room))?.name;
+
+  const name = (view.room(room) ?? view.deletedRoom(room))?.name;
+  return name !== undefined && kind === 'setMember' ? membersKey(name) : name;
+}
+
+/** A change of the members has a key of its own, so that no message waits for it: the state checks who may write. */
+export function membersKey(room: string): string {
+  return `members of ${room}`;
 }

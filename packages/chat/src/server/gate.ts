@@ -4,7 +4,7 @@ import { encodeShape } from '@grp/core/wire';
 import { Command, decodeCommand } from '../log-messages.ts';
 import type { ReplicatedLog } from '../ports.ts';
 import type { ChatView } from '../view.ts';
-import { dependsOnRoom, endedBy, intentOf, refusalOf, type Intent } from './access.ts';
+import { dependsOnRoom, endedBy, intentOf, membersKey, refusalOf, type Intent } from './access.ts';
 
 /** A command on its way to the log. */
 export interface Proposal {
@@ -32,7 +32,7 @@ const fence = encodeShape(Command, {
  */
 export class Gate {
   readonly #view: () => ChatView;
-  /** By `endedBy`, the last proposal that may not be applied yet. So there is at most one for each room and closing. */
+  /** By `endedBy`, the last proposal that may not be applied yet. So there are at most two for a room, and one for a closing. */
   readonly #pending = new Map<string, Intent>();
   /** By caller, the last proposal that waits. */
   readonly #waiting = new WeakMap<object, Promise<void>>();
@@ -127,6 +127,8 @@ export class Gate {
   #pendingFor(intent: Intent): Intent | undefined {
     if (this.#pending.size === 0) return undefined;
     const { room = '', tokenHash = '' } = intent;
+    const change = intent.case === 'deleteMessage' ? this.#pending.get(membersKey(room)) : undefined;
+    if (change !== undefined) return change;
     return this.#pending.get(tokenHash) ?? (dependsOnRoom(intent) ? this.#pending.get(room) : undefined);
   }
 
@@ -137,7 +139,7 @@ export class Gate {
   }
 
   #settle(intent: Intent): void {
-    for (const key of [intent.room ?? '', intent.tokenHash ?? ''])
+    for (const key of [intent.room ?? '', membersKey(intent.room ?? ''), intent.tokenHash ?? ''])
       if (this.#pending.get(key) === intent) this.#pending.delete(key);
   }
 }

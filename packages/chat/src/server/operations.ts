@@ -19,7 +19,7 @@ import {
   type StoredMessage,
 } from '../model.ts';
 import type { PasswordHasher } from '../ports.ts';
-import { allRooms } from '../retention.ts';
+import { allRooms, clockErrorMaxMs } from '../retention.ts';
 import { invitedVersion, newestVersion } from '../state.ts';
 import type { ChatView } from '../view.ts';
 import { incarnationOf, isHonoured, roomNameOf } from './access.ts';
@@ -100,6 +100,13 @@ export interface RoomPage {
   readonly rooms: readonly RoomFacts[];
   /** The position of the next page; 0: there is none. */
   readonly next: number;
+}
+
+interface UserPageOptions {
+  readonly pattern: string;
+  readonly after: string;
+  readonly limit: number;
+  readonly registeredByMs?: number | undefined;
 }
 
 /** The commands of version 2. */
@@ -325,10 +332,9 @@ export class ChatOperations {
 
   async deleteRoom(requestId: Uint8Array, room: string, caller: Caller): Promise<void> {
     const { view } = this.#options;
-    // A request that is refused must not end the chance to downgrade.
+    // A request that is refused must not end the chance to downgrade, or make the room's messages wait at the gate.
     const { account } = await this.#current(caller);
-    if (!this.#hasTakenEffect(requestId)) this.#namedRoom(room); // the gate notes only deletions of known rooms
-    if (view().version < newestVersion && view().ownerOf(this.#namedRoom(room)) !== account.index)
+    if (!this.#hasTakenEffect(requestId) && view().ownerOf(this.#namedRoom(room)) !== account.index)
       throw chatError('CHAT_ROOM_NOT_YOURS');
     await this.#raise(newestVersion, 'Rooms cannot be deleted');
     await this.change(requestId, { case: 'deleteRoom', value: { room } }, caller);
@@ -406,13 +412,18 @@ export class ChatOperations {
   }
 
   async users(
-    { pattern, after, limit }: { readonly pattern: string; readonly after: string; readonly limit: number },
+    { pattern, after, limit, registeredByMs }: UserPageOptions,
     caller: Caller,
   ): Promise<{ readonly names: readonly string[]; readonly more: boolean }> {
     await this.#current(caller);
     const max = Math.min(limit === 0 ? listLimit : limit, listLimit);
+    const wrongClockMs = this.#options.nowMs() + clockErrorMaxMs;
+    const isListed = (account: Account): boolean =>
+      registeredByMs === undefined
+        ? !isDeleted(account)
+        : account.createdAtMs <= registeredByMs || account.createdAtMs > wrongClockMs;
     const names = [...this.#options.view().accounts()]
-      .filter((account) => !isDeleted(account))
+      .filter(isListed)
       .map(({ name }) => name)
       .filter((name) => foldName(name) > foldName(after) && (pattern === '' || matchesPattern(pattern, name)))
       .toSorted((one, other) => (foldName(one) < foldName(other) ? -1 : 1));
