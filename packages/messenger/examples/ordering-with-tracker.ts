@@ -8,7 +8,10 @@ async function join(tracker: string, nick: string) {
   const member = await openOrdering<string>({ bind: '127.0.0.1:0' });
   member.on('message', ({ payload }) => console.log(`${nick} reads: ${payload}`));
   member.on('unsettled', ({ messages }) => console.log('possibly not delivered:', messages));
-  member.on('view', ({ isFresh }) => isFresh && console.log(`${nick} may have missed messages`));
+  member.on(
+    'view',
+    ({ isFresh, isMerged }) => (isFresh || isMerged) && console.log(`${nick} may have missed messages`),
+  );
 
   const client = await openTrackerClient({ tracker, nick, address: member.self.address });
   client.on('view', ({ view: { number, members }, isFresh, left }) => {

@@ -360,7 +360,7 @@ function onInstalled(group: GroupState, { view, isFresh, isMerged = false }: Ins
   setStatus(group, group.isBlocked ? 'blocked' : 'active');
 
   const cause = isMerged ? 'the channel was split, and you' : 'you were out of the channel, and';
-  if (group.past.hasGap || (isFresh && group.installed > 0))
+  if (group.past.hasGap || isMerged || (isFresh && group.installed > 0))
     trouble(group, 'MESSENGER_GAP', `${cause} may have missed messages`);
   group.past.hasGap = group.hasMissedViews = false;
 
@@ -374,7 +374,7 @@ function onInstalled(group: GroupState, { view, isFresh, isMerged = false }: Ins
   const ids = view.members.map(({ id }) => id);
   const others = ids.filter((id) => !ownSide.includes(id));
   group.past.last = { id: self, view: number, members: ids };
-  if (isFresh && others.length > 0 && shared.config.historyMax > 0) askForHistory(group, number, others);
+  if ((isFresh || isMerged) && others.length > 0 && shared.config.historyMax > 0) askForHistory(group, number, others);
 }
 
 // A new member asks the oldest one for the messages before its first view. The oldest member responds after it has installed

@@ -60,10 +60,10 @@ export interface InstalledView {
   readonly view: OrderingView;
   /** How many messages the group had delivered before this view. A new member has missed them. */
   readonly position: number;
-  /** True: this member is new, or other members had views without it. It never gets the messages that it has missed. */
+  /** True for a new member: it never gets messages from before this view. */
   readonly isFresh: boolean;
   /**
-   * Set with `isFresh` on the side of a split that continues. This member has all messages that `position` counts, and has
+   * True on the side of a split that continues. This member has all messages that `position` counts, and has
    * lost none of its own. It lacks those of the other side.
    */
   readonly isMerged?: boolean;

@@ -15,7 +15,7 @@ export function install(state: MemberState, { view, prepare, plan, isFresh }: St
   if (isFresh) loseOwn(state);
   else if (state.epoch !== undefined) finish(state, state.epoch, plan);
   const { unknownCount } = state;
-  const merged = state.hasMissedView && !isFresh ? { isFresh: true, isMerged: true } : {};
+  const merged = state.hasMissedView && !isFresh ? { isMerged: true } : {};
   state.unknownCount = 0;
   state.hasMissedView = false;
   recordInstalled(state, view);

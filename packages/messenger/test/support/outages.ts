@@ -234,8 +234,8 @@ function startOrdering(run: Run, host: Host, release: Release): Member {
   });
   member.on('deliver', (deliveries) => history.delivered.push(...deliveries.map(textOf)));
   member.on('unsettled', ({ messages }) => history.reported.push(...messages.map(textOf)));
-  member.on('view', ({ view: { number, members }, isFresh }) => {
-    if (isFresh) history.gapsAt.push(world.now);
+  member.on('view', ({ view: { number, members }, isFresh, isMerged }) => {
+    if (isFresh || isMerged === true) history.gapsAt.push(world.now);
     history.views.push({ number, members: members.map(({ id }) => id), at: world.now });
   });
 

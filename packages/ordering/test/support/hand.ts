@@ -28,7 +28,7 @@ export class Hand {
   readonly delivered: Record<string, string[]> = {};
   readonly positions: Record<string, number[]> = {};
   readonly installed: Record<string, number[]> = {};
-  /** Each install with `isFresh`, as the member and the view. */
+  /** Each install with `isFresh` or `isMerged`, as the member and the view. */
   readonly fresh: string[] = [];
   readonly effects: Effect[] = [];
   readonly #machines = new Map<string, OrderingMachine>();
@@ -124,7 +124,8 @@ export class Hand {
     } else if (effect.type === 'install') {
       const { view, isFresh, isMerged } = effect.installed;
       this.installed[name]?.push(view.number);
-      if (isFresh) this.fresh.push(`${name}${view.number}${isMerged === true ? ' merged' : ''}`);
+      if (isFresh) this.fresh.push(`${name}${view.number}`);
+      if (isMerged === true) this.fresh.push(`${name}${view.number} merged`);
     }
   }
 }
