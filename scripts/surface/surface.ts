@@ -151,7 +151,7 @@ function textLines(root: string): readonly string[] {
       const schemas = [...text.matchAll(/['`](grp\.[a-z-]+\.[a-z.-]+\/\d+)['`]/g)].map(
         ([, name]) => `document ${name}`,
       );
-      const served = [...text.matchAll(/\basDocument\('([a-z-]+\.[a-z.-]+)'/g)].map(
+      const served = [...text.matchAll(/\basDocument\(\s*'([a-z-]+\.[a-z.-]+)'/g)].map(
         ([, name]) => `document grp.${name}/1`,
       );
       return [...routes, ...schemas, ...served];
