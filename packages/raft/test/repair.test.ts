@@ -118,6 +118,32 @@ test('of two voters, a corrupt one gives no vote to a log from before their conf
   expect(votes).toEqual([undefined, 'a']);
 });
 
+test('a corrupt follower acknowledges no entry before it knows where its recovery ends', () => {
+  const script = server('11', '11');
+  const request = { type: 'append-request', term: 9, previous: lastOf('11'), commit: 0, round: 1, rank: 0 } as const;
+  const responses = () => script.flying.flatMap(({ message }) => (message.type === 'append-response' ? message : []));
+  script.receive('b', 'a', { ...request, entries: [preset(3, 9)] });
+  expect(responses().at(-1)?.match).toBe(0);
+
+  const life = responses().at(-1)?.recoveringLife ?? 0;
+  script.receive('b', 'a', { ...request, entries: [], recovery: { life, through: 3 } });
+  expect(responses().at(-1)?.match).toBe(3);
+  expect(responses().at(-1)?.recoveringLife).toBeUndefined();
+});
+
+test('a leader counts what a follower has acknowledged during its recovery, when that ends', () => {
+  const script = server('11');
+  script.elect('b');
+  script.receive('b', 'a', { type: 'vote-response', term: 10, isPreVote: false, isGranted: true });
+  script.receive('b', 'a', { type: 'recovery-request', term: 10, life: 7 });
+  const response = { type: 'append-response', term: 10, match: 3, round: 0, isLowOnSpace: false, priority: 0 } as const;
+  script.receive('b', 'a', { ...response, recoveringLife: 7 });
+  expect(script.status('b').commitIndex).toBe(0);
+
+  script.receive('b', 'a', response);
+  expect(script.status('b').commitIndex).toBe(3);
+});
+
 // Seeds 244 and 437 of the corruption runs.
 test.each([
   ['11', true, 'candidate'],

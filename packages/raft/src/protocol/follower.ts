@@ -140,7 +140,9 @@ export function acknowledge(state: RaftState): void {
   const priority = state.isAside ? asidePriority : state.priority;
   if (state.role !== 'follower' || leader === undefined || following.verifiedTerm !== term) return;
   const verified = Math.min(following.verified, log.lastIndex);
-  const match = rules.appendsWaitForDisk ? Math.min(verified, log.durable) : verified;
+  const stored = rules.appendsWaitForDisk ? Math.min(verified, log.durable) : verified;
+  // Leaders up to 0.4.0 commit only when a match rises. So it must rise with the response that ends a recovery.
+  const match = recovery.isNeeded && recovery.goal?.term !== term ? 0 : stored;
   checkGoal(state, match);
   if (!following.mustAnswer && match <= following.acknowledged) return;
   // A response contains the term, so the term must be on disk first.
