@@ -159,6 +159,10 @@ test('under random corruption of any servers, a group heals or rightly stops', a
   expect([...outcomes]).toEqual(expect.arrayContaining(['healed', 'lost']));
 });
 
+test('under random corruption of a minority, a group heals', async () => {
+  for (let seed = 1; seed <= scaled(8); seed++) expect(await corruptionRun(seed, { isMinority: true })).toBe('healed');
+});
+
 describe('in a group that has grown from one server', () => {
   test.each(['a', 'b'])('%s knows the voters without its snapshot', async (id) => {
     const cluster = await grown();

@@ -20,6 +20,8 @@ interface Run {
   readonly acknowledged: string[];
   readonly pasts: Map<string, Past>;
   readonly violations: string[];
+  /** If set, only these servers are damaged. */
+  victims?: readonly string[];
   writeCount: number;
 }
 
@@ -30,11 +32,12 @@ const healingMs = 8_000;
 const restoredIndex = 450_000_000_000_007;
 
 /** @throws if the group loses an acknowledged write or a last good copy, stops without a reason, or stops in silence */
-export async function corruptionRun(seed: number): Promise<Outcome> {
+export async function corruptionRun(seed: number, { isMinority = false } = {}): Promise<Outcome> {
   const run = await createGroup(seed);
   let outcome: Outcome = 'healed';
   for (let round = 0; round < 2 && outcome === 'healed'; round++) {
     await work(run);
+    if (isMinority) run.victims = sample(run.random, run.names, Math.ceil(run.names.length / 2) - 1);
     outcome = await corruptAndRestart(run);
     if (run.violations.length > 0) throw new Error(run.violations[0]);
   }
@@ -225,7 +228,8 @@ async function corrupt(run: Run, earlier?: readonly Copies[]): Promise<Copies[]>
   world.network.partition(...names.map((id) => [id]));
   await world.run(lastWritesMs);
 
-  const victims = sample(random, names, chance(random, 0.4) ? names.length : 1 + below(random, names.length));
+  const victims =
+    run.victims ?? sample(random, names, chance(random, 0.4) ? names.length : 1 + below(random, names.length));
   for (const id of chance(random, 0.5) ? names : victims) cluster.cut(id);
   await readDisks(run, earlier);
   for (const id of victims)

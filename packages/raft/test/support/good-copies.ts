@@ -24,7 +24,7 @@ export type Terms = ReadonlyMap<number, number>;
  * - `lost`: a committed entry has no good copy.
  * - `detached`: it has one only in an outdated snapshot, which the log of that server no longer follows.
  * - `unproven`: no disk shows any more that the first entry of a term follows the entry before it.
- * - `undecided`: one of these holds for an uncommitted entry, and too few servers can show that they never had this entry.
+ * - `undecided`: one of these holds for an uncommitted entry, and a quorum has held this very entry or cannot tell.
  */
 export type StopReason = 'lost' | 'detached' | 'unproven' | 'undecided';
 
@@ -56,12 +56,12 @@ export function lostEntries(log: Terms, disks: readonly Copies[]): number[] {
   );
 }
 
-function isProven(log: Terms, disks: readonly Copies[]): boolean {
-  return [...log].every(([index, term]) => {
+function unprovenEntries(log: Terms, disks: readonly Copies[]): number[] {
+  return [...log].flatMap(([index, term]) => {
     const before = log.get(index - 1) ?? term;
     const shows = ({ snapshot, terms }: Copies): boolean =>
       snapshot >= index || (terms.get(index) === term && terms.get(index - 1) === before);
-    return before === term || disks.some(shows);
+    return before === term || disks.some(shows) ? [] : index;
   });
 }
 
@@ -77,12 +77,17 @@ export function stopReason(committed: Terms, found: readonly Copies[], pasts: re
   const disks = found.map((disk) => (disk.isDetached ? { ...disk, snapshot: 0 } : disk));
   if (lostEntries(committed, found).length > 0) return 'lost';
   if (lostEntries(committed, disks).length > 0) return 'detached';
-  if (!isProven(committed, disks)) return 'unproven';
+  if (unprovenEntries(committed, disks).length > 0) return 'unproven';
 
   const lastTerm = Math.max(...committed.values());
-  const isBroken = (log: Terms): boolean =>
-    Math.max(...log.values()) >= lastTerm && (lostEntries(log, disks).length > 0 || !isProven(log, disks));
-  const unaffected = pasts.filter(({ logs }) => !logs.some(isBroken));
-  const witnesses = unaffected.filter(({ isEndUncertain }) => !isEndUncertain);
-  return unaffected.length < pasts.length && witnesses.length * 2 < pasts.length ? 'undecided' : undefined;
+  const mayBeCommitted = (index: number, term: number | undefined): boolean => {
+    const holders = pasts.filter(
+      ({ logs, isEndUncertain }) => isEndUncertain || logs.some((log) => log.get(index) === term),
+    );
+    return holders.length * 2 > pasts.length;
+  };
+  const isUndecided = (log: Terms): boolean =>
+    Math.max(...log.values()) >= lastTerm &&
+    [...lostEntries(log, disks), ...unprovenEntries(log, disks)].some((index) => mayBeCommitted(index, log.get(index)));
+  return pasts.some(({ logs }) => logs.some(isUndecided)) ? 'undecided' : undefined;
 }
