@@ -9,7 +9,8 @@ export type Values = Readonly<Record<string, number | boolean>>;
 export function unusualValues(given: { readonly table: object }): Values {
   const definition = given as Table;
   const { table, defaults } = definition;
-  const values: Record<string, number | boolean> = {};
+  // The value next to the default would hold level 1, at which the log takes no limits.
+  const values: Record<string, number | boolean> = 'formatLevelMax' in table ? { formatLevelMax: 6 } : {};
   const isValid = (change: Values): boolean => {
     try {
       return definition.resolve({ ...values, ...change } as never) !== undefined;

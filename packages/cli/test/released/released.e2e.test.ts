@@ -36,6 +36,23 @@ function askedIn(folder: string, http: string): Asked {
   };
 }
 
+/** These releases counted a person's own messages as unread. */
+const countingOwn = /^(?:ea23c49|b3ef1ef|508310f|ceb86d0|cd3d4ef|a8d621e|475ed8a)$/;
+
+/** The recorded response, with the unread counts that follow from the recorded histories. */
+function expectedResponse(request: Recorded, all: readonly Recorded[], release: string): Document {
+  const { rooms } = request.answer as { rooms?: { name: string; unread: number }[] };
+  if (rooms === undefined || !('argv' in request) || !countingOwn.test(release)) return request.answer;
+
+  const corrected = rooms.map((room) => {
+    if (room.unread === 0) return room;
+    const history = all.find((one) => 'argv' in one && one.argv.join(' ') === `chat history ${room.name}`);
+    const messages = history?.answer['messages'] as { from: string }[];
+    return { ...room, unread: messages.slice(-room.unread).filter(({ from }) => from !== request.account).length };
+  });
+  return { ...request.answer, rooms: corrected };
+}
+
 describe.each(releases)('the data folders of three nodes of release %s', (release) => {
   const work = mkdtempSync(join(tmpdir(), 'grp-released-'));
   const folder = join(work, 'cluster');
@@ -76,7 +93,8 @@ describe.each(releases)('the data folders of three nodes of release %s', (releas
       loggedIn.add(account);
       const answer = await ask(asked, asIs, accounts).catch((cause: unknown) => ({ failed: String(cause) }));
       const what = JSON.stringify({ ...question, answer: undefined, key: undefined });
-      for (const difference of differences(question.answer, answer)) found.push(`${what}: ${difference}`);
+      for (const difference of differences(expectedResponse(question, recorded, release), answer))
+        found.push(`${what}: ${difference}`);
     }
     expect(found).toEqual([]);
     expect(recorded.length).toBeGreaterThan(30);
