@@ -60,7 +60,9 @@ function possibleOf(servers: readonly Server[]): Server[] {
 
 function dropProblem(servers: readonly Server[], factor: number, verdict: Extract<Verdict, { kind: 'drop' }>) {
   const after = withContent(servers, verdict.node, 'none');
-  const left = idsOf(after.filter(isGood).filter(isHeard));
+  // One keeper is read before a drop. That is enough for a corrupt replica, but a surplus one relies on all keepers.
+  const mayKeep = (one: Server): boolean => (verdict.need === 'corrupt' ? one.condition !== 'away' : isHeard(one));
+  const left = idsOf(after.filter(isGood).filter(mayKeep));
   if (verdict.keepers.length === 0 || verdict.keepers.some((id) => !left.includes(id))) return 'no good keeper';
   if (scoreOf(after, factor) <= scoreOf(servers, factor)) return 'the drop costs a replica or a zone';
   if (servers.some((one) => one.id === verdict.node && isCorrupt(one))) return undefined;

@@ -65,11 +65,13 @@ export function decide(replicas: Replicas, servers: RunningServers): Verdict {
   const copy = decideCopy(replicas, servers);
   if (copy?.kind === 'copy' && copy.need === 'replica') return copy;
 
-  const heard = good.map((id) => servers.get(id)).filter((one): one is RunningServer => one?.isHeard === true);
+  // The keeper is read first, so it needs no heartbeat.
+  const keepers = good.filter((id) => servers.has(id));
   const node = corrupt.find((id) => servers.has(id));
-  if (node !== undefined && heard.length > 0) return { kind: 'drop', need: 'corrupt', node, keepers: idsOf(heard) };
+  if (node !== undefined && keepers.length > 0) return { kind: 'drop', need: 'corrupt', node, keepers };
   if (copy?.kind === 'copy') return copy;
 
+  const heard = good.map((id) => servers.get(id)).filter((one): one is RunningServer => one?.isHeard === true);
   const isExact = good.length === factor && corrupt.length === 0;
   const rest: Verdict = isExact ? { kind: 'healthy' } : { kind: 'blocked', reason: 'silent-server' };
   return decideSurplus(replicas, heard) ?? copy ?? rest;
