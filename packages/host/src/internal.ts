@@ -54,3 +54,5 @@ export { realParts, assembleHost } from './lifecycle/create-host.ts';
 export { resolveOptions } from './options/resolve-options.ts';
 export { sharePort } from './network/shared-port.ts';
 export { createMetrics } from './health/host-metrics.ts';
+// Programs of 0.3.0 import it from here.
+export { settlesWithin } from '@grp/core/edge';
