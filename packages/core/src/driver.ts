@@ -1,3 +1,4 @@
+import { detached } from './edge/context.ts';
 import { invariant } from './errors.ts';
 import type { Cancel, Clock, Millis } from './ports.ts';
 
@@ -36,7 +37,7 @@ const turnMsMax = 10;
 
 /**
  * Runs a machine: passes the inputs to it, performs the effects in order, and sets the timer for its next deadline. It
- * never waits for a promise; results arrive as inputs.
+ * never waits for a promise; results arrive as inputs. Steps have no async context, because one step serves many callers.
  */
 export function drive<Input, Effect>(options: DriveOptions<Input, Effect>): Driver<Input> {
   const { machine, clock, perform, onFatal, defer, inboxMax = 65_536 } = options;
@@ -58,10 +59,10 @@ export function drive<Input, Effect>(options: DriveOptions<Input, Effect>): Driv
     }
     inbox.push(input);
     if (state === 'idle') {
-      if (defer === undefined) run();
+      if (defer === undefined) detached(run);
       else {
         state = 'scheduled';
-        defer(run);
+        detached(() => defer(run));
       }
     }
     return true;

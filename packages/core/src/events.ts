@@ -1,4 +1,5 @@
 import { checkOptions, checkValue, is, type OptionChecks } from './edge/checks.ts';
+import { bindContext, detached } from './edge/context.ts';
 import { edgeError } from './edge/errors.ts';
 import { callbackError, guarded, isThenable, warn, warnOnce } from './edge/guard.ts';
 import { stoppable } from './edge/handle.ts';
@@ -48,7 +49,8 @@ export interface Listenable<Event> {
 
 /**
  * Listeners for one type of event. If a listener throws an error or rejects, the others are still called, and
- * `onListenerError` gets the error. By default, it becomes a process warning.
+ * `onListenerError` gets the error. By default, it becomes a process warning. A listener runs in the async context of
+ * its `on`.
  */
 export class Events<Event> {
   readonly #listeners = new Set<(event: Event) => unknown>();
@@ -64,7 +66,7 @@ export class Events<Event> {
   ) {
     checkValue('new Events', 'onListenerError', onListenerError, is.function);
     if (names !== undefined) checkValue('new Events', 'names', names, is.listOf(is.name));
-    this.#onListenerError = guarded(warn, 'onListenerError', onListenerError);
+    this.#onListenerError = detached(() => guarded(warn, 'onListenerError', onListenerError));
     this.#names = names;
   }
 
@@ -85,8 +87,9 @@ export class Events<Event> {
       const context = { call: 'on', name: 'the name', wanted: names.wanted, given: '"error"' };
       warnOnce(edgeError('ARGUMENT_INVALID', { context }), 'The listener is never called. Use the option onError.');
     } else if (hasName) checkValue('on', 'the name', first, names);
-    const listener = (hasName ? second : first) as (event: Event) => unknown;
-    checkValue('on', 'the listener', listener, is.function);
+    const given = (hasName ? second : first) as (event: Event) => unknown;
+    checkValue('on', 'the listener', given, is.function);
+    const listener = bindContext(given);
     // A function of its own, so that one listener can be added twice.
     const own = hasName
       ? (event: Event) => ((event as { readonly type?: unknown }).type === first ? listener(event) : undefined)

@@ -1,6 +1,7 @@
 // The only file of core that uses the real clock and random numbers. It uses only functions that Node.js and browsers
 // have.
 import { checkOptions, checkValue, is } from './edge/checks.ts';
+import { detached } from './edge/context.ts';
 import { edgeError } from './edge/errors.ts';
 import { warn } from './edge/guard.ts';
 import type { Clock, Random } from './ports.ts';
@@ -10,7 +11,7 @@ const timeoutMsMax = 2_147_483_647;
 const noTime = { call: 'clock.wakeAt', name: 'the time', wanted: 'a number of milliseconds', given: 'no number' };
 
 /**
- * The host's monotonic clock and timers.
+ * The host's monotonic clock and timers. A timer has no async context.
  * @param options `keepsAlive`: false lets Node.js end although a timer is set (default true)
  */
 export function systemClock(options: { readonly keepsAlive?: boolean } = {}): Clock {
@@ -29,7 +30,7 @@ export function systemClock(options: { readonly keepsAlive?: boolean } = {}): Cl
         timer = setTimeout(() => (now() < at ? arm() : callback()), Math.min(waitMs, timeoutMsMax));
         if (!keepsAlive) (timer as { readonly unref?: () => void }).unref?.();
       };
-      arm();
+      detached(arm);
       return () => clearTimeout(timer);
     },
   };

@@ -3,6 +3,7 @@ import { emitWarning } from '../compat.ts';
 import { causeText, type GrpError } from '../errors.ts';
 import { loggerOf, type AnyLogger } from '../logger.ts';
 import { silentLogger, type Logger } from '../ports.ts';
+import { bindContext, detached } from './context.ts';
 import { edgeError } from './errors.ts';
 
 /** Takes an error that no caller waits for. It never throws. */
@@ -10,14 +11,14 @@ export type Report = (error: GrpError) => void;
 
 /**
  * The `Report` of a handle: it logs the error, and passes it to the program's `onError`, or else emits a process
- * warning.
+ * warning. `onError` has no async context.
  * @param event the name of the line in the log
  */
 export function reporterOf(
   { onError, logger }: { readonly onError?: ((error: GrpError) => unknown) | undefined; readonly logger?: Logger },
   event = 'callback-failed',
 ): Report {
-  const tell = onError === undefined ? warn : guarded(warn, 'onError', onError);
+  const tell = onError === undefined ? warn : detached(() => guarded(warn, 'onError', onError));
   return (error) => {
     logger?.log('error', event, { code: error.code, cause: error.message });
     tell(error);
@@ -56,24 +57,30 @@ export function callbackError(what: string, cause: unknown): GrpError {
   return edgeError('CALLBACK_FAILED', { context: { what, reason: causeText(cause) }, cause });
 }
 
-/** Wraps a function whose result nobody needs, such as a listener. If it throws or rejects, `report` gets the error. */
+/**
+ * Wraps a function whose result nobody needs, such as a listener. If it throws or rejects, `report` gets the error. It
+ * runs in the async context of this call, so wrap it where the program passes it.
+ */
 export function guarded<Args extends readonly unknown[]>(
   report: Report,
   what: string,
   callback: (...args: Args) => unknown,
 ): (...args: Args) => void {
   const failed = (cause: unknown): void => report(callbackError(what, cause));
-  return (...args) => {
+  return bindContext((...args) => {
     try {
       const result = callback(...args);
       if (isThenable(result)) result.then(undefined, failed);
     } catch (cause) {
       failed(cause);
     }
-  };
+  });
 }
 
-/** Like `loggerOf`. If the logger throws, the line is lost, and the first such error becomes a process warning. */
+/**
+ * Like `loggerOf`. If the logger throws, the line is lost, and the first such error becomes a process warning. The logger
+ * has no async context.
+ */
 export function guardedLogger(given: AnyLogger | undefined): Logger {
   const logger = loggerOf(given);
   if (logger === silentLogger) return logger;
@@ -82,7 +89,8 @@ export function guardedLogger(given: AnyLogger | undefined): Logger {
     if (!hasFailed) warn(error);
     hasFailed = true;
   };
-  return { log: guarded(report, 'The logger', (...line: Parameters<Logger['log']>) => logger.log(...line)) };
+  const log: Logger['log'] = (...line) => logger.log(...line);
+  return { log: detached(() => guarded(report, 'The logger', log)) };
 }
 
 /**

@@ -4,6 +4,7 @@ import type { GrpError } from '../errors.ts';
 import type { AnyLogger } from '../logger.ts';
 import type { Cancel, Clock } from '../ports.ts';
 import { is, type OptionChecks } from './checks.ts';
+import { detached } from './context.ts';
 
 /** The options that every opener takes. */
 export interface OpenOptions {
@@ -82,13 +83,16 @@ export class Ending {
   }
 }
 
-/** Opens a handle unless `signal` aborts meanwhile. An opener that waits for others must also watch the signal itself. */
+/**
+ * Opens a handle unless `signal` aborts meanwhile. An opener that waits for others must also watch the signal itself.
+ * `open` has no async context, because the handle can outlive the request that opens it.
+ */
 export async function opening<Handle extends { close(): unknown }>(
   signal: AbortSignal | undefined,
   open: () => Promise<Handle>,
 ): Promise<Handle> {
   signal?.throwIfAborted();
-  const handle = await open();
+  const handle = await detached(open);
   if (signal?.aborted !== true) return handle;
   await handle.close();
   throw signal.reason;

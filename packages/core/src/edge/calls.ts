@@ -1,0 +1,111 @@
+// What every public call of a client passes through: its errors name the caller, and tracing tools can see it.
+import { GrpError } from '../errors.ts';
+import { nodeProcess } from './context.ts';
+
+/** The message on the tracing channel. It has no arguments and no result, because they can be secret. */
+interface CallMessage {
+  readonly name: string;
+  error?: Error;
+}
+
+const channels = nodeProcess
+  ?.getBuiltinModule?.('node:diagnostics_channel')
+  .tracingChannel<unknown, CallMessage>('grp.call');
+
+/** Numbers the calls in the order of their start. */
+let callCount = 0;
+
+/**
+ * Runs a public call, and publishes it on the tracing channel `grp.call`. If it fails with a `GrpError`, the stack gets
+ * the functions that await the call. `work` begins at once, in the caller's context.
+ * @param name such as `kv.get`
+ * @param options those of the call, even if they are invalid. The reason of their `signal` is thrown unchanged.
+ */
+export async function traced<Result>(
+  name: string,
+  options: unknown,
+  work: () => Result | PromiseLike<Result>,
+): Promise<Result> {
+  const call = ++callCount;
+  try {
+    return await (channels?.hasSubscribers === true ? published(channels, { name }, work) : work());
+  } catch (cause) {
+    const signal = (options as { readonly signal?: AbortSignal } | null | undefined)?.signal;
+    throw cause instanceof GrpError && cause !== signal?.reason ? withCallers(cause, call) : cause;
+  }
+}
+
+/** The events of `tracePromise`, which itself would publish the result and the whole error. */
+async function published<Result>(
+  { start, end, error, asyncStart, asyncEnd }: NonNullable<typeof channels>,
+  message: CallMessage,
+  work: () => Result | PromiseLike<Result>,
+): Promise<Result> {
+  const begin = async (): Promise<Result> => {
+    try {
+      return work();
+    } finally {
+      end.publish(message);
+    }
+  };
+
+  try {
+    return await start.runStores(message, begin);
+  } catch (cause) {
+    message.error = redacted(cause);
+    error.publish(message);
+    throw cause;
+  } finally {
+    asyncStart.publish(message);
+    asyncEnd.publish(message);
+  }
+}
+
+/** An error with only a code. The message, context and cause of the real one can quote a value. */
+function redacted(cause: unknown): Error {
+  const name = (cause as { readonly name?: unknown } | null | undefined)?.name;
+  const otherCode = name === 'AbortError' || name === 'TimeoutError' ? name : 'Error';
+  const code = cause instanceof GrpError ? cause.code : otherCode;
+  return Object.assign(new Error(code), { code, stack: `Error: ${code}` });
+}
+
+/** For each error that a call has thrown: the latest such call, and the stack without callers. */
+const thrown = new WeakMap<GrpError, { readonly call: number; readonly ownStack: string }>();
+
+/**
+ * Adds the functions that await the present call to the stack. V8 finds them only after an `await`, so a call that
+ * succeeds pays nothing.
+ *
+ * Invariant: an error that an earlier call has thrown stays as it is. For example, `close()` fails ten calls with one
+ * error: the first throws that error, and the others throw copies. An error of a later call can come from a callback of
+ * this one, as in `withLock`, so it keeps its identity.
+ */
+function withCallers(error: GrpError, call: number): GrpError {
+  const callers = awaitingFrames();
+  const stack = String(error.stack);
+  const before = thrown.get(error);
+  const ownStack = before?.ownStack ?? stack;
+  if (stack.includes(callers)) {
+    thrown.set(error, { call: Math.min(call, before?.call ?? call), ownStack });
+    return error;
+  }
+
+  const isShared = (before !== undefined && before.call < call) || Object.isFrozen(error);
+  const result = isShared ? copyError(error) : error;
+  const value = `${isShared ? ownStack : stack}\n${callers}`;
+  Reflect.defineProperty(result, 'stack', { value, writable: true, configurable: true });
+  thrown.set(result, { call, ownStack });
+  return result;
+}
+
+/** The lines of the present stack that V8 has found by following promises. */
+function awaitingFrames(): string {
+  const lines = String(new Error('callers').stack).split('\n');
+  return lines.filter((line) => line.startsWith('    at async ')).join('\n');
+}
+
+function copyError(error: GrpError): GrpError {
+  const { stack: _stack, ...fields } = Object.getOwnPropertyDescriptors(error);
+  const copy = Object.setPrototypeOf(new Error(error.message), Object.getPrototypeOf(error) as object) as GrpError;
+  return Object.defineProperties(copy, fields as PropertyDescriptorMap);
+}

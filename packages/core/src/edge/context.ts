@@ -1,0 +1,61 @@
+// The async context: what AsyncLocalStorage holds for a request, such as its tenant, transaction or span.
+//
+// Invariant: a function of the program runs in the context of the call that registered it, or in none. Whatever several
+// callers share runs in none. For example, request A opens a connection, and request B uses it later. If the socket had
+// the context of A, it would keep A in memory, and the listeners of B would run as A.
+//
+// Only AsyncResource is used, which does not enable async hooks. Browsers have no contexts.
+// oxlint-disable-next-line no-restricted-imports -- only types, so a browser can load this file
+import type { AsyncResource } from 'node:async_hooks';
+
+/** Undefined in browsers. */
+export const nodeProcess: NodeJS.Process | undefined = (globalThis as { readonly process?: NodeJS.Process }).process;
+
+const Resource = nodeProcess?.getBuiltinModule?.('node:async_hooks').AsyncResource;
+
+/** Read once, because fake timers replace it later. */
+const realImmediate = nodeProcess?.getBuiltinModule?.('node:timers').setImmediate;
+
+const currentScope = (): AsyncResource | undefined => Resource && new Resource('grp', { requireManualDestroy: true });
+
+/**
+ * A scope without a context, even if a request has loaded this module. Node.js has no function for that. It keeps the
+ * context in symbol properties of the resource, beside its two ids.
+ */
+function emptyScope(): AsyncResource | undefined {
+  const scope = currentScope();
+  if (scope === undefined) return undefined;
+
+  for (const key of Object.getOwnPropertySymbols(scope)) {
+    const isId = key.description?.endsWith('async_id_symbol') === true;
+    if (!isId) Reflect.set(scope, key, undefined);
+  }
+  return scope;
+}
+
+const empty = emptyScope();
+
+/** Returns a function that calls `callback` in the present context, whoever calls it. It keeps that context alive. */
+export function bindContext<Args extends readonly unknown[], Result>(
+  callback: (...args: Args) => Result,
+): (...args: Args) => Result {
+  const scope = currentScope();
+  if (scope === undefined) return callback;
+  return (...args) => scope.runInAsyncScope(callback as () => Result, undefined, ...args);
+}
+
+/** Calls `work` now, without a context. So the sockets, timers and promises that it creates have none either. */
+export function detached<Result>(work: () => Result): Result {
+  if (empty === undefined) return work();
+  // A new scope each time, because before Node.js 24 `run` and `enterWith` write their store into the current one.
+  return (empty.runInAsyncScope(currentScope) as AsyncResource).runInAsyncScope(work);
+}
+
+/**
+ * `setImmediate` for work that several callers share. The callback has no context. It also runs while a test has fake
+ * timers, which would discard it and leave a flag such as `isScheduled` set forever.
+ */
+export function nextTurn(callback: () => void): void {
+  // oxlint-disable-next-line no-restricted-globals -- browsers have no setImmediate
+  detached(() => (realImmediate === undefined ? setTimeout(callback, 0) : realImmediate(callback)));
+}
