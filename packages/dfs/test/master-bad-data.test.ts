@@ -201,6 +201,16 @@ describe('the balancer', () => {
     expect(Math.min(...balance(master, [4_000, 4_000, 4_000, 1e6]))).toBeGreaterThanOrEqual(700);
   });
 
+  test('lets full servers take turns, although none of them reports more space yet', () => {
+    const master = new Master(4, { rebalanceIntervalMs: 100 });
+    putMany(master, 30, ['n1', 'n2', 'n3'], { replicas: 3 });
+    for (const [at, freeBytes] of [0, 50, 100].entries()) master.beat(at + 1, { freeBytes });
+    master.serve(10_000);
+
+    const held = ['n1', 'n2', 'n3'].map((id) => master.log.meta.state.servers.get(id)?.heldBytes ?? 0);
+    expect(Math.max(...held)).toBeLessThanOrEqual(2_500);
+  });
+
   test('relieves a small full server although it holds the least, and does not fill it again', () => {
     const master = new Master(2, { rebalanceIntervalMs: 100 });
     putMany(master, 40, ['n1'], { replicas: 1 });

@@ -13,8 +13,11 @@ function spareBytes({ roomBytes, heldBytes }: RunningServer, share: number): num
 }
 
 /**
- * Moves blobs between one pair of servers: from a full one, or from one that holds much more than the other. False: nothing
- * could move, so the next `turn` should try another pair.
+ * Moves blobs between one pair of servers: from a full one, or from one that holds much more than the other. False: the next
+ * `turn` is for another pair.
+ *
+ * Invariant: while a server is full, the pairs take turns. Example: three full servers hold the same files, and a new one can
+ * take each file once. The first frees its space only after a compaction, and must not use up all moves meanwhile.
  */
 export function rebalance(context: MasterContext, repair: Repair, turn: number): boolean {
   const { state, config, running } = context;
@@ -31,6 +34,7 @@ export function rebalance(context: MasterContext, repair: Repair, turn: number):
   if (pair === undefined) return false;
 
   const { from, to, gap, lack } = pair;
+  const keepsTurn = pairs.every((one) => one.lack <= 0);
   let [moved, examined] = [0, 0];
   for (const group of state.blobs.groups()) {
     const { holders, replicas: factor } = group;
@@ -39,12 +43,13 @@ export function rebalance(context: MasterContext, repair: Repair, turn: number):
     if (after.kind !== 'drop' || after.node !== from.id) continue;
 
     for (const { blob, bytes } of state.blobs.blobsOf(group)) {
-      if ((moved >= lack && gap - 2 * moved <= gapMax) || ++examined > movesExamined) return moved > 0;
-      const isUseful = bytes > 0 && (moved < lack || 2 * (moved + bytes) <= gap);
+      const isEnough = lack > 0 ? moved >= lack : gap - 2 * moved <= gapMax;
+      if (isEnough || ++examined > movesExamined) return keepsTurn && moved > 0;
+      const isUseful = bytes > 0 && (lack > 0 || 2 * (moved + bytes) <= gap);
       if (!isUseful || moved + bytes > spareBytes(to, 2 * fullShare) || context.findings.byBlob.has(blob)) continue;
-      if (!repair.move(context, blob, from.id, to.id)) return moved > 0;
+      if (!repair.move(context, blob, from.id, to.id)) return keepsTurn && moved > 0;
       moved += bytes;
     }
   }
-  return moved > 0;
+  return keepsTurn && moved > 0;
 }

@@ -27,7 +27,9 @@ interface Known {
 export async function storeRuns(seed: number, scenario?: string): Promise<SeedOutcome> {
   const writesAgain = scenario !== 'plain';
   const isDurable = writesAgain && seed % 2 === 0;
-  const world = createWorld<BlobStore>({ seed, disk: { capacityBytes: 64 * 1_048_576 } });
+  // On the small disk, space is soon short, so current segments are rewritten, too.
+  const capacityBytes = (writesAgain && seed % 3 === 0 ? 1.5 : 64) * 1_048_576;
+  const world = createWorld<BlobStore>({ seed, disk: { capacityBytes } });
   const { random } = world;
   const known = new Map<string, Known>();
   const violations: { readonly checker: string; readonly message: string }[] = [];

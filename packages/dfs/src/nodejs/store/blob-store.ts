@@ -363,6 +363,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
       throw state.told(cause);
     }
     await freeFile();
+    void this.#refresh();
     this.#compaction.start();
     return true;
   }
@@ -437,7 +438,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
       if (files.length > 0)
         logger.log('error', 'dfs.files-lost', { folder: folder.path, files: files.join(' '), hint });
       if (!segments.all().some(({ isLost }) => isLost)) return;
-      await Promise.all([small.leaveLost(), bulk.leaveLost()]);
+      await Promise.all([small, bulk].map((lane) => lane.leave(({ isLost }) => isLost === true)));
     } catch (cause) {
       throw state.told(cause);
     }
@@ -531,8 +532,10 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
 
   async #measure(): Promise<void> {
     const { folder, config } = this.#state;
-    const bytes = (await folder.freeBytes().catch(() => 0)) - config.reserveBytes;
-    this.#free = { bytes: Math.max(0, bytes), at: folder.now() };
+    const diskFreeBytes = await folder.freeBytes().catch(() => 0);
+    this.#state.diskFreeBytes = diskFreeBytes;
+    this.#free = { bytes: Math.max(0, diskFreeBytes - config.reserveBytes), at: folder.now() };
     this.#measuring = undefined;
+    this.#compaction.poll();
   }
 }

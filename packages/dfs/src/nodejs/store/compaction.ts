@@ -10,11 +10,17 @@ interface OutdatedCopy {
   readonly segment: number;
 }
 
+/** While space is short, this share of garbage is enough. Each byte that it frees then costs at most nine that are copied. */
+const shortGarbagePercent = 10;
+/** After a failure, only a removal or a seal starts another attempt earlier. */
+const backoffMs = 60_000;
+
 /** Rewrites segments that are lost or mostly deleted, one at a time. */
 export class Compaction {
   readonly #state: StoreState;
   readonly #outdated = new Set<OutdatedCopy>();
   #running: Promise<void> | undefined;
+  #failedAt = -Infinity;
   isStopped = false;
   /** Why the last attempt has failed. */
   problem: Error | undefined;
@@ -34,6 +40,11 @@ export class Compaction {
     });
   }
 
+  /** Call it when the free space was measured. */
+  poll(): void {
+    if (this.#state.folder.now() - this.#failedAt >= backoffMs) this.start();
+  }
+
   /** Resolves when no segment is being rewritten. */
   async idle(): Promise<void> {
     while (this.#running !== undefined) await this.#running;
@@ -49,35 +60,59 @@ export class Compaction {
     this.isStopped = false;
   }
 
+  /**
+   * A lost segment, or the one with the least to copy among those with enough garbage.
+   *
+   * Invariant: a rewrite begins only if its copies fit on the disk. Otherwise it would free nothing, and take the last space
+   * of the metadata's log. Example: with 50 MiB free, a segment with 100 MiB of blobs waits, and one without blobs goes.
+   */
   #next(): Segment | undefined {
-    const { segments, config, failure } = this.#state;
-    if (failure !== undefined) return undefined;
-    const all = segments.all().filter(({ isSealed }) => isSealed);
-    const oldest = Math.min(...segments.all().map(({ name }) => name.number));
-    const lost = all.find(({ isLost }) => isLost);
-    return (
-      lost ??
-      all.find((segment) => {
-        // Records that remove blobs of other segments are needed as long as older segments exist.
-        const needed = segment.name.number === oldest ? 0 : segment.removalBytes;
-        const garbage = segment.totalBytes - segment.liveBytes - needed;
-        return garbage > 0 && garbage * 100 >= segment.totalBytes * config.garbagePercent;
-      })
-    );
+    const { segments, config, failure, lanes, index, diskFreeBytes } = this.#state;
+    if (failure !== undefined || lanes === undefined) return undefined;
+    const all = segments.all();
+    const lost = all.find(({ isSealed, isLost }) => isSealed && isLost);
+    if (lost !== undefined) return lost;
+
+    // Space is short a little before the master takes this server for full.
+    const isShort = diskFreeBytes - config.reserveBytes < config.bulkSegmentBytes + index.bytes / 16;
+    const percent = isShort ? Math.min(shortGarbagePercent, config.garbagePercent) : config.garbagePercent;
+    const roomBytes = Math.max(0, diskFreeBytes - config.reserveBytes / 16);
+    const oldest = Math.min(...all.map(({ name }) => name.number));
+
+    const due = all.filter(({ name, isSealed, totalBytes, liveBytes, removalBytes }) => {
+      // Records that remove blobs of other segments are needed as long as older segments exist.
+      const garbage = totalBytes - liveBytes - (name.number === oldest ? 0 : removalBytes);
+      if (garbage <= 0 || garbage * 100 < totalBytes * percent || liveBytes > roomBytes) return false;
+      // A new segment costs fsyncs, and its zeros take space.
+      const isCurrent = lanes.small.isCurrent(name.number) || lanes.bulk.isCurrent(name.number);
+      return isSealed || (isShort && isCurrent && garbage >= config.aheadBytes);
+    });
+    return due.toSorted((a, b) => a.liveBytes - b.liveBytes)[0];
   }
 
   async #run(): Promise<void> {
     for (let segment = this.#next(); segment !== undefined && !this.isStopped; segment = this.#next()) {
       try {
+        if (!segment.isSealed) {
+          await this.#seal(segment);
+          continue;
+        }
         await this.#rewrite(segment);
         this.doneCount++;
       } catch (cause) {
         const error = this.#state.told(cause); // if the disk is full, the next removal starts another attempt
         this.problem = error;
+        this.#failedAt = this.#state.folder.now();
         this.#state.logger.log('warn', 'dfs.compaction-failed', { problem: error.message });
         return;
       }
     }
+  }
+
+  /** A full disk gets no more blobs, so its current segments would never end by themselves. */
+  async #seal(segment: Segment): Promise<void> {
+    const { small, bulk } = this.#state.openLanes();
+    await Promise.all([small, bulk].map((lane) => lane.leave((one) => one === segment)));
   }
 
   async #rewrite(segment: Segment): Promise<void> {

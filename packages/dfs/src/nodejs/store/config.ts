@@ -24,7 +24,7 @@ export const storeConfig = defineConfig(
     reserveBytes: setting(268_435_456, 'bytes', [0, 1_099_511_627_776]),
     /** Memory for small files that were read last. Reading them again takes no time of the disk. */
     recentBytesMax: setting(8_388_608, 'bytes', [0, 1_099_511_627_776]),
-    /** A segment is rewritten when this share of it is deleted. Below 50, so that the deletion of half frees half. */
+    /** A segment is rewritten when this share of it is deleted. On a nearly full disk, 10 % are enough. */
     garbagePercent: setting(45, 'percent', [5, 95]),
   },
   [['smallBlobBytesMax must be at most logBlobBytesMax', (c) => c.smallBlobBytesMax <= c.logBlobBytesMax]],

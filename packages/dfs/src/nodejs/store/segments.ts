@@ -41,6 +41,8 @@ export class StoreState {
   /** The last numbers that records, and segments and files, have got. */
   sequence = 0;
   number = 0;
+  /** The free space of the disk with the reserve, as last measured. */
+  diskFreeBytes = 0;
   failure: Error | undefined;
   onFailed: (error: Error) => void = () => {};
   /** Called when nothing more is appended to a segment. */
@@ -300,12 +302,18 @@ export class Lane {
     await Promise.all(this.#sealing);
   }
 
-  /** Continues in a new segment if its own are lost, and seals these. @throws the error of the system */
-  async leaveLost(): Promise<void> {
-    const isLost = (writer: SegmentWriter | undefined): boolean =>
-      writer !== undefined && this.#state.segments.get(writer.number)?.isLost === true;
+  isCurrent(segment: number): boolean {
+    return this.#current?.number === segment;
+  }
+
+  /** Seals those of its segments that match, and continues in a new one. @throws the error of the system */
+  async leave(matches: (segment: Segment) => boolean): Promise<void> {
+    const isLeft = (writer: SegmentWriter | undefined): boolean => {
+      const segment = writer && this.#state.segments.get(writer.number);
+      return segment !== undefined && matches(segment);
+    };
     // The prepared segment may be lost, too.
-    while (isLost(this.#current) || isLost(this.#ready)) {
+    while (isLeft(this.#current) || isLeft(this.#ready)) {
       this.#prepareNext();
       const next = await this.#next;
       if (next !== undefined && next === this.#ready) this.#goOnIn(next);
@@ -362,17 +370,16 @@ export class Lane {
   async #seal(writer: SegmentWriter): Promise<void> {
     try {
       await writer.seal(++this.#state.sequence);
-      const segment = this.#state.segments.get(writer.number);
-      if (segment === undefined) return;
-      segment.isSealed = true;
-      segment.totalBytes = writer.tail;
-      this.#state.onSealed();
     } catch (cause) {
-      // If the disk is full, the segment stays unsealed. The next start then reads all of it.
+      // If the disk is full, the file gets no seal. A compaction or the next start then reads all of it.
       if (!isFull(cause)) return void this.#state.fail(cause);
-      const segment = this.#state.segments.get(writer.number);
-      if (segment?.isLost === true) segment.isSealed = true; // no start will read it
     }
+
+    const segment = this.#state.segments.get(writer.number);
+    if (segment === undefined) return;
+    segment.isSealed = true;
+    segment.totalBytes = writer.tail;
+    this.#state.onSealed();
   }
 }
 
