@@ -1,4 +1,5 @@
 import { invariant, type Cancel, type Clock, type Millis } from '@grp/core';
+import { detached } from '@grp/core/edge';
 import type { Carried } from './backend.ts';
 import * as codec from './codec.ts';
 import { kvError } from './errors.ts';
@@ -53,6 +54,7 @@ export class Batcher {
   #waitingBytes = 0;
   #entries = 0;
   #leftAt: Millis = -Infinity;
+  #endedAt: Millis = -Infinity;
   #gatherUntil: Millis = -Infinity;
   /**
    * The number of commands that the next entry waits for: those that were waiting when the last entry got its response,
@@ -77,12 +79,14 @@ export class Batcher {
       this.#waiting.push({ command, hasLongAnswer, resolve, reject });
       if (this.#isScheduled) return;
       this.#isScheduled = true;
-      // After all requests that were read from the socket together.
-      queueMicrotask(() => {
-        this.#isScheduled = false;
-        this.#next();
-      });
+      // After all requests that were read from the socket together. Fake timers would discard a `queueMicrotask`.
+      detached(() => void Promise.resolve().then(() => this.#flush()));
     });
+  }
+
+  #flush(): void {
+    this.#isScheduled = false;
+    this.#next();
   }
 
   #next(): void {
@@ -93,7 +97,9 @@ export class Batcher {
       const hasAll = this.#entries === 0 && (isFull || this.#waiting.length >= this.#expected);
       const pauseMs = entryEveryMs * Math.ceil(this.#entries / entriesPerStep);
       const leavesAt = this.#entries === 0 ? this.#gatherUntil : this.#leftAt + pauseMs;
-      if (!hasAll && now < leavesAt) return this.#wakeAt(leavesAt);
+      // The clock goes back when a test begins or ends its fake timers.
+      const hasGoneBack = now < Math.max(this.#leftAt, this.#endedAt);
+      if (!hasAll && now < leavesAt && !hasGoneBack) return this.#wakeAt(leavesAt);
       this.#leftAt = now;
       const batch = this.#take();
       this.#entries++;
@@ -129,6 +135,7 @@ export class Batcher {
     this.#entries--;
     this.#expected = this.#waiting.length + count;
     const now = this.#options.clock.now();
+    this.#endedAt = now;
     this.#gatherUntil = now + Math.min(entryEveryMs, gatherShare * (now - this.#leftAt));
     this.#next();
   }
