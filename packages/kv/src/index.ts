@@ -49,13 +49,8 @@ export { kvConfig, type KvConfig, kvServiceConfig, type KvServiceConfig } from '
 export type { EtcdCluster, EtcdLogStatus, EtcdMember } from './etcd/ports.ts';
 export { EtcdServer, type EtcdServerOptions, type EtcdServerTls } from './etcd/server.ts';
 export { kvError } from './errors.ts';
-export {
-  httpTransport,
-  type HttpTransportOptions,
-  linesOf,
-  type KvTransport,
-  type TransportOptions,
-} from './http/transport.ts';
+export { httpTransport, type HttpTransportOptions, type KvTransport, type TransportOptions } from './http/transport.ts';
+export { linesOf } from './http/lines.ts';
 export { connectKv, type KvClientOptions } from './http/connect.ts';
 export { answerKvRequest, kvRequestNames, type JsonObject } from './http/documents.ts';
 export { watchLines } from './http/watch-lines.ts';

@@ -13,6 +13,7 @@ import {
   kvError,
   KvMachine,
   KvService,
+  linesOf,
   watchLines,
   type JsonObject,
   type KvChanges,
@@ -33,6 +34,9 @@ function connected(config: Partial<KvServiceConfig> = {}) {
     /** The whole response to the next watch. */
     nextResponse: '',
     delayMs: () => 0,
+    bytesPerSecond: Infinity,
+    watchRequests: 0,
+    abortedRequests: 0,
     bytes: 0,
     running: 0,
     runningMax: 0,
@@ -43,6 +47,8 @@ function connected(config: Partial<KvServiceConfig> = {}) {
     net.runningMax = Math.max(net.runningMax, ++net.running);
     await delay(signal);
     net.running--;
+    if (name === 'watch') net.watchRequests++;
+    if (signal.aborted) net.abortedRequests++;
     signal.throwIfAborted();
     if (name !== 'watch') {
       yield JSON.stringify(name === 'status' ? {} : await answerKvRequest(service, { name, body }, {}));
@@ -70,11 +76,20 @@ function connected(config: Partial<KvServiceConfig> = {}) {
     }
   }
 
+  async function* chunks(lines: AsyncIterable<string>): AsyncGenerator<Uint8Array> {
+    for await (const line of lines)
+      for (let rest = Buffer.from(line); rest.length > 0; rest = rest.subarray(net.bytesPerSecond)) {
+        yield rest.subarray(0, net.bytesPerSecond);
+        if (rest.length > net.bytesPerSecond) await sleep(clock, 1_000);
+      }
+  }
+
   const kv = connectKv({
     servers: ['one:1'],
     clock,
     transport: {
-      post: async (_, path, body, { signal }) => respond(path.slice('/v1/kv/'.length), body as JsonObject, signal),
+      post: async (_, path, body, { signal }) =>
+        linesOf(chunks(respond(path.slice('/v1/kv/'.length), body as JsonObject, signal))),
       get: async (_, _path, { signal }) => respond('status', {}, signal),
     },
   });
@@ -416,4 +431,30 @@ test('a watch gets no old changes if an older server loses its leader before the
   await clock.advance(1_000);
   const revision = await put('a');
   expect((await first).value?.revision).toBe(revision);
+});
+
+test('a stream on which bytes arrive is not silent, however long one change takes', async () => {
+  const { clock, net, put, follow } = connected();
+  const [large, small] = [follow('large'), follow('small')];
+  await clock.advance(100);
+  net.bytesPerSecond = 100_000;
+  const revisions = [await put('large', 'x'.repeat(700_000)), await put('small')];
+  await clock.advance(15_000);
+  expect([...large.seen, ...small.seen]).toEqual(revisions);
+  expect(net.watchRequests).toBe(1);
+});
+
+test('a request whose watches have ended gets a second to finish', async () => {
+  const { clock, net, follow } = connected();
+  for (const [delayMs, aborted] of [
+    [300, 0],
+    [60_000, 1],
+  ] as const) {
+    net.delayMs = () => delayMs;
+    const watch = follow('a');
+    await clock.advance(100);
+    watch.end();
+    await clock.advance(1_100);
+    expect([net.abortedRequests, net.running]).toEqual([aborted, 0]);
+  }
 });

@@ -5,6 +5,7 @@
 // the watches of smaller streams. A watch leaves its old stream only when the new one has accepted it.
 import { FailoverBackoff, failoverDefaults, GrpError, sleep, type Cancel, type Clock, type Millis } from '@grp/core';
 import { shareSignal } from '@grp/core/compat';
+import { detached } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
 import type { WatchedEvents, WatchedRange } from '../backend.ts';
 import { codeOf } from '../client/following.ts';
@@ -19,6 +20,7 @@ import {
   type JsonObject,
   type WatchLine,
 } from './documents.ts';
+import { receivedBytes } from './lines.ts';
 
 /** A response of `/v1/kv/watch` whose first line has arrived. */
 export interface OpenedStream {
@@ -74,8 +76,10 @@ interface Stream {
   /** What the watches that have left have cost. When it exceeds `bytes`, a new stream is cheaper. */
   wastedBytes: number;
   hasCaughtUp: boolean;
-  /** Looks since the last line. Counting them, and not the time, keeps a paused process from blaming the server. */
+  /** Looks since the last byte. Counting them, and not the time, keeps a paused process from blaming the server. */
   silentLooks: number;
+  /** At the last look. */
+  receivedBytes: number;
   signOfLifeMs: Millis;
 }
 
@@ -87,6 +91,8 @@ interface Asked extends Pick<Watch, 'next' | 'seen'> {
 const lookMs: Millis = 1_000;
 /** A server may miss one heartbeat. */
 const looksMax = (everyMs: Millis): number => 1 + Math.ceil((2.5 * everyMs) / lookMs);
+/** A request whose watches have all ended gets this time to finish, because an abort counts as a failure in traces. */
+const abortDelayMs: Millis = 1_000;
 /** nginx takes bodies of 1 MiB by default. */
 const requestBytesMax = 900_000;
 const revisionBytes = ',"fromRevision":9007199254740991,'.length;
@@ -121,8 +127,10 @@ export class WatchStreams {
     firstMs: failoverDefaults.backoffMinMs,
     maxMs: failoverDefaults.backoffMaxMs,
   });
-  /** Defined while streams are being opened. It aborts when the last watch has ended. */
+  /** Defined while streams are being opened. It aborts when no watch is left. */
   #opening: AbortController | undefined;
+  #isRequesting = false;
+  #cancelAbort: Cancel | undefined;
   #isTidyDue = false;
   #pauseMs: Millis = 0;
   #queuedBytes = 0;
@@ -134,6 +142,7 @@ export class WatchStreams {
     this.#options = options;
     options.closed.addEventListener('abort', () => {
       for (const watch of this.#watches) this.#end(watch);
+      this.#opening?.abort();
     });
   }
 
@@ -184,8 +193,14 @@ export class WatchStreams {
     watch.queue.length = 0;
     this.#detach(watch);
     this.#watches.delete(watch);
-    if (this.#watches.size === 0) this.#opening?.abort();
+    if (this.#watches.size === 0) this.#stopOpening();
     wake(watch);
+  }
+
+  #stopOpening(): void {
+    const { clock } = this.#options;
+    if (!this.#isRequesting) this.#opening?.abort();
+    else this.#cancelAbort ??= clock.wakeAt(clock.now() + abortDelayMs, () => this.#opening?.abort());
   }
 
   /** The reader gets the error after the changes that have arrived. */
@@ -215,7 +230,7 @@ export class WatchStreams {
     this.#detach(watch);
     watch.isPaused = false;
     this.#waiting.add(watch);
-    if (this.#opening === undefined) void this.#openAll();
+    if (this.#opening === undefined) detached(() => void this.#openAll());
   }
 
   /** Ends a stream, whose watches then need a new one. */
@@ -235,7 +250,13 @@ export class WatchStreams {
       await (this.#pauseMs > 0 ? sleep(clock, this.#pauseMs, signal) : undefined);
       this.#pauseMs = 0;
       this.#isTidyDue = false;
-      if (!signal.aborted) await Promise.all(this.#plan().map((watches) => this.#open(watches, signal)));
+      if (signal.aborted) continue;
+
+      this.#isRequesting = true;
+      await Promise.all(this.#plan().map((watches) => this.#open(watches, signal)));
+      this.#isRequesting = false;
+      this.#cancelAbort?.();
+      this.#cancelAbort = undefined;
     }
     this.#opening = undefined;
   }
@@ -400,6 +421,9 @@ export class WatchStreams {
       this.#lookLater();
       for (const stream of this.#streams) {
         stream.wastedBytes += stream.leftCount * leftBytes;
+        const bytes = receivedBytes(stream.opened.lines);
+        if (bytes > stream.receivedBytes) stream.silentLooks = 0;
+        stream.receivedBytes = bytes;
         if (++stream.silentLooks < looksMax(stream.signOfLifeMs)) continue;
         stream.opened.close(true);
         this.#break(stream);
@@ -434,7 +458,7 @@ function newWatch(asked: WatchedRange, newest: number): Watch {
 
 function newStream(opened: OpenedStream, hasCaughtUp: boolean): Stream {
   const everyMs = opened.first.newest === undefined ? signOfLifeMsBefore : signOfLifeMs;
-  const counts = { bytes: 0, leftCount: 0, wastedBytes: 0, silentLooks: 0 };
+  const counts = { bytes: 0, leftCount: 0, wastedBytes: 0, silentLooks: 0, receivedBytes: 0 };
   return { opened, watches: new Map(), hasCaughtUp, signOfLifeMs: everyMs, ...counts };
 }
 
