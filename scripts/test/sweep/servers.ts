@@ -11,6 +11,7 @@ import { createMetaService, DfsMeta } from '../../../packages/dfs/src/index.ts';
 import { createFileServer, fileServerOrders, InlineWriter, Peers } from '../../../packages/dfs/src/nodejs/index.ts';
 import { GrpcServer, Health, reflection } from '../../../packages/grpc/src/index.ts';
 import { EtcdServer, Kv, KvMachine, KvService, skipLostRevisions } from '../../../packages/kv/src/index.ts';
+import { memoryKv } from '../../../packages/kv/src/testing.ts';
 import { aloneInCluster, localService } from '../../../packages/kv/test/local-log.ts';
 import { Access, S3Server } from '../../../packages/s3/src/index.ts';
 import { MemoryStore } from '../../../packages/s3/test/memory-store.ts';
@@ -113,6 +114,7 @@ const kvSubjects: readonly Subject[] = [
     methods: 'As openKv.',
     lenient: { '1.ended': 'It is a promise.' },
   },
+  { entry: memoryKv, args: () => [{ clock }], methods: 'As openKv.' },
   {
     entry: KvMachine,
     args: () => [{}],
