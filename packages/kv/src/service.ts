@@ -1,6 +1,6 @@
 import { Deadlines, GrpError, systemRandom, type Cancel, type Clock, type Millis, type Random } from '@grp/core';
 import { sharedAbortController, shareSignal } from '@grp/core/compat';
-import { checkOptions, is, mayRetry, required, retryUntil, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, detached, is, mayRetry, required, retryUntil, type OptionChecks } from '@grp/core/edge';
 import { encodeShape } from '@grp/core/wire';
 import type {
   AtRevision,
@@ -376,11 +376,13 @@ export class KvService implements KvBackend {
       kvError('KV_UNAVAILABLE', { context: { problem: this.#log.notReady?.() ?? cause.message }, cause });
     const retry = { clock: this.#clock, timeoutMs, backoffMs: this.#config.retryMs, signal, retriesAfter, timedOut };
 
-    return retryUntil(retry, (waitedMs) => {
+    const attempt = (waitedMs: Millis): Promise<Value> => {
       signal?.throwIfAborted();
       if (this.#over.signal.aborted) throw kvError('KV_CLOSED');
       return ask(Math.max(0, timeoutMs - waitedMs));
-    });
+    };
+    // The log may open a connection to the leader, which later requests share.
+    return detached(() => retryUntil(retry, attempt));
   }
 }
 

@@ -1,8 +1,7 @@
 import { sleep } from '@grp/core';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
-import type { KvBackend } from '../src/backend.ts';
-import { KvLease } from '../src/client/lease.ts';
+import { KvLease, type Client } from '../src/client/lease.ts';
 
 test.each([
   ['the grant', [7_000]],
@@ -13,7 +12,7 @@ test.each([
     await sleep(clock, delaysMs.shift() ?? 0);
     return { value: { ID: 1n, TTL: 10n } };
   };
-  const opening = KvLease.open({ backend: { execute } as unknown as KvBackend, clock, report() {}, tell() {} }, 10, {});
+  const opening = KvLease.open({ backend: { execute }, clock, report() {}, tell() {} } as unknown as Client, 10, {});
   await clock.advance(30_000);
   expect((await opening).isLost).toBe(false);
 });

@@ -31,14 +31,17 @@ export async function waitForAll(client: Client, name: string, count: number, op
   return timed(client.clock, options, timedOut, async (signal) => {
     const lease = await KvLease.open(client, ttl === undefined ? defaultTtl : ttl, { signal }, name);
     const over = signal === undefined ? lease.signal : anySignal([signal, lease.signal]);
+    const cancelWithdrawal = client.calls.onClose(() => void KvLease.end(lease));
     try {
       if (await isReached(client.backend, { name, count, waiting }, lease.id, over)) return;
     } catch (cause) {
       if (!over.aborted) throw cause;
     } finally {
-      await lease.close();
+      cancelWithdrawal();
+      await KvLease.end(lease);
     }
     signal?.throwIfAborted();
+    client.calls.throwIfClosing();
     client.backend.closed?.throwIfAborted();
     throw kvError('KV_LEASE_LOST', { context: { id: leaseText(lease.id) } });
   });

@@ -1,8 +1,9 @@
 import { sleep } from '@grp/core';
-import { anySignal } from '@grp/core/compat';
+import { anySignal, withResolvers } from '@grp/core/compat';
 import { callbackError, checkOptions, checkValue, is, waitChecks } from '@grp/core/edge';
 import type { ReadOptions, WatchOptions } from '../backend.ts';
 import { valueBytes } from '../bytes.ts';
+import { failIteration } from './calls.ts';
 import { againMs, codeOf, observed, untilReturn, type OrReturn } from './following.ts';
 import type { Client } from './lease.ts';
 import { acquire, leaderOf, type KvLock } from './lock.ts';
@@ -34,9 +35,11 @@ export class KvElection {
    * Waits until this process is the leader. `close` of the result lets the next one lead.
    * @throws GrpError if the store refuses it; the reason of `signal`
    */
-  async campaign(value: string | Uint8Array, options: Omit<LockOptions, 'value'> = {}): Promise<KvLock> {
-    const checked = checkOptions('election.campaign', options, campaignChecks);
-    return this.#note(acquire(this.#client, { name: this.name, permits: 1 }, { ...checked, value }));
+  campaign(value: string | Uint8Array, options: Omit<LockOptions, 'value'> = {}): Promise<KvLock> {
+    return this.#client.calls.run('kv.election.campaign', options, () => {
+      const checked = checkOptions('election.campaign', options, campaignChecks);
+      return this.#note(acquire(this.#client, { name: this.name, permits: 1 }, { ...checked, value }));
+    });
   }
 
   /**
@@ -57,12 +60,14 @@ export class KvElection {
       leadChecks,
     );
     const own = { signal, ttl, ttlMs, wait, value: value === undefined ? '' : valueBytes(value) };
-    const { clock, report } = this.#client;
+    const { calls, clock } = this.#client;
     const isOver = (): boolean => signal?.aborted === true;
     while (!isOver()) {
       let term: KvLock;
       try {
-        term = await this.#note(acquire(this.#client, { name: this.name, permits: 1 }, own), true);
+        term = await calls.run('kv.election.lead', own, () =>
+          this.#note(acquire(this.#client, { name: this.name, permits: 1 }, own), true),
+        );
       } catch (cause) {
         const code = codeOf(cause);
         if (isOver() || code === 'KV_CLOSED') return;
@@ -70,21 +75,40 @@ export class KvElection {
         await sleep(clock, againMs, signal);
         continue;
       }
-      const over = signal === undefined ? term.signal : anySignal([signal, term.signal]);
-      try {
-        await work({ signal: over, term });
-      } catch (cause) {
-        if (!over.aborted) throw cause;
-        if (!isStop(cause, over)) report(callbackError(`The work of the leader of ${this.name}`, cause));
-      } finally {
-        await term.close();
-      }
+      await this.#runTerm(term, work, signal);
+    }
+  }
+
+  async #runTerm(
+    term: KvLock,
+    work: (context: LeaderContext) => Promise<unknown>,
+    signal?: AbortSignal,
+  ): Promise<void> {
+    const { calls, report } = this.#client;
+    const over = signal === undefined ? term.signal : anySignal([signal, term.signal]);
+    const released = withResolvers<void>();
+    // After `stop.abort(); await kv.close()`, the work is about to return. The next leader need not wait for the lease.
+    const cancelWait = calls.onClose(() => {
+      if (signal?.aborted === true) void calls.track(released.promise);
+    });
+
+    try {
+      await work({ signal: over, term });
+    } catch (cause) {
+      if (!over.aborted) throw cause;
+      if (!isStop(cause, over)) report(callbackError(`The work of the leader of ${this.name}`, cause));
+    } finally {
+      cancelWait();
+      await term.close();
+      released.resolve();
     }
   }
 
   /** Returns the leader's entry with its value; undefined: there is no leader. */
-  async leader(options: ReadOptions = {}): Promise<KvEntry | undefined> {
-    return (await this.#read(checkOptions('election.leader', options, waitChecks))).leader;
+  leader(options: ReadOptions = {}): Promise<KvEntry | undefined> {
+    return this.#client.calls.run('kv.election.leader', options, async () => {
+      return (await this.#read(checkOptions('election.leader', options, waitChecks))).leader;
+    });
   }
 
   /** Returns the current leader, and then each new leader or new value. Undefined: there is no leader. */
@@ -96,10 +120,14 @@ export class KvElection {
     const signal = orReturn(checkOptions('election.observe', options, signalChecks).signal);
     const states = observed(this.#client, { read: () => this.#read({ signal }), isSame: () => false }, signal);
     let told: string | undefined;
-    for await (const { leader } of states) {
-      const mark = `${leader?.revision} ${leader?.key}`;
-      if (told !== mark) yield leader;
-      told = mark;
+    try {
+      for await (const { leader } of states) {
+        const mark = `${leader?.revision} ${leader?.key}`;
+        if (told !== mark) yield leader;
+        told = mark;
+      }
+    } catch (cause) {
+      await failIteration('kv.election.observe', options, cause);
     }
   }
 

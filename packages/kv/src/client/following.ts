@@ -4,6 +4,7 @@ import { anySignal, sharedAbortController } from '@grp/core/compat';
 import { stoppable } from '@grp/core/edge';
 import type { KvBackend, WatchedRange, WatchOptions } from '../backend.ts';
 import type { Event } from '../messages.ts';
+import type { Calls } from './calls.ts';
 
 /** Pause before the next try without a majority. */
 export const againMs: Millis = 1_000;
@@ -35,28 +36,44 @@ export async function nextChange(
 
 /**
  * Returns what `read` finds, and again after each change, until `signal` aborts or the store is closed. Once it has
- * begun, it waits while no majority of the servers runs.
+ * begun, it waits while no majority of the servers runs. It keeps one watch for as long as that misses nothing.
  */
 export async function* observed<State extends { readonly revision: number; readonly range: WatchedRange }>(
-  { backend, clock }: { readonly backend: KvBackend; readonly clock: Clock },
+  { backend, calls, clock }: { readonly backend: KvBackend; readonly calls: Calls; readonly clock: Clock },
   { read, isSame }: { readonly read: () => Promise<State>; readonly isSame: (one: State, other: State) => boolean },
   signal: AbortSignal | undefined,
 ): AsyncGenerator<State, void, void> {
   let state: State | undefined;
   let hasChanged = false;
-  const isOver = (): boolean => signal?.aborted === true;
+  const isOver = (): boolean => signal?.aborted === true || calls.isClosing;
   while (!isOver()) {
     try {
       const before = state;
-      state = await read();
+      state = await calls.track(read());
       if (before === undefined || hasChanged || !isSame(before, state)) yield state;
-      hasChanged = await nextChange(backend, { ...state.range, fromRevision: state.revision + 1 }, { signal });
+      hasChanged = false;
+
+      const changes = backend.watch({ ...state.range, fromRevision: state.revision + 1 }, { signal });
+      for await (const { events, isResumed } of changes) {
+        if (isResumed === true || isOver()) break;
+        if (!hasEventAfter(events, state.revision)) continue;
+        hasChanged = true;
+        state = await calls.track(read());
+        hasChanged = false;
+        yield state;
+      }
     } catch (cause) {
       if (isOver() || codeOf(cause) === 'KV_CLOSED') return;
+      if (codeOf(cause) === 'KV_COMPACTED' && state !== undefined) continue;
       if (codeOf(cause) !== 'KV_UNAVAILABLE' || state === undefined) throw cause;
       await sleep(clock, againMs, signal);
     }
   }
+}
+
+/** A read can be ahead of the watch: after the event of revision 7, it may find 9. Then 8 and 9 need no further read. */
+function hasEventAfter(events: readonly Event[], revision: number): boolean {
+  return events.some(({ kv }) => (kv?.modRevision || Infinity) > revision);
 }
 
 /** Returns a signal that also aborts when the reader calls `return`. */

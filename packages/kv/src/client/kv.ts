@@ -15,6 +15,7 @@ import {
   callbackError,
   checkOptions,
   checkValue,
+  detached,
   Ending,
   guardedLogger,
   is,
@@ -41,9 +42,10 @@ import {
 } from '../messages.ts';
 import { compareBytes } from '../reads.ts';
 import { waitForAll } from './barrier.ts';
-import { FinishingBackend } from './closing.ts';
+import { Calls, failIteration } from './calls.ts';
 import { KvElection } from './election.ts';
 import { codeOf, observed, untilReturn, type OrReturn } from './following.ts';
+import { withToJson } from './json.ts';
 import { grantLease, KvLease, newEvents, type Client, type KvEvent } from './lease.ts';
 import { acquire, type KvLock } from './lock.ts';
 import { runOnce, type OnceOptions } from './once.ts';
@@ -69,6 +71,7 @@ import {
 } from './options.ts';
 import { readAll } from './pages.ts';
 import { Queues } from './queues.ts';
+import { TimedBackend } from './timed-backend.ts';
 import {
   changeOf,
   entryOf,
@@ -106,6 +109,9 @@ const kvChecks: OptionChecks<KvOptions> = {
 /** After this time, `once` warns that it waits for a lock of its own process, which may be a deadlock. */
 const ownLockMs: Millis = 10_000;
 
+/** Most locks are released before this time, and then need no watch. A server in this thread has watches for free. */
+const remoteWatchDelayMs: Millis = 100;
+
 /** After these errors, the lease of a put has no key. After others, the key may exist. */
 const refusalsOfPut: readonly string[] = ['KV_FULL', 'KV_KEY_INVALID', 'KV_VALUE_TOO_LARGE', 'KV_REQUEST_TOO_LARGE'];
 /** The random id was taken, or the lease has ended before its key came. The put has not taken effect. */
@@ -116,12 +122,13 @@ const putTriesMax = 3;
 export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   /** For requests in the form of etcd's API. */
   readonly backend: KvBackend;
-  readonly #calls: FinishingBackend;
+  readonly #backend: TimedBackend;
+  readonly #calls: Calls;
   readonly #clock: Clock;
   readonly #client: Client;
   readonly #queues: Queues;
   readonly #events: Events<KvEvent>;
-  readonly #ending = new Ending();
+  readonly #ending = detached(() => new Ending());
   readonly #onClose: () => Promise<void>;
   /** The locks and terms of this process. True: a term of `lead`, which is meant to last as long as the process. */
   readonly #held = new Map<KvLock, boolean>();
@@ -142,17 +149,19 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
       this.#events.emit(event);
     };
     this.backend = backend;
-    this.#calls = new FinishingBackend(backend, clock);
+    this.#backend = new TimedBackend(backend, clock);
+    this.#calls = new Calls(clock);
     this.#clock = clock;
-    this.#client = { backend: this.#calls, clock, report, tell };
-    this.#queues = new Queues(this.#calls, clock);
+    const watchDelayMs = backend.revision === undefined ? remoteWatchDelayMs : 0;
+    this.#client = { backend: this.#backend, calls: this.#calls, clock, watchDelayMs, logger, report, tell };
+    this.#queues = new Queues(this.#backend, clock);
     this.#events = newEvents(report);
     this.#onClose = onClose;
     const end = (error: Error | undefined): void => {
       if (!this.#ending.isBegun) this.#end(error).catch((cause: unknown) => report(callbackError('onClose', cause)));
     };
     const { closed } = backend;
-    if (ended !== undefined) ended.then(end, end);
+    if (ended !== undefined) detached(() => void ended.then(end, end));
     else
       closed?.addEventListener('abort', () => end(codeOf(closed.reason) === 'KV_CLOSED' ? undefined : closed.reason));
   }
@@ -171,17 +180,19 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   }
 
   /** Returns the entry of a key; undefined: there is no such key. @throws GrpError KV_UNAVAILABLE */
-  async get(key: string, options: KvReadOptions = {}): Promise<KvEntry | undefined> {
-    const [entry] = await this.#list(key, checkOptions('kv.get', options, readChecks));
-    return entry;
+  get(key: string, options: KvReadOptions = {}): Promise<KvEntry | undefined> {
+    return this.#calls.run('kv.get', options, async () => {
+      const [entry] = await this.#list(key, checkOptions('kv.get', options, readChecks));
+      return entry;
+    });
   }
 
   /**
    * Returns entries, sorted by the bytes of their keys. They are all of one revision, also if they need several responses.
    * @throws GrpError KV_UNAVAILABLE, KV_COMPACTED
    */
-  async list(keys: KvKeys, options: KvListOptions = {}): Promise<readonly KvEntry[]> {
-    return this.#list(keys, checkOptions('kv.list', options, readChecks));
+  list(keys: KvKeys, options: KvListOptions = {}): Promise<readonly KvEntry[]> {
+    return this.#calls.run('kv.list', options, () => this.#list(keys, checkOptions('kv.list', options, readChecks)));
   }
 
   async #list(keys: KvKeys, options: KvListOptions): Promise<readonly KvEntry[]> {
@@ -200,7 +211,11 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
    * Writes a key and returns the revision.
    * @throws GrpError KV_UNAVAILABLE, KV_FULL, KV_VALUE_TOO_LARGE, KV_LEASE_NOT_FOUND
    */
-  async put(key: string, value: string | Uint8Array, options: KvPutOptions = {}): Promise<number> {
+  put(key: string, value: string | Uint8Array, options: KvPutOptions = {}): Promise<number> {
+    return this.#calls.run('kv.put', options, () => this.#put(key, value, options));
+  }
+
+  async #put(key: string, value: string | Uint8Array, options: KvPutOptions): Promise<number> {
     const checked = checkOptions('kv.put', options, putChecks);
     const flags = { prevKv: false, ignoreValue: false, ignoreLease: false };
     const request = {
@@ -210,7 +225,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
       ...flags,
     };
     const ttl = ttlOf(checked) ?? 0;
-    if (ttl === 0) return (await this.#calls.execute({ case: 'put', value: request }, checked)).revision;
+    if (ttl === 0) return (await this.#backend.execute({ case: 'put', value: request }, checked)).revision;
     if (request.lease !== 0n)
       throw kvError('KV_REQUEST_INVALID', { context: { problem: 'a key has a time to live or a lease, not both' } });
     if (checked.ttlMs === undefined) warnOfTtl();
@@ -224,29 +239,37 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     for (let tries = 1; ; tries++) {
       const lease = newKeyLeaseId((this.#random ??= systemRandom()));
       try {
-        await grantLease(this.#calls, ttl, tries === 1 ? { signal, timeoutMs } : left(), lease);
-        return (await this.#calls.execute({ case: 'put', value: { ...request, lease } }, left())).revision;
+        await grantLease(this.#backend, ttl, tries === 1 ? { signal, timeoutMs } : left(), lease);
+        return (await this.#backend.execute({ case: 'put', value: { ...request, lease } }, left())).revision;
       } catch (cause) {
         const code = codeOf(cause) ?? '';
-        if (refusalsOfPut.includes(code)) await this.revokeLease(lease, left()).catch(() => {});
+        if (refusalsOfPut.includes(code)) await this.#revokeLease(lease, left()).catch(() => {});
         if (!problemsOfLease.includes(code) || tries === putTriesMax) throw cause;
       }
     }
   }
 
   /** Deletes keys and returns their number. @throws GrpError KV_UNAVAILABLE */
-  async delete(keys: KvKeys, options: ReadOptions = {}): Promise<number> {
-    const request = create(DeleteRangeRequest, rangeOfKeys(keys));
-    return Number(
-      (await this.#calls.execute({ case: 'deleteRange', value: request }, waitOf('kv.delete', options))).value.deleted,
-    );
+  delete(keys: KvKeys, options: ReadOptions = {}): Promise<number> {
+    return this.#calls.run('kv.delete', options, async () => {
+      const request = create(DeleteRangeRequest, rangeOfKeys(keys));
+      return Number(
+        (await this.#backend.execute({ case: 'deleteRange', value: request }, waitOf('kv.delete', options))).value
+          .deleted,
+      );
+    });
   }
 
   /** Carries out a transaction. @throws GrpError KV_UNAVAILABLE, KV_TXN_TOO_LONG, KV_KEY_TWICE */
-  async txn(transaction: KvTransaction, options: ReadOptions = {}): Promise<KvTransactionResult> {
-    const request = txnRequestOf(transaction);
-    const { revision, value } = await this.#calls.execute({ case: 'txn', value: request }, waitOf('kv.txn', options));
-    return { succeeded: value.succeeded, revision, results: value.responses.map(operationResultOf) };
+  txn(transaction: KvTransaction, options: ReadOptions = {}): Promise<KvTransactionResult> {
+    return this.#calls.run('kv.txn', options, async () => {
+      const request = txnRequestOf(transaction);
+      const { revision, value } = await this.#backend.execute(
+        { case: 'txn', value: request },
+        waitOf('kv.txn', options),
+      );
+      return { succeeded: value.succeeded, revision, results: value.responses.map(operationResultOf) };
+    });
   }
 
   /**
@@ -261,8 +284,12 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     const { fromRevision, previous, signal } = checkOptions('kv.watch', options, watchChecks);
     const from = fromRevision === undefined ? undefined : Number(whole('fromRevision', fromRevision));
     const range = { ...rangeOfKeys(keys), fromRevision: from, prevKv: isSet(previous) };
-    for await (const { revision, events } of this.#calls.watch(range, { signal: orReturn(signal) }))
-      if (events.length > 0) yield { revision, changes: events.map(changeOf) };
+    try {
+      for await (const { revision, events } of this.#backend.watch(range, { signal: orReturn(signal) }))
+        if (events.length > 0) yield { revision, changes: events.map(changeOf) };
+    } catch (cause) {
+      await failIteration('kv.watch', options, cause);
+    }
   }
 
   /**
@@ -285,46 +312,63 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     const range = rangeOfKeys(keys);
     const request = create(RangeRequest, range);
     const read = async () => ({ range, ...(await readAll(this.#client, request, { signal })) });
-    for await (const { value } of observed(this.#client, { read, isSame: hasSameEntries }, signal))
-      yield value.map(entryOf);
+    try {
+      for await (const { value } of observed(this.#client, { read, isSame: hasSameEntries }, signal))
+        yield value.map(entryOf);
+    } catch (cause) {
+      await failIteration('kv.observe', options, cause);
+    }
   }
 
   /**
    * Creates a lease. This process renews it until its `close`.
    * @param ttl `{ ttlMs }` with the options of the request. A number is in seconds.
    */
-  async lease(ttl: KvLeaseOptions | number, options?: ReadOptions): Promise<KvLease> {
-    return KvLease.open(this.#client, ...leaseArguments('kv.lease', ttl, options));
+  lease(ttl: KvLeaseOptions | number, options?: ReadOptions): Promise<KvLease> {
+    return this.#calls.run('kv.lease', leaseOptionsIn(ttl, options), () =>
+      KvLease.open(this.#client, ...leaseArguments('kv.lease', ttl, options)),
+    );
   }
 
   /** Like `lease`, but the lease is not renewed automatically. The result has its time to live in seconds. */
-  async grantLease(
+  grantLease(
     ttl: KvLeaseOptions | number,
     options?: ReadOptions,
   ): Promise<{ readonly id: bigint; readonly ttl: number }> {
-    return grantLease(this.#calls, ...leaseArguments('kv.grantLease', ttl, options));
+    return this.#calls.run('kv.grantLease', leaseOptionsIn(ttl, options), () =>
+      grantLease(this.#backend, ...leaseArguments('kv.grantLease', ttl, options)),
+    );
   }
 
   /** Renews a lease. Returns its time to live in seconds. @throws GrpError KV_LEASE_NOT_FOUND */
-  async renewLease(id: bigint, options: ReadOptions = {}): Promise<number> {
-    const request = create(LeaseKeepAliveRequest, { ID: whole('id', id) });
-    const { value } = await this.#calls.execute(
-      { case: 'leaseKeepAlive', value: request },
-      waitOf('kv.renewLease', options),
-    );
-    if (value.TTL <= 0n) throw kvError('KV_LEASE_NOT_FOUND', { context: { id: request.ID.toString(16) } });
-    return Number(value.TTL);
+  renewLease(id: bigint, options: ReadOptions = {}): Promise<number> {
+    return this.#calls.run('kv.renewLease', options, async () => {
+      const request = create(LeaseKeepAliveRequest, { ID: whole('id', id) });
+      const { value } = await this.#backend.execute(
+        { case: 'leaseKeepAlive', value: request },
+        waitOf('kv.renewLease', options),
+      );
+      if (value.TTL <= 0n) throw kvError('KV_LEASE_NOT_FOUND', { context: { id: request.ID.toString(16) } });
+      return Number(value.TTL);
+    });
   }
 
   /** Ends a lease, and deletes its keys. @throws GrpError KV_LEASE_NOT_FOUND */
-  async revokeLease(id: bigint, options: ReadOptions = {}): Promise<void> {
+  revokeLease(id: bigint, options: ReadOptions = {}): Promise<void> {
+    return this.#calls.run('kv.revokeLease', options, () => this.#revokeLease(id, options));
+  }
+
+  async #revokeLease(id: bigint, options: ReadOptions): Promise<void> {
     const request = create(LeaseRevokeRequest, { ID: whole('id', id) });
-    await this.#calls.execute({ case: 'leaseRevoke', value: request }, waitOf('kv.revokeLease', options));
+    await this.#backend.execute({ case: 'leaseRevoke', value: request }, waitOf('kv.revokeLease', options));
   }
 
   /** The ids of all leases. */
-  async leases(options: ReadOptions = {}): Promise<readonly bigint[]> {
-    return this.#calls.leases(waitOf('kv.leases', options));
+  leases(options: ReadOptions = {}): Promise<readonly bigint[]> {
+    return this.#calls.run('kv.leases', options, async () => {
+      const ids = await this.#backend.leases(waitOf('kv.leases', options));
+      return withToJson([...ids]);
+    });
   }
 
   /**
@@ -332,17 +376,21 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
    * elections, jobs and barriers wait for each other if they have the same name, also within one process.
    * @throws GrpError KV_LOCK_TAKEN after `waitMs` or `timeoutMs`, and as the store refuses it; the reason of `options.signal`
    */
-  async lock(name: string, options: LockOptions = {}): Promise<KvLock> {
-    checkName('kv.lock', name);
-    return this.#note(acquire(this.#client, { name, permits: 1 }, checkOptions('kv.lock', options, lockChecks)));
+  lock(name: string, options: LockOptions = {}): Promise<KvLock> {
+    return this.#calls.run('kv.lock', options, () => {
+      checkName('kv.lock', name);
+      return this.#note(acquire(this.#client, { name, permits: 1 }, checkOptions('kv.lock', options, lockChecks)));
+    });
   }
 
   /** Like `lock`, for up to `permits` holders at the same time. All processes must pass the same number. */
-  async semaphore(name: string, permits: number, options: LockOptions = {}): Promise<KvLock> {
-    checkName('kv.semaphore', name);
-    const semaphore = { name, permits: Number(whole('permits', permits, 1)) };
-    const checked = checkOptions('kv.semaphore', options, lockChecks);
-    return this.#note(acquire(this.#client, semaphore, checked, semaphore.permits > 1 ? this.#queues : undefined));
+  semaphore(name: string, permits: number, options: LockOptions = {}): Promise<KvLock> {
+    return this.#calls.run('kv.semaphore', options, () => {
+      checkName('kv.semaphore', name);
+      const semaphore = { name, permits: Number(whole('permits', permits, 1)) };
+      const checked = checkOptions('kv.semaphore', options, lockChecks);
+      return this.#note(acquire(this.#client, semaphore, checked, semaphore.permits > 1 ? this.#queues : undefined));
+    });
   }
 
   /**
@@ -353,7 +401,11 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
    * @throws GrpError KV_NAME_HELD if this process leads an election of this name with `lead`, and waits without a limit;
    *   KV_LOCK_LOST, KV_UNAVAILABLE; the error of the job
    */
-  async once(name: string, given: OnceOptions, job: (lock: KvLock) => Promise<unknown>): Promise<boolean> {
+  once(name: string, given: OnceOptions, job: (lock: KvLock) => Promise<unknown>): Promise<boolean> {
+    return this.#calls.run('kv.once', given, () => this.#once(name, given, job));
+  }
+
+  async #once(name: string, given: OnceOptions, job: (lock: KvLock) => Promise<unknown>): Promise<boolean> {
     checkName('kv.once', name);
     const options = checkOptions('kv.once', given, { ...lockChecks, every: is.anything });
     checkValue('kv.once', 'job', job, is.function);
@@ -376,10 +428,12 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
    * Resolves when `count` processes wait at this barrier.
    * @throws GrpError KV_BARRIER_TIMEOUT, KV_LEASE_LOST, KV_COMPACTED, KV_UNAVAILABLE; the reason of `options.signal`
    */
-  async barrier(name: string, count: number, options: BarrierOptions = {}): Promise<void> {
-    checkName('kv.barrier', name);
-    const atLeast = Number(whole('count', typeof count === 'number' ? Math.ceil(count) : count));
-    return waitForAll(this.#client, name, atLeast, checkOptions('kv.barrier', options, barrierChecks));
+  barrier(name: string, count: number, options: BarrierOptions = {}): Promise<void> {
+    return this.#calls.run('kv.barrier', options, () => {
+      checkName('kv.barrier', name);
+      const atLeast = Number(whole('count', typeof count === 'number' ? Math.ceil(count) : count));
+      return waitForAll(this.#client, name, atLeast, checkOptions('kv.barrier', options, barrierChecks));
+    });
   }
 
   /** Returns an election with this name. */
@@ -389,22 +443,26 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   }
 
   /** The servers of the store, with those that are down. This needs no majority. @throws GrpError KV_UNAVAILABLE */
-  async members(options: ReadOptions = {}): Promise<readonly KvMember[]> {
-    const checked = waitOf('kv.members', options);
-    checked.signal?.throwIfAborted();
-    if (this.backend.closed?.aborted === true) throw kvError('KV_CLOSED');
-    return (await this.backend.members?.(checked)) ?? [];
+  members(options: ReadOptions = {}): Promise<readonly KvMember[]> {
+    return this.#calls.run('kv.members', options, async () => {
+      const checked = waitOf('kv.members', options);
+      checked.signal?.throwIfAborted();
+      if (this.backend.closed?.aborted === true) throw kvError('KV_CLOSED');
+      return (await this.backend.members?.(checked)) ?? [];
+    });
   }
 
   /** Removes the history before this revision. The history is limited anyway. */
-  async compact(revision: number, options: ReadOptions = {}): Promise<void> {
-    const value = create(CompactionRequest, { revision: whole('revision', revision) });
-    await this.#calls.execute({ case: 'compact', value }, waitOf('kv.compact', options));
+  compact(revision: number, options: ReadOptions = {}): Promise<void> {
+    return this.#calls.run('kv.compact', options, async () => {
+      const value = create(CompactionRequest, { revision: whole('revision', revision) });
+      await this.#backend.execute({ case: 'compact', value }, waitOf('kv.compact', options));
+    });
   }
 
   /**
-   * Ends all watches, and closes everything that was opened for this store. Requests that have begun get 3 seconds to
-   * finish, and then reject with KV_CLOSED.
+   * Ends all watches, and closes everything that was opened for this store. Calls that have begun get 3 seconds to
+   * finish, and then reject with KV_CLOSED. Those that wait for a lock, an election or a barrier leave it, and reject at once.
    */
   close(): Promise<void> {
     return this.#end(undefined);
@@ -415,11 +473,14 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   }
 
   #end(error: Error | undefined): Promise<void> {
-    return this.#ending.end(async () => {
-      await this.#calls.close();
+    const release = async (): Promise<void> => {
+      const finishing = this.#calls.finish(this.backend.closed);
+      if (finishing !== undefined) await finishing;
+      await this.#backend.close();
       this.#events.close();
       await this.#onClose();
-    }, error);
+    };
+    return this.#ending.end(() => detached(release), error);
   }
 
   async #note(taken: Promise<KvLock>, lasts = false): Promise<KvLock> {
@@ -435,6 +496,11 @@ function warnOfTtl(): void {
   const message = 'kv.put got the option ttl, so the key will be deleted after that many seconds.';
   const error = new GrpError({ code: 'KV_OPTION_INVALID', kind: 'usage', message });
   warnOnce(error, 'If the key should end, use ttlMs. Otherwise, leave ttl out.');
+}
+
+/** The options that have the signal of `lease` and `grantLease`. They are not checked yet. */
+function leaseOptionsIn(ttl: KvLeaseOptions | number, options: ReadOptions | undefined): unknown {
+  return typeof ttl === 'object' ? (options ?? ttl) : options;
 }
 
 function waitOf(call: string, options: ReadOptions): ReadOptions {

@@ -2,6 +2,7 @@
 // loads this file when it needs the thread, and the thread loads it again.
 import { writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import tls from 'node:tls';
 import { MessageChannel, parentPort, receiveMessageOnPort, Worker, type MessagePort } from 'node:worker_threads';
 import { causeText, type Cancel, type Millis } from '@grp/core';
 import { ownThreadOptions } from '@grp/core/edge';
@@ -23,6 +24,8 @@ interface LeaseThreadOptions {
   readonly ttlMs: Millis;
   /** How long ago the last renewal that the process knows of was sent. */
   readonly ageMs: () => Millis;
+  /** Gets the reason when a renewal of the thread has failed; only once while the process is blocked. */
+  readonly onFailure: (problem: string) => void;
   /** Ends the thread. */
   readonly signal: AbortSignal;
 }
@@ -33,7 +36,7 @@ interface ThreadData {
   readonly module: string;
   readonly id: bigint;
   readonly ttlMs: Millis;
-  /** Heartbeats go to the thread, and the times of its renewals come back. */
+  /** Heartbeats go to the thread, and `RenewalResult`s come back. */
   readonly port: MessagePort;
 }
 
@@ -43,7 +46,18 @@ interface Heartbeat {
   /** Empty: the thread has nothing to do. */
   readonly works: readonly BlockingWork[];
   readonly target: unknown;
+  /** The CAs that the process trusts. Undefined: they are as before. */
+  readonly certificates: readonly string[] | undefined;
 }
+
+/** When a successful renewal was sent, or why one has failed. */
+type RenewalResult = Millis | string;
+
+/** Node.js has these since 22.15 and 22.19. Before that, all threads trust the same CAs. */
+const trustStore = tls as {
+  readonly getCACertificates?: () => readonly string[];
+  readonly setDefaultCACertificates?: (certificates: readonly string[]) => void;
+};
 
 /** The export `route` of the module that a `LeaseRoute` names. */
 interface RouteModule {
@@ -56,6 +70,8 @@ const heartbeatShare = 0.1;
 const lateShare = 0.4;
 /** A blocked leader accepts connections but never responds, so one attempt must not take all the time. */
 const attemptShare = 0.2;
+/** One failure is normal while the servers elect a leader. */
+const failuresBeforeWarning = 2;
 
 const start = `import('node:worker_threads').then(async ({ workerData }) =>
   (await import(workerData.self)).LeaseThread.run(workerData))`;
@@ -70,6 +86,7 @@ export class LeaseThread {
   readonly #works = new Set<BlockingWork>();
   #timer: NodeJS.Timeout | undefined;
   #renewedAt = -Infinity;
+  #sentCertificates: readonly string[] | undefined;
 
   constructor(options: LeaseThreadOptions) {
     const { route, id, ttlMs, signal } = options;
@@ -93,8 +110,11 @@ export class LeaseThread {
 
   /** How long ago the thread's last successful renewal was sent. This needs no turn of the event loop. */
   get ageMs(): Millis {
-    for (let got = receiveMessageOnPort(this.#port); got !== undefined; got = receiveMessageOnPort(this.#port))
-      this.#renewedAt = got.message as Millis;
+    for (let got = receiveMessageOnPort(this.#port); got !== undefined; got = receiveMessageOnPort(this.#port)) {
+      const result = got.message as RenewalResult;
+      if (typeof result === 'number') this.#renewedAt = result;
+      else this.#options.onFailure(result);
+    }
     return Math.max(0, sharedNow() - this.#renewedAt);
   }
 
@@ -111,7 +131,12 @@ export class LeaseThread {
   #beat(): void {
     const { route, ageMs } = this.#options;
     const works = [...this.#works];
-    const heartbeat: Heartbeat = { renewedAt: sharedNow() - ageMs(), works, target: route.target() };
+    // Node.js returns the same array until the program sets other CAs.
+    const trusted = trustStore.getCACertificates?.();
+    const certificates = trusted === this.#sentCertificates ? undefined : trusted;
+    this.#sentCertificates = trusted;
+
+    const heartbeat: Heartbeat = { renewedAt: sharedNow() - ageMs(), works, target: route.target(), certificates };
     // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a port of a thread has no origin
     this.#port.postMessage(heartbeat);
     if (works.length > 0) return;
@@ -127,9 +152,12 @@ export class LeaseThread {
     let last: Heartbeat | undefined;
     let heardAt = sharedNow();
     let renewedAt = -Infinity;
+    let failures = 0;
     let wake: (() => void) | undefined;
     port.on('message', (heartbeat: Heartbeat) => {
       last = heartbeat;
+      failures = 0;
+      if (heartbeat.certificates !== undefined) trust(heartbeat.certificates);
       heardAt = sharedNow();
       renewedAt = Math.max(renewedAt, heartbeat.renewedAt);
       wake?.();
@@ -145,32 +173,43 @@ export class LeaseThread {
         await nextHeartbeat();
       } else if (askedAt - renewedAt >= ttlMs * lateShare) {
         // Without a target, no majority can end the lease while this process is blocked.
-        const isKept =
-          last.target === undefined
-            ? blockedMs > ttlMs * heartbeatShare
-            : await renew(route, last.target, { id, timeoutMs: ttlMs * attemptShare });
-        if (!isKept) continue;
-        renewedAt = Math.max(renewedAt, askedAt);
+        const { target, works } = last;
+        if (target === undefined && blockedMs <= ttlMs * heartbeatShare) continue;
+        const timeoutMs = ttlMs * attemptShare;
+        const problem = target === undefined ? undefined : await renew(route, target, { id, timeoutMs });
+
+        if (problem === undefined) renewedAt = Math.max(renewedAt, askedAt);
+        // Each heartbeat resets the count, because a process that is not blocked notices failures itself.
+        failures = problem === undefined ? 0 : failures + 1;
+        if (failures === failuresBeforeWarning) warnOfRenewal(works, problem ?? '');
         // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a port of a thread has no origin
-        port.postMessage(askedAt);
+        if (failures <= 1) port.postMessage((problem ?? askedAt) satisfies RenewalResult);
       }
     }
   }
 }
 
-/** False: the lease has ended, or no majority of the servers has responded in time. */
+/** `--use-system-ca` and `tls.setDefaultCACertificates` count only for one thread. */
+function trust(certificates: readonly string[]): void {
+  // With `--use-openssl-ca`, the lists are equal but incomplete, so setting one would drop the CAs of OpenSSL.
+  const isSame = trustStore.getCACertificates?.().join() === certificates.join();
+  if (!isSame) trustStore.setDefaultCACertificates?.(certificates);
+}
+
+/** Returns why the renewal has failed. Undefined: it has succeeded. */
 async function renew(
   route: RouteModule['route'],
   target: unknown,
   { id, timeoutMs }: { readonly id: bigint; readonly timeoutMs: Millis },
-): Promise<boolean> {
+): Promise<string | undefined> {
   let backend: Pick<KvBackend, 'execute' | 'close'> | undefined;
   try {
     backend = route.connect(target);
     const value = create(LeaseKeepAliveRequest, { ID: id });
-    return (await backend.execute({ case: 'leaseKeepAlive', value }, { timeoutMs })).value.TTL > 0n;
-  } catch {
-    return false;
+    const renewed = await backend.execute({ case: 'leaseKeepAlive', value }, { timeoutMs });
+    return renewed.value.TTL > 0n ? undefined : 'The lease has ended.';
+  } catch (cause) {
+    return causeText(cause);
   } finally {
     await backend?.close();
   }
@@ -181,12 +220,24 @@ function warnOfFailure(cause: unknown): void {
   process.emitWarning(text, { type: 'GrpWarning', code: 'KV_THREAD_FAILED' });
 }
 
-/** Writes to the descriptor, because `process.stderr` of a thread needs the event loop that is blocked. */
+function warnOfRenewal(works: readonly BlockingWork[], problem: string): void {
+  const text = `This process is blocked during ${namesOf(works)}, and its thread cannot renew the lease: ${problem}`;
+  writeWarning('KV_THREAD_FAILED', text);
+}
+
 function warnOfBlock(works: readonly BlockingWork[], blockedMs: Millis): void {
-  const names = works.map(({ name }) => name).join(' and ');
-  const text = `This process has been blocked for ${Math.round(blockedMs / 1_000)} s during ${names}. Another process may now take over.`;
+  const text = `This process has been blocked for ${Math.round(blockedMs / 1_000)} s during ${namesOf(works)}. Another process may now take over.`;
+  writeWarning('KV_PROCESS_BLOCKED', text);
+}
+
+function namesOf(works: readonly BlockingWork[]): string {
+  return works.map(({ name }) => name).join(' and ');
+}
+
+/** Writes to the descriptor, because `process.stderr` of a thread needs the event loop that is blocked. */
+function writeWarning(code: string, text: string): void {
   try {
-    writeSync(2, `(node:${process.pid}) [KV_PROCESS_BLOCKED] GrpWarning: ${text}\n`);
+    writeSync(2, `(node:${process.pid}) [${code}] GrpWarning: ${text}\n`);
   } catch {
     // stderr is closed or full.
   }

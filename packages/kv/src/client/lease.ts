@@ -7,16 +7,19 @@ import {
   type GrpError,
   type IterateOptions,
   type Listenable,
+  type Logger,
   type Millis,
 } from '@grp/core';
 import { sharedAbortController, withResolvers } from '@grp/core/compat';
-import { callbackError, checkOptions, is, required, type Report } from '@grp/core/edge';
+import { callbackError, checkOptions, detached, is, required, traced, type Report } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
 import type { KvBackend, ReadOptions } from '../backend.ts';
 import { kvError } from '../errors.ts';
 import { leaseText } from '../leases.ts';
 import { LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest } from '../messages.ts';
+import type { Calls } from './calls.ts';
 import { codeOf } from './following.ts';
+import { withToJson } from './json.ts';
 import type { LeaseThread } from './lease-thread.ts';
 import { whole } from './transactions.ts';
 
@@ -35,7 +38,11 @@ export type KvEvent = KvLostEvent;
 /** What leases, locks and elections need of their `Kv`. */
 export interface Client {
   readonly backend: KvBackend;
+  readonly calls: Calls;
   readonly clock: Clock;
+  /** How long the holder of a lock waits before it watches its key. */
+  readonly watchDelayMs: Millis;
+  readonly logger: Logger;
   readonly report: Report;
   readonly tell: (event: KvEvent) => void;
 }
@@ -63,7 +70,7 @@ export async function grantLease(
   const isNumeric = typeof ttl === 'number' || typeof ttl === 'string' || ttl === null;
   const request = create(LeaseGrantRequest, { ID, TTL: whole('the time to live', isNumeric ? Math.ceil(ttl) : ttl) });
   const { value } = await backend.execute({ case: 'leaseGrant', value: request }, options);
-  return { id: value.ID, ttl: Number(value.TTL) };
+  return withToJson({ id: value.ID, ttl: Number(value.TTL) });
 }
 
 /**
@@ -102,6 +109,7 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     this.ttlMs = granted.ttl * 1_000;
     this.#validUntil = this.#endOf(granted.askedAt);
     this.#watchTime();
+    withToJson(this);
 
     // Not the option `signal` of `addEventListener`: after a garbage collection, Node.js removes only the newest listener.
     const onClosed = (): void => this.lose(kvError('KV_CLOSED'));
@@ -126,7 +134,12 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
       const renewed = await backend.execute({ case: 'leaseKeepAlive', value }, wait).catch(() => undefined);
       if (renewed !== undefined && renewed.value.TTL > 0n) askedAt = grantedAt;
     }
-    return new KvLease(client, { ...granted, askedAt, name });
+    return detached(() => new KvLease(client, { ...granted, askedAt, name }));
+  }
+
+  /** `close` as a part of another call. The store waits for it, also if it is closing already. */
+  static end(lease: KvLease): Promise<void> {
+    return lease.#client.calls.track(lease.#revoke());
   }
 
   /** Resolves when the lease has ended: with `undefined` after `close`, and otherwise with the reason. */
@@ -168,8 +181,15 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     const { LeaseThread } = await import('./lease-thread.ts');
     if (this.isLost) return () => {};
     const ageMs = (): Millis => this.#endOf(this.#clock.now()) - this.#validUntil;
-    this.#thread ??= new LeaseThread({ route, id: this.id, ttlMs: this.ttlMs, ageMs, signal: this.signal });
-    return this.#thread.keep({ ...work });
+    const onFailure = (problem: string): void => {
+      this.#problem = new Error(problem);
+      this.#client.logger.log('warn', 'kv.renewal-failed', { lease: leaseText(this.id), cause: problem });
+    };
+    return detached(() => {
+      const { id, ttlMs, signal } = this;
+      this.#thread ??= new LeaseThread({ route, id, ttlMs, ageMs, onFailure, signal });
+      return this.#thread.keep({ ...work });
+    });
   }
 
   /** Gives up the lease, and stops its renewal. */
@@ -178,9 +198,9 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     const name = this.#name;
     const details = { context: { name: name ?? '', id: leaseText(this.id) }, cause: reason ?? this.#problem };
     const code = codeOf(reason) === 'KV_CLOSED' ? 'KV_CLOSED' : name === undefined ? 'KV_LEASE_LOST' : 'KV_LOCK_LOST';
-    const event = { type: 'lost', lease: this.id, name, error: kvError(code, details) } as const;
+    const event = withToJson({ type: 'lost', lease: this.id, name, error: kvError(code, details) } as const);
     this.#cancelTimer();
-    this.#lost.abort(reason);
+    detached(() => this.#lost.abort(reason));
     this.#events.emit(event);
     this.#events.close();
     if (code !== 'KV_CLOSED') this.#client.tell(event);
@@ -188,10 +208,14 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
   }
 
   /** Ends the lease and deletes its keys. If no server can be reached, it ends by itself. */
-  async close(): Promise<void> {
+  close(): Promise<void> {
+    return traced('kv.lease.revoke', undefined, () => KvLease.end(this));
+  }
+
+  async #revoke(): Promise<void> {
     if (!this.#lost.signal.aborted) {
       this.#cancelTimer();
-      this.#lost.abort();
+      detached(() => this.#lost.abort());
       this.#events.close();
       const value = create(LeaseRevokeRequest, { ID: this.id });
       await this.#backend.execute({ case: 'leaseRevoke', value }, { timeoutMs: revokeTimeoutMs }).catch(() => {});

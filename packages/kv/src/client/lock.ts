@@ -1,6 +1,6 @@
 import { sleep, type Closable, type GrpError, type IterateOptions, type Listenable } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
-import { checkOptions, waitChecks } from '@grp/core/edge';
+import { checkOptions, detached, traced, waitChecks } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
 import type { KvBackend, ReadOptions, WatchedRange } from '../backend.ts';
 import { eventTypes, sortOrders, sortTargets, utf8, valueBytes } from '../bytes.ts';
@@ -25,20 +25,25 @@ export class KvLock implements AsyncDisposable, Closable, Listenable<KvLostEvent
   readonly token: number;
   /** Calls the listener when the lock is lost. */
   readonly on: Listenable<KvLostEvent>['on'];
-  readonly #backend: KvBackend;
+  readonly #client: Client;
   readonly #lease: KvLease;
 
   constructor(
-    backend: KvBackend,
+    client: Client,
     lease: KvLease,
     { name, key, token }: { readonly name: string; readonly key: string; readonly token: number },
   ) {
     this.name = name;
-    this.#backend = backend;
+    this.#client = client;
     this.#lease = lease;
     this.key = key;
     this.token = token;
     this.on = lease.on;
+  }
+
+  /** `close` as a part of another call. */
+  static end(lock: KvLock): Promise<void> {
+    return KvLease.end(lock.#lease);
   }
 
   /** Resolves when the lock has ended: with `undefined` after `close`, and otherwise with KV_LOCK_LOST or KV_CLOSED. */
@@ -75,12 +80,16 @@ export class KvLock implements AsyncDisposable, Closable, Listenable<KvLostEvent
   }
 
   /** Changes the value that others can read. @throws GrpError KV_LOCK_LOST */
-  async setValue(value: string | Uint8Array, options?: ReadOptions): Promise<void> {
+  setValue(value: string | Uint8Array, options?: ReadOptions): Promise<void> {
+    return this.#client.calls.run('kv.lock.setValue', options, () => this.#setValue(value, options));
+  }
+
+  async #setValue(value: string | Uint8Array, options: ReadOptions | undefined): Promise<void> {
     const { signal: given, timeoutMs } = checkOptions('lock.setValue', options, waitChecks);
     const signal = given === undefined ? this.signal : anySignal([given, this.signal]);
     const put = { put: this.key, value, lease: this.#lease.id };
     const request = txnRequestOf({ if: [this.condition], do: [put] });
-    const { value: done } = await this.#backend
+    const { value: done } = await this.#client.backend
       .execute({ case: 'txn', value: request }, { signal, timeoutMs })
       .catch((cause: unknown) => {
         if (codeOf(cause) !== 'KV_CLOSED') this.check();
@@ -92,7 +101,7 @@ export class KvLock implements AsyncDisposable, Closable, Listenable<KvLostEvent
 
   /** Releases the lock for the next process. */
   close(): Promise<void> {
-    return this.#lease.close();
+    return traced('kv.lock.release', undefined, () => KvLock.end(this));
   }
 
   /** The same as `close`. */
@@ -107,7 +116,7 @@ export class KvLock implements AsyncDisposable, Closable, Listenable<KvLostEvent
 
 /**
  * Waits for a permit. Waiters are served in the order of their keys' creation. The waiter for a lock watches the key
- * right before its own, so that a release wakes only the next.
+ * right before its own, so that a release wakes only the next. If the store closes, the waiter leaves the queue.
  * @param queues needed for more than one permit
  * @throws GrpError as the store refuses it; the reason of `signal`
  */
@@ -117,7 +126,7 @@ export async function acquire(
   options: LockOptions,
   queues?: Queues,
 ): Promise<KvLock> {
-  const { backend, clock } = client;
+  const { backend, calls, clock } = client;
   const { value: given = '' } = options;
   const value = valueBytes(given);
   const ttl = ttlOf(options);
@@ -144,6 +153,7 @@ export async function acquire(
 
   return timed(clock, options, timedOut, async (signal) => {
     const lease = await KvLease.open(client, ttl === undefined ? defaultTtl : ttl, { signal }, name);
+    const cancelWithdrawal = calls.onClose(() => void KvLease.end(lease));
     try {
       const over = signal === undefined ? lease.signal : anySignal([signal, lease.signal]);
       const until = clock.now() + waitMs;
@@ -151,19 +161,22 @@ export async function acquire(
       const put = create(PutRequest, { key: utf8(key), value, lease: lease.id });
       const { revision: token } = await backend.execute({ case: 'put', value: put }, { signal: over });
       const fromRevision = await turnOf(lease, token, over, until);
-      const lock = new KvLock(backend, lease, { name, key, token });
+      const lock = new KvLock(client, lease, { name, key, token });
       signal?.throwIfAborted();
       lock.check();
-      void loseWhenDeleted(client, lock, lease, fromRevision);
+      detached(() => void loseWhenDeleted(client, lock, lease, fromRevision));
       return lock;
     } catch (cause) {
       const isLost = lease.isLost;
       const isAborted = signal?.aborted === true;
-      await lease.close();
+      await KvLease.end(lease);
       if (isAborted) throw signal.reason;
       options.signal?.throwIfAborted();
+      calls.throwIfClosing();
       backend.closed?.throwIfAborted();
       throw isLost && codeOf(cause) !== 'KV_LOCK_TAKEN' ? kvError('KV_LOCK_LOST', { context: { name }, cause }) : cause;
+    } finally {
+      cancelWithdrawal();
     }
   });
 }
@@ -233,21 +246,25 @@ function isDeletion({ type }: Event): boolean {
  * Ends the lock if somebody revokes the lease or deletes the key. Whenever the watch ends or fails, a read tells whether
  * the key is still there. If the store refuses that, too, the holder cannot know, and gives up.
  */
-async function loseWhenDeleted({ backend, clock }: Client, lock: KvLock, lease: KvLease, from: number): Promise<void> {
+async function loseWhenDeleted(client: Client, lock: KvLock, lease: KvLease, from: number): Promise<void> {
+  const { backend, clock, watchDelayMs } = client;
   const { signal } = lease;
   const range = { key: utf8(lock.key), rangeEnd: new Uint8Array(0) };
   const pause = (): Promise<unknown> => sleep(clock, againMs, signal);
-  for (let fromRevision = from; ;) {
-    const isDeleted = await nextChange(backend, { ...range, fromRevision }, { signal }, isDeletion).catch(pause);
-    if (isDeleted === true || signal.aborted) return lease.lose();
+  const watchFrom = (fromRevision: number): Promise<unknown> =>
+    nextChange(backend, { ...range, fromRevision }, { signal }, isDeletion).catch(pause);
+
+  // After a delay, a read comes first: it finds a deletion, and also a store that was replaced meanwhile.
+  let isDeleted = await (watchDelayMs > 0 ? sleep(clock, watchDelayMs, signal) : watchFrom(from));
+  while (isDeleted !== true && !signal.aborted) {
     try {
       const { revision, value } = await backend.range(create(RangeRequest, range), { signal });
-      if (Number(value.kvs[0]?.createRevision) !== lock.token) return lease.lose();
-      fromRevision = revision + 1;
+      isDeleted = Number(value.kvs[0]?.createRevision) !== lock.token || (await watchFrom(revision + 1));
     } catch (cause) {
       // Without a majority, the lease cannot be renewed either.
       if (codeOf(cause) !== 'KV_UNAVAILABLE') return lease.lose(cause);
       await pause();
     }
   }
+  return lease.lose();
 }

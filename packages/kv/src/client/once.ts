@@ -3,7 +3,7 @@ import { create } from '@grp/core/wire';
 import { RangeRequest, type KeyValue } from '../messages.ts';
 import { textOf, utf8 } from '../bytes.ts';
 import { grantLease, type Client } from './lease.ts';
-import { acquire, type KvLock } from './lock.ts';
+import { acquire, KvLock } from './lock.ts';
 import type { LockOptions } from './options.ts';
 import { txnRequestOf } from './transactions.ts';
 
@@ -26,7 +26,7 @@ export async function runOnce(
   { name, every, ...options }: OnceOptions & { readonly name: string },
   job: (lock: KvLock) => Promise<unknown>,
 ): Promise<boolean> {
-  const { backend, clock } = client;
+  const { backend, calls, clock } = client;
   const calledAt = clock.wallMs();
   // Not `await using`, because the oldest supported version of Node.js does not have it.
   const lock = await acquire(client, { name, permits: 1 }, options);
@@ -36,6 +36,7 @@ export async function runOnce(
     const { value: found } = await backend.range(create(RangeRequest, { key: utf8(done) }), { signal });
     const [last] = found.kvs;
     if (last !== undefined && isDone(last, { token: lock.token, calledAt, every })) return false;
+    calls.throwIfClosing();
     if ((await job(lock)) === false) return false;
     lock.check();
     // This lease is not renewed. Processes of earlier versions only look whether the key still exists.
@@ -44,7 +45,7 @@ export async function runOnce(
     await backend.execute({ case: 'txn', value: txnRequestOf({ if: [lock.condition], do: [put] }) }, { signal });
     return true;
   } finally {
-    await lock.close();
+    await KvLock.end(lock);
   }
 }
 

@@ -2,6 +2,7 @@
 // of one client share that watch, and a release wakes only the one whose turn it is.
 import type { Clock } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
+import { detached } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
 import type { KvBackend } from '../backend.ts';
 import { eventTypes, keyOf, utf8 } from '../bytes.ts';
@@ -86,7 +87,7 @@ export class Queues {
     };
 
     this.#byId.set(id, queue);
-    this.#follow(queue).then(end, end);
+    detached(() => void this.#follow(queue).then(end, end));
     return queue;
   }
 

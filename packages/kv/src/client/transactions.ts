@@ -13,6 +13,7 @@ import {
   type KeyValue,
 } from '../messages.ts';
 import { kvError } from '../errors.ts';
+import { withToJson } from './json.ts';
 
 /**
  * A condition for a key. If it has several properties, all of them must match. If all that it has are `undefined`, as in
@@ -177,7 +178,7 @@ export interface KvEntry {
   readonly createdRevision: number;
   /** The number of puts since it was created. */
   readonly version: number;
-  /** The id of its lease; 0: none. */
+  /** The id of its lease; 0: none. `JSON.stringify` writes it as a decimal string. */
   readonly lease: bigint;
 }
 
@@ -197,7 +198,7 @@ export interface KvChanges {
 export type KvKeys = string | { readonly prefix: string } | { readonly from: string; readonly to: string };
 
 export function entryOf({ key, value, lease, modRevision, createRevision, version }: KeyValue): KvEntry {
-  return {
+  return withToJson({
     key: textOf(key),
     value: textOf(value),
     // A server in this process gives its own bytes.
@@ -206,7 +207,7 @@ export function entryOf({ key, value, lease, modRevision, createRevision, versio
     createdRevision: Number(createRevision),
     version: Number(version),
     lease,
-  };
+  });
 }
 
 export function changeOf({ type, kv, prevKv }: Event): KvChange {

@@ -9,6 +9,7 @@ import {
   type Random,
 } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
+import { detached } from '@grp/core/edge';
 import { encodeShape, type Shape } from '@grp/core/wire';
 import type {
   AtRevision,
@@ -96,8 +97,10 @@ export class EtcdBackend implements KvBackend {
   /** Only a server that responds at one of the given endpoints counts as alive. */
   async members(options?: ReadOptions): Promise<readonly KvMember[]> {
     const { value } = await this.#ask(memberListCall, etcd.MemberListResponse, options);
-    const signal = AbortSignal.timeout(statusMs);
-    const states = await Promise.all(this.#endpoints.addresses.map((server) => this.#stateOf(server, signal)));
+    const states = await detached(() => {
+      const signal = AbortSignal.timeout(statusMs);
+      return Promise.all(this.#endpoints.addresses.map((server) => this.#stateOf(server, signal)));
+    });
     return value.members.map(({ ID, name, clientURLs: [address = ''] }) => {
       const own = states.find((state) => state?.id === ID);
       return { name, address, http: undefined, alive: own !== undefined, leader: own?.leader === ID };

@@ -17,7 +17,7 @@ import {
   type Setback,
 } from '@grp/core';
 import { anySignal, sharedAbortController } from '@grp/core/compat';
-import { bypassesProxy } from '@grp/core/edge';
+import { bypassesProxy, detached } from '@grp/core/edge';
 import { create, encodeShape } from '@grp/core/wire';
 import { Client, connectivityState, credentials, Metadata, status, type ServiceError } from '@grpc/grpc-js';
 import type { ReadOptions } from '../backend.ts';
@@ -122,7 +122,7 @@ export class Endpoints {
       const endpoint: Endpoint = {
         address,
         connect,
-        client: connect(),
+        client: detached(connect),
         token: undefined,
         repeatable: new Set(),
         renewals: new Renewals(options.clock, (metadata) => openStream(endpoint, keepAliveMethod, metadata)),
@@ -175,12 +175,12 @@ export class Endpoints {
     };
     const [server, response] = await this.#failOver(attempt, true, { signal, timeoutMs: Infinity });
     const endpoint = this.#endpoints.get(server) as Endpoint;
-    const token = await this.#login(endpoint);
+    const token = await detached(() => this.#login(endpoint));
     signal.throwIfAborted();
     // etcd checks the stream's token for each new watch. The watches of an older stream move to the new one.
     if (endpoint.watches?.token !== token) endpoint.watches?.stream.end();
     if (endpoint.watches === undefined || endpoint.watches.stream.ended.aborted)
-      endpoint.watches = { token, stream: this.#openWatches(endpoint, token) };
+      endpoint.watches = { token, stream: detached(() => this.#openWatches(endpoint, token)) };
     return [endpoint.watches.stream, headerOf(response)];
   }
 
@@ -254,7 +254,8 @@ export class Endpoints {
     { signal, timeoutMs = this.#options.timeoutMs ?? timeoutMsDefault }: ReadOptions,
   ): Promise<Answer> {
     const { clock, random } = this.#options;
-    return callServers<Answer>(attempt, {
+    // The connection, its login and its streams outlive the call that opens them.
+    return callServers<Answer>((server, over) => detached(() => attempt(server, over)), {
       ...failoverDefaults,
       hedgeMs,
       servers: this.#servers,

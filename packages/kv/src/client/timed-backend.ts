@@ -1,0 +1,62 @@
+import type { Clock, Millis } from '@grp/core';
+import { within } from '@grp/core/edge';
+import type { Carried, ExecuteOptions, KvBackend, ReadOptions, WatchedRange, WatchOptions } from '../backend.ts';
+import type { CommandRequest } from '../codec.ts';
+import type { LeaseTimeToLiveRequest, RangeRequest } from '../messages.ts';
+import { lateError } from './options.ts';
+
+/** A backend gives the better reason, so it gets this much more time than the caller allows. */
+const reasonMs: Millis = 50;
+
+/** A backend that keeps to `timeoutMs`. */
+export class TimedBackend implements KvBackend {
+  readonly #backend: KvBackend;
+  readonly #clock: Clock;
+
+  constructor(backend: KvBackend, clock: Clock) {
+    this.#backend = backend;
+    this.#clock = clock;
+  }
+
+  get closed(): AbortSignal {
+    return this.#backend.closed ?? new AbortController().signal;
+  }
+
+  execute<Request extends CommandRequest>(request: Request, options?: ExecuteOptions): Promise<Carried<Request>> {
+    // A lease that renews itself has a timer of its own.
+    if (request.case === 'leaseKeepAlive' && options?.signal !== undefined)
+      return this.#backend.execute(request, options);
+    return this.#limit(() => this.#backend.execute(request, options), options);
+  }
+
+  range(request: RangeRequest, options?: ReadOptions) {
+    return this.#limit(() => this.#backend.range(request, options), options);
+  }
+
+  timeToLive(request: LeaseTimeToLiveRequest, options?: ReadOptions) {
+    return this.#limit(() => this.#backend.timeToLive(request, options), options);
+  }
+
+  leases(options?: ReadOptions) {
+    return this.#limit(() => this.#backend.leases(options), options);
+  }
+
+  watch(range: WatchedRange, options?: WatchOptions) {
+    // `Kv` passes on only changes, and thousands of quiet watches should not wake up for each heartbeat.
+    return this.#backend.watch({ ...range, reportsProgress: false }, options);
+  }
+
+  async leaseRoute() {
+    return this.#backend.leaseRoute?.();
+  }
+
+  close(): void | Promise<void> {
+    return this.#backend.close();
+  }
+
+  #limit<Value>(send: () => Promise<Value>, { timeoutMs }: ReadOptions = {}): Promise<Value> {
+    if (timeoutMs === undefined) return send();
+    const limits = { clock: this.#clock, timedOut: () => lateError(timeoutMs) };
+    return within({ timeoutMs: timeoutMs + reasonMs }, limits, send);
+  }
+}
