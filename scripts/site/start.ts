@@ -45,7 +45,7 @@ another server. A key-value store with locks, cron jobs and a file store with S3
 ${program}
 
 [Install grp](README.md#one-package-in-your-program), save this as \`member.mjs\`, and start it in two terminals. Each
-reports when the other one joins or fails.
+reports when the other one joins, fails or returns.
 
 ${commands}
 

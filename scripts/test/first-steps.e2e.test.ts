@@ -41,7 +41,7 @@ async function follow(page: string, steps: readonly Step[]): Promise<string> {
 }
 
 describe.skipIf(!hasNamespaces)('the first steps (need unshare, ip and curl)', { timeout: 600_000 }, () => {
-  test("the start page's program reports the other one's join and crash", async () => {
+  test("the start page's program reports the other one's join, pause, return and crash", async () => {
     const terminals = stepsOf(startPage().markdown).map((one) => ({ ...one, isBackground: true }));
     const [first, second] = terminals as [Step, Step];
     const problem = await follow('README.md', [
@@ -49,8 +49,12 @@ describe.skipIf(!hasNamespaces)('the first steps (need unshare, ip and curl)', {
       step('ss -lnt', ':7946'),
       { ...second, prints: '127.0.0.1:7946 is alive' },
       step('cat 0.log', '127.0.0.1:7956 is alive'),
+      step('kill -STOP %2'),
+      step('tail -n 1 0.log', '127.0.0.1:7956 is down'),
+      step('kill -CONT %2'),
+      step('tail -n 1 0.log', '127.0.0.1:7956 is alive'),
       step('kill -9 %2'),
-      step('cat 0.log', '127.0.0.1:7956 is down'),
+      step('tail -n 1 0.log', '127.0.0.1:7956 is down'),
     ]);
     expect(problem).toBe('');
   });
