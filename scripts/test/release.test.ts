@@ -26,7 +26,11 @@ test('all packages have the version of the repository, and the changelog begins 
   expect(packages.filter(({ manifest }) => manifest.version !== version).map(({ manifest }) => manifest.name)).toEqual(
     [],
   );
-  expect(/^## (\S+)/m.exec(readFileSync(join(root, 'CHANGELOG.md'), 'utf8'))?.[1]).toBe(version);
+
+  // A release removes the change notes, and must then give their section its version.
+  const hasNotes = globSync('.changeset/*.md', { cwd: root }).some((file) => !file.endsWith('README.md'));
+  const headings = readFileSync(join(root, 'CHANGELOG.md'), 'utf8').match(/(?<=^## )\S+/gm) ?? [];
+  expect(headings.find((heading) => !hasNotes || heading !== 'Unreleased')).toBe(version);
 });
 
 test('change notes name only packages that are published, or `changeset version` fails', () => {
