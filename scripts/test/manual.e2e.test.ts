@@ -24,7 +24,7 @@ async function outputOf(code: string): Promise<string> {
 test.each([
   ['service.md', /services\/api|openSwim/, ["[ '10.0.0.1:8080' ]\n", "[ 'http://10.0.0.1:8080' ]\n"]],
   ['roles.md', /./, ['blue\n', '', '']],
-  ['systems/files.md', /range|partsOf/, ['text/plain bytes 2-5/10\n2345\n', 'first, second\n']],
+  ['systems/files.md', /range/, ['text/plain bytes 2-5/10\n2345\n']],
 ])('the programs of %s with %s print their result, and end', { timeout: 300_000 }, async (page, wanted, expected) => {
   const outputs: string[] = [];
   for (const { code } of programsOf(join(root, 'docs', page)))

@@ -6,7 +6,7 @@ import { parts } from './soak/limits/parts.ts';
 
 const page = readFileSync(new URL('../../../docs/limits.md', import.meta.url), 'utf8');
 
-test('the soak has a check for each figure of keys, files, Raft, messages and costs', () => {
+test('the soak has a check for each figure of keys, files, Raft and messages', () => {
   expect(mismatches(readRows(page), parts)).toEqual([]);
 });
 
@@ -19,7 +19,7 @@ test.each([
 });
 
 test('a check gets the figures of its row in bytes, seconds and counts', () => {
-  const cell = '1,024 bytes of UTF-8 for S3, 1.5 MiB, 335 MB, 7 days, 10,000† parts';
+  const cell = '1,024 bytes of UTF-8 for S3, 1.5 MiB, 335 MB, 7 days, 10,000 parts';
   const rows = readRows(page.replace('1,000,000 bytes', cell));
   const part = { name: 'raft/command', row: 'a command', run: async () => {} };
   expect(figuresOf(rows, part)).toEqual([1_024, 1_572_864, 335_000_000, 604_800, 10_000]);

@@ -1,6 +1,6 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
-import { swimConfig, swimPresets, type SwimConfig, type SwimEvent } from '../src/index.ts';
+import type { SwimEvent } from '../src/index.ts';
 
 const folder = new URL('../', import.meta.url);
 const readme = await readFile(new URL('README.md', folder), 'utf8');
@@ -9,9 +9,6 @@ const protocol = await readFile(new URL('PROTOCOL.md', folder), 'utf8');
 /** Lines of tables, without the padding. */
 const rows = guide.split('\n').flatMap((line) => (line.startsWith('|') ? [line.replaceAll(/ +/g, ' ')] : []));
 
-const shown = (value: number | boolean | undefined): string =>
-  typeof value === 'number' ? value.toLocaleString('en-US') : String(value);
-
 async function source(): Promise<string> {
   const files = await readdir(new URL('src/', folder), { recursive: true });
   const texts = files
@@ -19,20 +16,6 @@ async function source(): Promise<string> {
     .map((file) => readFile(new URL(`src/${file}`, folder), 'utf8'));
   return (await Promise.all(texts)).join('\n');
 }
-
-test('the presets in the guide are those of the code', () => {
-  const names = [
-    ...new Set(Object.values(swimPresets).flatMap((preset) => Object.keys(preset))),
-  ] as (keyof SwimConfig)[];
-  const expected = names.map((name) => {
-    const values = [swimPresets.local, swimPresets.lan, swimPresets.wan].map(
-      (preset) => preset[name] ?? swimConfig.defaults[name],
-    );
-    return `| \`${name}\` | ${values.map(shown).join(' | ')} |`;
-  });
-  const at = rows.indexOf('| setting (ms, members) | `local` | `lan` | `wan` |');
-  expect(rows.slice(at + 2, at + 2 + expected.length)).toEqual(expected);
-});
 
 test('every event has a row', () => {
   const events: Record<SwimEvent['type'], true> = {

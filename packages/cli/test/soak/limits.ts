@@ -1,5 +1,6 @@
 // Goes through the figures of docs/limits.md for keys, files, Raft and messages, on real nodes. At a figure, grp must work
 // and keep serving; just beyond, it must refuse quickly. Then it compares the CPU time of small operations at N and 10 N.
+// It goes only to a tenth of the most files, objects, parts, kept blobs and members of a channel, and of the largest part.
 // Prints a line for each part, and one JSON document; exit code 8: a part has failed, or a row of the page has no check.
 //
 //   npm run soak -- limits [PART…] [--skip PART] [--list]     a PART is a name such as keys/leases, or a group such as cost

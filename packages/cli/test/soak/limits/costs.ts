@@ -1,5 +1,5 @@
-// The table "Cost of an operation": a small operation takes at most twice the CPU time in a store that is ten times as
-// large. The time is that of the client and all servers together.
+// A small operation takes at most twice the CPU time in a store that is ten times as large, and so do jobs in time zones
+// against jobs in UTC. The time is that of the client and all servers together.
 import assert from 'node:assert/strict';
 import { changeJob, openJobs } from '@grp/jobs';
 import { bucketOf, chatOf, dfsOf, kvOf, putKeys } from './clients.ts';
@@ -171,12 +171,12 @@ async function uploads(rig: Rig, count: number): Promise<void> {
 }
 
 export const costParts: readonly Part[] = [
-  { name: 'cost/keys', row: 'put, list and delete a key', run: keys },
-  { name: 'cost/holders', row: 'take and release a lock', run: holders },
-  { name: 'cost/watches', row: 'put a key', run: prefixWatches },
-  { name: 'cost/jobs', row: 'run a job', run: jobRuns },
-  { name: 'cost/rooms', row: 'send and read a message', run: rooms },
-  { name: 'cost/files', row: 'put, read and list a file', run: files },
-  { name: 'cost/uploads', row: 'put an object, with a quota', run: uploads },
-  { name: 'cost/scrape', row: '`/metrics`: UTC, then time zones', run: scrape },
+  { name: 'cost/keys', run: (rig) => keys(rig, 20_000) },
+  { name: 'cost/holders', run: (rig) => holders(rig, 4_500) },
+  { name: 'cost/watches', run: (rig) => prefixWatches(rig, 5_000) },
+  { name: 'cost/jobs', run: (rig) => jobRuns(rig, 100) },
+  { name: 'cost/rooms', run: (rig) => rooms(rig, 2_000) },
+  { name: 'cost/files', run: (rig) => files(rig, 5_000) },
+  { name: 'cost/uploads', run: (rig) => uploads(rig, 100) },
+  { name: 'cost/scrape', run: (rig) => scrape(rig, 1_000) },
 ];

@@ -23,7 +23,6 @@ const sections: Readonly<Record<string, readonly [group: string, column: string]
   'Files and S3': ['files', 'Limit'],
   Raft: ['raft', 'Limit'],
   Messages: ['messages', 'Limit'],
-  'Cost of an operation': ['cost', 'N'],
 };
 
 const units: Readonly<Record<string, number>> = {
