@@ -3,7 +3,7 @@
 //   SECTION    a name from `sections.ts`; without one, all but the long sections run, in at most 20 minutes
 //   --long     also the long sections: a million keys under load, restarts with much data, a refill, a backup, and a network, which needs root
 //   --alone    measures no peer
-//   --page     also writes the table between the two markers of this page
+//   --page     also writes the rows that `speed-page.ts` chooses between the two markers of this page
 //   --save     also writes the JSON document, which has the value of every turn, to this file
 //   --compare  also prints how grp's figures differ from those in a file of --save
 // `npm run bench -- large` does the same with the sections that can measure ten times the size.
@@ -20,6 +20,7 @@ import { causeText } from '@grp/core';
 import { load, machineOf, round } from '@grp/testkit/bench/measuring';
 import { turnOptions, type Figure } from '@grp/testkit/bench/turns';
 import { changesText, joined, notesIn, pageWith, runText, sections, type Run, type Section } from './sections.ts';
+import { pageText } from './speed-page.ts';
 
 /** Peer → the arguments with which its command tells its version. */
 const peers = {
@@ -145,6 +146,6 @@ const run: Run = {
 const document = JSON.stringify({ schema: 'grp.bench.all/2', ...run });
 console.log(values.json ? document : runText(run));
 if (values.save !== undefined) writeFileSync(values.save, `${document}\n`);
-if (values.page !== undefined) writeFileSync(values.page, pageWith(readFileSync(values.page, 'utf8'), runText(run)));
+if (values.page !== undefined) writeFileSync(values.page, pageWith(readFileSync(values.page, 'utf8'), pageText(run)));
 if (before !== undefined) (values.json ? console.error : console.log)(`\n${changesText(before.table, table)}`);
 process.exitCode = failed.length === 0 ? 0 : 1;
