@@ -16,7 +16,7 @@ export interface HostPort {
 }
 
 /**
- * Splits `host:port` or `[v6]:port`. With a default port, the host alone is enough.
+ * Splits `host:port` or `[v6]:port`. With a default port, the host alone is enough. A port alone is not.
  * @throws GrpError ADDRESS_INVALID
  */
 export function parseAddress(text: string, defaultPort?: number): HostPort {
@@ -27,7 +27,9 @@ export function parseAddress(text: string, defaultPort?: number): HostPort {
     code: 'ADDRESS_INVALID',
     kind: 'usage',
     message: `${JSON.stringify(text.slice(0, 80))} is not host:port.`,
-    hint: 'Write 10.0.0.1:7946, node.example:7946 or [::1]:7946; ports are 0 to 65535.',
+    hint: isBarePort(text)
+      ? `Add the host, such as 127.0.0.1:${text}.`
+      : 'Write 10.0.0.1:7946, node.example:7946 or [::1]:7946; ports are 0 to 65535.',
   });
 }
 
@@ -37,7 +39,15 @@ export function tryParseAddress(text: string, defaultPort?: number): HostPort | 
   const host = match?.[1] ?? match?.[2];
   const port = match?.[3] === undefined ? defaultPort : Number(match[3]);
   if (host === undefined || host === '' || port === undefined || port > 65_535) return undefined;
-  return { host, port };
+  return isBarePort(text) ? undefined : { host, port };
+}
+
+/**
+ * As a host, 7976 would be the IP address 0.0.31.40. Other numbers stay hosts: `0` is all addresses, and the name of a
+ * container may have only digits.
+ */
+function isBarePort(text: string): boolean {
+  return /^[1-9]\d{0,4}$/.test(text) && Number(text) <= 65_535;
 }
 
 const loopback4 = /^127(?:\.(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)){3}$/;

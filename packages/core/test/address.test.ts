@@ -14,6 +14,13 @@ describe('addresses', () => {
     ['host:0', 7_946, { host: 'host', port: 0 }],
     ['[::1]', 7_946, { host: '::1', port: 7_946 }],
     ['host:65535', undefined, { host: 'host', port: 65_535 }],
+    ['0', 7_946, { host: '0', port: 7_946 }],
+    ['127.1', 7_946, { host: '127.1', port: 7_946 }],
+    ['65536', 7_946, { host: '65536', port: 7_946 }],
+    ['123456789012', 7_946, { host: '123456789012', port: 7_946 }],
+    ['1:7946', undefined, { host: '1', port: 7_946 }],
+    ['7976', 7_946, undefined],
+    ['65535', 7_946, undefined],
     ['host:65536', undefined, undefined],
     ['host:123456', undefined, undefined],
     ['host:', 7_946, undefined],
@@ -40,6 +47,11 @@ describe('addresses', () => {
     expect(attempt).toThrow(expect.objectContaining({ code: 'ADDRESS_INVALID', kind: 'usage' }));
     expect(attempt).toThrow(expect.objectContaining({ hint: expect.stringContaining('[::1]:7946') as string }));
     expect(attempt).toThrow(/^[\x20-\x7E]{1,700}$/);
+  });
+
+  test('that are only a port are refused with the address that was probably meant', () => {
+    const hint = 'Add the host, such as 127.0.0.1:7976.';
+    expect(() => parseAddress('7976', 7_946)).toThrow(expect.objectContaining({ code: 'ADDRESS_INVALID', hint }));
   });
 
   test('come back as they were written', () => {

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { formatAddress, GrpError, systemErrorCode, tryParseAddress } from '@grp/core';
 import { resolveNode } from '../commands/cluster/state.ts';
 import { cliError } from '../frame/errors.ts';
-import { defaultBasePort, portOffsets } from '../frame/values.ts';
+import { defaultBasePort, portOffsets, withoutBarePorts } from '../frame/values.ts';
 import { listenerAt, placeOf, probeMs } from './failure.ts';
 import { NodeClient, type FileFlags, type NodeStatusDocument } from './http-client.ts';
 
@@ -16,7 +16,7 @@ export function namedNodes(node: string | undefined): readonly (string | undefin
     .split(',')
     .map((name) => name.trim())
     .filter((name) => name !== '');
-  return names.length === 0 ? [undefined] : names;
+  return names.length === 0 ? [undefined] : withoutBarePorts(names);
 }
 
 /** Like `resolveNode`. If `host:port` is the base port of a node, as in `--join`, the URL is that of its HTTP API. */

@@ -9,6 +9,7 @@ import { cliError, noNodeHint } from './errors.ts';
 import { droppedFlags, misspeltVariables, sourcesOf, valuesFor, withSources, type ValueSource } from './sources.ts';
 import {
   type FileValues,
+  barePortNotes,
   completeArgv,
   envName,
   givenFlags,
@@ -125,6 +126,7 @@ export abstract class GrpCommand extends Command {
     setOnlyPrinting(onlyPrints(id, parsed.flags));
 
     // oclif sorts `argv`, and thereby moves a word that occurs twice.
+    for (const line of barePortNotes(parsed.flags)) this.#warnOnce(line);
     const words = parsed.raw.filter(({ type }) => type === 'arg').map(({ input }) => input);
     return { ...parsed, argv: words };
   }

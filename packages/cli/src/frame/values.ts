@@ -1,6 +1,6 @@
 import { isIPv6 } from 'node:net';
 import type { Interfaces } from '@oclif/core';
-import { formatAddress, parseAddress } from '@grp/core';
+import { formatAddress, parseAddress, tryParseAddress } from '@grp/core';
 import { cliError, valueError } from './errors.ts';
 
 /**
@@ -282,6 +282,27 @@ export const portOffsets = { tracker: 3, raft: 4, chat: 5, http: 7 } as const;
 export function withDefaultPort(text: string, service: keyof typeof portOffsets): string {
   const { host, port } = parseAddress(isIPv6(text) ? `[${text}]` : text, defaultBasePort + portOffsets[service]);
   return formatAddress(host, port);
+}
+
+/**
+ * Leaves out the ports without a host, as in `10.0.0.1:7953,7963`, because a command works with the other addresses. A list
+ * of such ports alone stays whole, so that it is refused.
+ */
+export function withoutBarePorts(addresses: readonly string[]): readonly string[] {
+  const others = addresses.filter(
+    (text) => !/^\d+$/.test(text) || tryParseAddress(text, defaultBasePort) !== undefined,
+  );
+  return others.length === 0 ? addresses : others;
+}
+
+/** A line for each port that `withoutBarePorts` leaves out of the flags with addresses of servers. */
+export function barePortNotes(flags: Readonly<Record<string, unknown>>): readonly string[] {
+  return ['node', 'nodes', 'servers'].flatMap((flag) => {
+    const given = String(flags[flag] ?? '').split(/\s*,\s*/);
+    const used = withoutBarePorts(given);
+    const ports = given.filter((text) => !used.includes(text));
+    return ports.map((port) => `grp: ${port} in --${flag} is left out, because it has no host. Write HOST:${port}.`);
+  });
 }
 
 /**

@@ -74,7 +74,9 @@ export class SeedWatch {
     const resolved = await parts.resolveSeeds(options.seeds, { defaultPort }).catch(() => undefined);
     if (resolved === undefined) return this.#silent;
     const dialed = await Promise.all(resolved.addresses.slice(0, seedsMax).map((seed) => this.#dial(seed)));
-    const unknown = resolved.failures.map(({ seed }) => `${seed} (the name has no address)`);
+    const unknown = resolved.failures.map(
+      ({ seed }) => `${seed} (${/^\d+$/.test(seed) ? 'a port needs its host' : 'the name has no address'})`,
+    );
     return [...unknown, ...dialed.flat()].slice(0, seedsMax);
   }
 

@@ -27,9 +27,13 @@ export interface Membership {
 /** The base port of an address without a port. */
 export const defaultPort = 7_946;
 
-/** Whether a seed is valid. `srv:` stands for SRV records, which are looked up during the join. */
+/**
+ * Whether a node accepts a seed. `srv:` stands for SRV records, which are looked up during the join. A port alone fails
+ * there, too, because the node may join through its other seeds or the members that it remembers.
+ */
 export function isSeed(seed: string): boolean {
-  return tryParseAddress(seed.replace(/^srv:/, ''), defaultPort) !== undefined;
+  const name = seed.replace(/^srv:/, '');
+  return /^\d+$/.test(name) || tryParseAddress(name, defaultPort) !== undefined;
 }
 
 /** The members that run, as far as this node knows. */

@@ -14,7 +14,7 @@ import { list, text } from '../../frame/flags.ts';
 import { readTextFile } from '../../frame/input.ts';
 import { neededLevel } from '../../frame/level-rise.ts';
 import { type Colours, localTime } from '../../frame/output.ts';
-import { portOffsets, withDefaultPort } from '../../frame/values.ts';
+import { portOffsets, withDefaultPort, withoutBarePorts } from '../../frame/values.ts';
 
 /** The flags for the servers. */
 export const chatFlags = {
@@ -158,7 +158,8 @@ export async function learntServers(client: ChatClient): Promise<readonly string
 
 /** The servers of `--servers` or of the cluster file. */
 async function namedServers(flags: ChatFlagValues): Promise<readonly string[] | undefined> {
-  if (flags.servers !== undefined) return flags.servers.map((server) => withDefaultPort(server, 'chat'));
+  if (flags.servers !== undefined)
+    return withoutBarePorts(flags.servers).map((server) => withDefaultPort(server, 'chat'));
   const file = flags['cluster-config'];
   if (file !== undefined) {
     const { parseClusterFile } = await import('@grp/chat');

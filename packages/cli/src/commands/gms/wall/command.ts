@@ -8,7 +8,7 @@ import { command, dirOf, GrpCommand, type GlobalFlags } from '../../../frame/bas
 import { cliError, usageError } from '../../../frame/errors.ts';
 import { choice, duration, list, share, whole } from '../../../frame/flags.ts';
 import { document, watchLive } from '../../../frame/output.ts';
-import { parseNodeUrl } from '../../../frame/values.ts';
+import { parseNodeUrl, withoutBarePorts } from '../../../frame/values.ts';
 import { repeat } from '../../../frame/wait.ts';
 import { startLevel } from './levels.ts';
 import { askingEach, askingOne } from './nodes.ts';
@@ -119,7 +119,7 @@ async function sourceOf(grp: GrpCommand, wall: Wall, flags: SourceFlags): Promis
     client: await NodeClient.open(http, flags.timeout ?? 2_000, flags),
   });
   if (nodes !== undefined) {
-    const urls = nodes.map((url) => parseNodeUrl(url));
+    const urls = withoutBarePorts(nodes).map((url) => parseNodeUrl(url));
     return askingEach(wall, await Promise.all(urls.map((url) => open(new URL(url).host, url))), undefined);
   }
   const dir = dirOf(flags);
