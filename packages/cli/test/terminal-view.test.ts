@@ -1,9 +1,13 @@
 // What a person sees after "grp node start", with a node that the test controls.
+import { globSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import type { HostEvent } from '@grp/host';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { describe, expect, test } from 'vitest';
 import { firstScreen, type Start } from '../src/commands/node/first-screen.ts';
 import { NodeStart } from '../src/commands/node/index.ts';
+import { isOwnEvent, warningText, warningTexts } from '../src/commands/node/log-text.ts';
+import { formerMax, groupNews, noMembers } from '../src/commands/node/member-news.ts';
 import { TerminalView, type ViewedNode } from '../src/commands/node/terminal-view.ts';
 import { coloursFor } from '../src/frame/output.ts';
 
@@ -58,13 +62,51 @@ describe('the first screen', () => {
   });
 
   test('on loopback, gives the next node a port that no member has, and a directory of its own', () => {
-    const [join] = commandsOf(statusOf('127.0.0.1:7946'), { 'data-dir': 'data-7946/' }, ['127.0.0.1:7956']);
-    expect(join).toBe('grp node start --bind 127.0.0.1:7966 --data-dir data-7966 --join 127.0.0.1:7946');
+    const [joining] = commandsOf(statusOf('127.0.0.1:7946'), { 'data-dir': 'data-7946/' }, ['127.0.0.1:7956']);
+    expect(joining).toBe('grp node start --bind 127.0.0.1:7966 --data-dir data-7966 --join 127.0.0.1:7946');
   });
 
   test('names the base port of a node without the membership, also behind forwarded ports', () => {
     const status = statusOf('10.0.0.5:9004', { roles: ['chat'], ports: { raft: 7_950, chat: 7_951 } });
     expect(commandsOf(status, {})[0]).toBe('grp node start --bind 0.0.0.0:9000 --join 10.0.0.5:9000');
+  });
+
+  test.each([
+    ['swim', { swim: 7_946 }, {}, 'Address   10.0.0.5:7946'],
+    ['gms', { gms: 7_947 }, {}, 'Address   10.0.0.5:7946'],
+    ['chat', { raft: 7_950, chat: 7_951 }, {}, 'Address   10.0.0.5:7946'],
+    ['chat', { raft: 9_001, chat: 8_001 }, { 'cluster-config': 'c.json' }, 'Peer      10.0.0.5:9001'],
+    ['tracker', { tracker: 7_949 }, {}, 'Tracker   10.0.0.5:7949'],
+  ])('of the role %s with the ports %j labels its address by its use', (role, ports, flags, row) => {
+    const status = statusOf(`10.0.0.5:${Object.values(ports)[0]}`, { roles: [role], ports });
+    expect(firstScreen(status, [], { flags, defaultUrl: http }, page)).toContain(`  ${row}\n`);
+    if (row.startsWith('Address')) expect(commandsOf(status, flags)[0]).toMatch(/ --join 10\.0\.0\.5:7946$/);
+  });
+
+  test('says that a lone file server refuses puts, and does not pass on a single replica', () => {
+    const status = statusOf('127.0.0.1:7946', { roles: ['swim', 'dfs'] });
+    const other = (ports: string) => [{ name: 'b', address: '127.0.0.1:7956', tags: { ports } }];
+    const warns = (members: ReturnType<typeof other>, dfsReplicas?: number): boolean =>
+      firstScreen(status, members, { flags: {}, defaultUrl: http, dfsReplicas }, page).includes('A put fails');
+    expect([warns([]), warns(other('http:7963')), warns(other('dfs:7962'), 5)]).toEqual([true, true, true]);
+    expect([warns([], 1), warns(other('http:7963,dfs:7962'))]).toEqual([false, false]);
+
+    expect(commandsOf(status, { 'dfs-replicas': 1 })[0]).not.toContain('--dfs-replicas');
+    expect(commandsOf(status, { 'dfs-replicas': 2 })[0]).toContain('--dfs-replicas 2');
+  });
+
+  test('names the console only if the node serves it', () => {
+    const screen = (hasConsole: boolean) =>
+      firstScreen(statusOf('127.0.0.1:7946'), [], { flags: {}, defaultUrl: http, hasConsole }, page);
+    expect([screen(true), screen(false)]).toEqual([
+      expect.stringContaining(`Console   ${http}`),
+      expect.stringContaining(`HTTP API  ${http}`),
+    ]);
+  });
+
+  test('gives S3 clients a host instead of 0.0.0.0', () => {
+    const status = statusOf('10.0.0.5:7946', { s3: { url: 'http://0.0.0.0:9000' } });
+    expect(firstScreen(status, [], { flags: {}, defaultUrl: http }, page)).toContain('http://10.0.0.5:9000');
   });
 
   test('sends people to a tracker, and servers to their file', () => {
@@ -94,6 +136,7 @@ function openView(status = statusOf('127.0.0.1:7946')) {
     view,
     clock,
     status,
+    texts,
     follow: () => view.follow({ status: () => node.status, swim: undefined, on: (one) => ((emit = one), () => {}) }),
     publish: (noun: string, type: string, fields: object) =>
       emit({ type: 'published', event: { noun, type, ...fields } }),
@@ -111,7 +154,7 @@ const leaderless = statusOf('127.0.0.1:7946', {
 describe('the view', () => {
   test('begins with its block, and then shows members, leaders, warnings and jobs, but not the rest of the log', () => {
     const { view, follow, publish, news } = openView();
-    view.log('warn', 'node.unprotected', { hint: 'Give --key-file.' });
+    view.log('warn', 'node.unprotected', { ports: 'swim 10.0.0.5:7946', hint: 'Give --key-file.' });
     follow();
     view.log('info', 'raft.founded', { group: 'kv' });
     view.log('warn', 'node.ready');
@@ -123,12 +166,66 @@ describe('the view', () => {
 
     expect(news()).toEqual([
       'a is ready.',
-      'Warning: node.unprotected',
+      'Warning: These ports are not encrypted: swim 10.0.0.5:7946.',
       expect.stringMatching(/^b\P{Cc}* has joined from 10\.0\.0\.6:7946\.$/u),
       'a leads kv.',
       'c leads the multicast group.',
       'c is down.',
       'job.output text=done',
+    ]);
+  });
+
+  test('shows that a member is back after it was down, but not after a suspicion', () => {
+    const { follow, publish, news } = openView();
+    follow();
+    for (const type of ['suspect', 'update', 'alive', 'suspect', 'down', 'alive', 'leave'])
+      publish('swim', type, { member: { name: 'b' } });
+    expect(news()).toEqual(['a is ready.', 'b is down.', 'b is back.', 'b has left.']);
+  });
+
+  test('shows the members of the multicast group if the node has no membership', () => {
+    const node = openView(leaderless);
+    const view = (...ids: readonly string[]): readonly string[] => {
+      const members = ids.map((id, index) => ({ id, name: id[0], address: `127.0.0.1:${7_947 + 10 * index}` }));
+      node.publish('gms', 'view', { view: { members } });
+      return node.news();
+    };
+    node.follow();
+    view('a1', 'b1');
+    node.status = statusOf('127.0.0.1:7947', { roles: ['gms'], ports: { gms: 7_947 } });
+    node.clock.advanceSync(500);
+    expect(node.texts[0]).toMatch(/Members {3}a, b\n[^]*--bind 127\.0\.0\.1:7966 --join 127\.0\.0\.1:7946\n/);
+    node.news();
+
+    expect(view('a1', 'b1', 'c1')).toEqual(['c has joined the multicast group.']);
+    expect(view('a1', 'c1')).toEqual(['b has left the multicast group, or is down.']);
+    expect(view('a2', 'c2', 'b2')).toEqual(['c is back in the multicast group.', 'b is back in the multicast group.']);
+  });
+
+  test('remembers a limited number of former members', () => {
+    const known = noMembers();
+    for (let count = 0; count < formerMax + 5; count++)
+      groupNews(known, 'a', [{ id: `${count}`, name: `${count}`, address: '' }]);
+    expect([known.former.size, known.former.has('0')]).toEqual([formerMax, false]);
+  });
+
+  test('shows the people at a tracker, and the servers of Raft that fail or return', () => {
+    const { view, follow, news } = openView();
+    follow();
+    view.log('info', 'tracker.hello', { nick: 'ann', host: '10.0.0.6' });
+    view.log('info', 'tracker.resume', { nick: 'ann', wasLost: false });
+    view.log('info', 'tracker.lost', { nick: 'ann' });
+    view.log('info', 'tracker.resume', { nick: 'ann', wasLost: true });
+    view.log('info', 'tracker.ended', { nick: 'ann', reason: 'quit' });
+    for (const event of ['raft.server-silent', 'raft.server-back'])
+      view.log('info', event, { group: 'chat', node: 'b' });
+    expect(news().slice(1)).toEqual([
+      'ann has joined the tracker from 10.0.0.6.',
+      'ann does not respond to the tracker.',
+      'ann is back at the tracker.',
+      'ann has left the tracker.',
+      'b, a server of chat, does not respond.',
+      'b, a server of chat, is back.',
     ]);
   });
 
@@ -172,5 +269,35 @@ describe('the view', () => {
     view.log('warn', 'node.limit');
     view.close();
     expect(news()).toEqual(['Warning: node.limit']);
+  });
+});
+
+describe('a warning', () => {
+  test('is a sentence with its hint, but that of another role keeps its event', () => {
+    expect(warningText('gms.excluded', { view: 7 })).toBe(
+      'The multicast group has excluded this member, so it joins again.',
+    );
+    expect(warningText('gms.warning', { code: 'X', message: 'It costs $view.', hint: 'Wait.' })).toBe(
+      'It costs $view.\nWait.',
+    );
+    expect(warningText('notes.full', { count: 3, message: 'no more room' })).toBe('notes.full count=3\nno more room');
+  });
+
+  test('that a package logs has a sentence, or quotes a message', () => {
+    const packages = join(import.meta.dirname, '../..');
+    const calls = globSync('*/src/**/*.ts', { cwd: packages }).flatMap((file) => [
+      ...readFileSync(join(packages, file), 'utf8').matchAll(/log\([^,]*'(?:warn|error)'[^,]*,\s*'([\w.-]+)'([^;]*)/g),
+    ]);
+    const ofScreen = calls.filter(
+      ([, event = '']) => isOwnEvent(event) && !/^(?:node\.failed|gms\.blocked)$/.test(event),
+    );
+    const lacking = ofScreen.filter(
+      ([, event = '', fields = '']) => !(event in warningTexts || /\bmessage\b/.test(fields)),
+    );
+    expect(ofScreen.length).toBeGreaterThan(80);
+    expect(
+      lacking.map(([, event]) => event),
+      'add a row to `warningTexts`',
+    ).toEqual([]);
   });
 });

@@ -1,7 +1,7 @@
 import type { Logger } from '@grp/core';
 import type { RaftStatus } from '@grp/raft';
 import { expect, test } from 'vitest';
-import { majorityWatch } from '../src/raft/group-reports.ts';
+import { majorityWatch, silenceWatch } from '../src/raft/group-reports.ts';
 
 const voters = ['a', 'b', 'c'];
 
@@ -36,4 +36,25 @@ test('nothing is said while a majority answers, or while there is a leader', () 
   for (let now = 0; now < 300_000; now += 10_000) look(now, ['a', 'b']);
   for (let now = 300_000; now < 600_000; now += 10_000) look(now, ['a'], 'a');
   expect(lines).toEqual([]);
+});
+
+test('the log names a node that is silent for two seconds, and its return, also with a new disk', () => {
+  const lines: string[] = [];
+  const watched = silenceWatch('chat', {
+    log: (_, event, fields) => void lines.push(`${event} ${String(fields?.['node'])}`),
+  });
+  const poll = (now: number, ...states: readonly ('running' | 'silent' | 'unasked')[]): readonly string[] => {
+    watched(
+      now,
+      states.map((state) => ({ node: 'b', isRunning: state === 'running', isSilent: state === 'silent' })),
+    );
+    return lines.splice(0);
+  };
+
+  expect([poll(0, 'unasked'), poll(5_000, 'silent'), poll(6_999, 'silent'), poll(7_000, 'running')].flat()).toEqual([]);
+  expect([poll(8_000, 'silent'), poll(10_000, 'silent'), poll(20_000, 'silent')].flat()).toEqual([
+    'raft.server-silent b',
+  ]);
+  expect([poll(21_000, 'silent', 'running'), poll(30_000, 'silent', 'running')].flat()).toEqual(['raft.server-back b']);
+  expect([poll(31_000, 'silent'), poll(40_000), poll(41_000, 'running')].flat()).toEqual([]);
 });

@@ -16,7 +16,7 @@ const folder = 'tracker';
 export function openTrackerRole(context: RoleContext, config: Partial<TrackerConfig> = {}): RunningRole<Tracker> {
   const { dataDir, logger, noteReady } = context;
   const disk = dataDir && nodeDisk(join(dataDir.folder, folder));
-  if (disk === undefined) logger.log('warn', 'tracker.forgetful', { hint: 'give a --data-dir to keep channels' });
+  if (disk === undefined) logger.log('warn', 'tracker.forgetful', { hint: 'To keep channels, add --data-dir DIR.' });
   context.recorder?.logMarks.set('tracker.view', 'view');
   const streams = streamsOf(context, context.network());
   const { clock, random } = context;
@@ -64,7 +64,7 @@ function streamsOf({ options, clock, logger }: RoleContext, network: Network): S
   if (tls !== undefined)
     return tlsStreams({ streams, server: { cert: String(tls.cert), key: String(tls.key) }, clock, logger });
   if (!isLoopback(parseAddress(network.bound).host))
-    logger.log('warn', 'tracker.plain', { address: network.self, hint: 'give --tls-cert and --tls-key' });
+    logger.log('warn', 'tracker.plain', { address: network.self, hint: 'Give --tls-cert and --tls-key.' });
   return streams;
 }
 

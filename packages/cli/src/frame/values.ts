@@ -274,9 +274,9 @@ export function parseGroups(text: string): readonly (readonly string[])[] {
   return groups;
 }
 
-/** The first port of a node with default settings, and the distances of its ports for clients from it. */
+/** The first port of a node with default settings, and the distances of its other ports from it. */
 export const defaultBasePort = 7_946;
-export const portOffsets = { tracker: 3, raft: 4, chat: 5, http: 7 } as const;
+export const portOffsets = { gms: 1, tracker: 3, raft: 4, chat: 5, http: 7 } as const;
 
 /** `host:port`, from an address whose port may be missing. @throws GrpError ADDRESS_INVALID */
 export function withDefaultPort(text: string, service: keyof typeof portOffsets): string {

@@ -10,6 +10,7 @@ import {
   barredReason,
   conflictReason,
   majorityWatch,
+  silenceWatch,
   strangerWatch,
   withCommand,
   withRecoverAdvice,
@@ -22,6 +23,7 @@ export interface Readiness {
   /** The address for other servers. */
   readonly address: Address;
   readonly watchMajority: ReturnType<typeof majorityWatch>;
+  readonly watchSilence: ReturnType<typeof silenceWatch>;
   readonly watchStrangers: ReturnType<typeof strangerWatch>;
   founder?: GroupFounder;
   /** When the log was opened as that of a new server; undefined: it was not. */
@@ -43,6 +45,7 @@ export function newReadiness(parts: GroupParts, server: ManagedServer, address: 
     server,
     address,
     watchMajority: majorityWatch(server.group, dataDir.folder, logger),
+    watchSilence: silenceWatch(server.group, logger),
     watchStrangers: strangerWatch(server.group, dataDir.folder, logger),
     reported: { isReady: false, hasStarted: false, isRemoved: false },
   };
@@ -122,6 +125,17 @@ export function reportChanges(state: Readiness): void {
 
   if (now.isRemoved && !last.isRemoved) reportRemoval(state);
   if (now.isReady !== last.isReady || now.hasStarted !== last.hasStarted) parts.noteReady();
+  reportSilence(state);
+}
+
+function reportSilence({ parts, server: { manager }, watchSilence }: Readiness): void {
+  const running = new Set(manager.running());
+  const servers = manager.servers().map((id) => ({
+    node: manager.nodeOf(id),
+    isRunning: running.has(id),
+    isSilent: manager.peer(id)?.reach === 'silent',
+  }));
+  watchSilence(parts.clock.now(), servers);
 }
 
 function reportRemoval({ parts, server, address }: Readiness): void {

@@ -144,6 +144,38 @@ export function strangerWatch(group: string, dataDir: string, logger: Logger) {
   };
 }
 
+/** A server that is only busy responds again within this time. */
+const silenceMs: Millis = 2_000;
+
+/** Another server of a group. It is neither running nor silent until it has been asked. */
+interface WatchedServer {
+  readonly node: string;
+  readonly isRunning: boolean;
+  readonly isSilent: boolean;
+}
+
+/**
+ * Returns a function to call regularly. It logs when a node of the group stops responding, and when it is back. A node that
+ * has lost its disk has two servers for a while, and runs if one of them does.
+ */
+export function silenceWatch(group: string, logger: Logger) {
+  const silent = new Map<string, { readonly since: Millis; isLogged: boolean }>();
+  return (now: Millis, servers: readonly WatchedServer[]): void => {
+    const running = new Set(servers.flatMap(({ node, isRunning }) => (isRunning ? node : [])));
+    for (const { node, isSilent } of servers)
+      if (isSilent && !silent.has(node)) silent.set(node, { since: now, isLogged: false });
+
+    for (const [node, silence] of silent) {
+      if (running.has(node) && silence.isLogged) logger.log('info', 'raft.server-back', { group, node });
+      if (running.has(node) || !servers.some((server) => server.node === node)) silent.delete(node);
+      else if (!silence.isLogged && now - silence.since >= silenceMs) {
+        silence.isLogged = true;
+        logger.log('info', 'raft.server-silent', { group, node });
+      }
+    }
+  };
+}
+
 /** Longer than a restart of the other hosts. */
 const patienceMs = 60_000;
 

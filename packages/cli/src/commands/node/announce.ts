@@ -1,9 +1,11 @@
 // How `grp node start` says that its node works: with a view for a person, or with one line for a program.
+import { existsSync } from 'node:fs';
 import { systemClock } from '@grp/core';
 import type { Node } from '@grp/node';
 import { dirOf, type GlobalFlags, type GrpCommand } from '../../frame/base.ts';
 import { document, tableWidth } from '../../frame/output.ts';
 import { resolveNode } from '../cluster/state.ts';
+import { consoleFolder } from '../console/page.ts';
 import type { Start } from './first-screen.ts';
 import type { ReadyDocument } from './run.ts';
 import { briefMs, TerminalView } from './terminal-view.ts';
@@ -12,13 +14,14 @@ import { briefMs, TerminalView } from './terminal-view.ts';
 export async function viewFor(
   grp: GrpCommand,
   flags: Start['flags'] & Pick<GlobalFlags, 'dir'>,
+  dfsReplicas: number | undefined,
 ): Promise<TerminalView | undefined> {
   const wantsLog = (flags['log-level'] ?? flags['log-format']) !== undefined;
   if (!process.stdout.isTTY || grp.jsonEnabled() || wantsLog) return undefined;
 
   const asked = await resolveNode(undefined, dirOf(flags)).catch(() => undefined);
   return new TerminalView({
-    start: { flags, defaultUrl: asked?.url },
+    start: { flags, defaultUrl: asked?.url, dfsReplicas, hasConsole: existsSync(consoleFolder()) },
     page: () => ({ colours: grp.colours, width: tableWidth(process.stdout) ?? 80 }),
     print: (text) => grp.print(text),
     clock: systemClock(),

@@ -13,6 +13,10 @@ export interface Start {
   readonly flags: Readonly<Record<string, unknown>>;
   /** The HTTP API that a command without `--node` asks. Undefined: it is not known. */
   readonly defaultUrl: string | undefined;
+  /** False: the node runs from sources, and nobody has built the page of the console yet. */
+  readonly hasConsole?: boolean;
+  /** The replication factor of its files, if a flag or a section of the config file sets it. */
+  readonly dfsReplicas?: number | undefined;
 }
 
 /** What the block says of the node. */
@@ -24,7 +28,9 @@ export type ScreenStatus = Pick<
 /** A member of the cluster that is alive. It may be the node itself. */
 export interface ScreenMember {
   readonly name: string;
+  /** With its base port. */
   readonly address: string;
+  readonly tags?: Readonly<Record<string, string>>;
 }
 
 /** The terminal. */
@@ -34,6 +40,8 @@ export interface Page {
 }
 
 const namesMax = 8;
+const dfsReplicasDefault = 3;
+const closingText = 'Ctrl-C stops the node; closing the terminal does not. For its whole log, add --log-level info.';
 
 /** The block for a node. */
 export function firstScreen(status: ScreenStatus, members: readonly ScreenMember[], start: Start, page: Page): string {
@@ -41,7 +49,7 @@ export function firstScreen(status: ScreenStatus, members: readonly ScreenMember
   const state = status.ready ? green('is ready.') : yellow('is running, but cannot serve yet.');
 
   const hasFile = start.flags['cluster-config'] !== undefined;
-  const address = (hasFile ? undefined : seedOf(status)) ?? status.advertised?.address;
+  const { label: addressLabel, address } = addressRow(status, hasFile);
   const reach =
     address !== undefined && isLocal(address) && !hasFile ? ' (for other hosts, start with --bind 0.0.0.0)' : '';
   const ports = Object.entries(status.ports).filter(([role]) => !['http', 'web', 's3'].includes(role));
@@ -49,11 +57,13 @@ export function firstScreen(status: ScreenStatus, members: readonly ScreenMember
   const more = names.length > namesMax ? ` and ${names.length - namesMax} more` : '';
   const rows = Object.entries({
     Roles: status.roles.join(', '),
-    Address: address && address + reach,
+    [addressLabel]: address && address + reach,
     Ports: ports.length > 1 ? ports.map(([role, port]) => `${role} ${port}`).join(', ') : undefined,
-    Console: `${status.http} (also the HTTP API)`,
-    'Web chat': status.web,
-    S3: status.s3?.url,
+    ...(start.hasConsole === false
+      ? { 'HTTP API': `${status.http} (to build the console: ${invocation()} console)` }
+      : { Console: `${status.http} (also the HTTP API)` }),
+    'Web chat': status.web && reachableUrl(status.web, status),
+    S3: status.s3 && reachableUrl(status.s3.url, status),
     Data: status.disk?.folder,
     Members: names.length > 1 ? names.slice(0, namesMax).join(', ') + more : undefined,
   }).flatMap(([label, value]) =>
@@ -63,10 +73,37 @@ export function firstScreen(status: ScreenStatus, members: readonly ScreenMember
   const steps = [joinStep(status, members, start), tryStep(status, start)].flatMap((step) =>
     step === undefined ? [] : [`${wrapAdvice('  ', step.title, page.width)}\n${commandText(step.words, page)}`],
   );
-  const closing = dim(
-    wrapAdvice('', 'Ctrl-C stops the node. For its whole log, add --log-level info.', page.width, ''),
+  const notes = fileServerNotes(status, members, start).map((note) => yellow(wrapAdvice('  ', note, page.width)));
+  const closing = dim(wrapAdvice('', closingText, page.width, ''));
+  return `${[`${bold(status.name)} ${state}`, rows.join('\n'), ...notes, ...steps, closing].join('\n\n')}\n`;
+}
+
+/** `Address` is for `--join`, `Tracker` for `--tracker`, and `Peer` stands under this name in the cluster file. */
+function addressRow(status: ScreenStatus, hasFile: boolean): { label: string; address: string | undefined } {
+  const { advertised, ports } = status;
+  const [first] = Object.keys(ports);
+  const seed = hasFile && first === 'raft' ? undefined : seedOf(status);
+  if (seed !== undefined) return { label: 'Address', address: seed };
+
+  const label = first === 'tracker' ? 'Tracker' : first === 'raft' ? 'Peer' : 'Address';
+  return { label, address: advertised?.address };
+}
+
+/** A server that listens on all addresses has `0.0.0.0` in its URL, which no other host can use. */
+function reachableUrl(url: string, { advertised }: ScreenStatus): string {
+  return url.replace(/(?<=\/\/)(?:0\.0\.0\.0|\[::\]):(\d+)/, (wildcard, port: string) =>
+    advertised === undefined ? wildcard : formatAddress(parseAddress(advertised.address).host, Number(port)),
   );
-  return `${[`${bold(status.name)} ${state}`, rows.join('\n'), ...steps, closing].join('\n\n')}\n`;
+}
+
+/** A file server is ready when it can read. But a put needs a majority of its replicas. */
+function fileServerNotes({ name, roles }: ScreenStatus, members: readonly ScreenMember[], start: Start): string[] {
+  const others = members.filter((member) => member.name !== name && /\bdfs:/.test(member.tags?.['ports'] ?? ''));
+  const needed = Math.floor((start.dfsReplicas ?? dfsReplicasDefault) / 2) + 1;
+  if (!roles.includes('dfs') || others.length + 1 >= needed) return [];
+
+  const alone = others.length === 0 ? ' If this node stays alone, start it with --dfs-replicas 1.' : '';
+  return [`A put fails until ${needed} file servers run.${alone}`];
 }
 
 function isLocal(address: string): boolean {
@@ -78,7 +115,10 @@ function isLocal(address: string): boolean {
  * not the base port: a node with only the chat advertises port 7950, and others join 7946.
  */
 function seedOf({ advertised, ports }: ScreenStatus): string | undefined {
-  const base = ports.swim ?? (ports.raft === undefined ? undefined : ports.raft - portOffsets.raft);
+  const [joined] = (['gms', 'raft'] as const).flatMap((role) =>
+    ports[role] === undefined ? [] : ports[role] - portOffsets[role],
+  );
+  const base = ports.swim ?? joined;
   if (advertised === undefined || base === undefined) return undefined;
   const { host, port } = parseAddress(advertised.address);
   const [first = port] = Object.values(ports);
@@ -131,7 +171,9 @@ function joinStep(status: ScreenStatus, members: readonly ScreenMember[], { flag
   if (address === undefined) return messengerStep(status);
   const { host, port } = parseAddress(address);
 
-  const words = ['node start', ...[...sharedFlags, ...protectingFlags].flatMap((name) => flagWords(name, flags[name]))];
+  // One replica is for a node that stays alone.
+  const names = [...sharedFlags, ...protectingFlags].filter((name) => name !== 'dfs-replicas' || flags[name] !== 1);
+  const words = ['node start', ...names.flatMap((name) => flagWords(name, flags[name]))];
   const { 'data-dir': dataDir, 'cluster-config': file } = flags;
   if (file !== undefined) {
     const own = ['--name NAME', ...flagWords('cluster-config', file), '--data-dir DIR'];

@@ -100,9 +100,13 @@ A role of your own is a module whose default export comes from defineRole of @gr
   },
   flags: {
     ...nodeFlags,
-    name: text('unique name of the node: letters, digits, dots, hyphens (default: host-port); also --id', 'NAME', {
-      aliases: ['id'],
-    }),
+    name: text(
+      'unique name of the node: letters, digits, dots, hyphens (default: host and port of its first role); also --id',
+      'NAME',
+      {
+        aliases: ['id'],
+      },
+    ),
     bind: text('address and first port to listen on (default: 127.0.0.1:7946; port 0: free ports)', 'H:P'),
     advertise: text('address where others reach this node, if it is not --bind; its port moves all ports', 'H:P'),
     join: list('addresses or DNS names of any members, separated by commas', 'H:P'),
@@ -119,7 +123,10 @@ A role of your own is a module whose default export comes from defineRole of @gr
       'how to start a node, with {name} for its name; shown when one is down (default: that of systemd or Kubernetes)',
       'COMMAND',
     ),
-    'log-file': text('append the log to this file (mode 600) instead of stderr', 'FILE'),
+    'log-file': text(
+      'append the log to this file (mode 600) instead of stderr; for dates, add --log-format json',
+      'FILE',
+    ),
     'log-level': choice('lowest level that is logged (default: info)', ['debug', 'info', 'warn', 'error']),
     'ready-file': text('file that the node writes when it works: {pid,name,http,ports}', 'FILE'),
     record: text('file for a recording of the node, for "lab replay" and "lab export"', 'FILE'),
@@ -184,7 +191,7 @@ A role of your own is a module whose default export comes from defineRole of @gr
       isTimeoutGiven: flags.timeout !== undefined,
     };
     if (shared.roleOptions?.web?.address !== undefined) await buildPage(this);
-    const view = await viewFor(this, { ...flags, role });
+    const view = await viewFor(this, { ...flags, role }, shared.roleOptions?.dfs?.replicas);
     await runNode(spec, {
       view,
       isLogHidden: view !== undefined && process.stderr.isTTY && flags['log-file'] === undefined,

@@ -1,10 +1,21 @@
 // What `grp node start` shows in a terminal instead of its log: the first screen, then members, leaders and warnings.
-import { isRecord, sanitizeText, type Cancel, type Clock, type LogFields, type LogLevel } from '@grp/core';
+import { isRecord, type Cancel, type Clock, type LogFields, type LogLevel } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
 import type { HostEvent } from '@grp/host';
 import type { NodeStatus } from '@grp/node';
 import { wrapAdvice } from '../../frame/output.ts';
 import { firstScreen, type Page, type ScreenMember, type ScreenStatus, type Start } from './first-screen.ts';
+import { isOwnEvent, logText, safe, warningText } from './log-text.ts';
+import {
+  groupMembers,
+  groupNews,
+  noMembers,
+  serverNews,
+  swimNews,
+  trackerNews,
+  type KnownMembers,
+  type MemberNews,
+} from './member-news.ts';
 
 /** The parts of a node that the view reads. */
 export interface ViewedNode {
@@ -31,18 +42,8 @@ const lookMs = 250;
 /** With more warnings than these, the first screen comes after them. */
 const heldMax = 20;
 
-/** The log lines of grp with these first words only tell how it works, unless they are warnings. */
-const ownNouns = /^(?:node|swim|gms|raft|kv|chat|dfs|tracker|client|link|network|storage|tls|s3|web)\./;
 /** The view says this in its own words, or the command does at its end. */
 const repeatedEvents = /^(?:node\.(?:ready|not-ready|failed)|gms\.blocked)$/;
-/** The fields of a log line that are sentences. */
-const sentenceFields: readonly string[] = ['message', 'problem', 'reason', 'why'];
-
-const memberTexts: ReadonlyMap<string, string> = new Map([
-  ['join', 'has joined'],
-  ['leave', 'has left'],
-  ['down', 'is down'],
-]);
 
 type Tone = 'green' | 'yellow' | 'red';
 
@@ -57,7 +58,10 @@ export class TerminalView {
   readonly #servers = new Map<string, string>();
   /** Warnings of the start, which follow the first screen. */
   readonly #held: string[] = [];
+  readonly #members = noMembers();
   #name = '';
+  /** With the membership, its events stand for those of the multicast group and of the Raft groups. */
+  #hasSwim = false;
   #phase: 'starting' | 'shown' | 'stopping' = 'starting';
   /** The reasons why the node is not ready, as the screen has named them. Empty: it is ready. */
   #told: readonly string[] = [];
@@ -72,11 +76,12 @@ export class TerminalView {
   /** Call this before the node starts. */
   follow(node: ViewedNode): void {
     this.#name = node.status().name;
+    this.#hasSwim = node.swim !== undefined;
     node.on((event) => {
       if (event.type === 'stopping') this.#onStopping();
       if (event.type !== 'published') return;
       this.#onEvent(event.event);
-      if (node.swim === undefined) this.#onServers(event.event);
+      if (!this.#hasSwim) this.#onServers(event.event);
     });
 
     const beganAt = this.#options.clock.now();
@@ -91,18 +96,14 @@ export class TerminalView {
   /** Gets every line of the log. Shows warnings, and what jobs and other people's roles say. */
   log(level: LogLevel, event: string, fields: LogFields = {}): void {
     if (event === 'node.stopped' && this.#phase === 'stopping') return this.#line(`${this.#name} has stopped.`);
-    if (level === 'debug' || (level === 'info' && ownNouns.test(event)) || repeatedEvents.test(event)) return;
+    this.#showNews([...trackerNews(event, fields), ...(this.#hasSwim ? [] : serverNews(event, fields))]);
+    if (level === 'debug' || (level === 'info' && isOwnEvent(event)) || repeatedEvents.test(event)) return;
     // While the node is not ready, it has said what it waits for.
     if (event === 'gms.stalled' && (this.#phase === 'starting' || this.#told.length > 0)) return;
     if (event === 'node.join-failed' && this.#told.length > 0) return;
 
-    const { hint, ...others } = fields;
-    const entries = Object.entries(others).filter(([, value]) => value !== undefined && value !== '');
-    const sentences = entries.filter(isSentence).map(([, value]) => safe(value));
-    const values = entries.filter((entry) => !isSentence(entry)).map(([key, one]) => `${key}=${safe(one)}`);
     const label = { info: '', warn: 'Warning: ', error: 'Error: ' }[level];
-    const lines = [label + safe([event, ...values].join(' ')), ...sentences, ...(hint ? [safe(hint)] : [])];
-    const text = this.#stamped(lines.join('\n'), toneOf[level]);
+    const text = this.#stamped(label + (level === 'info' ? logText : warningText)(event, fields), toneOf[level]);
 
     // A node that waits for its address or its disk has no first screen for a long time.
     const canWait = this.#phase === 'starting' && level !== 'error' && event !== 'node.waits';
@@ -138,8 +139,8 @@ export class TerminalView {
 
   #showFirst(node: ViewedNode, status: ReturnType<ViewedNode['status']>): void {
     const { start, page, print } = this.#options;
-    const members = node.swim?.members().filter((one) => one.status === 'alive' || one.status === 'suspect') ?? [];
-    print(firstScreen(status, members, start, page()));
+    const living = node.swim?.members().filter((one) => one.status === 'alive' || one.status === 'suspect');
+    print(firstScreen(status, living ?? groupMembers(this.#members), start, page()));
     this.#phase = 'shown';
 
     this.#release();
@@ -160,15 +161,17 @@ export class TerminalView {
 
   #onEvent({ noun, type, member, group, leaderNode, view }: Readonly<Record<string, unknown>>): void {
     if (noun === 'raft' && type === 'role') return this.#onLeader(String(group), leaderNode);
-    if (noun === 'gms' && type === 'view' && isRecord(view)) {
-      const [first] = view['members'] as readonly { readonly name: string }[];
-      return this.#onLeader('the multicast group', first?.name);
-    }
+    if (noun === 'swim') return this.#showNews(swimNews(this.#members, this.#name, type, member));
+    if (noun !== 'gms' || type !== 'view' || !isRecord(view)) return;
 
-    const text = noun === 'swim' ? memberTexts.get(String(type)) : undefined;
-    if (text === undefined || !isRecord(member) || member['name'] === this.#name || this.#phase !== 'shown') return;
-    const from = type === 'join' ? ` from ${safe(member['address'])}` : '';
-    this.#line(`${safe(member['name'])} ${text}${from}.`, type === 'down' ? 'red' : undefined);
+    const members = view['members'] as KnownMembers['group'];
+    if (!this.#hasSwim) this.#showNews(groupNews(this.#members, this.#name, members));
+    this.#onLeader('the multicast group', members[0]?.name);
+  }
+
+  #showNews(news: readonly MemberNews[]): void {
+    if (this.#phase !== 'shown') return;
+    for (const { text, isFailure } of news) this.#line(text, isFailure === true ? 'red' : undefined);
   }
 
   #onServers({ noun, type, group, voters, learners }: Readonly<Record<string, unknown>>): void {
@@ -213,17 +216,7 @@ export class TerminalView {
   }
 }
 
-/** Some lines have a code in such a field, such as `no-token`. */
-function isSentence([key, value]: readonly [string, unknown]): boolean {
-  return sentenceFields.includes(key) && safe(value).includes(' ');
-}
-
 /** The text of a reason may have counters, so it is not compared. */
 function keyOf({ role, code }: NodeStatus['notReady'][number]): string {
   return `${role} ${code}`;
-}
-
-/** Names and texts may come from other nodes. */
-function safe(value: unknown): string {
-  return sanitizeText(typeof value === 'string' ? value : (JSON.stringify(value) ?? ''), { lengthMax: 1_024 });
 }
