@@ -1,17 +1,19 @@
-// `dfs put -r`, and `put` and `get` without a second name.
+// `dfs put -r` and `rm -r`, and `put` and `get` without a second name.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { killClusterNow } from '../src/commands/cluster/control.ts';
-import { getBytes, putBytes } from '../src/commands/dfs/files.ts';
+import { filePath, getBytes, objectHeaders, putBytes } from '../src/commands/dfs/files.ts';
 import { prefixOfPut, putDirectory } from '../src/commands/dfs/put-directory.ts';
 import { NodeClient } from '../src/client/http-client.ts';
 import { cliError } from '../src/frame/errors.ts';
 import { openTarget, TransferProgress } from '../src/frame/transfer.ts';
 import { clientsOf } from './support/files.ts';
 import { grpArgs, runGrp } from './support/process.ts';
+import { grp } from './support/run.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'grp-directories-'));
 const cluster = join(root, 'project', '.grp');
@@ -171,6 +173,58 @@ test('an error of the store ends the work, and says how many files it has', asyn
     hint: expect.stringContaining('--if-absent'),
   });
   expect(tries).toBeLessThanOrEqual(18);
+});
+
+/** Runs `grp dfs … --json` in this process. */
+async function dfsHere(...argv: readonly string[]) {
+  const { code, lines } = await grp('dfs', ...argv, '--json', '--dir', cluster);
+  return { code, ...lines[0] };
+}
+
+test('put -r --skip-unchanged stores only new, changed and removed files', async () => {
+  const dir = folderWith('nightly', {
+    same: 'a',
+    empty: '',
+    large: 'b'.repeat(2_000_000),
+    edited: 'one',
+    removed: 'c',
+  });
+  const night = () => dfsHere('put', '-r', dir, '--skip-unchanged');
+  expect(await night()).toMatchObject({ code: 0, files: 5, unchanged: 0 });
+  expect(await night()).toMatchObject({ code: 0, files: 0, unchanged: 5 });
+
+  folderWith('nightly', { edited: 'two', new: 'd' });
+  await dfsHere('rm', 'nightly/removed');
+  expect(await night()).toMatchObject({ code: 0, files: 3, unchanged: 3 });
+  expect([await stored('nightly/edited'), await stored('nightly/removed')]).toEqual(['two', 'c']);
+  expect(await dfsHere('put', join(dir, 'same'), '--skip-unchanged')).toMatchObject({ code: 2 });
+});
+
+test('rm -r needs --yes, removes only its directory, and can be undone', async () => {
+  const clients = await clientsOf(cluster);
+  const { version } = await putBytes(clients, 'photos/a/1', Buffer.from('one'));
+  for (const name of ['photos/2', 'photos-old/3', 'photos.txt']) await putBytes(clients, name, Buffer.from('x'));
+  await clients[0]?.upload(filePath('photos/../object'), Readable.from([Buffer.from('x')]), { headers: objectHeaders });
+
+  const leadsTo = (text: string) => ({
+    code: 3,
+    error: { code: 'DFS_NOT_FOUND', hint: expect.stringContaining(text) },
+  });
+  expect(await dfsHere('rm', 'photos/')).toMatchObject(leadsTo(`dfs rm -r photos/ --dir ${cluster}`));
+  expect(await dfsHere('get', 'photos', root)).toMatchObject(leadsTo('dfs export copy --prefix photos/ --dir'));
+  expect(await dfsHere('rm', '-r', 'photos')).toMatchObject({
+    code: 2,
+    error: { hint: expect.stringContaining('--yes') },
+  });
+
+  expect(await dfsHere('rm', '-r', 'photos', '--yes')).toMatchObject({ code: 0, files: 3, bytes: 5, changed: [] });
+  expect(await dfsHere('ls', 'photos')).toMatchObject({ files: [{ name: 'photos-old/3' }, { name: 'photos.txt' }] });
+  expect(await dfsHere('rm', '-r', 'photos', '--yes')).toMatchObject(leadsTo('dfs ls'));
+  expect(await dfsHere('restore-version', 'photos/a/1', String(version))).toMatchObject({ code: 0 });
+
+  expect(await dfsHere('rm', '-r', 'photos/', '--yes', '--erase')).toMatchObject({ code: 0, files: 1 });
+  expect(await dfsHere('versions', 'photos/a/1')).toMatchObject({ code: 3 });
+  expect(await dfsHere('rm', '-r', 'photos.txt', '--yes')).toMatchObject({ code: 0, files: 1 });
 });
 
 test('put and get need no second name, and such a get overwrites nothing', () => {

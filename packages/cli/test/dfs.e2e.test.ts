@@ -106,7 +106,7 @@ test('people see the order of versions, get several at once, and learn that only
     numbers.push((await putBytes(clients, 'dir/v.txt', Buffer.from(text))).version);
   expect((await grp('dfs', 'delete', 'dir/v.txt', ...here)).code).toBe(0);
   writeFileSync(join(dir, 'four'), 'four');
-  expect((await grp('dfs', 'put', join(dir, 'four'), 'dir/v.txt', ...here)).stdout).toContain('It is the 4th of');
+  expect((await grp('dfs', 'put', join(dir, 'four'), 'dir/v.txt', ...here)).stdout).toContain('dir/v.txt: version');
   expect((await grp('dfs', 'versions', 'dir/v.txt', ...here)).stdout).toMatch(/4th[^]*removed[^]*3rd[^]*2nd[^]*1st/);
   const folder = join(dir, 'versions');
   expect((await json('get-versions', 'dir/v.txt', '3', folder)).code).toBe(0);

@@ -117,6 +117,7 @@ grp dfs setrep 3
 grp dfs repair # again
 grp dfs export exported
 grp dfs put -r exported
+grp dfs rm -r exported --yes
 grp dfs backup files.backup
 grp dfs restore files.backup --check
 grp dfs restore-version file $(grp dfs stat file --json | grep -o '"version":[0-9]*' | head -n 1 | cut -d : -f 2)

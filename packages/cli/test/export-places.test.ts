@@ -1,23 +1,58 @@
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test } from 'vitest';
-import { exportPlaces } from '../src/commands/dfs/export.ts';
+import { exportPlaces } from '../src/commands/dfs/export-places.ts';
 
-test('a name is its path below the directory', () => {
-  const places = exportPlaces('out');
-  expect(places.pathOf('notes/2026/ä b.txt')).toBe(join('out', 'notes', '2026', 'ä b.txt'));
+test('a name is its path below the directory', async () => {
+  const out = join(await temporaryFolder(), 'out');
+  const places = exportPlaces(out);
+  expect(places.pathOf('notes/2026/ä b.txt')).toBe(join(out, 'notes', '2026', 'ä b.txt'));
   expect(places.renamed).toEqual([]);
 });
 
-test('names that would meet in one path get places of their own, and are listed', () => {
-  const places = exportPlaces('out');
+test('names that would meet in one path get places of their own, and are listed', async () => {
+  const out = join(await temporaryFolder(), 'out');
+  const places = exportPlaces(out);
   const names = ['a', 'A', 'a/b', 'c/d', 'c', 'c//d', 'e/', 'x\\y', 'y'.repeat(256), 'grp-renamed/1', 'grp-renamed'];
   const paths = names.map((name) => places.pathOf(name));
   expect(new Set(paths).size).toBe(names.length);
   expect(places.renamed.map(({ name }) => name)).toEqual(names.filter((name) => name !== 'a' && name !== 'c/d'));
 });
 
-test('no name leaves the directory', () => {
-  const places = exportPlaces('out');
+test('no name leaves the directory', async () => {
+  const out = join(await temporaryFolder(), 'out');
+  const places = exportPlaces(out);
   for (const name of ['photos/../../x', 'photos/..', 'photos/./a', 'photos/a\0b', 'photos/..\\x'])
-    expect(places.pathOf(name)).toMatch(/^out.grp-renamed.\d$/);
+    expect(places.pathOf(name)).toMatch(/out.grp-renamed.\d$/);
+});
+
+test('a later export gives a name its old number, and other names new ones', async () => {
+  const out = await temporaryFolder();
+  const numbers = (...names: readonly string[]): readonly string[] => {
+    const { pathOf } = exportPlaces(out);
+    return names.map((name) => pathOf(name).slice(join(out, 'grp-renamed/').length));
+  };
+  mkdirSync(join(out, 'grp-renamed'));
+  writeFileSync(join(out, 'grp-renamed', '1'), 'from 0.4.0');
+
+  expect(numbers('a//1', 'a//2')).toEqual(['2', '3']);
+  expect(numbers('b//1', 'a//2', 'b//2')).toEqual(['4', '3', '5']);
+});
+
+test('two exports at the same time never share a number', async () => {
+  const out = await temporaryFolder();
+  const [one, other] = [exportPlaces(out), exportPlaces(out)];
+  const paths = [one.pathOf('a//1'), other.pathOf('b//1'), one.pathOf('a//2'), other.pathOf('b//2')];
+  expect(new Set(paths).size).toBe(4);
+});
+
+test('a file replaces its earlier export, but nothing in a directory of its name, and no file that is spelt otherwise', async () => {
+  const out = await temporaryFolder();
+  mkdirSync(join(out, 'a'));
+  for (const name of ['a/a', 'same', 'img']) writeFileSync(join(out, name), '');
+  const places = exportPlaces(out, (path) => path.replace(/img$/, 'IMG')); // as a file system that ignores case
+
+  for (const name of ['a', 'same', 'img']) places.pathOf(name);
+  expect(places.renamed.map(({ name }) => name)).toEqual(['a', 'img']);
 });

@@ -54,8 +54,25 @@ test('a flag that is not declared takes a value only from the command line or --
   expect(await parsed('--prefix', 'typed/')).toMatchObject({ prefix: 'typed/' });
 });
 
+test('no variable and no file makes a removal recursive', async () => {
+  const config = await configWith('recursive: true\nyes: true\n');
+  // With -r, the command would refuse --if-version before it reads --node.
+  const remove = (...argv: string[]) => grp('dfs', 'rm', 'a', '--if-version', '1', '--node', 'http://a/b', ...argv);
+  expect((await remove('-r')).stderr).toContain('for a single file');
+
+  expect((await remove('--config', config)).stderr).toMatch(
+    /recursive in .* not used[^]*yes in .* not used[^]*not the URL/,
+  );
+  vi.stubEnv('GRP_CONFIG', config);
+  vi.stubEnv('GRP_RECURSIVE', 'true');
+  expect((await remove()).stderr).toMatch(/^grp: .* is not the URL/);
+});
+
 test('all flags of 0.4.0 take shared values', () => {
-  const later: string[] = [];
+  const later = [
+    'dfs:put --skip-unchanged',
+    ...['dfs:rm', 'dfs:delete'].flatMap((id) => [`${id} --recursive`, `${id} --yes`]),
+  ];
   const undeclared = Object.entries(COMMANDS).flatMap(([id, { flags }]) =>
     Object.keys(flags).flatMap((flag) => (sharedEffect(id, flag) === undefined ? `${id} --${flag}` : [])),
   );

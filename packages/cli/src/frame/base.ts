@@ -27,7 +27,7 @@ import { locateNode, namedNodes } from '../client/locate.ts';
 import { globalFlags, withVariables } from './flags.ts';
 import { watchLevels } from './level-rise.ts';
 import { onlyPrints, setOnlyPrinting } from './pipes.ts';
-import { sharedEffect, sharedValueNotes } from './shared-flags.ts';
+import { sharedEffect, sharedValueNotes, typedOnlyFlags } from './shared-flags.ts';
 import {
   coloursFor,
   type Colours,
@@ -108,7 +108,10 @@ export abstract class GrpCommand extends Command {
     const given = givenFlags(argv, table);
     const missing = Object.keys(table).filter((name) => !given.has(name));
     const inFile = config === undefined ? {} : this.#valuesOf(config, argv, missing);
-    const file = config?.isShared === true ? without(inFile, unshared) : inFile;
+    const file = without(inFile, config?.isShared === true ? unshared : typedOnlyFlags(id));
+    for (const flag of config?.isShared === false ? typedOnlyFlags(id) : [])
+      if (flag in inFile && !given.has(flag))
+        this.#warnOnce(`grp: ${flag} in ${config?.file} is not used. This command takes only --${flag}.`);
     this.#sources = sourcesOf(missing, environment, { name: config?.file, values: file });
     if (isFirst)
       for (const line of misspeltVariables(process.env, Object.keys(table), () => this.#allFlags())) this.say(line);
@@ -123,10 +126,10 @@ export abstract class GrpCommand extends Command {
     this.#colourless = flags['no-color'];
     const shared = this.#sources.filter(({ source }) => source !== config?.file || config.isShared);
     for (const line of sharedValueNotes(id, shared, parsed.flags)) this.#warnOnce(line);
+    for (const line of barePortNotes(parsed.flags)) this.#warnOnce(line);
     setOnlyPrinting(onlyPrints(id, parsed.flags));
 
     // oclif sorts `argv`, and thereby moves a word that occurs twice.
-    for (const line of barePortNotes(parsed.flags)) this.#warnOnce(line);
     const words = parsed.raw.filter(({ type }) => type === 'arg').map(({ input }) => input);
     return { ...parsed, argv: words };
   }

@@ -123,6 +123,20 @@ const declared: Readonly<Record<string, Partial<Record<Effect, string>>>> = {
   'tracker:policy': { sets: 'access group-key-file allow deny limit moderated secret' },
 };
 
+/**
+ * These flags make a command remove more, or without a question. They count only on the command line, not even in the
+ * file of `--config`, where `recursive: true` may be meant for `dfs put`.
+ */
+const typedOnly: Readonly<Record<string, readonly string[]>> = {
+  'dfs:delete': ['recursive', 'yes'],
+  'dfs:rm': ['recursive', 'yes'],
+};
+
+/** The flags of the command `id` that no variable and no file sets. */
+export function typedOnlyFlags(id: string): readonly string[] {
+  return typedOnly[id] ?? [];
+}
+
 /** Undefined: this flag of the command `id` takes no shared value. */
 export function sharedEffect(id: string, flag: string): Effect | undefined {
   if (connectionFlags.has(flag)) return 'sets';

@@ -48,8 +48,16 @@ const verifiedSurplus: readonly ChangedLine[] = [
   why: 'Without a read of another replica, the master could delete the only intact one.',
 }));
 
+const withoutOrderLine: ChangedLine = {
+  file: 'cli/test/dfs.e2e.test.ts',
+  before: "toContain('It is the 4th of')",
+  after: "toContain('dir/v.txt: version')",
+  why: 'The text of a put no longer gives the place of the version, which people took for its number.',
+};
+
 /** By release. Prefer this to a meant difference if a test checks several things. */
 export const changedLines: Readonly<Record<string, readonly ChangedLine[]>> = {
+  '475ed8a': [withoutOrderLine],
   a8d621e: [
     ...verifiedSurplus,
     {

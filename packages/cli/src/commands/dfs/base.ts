@@ -1,6 +1,9 @@
-import { GrpError, sanitizeText } from '@grp/core';
+import { GrpError, sanitizeText, shellWord } from '@grp/core';
 import { dfsApi, type Fields, type Given, type Route } from '@grp/node/api';
 import { GrpCommand, type GlobalFlags } from '../../frame/base.ts';
+import { invocation } from '../../frame/errors.ts';
+import { toGrpError } from '../../frame/exit.ts';
+import { reworded } from '../../client/failure.ts';
 import { GroupClient } from '../../client/group-client.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import { lookUp } from '../cluster/state.ts';
@@ -8,7 +11,10 @@ import { checkName, lookAlikes } from './files.ts';
 import { allPages } from './pages.ts';
 
 /** A little longer than the store waits without progress, so that its own error arrives. */
-const transferTimeoutMs = 40_000;
+export const transferTimeoutMs = 40_000;
+
+/** The flags without which a command in a hint would ask another store, or none. */
+const placeFlags = ['node', 'dir', 'config', 'token-file', 'tls-ca', 'tls-cert', 'tls-key'] as const;
 
 /** The base of the file commands. It chooses the nodes and shows the progress. */
 export abstract class DfsCommand extends GrpCommand {
@@ -72,6 +78,41 @@ export abstract class DfsCommand extends GrpCommand {
       return form;
     }
     return name;
+  }
+
+  /**
+   * The result of work on one file. If no file has this name, but a directory does, the error says what to do instead.
+   * @param advice gets the name of the directory, with its slash
+   */
+  async unlessDirectory<Result>(
+    work: Promise<Result>,
+    name: string,
+    flags: GlobalFlags,
+    advice: (prefix: string) => string,
+  ): Promise<Result> {
+    try {
+      return await work;
+    } catch (cause) {
+      if (!(cause instanceof GrpError) || cause.code !== 'DFS_NOT_FOUND') throw cause;
+      const prefix = name.endsWith('/') ? name : `${name}/`;
+      const listed = await this.request(dfsApi.ls, { prefix, limit: 1 }, flags).catch(() => undefined);
+      if (listed === undefined || hasNoFiles(listed)) throw cause;
+      throw reworded(cause, { hint: `${prefix} is a directory. ${advice(prefix)}` });
+    }
+  }
+
+  /** Another file command for the same store, for a hint. */
+  commandText(words: string, flags: GlobalFlags): string {
+    const typed = placeFlags.filter((flag) => this.isTyped(flag));
+    return [invocation(), 'dfs', words, ...typed.map((flag) => `--${flag} ${shellWord(flags[flag] ?? '')}`)].join(' ');
+  }
+
+  protected override async catch(error: Error): Promise<never> {
+    const isRecursiveGet = this.id === 'dfs:get' && this.argv.some((word) => /^(?:-[rR]|--recursive)$/.test(word));
+    const failure = toGrpError(error);
+    if (!isRecursiveGet || failure.code !== 'CLI_UNKNOWN_FLAG') return super.catch(error);
+    const hint = `To save the files of a directory, such as photos/: ${invocation()} dfs export copy --prefix photos/`;
+    return super.catch(reworded(failure, { hint }));
   }
 }
 

@@ -1,45 +1,12 @@
 // Copies the newest versions of files into a directory, also from a store without a majority.
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { GrpError } from '@grp/core';
 import { dfsApi, type ListDocument } from '@grp/node/api';
 import type { NodeClient } from '../../client/http-client.ts';
 import { openTarget, type Target } from '../../frame/transfer.ts';
 import { makeFolder } from '../cluster/state.ts';
+import { exportPlaces } from './export-places.ts';
 import { fetchFile, type Found } from './files.ts';
-
-/** The directory for files whose names cannot be paths. */
-const otherFolder = 'grp-renamed';
-
-/**
- * Chooses a path in a directory for each name in a store. Names that some file systems do not distinguish (`A` and `a`,
- * `a//b` and `a/b`), that are no path inside the directory, and a file with the name of a directory (`a` and `a/b`), get a number instead, on every system.
- */
-export function exportPlaces(dir: string) {
-  /** The files whose names cannot be their paths. */
-  const renamed: { readonly name: string; readonly path: string }[] = [];
-  const files = new Set<string>();
-  const folders = new Set<string>([otherFolder]);
-  const claim = (name: string): boolean => {
-    const parts = name.normalize('NFC').toLowerCase().split('/');
-    // S3 clients can store `a/../../b`. A backslash separates directories on some systems, and no system supports longer parts.
-    const isPath = parts.every((part) => !/^\.{0,2}$|[\\\0]/.test(part) && Buffer.byteLength(part) <= 255);
-    const whole = parts.join('/');
-    const above = parts.slice(1).map((_, index) => parts.slice(0, index + 1).join('/'));
-    if (!isPath || files.has(whole) || folders.has(whole)) return false;
-    if (above[0] === otherFolder || above.some((folder) => files.has(folder))) return false;
-    files.add(whole);
-    for (const folder of above) folders.add(folder);
-    return true;
-  };
-  /** Call it once for each name. */
-  const pathOf = (name: string): string => {
-    if (claim(name)) return join(dir, ...name.split('/'));
-    const path = join(dir, otherFolder, String(renamed.length + 1));
-    renamed.push({ name, path });
-    return path;
-  };
-  return { renamed, pathOf };
-}
 
 /** How many files are written at the same time, because small ones mostly wait for the disk. */
 const filesAtOnce = 8;

@@ -5,9 +5,8 @@ import { plural, problemOf, sanitizeText, shellWord } from '@grp/core';
 import { bytesText, dfsApi, fileQuery, ordinal, s3Api, type PutDocument } from '@grp/node/api';
 import { cliError, invocation, usageError } from '../../frame/errors.ts';
 import { command, dirOf } from '../../frame/base.ts';
-import type { NodeClient } from '../../client/http-client.ts';
 import { makeFolder } from '../cluster/state.ts';
-import { fetchFile, sendFile, openSource, nameOfPut, filePath } from './files.ts';
+import { fetchFile, sendFile, openSource, nameOfPut, type FetchOptions } from './files.ts';
 import { transfer, writeToStdout, openTarget } from '../../frame/transfer.ts';
 import { argument, optionalArgument, text, toggle } from '../../frame/flags.ts';
 import { parseWhole } from '../../frame/values.ts';
@@ -16,6 +15,7 @@ import { Flags } from '../../frame/oclif.ts';
 import type { ExportReport } from './export.ts';
 import { commandOf, flagsOf } from '../../frame/route-command.ts';
 import { DfsCommand } from './base.ts';
+import { removeCommand } from './remove.ts';
 import { DfsRepair, DfsSetrep } from './replicas.ts';
 
 /** Converts `0-99`, `100-` or `-100` to a range of HTTP: `bytes=…`. @throws GrpError DFS_RANGE */
@@ -56,6 +56,7 @@ Exit code 1: some files could not be read. The command lists them; all others ar
 const DfsExport = command(DfsCommand, {
   summary: 'Save all readable files into a directory, and list the others',
   description: `Saves the newest version of each file. Works without a majority: the names then come from one node, and the latest changes may be missing. Use --node to try several nodes, and keep the best result.
+A name that cannot be a path gets a number in DIR/grp-renamed, and keeps it in later exports.
 Exit code 1: some files are missing.`,
   examples: {
     Everything: 'grp dfs export rescued',
@@ -117,9 +118,12 @@ To save all files of a directory: grp dfs export DIR --prefix logs/`,
     const range = flags.range === undefined ? undefined : parseRange(flags.range);
     const clients = await this.clients(flags);
     const common = { clients, name, version: flags.version, local: flags.local, range, freesPieces: true };
+    const exporting = (prefix: string): string =>
+      `To save its files: ${this.commandText(`export copy --prefix ${shellWord(prefix)}`, flags)}`;
+    const fetch = (options: FetchOptions) => this.unlessDirectory(fetchFile(options), name, flags, exporting);
     if (args.dst === '-') {
       if (this.jsonEnabled()) throw cliError('DFS_STDOUT_TAKEN');
-      await fetchFile({ ...common, onFound: () => {}, write: writeToStdout });
+      await fetch({ ...common, onFound: () => {}, write: writeToStdout });
       return undefined;
     }
     const leftover = () => ['nothing was saved', 'What was there before is unchanged. Get it again.'] as const;
@@ -127,7 +131,7 @@ To save all files of a directory: grp dfs export DIR --prefix logs/`,
       this,
       { label: name, open: () => openTarget(args.dst ?? '.', name, { isNew: args.dst === undefined }), leftover },
       ({ signal, progress, write }) =>
-        fetchFile({
+        fetch({
           ...common,
           signal,
           write,
@@ -217,6 +221,7 @@ With -r, stores all files below a directory; DIR/. leaves the directory's own na
     'Under another name': 'grp dfs put report.pdf reports/2026/first.pdf',
     'Into a directory, under its own name': 'grp dfs put report.pdf reports/2026/',
     'A directory': 'grp dfs put -r photos',
+    'Each night, without new versions of unchanged files': 'grp dfs put -r photos --skip-unchanged',
     'From a pipe': 'grp dfs put - backups/home.tar',
     'Only if nobody has changed it since version 42': 'grp dfs put config.json config.json --if-version 42 --json',
   },
@@ -228,6 +233,7 @@ With -r, stores all files below a directory; DIR/. leaves the directory's own na
   },
   flags: {
     recursive: Flags.boolean({ char: 'r', description: 'store a directory with all files below it' }),
+    'skip-unchanged': toggle('with -r: leave out files whose newest version has the same content'),
     ...flagsOf(fileQuery.put),
   },
   async run({ args, flags }) {
@@ -247,6 +253,9 @@ With -r, stores all files below a directory; DIR/. leaves the directory's own na
         clusterDir: dirOf(flags),
         conditions,
         storedName,
+        ...(flags['skip-unchanged'] && {
+          stat: (name: string) => this.ask(flags, (client) => client.ask(dfsApi.stat, { name })),
+        }),
       };
       const { result } = await transfer(this, { label: args.src, leftover: leftoverOfPut }, ({ signal, progress }) =>
         putDirectory({ ...options, signal, progress }),
@@ -256,6 +265,7 @@ With -r, stores all files below a directory; DIR/. leaves the directory's own na
       return this.show(report, () => putReportText(place.prefix, result));
     }
 
+    if (flags['skip-unchanged']) throw usageError('--skip-unchanged is for a directory, with -r.');
     const name = await this.storedName(flags, await nameOfPut(args.src, args.name));
     const clients = await this.clients(flags);
     const source = await openSource(args.src);
@@ -283,23 +293,14 @@ With -r, stores all files below a directory; DIR/. leaves the directory's own na
           onSent: () => (isSent = true),
         }),
     ).finally(() => source.close());
-    // The file is stored, so it is no error if its order cannot be found.
-    const listing = this.jsonEnabled()
-      ? undefined
-      : clients[0].ask(dfsApi.versions, { name, limit: 1 }, { timeoutMs: orderTimeoutMs });
-    const [newest] = (await listing?.catch(() => undefined))?.versions ?? [];
-    return this.show(put, () => putText(put, newest?.version === put.version ? newest.order : undefined));
+    return this.show(put, () => putText(put));
   },
 });
 
-const orderTimeoutMs = 1_000;
-
 /** The new version, for people. */
-function putText({ name, version, bytes, sha256, replicas }: PutDocument, order: number | undefined): string {
-  const place =
-    order === undefined ? '' : `\nIt is the ${ordinal(order)} of the versions that the store keeps of this file.`;
+function putText({ name, version, bytes, sha256, replicas }: PutDocument): string {
   const where = replicas.length === 0 ? '' : `, on ${replicas.join(', ')}`;
-  return `${sanitizeText(name)}: version ${version}, ${bytesText(bytes)}${sanitizeText(where)}\nsha256 ${sanitizeText(sha256)}${place}`;
+  return `${sanitizeText(name)}: version ${version}, ${bytesText(bytes)}${sanitizeText(where)}\nsha256 ${sanitizeText(sha256)}`;
 }
 
 /** A flag that may be given several times. Names can contain commas. */
@@ -340,30 +341,6 @@ Exit code 1: the store has other versions of a file, a version stays unreadable,
     return restoreFiles(this, { path: file, clients: await this.clients(flags), choice, dryRun: flags['dry-run'] });
   },
 });
-
-function removeCommand(verb: string, summary: string) {
-  return command(DfsCommand, {
-    summary,
-    hidden: verb === 'delete',
-    description:
-      'For an hour (default), you can read older versions with --version, and undo this with "dfs restore-version". Then they are deleted.',
-    examples: {
-      'A file': `grp dfs ${verb} reports/2026/report.pdf`,
-      'Only if nobody has changed it since version 42': `grp dfs ${verb} config.json --if-version 42 --json`,
-    },
-    args: { name: argument('name in the store') },
-    flags: flagsOf(fileQuery.delete),
-    async run({ args, flags }) {
-      const query = { 'if-version': flags['if-version'], erase: flags.erase || undefined };
-      const path = filePath(await this.storedName(flags, args.name), query);
-      const remove = (client: NodeClient) => client.delete<{ readonly name: string; readonly version: number }>(path);
-      const removed = await this.ask(flags, remove, false);
-      return this.show(removed, () =>
-        query.erase ? 'Erased, with all its versions.' : `Removed, as version ${removed.version}.`,
-      );
-    },
-  });
-}
 
 const DfsRestoreVersion = command(DfsCommand, {
   summary: 'Make an earlier version of a file the newest one',
@@ -406,7 +383,7 @@ export const dfsCommands = {
   'dfs:restore': DfsRestore,
   'dfs:restore-version': DfsRestoreVersion,
   'dfs:setrep': DfsSetrep,
-  'dfs:rm': removeCommand('rm', 'Remove a file from the store'),
+  'dfs:rm': removeCommand('rm', 'Remove a file or a directory from the store'),
   'dfs:delete': removeCommand('delete', 'The same as "dfs rm"'),
   'dfs:repair': DfsRepair,
   'dfs:cat': command(DfsCommand, {

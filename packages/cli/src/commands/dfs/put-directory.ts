@@ -1,8 +1,9 @@
 // Stores all files below a directory: the counterpart of `export.ts`.
 import { lstat, readdir, realpath } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { finished } from 'node:stream/promises';
 import { GrpError, plural, problemOf, sanitizeText, systemErrorCode } from '@grp/core';
-import { bytesText } from '@grp/node/api';
+import { bytesText, type StatDocument } from '@grp/node/api';
 import { reworded } from '../../client/failure.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import type { TransferProgress } from '../../frame/transfer.ts';
@@ -19,6 +20,8 @@ export interface PutReport {
   bytes: number;
   /** With `--if-absent`: the number of files whose names the store has. */
   existing: number;
+  /** With `--skip-unchanged`: the number of files whose content the store has. */
+  unchanged?: number;
   /** Files and directories that could not be read, or whose names the store does not allow. */
   readonly missing: { readonly path: string; readonly problem: string }[];
   /** Everything that a store of files cannot hold, such as links. */
@@ -41,6 +44,8 @@ interface PutOptions {
   readonly conditions: Pick<Parameters<typeof sendFile>[0], 'ifAbsent' | 'replicas' | 'keep'>;
   /** The form of a name that the store has already: see `lookAlikes`. */
   readonly storedName: (name: string) => Promise<string>;
+  /** With `--skip-unchanged`: describes the newest version of a file. */
+  readonly stat?: (name: string) => Promise<StatDocument>;
   readonly signal: AbortSignal;
   readonly progress: TransferProgress;
 }
@@ -69,7 +74,14 @@ export function leftoverOfPut(): readonly [what: string, hint: string] {
  */
 export async function putDirectory(options: PutOptions): Promise<PutReport> {
   const { signal, progress } = options;
-  const report: PutReport = { files: 0, bytes: 0, existing: 0, missing: [], skipped: [] };
+  const report: PutReport = {
+    files: 0,
+    bytes: 0,
+    existing: 0,
+    ...(options.stat && { unchanged: 0 }),
+    missing: [],
+    skipped: [],
+  };
   const files = await findFiles(options, report);
   progress.total = files.reduce((sum, { bytes }) => sum + bytes, 0);
 
@@ -90,7 +102,8 @@ export async function putDirectory(options: PutOptions): Promise<PutReport> {
   await Promise.all(Array.from({ length: filesAtOnce }, () => work().catch((cause: unknown) => failures.push(cause))));
 
   signal.throwIfAborted();
-  if (failures.length > 0) throw withCount(failures[0], report.files + report.existing, files.length);
+  if (failures.length > 0)
+    throw withCount(failures[0], report.files + report.existing + (report.unchanged ?? 0), files.length);
   report.missing.sort((a, b) => (a.path < b.path ? -1 : 1));
   return report;
 }
@@ -129,7 +142,7 @@ async function findFiles({ dir, prefix, clusterDir, signal }: PutOptions, report
 
 /** Stores one file, and adds the result to the report. @param options a node that fails moves to the end of `clients` */
 async function putFile(
-  { clients, conditions, signal, progress }: PutOptions & { readonly clients: NodeClient[] },
+  { clients, conditions, stat, signal, progress }: PutOptions & { readonly clients: NodeClient[] },
   { path, name, bytes }: LocalFile,
   report: PutReport,
 ): Promise<void> {
@@ -146,6 +159,11 @@ async function putFile(
   };
 
   try {
+    if (stat !== undefined && (await isUnchanged({ path, name, bytes }, stat, signal))) {
+      report.unchanged = (report.unchanged ?? 0) + 1;
+      return count(bytes);
+    }
+
     const source = await openSource(path);
     const put = sendFile({ clients: order, name, source, ...conditions, signal, onBytes: count, onRestart });
     const stored = await put.finally(() => source.close());
@@ -160,6 +178,23 @@ async function putFile(
     else throw cause;
   }
   count(bytes - countedBytes);
+}
+
+/** Whether the newest version has the content of the file. One that has lost all its replicas does not count. */
+async function isUnchanged(
+  file: LocalFile,
+  stat: NonNullable<PutOptions['stat']>,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const stored = await stat(file.name).catch((cause: unknown) => {
+    if (!(cause instanceof GrpError) || cause.code !== 'DFS_NOT_FOUND') throw cause;
+  });
+  if (stored?.bytes !== file.bytes || !stored.replicas.some(({ state }) => state === 'live')) return false;
+
+  const source = await openSource(file.path);
+  const { stream, sha256 } = source.read(() => signal.throwIfAborted());
+  await finished(stream.resume()).finally(() => source.close());
+  return sha256() === stored.sha256;
 }
 
 /** Why a file is not stored, without its path. */
@@ -178,11 +213,15 @@ function withCount(cause: unknown, stored: number, all: number): unknown {
 }
 
 /** The report, for people. */
-export function putReportText(prefix: string, { files, bytes, existing, missing, skipped }: PutReport): string {
+export function putReportText(
+  prefix: string,
+  { files, bytes, existing, unchanged = 0, missing, skipped }: PutReport,
+): string {
   const shown = (text: string): string => sanitizeText(text, { lengthMax: 4_096 }).replaceAll('\n', '\\n');
   return [
     `Stored ${plural(files, 'file')}, ${bytesText(bytes)}${prefix === '' ? '' : `, in ${shown(prefix)}`}.`,
     ...(existing === 0 ? [] : [`Left out ${plural(existing, 'file')} that the store has.`]),
+    ...(unchanged === 0 ? [] : [`Left out ${plural(unchanged, 'unchanged file')}.`]),
     ...skipped.map(({ path, reason }) => `Skipped ${shown(path)}: ${reason}.`),
     ...(missing.length === 0 ? [] : [`NOT STORED: ${plural(missing.length, 'path')}.`]),
     ...missing.map(({ path, problem }) => `  ${shown(path)}: ${shown(problem)}`),

@@ -1,0 +1,115 @@
+// `grp dfs rm`, for a file or a directory.
+import { createInterface } from 'node:readline';
+import { shellWord } from '@grp/core';
+import { dfsApi, fileQuery } from '@grp/node/api';
+import { GroupClient } from '../../client/group-client.ts';
+import type { NodeClient } from '../../client/http-client.ts';
+import { command, type GlobalFlags } from '../../frame/base.ts';
+import { usageError } from '../../frame/errors.ts';
+import { argument, toggle } from '../../frame/flags.ts';
+import { Flags } from '../../frame/oclif.ts';
+import { document } from '../../frame/output.ts';
+import { flagsOf } from '../../frame/route-command.ts';
+import { DfsCommand, transferTimeoutMs } from './base.ts';
+import { checkName, filePath } from './files.ts';
+import {
+  removalReportText,
+  removalText,
+  removeFiles,
+  repeatHint,
+  type ListedFile,
+  type RemovalReport,
+} from './remove-directory.ts';
+
+type RemoveFlags = GlobalFlags & { readonly erase: boolean; readonly yes: boolean };
+
+export function removeCommand(verb: string, summary: string) {
+  return command(DfsCommand, {
+    summary,
+    hidden: verb === 'delete',
+    description: `For an hour (default), you can read older versions with --version, and undo this with "dfs restore-version". Then they are deleted.
+With -r, removes each file below a directory in this way. It asks first; a script needs --yes. Exit code 1: you declined, or some files changed meanwhile, and stay.`,
+    examples: {
+      'A file': `grp dfs ${verb} reports/2026/report.pdf`,
+      'A directory': `grp dfs ${verb} -r photos`,
+      'Only if nobody has changed it since version 42': `grp dfs ${verb} config.json --if-version 42 --json`,
+    },
+    args: { name: argument('name in the store') },
+    flags: {
+      recursive: Flags.boolean({ char: 'r', description: 'remove a directory with all files below it' }),
+      yes: toggle('with -r: do not ask'),
+      ...flagsOf(fileQuery.delete),
+    },
+    async run({ args, flags }) {
+      if (flags.recursive) {
+        if (flags['if-version'] !== undefined) throw usageError('--if-version is for a single file, not for -r.');
+        return removeDirectory(this, args.name, flags);
+      }
+
+      const query = { 'if-version': flags['if-version'], erase: flags.erase || undefined };
+      const path = filePath(await this.storedName(flags, args.name), query);
+      const remove = (client: NodeClient) => client.delete<{ readonly name: string; readonly version: number }>(path);
+      const recursive = (prefix: string): string =>
+        `To remove its files: ${this.commandText(`rm -r ${shellWord(prefix)}`, flags)}`;
+      const removed = await this.unlessDirectory(this.ask(flags, remove, false), args.name, flags, recursive);
+      return this.show(removed, () =>
+        query.erase ? 'Erased, with all its versions.' : `Removed, as version ${removed.version}.`,
+      );
+    },
+  });
+}
+
+async function removeDirectory(grp: DfsCommand, name: string, flags: RemoveFlags): Promise<object | undefined> {
+  const { erase } = flags;
+  const files = await listDirectory(grp, await checkName(name), flags);
+  if (!flags.yes && !(await confirm(grp, removalText(files, erase)))) {
+    grp.say('Nothing was removed.');
+    process.exitCode = 1;
+    return undefined;
+  }
+
+  const group = new GroupClient(await grp.clients(flags));
+  const send = (request: (client: NodeClient) => Promise<object>) =>
+    group.ask(request, { isRepeatable: true, timeoutMs: flags.timeout ?? transferTimeoutMs });
+  const { signal, cutShort } = grp.armSignals();
+  const report: RemovalReport = { files: 0, bytes: 0, changed: [] };
+  await removeFiles({ files, erase, send, signal, report });
+  if (report.files + report.changed.length < files.length)
+    throw cutShort(`${report.files} of the ${files.length} files are removed`, repeatHint);
+
+  if (report.changed.length > 0) process.exitCode = 1;
+  return grp.show(document('grp.dfs.rm-directory/1', { name, ...report }), () => removalReportText(report, erase));
+}
+
+/**
+ * `photos` means the files below `photos/`, and a file with this very name, but nothing in `photos-old/`. A name is
+ * never empty, so no name means the whole store.
+ * @throws GrpError DFS_NOT_FOUND
+ */
+async function listDirectory(grp: DfsCommand, name: string, flags: GlobalFlags): Promise<readonly ListedFile[]> {
+  const below = await grp.request(dfsApi.ls, { prefix: name.endsWith('/') ? name : `${name}/` }, flags);
+  const first = name.endsWith('/') ? [] : (await grp.request(dfsApi.ls, { prefix: name, limit: 1 }, flags)).files;
+  const files = [...first.filter((file) => file.name.normalize() === name.normalize()), ...below.files];
+  if (files.length > 0) return files;
+
+  const { dfsError } = await import('@grp/dfs');
+  throw dfsError('DFS_NOT_FOUND', {
+    context: { file: JSON.stringify(name) },
+    hint: 'Check the name: `dfs ls` lists the files.',
+  });
+}
+
+/** Asks the person at the terminal. Ctrl-C and Ctrl-D decline. @throws GrpError CLI_USAGE if nobody can be asked */
+async function confirm(grp: DfsCommand, action: string): Promise<boolean> {
+  if (!process.stdin.isTTY || !process.stderr.isTTY || grp.jsonEnabled())
+    throw usageError(`This would ${action}.`, 'Nothing was removed. To confirm without a terminal, add --yes.');
+
+  grp.say(`This will ${action}.`);
+  const terminal = createInterface({ input: process.stdin, output: process.stderr });
+  const reply = await new Promise<string | undefined>((resolve) => {
+    terminal.once('close', () => resolve(undefined)).question('Continue? [y/N] ', resolve);
+  });
+  terminal.close();
+  if (reply === undefined) grp.say('');
+  return /^y(?:es)?$/i.test(reply?.trim() ?? '');
+}
