@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { loginHint } from '../src/commands/chat/base.ts';
 import {
   findLogin,
   forgetLogin,
@@ -47,6 +48,19 @@ test('two people are logged in from one directory: the last one counts, or the o
   await forgetLogin(dir, bob);
   expect([await readLogin(dir), await readLogin(dir, 'ann')]).toEqual([undefined, ann]);
   await expect(readLogin(dir, 'bob')).rejects.toMatchObject({ code: 'CHAT_NOT_LOGGED_IN', kind: 'denied' });
+});
+
+test('after the last login has ended, the hint names the others', async () => {
+  const dir = folder();
+  vi.stubEnv('XDG_STATE_HOME', folder());
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const hint = () => loginHint(dir, { code: 'CHAT_NOT_LOGGED_IN', hint: undefined });
+  for (const login of [ann, bob]) await keepLogin(dir, login);
+
+  await forgetLogin(dir, bob);
+  expect(await hint()).toMatch(/add --as ann$/);
+  await forgetLogin(dir, ann);
+  expect(await hint()).toMatch(/^Nobody is logged in/);
 });
 
 test('a login that commit ea23c49 has stored works, also by its name', async () => {

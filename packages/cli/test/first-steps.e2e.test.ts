@@ -115,7 +115,7 @@ test.skipIf(python === undefined)(
     login.type(`${password}\r`);
     expect(await login.ended).toBe(0);
 
-    expect((await grp('chat', 'send', 'genral', 'tea at five', ...where)).stderr).toContain('genral is new');
+    expect((await grp('chat', 'send', 'genral', 'tea', 'at', 'five', ...where)).stderr).toContain('genral is new');
     expect((await grp('chat', 'send', 'genral', 'tea at six', ...where)).stderr).toBe('');
     expect((await grp('chat', 'search', 'five', 'tea', ...where)).stdout).toMatch(/^genral .* tea at five\n$/);
 

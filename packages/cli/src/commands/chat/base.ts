@@ -2,7 +2,7 @@
 import type { ChatClient, ChatMessage } from '@grp/chat';
 import { GrpError, sanitizeText, formatAddress, parseAddress } from '@grp/core';
 import type { Interfaces } from '@oclif/core';
-import { findLogin, keepLearnt, type Login } from './logins.ts';
+import { findLogin, keepLearnt, loggedInNames, type Login } from './logins.ts';
 import { withReason } from '../../client/failure.ts';
 import { namedNodes, serviceAddress } from '../../client/locate.ts';
 import { readTls } from '../../client/tls.ts';
@@ -66,9 +66,7 @@ export abstract class ChatCommand extends GrpCommand {
       const { code, kind, message, context } = cause;
       const isNamed = (flags.node ?? flags.servers ?? flags['cluster-config']) !== undefined;
       if (isNamed && code !== 'CHAT_NOT_LOGGED_IN') throw cause;
-      const first = `Nobody is logged in from ${dir}. Log in first: grp chat login NAME`;
-      const hint = code === 'CHAT_NOT_LOGGED_IN' ? first : `${first} --node HOST\n  ${cause.hint ?? ''}`.trim();
-      throw new GrpError({ code, kind, message, hint, context, cause });
+      throw new GrpError({ code, kind, message, hint: await loginHint(dir, cause), context, cause });
     }
   }
 
@@ -148,6 +146,15 @@ export abstract class ChatCommand extends GrpCommand {
     if (found.length > 0) return found;
     throw (asked[0] as PromiseRejectedResult).reason;
   }
+}
+
+/** What to do after an error of a command that had no login. */
+export async function loginHint(dir: string, { code, hint = '' }: Pick<GrpError, 'code' | 'hint'>): Promise<string> {
+  const others = (await loggedInNames(dir)).map((name) => `--as ${name}`);
+  if (others.length > 0) return `The last login has ended. To use another one, add ${others.join(' or ')}`;
+
+  const first = `Nobody is logged in from ${dir}. Log in first: grp chat login NAME`;
+  return code === 'CHAT_NOT_LOGGED_IN' ? first : `${first} --node HOST\n  ${hint}`.trim();
 }
 
 /** The current servers of the chat. Undefined: it does not name them in time. */

@@ -416,17 +416,25 @@ Exit code 7: no majority within --timeout (10s). Exit code 5: no server responde
     args: {
       room: argument('general, or @bob'),
       text: Args.string({
-        description: 'up to 4,096 bytes; - reads lines from stdin',
+        description: 'one or more words, up to 4,096 bytes; - reads lines from stdin',
         required: true,
         ignoreStdin: true,
       }),
     },
+    usage: 'chat send ROOM TEXT... [FLAGS]',
+    strict: false,
     flags: sessionFlags,
-    async run({ args, flags }) {
+    async run({ args, argv, flags }) {
+      const typed = argv.slice(1).join(' ');
+      if (args.text === '-' && typed !== '-')
+        throw usageError(
+          'No words may follow -, which reads the messages from stdin.',
+          'Put the whole text in quotes.',
+        );
+
       const messages = await this.withChat(flags, async (client) => {
         const sent = [];
-        for await (const text of args.text === '-' ? pipedTexts() : [args.text])
-          sent.push(await client.send(args.room, text));
+        for await (const text of typed === '-' ? pipedTexts() : [typed]) sent.push(await client.send(args.room, text));
         return sent;
       });
       const last = messages.at(-1);

@@ -1,4 +1,4 @@
-import { rm } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { defined, GrpError, isRecord, sanitizeText } from '@grp/core';
 import { makeFolder, userStateDir, writeAtomically } from '../cluster/state.ts';
@@ -74,6 +74,13 @@ export async function findLogin(dir: string, name?: string): Promise<FoundLogin 
   }
   if (name === undefined) return undefined;
   throw notLoggedIn(name, dir);
+}
+
+/** The accounts that `--as` can name. After a logout, none of them takes over by itself, because it may be another person's. */
+export async function loggedInNames(dir: string): Promise<readonly string[]> {
+  const files = await Promise.all(placesOf(dir).map((place) => readdir(place).catch(() => [])));
+  const names = files.flat().flatMap((file) => /^chat-login-(.+)\.json$/.exec(file)?.[1] ?? []);
+  return [...new Set(names.filter((name) => namePattern.test(name)))].toSorted();
 }
 
 /**

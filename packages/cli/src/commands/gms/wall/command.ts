@@ -207,8 +207,8 @@ class WallScreen {
             depth,
             width: process.stdout.columns,
             selected: canAct ? workers[this.#selected]?.id : undefined,
-            help: [canAct ? wallHelp : hasKeys ? 'q quit' : '', this.#note].filter(Boolean).join('\n') || undefined,
-          }),
+            help: canAct ? wallHelp : hasKeys ? 'q quit' : undefined,
+          }) + (this.#note && `\n${colours.yellow(this.#note)}`),
         drawError: (error) => colours.red(causeText(error)),
         write(state) {
           written = JSON.stringify(state);
@@ -229,6 +229,8 @@ class WallScreen {
     if (worker === undefined) return;
     if (action === 'next') this.#selected = (this.#selected + 1) % workers.length;
     else if (action === 'previous') this.#selected = (this.#selected + workers.length - 1) % workers.length;
+    else if (worker.status === 'gone' && action !== 'rejoin')
+      this.#note = `${sanitizeText(worker.name ?? worker.id)} is gone. r starts it again, and ↑↓ choose another worker.`;
     else void this.#act(worker.id, action);
   }
 
