@@ -36,6 +36,7 @@ export const warningTexts: Readonly<Record<string, string>> = {
   'job.hook-failed': 'The hook of the job $job has failed: $error',
   'kv.failed': 'The etcd request $method has failed: $message',
   'kv.lost': 'A lease or a lock is lost: $cause',
+  'kv.renewal-failed': 'The lease $lease could not be renewed: $cause',
   'link.listener-failed': 'A listener for messages has failed: $reason',
   'network.accept-failed': 'A connection could not be accepted ($code).',
   'network.buffer-refused': 'The system has refused a socket buffer of $wantedBytes bytes ($code).',
