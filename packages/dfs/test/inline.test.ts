@@ -175,6 +175,55 @@ describe('the leader', () => {
     expect(service.log.meta.state.newest('f1')?.blob).toBe(blobId(1));
   });
 
+  describe('of a full store', () => {
+    const makeRoom = ({ log }: Service) => log.do({ kind: 'remove', name: 'f1', requestId: 'erase', erase: 0, at: 0 });
+    const fullService = (limits: Parameters<DfsMeta['setLimits']>[0] = { filesMax: 1 }): Service => {
+      const service = new Service();
+      service.log.meta.setLimits({ ...service.log.meta.state.config, ...limits });
+      service.reply(put(1));
+      return service;
+    };
+    const carryOut = (service: Service, [effect]: readonly RequestEffect[]): readonly RequestEffect[] => {
+      if (effect?.type === 'barrier') return service.machine.step([{ ...effect, failure: undefined }], 0);
+      if (effect?.type !== 'propose') return expect.unreachable('nothing waits for the log');
+      const answer = service.log.meta.apply(effect.bytes, ++service.log.index);
+      return service.machine.step([{ type: 'proposed', entry: effect.entry, answer }], 0);
+    };
+
+    test.each([
+      [{ filesMax: 1 }, 'it has 1 files (dfs.limits.filesMax)'],
+      [{ quotaBytes: 5 }, 'its quota is 5 bytes (dfs.limits.quotaBytes)'],
+    ])('spends no tombstone on a put that exceeds %o', (limits, message) => {
+      const service = fullService(limits);
+      expect(service.reply(put(2))).toMatchObject({ code: 'DFS_FULL', message });
+      expect(service.log.meta.state.tombstones.size).toBe(0);
+    });
+
+    test('refuses a delayed duplicate when there is room, but not a new put with the same request id', () => {
+      const service = fullService();
+      service.reply(put(2));
+      makeRoom(service);
+      expect(service.reply(put(2))).toMatchObject({ code: 'DFS_FULL' });
+      expect(service.reply(put(2, { blob: blobId(3) }))).toMatchObject({ kind: 'committed' });
+    });
+
+    test('does not propose a duplicate while the refusal is on its way to the log', () => {
+      const service = fullService();
+      const refusing = carryOut(service, service.ask(put(2)));
+      makeRoom(service);
+      expect(service.reply(put(2))).toMatchObject({ code: 'DFS_BUSY' });
+      expect(carryOut(service, refusing)).toMatchObject([{ reply: { code: 'DFS_FULL' } }]);
+    });
+
+    test('reports an earlier attempt that the log has committed before the refusal', () => {
+      const service = fullService();
+      const refusing = carryOut(service, service.ask(put(2)));
+      makeRoom(service);
+      service.log.put('f2', 2, ['n1', 'n2'], { requestId: 'r2' });
+      expect(carryOut(service, carryOut(service, refusing))).toMatchObject([{ reply: { kind: 'committed' } }]);
+    });
+  });
+
   test('does not refuse a put because its own replica is behind', () => {
     const service = new Service();
     expect(service.ask(put(2, { name: 'f1', ifVersion: 4 }))).toEqual([{ type: 'barrier', barrier: 1 }]);

@@ -132,7 +132,11 @@ function arePartsThere(
   return prefix === parts.prefix && bytes === parts.bytes;
 }
 
-function fullness(state: MetaState, { name, bytes }: CommandOf<'put'>): Extract<Result, { kind: 'full' }> | undefined {
+/** Undefined: the put is within the limits of the store. */
+export function fullness(
+  state: MetaState,
+  { name, bytes }: Pick<CommandOf<'put'>, 'name' | 'bytes'>,
+): Extract<Result, { kind: 'full' }> | undefined {
   const { quotaBytes, objectsMax } = state.config;
   const filesMax = state.hasDetails ? objectsMax : state.config.filesMax;
   if (state.files.size >= filesMax && !state.files.has(name))

@@ -1,13 +1,13 @@
 import { Deadlines, invariant, type Machine, type Millis, type Random, type Wake } from '@grp/core';
 import type { ServiceConfig } from '../config.ts';
-import { conflictOf } from '../meta/apply.ts';
+import { conflictOf, fullness } from '../meta/apply.ts';
 import { decodeResults, encodeCommands, type Command, type Result } from '../meta/commands.ts';
 import type { DfsMeta } from '../meta/meta.ts';
 import { browse, listFiles, lookup, stat, versionsOf, viewOf, type FreeBytes } from '../meta/reads.ts';
 import { writeQuorumOf } from '../meta/records.ts';
 import type { MetaState } from '../meta/state.ts';
 import { failed, type MetaReply, type MetaRequest, type RequestOf } from '../messages.ts';
-import { type Ack, type ServerId, type ServerView, blobIdFrom } from '../model.ts';
+import { type Ack, type BlobId, type ServerId, type ServerView, blobIdFrom } from '../model.ts';
 import { placeReplicas } from '../placement.ts';
 import { requestProblem } from '../codec.ts';
 import { hasDetails } from './levels.ts';
@@ -38,8 +38,9 @@ interface Waiter {
   readonly ticket: number;
   readonly command: Command;
   readonly request: MetaRequest | undefined;
-  /** The conflict that a read has found, if the command only records it. */
+  /** The conflict or the limit that a read has found, if the command only records it. */
   readonly refusal?: MetaReply;
+  readonly wallMs?: number;
 }
 
 interface Reader {
@@ -59,6 +60,8 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   readonly #deadlines = new Deadlines<string>();
   readonly #entries = new Map<number, readonly Waiter[]>();
   readonly #barriers = new Map<number, readonly Reader[]>();
+  /** The blobs of puts whose refusal for a limit is on its way to the log. */
+  readonly #overLimit = new Set<BlobId>();
   #waiting: Waiter[] = [];
   #reading: Reader[] = [];
   #number = 0;
@@ -174,8 +177,35 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
 
     const acks = this.#promisesFor(request) ?? (this.#isRepeated(request) ? [] : undefined);
     if (acks === undefined) return this.#give(ticket, this.#contentFirst());
+    if (this.#refuseOverLimit(ticket, request, wallMs, isCurrent)) return;
     const promised = { ...request, acks, epoch: this.#state.position };
     this.#queue({ ticket, request, command: commandOf(promised, this.#options.config.replicasDefault, wallMs) });
+  }
+
+  /**
+   * Refuses a small put that exceeds a limit, without a tombstone. The log remembers the id of its blob, because a program may
+   * use the same request id again when there is room.
+   *
+   * Invariant: a duplicate of a refused put is not proposed. Example: a put is refused, a file is erased, and a delayed
+   * duplicate arrives.
+   */
+  #refuseOverLimit(ticket: number, request: RequestOf<'commit-put'>, wallMs: number, isCurrent: boolean): boolean {
+    const { blob } = request;
+    const requestId = `full ${blob}`;
+    const isRefused = this.#overLimit.has(blob) || this.#state.requests.has(requestId);
+    const full = fullness(this.#state, request);
+    if ((full === undefined && !isRefused) || this.#isRepeated(request)) return false;
+
+    if (!isCurrent) this.#queue({ ticket, request, wallMs });
+    else if (this.#overLimit.has(blob)) this.#give(ticket, failureReply('busy', this.#leadership.leader));
+    else {
+      const refusal = full
+        ? replyOf(request, full, this.#state, () => this.#view())
+        : failed('DFS_FULL', 'it had no room when the put first arrived');
+      if (this.waitingCount < this.#options.config.requestsWaitingMax) this.#overLimit.add(blob);
+      this.#queue({ ticket, request, wallMs, refusal, command: refusalCommand({ ...request, requestId }) });
+    }
+    return true;
   }
 
   /** The servers that are to store the content. Undefined: the client has to send it to them first. */
@@ -261,9 +291,14 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     return waiters;
   }
 
-  #finish({ ticket, request, refusal }: Waiter, result: Result | undefined, failure: LogFailure): void {
+  #finish({ ticket, request, refusal, wallMs = 0 }: Waiter, result: Result | undefined, failure: LogFailure): void {
     if (request === undefined) return void this.#effects.push({ type: 'result', ticket, result });
     this.waitingCount--;
+    if (request.kind === 'commit-put' && refusal?.kind === 'failed') {
+      this.#overLimit.delete(request.blob);
+      // An earlier attempt was before the refusal in the log, so its result counts.
+      if (this.#isRepeated(request)) return this.#onInlinePut(ticket, request, wallMs, false);
+    }
     const reply = result === undefined ? undefined : replyOf(request, result, this.#state, () => this.#view());
     const { serversChangedAt, forgottenTo } = this.#state;
     if (reply?.kind === 'committed') this.#give(ticket, { ...reply, serversChangedAt });
