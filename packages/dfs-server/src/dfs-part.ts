@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { defined, formatAddress, parseAddress, sleep, type Address, type Streams } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
 import { filesGroup } from '@grp/core/judgement';
+import { nextTurn } from '@grp/core/edge';
 import {
   clientConfig,
   createMetaService,
@@ -151,7 +152,7 @@ export class DfsPart {
       random: random.fork('dfs'),
       onFatal: context.fail,
       onError,
-      defer: (callback) => void setImmediate(callback),
+      defer: nextTurn,
     });
     this.group.on(() => this.service.leadershipChanged());
     this.meta.onApplied(() => this.#snapshotIfDue());

@@ -4,6 +4,7 @@ import { mkdir, readdir, stat, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
 import { unlessMissing, type Millis } from '@grp/core';
+import { nextTurn } from '@grp/core/edge';
 import { diskSpace } from '@grp/storage/internal';
 import { syncFolder } from '@grp/storage/node';
 import { codeOf } from './errors.ts';
@@ -127,7 +128,7 @@ export function systemFolder(path: string): StoreFolder {
     sync: (below = '') => syncFolder(`${path}/${below}`),
     freeBytes: async () => (await diskSpace(path)).freeBytes,
     now: () => performance.now(),
-    defer: (callback) => void setImmediate(callback),
+    defer: nextTurn,
     randomU32: () => randomInt(0, 2 ** 32),
   };
 }
@@ -157,7 +158,7 @@ function readHere(descriptor: number, buffer: Uint8Array, offset: number, paces:
   const startedAt = performance.now();
   if (startedAt < pace.waitsUntil || (isLong && paces.turnBytes + buffer.length > turnBytesMax)) return undefined;
   if (isLong) {
-    if (paces.turnBytes === 0) setImmediate(() => (paces.turnBytes = 0));
+    if (paces.turnBytes === 0) nextTurn(() => (paces.turnBytes = 0));
     paces.turnBytes += buffer.length;
   }
   const got = fs.readSync(descriptor, buffer, 0, buffer.length, offset);
