@@ -114,7 +114,6 @@ function dfsMetrics(part: DfsPart, registry: Registry): void {
     ],
     grp_dfs_versions: ['Versions of all files, deletion markers included.', ({ versionCount }) => versionCount],
     grp_dfs_bytes: ['Bytes of all versions, each counted once.', ({ bytes }) => bytes],
-    grp_dfs_under_replicated_files: ['Versions with fewer replicas than wanted.', ({ blobs }) => blobs.deficientCount],
     grp_dfs_servers_up: [
       'File servers that the log has as up.',
       ({ servers }) => [...servers.values()].filter(({ up }) => up).length,
@@ -153,12 +152,17 @@ function dfsMetrics(part: DfsPart, registry: Registry): void {
       grp_s3_requests_total: ['Requests of S3 clients.', ({ requests }) => requests],
     });
   // Only the master counts these. The other servers report 0, so that every node has the same series.
-  const idle = { copying: 0, lost: 0, copiesDone: 0, copyBytesDone: 0, rotReported: 0 };
+  const idle = { copying: 0, underReplicated: 0, lost: 0, copiesDone: 0, copyBytesDone: 0, rotReported: 0 };
   const repair = async (): Promise<Pick<RepairStatus, keyof typeof idle | 'corrupt' | 'misplaced'>> => {
     const reply = await service.answer({ kind: 'repair-status' });
     return reply.kind === 'repair-status-reply' ? reply.status : idle;
   };
   registry.add(repair, {
+    // Each server counts the missing replicas in its log. The master also knows the corrupt ones.
+    grp_dfs_under_replicated_files: [
+      'Versions with fewer replicas than wanted.',
+      ({ underReplicated }) => Math.max(underReplicated, part.meta.state.blobs.deficientCount),
+    ],
     grp_dfs_repair_copying: ['Replicas being made, on the master.', ({ copying }) => copying],
     grp_dfs_lost_files: ['Versions without a good replica, on the master.', ({ lost }) => lost],
     grp_dfs_corrupt_files: ['Versions with a corrupt replica, on the master.', ({ corrupt = 0 }) => corrupt],

@@ -61,6 +61,9 @@ test('a check of a single file server counts all corrupt files, and names the fi
   await expect
     .poll(async () => (await ask(node, '/v1/dfs/repair', { check: 'one' }))['checked'])
     .toMatchObject([{ damaged: 21, unrepairable: versions }]);
+  await expect
+    .poll(async () => (await fetch(`${node.http}/metrics`)).text())
+    .toMatch(/^grp_dfs_under_replicated_files 21$/m);
 });
 
 test('a file server that has lost the list of files warns, and keeps the content until the list is back', async () => {
