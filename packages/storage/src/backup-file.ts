@@ -83,7 +83,10 @@ export class BackupEncoder {
 /** Reads and checks a backup from pieces of any size. */
 export class BackupDecoder {
   protected static readonly crc = portableCrc;
+  /** A subclass can check the content without returning it, which saves a copy and its garbage. */
+  protected static readonly skipsContent: boolean = false;
   readonly #crc = (this.constructor as typeof BackupDecoder).crc;
+  readonly #skipsContent = (this.constructor as typeof BackupDecoder).skipsContent;
   readonly #file: string;
   readonly #reading = this.#read();
   /** The caller's bytes that are not read yet. Empty between calls, because the caller may fill them again. */
@@ -129,14 +132,15 @@ export class BackupDecoder {
       const view = viewOf(head);
       const length = view.getUint32(4, true);
       if (length > backupPartBytesMax) throw this.#damaged('the length of a part is impossible');
-      const body = yield* this.#take(length);
-      if (view.getUint32(8, true) !== checksumOf(head, body, count, this.#crc))
-        throw this.#damaged('a checksum does not match');
       const kind = view.getUint32(0, true);
+      const skipped = kind === kinds.bytes && this.#skipsContent ? length : 0;
+      const body = yield* this.#take(length - skipped);
+      const checksum = yield* this.#skip(skipped, checksumOf(head, body, count, this.#crc));
+      if (view.getUint32(8, true) !== checksum) throw this.#damaged('a checksum does not match');
       if (kind === kinds.facts) yield { type: 'facts', facts: this.#parsed(body) };
       else if (kind === kinds.bytes) {
         contentBytes += length;
-        yield { type: 'bytes', bytes: body };
+        if (!this.#skipsContent) yield { type: 'bytes', bytes: body };
       } else if (kind !== kinds.end || length !== endBytes) throw this.#damaged('a part is of an unknown kind');
       else if (getUint53(viewOf(body), 0) !== count || getUint53(viewOf(body), 8) !== contentBytes)
         throw this.#damaged('parts are missing');
@@ -160,6 +164,16 @@ export class BackupDecoder {
       size += piece.length;
       this.#begun = all.subarray(0, size);
       if (size === count) return all;
+    }
+  }
+
+  /** Continues a checksum over the next bytes. */
+  *#skip(count: number, seed: number): Generator<undefined, number> {
+    for (let [left, checksum] = [count, seed]; ; yield) {
+      const piece = this.#next(left);
+      if (piece.length > 0) checksum = this.#crc(piece, checksum);
+      left -= piece.length;
+      if (left === 0) return checksum;
     }
   }
 

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { BackupDecoder, BackupEncoder, backupPartBytesMax, type BackupPart } from '../src/index.ts';
+import { BackupFactsDecoder } from '../src/nodejs/backups.ts';
 
 const content = new TextEncoder().encode('the content of a file');
 
@@ -19,8 +20,8 @@ function backup(): Uint8Array {
   return Uint8Array.from(parts.flatMap((part) => [...part]));
 }
 
-function read(bytes: Uint8Array, pieceBytes = bytes.length): readonly BackupPart[] {
-  const decoder = new BackupDecoder('a.backup');
+function read(bytes: Uint8Array, pieceBytes = bytes.length, Decoder = BackupDecoder): readonly BackupPart[] {
+  const decoder = new Decoder('a.backup');
   const parts: BackupPart[] = [];
   for (let at = 0; at < bytes.length; at += pieceBytes)
     parts.push(...decoder.push(bytes.subarray(at, at + pieceBytes)));
@@ -38,6 +39,16 @@ function codeOf(action: () => unknown): string {
 }
 
 describe('a backup file', () => {
+  test.each([1, 5, 1_000])('is checked wholly if only its facts are read, in pieces of %i bytes', (pieceBytes) => {
+    const bytes = backup();
+    const readFacts = (given: Uint8Array) => read(given, pieceBytes, BackupFactsDecoder);
+    expect(readFacts(bytes)).toEqual(read(bytes).filter(({ type }) => type === 'facts'));
+
+    for (const [at, byte] of bytes.entries())
+      for (const bad of [bytes.with(at, byte ^ 2), bytes.subarray(0, at)])
+        expect(codeOf(() => readFacts(bad))).toMatch(/^STORAGE_/);
+  });
+
   test('gives back its parts, however its bytes are cut', () => {
     const whole = read(backup());
     expect(whole).toEqual([

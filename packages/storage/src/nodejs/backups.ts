@@ -30,6 +30,11 @@ class NativeBackupDecoder extends BackupDecoder {
   protected static override readonly crc = crc32;
 }
 
+/** Checks a whole backup, but returns only its facts. */
+export class BackupFactsDecoder extends NativeBackupDecoder {
+  protected static override readonly skipsContent = true;
+}
+
 const readBytes = 262_144;
 
 const chunksCheck = is.such(

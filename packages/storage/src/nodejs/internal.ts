@@ -4,6 +4,7 @@
  * @module
  */
 export {
+  BackupFactsDecoder,
   backupParts,
   checkedBackup,
   contentOf,
