@@ -1,6 +1,7 @@
 import { tryParseAddress } from './address.ts';
 import { drive, type Machine, type Wake } from './driver.ts';
 import { checkValue, is } from './edge/checks.ts';
+import { bindContext } from './edge/context.ts';
 import type { Cancel, Clock, Millis, Random } from './ports.ts';
 import { below, fraction } from './random.ts';
 
@@ -320,7 +321,8 @@ export function callServers<Answer>(attempt: FailoverAttempt<Answer>, options: F
       machine.abandon(clock.now());
       end(() => reject(signal?.reason));
     };
-    const ask = (server: string): void => {
+    // The driver has no async context. With that of the caller, a trace shows each attempt as a part of its call.
+    const ask = bindContext((server: string): void => {
       runningCount++;
       attempt(server, over.signal).then(
         (outcome) => {
@@ -337,7 +339,7 @@ export function callServers<Answer>(attempt: FailoverAttempt<Answer>, options: F
           end(() => reject(cause));
         },
       );
-    };
+    });
     const driver = drive({
       machine,
       clock,

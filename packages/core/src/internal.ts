@@ -1,0 +1,8 @@
+/**
+ * For the packages of grp: what its clients share. It can change in any release.
+ *
+ * @module
+ */
+export { FailoverLog } from './failover-log.ts';
+export { isExpectedStore, isFinalName, otherStoreProblem, StoreIdentity, storeName } from './store-identity.ts';
+export type { KnownStore, StoreName } from './store-identity.ts';
