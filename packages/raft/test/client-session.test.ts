@@ -15,6 +15,7 @@ function forgetful(isUncertain: boolean) {
   let sessions = 0;
   const session = new ClientSession({
     clock: { ...systemClock(), now: () => 0, wakeAt: () => () => {} },
+    generation: () => 0,
     open: async () => ++sessions,
     send: async ({ session: id, sequence, acknowledged }: Command) => {
       sent.push(`${id}.${sequence} (${acknowledged})`);

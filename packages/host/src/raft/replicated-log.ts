@@ -57,6 +57,8 @@ export function replicatedLog<Leader extends string>(
     levels,
     /** The servers' addresses for clients of the service, the leader first. */
     servers: (): readonly string[] => group.clientAddresses(),
+    /** The text by which clients recognize the group. */
+    storeName: (): string => group.manager.storeName,
     get leading(): boolean {
       return group.serving && group.raft.status().role === 'leader';
     },

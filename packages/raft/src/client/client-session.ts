@@ -18,7 +18,9 @@ interface ClientSessionPorts {
   /** Opens a session and returns its id. */
   readonly open: (patience: Patience) => Promise<LogIndex>;
   /** Sends a command until it has a response. @throws GrpError RAFT_SESSION_REFUSED if the session has ended */
-  readonly send: (command: Command, patience: Patience) => Promise<Uint8Array>;
+  readonly send: (command: Command, patience: Patience, generation: number) => Promise<Uint8Array>;
+  /** Changes when the group is replaced, which ends its sessions. */
+  readonly generation: () => number;
 }
 
 /** Keeps a client's session, so that each of its commands is carried out once, however often it is sent. */
@@ -36,13 +38,17 @@ export class ClientSession {
     for (;;) {
       const numbers = this.#current ?? (await this.#numbers(patience));
       const sequence = numbers.draw() ?? (await numbers.drawLater(patience, this.#ports.clock));
-      const { session, acknowledged } = numbers;
+      const { session, acknowledged, generation } = numbers;
       try {
-        return await this.#ports.send({ type: 'command', session, command, sequence, acknowledged }, patience);
+        return await this.#ports.send(
+          { type: 'command', session, command, sequence, acknowledged },
+          patience,
+          generation,
+        );
       } catch (cause) {
         if (!(cause instanceof GrpError) || cause.context['reason'] !== 'session-expired') throw cause;
-        // The servers have closed the session because it was not used for a long time. A command that was not sent
-        // before is sent in a new one.
+        // The session was not used for a long time, or its group was replaced. A command that was not sent before is
+        // sent in a new one.
         if (this.#current === numbers) this.#current = this.#opening = undefined;
         if (cause.context['isUncertain'] === true) throw raftError('RAFT_OUTCOME_UNKNOWN', { cause });
       } finally {
@@ -56,9 +62,11 @@ export class ClientSession {
    * timeout.
    */
   async #numbers({ deadline, signal }: Patience): Promise<CommandNumbers> {
-    const { clock, open } = this.#ports;
+    const { clock, open, generation } = this.#ports;
     for (;;) {
-      const opening = (this.#opening ??= open({ deadline }).then((session) => new CommandNumbers(session)));
+      const opening = (this.#opening ??= open({ deadline }).then(
+        (session) => new CommandNumbers(session, generation()),
+      ));
       try {
         return (this.#current = await orAborted(opening, signal));
       } catch (cause) {
@@ -82,14 +90,16 @@ function orAborted<Value>(promise: Promise<Value>, signal: AbortSignal | undefin
 /** Numbers the commands of one session, and holds back those that the servers would refuse because too many are open. */
 class CommandNumbers {
   readonly session: LogIndex;
+  readonly generation: number;
   #last = 0;
   /** In ascending order, as they were drawn. */
   readonly #open = new Set<number>();
   /** In the order in which they came. */
   readonly #waiting = new Set<(sequence: number) => void>();
 
-  constructor(session: LogIndex) {
+  constructor(session: LogIndex, generation: number) {
     this.session = session;
+    this.generation = generation;
   }
 
   /** All commands below this number have a response. */

@@ -25,6 +25,7 @@ import { withResolvers } from '@grp/core/compat';
 import {
   callbackError,
   checkOptions,
+  detached,
   Ending,
   guardedLogger,
   is,
@@ -32,10 +33,12 @@ import {
   reporterOf,
   required,
   Stalls,
+  traced,
   waitChecks,
   type OptionChecks,
   type Stall,
 } from '@grp/core/edge';
+import { FailoverLog, isExpectedStore, otherStoreProblem, StoreIdentity } from '@grp/core/internal';
 import { errorOfText } from '../state/callbacks.ts';
 import {
   answerTimeoutMs,
@@ -159,6 +162,10 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   readonly #ports: RaftClientPorts;
   readonly #dial: Dial;
   readonly #servers: FailoverServers;
+  readonly #store: StoreIdentity;
+  /** The last server of another store, until a request succeeds. */
+  #refused: Address | undefined;
+  readonly #failovers: FailoverLog;
   readonly #backoff: FailoverBackoff;
   readonly #group: string;
   readonly #label: string | undefined;
@@ -192,6 +199,8 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     this.#ports = ports;
     this.#dial = dialer(ports, ports.resolve);
     this.#servers = new FailoverServers({ servers: [...servers], random });
+    this.#store = new StoreIdentity({ given: servers });
+    this.#failovers = new FailoverLog(checked.logger, ports.clock, 'raft');
     this.#backoff = new FailoverBackoff({ ...pauses, random });
     this.#group = group;
     this.#label = options.label;
@@ -205,7 +214,8 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     this.#session = new ClientSession({
       clock: ports.clock,
       open: async (patience) => (await this.#ask({ type: 'register' }, patience)).index,
-      send: async (command, patience) => (await this.#ask(command, patience)).answer,
+      send: async (command, patience, generation) => (await this.#ask(command, patience, generation)).answer,
+      generation: () => this.#store.generation,
     });
   }
 
@@ -215,7 +225,11 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
    * RAFT_VERSION_UNAVAILABLE (nothing was done); RAFT_COMMAND_REFUSED (`apply` has thrown); RAFT_ANSWER_LOST (it was applied); RAFT_OUTCOME_UNKNOWN,
    * RAFT_SESSION_REFUSED
    */
-  async propose(command: Command, options?: RequestOptions): Promise<Answer> {
+  propose(command: Command, options?: RequestOptions): Promise<Answer> {
+    return traced('raft.propose', options, () => this.#propose(command, options));
+  }
+
+  async #propose(command: Command, options: RequestOptions | undefined): Promise<Answer> {
     const { session, signal, timeoutMs } = checkOptions('raft.propose', options, clientProposeChecks);
     signal?.throwIfAborted();
     if (this.#isClosed) throw withReleasedCode(this.#closedError());
@@ -226,14 +240,19 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     if (session === undefined) return valueOf(await this.#session.propose(bytes, patience), codec, 'command') as Answer;
     const { id, sequence, acknowledged } = session === 'none' ? noSession : session;
     const payload = { type: 'command', session: id, sequence, acknowledged, command: bytes } as const;
-    return valueOf((await this.#ask(payload, patience)).answer, codec, 'command') as Answer;
+    const generation = id === 0 ? undefined : this.#store.generation;
+    return valueOf((await this.#ask(payload, patience, generation)).answer, codec, 'command') as Answer;
   }
 
   /**
    * Asks the state machine's `query`, which changes nothing.
    * @throws GrpError RAFT_NO_LEADER, RAFT_CLIENTS_REFUSED, RAFT_QUERIES_REFUSED, RAFT_QUERY_FAILED
    */
-  async read(query: Query, options?: ClientReadOptions): Promise<Result> {
+  read(query: Query, options?: ClientReadOptions): Promise<Result> {
+    return traced('raft.read', options, () => this.#read(query, options));
+  }
+
+  async #read(query: Query, options: ClientReadOptions | undefined): Promise<Result> {
     const { isStale = false, signal, timeoutMs } = checkOptions('raft.read', options, clientReadChecks);
     const patience = this.#patience(signal, timeoutMs);
     const payload = { type: 'query', isStale, query: bytesOf(query, this.#codec) } as const;
@@ -245,9 +264,11 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
    * Opens a session and returns its id. If you do not pass one, `propose` uses the client's own session.
    * @throws as `propose`
    */
-  async openSession(options?: WaitOptions): Promise<LogIndex> {
-    const { signal, timeoutMs } = checkOptions('raft.openSession', options, waitChecks);
-    return (await this.#ask({ type: 'register' }, this.#patience(signal, timeoutMs))).index;
+  openSession(options?: WaitOptions): Promise<LogIndex> {
+    return traced('raft.openSession', options, async () => {
+      const { signal, timeoutMs } = checkOptions('raft.openSession', options, waitChecks);
+      return (await this.#ask({ type: 'register' }, this.#patience(signal, timeoutMs))).index;
+    });
   }
 
   /** Calls the listener for each event with this name, until the returned function is called. */
@@ -307,9 +328,9 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     this.#events.emit({ type, address });
   }
 
-  #ask(payload: Asked['payload'], { deadline, signal }: Patience): Promise<DoneResponse> {
+  #ask(payload: Asked['payload'], { deadline, signal }: Patience, generation?: number): Promise<DoneResponse> {
     const { promise, resolve: done, reject: fail } = withResolvers<DoneResponse>();
-    const asked: Asked = { payload, deadline, isUncertain: false, done, fail };
+    const asked: Asked = { payload, deadline, generation, isUncertain: false, done, fail };
     this.#send(asked);
     this.#sweepLater();
     this.#stalls.set(this.#stall, true);
@@ -323,7 +344,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   }
 
   #send(asked: Asked): void {
-    if (this.#isClosed) return asked.fail(unanswered(asked));
+    if (this.#failIfObsolete(asked)) return;
     if (this.#cancelPause === undefined) {
       const leader = isQuery(asked) ? undefined : this.#ports.leader?.();
       return this.#connection(leader as Address | undefined).ask(asked);
@@ -333,28 +354,72 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     this.#waiting.push(asked);
   }
 
+  /**
+   * Fails a request that must not be sent any more. In a group that has replaced that of its session, the same session
+   * id could be another client's.
+   */
+  #failIfObsolete(asked: Asked): boolean {
+    const { generation = this.#store.generation } = asked;
+    if (this.#isClosed) asked.fail(unanswered(asked));
+    else if (generation !== this.#store.generation) asked.fail(sessionError('session-expired', asked));
+    else return false;
+    return true;
+  }
+
   #connection(to?: Address): ClientConnection {
     if (this.#current !== undefined && (to === undefined || to === this.#current.address)) return this.#current;
     this.#leave();
     // The constructor requires at least one server, and the client never forgets it.
     const address = (to ?? this.#servers.next()) as Address;
-    this.#current = new ClientConnection(
+    // All callers share the connection, so it must not keep the async context of this one.
+    return (this.#current = detached(() => this.#connect(address)));
+  }
+
+  #connect(address: Address): ClientConnection {
+    return new ClientConnection(
       this.#dial,
       address,
-      { group: this.#group, label: this.#label },
+      { group: this.#group, label: this.#label, checksStore: this.#store.id !== undefined },
       {
         settle: (asked, response) => this.#settle(asked, response, address),
         learn: (servers) => this.#servers.learn(servers),
+        named: (connection) => this.#checkStore(connection),
         opened: () => this.#tell('connected', address),
         gone: (connection, wasOpen) => {
           this.#old.delete(connection);
           this.#servers.failed(address);
           if (this.#current === connection) this.#current = undefined;
+          if (connection.size > 0)
+            this.#failovers.retry(address, `${address} ${wasOpen ? 'has closed the connection' : 'cannot be reached'}`);
           if (wasOpen) this.#tell('disconnected', address);
         },
       },
     );
-    return this.#current;
+  }
+
+  /** A server has named its store. Closes the connections to other stores, and all of them if the store was replaced. */
+  #checkStore(named: ClientConnection): void {
+    const store = this.#store;
+    const { generation } = store;
+    // The leader that the program names is given, too.
+    const isGiven = (address: Address): boolean => store.given.includes(address) || address === this.#ports.leader?.();
+    store.record(named.address, named.storeName, isGiven(named.address));
+    const isReplaced = store.generation !== generation;
+
+    for (const connection of [this.#current, ...this.#old]) {
+      if (connection === undefined) continue;
+      const { address, storeName } = connection;
+      const isOther = !isGiven(address) && !isExpectedStore(storeName, store.id);
+      if (!isOther && !isReplaced) continue;
+
+      if (isOther) this.#servers.failed(address);
+      // A server without a group may still join this one.
+      if (isOther && storeName !== '') this.#failovers.otherStore((this.#refused = address));
+      this.#old.delete(connection);
+      if (connection === this.#current) this.#current = undefined;
+      connection.close();
+    }
+    if (isReplaced) this.#servers.lead(named.address);
   }
 
   /** New requests use another connection. Requests on this one may still get a response. */
@@ -369,6 +434,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   #giveUp(connection: ClientConnection, which: (asked: Asked) => boolean): void {
     this.#servers.failed(connection.address);
     const asked = connection.drop(which);
+    if (asked.length > 0) this.#failovers.retry(connection.address, `${connection.address} did not respond in time`);
     if (connection === this.#current) this.#leave();
     for (const one of asked) this.#again(one);
   }
@@ -378,6 +444,8 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     if (response.type === 'done') {
       this.#backoff.reset();
       this.#servers.worked(address);
+      this.#failovers.succeeded(address);
+      this.#refused = undefined;
       this.#stalls.progress();
       return asked.done(response);
     }
@@ -398,6 +466,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     if (other !== undefined) return this.#again(asked, other);
     const final = finalRefusals[reason];
     if (final !== undefined) return asked.fail(raftError(final, { context: { group: this.#group, address } }));
+    this.#failovers.retry(address, `${address} has refused the request: ${reason}`);
     this.#servers.lead(reason === 'not-leader' && leader !== '' && leader !== address ? leader : undefined);
     return this.#again(asked, this.#servers.leader as Address | undefined);
   }
@@ -414,7 +483,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
    * Sends a request again: at once to the leader that a server has named, otherwise to another server after a pause.
    */
   #again(asked: Asked, leader?: Address): void {
-    if (this.#isClosed) return asked.fail(unanswered(asked));
+    if (this.#failIfObsolete(asked)) return;
     if (leader !== undefined && this.#cancelPause === undefined && leader !== this.#current?.address)
       return this.#connection(leader).ask(asked);
     const { clock } = this.#ports;
@@ -466,7 +535,8 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   /** The request has timed out. */
   #fail({ payload, isUncertain, fail }: Asked): void {
     if (payload.type === 'command' && isUncertain) return fail(raftError('RAFT_OUTCOME_UNKNOWN'));
-    const id = `The client of the Raft group ${this.#group} asked ${this.#servers.all.join(', ')} and`;
+    const refused = this.#refused === undefined ? '' : ` (${otherStoreProblem(this.#refused)})`;
+    const id = `The client of the Raft group ${this.#group} asked ${this.#servers.all.join(', ')}${refused} and`;
     return fail(raftError('RAFT_NO_LEADER', { context: { id } }));
   }
 }

@@ -18,6 +18,8 @@ export interface Asked {
   deadline: Millis;
   /** A server may have carried it out, but the response was lost. */
   isUncertain: boolean;
+  /** For a command of a session: the `generation` of the store that has the session. */
+  readonly generation: number | undefined;
   /** For a query: the servers that were tried since one had no function for it. */
   tried?: Set<string>;
   readonly done: (response: DoneResponse) => void;
@@ -37,6 +39,8 @@ interface ConnectionListener {
   readonly settle: (asked: Asked, response: ClientResponse | 'not-sent') => void;
   /** Receives the addresses of the group's servers. Servers of older versions do not send them. */
   readonly learn: (servers: readonly string[]) => void;
+  /** The server has named its store, before the addresses. Servers up to 0.4.0 do not. */
+  readonly named: (connection: ClientConnection) => void;
   readonly opened: () => void;
   /** The connection has broken, and accepts no more requests. */
   readonly gone: (connection: ClientConnection, wasOpen: boolean) => void;
@@ -47,13 +51,19 @@ interface ConnectionListener {
  */
 export class ClientConnection {
   readonly address: Address;
+  /** What the server has named last. */
+  storeName: string | undefined;
   readonly #listener: ConnectionListener;
   readonly #stream: ByteStream;
   readonly #payloads = new PayloadCodec();
   readonly #requests: frames.FrameSender;
   readonly #asked = new Map<number, Asked>();
-  /** Queries that wait until the server has shown that it understands queries. Older servers would close the stream. */
-  #queries: number[] | undefined = [];
+  /**
+   * Requests that wait for the server's first list of addresses. Queries always do, because older servers would close the
+   * stream. With `checksStore`, all do, so that a server of another store gets none.
+   */
+  #held: Set<number> | undefined = new Set();
+  readonly #checksStore: boolean;
   #ticket = 0;
   /** Requests up to this one have been written to the stream. */
   #sentThrough = 0;
@@ -75,11 +85,12 @@ export class ClientConnection {
   constructor(
     dial: Dial,
     address: Address,
-    { group, label }: Omit<frames.ClientHello, 'wantsServers'>,
+    { group, label, checksStore }: Omit<frames.ClientHello, 'wantsServers'> & { readonly checksStore: boolean },
     listener: ConnectionListener,
   ) {
     this.address = address;
     this.#listener = listener;
+    this.#checksStore = checksStore;
     const reader = new FrameReader(frames.frameBytesMax);
     const stream = dial(
       address,
@@ -154,7 +165,7 @@ export class ClientConnection {
   ask(asked: Asked): void {
     const ticket = ++this.#ticket;
     this.#asked.set(ticket, asked);
-    if (asked.payload.type === 'query' && this.#queries !== undefined) this.#queries.push(ticket);
+    if (this.#held !== undefined && (this.#checksStore || isQuery(asked))) this.#held.add(ticket);
     else this.#write(ticket, asked);
   }
 
@@ -165,7 +176,7 @@ export class ClientConnection {
       if (!which(asked)) continue;
       this.#asked.delete(ticket);
       this.#hasDropped = true;
-      asked.isUncertain = true;
+      if (this.#held?.delete(ticket) !== true) asked.isUncertain = true;
       dropped.push(asked);
     }
     return dropped;
@@ -183,12 +194,13 @@ export class ClientConnection {
 
   /** False: the bytes are not from a server of the group. */
   #take(frame: Uint8Array): boolean {
+    if (this.#isClosed) return true;
     const servers = frame[0] === 0 ? frames.decodeServers(frame) : undefined;
     if (servers !== undefined) {
       this.#listener.learn(servers);
-      const queries = this.#queries ?? [];
-      this.#queries = undefined;
-      for (const ticket of queries) {
+      const held = this.#held ?? [];
+      this.#held = undefined;
+      for (const ticket of held) {
         const asked = this.#asked.get(ticket);
         if (asked !== undefined) this.#write(ticket, asked);
       }
@@ -196,6 +208,13 @@ export class ClientConnection {
     }
     const answer = frames.decodeClientResponse(frame);
     if (answer === undefined) return false;
+    const storeName = frames.storeNameIn(answer.ticket, answer.response);
+    if (storeName !== undefined) {
+      this.storeName = storeName;
+      this.#listener.named(this);
+      return true;
+    }
+
     const asked = this.#asked.get(answer.ticket);
     this.#asked.delete(answer.ticket);
     if (answer.ticket !== 0) this.#hasDropped = false;
@@ -216,7 +235,9 @@ export class ClientConnection {
     this.#isClosed = true;
     const open = [...this.#asked];
     this.#asked.clear();
-    for (const [ticket, asked] of open)
-      this.#listener.settle(asked, ticket > this.#sentThrough ? 'not-sent' : { type: 'unknown' });
+    for (const [ticket, asked] of open) {
+      const wasSent = ticket <= this.#sentThrough && this.#held?.has(ticket) !== true;
+      this.#listener.settle(asked, wasSent ? { type: 'unknown' } : 'not-sent');
+    }
   }
 }

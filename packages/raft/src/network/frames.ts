@@ -279,6 +279,16 @@ export function decodeClientResponse(
 /** The keep-alive of a server, as a whole frame: a response without a request, which every client ignores. */
 export const serverKeepalive = frameOf(Uint8Array.of(keepaliveTicket, responseTypes.indexOf('unknown')));
 
+/** Writes the name of the server's store. It is a response without a request, which clients up to 0.4.0 ignore. */
+export function writeStoreName(writer: ByteWriter, name: string): void {
+  writeClientResponse(writer, keepaliveTicket, { type: 'session-refused', reason: name });
+}
+
+/** Undefined: the response is another message. */
+export function storeNameIn(ticket: number, response: ClientResponse): string | undefined {
+  return ticket === keepaliveTicket && response.type === 'session-refused' ? response.reason : undefined;
+}
+
 /**
  * Writes the addresses of the group's servers, for clients that want them. Servers that send this also understand
  * queries.

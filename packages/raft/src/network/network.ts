@@ -8,6 +8,7 @@ import {
   type Streams,
 } from '@grp/core';
 import { checkOptions, checkValue, guardedLogger, is, openChecks, required, type OptionChecks } from '@grp/core/edge';
+import { isFinalName } from '@grp/core/internal';
 import { FrameReader, frameOf } from '@grp/core/wire';
 import { clockCheck } from '../checks.ts';
 import { decodeMessage, EntriesCodec, type Message, writeMessage } from '../protocol/messages.ts';
@@ -274,6 +275,8 @@ export interface GroupGreeting {
   admits(from: ServerId, greeting: string): boolean;
   /** False: the clients may mean another group, so their requests are refused. */
   mayServe(): boolean;
+  /** The text by which clients recognize the group (default: they accept this server for any group). */
+  readonly storeName?: (() => string) | undefined;
   /** The label of the cluster. Streams with another one are refused (default: labels are not compared). */
   readonly label?: string | undefined;
   /** Another name under which clients reach the group: its name without the lineage. */
@@ -409,9 +412,9 @@ class Group {
 
   /** Undefined: this group serves no clients, or none of that cluster. */
   acceptedClient(stream: ByteStream, { wantsServers, label }: ClientHello): Joined | undefined {
-    const { serveClient, payloads } = this.#options;
+    const { serveClient, payloads, groupId } = this.#options;
     if (serveClient === undefined || this.#isOtherLabel(label)) return undefined;
-    const client = serveStream(stream, payloads, serveClient);
+    const client = serveStream(stream, payloads, serveClient, wantsServers ? groupId?.storeName : undefined);
     this.#clients.set(stream, wantsServers ? client : undefined);
     if (wantsServers) client.tellServers(this.#servers());
     return { ...client, close: () => this.#clients.delete(stream) };
@@ -545,7 +548,12 @@ type ServeClient = (payload: ClientRequest['payload'], answer: (response: Client
 const openMax = 65_536;
 
 /** The server's side of one client's stream. */
-function serveStream(stream: ByteStream, payloads: PayloadCodec, serve: ServeClient) {
+function serveStream(
+  stream: ByteStream,
+  payloads: PayloadCodec,
+  serve: ServeClient,
+  storeName: (() => string) | undefined,
+) {
   const answers = new frames.FrameSender((bytes) => {
     const hasRoom = stream.write(bytes);
     // If a client does not read its responses, the server stops reading its requests. This limits the memory for
@@ -556,8 +564,17 @@ function serveStream(stream: ByteStream, payloads: PayloadCodec, serve: ServeCli
   let openCount = 0;
   // Also an empty list is sent, because a client holds its queries until the first one.
   let toldServers: string | undefined;
-  const say = (ticket: number, response: ClientResponse): void =>
+  let sentStore: string | undefined;
+  const announceStore = (): void => {
+    const name = storeName?.();
+    if (name !== undefined && name !== sentStore) answers.frame((writer) => frames.writeStoreName(writer, name));
+    sentStore = name;
+  };
+  const say = (ticket: number, response: ClientResponse): void => {
+    // The client of a new group may leave this server before the next tick.
+    if (sentStore !== undefined && !isFinalName(sentStore)) announceStore();
     answers.frame((writer) => frames.writeClientResponse(writer, ticket, response));
+  };
   return {
     keepalive: frames.serverKeepalive,
     take(frame: Uint8Array): boolean {
@@ -579,8 +596,9 @@ function serveStream(stream: ByteStream, payloads: PayloadCodec, serve: ServeCli
       stream.resume();
       answers.drained();
     },
-    /** Sends the addresses of the servers to the client, unless it has them. */
+    /** Sends the name of the store and then the addresses of the servers to the client, unless it has them. */
     tellServers(servers: readonly string[]): void {
+      announceStore();
       const told = servers.join(' ');
       if (told === toldServers) return;
       toldServers = told;

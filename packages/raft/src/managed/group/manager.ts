@@ -1,4 +1,5 @@
 import { drive, GrpError, type Clock, type Driver, type Logger, type Random } from '@grp/core';
+import { storeName, type StoreName } from '@grp/core/internal';
 import { firstNodeOf, judgeGroup, type NodeName, type GroupReports } from '@grp/core/judgement';
 import type { MembershipStep } from '../../protocol/effects.ts';
 import { changeRefused } from '../../errors.ts';
@@ -22,6 +23,7 @@ import {
 import {
   admits,
   greetingOf,
+  groupKey,
   invitedMembers,
   isChecking,
   isCountedAsVoter,
@@ -37,6 +39,7 @@ import { isPinned, listAfter, neverVotes, pinnedNodes, serversMeant } from './pi
 import { awaitsOthers, reportsOf } from './reports.ts';
 import {
   knownPeers,
+  phaseOf,
   type GroupEffect,
   type GroupOptions,
   type GroupState,
@@ -136,6 +139,7 @@ export class GroupManager {
     admits: (from: ServerId, greeting: string): boolean =>
       !isIsolated(this.#state) && admits(this.#state, from, greeting),
     mayServe: (): boolean => this.#mayServe,
+    storeName: (): StoreName => this.storeName,
     label: undefined as string | undefined,
   };
 
@@ -143,6 +147,13 @@ export class GroupManager {
   get finalId(): string | undefined {
     const { groupId } = this.#state.memory;
     return groupId?.state === 'final' ? groupId.value : undefined;
+  }
+
+  /** What this server says to clients about its group. A new server may still take the lineage of its leader. */
+  get storeName(): StoreName {
+    const { memory, identity } = this.#state;
+    const id = identity && groupKey({ groupId: memory.groupId, lineage: identity.lineage });
+    return storeName(id, this.finalId !== undefined && this.#mayServe && phaseOf(this.#state) !== 'new');
   }
 
   /** Whether an operator has removed this server. */
