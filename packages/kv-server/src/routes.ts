@@ -1,5 +1,6 @@
 import { GrpError, type Clock } from '@grp/core';
-import { asDocument, streamsOf, type Router } from '@grp/host/api';
+import { isExpectedStore } from '@grp/core/internal';
+import { asDocument, streamsOf, type HttpRequest, type Router } from '@grp/host/api';
 import { patienceOf } from '@grp/host/internal';
 import type { HostedGroup } from '@grp/host/raft';
 import {
@@ -55,11 +56,19 @@ function watchDisk(group: HostedGroup, clock: Clock, given: AbortSignal) {
   };
 }
 
+/** @throws GrpError KV_OTHER_STORE if the request is meant for another store */
+function checkStore(group: HostedGroup, { headers }: Pick<HttpRequest, 'headers'>): void {
+  const expected = headers['grp-store'];
+  if (expected !== undefined && !isExpectedStore(group.manager.storeName, String(expected)))
+    throw kvError('KV_OTHER_STORE');
+}
+
 /** `/v1/kv/…`: every server accepts all requests. */
 export function kvRoutes(app: Router, { service, log, machine, group, clock }: KvRouteOptions): void {
   for (const name of kvRequestNames) {
     const config = { right: readRequests.includes(name) ? 'read' : 'all' } as const;
     app.post<{ Body: JsonObject | null }>(`/v1/kv/${name}`, { bodyLimit, config }, async (request, reply) => {
+      checkStore(group, request);
       const { signal, ranOut, ms } = patienceOf(request, reply, clock);
       const disk = watchDisk(group, clock, signal);
       const options = { signal: disk.signal, timeoutMs: Math.min(ms * share, timeoutMsMax) };
@@ -86,12 +95,14 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
     });
   }
   const watching = { bodyLimit, config: { right: 'read' } } as const;
-  app.post<{ Body: JsonObject | null }>('/v1/kv/watch', watching, async ({ body }, reply) => {
+  app.post<{ Body: JsonObject | null }>('/v1/kv/watch', watching, async (request, reply) => {
+    checkStore(group, request);
     if (log.differs()) throw kvError('KV_UNAVAILABLE', { context: { problem: log.notReady() ?? '' } });
     const hasLeader = (): boolean => log.leaderTerm() !== undefined;
-    await serveWatches(streamsOf(reply), reply, body ?? {}, { service, clock, hasLeader });
+    await serveWatches(streamsOf(reply), reply, request.body ?? {}, { service, clock, hasLeader });
   });
-  app.get('/v1/kv/status', { config: { right: 'metrics' } }, async () => {
+  app.get('/v1/kv/status', { config: { right: 'metrics' } }, async (request) => {
+    checkStore(group, request);
     const { store, leases } = machine.state;
     const { revision, compactedRevision, keyCount: keys, bytes } = store;
     const members = log.members();
@@ -101,6 +112,7 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
       return { id, name, address, alive, voter, leader, http, etcd: etcdAddress(server) ?? null };
     });
     const numbers = { revision, compactedRevision, keys, bytes, leases: leases.size, watchers: service.watcherCount };
-    return asDocument('kv.status', { ...numbers, notReady: group.notReady()?.reason ?? null, servers });
+    const notReady = group.notReady()?.reason ?? null;
+    return asDocument('kv.status', { ...numbers, notReady, storeId: group.manager.storeName, servers });
   });
 }

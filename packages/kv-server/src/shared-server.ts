@@ -92,7 +92,7 @@ export async function openShared(options: SharedOptions): Promise<Kv> {
   const common = { clock, logger, onError, onClose: () => share.close(), ended: share.failed.promise };
   if ('service' in found) return new Kv(found.service, common);
   share.follow(found.ended);
-  const { backend } = connectKv({ servers: [options.address], transport: share.transport, clock });
+  const { backend } = connectKv({ servers: [options.address], transport: share.transport, clock, logger });
   const kv = new Kv(Object.assign(backend, { leaseRoute: () => share.leaseRoute() }), common);
   try {
     await kv.leases({ timeoutMs, signal });

@@ -104,6 +104,12 @@ const texts = {
     message: 'The store cannot respond, because $problem.',
     hint: 'Reads and writes need a majority of the servers. An unanswered write may still take effect.',
   },
+  KV_OTHER_STORE: {
+    kind: 'conflict',
+    traits: { isLocal: true, mayBeDone: false },
+    message: 'This server does not belong to the store that the request names.',
+    hint: 'Ask a server of that store. After a restore or a recovery, GET /v1/kv/status has the new storeId.',
+  },
   KV_SNAPSHOT_INVALID: {
     kind: 'failure',
     message: 'The snapshot of the store is invalid: $problem.',

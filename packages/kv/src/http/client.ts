@@ -8,11 +8,20 @@ import {
   systemRandom,
   type Clock,
   type Millis,
+  type OpenOptions,
   type Random,
   type Setback,
 } from '@grp/core';
 import { anySignal, sharedAbortController } from '@grp/core/compat';
-import { mayRetry, warn, within } from '@grp/core/edge';
+import { detached, mayRetry, Stalls, warn, within, type Stall } from '@grp/core/edge';
+import {
+  FailoverLog,
+  isExpectedStore,
+  isFinalName,
+  otherStoreProblem,
+  StoreIdentity,
+  type KnownStore,
+} from '@grp/core/internal';
 import { create } from '@grp/core/wire';
 import type {
   Carried,
@@ -43,19 +52,27 @@ import { RequestQueue } from './request-queue.ts';
 import { jsonFrom, type KvTransport, type TransportOptions } from './transport.ts';
 import { refusesLists, WatchStreams, type OpenedStream } from './watch-streams.ts';
 
-interface KvHttpOptions {
+/** The servers of a client, also those that it has learnt. */
+export interface KnownServers {
   /** As `host:port`. */
   readonly servers: readonly string[];
+  /** Default: the program has given all of `servers`. */
+  readonly store?: KnownStore | undefined;
+}
+
+interface KvHttpOptions extends KnownServers {
+  readonly logger?: OpenOptions['logger'];
   readonly transport: KvTransport;
   readonly timeoutMs?: number | undefined;
   readonly clock?: Clock | undefined;
   readonly random?: Random | undefined;
   /** Gets a function that returns the servers that this client knows. */
-  readonly leaseRoute?: ((servers: () => readonly string[]) => Promise<LeaseRoute>) | undefined;
+  readonly leaseRoute?: ((known: () => KnownServers) => Promise<LeaseRoute>) | undefined;
 }
 
 /** Part of the response to `/v1/kv/status`. Earlier versions do not send all of it. */
 interface StatusDocument {
+  readonly storeId?: string;
   readonly servers?: readonly ({
     readonly id: string;
     readonly leader: boolean;
@@ -81,6 +98,10 @@ type Lane = keyof typeof runningMax;
 const silentMs = failoverDefaults.silentMs;
 const silentMsMax = 16_000;
 const learnEveryMs = 10_000;
+/** While servers of another store respond, the given ones are asked for their store so often. */
+const confirmEveryMs = 250;
+/** A store that has no final id yet is asked again after this time. */
+const foundingMs = 500;
 /** A read or a write takes some milliseconds, a change of leaders some hundred. */
 const hedgeMs = 1_000;
 
@@ -109,6 +130,11 @@ const unreached = 'Check the addresses of the servers, and that they run. An una
 /** Speaks to the servers of a store as if they were one. */
 export class KvHttpClient implements KvBackend {
   readonly #servers: FailoverServers;
+  readonly #store: StoreIdentity;
+  readonly #failovers: FailoverLog;
+  readonly #stalls: Stalls;
+  /** The connections of the open watch streams. */
+  readonly #streams = new Set<AbortController>();
   readonly #transport: KvTransport;
   readonly #clock: Clock;
   readonly #random: Random;
@@ -120,6 +146,9 @@ export class KvHttpClient implements KvBackend {
   readonly #watches: WatchStreams;
   readonly #options: KvHttpOptions;
   #learntAt = -Infinity;
+  #confirmedAt = -Infinity;
+  /** The given addresses that are being asked for their store. */
+  readonly #confirming = new Set<string>();
   #warnedAt = -Infinity;
   /** The greatest revision in any response. */
   #newest = 0;
@@ -130,6 +159,9 @@ export class KvHttpClient implements KvBackend {
     const { servers, clock = systemClock(), random = systemRandom(), timeoutMs = timeoutMsDefault } = options;
     this.#options = options;
     this.#servers = new FailoverServers({ servers, random });
+    this.#store = new StoreIdentity(options.store ?? { given: servers });
+    this.#failovers = new FailoverLog(options.logger, clock, 'kv');
+    this.#stalls = new Stalls(clock, options.logger, 'kv.stalled');
     this.#transport = options.transport;
     this.#clock = clock;
     this.#random = random;
@@ -234,7 +266,11 @@ export class KvHttpClient implements KvBackend {
   }
 
   async leaseRoute(): Promise<LeaseRoute | undefined> {
-    return this.#options.leaseRoute?.(() => this.#servers.all);
+    const store = this.#store;
+    return this.#options.leaseRoute?.(() => ({
+      servers: this.#servers.all,
+      store: { given: store.given, id: store.id },
+    }));
   }
 
   get closed(): AbortSignal {
@@ -255,9 +291,9 @@ export class KvHttpClient implements KvBackend {
     const { signal, timeoutMs = this.#timeoutMs } = options;
     const send = (leftMs: Millis): Promise<object> => {
       const ask = async (server: string, over: AbortSignal): Promise<object> => {
-        const lines = await this.#transport.post(server, `/v1/kv/${name}`, body, { signal: over, timeoutMs: leftMs });
+        const lines = await this.#post(server, name, body, { signal: over, timeoutMs: leftMs });
         const answer = await jsonFrom(lines);
-        void this.#learn(server);
+        this.#learn(server);
         return answer;
       };
       return this.#call(signal, leftMs, lane === 'renewal' ? this.#impatient(ask) : ask);
@@ -283,7 +319,7 @@ export class KvHttpClient implements KvBackend {
     const begin = this.#impatient(async (server, over) => {
       // nginx gives a server that has failed one request in 10 seconds, until one has ended well. A stream does not end.
       if (unavailable.delete(server)) await this.#status(server, { signal: over }).catch(() => {});
-      const response = await this.#transport.post(server, '/v1/kv/watch', body, { signal: over });
+      const response = await this.#post(server, 'watch', body, { signal: over });
       const lines = response[Symbol.asyncIterator]();
       // Servers of 0.3.0 and earlier send heartbeats while they wait for a majority. The watch has not begun then.
       for (;;) {
@@ -318,7 +354,9 @@ export class KvHttpClient implements KvBackend {
       if (outcome instanceof GrpError) throw outcome;
       const { server, connection, first, lines } = outcome;
       unused.delete(connection);
+      this.#streams.add(connection);
       const close = (isSilent = false): void => {
+        this.#streams.delete(connection);
         if (isSilent) this.#servers.failed(server);
         connection.abort();
         lines.return?.().catch(() => {});
@@ -357,20 +395,38 @@ export class KvHttpClient implements KvBackend {
     if (this.#over.signal.aborted) throw kvError('KV_CLOSED');
     let hint: string | undefined;
     let asked = 0;
+    /** The last attempt that has failed. */
+    let failed: Setback | undefined;
+    /** It says more than the failures of other servers. */
+    let otherStore: string | undefined;
     const attempt = async (server: string, over: AbortSignal): Promise<Answer | Setback> => {
       asked++;
       try {
-        return await ask(server, over);
+        const answer = await ask(server, over);
+        if (!over.aborted) this.#failovers.succeeded(server);
+        return answer;
       } catch (cause) {
         const code = cause instanceof GrpError ? cause.code : undefined;
         hint = code === 'NODE_ROLE_ABSENT' || code === 'KV_UNAVAILABLE' ? (cause as GrpError).hint : undefined;
         // Another server may have carried it out.
         if (code === unknownRoute && asked > 1)
           return { type: 'setback', outcome: 'refused', problem: `${server} has an earlier version` };
-        return setbackOf(server, cause);
+        failed = setbackOf(server, cause);
+        if (code === 'KV_OTHER_STORE') {
+          otherStore = failed.problem;
+          this.#failovers.otherStore(server);
+          this.#learntAt = -Infinity;
+          this.#confirmStore();
+        } else if (!over.aborted) this.#failovers.retry(server, failed.problem);
+        return failed;
       }
     };
-    return callServers<Answer>(attempt, {
+
+    const stall = (): Stall => ({
+      what: 'A request to the key-value store',
+      waitsFor: `a response from ${this.#servers.all.join(', ')}${failed === undefined ? '' : `: ${failed.problem}`}`,
+    });
+    const call = callServers<Answer>(attempt, {
       ...failoverDefaults,
       hedgeMs: timeoutMs === Infinity ? beginMs : hedgeMs,
       servers: this.#servers,
@@ -381,10 +437,11 @@ export class KvHttpClient implements KvBackend {
       signal: this.#untilClosed(signal),
       errorOf: ({ problem, reason }) =>
         kvError('KV_UNAVAILABLE', {
-          context: { problem },
+          context: { problem: (otherStore ?? problem) === problem ? problem : `${problem}, and ${otherStore}` },
           hint: hint ?? (reason === 'no-quorum' ? undefined : unreached),
         }),
     });
+    return this.#stalls.during(call, stall);
   }
 
   #untilClosed(signal: AbortSignal | undefined): AbortSignal {
@@ -392,20 +449,63 @@ export class KvHttpClient implements KvBackend {
   }
 
   /** Asks now and then where the servers are. */
-  async #learn(server: string): Promise<void> {
+  #learn(server: string): void {
     const now = this.#clock.now();
     if (now - this.#learntAt < learnEveryMs) return;
     this.#learntAt = now;
+    void detached(() => this.#readStatus(server));
+  }
+
+  /** Asks the given addresses which store they have now. After a restore, that is the store of the server that has refused. */
+  #confirmStore(): void {
+    const now = this.#clock.now();
+    if (now - this.#confirmedAt < confirmEveryMs) return;
+    this.#confirmedAt = now;
+
+    for (const server of this.#store.given) {
+      if (this.#confirming.has(server)) continue;
+      this.#confirming.add(server);
+      const read = this.#impatient((to, signal) => this.#readStatus(to, signal));
+      void detached(() => read(server, this.#over.signal).finally(() => this.#confirming.delete(server)));
+    }
+  }
+
+  /** Learns the store and the addresses of its servers. Never rejects. */
+  async #readStatus(server: string, signal = this.#over.signal): Promise<void> {
+    const store = this.#store;
     try {
-      const { servers = [] } = await this.#status(server, { signal: this.#over.signal, timeoutMs: hedgeMs });
-      this.#servers.learn(servers.flatMap(({ http }) => http ?? []));
+      const { servers = [], storeId } = await this.#status(server, { signal, timeoutMs: hedgeMs });
+      const { generation } = store;
+      store.record(server, storeId);
+      if (store.generation !== generation) this.#leaveFormerStore();
+      if (storeId !== undefined && !isFinalName(storeId))
+        this.#learntAt = this.#clock.now() - learnEveryMs + foundingMs;
+
+      if (!store.given.includes(server) && storeId !== undefined && storeId !== store.id) this.#confirmStore();
+      if (isExpectedStore(storeId, store.expectedAt(server)))
+        this.#servers.learn(servers.flatMap(({ http }) => http ?? []));
     } catch {
       // The next request asks again.
     }
   }
 
+  /** New watches must not expect the revisions of the former store, and open ones must not stay at its servers. */
+  #leaveFormerStore(): void {
+    this.#newest = 0;
+    for (const connection of this.#streams) connection.abort();
+  }
+
+  #post(server: string, name: string, body: object, options: TransportOptions): Promise<AsyncIterable<string>> {
+    return this.#transport.post(server, `/v1/kv/${name}`, body, this.#withStore(server, options));
+  }
+
+  #withStore(server: string, options: TransportOptions): TransportOptions {
+    const storeId = this.#store.expectedAt(server);
+    return storeId === undefined ? options : { ...options, storeId };
+  }
+
   async #status(server: string, options: TransportOptions): Promise<StatusDocument> {
-    return jsonFrom(await this.#transport.get(server, '/v1/kv/status', options));
+    return jsonFrom(await this.#transport.get(server, '/v1/kv/status', this.#withStore(server, options)));
   }
 
   #newId(): Uint8Array<ArrayBuffer> {
@@ -417,6 +517,8 @@ export class KvHttpClient implements KvBackend {
 function setbackOf(server: string, cause: unknown): Setback {
   if (!(cause instanceof GrpError))
     return { type: 'setback', outcome: 'unknown', problem: `${server} cannot be reached (${causeText(cause)})` };
+  if (cause.code === 'KV_OTHER_STORE')
+    return { type: 'setback', outcome: 'unreached', problem: otherStoreProblem(server) };
   const isLasting = cause.code === 'NODE_ROLE_ABSENT';
   // The store has its own codes for wrong requests, so each error of the log concerns only that server.
   const isLocal = isLasting || cause.code.startsWith('RAFT_');

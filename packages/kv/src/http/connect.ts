@@ -1,10 +1,10 @@
-import type { Clock, OpenOptions, Random } from '@grp/core';
-import { checkOptions, is, openChecks, required, warn, type OptionChecks } from '@grp/core/edge';
+import { silentLogger, type Clock, type OpenOptions, type Random } from '@grp/core';
+import { checkOptions, is, openChecks, required, warn, warnThrough, type OptionChecks } from '@grp/core/edge';
 import type { LeaseRoute } from '../backend.ts';
 import { Kv } from '../client/kv.ts';
 import { clockCheck, randomCheck } from '../client/options.ts';
 import { kvError } from '../errors.ts';
-import { KvHttpClient } from './client.ts';
+import { KvHttpClient, type KnownServers } from './client.ts';
 import { httpTransport, transportChecks, type HttpTransportOptions, type KvTransport } from './transport.ts';
 
 /** Which nodes to ask, and how. */
@@ -61,9 +61,11 @@ export function connectKv(given: KvClientOptions): Kv {
   for (const option of ['token', 'tokenFile', 'tls'] as const)
     if (transport !== undefined && options[option] !== undefined)
       warn(kvError('KV_OPTION_INVALID', { context: { option, problem: 'with a transport, it has no effect' } }));
-  const leaseRoute = async (servers: () => readonly string[]): Promise<LeaseRoute> => {
+  for (const place of places) warnOfPath(place, logger);
+
+  const leaseRoute = async (known: () => KnownServers): Promise<LeaseRoute> => {
     const { route } = await import('./lease-route.ts');
-    return { module: route.module, target: () => ({ servers: servers(), token: token?.toString(), tokenFile, tls }) };
+    return { module: route.module, target: () => ({ ...known(), token: token?.toString(), tokenFile, tls }) };
   };
   const backend = new KvHttpClient({
     servers: places.map(placeOf),
@@ -71,10 +73,22 @@ export function connectKv(given: KvClientOptions): Kv {
     timeoutMs,
     clock,
     random,
+    // A transport of the program sees each failure itself, so the process gets no warning.
+    logger: logger ?? (transport === undefined ? undefined : silentLogger),
     // A transport or a clock of the program cannot be passed to another thread.
     leaseRoute: transport === undefined && clock === undefined ? leaseRoute : undefined,
   });
   return new Kv(backend, { clock, logger, onError });
+}
+
+function warnOfPath(server: string, logger: OpenOptions['logger']): void {
+  const { pathname = '/' } = isUrl(server) ? new URL(server) : {};
+  if (pathname === '/') return;
+
+  const problem = `the path ${pathname} has no effect, so requests go to ${placeOf(server)}/v1/kv`;
+  const hint = 'Remove the path. For a proxy that needs it, pass a transport that adds it.';
+  const warning = kvError('KV_OPTION_INVALID', { context: { option: 'servers', problem }, hint });
+  warnThrough(logger, 'kv.path-ignored', warning);
 }
 
 /** `host:port` of a URL. */

@@ -20,6 +20,8 @@ export interface TransportOptions {
   readonly timeoutMs?: number | undefined;
   /** `httpTransport` calls it when the request has a connection. Until then, the server has received nothing. */
   readonly onConnect?: (() => void) | undefined;
+  /** For the header `grp-store`, with which a server of another store refuses the request. */
+  readonly storeId?: string | undefined;
 }
 
 /**
@@ -60,23 +62,30 @@ const requestChecks = {
   signal: is.signal,
   timeoutMs: is.number({ min: -Infinity, max: Infinity }),
   onConnect: is.function,
+  storeId: is.string,
 };
+/** What Node.js accepts in a header. */
+const headerValue = /^[\t\x20-\x7e\x80-\xff]*$/;
 
 /** Speaks to the HTTP API of nodes over connections that stay open. */
 export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
   const { tls = false, errorOf = refusalOf, ...login } = checkOptions('httpTransport', given, transportChecks);
   const file = tokenFileOf(login);
+  // The content of a file often ends with a line break.
+  const givenToken = login.token?.toString().trimEnd();
   const send = (server: string, path: string, wait: TransportOptions, body?: object): Promise<AsyncIterable<string>> =>
     new Promise<AsyncIterable<string>>((resolve, reject) => {
       checkValue('httpTransport', 'the server', server, serverCheck);
       checkValue('httpTransport', 'the path', path, is.string);
       if (body !== undefined) checkValue('httpTransport', 'the body', body, bodyCheck);
-      const { signal, timeoutMs = Infinity, onConnect } = checkOptions('httpTransport', wait, requestChecks);
+      const { signal, timeoutMs = Infinity, onConnect, storeId } = checkOptions('httpTransport', wait, requestChecks);
       const url = `${tls === false ? 'http' : 'https'}://${server}${path}`;
-      const token = file?.token ?? login.token;
+      const token = file?.token ?? givenToken;
+      if (token !== undefined && !headerValue.test(token)) throw invalidToken();
       const headers = {
         ...(body !== undefined && { 'content-type': 'application/json' }),
         ...(token !== undefined && { authorization: `Bearer ${token}` }),
+        ...(storeId !== undefined && { 'grp-store': storeId }),
         ...(timeoutMs < Infinity && { 'grp-timeout-ms': `${Math.max(1, Math.ceil(timeoutMs))}` }),
       };
       const options = { method: body === undefined ? 'GET' : 'POST', headers, signal, ...(tls !== true && tls) };
@@ -103,6 +112,11 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
     post: (server, path, body, options) => send(server, path, options, body),
     get: (server, path, options) => send(server, path, options),
   };
+}
+
+function invalidToken(): GrpError {
+  const problem = 'it has several lines, or a character that HTTP does not allow. For a file of tokens, use tokenFile';
+  return kvError('KV_OPTION_INVALID', { context: { option: 'token', problem } });
 }
 
 /** @throws GrpError KV_OPTION_INVALID */
