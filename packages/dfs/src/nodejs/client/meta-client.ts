@@ -5,17 +5,20 @@ import {
   FailoverServers,
   sleep,
   type Clock,
+  type OpenOptions,
   type Random,
   type Setback,
-  type GrpError,
+  GrpError,
 } from '@grp/core';
 import { anySignal, sharedAbortController } from '@grp/core/compat';
+import { FailoverLog, otherStoreProblem } from '@grp/core/internal';
 import { decodeReply, encodeRequest } from '../../codec.ts';
 import type { ClientConfig } from '../../config.ts';
 import type { MetaReply, MetaRequest } from '../../messages.ts';
 import type { TransferConfig } from '../net/config.ts';
 import type { ServerId } from '../../model.ts';
 import type { Peers } from '../net/peer.ts';
+import { otherStore } from '../net/session.ts';
 import type { BlobStore } from '../store/blob-store.ts';
 import type { FrameBuffers } from '../store/frame-buffers.ts';
 import type { Waits } from './waits.ts';
@@ -42,6 +45,8 @@ export interface ClientContext {
   readonly random: Random;
   readonly config: ClientConfig;
   readonly transfer: TransferConfig;
+  /** Gets the retries and failovers. */
+  readonly logger?: OpenOptions['logger'];
   /** Called after a bug in grp. */
   readonly onFatal: (cause: unknown) => void;
 }
@@ -58,12 +63,14 @@ const noAnswer = new Error('no node responded');
 export class MetaClient {
   readonly #context: ClientContext;
   readonly #servers: FailoverServers;
+  readonly #failovers: FailoverLog;
   readonly #closed = sharedAbortController();
   /** The leader, according to another node. Forgotten when it does not respond. */
   #leader: string | undefined;
 
   constructor(context: ClientContext) {
-    const { servers, local, random } = context;
+    const { servers, local, random, clock, logger } = context;
+    this.#failovers = new FailoverLog(logger, clock, 'dfs');
     this.#context = context;
     const all = local === undefined ? servers : [localAddress, ...servers];
     this.#servers = new FailoverServers({ servers: all, random });
@@ -134,22 +141,30 @@ export class MetaClient {
 
   async #askAt(address: string, request: MetaRequest): Promise<MetaReply | Setback> {
     const { local, peers, waits } = this.#context;
+    const server = address || 'this node';
     let reply: MetaReply | undefined;
+    let isOtherStore = false;
     const leader = this.#leader;
     try {
       if (address === localAddress) reply = await local?.(request);
       else reply = decodeReply(await peers.at(address).meta(encodeRequest(request)));
-    } catch {
-      // it cannot be reached
+    } catch (cause) {
+      // Otherwise, it cannot be reached.
+      isOtherStore = cause instanceof GrpError && cause.context['problem'] === `${address}: ${otherStore}`;
     }
     // The leader was asked first. If another node responds earlier, or the leader refuses, it is not the one to ask.
     const isRefused = reply === undefined || reply.kind === 'not-leader';
     if (this.#leader === leader && isRefused === (address === leader)) this.#leader = undefined;
     if (reply !== undefined && reply.kind !== 'not-leader') {
       waits.noteAnswer();
+      this.#failovers.succeeded(server);
       return reply;
     }
-    const problem = `${address || 'this node'} ${reply === undefined ? 'did not respond' : 'does not lead'}`;
+    const problem = isOtherStore
+      ? otherStoreProblem(server)
+      : `${server} ${reply === undefined ? 'did not respond' : 'does not lead'}`;
+    if (isOtherStore) this.#failovers.otherStore(server);
+    else if (!this.#closed.signal.aborted) this.#failovers.retry(server, problem);
     waits.noteSetback(address, problem);
     if (reply === undefined) return { type: 'setback', outcome: 'unreached', problem };
     return { type: 'setback', outcome: 'refused', problem, leader: reply.leader };

@@ -1,6 +1,7 @@
 // Whose cluster a connection reaches. A copy of a cluster has the addresses of the original in its metadata, so without
 // this check its puts and deletions would go there.
 import type { Streams } from '@grp/core';
+import { isExpectedStore, StoreIdentity, type StoreName } from '@grp/core/internal';
 
 /** What a node says about its cluster when a connection begins. */
 export interface ClusterName {
@@ -16,12 +17,27 @@ export interface ClusterGate {
   /** @param address the server that is called; undefined: a connection is accepted */
   nameFor(address: string | undefined): ClusterName | undefined;
   onNamed(address: string, theirs: ClusterName | undefined, isRefused: boolean): void;
+  /** For a server: what it says to clients about its store. */
+  readonly storeName?: (() => StoreName) | undefined;
+  /** For the client of a program. */
+  readonly store?: StoreIdentity | undefined;
+}
+
+/** How a connection compares stores. */
+export interface StoreCheck {
+  /** What this side sends: a server its name, a client the id that it expects. Undefined: nothing. */
+  readonly own: () => string | undefined;
+  /** Gets what the other side has sent. */
+  readonly record: (theirs: string) => void;
+  /** Whether the connection may be used now. */
+  readonly admits: (theirs: string | undefined) => boolean;
 }
 
 /** The gate for one connection. */
 export interface ClusterCheck {
   readonly own: ClusterName | undefined;
   readonly onNamed: (theirs: ClusterName | undefined, isRefused: boolean) => void;
+  readonly store: StoreCheck | undefined;
 }
 
 const gates = new WeakMap<Streams, ClusterGate>();
@@ -43,7 +59,22 @@ export function checkOf(streams: Streams, address: string, isDialed: boolean): C
   const gate = gates.get(streams);
   if (gate === undefined) return undefined;
   const own = gate.nameFor(isDialed ? address : undefined);
-  return { own, onNamed: (theirs, isRefused) => gate.onNamed(address, theirs, isRefused) };
+  const store = isDialed ? clientCheck(gate, address) : serverCheck(gate);
+  return { own, store, onNamed: (theirs, isRefused) => gate.onNamed(address, theirs, isRefused) };
+}
+
+function clientCheck({ store }: ClusterGate, address: string): StoreCheck | undefined {
+  if (store === undefined) return undefined;
+  return {
+    own: () => store.expectedAt(address),
+    record: (name) => store.record(address, name),
+    admits: (name) => isExpectedStore(name, store.expectedAt(address)),
+  };
+}
+
+function serverCheck({ storeName }: ClusterGate): StoreCheck | undefined {
+  if (storeName === undefined) return undefined;
+  return { own: storeName, record() {}, admits: (expected) => isExpectedStore(storeName(), expected) };
 }
 
 /** @param isServer false for a client, which needs to name no cluster */
@@ -58,13 +89,14 @@ export function isOtherCluster(
 }
 
 /**
- * For the client of a program. If the servers that it was given are a fork, it stays there, although the fork may still
- * list servers of the original. Otherwise it names no cluster, so that it also follows a recovery.
+ * For the client of a program, which stays in the store of the servers that it was given. If they are a fork, it also names
+ * their cluster: the fork may still list servers of the original, and those up to 0.4.0 compare no store ids.
  */
 export function stayingInFork(streams: Streams, given: readonly string[]): Streams {
   if (gates.has(streams)) return streams;
   let fork: ClusterName | undefined;
   return withGate(streams, {
+    store: new StoreIdentity({ given }),
     nameFor: (address = '') => (given.includes(address) ? undefined : fork),
     onNamed(address, theirs) {
       if (given.includes(address)) fork = theirs?.isFork === true ? theirs : undefined;

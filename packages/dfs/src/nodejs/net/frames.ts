@@ -140,6 +140,8 @@ export function decodeCluster(bytes: Uint8Array): ClusterName | undefined {
 
 /** The bodies of the other frames with fields. */
 export const bodies = {
+  /** In a frame `cancel` without a request: the name of a server's store, or the id that a client expects. */
+  store: body(text),
   error: body(record({ code: text, message: text })),
   /** `bytesHint` is 0 if the size is not known. */
   put: body(record({ blob: blobId, epoch: u53, bytesHint: u53 })),

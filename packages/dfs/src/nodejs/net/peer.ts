@@ -67,7 +67,7 @@ export class Connection {
   }
 
   get isGone(): boolean {
-    return this.#problem !== undefined;
+    return this.#problem !== undefined || this.session.isCut;
   }
 
   /** How many requests wait for their responses. */
@@ -182,6 +182,7 @@ export class Peer {
 
   /** The connection for requests and small blobs. */
   shared(): Connection {
+    this.#shared?.session.checkStore();
     if (this.#shared === undefined || this.#shared.isGone) this.#shared = this.#connect(() => {});
     return this.#shared;
   }
@@ -190,6 +191,7 @@ export class Peer {
   own(): Connection {
     for (let idle = this.#idle.pop(); idle !== undefined; idle = this.#idle.pop()) {
       idle.cancel();
+      idle.connection.session.checkStore();
       if (!idle.connection.isGone) return idle.connection;
     }
     const connection: Connection = this.#connect(() => this.#rest(connection));

@@ -85,6 +85,7 @@ export class ServerConnection implements TransferLine {
   #heard(frame: WireFrame): void {
     const { request, kind } = frame;
     if (kind === kinds.list) this.#heardAt = this.parts.clock.now();
+    if (kind === kinds.metaRequest) this.session.announceStore();
     const transfer = this.transfers.get(request);
     if (transfer !== undefined) transfer.heard(frame);
     else if (kind === kinds.put || kind === kinds.get || kind === kinds.relay) this.#begin(frame);

@@ -33,6 +33,9 @@ const queuedBytesHigh = 2_097_152;
 /** Responses to it are ignored: no request has this number. */
 const noRequest = 0;
 
+/** Why a connection ends whose server is not of the client's store. */
+export const otherStore = 'other-store';
+
 export interface SessionOptions {
   /** This side's id; empty for a client. */
   readonly node: string;
@@ -80,6 +83,9 @@ export class Session {
   #hello: Hello | undefined;
   /** A fork sends no request before the other side is known, because an older server would carry it out. */
   #isHeld = false;
+  /** What each side has last sent about the store. */
+  #ownStore: string | undefined;
+  #theirStore: string | undefined;
   #why: string | undefined;
   isClosed = false;
 
@@ -107,11 +113,30 @@ export class Session {
     const parts = [encodeFrameHeader(kinds.hello, 0, hello.length), hello];
     const name = own && encodeCluster(own);
     if (name !== undefined) parts.push(encodeFrameHeader(kinds.cancel, noRequest, name.length), name);
+    parts.push(...this.#storeFrame());
     const greeting = parts.map((bytes) => ({ bytes, onSent: undefined }));
     this.#isHeld = own?.isFork === true;
     if (this.#isHeld) return this.#write(greeting);
     this.#out.unshift(...greeting);
     this.#schedule();
+  }
+
+  /** For a server: names its store again if that has changed, as it does while the server starts. */
+  announceStore(): void {
+    const parts = this.#storeFrame();
+    if (parts.length === 0 || this.isClosed) return;
+    this.#out.push(...parts.map((bytes) => ({ bytes, onSent: undefined })));
+    this.#schedule();
+  }
+
+  /** For a client: ends the connection if the client's store has changed to another than the server's. */
+  checkStore(): void {
+    if (this.#options.cluster?.store?.admits(this.#theirStore) === false) this.cut(otherStore);
+  }
+
+  /** Whether it is ending because of the peer. */
+  get isCut(): boolean {
+    return this.#why !== undefined;
   }
 
   /** Too many bytes are queued. Content then waits for `writable`, but short responses do not. */
@@ -164,7 +189,10 @@ export class Session {
 
   #heard(frame: WireFrame): void {
     if (this.isClosed || this.#why !== undefined) return;
-    if (this.peer !== undefined) return this.#options.onFrame(frame, this);
+    if (this.peer !== undefined) {
+      const isStore = frame.kind === kinds.cancel && frame.request === noRequest;
+      return isStore ? this.#compareStores(frame) : this.#options.onFrame(frame, this);
+    }
     if (this.#hello !== undefined) {
       const theirs = frame.kind === kinds.cancel ? decodeCluster(joined(frame)) : undefined;
       return theirs === undefined ? this.cut('no-hello') : this.#admit(this.#hello, theirs);
@@ -173,6 +201,31 @@ export class Session {
     if (hello === undefined) this.cut('no-hello');
     else if (hello.version >= namingVersion) this.#hello = hello;
     else this.#admit(hello, undefined);
+  }
+
+  /** Empty: the other side has this frame already, or gets none. */
+  #storeFrame(): readonly Uint8Array[] {
+    const own = this.#options.cluster?.store?.own();
+    if (own === undefined || own === this.#ownStore) return [];
+    this.#ownStore = own;
+    const body = bodies.store.encode(own);
+    return [encodeFrameHeader(kinds.cancel, noRequest, body.length), body];
+  }
+
+  /** The frame of a client comes before its requests, so a server of another store carries out none. */
+  #compareStores(frame: WireFrame): void {
+    const store = this.#options.cluster?.store;
+    const theirs = bodies.store.decode(joined(frame));
+    if (store === undefined || theirs === undefined) return;
+    this.#theirStore = theirs;
+    store.record(theirs);
+    if (store.admits(theirs)) return;
+
+    if (this.#options.node === '') return this.cut(otherStore);
+    // An abort could discard the name, from which the client learns the reason.
+    this.#why = otherStore;
+    this.#flush();
+    this.#stream?.end();
   }
 
   #admit(hello: Hello, theirs: ClusterName | undefined): void {
