@@ -111,6 +111,11 @@ const texts = {
     hint: 'Another program may use this port: choose another one.',
   },
   CHAT_RECOVERING: { kind: 'no-quorum', message: 'This server is still starting.', hint: 'Try another server.' },
+  CHAT_OTHER_STORE: {
+    kind: 'no-quorum',
+    message: 'This server does not belong to the chat that the request names.',
+    hint: 'Ask a server of that chat. After a restore or a recovery, ListServers has the new id.',
+  },
   CHAT_UNREACHABLE: {
     kind: 'unreachable',
     message: 'No server could carry out the request within $timeoutMs ms. The last error: $problem.',

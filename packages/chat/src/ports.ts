@@ -20,6 +20,8 @@ export interface ReplicatedLog {
   leader(): string | undefined;
   /** The current addresses for clients of all servers, the leader's first. */
   servers?(): readonly string[];
+  /** The text by which clients recognize this chat. Missing: they accept this server for any chat. */
+  storeName?(): string;
   /**
    * The newest version of commands that all servers understand. During an upgrade, commands of a newer version are
    * refused. Missing: all servers have this release.

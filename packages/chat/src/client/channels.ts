@@ -1,4 +1,12 @@
-import { type Clock, type Setback, failoverDefaults, parseAddress, GrpError, type ErrorKind } from '@grp/core';
+import {
+  type Clock,
+  type Setback,
+  failoverDefaults,
+  parseAddress,
+  GrpError,
+  type ErrorKind,
+  type OpenOptions,
+} from '@grp/core';
 import {
   Client,
   Metadata,
@@ -9,7 +17,8 @@ import {
   type ServiceError,
   connectivityState,
 } from '@grpc/grpc-js';
-import { bypassesProxy } from '@grp/core/edge';
+import { bypassesProxy, detached } from '@grp/core/edge';
+import { FailoverLog, otherStoreProblem, StoreIdentity } from '@grp/core/internal';
 import { create, decodeShape, encodeShape, type Shape } from '@grp/core/wire';
 import {
   ConverseRequest,
@@ -43,14 +52,36 @@ export interface Security {
   readonly options?: ChannelOptions;
 }
 
+/** The options of the client that concern its connections. */
+interface ChannelsOptions extends Pick<OpenOptions, 'logger'> {
+  /** The addresses that the program gave. */
+  readonly servers: readonly string[];
+}
+
+/** While servers of another chat respond, the given ones are asked for their chat so often. */
+const confirmEveryMs = 250;
+
 /** The connections to all servers. Each is opened when it is first used. */
 export class Channels {
   readonly #securityOf: (server: string) => Security;
   readonly #clock: Clock;
   readonly #route = new ProxyRoute();
   readonly #connections = new Map<string, Connection>();
+  readonly #store: StoreIdentity;
+  readonly #failovers: FailoverLog;
+  /** The open streams. */
+  readonly #streams = new Set<ConverseStream>();
+  /** The given addresses that are being asked for their chat. */
+  readonly #confirming = new Map<string, AbortController>();
+  #confirmedAt = -Infinity;
 
-  constructor(clock: Clock, securityOf: (server: string) => Security) {
+  constructor(
+    clock: Clock,
+    securityOf: (server: string) => Security,
+    { servers, logger }: ChannelsOptions = { servers: [] },
+  ) {
+    this.#store = new StoreIdentity({ given: servers });
+    this.#failovers = new FailoverLog(logger, clock, 'chat');
     this.#clock = clock;
     this.#securityOf = securityOf;
   }
@@ -62,8 +93,8 @@ export class Channels {
   ): Promise<ResponseOf<Name> | Setback> {
     const connection = this.#connection(server);
     const client = await connection.client();
-    if (typeof client === 'string') return unreached(server, client);
     if (signal.aborted) return unreached(server, 'not asked any more');
+    if (typeof client === 'string') return this.#logged(server, unreached(server, client));
     const [name, requestShape, responseShape] = methods[method] as unknown as readonly [
       name: string,
       request: Shape<RequestOf<Name>>,
@@ -75,12 +106,14 @@ export class Channels {
         (message: RequestOf<Name>) => Buffer.from(encodeShape(requestShape, message)),
         (bytes) => read(responseShape, bytes),
         create(requestShape, request),
-        metadataOf(token, visitor),
+        metadataOf(token, this.#store.expectedAt(server), visitor),
         { deadline: Date.now() + timeoutMs }, // a point in wall-clock time
         (error, response) => {
           signal.removeEventListener('abort', onAbort);
           if (error === null) {
             connection.heard();
+            if (method === 'listServers') this.#recordStore(server, (response as ResponseOf<'listServers'>).storeId);
+            else this.#failovers.succeeded(server);
             resolve(response as ResponseOf<Name>);
             return;
           }
@@ -103,18 +136,21 @@ export class Channels {
   > {
     const connection = this.#connection(server);
     const client = await connection.client();
-    if (typeof client === 'string') return unreached(server, client);
+    if (typeof client === 'string') return this.#logged(server, unreached(server, client));
     const stream = client.makeBidiStreamRequest(
       `/${serviceName}/Converse`,
       (request: ConverseRequest) => Buffer.from(encodeShape(ConverseRequest, request)),
       (bytes) => read(ConverseResponse, bytes),
-      metadataOf(token),
+      metadataOf(token, this.#store.expectedAt(server)),
     );
+    this.#streams.add(stream);
+    stream.once('status', () => this.#streams.delete(stream));
     stream.once('metadata', () => connection.heard());
     return { stream, judge: (cause) => this.#judge(cause as ServiceError, connection, client, server) };
   }
 
   close(): void {
+    for (const request of this.#confirming.values()) request.abort();
     for (const connection of this.#connections.values()) connection.close();
     this.#connections.clear();
   }
@@ -124,7 +160,44 @@ export class Channels {
     if (isFromServer(error)) connection.heard();
     // A cancelled or timed-out request says nothing about the connection. The connection itself detects silence.
     else if ('type' in outcome && !ownEnds.includes(error.code)) connection.drop(client);
+    if (!('type' in outcome) || error.code === status.CANCELLED) return outcome;
+
+    this.#recordStore(server, textOf(error, trailers.store));
+    if (textOf(error, trailers.code) !== 'CHAT_OTHER_STORE') return this.#logged(server, outcome);
+    this.#failovers.otherStore(server);
     return outcome;
+  }
+
+  #logged(server: string, setback: Setback): Setback {
+    this.#failovers.retry(server, setback.problem);
+    return setback;
+  }
+
+  /** A server has named its chat. If a learnt one names another than the client's, the chat may have been restored. */
+  #recordStore(server: string, name = ''): void {
+    const store = this.#store;
+    const { generation } = store;
+    store.record(server, name);
+    // Their watches continue in the new chat.
+    if (store.generation !== generation) for (const stream of this.#streams) stream.cancel();
+    if (name !== '' && name !== store.id && !store.given.includes(server)) this.#confirmStore();
+  }
+
+  /** Asks the given addresses which chat they have now. */
+  #confirmStore(): void {
+    const now = this.#clock.now();
+    if (now - this.#confirmedAt < confirmEveryMs || this.#connections.size === 0) return;
+    this.#confirmedAt = now;
+
+    for (const server of this.#store.given) {
+      if (this.#confirming.has(server)) continue;
+      const request = new AbortController();
+      this.#confirming.set(server, request);
+      const listServers = { server, method: 'listServers', request: {}, token: undefined } as const;
+      const wait = { timeoutMs: failoverDefaults.silentMs, signal: request.signal };
+      const end = (): void => void this.#confirming.delete(server);
+      detached(() => this.unary(listServers, wait)).then(end, end);
+    }
   }
 
   #connection(server: string): Connection {
@@ -162,9 +235,10 @@ function unreached(server: string, problem: string): Setback {
   return { type: 'setback', outcome: 'unreached', problem: `${server}: ${problem}` };
 }
 
-function metadataOf(token: string | undefined, visitor?: ChatVisitor): Metadata {
+function metadataOf(token: string | undefined, storeId: string | undefined, visitor?: ChatVisitor): Metadata {
   const metadata = new Metadata();
   if (token !== undefined) metadata.set('authorization', `Bearer ${token}`);
+  if (storeId !== undefined) metadata.set(trailers.store, storeId);
   if (visitor !== undefined) metadata.set(visitorHeader, `${visitor.address} ${visitor.proof ?? ''}`.trim());
   return metadata;
 }
@@ -198,7 +272,8 @@ class Connection {
   /** Returns a connected client for a new request, or why there is none. */
   async client(): Promise<Client | string> {
     const ready = this.#ready();
-    const client = ready ?? (await (this.#opening ??= this.#open().finally(() => (this.#opening = undefined))));
+    const client =
+      ready ?? (await (this.#opening ??= detached(() => this.#open()).finally(() => (this.#opening = undefined))));
     this.#silentSince ??= this.#options.clock.now();
     return client;
   }
@@ -302,6 +377,7 @@ export function setbackOrError(error: ServiceError, server: string): Setback | G
     const isLasting = /certificate|altnames|SSL routines/i.test(problem);
     return { type: 'setback', outcome: 'unknown', problem, isLasting };
   }
+  if (code === 'CHAT_OTHER_STORE') return { type: 'setback', outcome: 'unreached', problem: otherStoreProblem(server) };
   if (error.code === status.UNIMPLEMENTED)
     return { type: 'setback', outcome: 'refused', problem: `${server} has an older release that does not know this` };
   if (retryable.includes(error.code)) {

@@ -15,6 +15,7 @@ import {
   type ClientListener,
   type OptionChecks,
 } from '@grp/core/edge';
+import { isExpectedStore } from '@grp/core/internal';
 import { decodeShape, encodeShape, type Shape } from '@grp/core/wire';
 import {
   GrpcServer,
@@ -49,7 +50,7 @@ import { serverConfig, type ServerConfig } from '../config.ts';
 import { Conversation } from './conversation.ts';
 import { ChatOperations, type Caller, type RoomFacts, type LabelledMessage } from './operations.ts';
 import { createPasswordHasher } from './passwords.ts';
-import { grpcError, visitorHeader } from './status.ts';
+import { grpcError, trailers, visitorHeader } from './status.ts';
 import { Upkeep } from './upkeep.ts';
 
 /** The certificate of a server, in PEM. */
@@ -167,8 +168,8 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
     requestBytesMax: config.messageBytesMax,
     connectionsMax: connectionsPerStream * config.streamsMax,
     methods: new Map([
-      ...unaryMethods(unary, options.trustsVisitor),
-      [`/${serviceName}/Converse`, (call) => converse(streamCallOf(call))],
+      ...onlyForOwnStore(log, unaryMethods(unary, options.trustsVisitor)),
+      ...onlyForOwnStore(log, new Map([[`/${serviceName}/Converse`, (call) => converse(streamCallOf(call))]])),
       ...health.methods,
       ...reflection([schema, health.schema]),
     ]),
@@ -249,15 +250,19 @@ function statusOf(cause: unknown, method: string, log: ReplicatedLog, logger: Lo
     const message = cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
     logger.log('error', 'chat.failed', { method, message });
   }
-  return grpcError(cause, leaderOf(log));
+  return grpcError(
+    cause,
+    askLog('log.leader', () => log.leader()),
+    askLog('log.storeName', () => log.storeName?.()),
+  );
 }
 
-/** It is asked while an error response is built, so its own error has no caller. */
-function leaderOf(log: ReplicatedLog): string | undefined {
+/** The log is asked while an error response is built, so its own error has no caller. */
+function askLog(what: string, read: () => string | undefined): string | undefined {
   try {
-    return callNow('log.leader', () => log.leader());
+    return callNow(what, read);
   } catch (cause) {
-    warn(callbackError('log.leader', cause));
+    warn(callbackError(what, cause));
     return undefined;
   }
 }
@@ -304,7 +309,7 @@ type UnaryAnswer = (method: MethodName, request: Uint8Array, caller: Caller, pee
 function unaryAnswers(log: ReplicatedLog, unary: UnaryHandlers): UnaryAnswer {
   const handlers: Readonly<Record<MethodName, (call: never) => Promise<unknown>>> = {
     ...unary,
-    listServers: async () => ({ servers: log.servers?.() ?? [] }),
+    listServers: async () => ({ servers: log.servers?.() ?? [], storeId: log.storeName?.() ?? '' }),
   };
   return async (method, bytes, caller, peer) => {
     // A server that recovers only responds to `listServers`.
@@ -332,6 +337,18 @@ function unaryMethods(answer: UnaryAnswer, trusts: ChatServerOptions['trustsVisi
         ]),
     ]),
   );
+}
+
+/** The same methods, which first refuse a call that is meant for another chat. */
+function onlyForOwnStore(log: ReplicatedLog, served: GrpcMethods): GrpcMethods {
+  const checked =
+    (method: GrpcMethod): GrpcMethod =>
+    (call) => {
+      const expected = call.metadata.get(trailers.store);
+      if (expected !== undefined && !isExpectedStore(log.storeName?.(), expected)) throw chatError('CHAT_OTHER_STORE');
+      return method(call);
+    };
+  return new Map([...served].map(([path, method]) => [path, checked(method)]));
 }
 
 function streamCallOf(call: GrpcCall): StreamCall {

@@ -7,6 +7,8 @@ export const trailers = {
   code: 'grp-code',
   leader: 'grp-leader',
   retryAfterMs: 'grp-retry-after-ms',
+  /** Also the metadata of a request, with the id that the client expects. */
+  store: 'grp-store',
 } as const;
 
 const statusOfKind: Readonly<Record<ErrorKind, number>> = {
@@ -42,11 +44,13 @@ function statusOf(error: GrpError): number {
  * Converts an error for gRPC: the status, the code, and where or when to try again. Other errors are not sent to
  * clients.
  */
-export function grpcError(cause: unknown, leader: string | undefined): GrpcStatus {
+export function grpcError(cause: unknown, leader: string | undefined, storeName = ''): GrpcStatus {
   const known = cause instanceof GrpError ? cause : undefined;
   const code = known === undefined ? status.INTERNAL : statusOf(known);
   const more: Record<string, string> = { [trailers.code]: known?.code ?? 'CHAT_INTERNAL' };
   if (code === status.UNAVAILABLE && leader !== undefined) more[trailers.leader] = leader;
+  // A client must know the store before it follows to the leader.
+  if (code === status.UNAVAILABLE && storeName !== '') more[trailers.store] = storeName;
   const retryAfterMs = known?.context['retryAfterMs'];
   if (retryAfterMs !== undefined) more[trailers.retryAfterMs] = String(retryAfterMs);
   return { code, details: known?.message ?? 'The server failed to respond; its log says why.', trailers: more };
