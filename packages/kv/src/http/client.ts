@@ -358,8 +358,8 @@ export class KvHttpClient implements KvBackend {
       const close = (isSilent = false): void => {
         this.#streams.delete(connection);
         if (isSilent) this.#servers.failed(server);
-        connection.abort();
         lines.return?.().catch(() => {});
+        connection.abort();
       };
       return { first, lines, close };
     } finally {

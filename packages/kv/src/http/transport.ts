@@ -13,6 +13,7 @@ import {
   type OptionChecks,
 } from '@grp/core/edge';
 import { isKvErrorCode, kvError } from '../errors.ts';
+import { linesOf, responseLines } from './lines.ts';
 
 /** How long one request may take, and what ends it. */
 export interface TransportOptions {
@@ -91,7 +92,7 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
       const options = { method: body === undefined ? 'GET' : 'POST', headers, signal, ...(tls !== true && tls) };
       const sent = httpModule(url).request(url, options, (answer) => {
         const { statusCode = 0 } = answer;
-        if (statusCode === 200) resolve(linesOf(answer));
+        if (statusCode === 200) resolve(responseLines(answer));
         else if (statusCode === 401 && file?.renew(token) === true) {
           answer.resume();
           resolve(send(server, path, wait, body));
@@ -147,22 +148,4 @@ export async function jsonFrom(lines: AsyncIterable<string>): Promise<object> {
   let text = '';
   for await (const line of lines) text += line;
   return JSON.parse(text) as object;
-}
-
-/** The lines of a stream, with their ends; the last one may have none. */
-export async function* linesOf(
-  chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-): AsyncGenerator<string, void, void> {
-  const decoder = new TextDecoder();
-  let rest: string[] = [];
-  for await (const chunk of chunks) {
-    const parts = decoder.decode(chunk, { stream: true }).split('\n');
-    for (const part of parts.slice(0, -1)) {
-      yield `${rest.join('')}${part}\n`;
-      rest = [];
-    }
-    rest.push(parts.at(-1) ?? '');
-  }
-  const last = rest.join('') + decoder.decode();
-  if (last !== '') yield last;
 }
