@@ -32,7 +32,7 @@ export interface AtRevision<Value> {
   readonly value: Value;
 }
 
-/** The response to a command of this kind. */
+/** The response to a command of this kind, such as `PutResponse` for a put, with the revision of the store. */
 export type Carried<Request extends CommandRequest> = AtRevision<
   Extract<Answer['answer'], { readonly case: Request['case'] }>['value']
 >;

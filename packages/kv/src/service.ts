@@ -1,4 +1,4 @@
-import { Deadlines, GrpError, systemRandom, type Cancel, type Clock, type Millis, type Random } from '@grp/core';
+import { GrpError, systemRandom, type Clock, type Millis, type Random } from '@grp/core';
 import { sharedAbortController, shareSignal } from '@grp/core/compat';
 import { checkOptions, detached, is, mayRetry, required, retryUntil, type OptionChecks } from '@grp/core/edge';
 import { encodeShape } from '@grp/core/wire';
@@ -31,6 +31,7 @@ import {
   type TxnRequest,
 } from './messages.ts';
 import type { KvMachine } from './kv-machine.ts';
+import { LeaseKeeper } from './lease-keeper.ts';
 import { LeaseReleaser } from './lease-releaser.ts';
 import { newLeaseId } from './leases.ts';
 import { keyValueOf, readRange } from './reads.ts';
@@ -152,12 +153,13 @@ export class KvService implements KvBackend {
     { requestId, signal, timeoutMs }: ExecuteOptions = {},
   ): Promise<Carried<Request>> {
     if (asked.case === 'txn' && isReadOnly(asked.value))
-      return (await this.#read(asked.value, { signal, timeoutMs })) as Carried<Request>;
+      return (await this.#readOnlyTxn(asked.value, { signal, timeoutMs })) as Carried<Request>;
     const isWithoutId = asked.case === 'leaseGrant' && asked.value.ID === 0n;
     const request = isWithoutId ? { ...asked, value: { ...asked.value, ID: newLeaseId(this.#random) } } : asked;
     const isAlone = requestId !== undefined || signal !== undefined || timeoutMs !== undefined;
     let command = codec.encodeCommand(request, isAlone ? (requestId ?? this.newRequestId()) : undefined);
-    if (request.case === 'txn' && this.#wantsCountsReturned(request.value)) command = await this.#counting(command);
+    if (request.case === 'txn' && this.#wantsCountsReturned(request.value))
+      command = await this.#withCountsReturned(command);
     const bytes = isAlone
       ? await this.#propose(command, signal, timeoutMs)
       : await this.#batcher.add(command, hasLongAnswer(request));
@@ -172,7 +174,7 @@ export class KvService implements KvBackend {
   }
 
   /** Responds to a transaction without writes from this server's replica. Only linearizable reads need a majority. */
-  async #read(txn: TxnRequest, options: ReadOptions): Promise<AtRevision<TxnResponse>> {
+  async #readOnlyTxn(txn: TxnRequest, options: ReadOptions): Promise<AtRevision<TxnResponse>> {
     const isLocal = operationsOf(txn).every(
       ({ request }) => request.case === 'requestRange' && request.value.serializable,
     );
@@ -187,12 +189,12 @@ export class KvService implements KvBackend {
   /** Like `executeEncoded`, for a transaction that the caller has also decoded. Undefined: it has only plain puts. */
   async txn(request: TxnRequest | undefined, encoded: Uint8Array): Promise<{ revision: number; body: Uint8Array }> {
     if (request !== undefined && isReadOnly(request)) {
-      const { revision, value } = await this.#read(request, {});
+      const { revision, value } = await this.#readOnlyTxn(request, {});
       return { revision, body: encodeShape(TxnResponse, value) };
     }
     const isLong = request !== undefined && hasLongAnswer({ case: 'txn', value: request });
     let command = codec.encodedCommand('txn', encoded);
-    if (request !== undefined && this.#wantsCountsReturned(request)) command = await this.#counting(command);
+    if (request !== undefined && this.#wantsCountsReturned(request)) command = await this.#withCountsReturned(command);
     return codec.encodedAnswerOf('txn', await this.#batcher.add(command, isLong));
   }
 
@@ -203,7 +205,8 @@ export class KvService implements KvBackend {
     return levels.risen() >= codec.growthLevel || this.#machine.state.needsCountsReturned(txn);
   }
 
-  async #counting(txn: Uint8Array): Promise<Uint8Array> {
+  /** Flags a transaction so that its reads count with what they return, if all servers can reach the level for that. */
+  async #withCountsReturned(txn: Uint8Array): Promise<Uint8Array> {
     return (await this.#log.levels?.obtain(codec.growthLevel)) === true ? codec.countingReturned(txn) : txn;
   }
 
@@ -227,7 +230,7 @@ export class KvService implements KvBackend {
     return serializable ? this.#mustServe() : this.barrier(options);
   }
 
-  /** Reads a range of this server's replica. @throws GrpError KV_* if the request is invalid */
+  /** Reads a range of this server's replica at once. Await `mayRead` first. @throws GrpError KV_* if the request is invalid */
   read(request: RangeRequest): AtRevision<RangeResponse> {
     const { store, config } = this.#machine.state;
     if (request.key.length === 0 || request.key.length > config.keyBytesMax)
@@ -290,12 +293,19 @@ export class KvService implements KvBackend {
     }
   }
 
-  /** Reads changes without a promise for each one, for servers of other protocols. @throws GrpError KV_WATCHERS_FULL */
+  /**
+   * Reads changes without a promise for each one, for servers of other protocols. If the history no longer has the start,
+   * the first read fails.
+   * @throws GrpError KV_WATCHERS_FULL
+   */
   openWatcher({ key, rangeEnd, fromRevision = this.revision + 1 }: WatchedRange): Watcher {
     return this.#watchers.open(key, rangeEnd, fromRevision);
   }
 
-  /** Like `openWatcher`, but it fails now and not at the first read. @throws GrpError as `watch` */
+  /**
+   * `openWatcher` for a protocol that cannot report an error later: it checks the replica and the start now.
+   * @throws GrpError as `watch`
+   */
   beginWatcher(range: WatchedRange): Watcher {
     this.#watchers.checkCopy();
     this.store.checkWatchable(range.fromRevision ?? this.revision + 1);
@@ -398,124 +408,4 @@ export function eventOf(change: Version, withPrevious = false): Event {
 function retriesAfter(error: GrpError): boolean {
   const isOverloaded = typeof error.context['retryAfterMs'] === 'number';
   return isOverloaded || error.kind === 'conflict' || mayRetry(error, { isRepeatable: true });
-}
-
-export interface LeaseKeeperOptions {
-  readonly machine: KvMachine;
-  readonly clock: Clock;
-  readonly leading: () => boolean;
-  /** The term of the present leader, if there is one. */
-  readonly leaderTerm: () => number | undefined;
-  /** Proposes to end a lease with this number of renewals. If this fails, it is tried again. */
-  readonly expire: (id: bigint, renewals: number) => Promise<unknown>;
-}
-
-const tickMs: Millis = 100;
-/** A leader that was paused waits this long before it ends leases, so that clients can reach it first. */
-const graceMs: Millis = 1_000;
-const stallMs: Millis = 500;
-/** After a longer pause, clients may have given up renewing at this server, as if there had been no leader. */
-const frozenMs: Millis = 2_000;
-const retryMs: Millis = 1_000;
-/** Leases that are ended in one tick. The others wait for the next one. */
-const expiriesMax = 256;
-
-/**
- * Ends leases that are not renewed. Each server measures the time since the last renewal with its monotonic clock, but
- * only the leader ends leases. A renewal before the expiry in the log has priority. So a lease can end too early only
- * if a server's clock runs too fast, never because the wall clock jumps. Without a leader, clients cannot renew their
- * leases. So each lease gets its whole time again when there is a new leader, or when the leader was frozen.
- */
-class LeaseKeeper {
-  readonly #options: LeaseKeeperOptions;
-  readonly #deadlines = new Deadlines<bigint>();
-  /** Leases that got their whole time again after a freeze, and were not renewed since. */
-  readonly #spared = new Set<bigint>();
-  readonly #cancels: readonly Cancel[];
-  #cancelTick: Cancel | undefined;
-  #tickedAt: Millis;
-  #term: number | undefined;
-  #stalledUntil: Millis = -Infinity;
-  #isStopped = false;
-
-  constructor(options: LeaseKeeperOptions) {
-    const { machine, clock } = options;
-    this.#options = options;
-    this.#tickedAt = clock.now();
-    this.#cancels = [
-      machine.onApplied(({ lease }) => lease !== undefined && this.#note(lease)),
-      machine.onRestored(() => this.#noteAll()),
-    ];
-    this.#noteAll();
-  }
-
-  /** The remaining time of a lease on this server; undefined: there is no such lease. */
-  remainingMs(id: bigint): Millis | undefined {
-    const at = this.#deadlines.get(id);
-    return at === undefined ? undefined : Math.max(0, at - this.#options.clock.now());
-  }
-
-  stop(): void {
-    this.#isStopped = true;
-    this.#cancelTick?.();
-    for (const cancel of this.#cancels) cancel();
-  }
-
-  #noteAll(): void {
-    const { leases } = this.#options.machine.state;
-    for (let id = this.#deadlines.takeDue(Infinity); id !== undefined; id = this.#deadlines.takeDue(Infinity));
-    this.#spared.clear();
-    for (const { id } of leases.all()) this.#note(id);
-  }
-
-  /**
-   * After the first freeze, a lease has its whole time again. Further ones only do not count, so that the lease of a
-   * crashed process also ends at a server that is frozen again and again.
-   */
-  #spareAll(now: Millis, forMs: Millis): void {
-    for (const { id, ttl } of this.#options.machine.state.leases.all()) {
-      const whole = now + ttl * 1_000;
-      const later = (this.#deadlines.get(id) ?? whole) + forMs;
-      this.#deadlines.set(id, this.#spared.has(id) ? Math.min(later, whole) : whole);
-      this.#spared.add(id);
-    }
-  }
-
-  #note(id: bigint): void {
-    const { machine, clock } = this.#options;
-    const lease = machine.state.leases.get(id);
-    this.#spared.delete(id);
-    if (lease === undefined) this.#deadlines.delete(id);
-    else this.#deadlines.set(id, clock.now() + lease.ttl * 1_000);
-    if (this.#cancelTick === undefined && this.#deadlines.size > 0) this.#arm(clock.now());
-  }
-
-  #arm(now: Millis): void {
-    this.#tickedAt = now;
-    if (this.#isStopped || this.#deadlines.size === 0) this.#cancelTick = undefined;
-    else this.#cancelTick = this.#options.clock.wakeAt(now + tickMs, () => this.#tick());
-  }
-
-  #tick(): void {
-    const { clock, leading, leaderTerm, machine, expire } = this.#options;
-    const now = clock.now();
-    if (now - this.#tickedAt > stallMs) this.#stalledUntil = now + graceMs;
-    if (now - this.#tickedAt > frozenMs) this.#spareAll(now, now - this.#tickedAt);
-    const term = leaderTerm();
-    if (term !== undefined && term !== this.#term) {
-      this.#term = term;
-      this.#noteAll();
-    }
-    if (leading() && now >= this.#stalledUntil) {
-      for (let count = 0; count < expiriesMax; count++) {
-        const id = this.#deadlines.takeDue(now);
-        if (id === undefined) break;
-        const lease = machine.state.leases.get(id);
-        if (lease === undefined) continue;
-        this.#deadlines.set(id, now + retryMs);
-        expire(id, lease.renewals).catch(() => {}); // tried again
-      }
-    }
-    this.#arm(now);
-  }
 }
