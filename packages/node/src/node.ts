@@ -1,5 +1,5 @@
 import { webConsole } from '@grp/console-server';
-import { checkOptions, is } from '@grp/core/edge';
+import { checkOptions, is, type OptionChecks } from '@grp/core/edge';
 import type { Group } from '@grp/gms';
 import { gms } from '@grp/gms-server';
 import { createHost, type Host, type RoleFactory } from '@grp/host';
@@ -8,6 +8,7 @@ import { httpApi } from '@grp/http-server';
 import type { Kv } from '@grp/kv';
 import {
   kv,
+  type KvRoleOptions,
   openKv as openStore,
   serveKvThread as serveStore,
   type OpenKvOptions as StoreOptions,
@@ -57,6 +58,10 @@ export function nodeOf(host: Host): Node {
   };
 }
 
+/** The options that `openKv` passes to the server as they are. The role refuses a short name that contradicts its option. */
+type ServerOptions = Pick<StoreOptions, 'share' | 'limits' | 'clockRevisions' | 'timeoutMs' | 'thread' | 'onFault'> &
+  Pick<NodeOptions, 'kvClockRevisions'>;
+
 /** The options of a server of the store. The others are those of `createNode`. */
 export interface OpenKvOptions
   extends
@@ -73,20 +78,34 @@ export interface OpenKvOptions
  * await kv.put('colour', 'blue');
  */
 export async function openKv(options: OpenKvOptions): Promise<Kv> {
-  const { config: _, ...ofRole } = checksOf(kv.definition);
-  const own = { ...ofRole, share: is.flag, timeoutMs: isWaitMs, thread: is.anything, onFault: is.function };
-  const given = checkOptions<OpenKvOptions>('openKv', options, { ...nodeChecks, ...own } as never, commonRules);
-  const ofNode = picked(given, Object.keys(nodeChecks)) as Omit<NodeOptions, 'roles'>;
-  const { roles, config, ...ofHost } = hostOptions({ ...ofNode, roles: ['swim', 'kv'] });
-  const store = optionsOf(kv, ofNode);
+  const sharedChecks = nodeChecks as OptionChecks<Omit<NodeOptions, 'roles'>>;
+  const ownChecks = serverChecks();
+  const given = checkOptions<OpenKvOptions>('openKv', options, { ...sharedChecks, ...ownChecks }, commonRules);
+
+  const ofNode = pickChecked<Omit<NodeOptions, 'roles'>>(given, sharedChecks);
+  const ofServer = pickChecked<ServerOptions>(given, ownChecks);
+  const ofRole: KvRoleOptions = optionsOf(kv, ofNode);
+  const { roles, ...ofHost } = hostOptions({ ...ofNode, roles: ['swim', 'kv'] });
+
   return openStore({
     ...ofHost,
-    ...store,
-    ...picked(given, Object.keys(own)),
-    config: { ...config, ...(store['config'] as {}) },
+    ...ofRole,
+    ...ofServer,
+    config: { ...ofHost.config, ...ofRole.config },
     dataDir: given.dataDir,
     roles: roles.filter(({ definition }) => definition !== kv.definition),
   });
+}
+
+function serverChecks(): OptionChecks<ServerOptions> {
+  const ofRole = checksOf(kv.definition) as OptionChecks<KvRoleOptions & Pick<NodeOptions, 'kvClockRevisions'>>;
+  const { config: _, ...withoutConfig } = ofRole;
+  return { ...withoutConfig, share: is.flag, timeoutMs: isWaitMs, thread: is.anything, onFault: is.function };
+}
+
+/** Copies of the options that a table of checks names. */
+function pickChecked<Options extends object>(given: Options, checks: OptionChecks<Options>): Options {
+  return picked(given, Object.keys(checks)) as Options;
 }
 
 /**
