@@ -1,5 +1,6 @@
 import { GrpError, silentLogger, type Address, type Clock, type Random, type Streams } from '@grp/core';
 import { RaftClient } from '@grp/raft';
+import { withoutTracing } from '@grp/raft/internal';
 import type { HostedGroup } from './hosted-group.ts';
 import { overloaded } from './replicated-log.ts';
 
@@ -58,7 +59,7 @@ export class Forwarding {
       { streams, clock, random, leader },
       { servers, group: group.wireName, label: group.label, logger: silentLogger },
     );
-    this.#known = { client, group: group.wireName, servers: key };
+    this.#known = { client: withoutTracing(client), group: group.wireName, servers: key };
     return client;
   }
 }

@@ -1,6 +1,7 @@
 import { jsonCodec, silentLogger } from '@grp/core';
 import { checkOptions, checkValue, is, required, type Report, type SizedState } from '@grp/core/edge';
 import { RaftClient, type StateMachine, type Versions, type WaitOptions } from '@grp/raft';
+import { withoutTracing } from '@grp/raft/internal';
 import {
   answerLost,
   checkApply,
@@ -145,7 +146,9 @@ export function replicate<State, Command, Answer>(
     void current?.client.close();
     const servers = [...new Set([network.self, ...Object.values(raft.status().configuration.addresses)])];
     current = {
-      client: new RaftClient(ports, { servers, group: wireName, label: group.label, logger: silentLogger }),
+      client: withoutTracing(
+        new RaftClient(ports, { servers, group: wireName, label: group.label, logger: silentLogger }),
+      ),
       group: wireName,
     };
     return current.client;

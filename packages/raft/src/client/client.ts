@@ -145,6 +145,13 @@ export const clientChecks: OptionChecks<RaftClientOptions> = {
 // All waiting requests share one attempt, so attempts can be frequent. An election takes a few hundred ms.
 const pauses = { firstMs: 10, maxMs: 40 };
 const noSession = { id: 0, sequence: 0, acknowledged: 0 };
+const untraced = new WeakSet<object>();
+
+/** For a client inside another handle, whose own calls are traced. So one call is one span. */
+export function withoutTracing<Client extends object>(client: Client): Client {
+  untraced.add(client);
+  return client;
+}
 
 /**
  * Sends commands and queries to a group over one stream, many at the same time. It finds the leader, connects to each
@@ -226,7 +233,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
    * RAFT_SESSION_REFUSED
    */
   propose(command: Command, options?: RequestOptions): Promise<Answer> {
-    return traced('raft.propose', options, () => this.#propose(command, options));
+    return this.#traced('raft.propose', options, () => this.#propose(command, options));
   }
 
   async #propose(command: Command, options: RequestOptions | undefined): Promise<Answer> {
@@ -249,7 +256,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
    * @throws GrpError RAFT_NO_LEADER, RAFT_CLIENTS_REFUSED, RAFT_QUERIES_REFUSED, RAFT_QUERY_FAILED
    */
   read(query: Query, options?: ClientReadOptions): Promise<Result> {
-    return traced('raft.read', options, () => this.#read(query, options));
+    return this.#traced('raft.read', options, () => this.#read(query, options));
   }
 
   async #read(query: Query, options: ClientReadOptions | undefined): Promise<Result> {
@@ -265,7 +272,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
    * @throws as `propose`
    */
   openSession(options?: WaitOptions): Promise<LogIndex> {
-    return traced('raft.openSession', options, async () => {
+    return this.#traced('raft.openSession', options, async () => {
       const { signal, timeoutMs } = checkOptions('raft.openSession', options, waitChecks);
       return (await this.#ask({ type: 'register' }, this.#patience(signal, timeoutMs))).index;
     });
@@ -311,6 +318,10 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  #traced<Value>(name: string, options: unknown, work: () => Promise<Value>): Promise<Value> {
+    return untraced.has(this) ? work() : traced(name, options, work);
   }
 
   #patience(signal: AbortSignal | undefined, timeoutMs = this.#timeoutMs): Patience {

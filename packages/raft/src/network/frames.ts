@@ -82,7 +82,8 @@ export class FrameSender {
     writer.setU32(at, writer.length - at - frameHeaderBytes);
     if (this.#isScheduled || this.#isBlocked) return;
     this.#isScheduled = true;
-    queueMicrotask(() => {
+    // Fake timers can discard the callback of `queueMicrotask`, and the flag would then stay set.
+    void Promise.resolve().then(() => {
       this.#isScheduled = false;
       this.flush();
     });

@@ -3,6 +3,7 @@
  *
  * @module
  */
+export { withoutTracing } from '../client/client.ts';
 export { changeServers, transferLeadership, type Change } from '../managed/changes.ts';
 export { groupOfWire, wireGroup } from '../managed/lineage.ts';
 export { addRaftMetrics } from '../managed/metrics.ts';
