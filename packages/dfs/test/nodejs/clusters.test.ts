@@ -13,14 +13,21 @@ const recovered = { ...production, lineage: '0000abcd' };
 const fork = { label: 'staging', lineage: '1234abcd', isFork: true };
 
 /** File servers that know no leader, and a host from which they are asked. Undefined: a node of release 0.2.0. */
-async function serversOf(names: Readonly<Record<string, ClusterName | undefined>>) {
+async function serversOf(
+  names: Readonly<Record<string, ClusterName | undefined>>,
+  stores: Readonly<Record<string, string>> = {},
+) {
   const world = createWorld({ seed: 1 });
   const asked: string[] = [];
   const refused: string[] = [];
   const named = (node: string, streams: Streams, name: ClusterName | undefined): Streams =>
     name === undefined
       ? streams
-      : withGate(streams, { nameFor: () => name, onNamed: (_, __, isRefused) => isRefused && refused.push(node) });
+      : withGate(streams, {
+          nameFor: () => name,
+          onNamed: (_, __, isRefused) => isRefused && refused.push(node),
+          storeName: node in stores ? () => stores[node] ?? '' : undefined,
+        });
   for (const [node, name] of Object.entries(names))
     world.addNode(node, async (host) => {
       const answer = async () => (asked.push(node), { kind: 'not-leader' } as const);
@@ -84,6 +91,30 @@ test.each([
   const streams = stayingInFork(own.streams, [world.address('given', port)]);
   for (const to of ['given', 'same', 'original', 'older']) await ask(streams, to);
   expect(asked).toEqual(expected);
+});
+
+test('the client of a program asks only servers of the store that its given server has named last', async () => {
+  const stores = { given: 'a+', same: 'a+', other: 'b+', starting: '' };
+  const names = { given: production, same: production, other: production, starting: production, released: production };
+  const { world, own, asked } = await serversOf(names, stores);
+  const streams = stayingInFork(own.streams, [world.address('given', port)]);
+  const peers = new Peers({ streams, clock: own.clock, config: transferConfig.defaults });
+  const askAll = async (): Promise<string[]> => {
+    for (const to of Object.keys(names)) {
+      peers
+        .at(world.address(to, port))
+        .meta(encodeRequest({ kind: 'servers' }))
+        .catch(() => {});
+      await world.run(100);
+    }
+    return asked.splice(0);
+  };
+  expect(await askAll()).toEqual(['given', 'same', 'released']);
+
+  // The connections to `given` and `same` are still open.
+  stores.given = 'b+';
+  expect(await askAll()).toEqual(['given', 'other', 'released']);
+  peers.close();
 });
 
 test.each<[string, (client: DfsClient) => Promise<unknown>]>([
