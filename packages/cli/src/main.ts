@@ -1,13 +1,14 @@
 import { fileURLToPath } from 'node:url';
-import { readFileSync } from 'node:fs';
 import { homedir, userInfo } from 'node:os';
 import type { GrpError } from '@grp/core';
+import { beforeSeparator, wordsFirst } from './frame/argv.ts';
 import { guardAgainstHangs } from './frame/hangs.ts';
 import { guardPipes } from './frame/pipes.ts';
 import { isOn, wantsJson } from './frame/values.ts';
 import { jsonText, tableWidth, visibleText, wrapAdvice } from './frame/output.ts';
-import { otherRolesIn } from './roles/names.ts';
 import { exitCodeOf, toGrpError } from './frame/exit.ts';
+
+export { sourceOptions } from './source-options.ts';
 
 /** Options of `runCli`. */
 export interface CliOptions {
@@ -24,15 +25,18 @@ export interface CliOptions {
 export async function runCli(given: readonly string[], { root, pjson }: CliOptions): Promise<number> {
   guardPipes();
   describeUser();
-  const argv = await wordsFirst(given);
+  const argv = given[0]?.startsWith('--') ? wordsFirst(given, (await import('./frame/flags.ts')).globalFlags) : given;
+  const [noun = '', verb] = argv;
+
   // A starting node must not end when logs are rotated. Later it has its own listener.
-  if (argv[0] === 'node' && argv[1] === 'start') process.on('SIGHUP', ignore);
+  if (noun === 'node' && verb === 'start') process.on('SIGHUP', ignore);
   const restoreStreams = await guardAgainstHangs(argv);
   // These load oclif's plugins, which would warn of Node.js 20 although they work there.
-  if (['completion', 'autocomplete', 'help'].includes(argv[0] ?? '')) process.env['OCLIF_DISABLE_ENGINE_WARNING'] = '1';
+  if (['completion', 'autocomplete', 'help'].includes(noun)) process.env['OCLIF_DISABLE_ENGINE_WARNING'] = '1';
   const restoreColours = colourChoice(argv);
   const exitCodeBefore = process.exitCode;
   process.exitCode = undefined;
+
   try {
     const { run, settings } = await import('./frame/oclif.ts');
     settings.enableAutoTranspile = false; // not needed, because Node.js runs the sources directly
@@ -73,23 +77,6 @@ function describeUser(): void {
   }
 }
 
-/** Moves global flags before the command behind its words, because oclif expects the command first. */
-async function wordsFirst(argv: readonly string[]): Promise<readonly string[]> {
-  if (argv[0]?.startsWith('--') !== true) return argv;
-  const { globalFlags } = await import('./frame/flags.ts');
-  const kinds = new Map<string, string>(Object.entries(globalFlags).map(([name, { type }]) => [`--${name}`, type]));
-  let start = 0;
-  while (start < argv.length) {
-    const [name = '', value] = (argv[start] as string).split('=', 2);
-    if (!kinds.has(name)) break;
-    start += kinds.get(name) === 'boolean' || value !== undefined ? 1 : 2;
-  }
-  const words = argv.slice(start);
-  const end = words.findIndex((word) => word.startsWith('-'));
-  const at = end === -1 ? words.length : end;
-  return at === 0 ? argv : [...words.slice(0, at), ...argv.slice(0, start), ...words.slice(at)];
-}
-
 /** The exit code that the command has set, for example `doctor` after a finding. */
 function exitCodeSoFar(): number {
   return Number(process.exitCode ?? 0);
@@ -97,9 +84,7 @@ function exitCodeSoFar(): number {
 
 /** Passes `--no-color` to oclif's help, which reads the environment when it is loaded. Returns how to undo that. */
 function colourChoice(argv: readonly string[]): () => void {
-  const end = argv.indexOf('--');
-  const asked = argv.includes('--no-color') && (end === -1 || argv.indexOf('--no-color') < end);
-  if (!asked && !isOn(process.env['GRP_NO_COLOR'])) return ignore;
+  if (!beforeSeparator(argv).includes('--no-color') && !isOn(process.env['GRP_NO_COLOR'])) return ignore;
   const before = process.env['NO_COLOR'];
   process.env['NO_COLOR'] = '1';
   return () => {
@@ -132,33 +117,4 @@ function ignore(): void {}
 
 function flushed(stream: NodeJS.WriteStream): Promise<void> {
   return new Promise((resolve) => stream.write('', () => resolve()));
-}
-
-/** The topics that can be loaded alone. */
-const nouns = ['chat', 'cluster', 'dfs', 'gms', 'job', 'kv', 'lab', 'node', 'raft', 'sim', 'swim', 'tracker'];
-
-/**
- * Loads the commands from sources, if grp was not built. For a command line with a noun, it loads only the commands of
- * this noun, which saves a quarter of the start time.
- */
-export function sourceOptions(argv: readonly string[] = []): CliOptions {
-  const [noun = '', verb = '-'] = argv;
-  // A config file is checked against the flags of all commands, and so are the flags of other people's roles.
-  const hasConfig = argv.some((word) => /^--config(?:=|$)/.test(word)) || Boolean(process.env['GRP_CONFIG']);
-  const needsAll = hasConfig || otherRolesIn(argv, process.env, undefined).length > 0;
-  const root = new URL('..', import.meta.url);
-  const pjson = JSON.parse(readFileSync(new URL('package.json', root), 'utf8')) as Record<string, unknown> & {
-    oclif: Record<string, unknown>;
-  };
-  const table =
-    nouns.includes(noun) && !verb.startsWith('-') && !needsAll
-      ? { target: `./src/commands/${noun}/index.ts`, identifier: `${noun}Commands` }
-      : { target: './src/commands.ts', identifier: 'COMMANDS' };
-  const oclif = {
-    ...pjson.oclif,
-    commands: { strategy: 'explicit', ...table },
-    helpClass: { target: './src/help.ts', identifier: 'GrpHelp' },
-    hooks: { command_not_found: { target: './src/help.ts', identifier: 'commandNotFound' } },
-  };
-  return { root, pjson: { ...pjson, oclif } };
 }

@@ -1,6 +1,7 @@
 import { isIPv6 } from 'node:net';
 import type { Interfaces } from '@oclif/core';
 import { formatAddress, parseAddress, tryParseAddress } from '@grp/core';
+import { beforeSeparator } from './argv.ts';
 import { cliError, valueError } from './errors.ts';
 
 /**
@@ -124,9 +125,7 @@ export function unreadableSwitches(
 
 /** Whether the output must be JSON, even if the command line cannot be parsed. */
 export function wantsJson(argv: readonly string[], environment: NodeJS.ProcessEnv): boolean {
-  const end = argv.indexOf('--');
-  const flags = end === -1 ? argv : argv.slice(0, end);
-  return flags.includes('--json') || isOn(environment[envName('json')]);
+  return beforeSeparator(argv).includes('--json') || isOn(environment[envName('json')]);
 }
 
 /** The flags that are on the command line. */

@@ -1,4 +1,5 @@
 import type { RoleName } from '@grp/node';
+import { beforeSeparator } from '../frame/argv.ts';
 import { envName } from '../frame/values.ts';
 
 const builtIn: Readonly<Record<RoleName, true>> = {
@@ -28,8 +29,7 @@ export function otherRolesIn(
   environment: NodeJS.ProcessEnv,
   inFile: unknown,
 ): readonly string[] {
-  const end = argv.indexOf('--');
-  const typed = (end === -1 ? argv : argv.slice(0, end)).flatMap((word, at, words) => {
+  const typed = beforeSeparator(argv).flatMap((word, at, words) => {
     if (word.startsWith('--role=')) return word.slice('--role='.length);
     return word === '--role' ? (words[at + 1] ?? []) : [];
   });
