@@ -1,14 +1,11 @@
+// Where the page of the console is, and how it is built while grp runs from its sources.
 import { fileURLToPath } from 'node:url';
-import { execFile, spawn } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { existsSync } from 'node:fs';
-import { readdir, rm, stat } from 'node:fs/promises';
+import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { tryParseAddress } from '@grp/core';
-import { PageFiles, pageHeaders, pagePolicy } from '@grp/node/api';
 import { cliError } from '../../frame/errors.ts';
 
 const fromSources = import.meta.url.endsWith('.ts');
@@ -54,13 +51,24 @@ export async function buildPage(grp: { readonly say: (text: string) => void }): 
 async function isFresh(sources: string, folder: string): Promise<boolean> {
   const built = await stat(join(folder, 'index.html')).catch(() => undefined);
   if (built === undefined) return false;
-  const packages = dirname(dirname(join(sources, 'package.json')));
-  // The sources of the page: its own package, and the packages that run in the lab.
-  const own = ['src', 'page', 'index.html', 'web.html', 'vite.config.ts', 'trace-page.ts'];
-  const parts = own.map((name) => `console/${name}`);
-  const lab = ['lab', 'sim', 'core', 'dfs', 'gms', 'link', 'ordering', 'raft', 'swim'].map((name) => `${name}/src`);
-  const times = await Promise.all([...parts, ...lab].map((part) => newest(join(packages, part))));
+
+  const own = ['page', 'index.html', 'web.html', 'vite.config.ts', 'trace-page.ts'].map((name) => join(sources, name));
+  const used = [...(await withDependencies(sources))].map((one) => join(one, 'src'));
+  const times = await Promise.all([...own, ...used].map(newest));
   return Math.max(...times) <= built.mtimeMs;
+}
+
+/** The directories of a package, and of all packages of the workspace that it needs. */
+async function withDependencies(folder: string): Promise<ReadonlySet<string>> {
+  const found = new Set([folder]);
+  for (const one of found) {
+    const manifest = JSON.parse(await readFile(join(one, 'package.json'), 'utf8')) as {
+      readonly dependencies?: object;
+    };
+    for (const name of Object.keys(manifest.dependencies ?? {}))
+      if (name.startsWith('@grp/')) found.add(join(folder, '..', name.slice('@grp/'.length)));
+  }
+  return found;
 }
 
 async function newest(path: string): Promise<number> {
@@ -99,80 +107,4 @@ async function build(sources: string, folder: string): Promise<void> {
   } finally {
     await rm(part, { recursive: true, force: true });
   }
-}
-
-/** A server that only this machine can reach. */
-export interface LocalServer {
-  readonly url: string;
-  close(): Promise<void>;
-}
-
-/** @throws GrpError CLI_IO */
-export async function serveHere(listener: RequestListener, port = 0): Promise<LocalServer> {
-  const { createServer } = process.getBuiltinModule('node:http');
-  const server = createServer(listener);
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', (cause) => reject(cliError('CLI_IO', { context: { what: cause.message }, cause })));
-    server.listen(port, '127.0.0.1', resolve);
-  });
-  return {
-    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    close: () =>
-      new Promise((resolve) => {
-        server.close(() => resolve());
-        server.closeAllConnections();
-      }),
-  };
-}
-
-const headers = {
-  ...pageHeaders,
-  'cache-control': 'no-store',
-  'content-security-policy': pagePolicy(),
-  'x-content-type-options': 'nosniff',
-};
-
-/** Responds to requests for the files of a built page. */
-export function pageOf(folder: string): RequestListener {
-  const files = new PageFiles(folder);
-  return (request, response) => void answer(files, request, response);
-}
-
-async function answer(
-  files: PageFiles,
-  { method, url = '/', headers: given }: IncomingMessage,
-  response: ServerResponse,
-): Promise<void> {
-  const host = given.host === undefined ? undefined : tryParseAddress(given.host, 80)?.host.toLowerCase();
-  // Another host name means an attack by a web page (DNS rebinding).
-  if (host !== '127.0.0.1' && host !== 'localhost') return refuse(response, 403);
-  if (method !== 'GET' && method !== 'HEAD') return refuse(response, 405);
-  const path = url.split('?', 1)[0]?.slice(1);
-  const file = await files.find(path || 'index.html');
-  if (file === undefined) return refuse(response, 404);
-  response.writeHead(200, { ...headers, 'content-type': file.type, 'content-length': file.bytes.length });
-  response.end(method === 'HEAD' ? undefined : file.bytes);
-}
-
-function refuse(response: ServerResponse, status: number): void {
-  response.writeHead(status, { ...headers, 'content-type': 'application/json; charset=utf-8' });
-  response.end(JSON.stringify({ error: { code: 'LAB_PAGE', message: `There is nothing here (${status}).` } }));
-}
-
-/**
- * Opens a URL in the user's browser, if this system supports it. If the fragment of the URL contains a token, it does
- * not open the browser, because other users of the machine could read the URL in the list of processes.
- */
-export function openBrowser(url: string): boolean {
-  if (url.includes('#token=')) return false;
-  const opener = { darwin: 'open', win32: 'explorer', linux: 'xdg-open' }[process.platform as 'darwin'];
-  if (opener === undefined || (process.platform === 'linux' && !hasDisplay())) return false;
-  const child = spawn(opener, [url], { stdio: 'ignore', detached: true });
-  child.on('error', () => {}); // there is no such program. The URL was printed before
-  child.unref();
-  return true;
-}
-
-function hasDisplay(): boolean {
-  return (process.env['DISPLAY'] ?? process.env['WAYLAND_DISPLAY'] ?? '') !== '';
 }

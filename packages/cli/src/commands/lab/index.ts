@@ -103,7 +103,9 @@ Exit code 8: a check failed that this level should pass.`,
       if (!Object.hasOwn(variants, level)) {
         throw cliError('LAB_LEVEL', { context: { level, levels: Object.keys(variants).join(', ') } });
       }
-      const { builtConsole, openBrowser, pageOf, serveHere } = await import('../console/page.ts');
+      const { builtConsole } = await import('../console/page.ts');
+      const { pageOf, serveHere } = await import('../console/local-server.ts');
+      const { openBrowser } = await import('../../frame/browser.ts');
       const folder = await builtConsole((words) => this.say(words));
       const interruption = this.armSignals();
       const page = await serveHere(pageOf(folder), flags.port ?? labPort).catch((cause: unknown) => {
