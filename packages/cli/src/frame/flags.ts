@@ -16,13 +16,13 @@ export function withVariables<Taken extends Interfaces.FlagInput>(flags: Taken):
 export const globalFlags = withVariables({
   json: Flags.boolean({ ...global, description: 'print JSON: one document, or one per line for streams' }),
   node: text('the node to ask: a host, host:port, a URL, or a local node (n3); several with commas', 'HOST', global),
-  dir: text('directory of the local cluster: state, logs, data (default: .grp)', 'DIR', global),
-  config: text('YAML or JSON file with values for flags; flags and GRP_* variables override it', 'FILE', global),
+  dir: verbatim('directory of the local cluster: state, logs, data (default: .grp)', 'DIR', global),
+  config: verbatim('YAML or JSON file with values for flags; flags and GRP_* variables override it', 'FILE', global),
   timeout: duration('how long to wait before giving up (500ms, 5s, 2m)', global),
-  'token-file': text('file with the bearer token of the HTTP API', 'FILE', global),
-  'tls-ca': text('CA certificate to trust for https, in PEM', 'FILE', global),
-  'tls-cert': text('client certificate for nodes that require mTLS, in PEM', 'FILE', global),
-  'tls-key': text('its private key, in PEM (mode 600)', 'FILE', global),
+  'token-file': verbatim('file with the bearer token of the HTTP API', 'FILE', global),
+  'tls-ca': verbatim('CA certificate to trust for https, in PEM', 'FILE', global),
+  'tls-cert': verbatim('client certificate for nodes that require mTLS, in PEM', 'FILE', global),
+  'tls-key': verbatim('its private key, in PEM (mode 600)', 'FILE', global),
   'no-color': Flags.boolean({ ...global, description: 'no colours' }),
 });
 
@@ -54,11 +54,14 @@ export function choice<const Word extends string>(description: string, options: 
   return Flags.option({ description, options })();
 }
 
-/** A flag with a text. Spaces around names and addresses are removed, but values of these kinds are used as typed. */
+/** A flag with a name or an address. Spaces around it are removed. */
 export function text(description: string, helpValue: string, extra: Extra = {}) {
-  const isVerbatim = ['FILE', 'DIR', 'TEXT', 'PREFIX'].includes(helpValue);
-  const parse = async (value: string): Promise<string> => (isVerbatim ? value : parseName(value));
-  return Flags.string({ ...extra, description, helpValue, parse });
+  return Flags.string({ ...extra, description, helpValue, parse: async (value) => parseName(value) });
+}
+
+/** A flag with a path or a text, which is used as typed. */
+export function verbatim(description: string, helpValue: string, extra: Extra = {}) {
+  return Flags.string({ ...extra, description, helpValue });
 }
 
 /** A flag that may be given several times, or once with commas. */
@@ -96,7 +99,9 @@ export function flagOf({ schema, help, shown, char }: Field<unknown>) {
   const { type, minimum = 0, maximum = Number.MAX_SAFE_INTEGER } = schema;
   if (type === 'boolean') return toggle(help);
   if (type === 'integer') return whole(help, minimum, maximum, char);
-  return type === 'string' ? text(help, shown) : list(help, shown);
+  if (type !== 'string') return list(help, shown);
+  // A field has no other way to say that its spaces count.
+  return ['FILE', 'DIR', 'TEXT', 'PREFIX'].includes(shown) ? verbatim(help, shown) : text(help, shown);
 }
 
 /** The value of a field, from that of its flag or argument. */

@@ -6,7 +6,7 @@ import { bytesText } from '@grp/node/api';
 import { hasRaft, isAlive, readState } from '../cluster/state.ts';
 import { command, dirOf, GrpCommand } from '../../frame/base.ts';
 import { cliError, invocation } from '../../frame/errors.ts';
-import { argument, text, toggle, whole } from '../../frame/flags.ts';
+import { argument, text, toggle, verbatim, whole } from '../../frame/flags.ts';
 import { document } from '../../frame/output.ts';
 import { isBuiltInRole } from '../../roles/names.ts';
 import type { Backup, OtherRun } from './directory.ts';
@@ -124,7 +124,7 @@ Exit code 1: the backup is corrupt, or lacks something.`,
   args: { dir: argument('a directory that "backup" wrote, or one of its subdirectories') },
   flags: {
     check: toggle('only read the backup, and compare its checksums'),
-    'data-dir': text('data directory of the first node of the new cluster', 'DIR'),
+    'data-dir': verbatim('data directory of the first node of the new cluster', 'DIR'),
     name: text('name of this node', 'NAME'),
   },
   async run({ args, flags }) {

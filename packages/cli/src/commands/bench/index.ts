@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Args } from '../../frame/oclif.ts';
 import { command, GrpCommand } from '../../frame/base.ts';
 import { cliError } from '../../frame/errors.ts';
-import { duration, list, text, toggle, whole } from '../../frame/flags.ts';
+import { duration, list, text, toggle, verbatim, whole } from '../../frame/flags.ts';
 import { startGuarded } from '../../frame/guarded-command.ts';
 
 interface SourceBench {
@@ -99,7 +99,7 @@ All but swim need a clone of the repository, where npm run bench -- NAME has mor
     runs: whole('swim, gms: number of crashes for each size (default: 20)', 1, 1_000),
     steady: duration('swim: how long to measure an idle cluster (default: 60s; 0: do not)'),
     quick: toggle('swim, gms: a short run with one size and 3 crashes'),
-    logs: text('swim: directory for the logs of all members', 'DIR'),
+    logs: verbatim('swim: directory for the logs of all members', 'DIR'),
   },
   async run({ args: { name }, flags }) {
     const { against, sizes, runs, steady, quick, logs } = flags;

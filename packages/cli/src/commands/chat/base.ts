@@ -10,7 +10,7 @@ import { withWaitingNote } from '../../client/waiting.ts';
 import { isAlive, readRunningState, type ClusterNode } from '../cluster/state.ts';
 import { dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { cliError } from '../../frame/errors.ts';
-import { list, text } from '../../frame/flags.ts';
+import { list, text, verbatim } from '../../frame/flags.ts';
 import { readTextFile } from '../../frame/input.ts';
 import { neededLevel } from '../../frame/level-rise.ts';
 import { type Colours, localTime } from '../../frame/output.ts';
@@ -19,7 +19,7 @@ import { portOffsets, withDefaultPort, withoutBarePorts } from '../../frame/valu
 /** The flags for the servers. */
 export const chatFlags = {
   servers: list('ports of chat servers, if --node does not find them; one running server is enough', 'HOST:PORT'),
-  'cluster-config': text('file that names the servers: cluster_config.json', 'FILE', { aliases: ['config-file'] }),
+  'cluster-config': verbatim('file that names the servers: cluster_config.json', 'FILE', { aliases: ['config-file'] }),
 };
 
 /** The flags for the servers and the account. */

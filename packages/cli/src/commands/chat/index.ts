@@ -7,7 +7,7 @@ import { cliError, usageError } from '../../frame/errors.ts';
 import { readStdin } from '../../frame/input.ts';
 import { document, jsonText } from '../../frame/output.ts';
 import { command, dirOf, GrpCommand } from '../../frame/base.ts';
-import { text, argument, toggle, optionalArgument, whole } from '../../frame/flags.ts';
+import { text, argument, toggle, optionalArgument, verbatim, whole } from '../../frame/flags.ts';
 import { openBackupTarget, transfer } from '../../frame/transfer.ts';
 import {
   ChatCommand,
@@ -98,7 +98,7 @@ For backups use "raft backup", which is faster and keeps people logged in.`,
   },
   args: { file: argument('file to write, or - for stdout') },
   flags: {
-    backup: text('a file of "raft backup" instead of the running chat', 'FILE'),
+    backup: verbatim('a file of "raft backup" instead of the running chat', 'FILE'),
     'without-hashes': toggle('leave out password hashes; nobody can log in after an import'),
   },
   async run({ args, flags }) {
@@ -147,7 +147,7 @@ People log in with their old passwords. Accounts without a password hash are imp
   },
   args: { file: argument('a file that "chat export" wrote') },
   flags: {
-    'data-dir': text('data directory of the first server of the new chat', 'DIR'),
+    'data-dir': verbatim('data directory of the first server of the new chat', 'DIR'),
     name: text('name of this server', 'NAME'),
   },
   async run({ args, flags }) {

@@ -8,7 +8,7 @@ import { command, dirOf } from '../../frame/base.ts';
 import { makeFolder } from '../cluster/state.ts';
 import { fetchFile, sendFile, openSource, nameOfPut, type FetchOptions } from './files.ts';
 import { transfer, writeToStdout, openTarget } from '../../frame/transfer.ts';
-import { argument, optionalArgument, text, toggle } from '../../frame/flags.ts';
+import { argument, optionalArgument, text, toggle, verbatim } from '../../frame/flags.ts';
 import { parseWhole } from '../../frame/values.ts';
 import { document } from '../../frame/output.ts';
 import { Flags } from '../../frame/oclif.ts';
@@ -64,7 +64,7 @@ Exit code 1: some files are missing.`,
       'grp dfs export rescued --prefix reports/ --node http://10.0.0.1:7953 --json',
   },
   args: { dir: argument('directory to write to; created if it does not exist') },
-  flags: { prefix: text('only files whose names start with this', 'PREFIX') },
+  flags: { prefix: verbatim('only files whose names start with this', 'PREFIX') },
   async run({ args, flags }) {
     const { dir } = args;
     const { exportFiles } = await import('./export.ts');

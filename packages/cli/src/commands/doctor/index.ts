@@ -9,7 +9,7 @@ import { withTokenFile } from '../../client/failure.ts';
 import type { NodeStatusDocument } from '../../client/http-client.ts';
 import { ok, problem, warning, type Finding } from './finding.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
-import { list, text } from '../../frame/flags.ts';
+import { list, text, verbatim } from '../../frame/flags.ts';
 import { document, hanging, tableWidth } from '../../frame/output.ts';
 
 const filesWanted = 4_096;
@@ -268,9 +268,9 @@ Writes and removes a small file in --data-dir, and changes nothing else. Exit co
   flags: {
     bind: text('address that the node will use (default: 127.0.0.1:7946)', 'H:P'),
     peer: list('addresses of other nodes to check, separated by commas', 'H:P'),
-    'key-file': text('key file to check; pings to peers use it', 'FILE'),
+    'key-file': verbatim('key file to check; pings to peers use it', 'FILE'),
     label: text('label of the cluster; pings to peers use it', 'LABEL'),
-    'data-dir': text('directory on the disk to check (default: the current directory)', 'DIR'),
+    'data-dir': verbatim('directory on the disk to check (default: the current directory)', 'DIR'),
   },
   async run({ flags }) {
     const { host, port } = parseAddress(flags.bind ?? '127.0.0.1:7946', 7_946);

@@ -3,13 +3,13 @@ import type { JobContext, JobOptions } from '@grp/jobs';
 import type { Interfaces } from '@oclif/core';
 import { usageError } from '../../frame/errors.ts';
 import { exitCodeOfSignal } from '../../frame/exit.ts';
-import { choice, duration, text, whole } from '../../frame/flags.ts';
+import { choice, duration, text, verbatim, whole } from '../../frame/flags.ts';
 import { startGuarded } from '../../frame/guarded-command.ts';
 import type { CommandStreams } from './command-streams.ts';
 
 /** The options of a job that runs a command: flags of `job once`, and keys in a file of jobs. */
 export const jobFlags = {
-  cron: text('when it runs: "0 2 * * *", or "every 10 minutes"', 'TEXT'),
+  cron: verbatim('when it runs: "0 2 * * *", or "every 10 minutes"', 'TEXT'),
   'time-zone': text(
     'time zone of --cron, such as Europe/Berlin (default: that of the host, as for cron; in a file of jobs: UTC)',
     'ZONE',
@@ -31,7 +31,7 @@ export const jobFlags = {
     'report',
   ]),
   'time-limit': duration('stop the command after this time; the run has then failed (default: no limit)'),
-  hook: text('command or http(s) URL to call when the job begins to fail, and when it works again', 'TEXT'),
+  hook: verbatim('command or http(s) URL to call when the job begins to fail, and when it works again', 'TEXT'),
 };
 
 /** What the flags, or the keys of a job in a file, say. Times are in ms. */

@@ -10,7 +10,17 @@ import { reworded } from '../../client/failure.ts';
 import { NodeClient } from '../../client/http-client.ts';
 import { readTls } from '../../client/tls.ts';
 import { waitingText, watchTransport } from '../../client/waiting.ts';
-import { list, deprecated, duration, argument, optionalArgument, text, toggle, whole } from '../../frame/flags.ts';
+import {
+  list,
+  deprecated,
+  duration,
+  argument,
+  optionalArgument,
+  text,
+  toggle,
+  verbatim,
+  whole,
+} from '../../frame/flags.ts';
 import { isPlainFile, tokenFileOf } from '../../frame/input.ts';
 import { parseWhole } from '../../frame/values.ts';
 import { waitFor } from '../../frame/wait.ts';
@@ -566,7 +576,7 @@ export const kvCommands = {
     args: { name: argument('name of the election') },
     flags: {
       ...holdingFlags,
-      value: text('text that others see for this candidate (default: the host name)', 'TEXT'),
+      value: verbatim('text that others see for this candidate (default: the host name)', 'TEXT'),
       show: toggle('only print who leads'),
     },
     async run({ args, flags, argv }) {

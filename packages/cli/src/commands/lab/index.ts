@@ -1,7 +1,7 @@
 import type { Lesson } from '@grp/lab';
 import { Args, Flags } from '../../frame/oclif.ts';
 import { GrpCommand, command } from '../../frame/base.ts';
-import { choice, toggle, whole, argument, optionalArgument, text } from '../../frame/flags.ts';
+import { choice, toggle, verbatim, whole, argument, optionalArgument, text } from '../../frame/flags.ts';
 import { tableWidth, document, table, wrap } from '../../frame/output.ts';
 import type { LessonRun, Replay, LessonTextOptions } from './lessons.ts';
 import { cliError } from '../../frame/errors.ts';
@@ -73,7 +73,7 @@ Exit code 8: a check failed that this level should pass.`,
       'With other delays, saved for a replay': 'grp lab run gms4-takeover --seed 8 --out takeover.json',
     },
     args: { scenario: argument('name of the lesson or study; see "lab ls"') },
-    flags: { ...choiceFlags, out: text('save the run to this file, for "lab replay"', 'FILE'), ...lessonFlags },
+    flags: { ...choiceFlags, out: verbatim('save the run to this file, for "lab replay"', 'FILE'), ...lessonFlags },
     async run({ args, flags }) {
       const { lessonOf, runLesson, writeRecording } = await import('./lessons.ts');
       const run = await runLesson(lessonOf(args.scenario), flags.level, flags.seed);
@@ -199,7 +199,7 @@ html: a web page that needs no network. shiviz: a log with vector clocks. perfet
     args: { trace: someFiles('file of a trace (several of nodes), or the name of a lesson or study') },
     flags: {
       format: choice('format to write (default: html)', ['html', 'shiviz', 'perfetto', 'porcupine']),
-      out: text('file to write (default: stdout)', 'FILE'),
+      out: verbatim('file to write (default: stdout)', 'FILE'),
       level: text('of a lesson or study: the level or variant', 'LEVEL'),
       seed: whole('of a lesson or study: the seed', 0, 4_294_967_295),
     },

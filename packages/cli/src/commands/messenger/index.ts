@@ -5,7 +5,7 @@ import { serviceAddress } from '../../client/locate.ts';
 import { withWaitingNote } from '../../client/waiting.ts';
 import { Flags } from '../../frame/oclif.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
-import { choice, list, text, toggle } from '../../frame/flags.ts';
+import { choice, list, text, toggle, verbatim } from '../../frame/flags.ts';
 import { cliError, usageError } from '../../frame/errors.ts';
 
 export const Messenger = command(GrpCommand, {
@@ -31,8 +31,8 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
       helpValue: 'fifo|total|isis',
     }),
     group: list('channels (groups) to join; lines go to the first', 'NAME'),
-    'group-key-file': text('file with the key of the channels (mode 600)', 'FILE'),
-    'data-dir': text(
+    'group-key-file': verbatim('file with the key of the channels (mode 600)', 'FILE'),
+    'data-dir': verbatim(
       'directory that keeps the key of each nick, to which its roles belong (default: ~/.local/state/grp/messenger)',
       'DIR',
     ),
@@ -42,10 +42,10 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
       ['all', 'bang', 'none'],
     ),
     stay: toggle('with --plain or --json: continue to show messages after the end of stdin'),
-    'metrics-out': text('write the metrics to this file at the end, as JSON', 'FILE'),
+    'metrics-out': verbatim('write the metrics to this file at the end, as JSON', 'FILE'),
     bind: text('UDP address to listen on (default: a free port)', 'HOST:PORT'),
     advertise: text('address where others reach you, if it is not --bind', 'HOST:PORT'),
-    'key-file': text('file with a key in base64 (mode 600) that encrypts messages between members', 'FILE'),
+    'key-file': verbatim('file with a key in base64 (mode 600) that encrypts messages between members', 'FILE'),
     tls: toggle('use TLS for the tracker; checks its certificate with --tls-ca or the CAs known to Node.js'),
   },
   async run({ flags }) {

@@ -6,7 +6,7 @@ import { nodeApi, timeText, type RetireDocument, type StopCheckDocument } from '
 import { NodeClient } from '../../client/http-client.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { cliError } from '../../frame/errors.ts';
-import { argument, list, text, toggle } from '../../frame/flags.ts';
+import { argument, list, text, toggle, verbatim } from '../../frame/flags.ts';
 import { Args } from '../../frame/oclif.ts';
 import { document, openProgress } from '../../frame/output.ts';
 import { TransferProgress } from '../../frame/transfer.ts';
@@ -206,7 +206,7 @@ Nothing is deleted. To read the old data, start a node alone with the new direct
     'Only its key-value store': 'grp node set-aside --data-dir /var/lib/grp --group kv',
   },
   flags: {
-    'data-dir': text('data directory of the node, which must not be running', 'DIR'),
+    'data-dir': verbatim('data directory of the node, which must not be running', 'DIR'),
     group: text('Raft group: chat, dfs-meta, kv, raft or your role (default: all)', 'NAME'),
     'keep-files': toggle('after "raft recover" on another node: leave the stored files, which the group uses again'),
   },

@@ -6,7 +6,18 @@ import { bytesText, nodeApi, timeText } from '@grp/node/api';
 import { command, GrpCommand } from '../../frame/base.ts';
 import { announce, viewFor } from './announce.ts';
 import { type NodeSpec, type NodeTemplate, runNode } from './run.ts';
-import { choice, deprecated, duration, inGroup, list, share, text, toggle, whole } from '../../frame/flags.ts';
+import {
+  choice,
+  deprecated,
+  duration,
+  inGroup,
+  list,
+  share,
+  text,
+  toggle,
+  verbatim,
+  whole,
+} from '../../frame/flags.ts';
 import { document, hanging, statusText, tableWidth } from '../../frame/output.ts';
 import type { NodeStatusDocument, NodeClient } from '../../client/http-client.ts';
 import { cliError, usageError } from '../../frame/errors.ts';
@@ -32,7 +43,7 @@ export const nodeFlags = {
   'keep-blocks': deprecated(toggle('the role dfs always keeps its stored content after a restart')),
   'log-format': choice('format of the log (default: pretty)', ['pretty', 'json']),
   ...inGroup('security', {
-    'key-file': text('file with the cluster key in base64 (mode 600); encrypts the traffic between nodes', 'FILE'),
+    'key-file': verbatim('file with the cluster key in base64 (mode 600); encrypts the traffic between nodes', 'FILE'),
     'old-handshake': choice('with a key: streams with nodes and programs that do not know TLS (default: accept)', [
       'accept',
       'refuse',
@@ -111,8 +122,8 @@ A role of your own is a module whose default export comes from defineRole of @gr
     advertise: text('address where others reach this node, if it is not --bind; its port moves all ports', 'H:P'),
     join: list('addresses or DNS names of any members, separated by commas', 'H:P'),
     http: text('address of the HTTP API (default: 127.0.0.1, first port + 7)', 'H:P'),
-    'data-dir': text('directory for data (default: none, so nothing is stored)', 'DIR'),
-    'cluster-config': text(
+    'data-dir': verbatim('directory for data (default: none, so nothing is stored)', 'DIR'),
+    'cluster-config': verbatim(
       'file with the first servers; --name says which one this is. Also --config-file, with chat as the default role',
       'FILE',
       { aliases: ['config-file'] },
@@ -123,28 +134,28 @@ A role of your own is a module whose default export comes from defineRole of @gr
       'how to start a node, with {name} for its name; shown when one is down (default: that of systemd or Kubernetes)',
       'COMMAND',
     ),
-    'log-file': text(
+    'log-file': verbatim(
       'append the log to this file (mode 600) instead of stderr; for dates, add --log-format json',
       'FILE',
     ),
     'log-level': choice('lowest level that is logged (default: info)', ['debug', 'info', 'warn', 'error']),
-    'ready-file': text('file that the node writes when it works: {pid,name,http,ports}', 'FILE'),
-    record: text('file for a recording of the node, for "lab replay" and "lab export"', 'FILE'),
+    'ready-file': verbatim('file that the node writes when it works: {pid,name,http,ports}', 'FILE'),
+    record: verbatim('file for a recording of the node, for "lab replay" and "lab export"', 'FILE'),
     ...inGroup('security', {
       allow: list(
         'networks that may reach the ports between nodes and the tracker, not the ports for clients (default: all)',
         'CIDR',
       ),
       'allow-clients': list('networks that may reach any port for clients; loopback always may (default: all)', 'CIDR'),
-      'tls-cert': text('TLS certificate of this node for all ports for clients, in PEM', 'FILE'),
-      'tls-key': text('its private key, in PEM (mode 600)', 'FILE'),
-      'tls-client-ca': text('clients need a certificate of this CA (mTLS), in PEM', 'FILE'),
-      'tls-trust': text('CA that this node trusts when it connects to others, in PEM', 'FILE'),
-      'tls-ca': deprecated(text('sets both --tls-client-ca and --tls-trust', 'FILE')),
+      'tls-cert': verbatim('TLS certificate of this node for all ports for clients, in PEM', 'FILE'),
+      'tls-key': verbatim('its private key, in PEM (mode 600)', 'FILE'),
+      'tls-client-ca': verbatim('clients need a certificate of this CA (mTLS), in PEM', 'FILE'),
+      'tls-trust': verbatim('CA that this node trusts when it connects to others, in PEM', 'FILE'),
+      'tls-ca': deprecated(verbatim('sets both --tls-client-ca and --tls-trust', 'FILE')),
     }),
     ...builtInRoleFlags(),
     ...inGroup('role kv', {
-      jobs: text('file with jobs that run on a schedule, on one node at a time (adds the role kv)', 'FILE'),
+      jobs: verbatim('file with jobs that run on a schedule, on one node at a time (adds the role kv)', 'FILE'),
       'shutdown-wait': duration(
         'with --jobs: after SIGTERM, let running commands continue for this time (default: 0s)',
       ),

@@ -8,7 +8,7 @@ import type { SurvivorFacts, LoggedEntry } from '@grp/node';
 import { invocation, cliError, usageError } from '../../frame/errors.ts';
 import { backupTimeoutMs } from '../backup/index.ts';
 import { command, dirOf, GrpCommand } from '../../frame/base.ts';
-import { argument, optionalArgument, text, toggle, whole } from '../../frame/flags.ts';
+import { argument, optionalArgument, text, toggle, verbatim, whole } from '../../frame/flags.ts';
 import { TransferProgress } from '../../frame/transfer.ts';
 import { document, openProgress } from '../../frame/output.ts';
 import { commandOf } from '../../frame/route-command.ts';
@@ -90,9 +90,9 @@ Then run "grp node set-aside --group GROUP --keep-files" on the other servers, a
     'Without a question, for scripts': 'grp raft recover --data-dir /var/lib/grp --group dfs-meta --accept-data-loss',
   },
   flags: {
-    'data-dir': text('data directory of this server, which must not be running', 'DIR'),
+    'data-dir': verbatim('data directory of this server, which must not be running', 'DIR'),
     group: groupFlag.group,
-    'key-file': text('key file of the cluster, to ask the old group whether it still has a leader', 'FILE'),
+    'key-file': verbatim('key file of the cluster, to ask the old group whether it still has a leader', 'FILE'),
     'accept-data-loss': toggle('do not ask for confirmation'),
   },
   async run({ flags }) {
@@ -129,7 +129,7 @@ Stop the node. This command says what it gives up, asks, and moves the group's d
     'Without a question, for scripts': 'grp raft refill --data-dir /var/lib/grp --group kv --accept-data-loss',
   },
   flags: {
-    'data-dir': text('data directory of the node, which must not be running', 'DIR'),
+    'data-dir': verbatim('data directory of the node, which must not be running', 'DIR'),
     group: text('Raft group: chat, dfs-meta, kv, raft or your role', 'NAME'),
     'accept-data-loss': toggle('do not ask for confirmation'),
   },
@@ -212,7 +212,7 @@ Changes after the backup are lost. People stay logged in.`,
   args: { file: argument('a file that "raft backup" wrote') },
   flags: {
     check: toggle('only check the file and show what it contains'),
-    'data-dir': text('data directory of the first server of the new group', 'DIR'),
+    'data-dir': verbatim('data directory of the first server of the new group', 'DIR'),
     name: text('name of this server', 'NAME'),
   },
   async run({ args, flags }) {
@@ -274,7 +274,7 @@ Copy the disks of all voters at the same moment. With only one copy, give --sing
     'From one copy, for a script': 'grp raft fork --data-dir /var/lib/grp --label staging --single-copy --json',
   },
   flags: {
-    'data-dir': text('copied data directory, whose node must not be running', 'DIR'),
+    'data-dir': verbatim('copied data directory, whose node must not be running', 'DIR'),
     label: text('label of the new cluster', 'LABEL'),
     'single-copy': toggle('this is the only copy: make its server the only voter'),
   },
@@ -306,7 +306,7 @@ const RaftMap = command(GrpCommand, {
     key: argument('the key'),
     value: optionalArgument('the new value'),
   },
-  flags: { expected: text('compare-and-set: the present value (default: the key has none)', 'TEXT') },
+  flags: { expected: verbatim('compare-and-set: the present value (default: the key has none)', 'TEXT') },
   async run({ args: { type, key, value }, flags }) {
     if (!mapTypes.includes(type)) throw usageError(`"${type}" is not possible here: use ${mapTypes.join(', ')}.`);
     const takesValue = type === 'put' || type === 'compare-and-set';
@@ -376,7 +376,7 @@ export const raftCommands = {
     },
     flags: {
       ...groupFlag,
-      'data-dir': text('data directory of the node (default: that of a local node)', 'DIR'),
+      'data-dir': verbatim('data directory of the node (default: that of a local node)', 'DIR'),
       from: whole('from this index on', 1, Number.MAX_SAFE_INTEGER),
       limit: whole('number of entries (default: 100)', 1, 1_000_000_000),
     },

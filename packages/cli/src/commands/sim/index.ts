@@ -1,6 +1,6 @@
 import { GrpCommand, command } from '../../frame/base.ts';
 import { cliError, usageError } from '../../frame/errors.ts';
-import { toggle, whole, argument, text, duration, share } from '../../frame/flags.ts';
+import { toggle, verbatim, whole, argument, text, duration, share } from '../../frame/flags.ts';
 import { document, openProgress } from '../../frame/output.ts';
 import type { SimPlan, SimResult, ExplainedEvent } from './runs.ts';
 
@@ -23,7 +23,7 @@ export const simCommands = {
       nodes: whole('number of members (default: 5)', 2, 1_000),
       loss: share('share of datagrams that are lost (default: 0)'),
       duration: duration('virtual time with faults in each run (default: 40s)'),
-      trace: text('write what happened to this file, one JSON object per line; only with --seed', 'FILE'),
+      trace: verbatim('write what happened to this file, one JSON object per line; only with --seed', 'FILE'),
     },
     async run({ args, flags }) {
       const { runSimSeeds, scenarioOf, writeTrace } = await import('./runs.ts');

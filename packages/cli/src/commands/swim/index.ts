@@ -11,7 +11,7 @@ import {
 import { Args } from '../../frame/oclif.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { usageError } from '../../frame/errors.ts';
-import { choice, text, argument, duration, list, optionalArgument, toggle, whole } from '../../frame/flags.ts';
+import { choice, argument, duration, list, optionalArgument, toggle, verbatim, whole } from '../../frame/flags.ts';
 import { document } from '../../frame/output.ts';
 import type { NodeStatusDocument } from '../../client/http-client.ts';
 import { parseTags } from '../../frame/values.ts';
@@ -34,7 +34,7 @@ Keys are shown as the first 16 digits of: base64 -d KEY_FILE | sha256sum`,
       ignoreStdin: true,
     }),
   },
-  flags: { 'key-file': text('file with the key in base64 (mode 600)', 'FILE') },
+  flags: { 'key-file': verbatim('file with the key in base64 (mode 600)', 'FILE') },
   async run({ args, flags }) {
     const action = args.action as 'list' | 'install' | 'use' | 'remove';
     const answer =

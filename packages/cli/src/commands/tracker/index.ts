@@ -1,6 +1,6 @@
 import { policyText, trackerApi } from '@grp/node/api';
 import { command, GrpCommand } from '../../frame/base.ts';
-import { choice, argument, list, text, whole } from '../../frame/flags.ts';
+import { choice, argument, list, verbatim, whole } from '../../frame/flags.ts';
 import { secretOf } from '../../frame/input.ts';
 import { Flags } from '../../frame/oclif.ts';
 import { commandOf } from '../../frame/route-command.ts';
@@ -34,7 +34,7 @@ export const trackerCommands = {
         'invite',
         'allow',
       ]),
-      'group-key-file': text('file with the key of the channel (mode 600)', 'FILE'),
+      'group-key-file': verbatim('file with the key of the channel (mode 600)', 'FILE'),
       allow: list('who may join with --access allow; replaces the list', 'PATTERN'),
       deny: list('who may never join; replaces the list', 'PATTERN'),
       limit: whole('maximum number of members', 1, 1_000_000),
