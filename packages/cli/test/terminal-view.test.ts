@@ -80,7 +80,7 @@ describe('the first screen', () => {
   ])('of the role %s with the ports %j labels its address by its use', (role, ports, flags, row) => {
     const status = statusOf(`10.0.0.5:${Object.values(ports)[0]}`, { roles: [role], ports });
     expect(firstScreen(status, [], { flags, defaultUrl: http }, page)).toContain(`  ${row}\n`);
-    if (row.startsWith('Address')) expect(commandsOf(status, flags)[0]).toMatch(/ --join 10\.0\.0\.5:7946$/);
+    expect(commandsOf(status, flags)[0]?.endsWith(' --join 10.0.0.5:7946')).toBe(row.startsWith('Address'));
   });
 
   test('says that a lone file server refuses puts, and does not pass on a single replica', () => {

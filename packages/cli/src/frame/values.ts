@@ -297,7 +297,9 @@ export function withoutBarePorts(addresses: readonly string[]): readonly string[
 /** A line for each port that `withoutBarePorts` leaves out of the flags with addresses of servers. */
 export function barePortNotes(flags: Readonly<Record<string, unknown>>): readonly string[] {
   return ['node', 'nodes', 'servers'].flatMap((flag) => {
-    const given = String(flags[flag] ?? '').split(/\s*,\s*/);
+    const given = [flags[flag]]
+      .flat()
+      .flatMap((value) => (typeof value === 'string' ? value.trim().split(/\s*,\s*/) : []));
     const used = withoutBarePorts(given);
     const ports = given.filter((text) => !used.includes(text));
     return ports.map((port) => `grp: ${port} in --${flag} is left out, because it has no host. Write HOST:${port}.`);

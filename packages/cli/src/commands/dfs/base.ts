@@ -87,7 +87,7 @@ export abstract class DfsCommand extends GrpCommand {
   async unlessDirectory<Result>(
     work: Promise<Result>,
     name: string,
-    flags: GlobalFlags,
+    flags: GlobalFlags & { readonly local?: boolean },
     advice: (prefix: string) => string,
   ): Promise<Result> {
     try {
@@ -95,7 +95,8 @@ export abstract class DfsCommand extends GrpCommand {
     } catch (cause) {
       if (!(cause instanceof GrpError) || cause.code !== 'DFS_NOT_FOUND') throw cause;
       const prefix = name.endsWith('/') ? name : `${name}/`;
-      const listed = await this.request(dfsApi.ls, { prefix, limit: 1 }, flags).catch(() => undefined);
+      const query = { prefix, limit: 1, local: flags.local || undefined };
+      const listed = await this.ask(flags, (client) => client.ask(dfsApi.ls, query)).catch(() => undefined);
       if (listed === undefined || hasNoFiles(listed)) throw cause;
       throw reworded(cause, { hint: `${prefix} is a directory. ${advice(prefix)}` });
     }
