@@ -65,7 +65,7 @@ describe('addresses', () => {
 
   test('of any text never throw in tryParseAddress', () => {
     fc.assert(
-      fc.property(fc.string({ unit: 'binary' }), (text) => {
+      fc.property(fc.string({ unit: fc.constantFrom(...'[]:%.079af -\n\0ä\uD800'.split('')) }), (text) => {
         const parsed = tryParseAddress(text, 1);
         expect(parsed === undefined || (parsed.host !== '' && parsed.port <= 65_535)).toBe(true);
       }),
