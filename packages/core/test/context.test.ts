@@ -4,7 +4,7 @@ import { inspect } from 'node:util';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { withResolvers } from '../src/compat.ts';
 import { bindContext, detached, edgeError, nextTurn, traced } from '../src/edge/index.ts';
-import { GrpError } from '../src/index.ts';
+import { GrpError, systemClock } from '../src/index.ts';
 
 const tenant = new AsyncLocalStorage<string>();
 const current = (): string | undefined => tenant.getStore();
@@ -28,6 +28,33 @@ describe('the async context', () => {
     vi.useRealTimers();
 
     expect(await seen.promise).toBeUndefined();
+  });
+});
+
+describe('a timer of the system clock', () => {
+  const clock = systemClock();
+
+  it('has no async context', async () => {
+    const seen = withResolvers<string | undefined>();
+    tenant.run('a', () => clock.wakeAt(clock.now(), () => seen.resolve(current())));
+
+    expect(await seen.promise).toBeUndefined();
+  });
+
+  it('follows fake timers, and fires once after they have discarded it, unless it is cancelled', async () => {
+    const fired: string[] = [];
+    const last = withResolvers<void>();
+    vi.useFakeTimers();
+    clock.wakeAt(clock.now() + 10, () => fired.push('advanced'));
+    clock.wakeAt(clock.now() + 20, () => fired.push('cancelled'))();
+    clock.wakeAt(clock.now() + 30, () => fired.push('discarded'));
+    clock.wakeAt(clock.now() + 40, last.resolve);
+    vi.advanceTimersByTime(15);
+    expect(fired).toEqual(['advanced']);
+    vi.useRealTimers();
+
+    await last.promise;
+    expect(fired).toEqual(['advanced', 'discarded']);
   });
 });
 

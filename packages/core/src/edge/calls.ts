@@ -1,6 +1,10 @@
-// What every public call of a client passes through: its errors name the caller, and tracing tools can see it.
+// What every public call of a client passes through: its errors name the caller, tracing tools can see it, and
+// `close` waits for it.
+import { withResolvers, type Resolvers } from '../compat.ts';
 import { GrpError } from '../errors.ts';
+import type { Clock, Millis } from '../ports.ts';
 import { nodeProcess } from './context.ts';
+import { settlesWithin } from './handle.ts';
 
 /** The message on the tracing channel. It has no arguments and no result, because they can be secret. */
 interface CallMessage {
@@ -16,23 +20,34 @@ const channels = nodeProcess
 let callCount = 0;
 
 /**
- * Runs a public call, and publishes it on the tracing channel `grp.call`. If it fails with a `GrpError`, the stack gets
- * the functions that await the call. `work` begins at once, in the caller's context.
- * @param name such as `kv.get`
+ * Runs a public call. If it fails with a `GrpError`, the stack gets the functions that await the call. `work` begins at
+ * once, in the caller's context.
  * @param options those of the call, even if they are invalid. The reason of their `signal` is thrown unchanged.
  */
-export async function traced<Result>(
-  name: string,
+export async function namingCaller<Result>(
   options: unknown,
   work: () => Result | PromiseLike<Result>,
 ): Promise<Result> {
   const call = ++callCount;
   try {
-    return await (channels?.hasSubscribers === true ? published(channels, { name }, work) : work());
+    return await work();
   } catch (cause) {
-    const signal = (options as { readonly signal?: AbortSignal } | null | undefined)?.signal;
-    throw cause instanceof GrpError && cause !== signal?.reason ? withCallers(cause, call) : cause;
+    const { signal = options } = Object(options) as { readonly signal?: unknown }; // older forms take only a signal
+    const isReason = cause === (signal as Partial<AbortSignal> | null | undefined)?.reason;
+    throw cause instanceof GrpError && !isReason ? withCallers(cause, call) : cause;
   }
+}
+
+/**
+ * Like `namingCaller`, and publishes the call on the tracing channel `grp.call`.
+ * @param name such as `kv.get`
+ */
+export function traced<Result>(
+  name: string,
+  options: unknown,
+  work: () => Result | PromiseLike<Result>,
+): Promise<Result> {
+  return namingCaller(options, channels?.hasSubscribers === true ? () => published(channels, { name }, work) : work);
 }
 
 /** The events of `tracePromise`, which itself would publish the result and the whole error. */
@@ -85,27 +100,58 @@ function withCallers(error: GrpError, call: number): GrpError {
   const stack = String(error.stack);
   const before = thrown.get(error);
   const ownStack = before?.ownStack ?? stack;
-  if (stack.includes(callers)) {
+  if (callers.every((line) => stack.includes(line))) {
     thrown.set(error, { call: Math.min(call, before?.call ?? call), ownStack });
     return error;
   }
 
   const isShared = (before !== undefined && before.call < call) || Object.isFrozen(error);
   const result = isShared ? copyError(error) : error;
-  const value = `${isShared ? ownStack : stack}\n${callers}`;
+  const lines = (isShared ? ownStack : stack).split('\n');
+  const value = [...lines, ...callers.filter((line) => !lines.includes(line))].join('\n');
   Reflect.defineProperty(result, 'stack', { value, writable: true, configurable: true });
   thrown.set(result, { call, ownStack });
   return result;
 }
 
 /** The lines of the present stack that V8 has found by following promises. */
-function awaitingFrames(): string {
+function awaitingFrames(): string[] {
   const lines = String(new Error('callers').stack).split('\n');
-  return lines.filter((line) => line.startsWith('    at async ')).join('\n');
+  return lines.filter((line) => line.startsWith('    at async '));
 }
 
 function copyError(error: GrpError): GrpError {
   const { stack: _stack, ...fields } = Object.getOwnPropertyDescriptors(error);
   const copy = Object.setPrototypeOf(new Error(error.message), Object.getPrototypeOf(error) as object) as GrpError;
   return Object.defineProperties(copy, fields as PropertyDescriptorMap);
+}
+
+/** Enough to ask a second server and to elect a leader, and far less than the time that platforms give a process to end. */
+const finishMs: Millis = 3_000;
+
+/** The calls that `close` lets finish. */
+export class RunningCalls {
+  #count = 0;
+  #idle: Resolvers<void> | undefined;
+
+  get count(): number {
+    return this.#count;
+  }
+
+  async run<Result>(work: () => Result | PromiseLike<Result>): Promise<Result> {
+    this.#count++;
+    try {
+      return await work();
+    } finally {
+      if (--this.#count === 0) {
+        this.#idle?.resolve();
+        this.#idle = undefined;
+      }
+    }
+  }
+
+  /** Resolves when no call runs, or after 3 seconds. */
+  async finished(clock: Clock): Promise<void> {
+    if (this.#count > 0) await settlesWithin(clock, (this.#idle ??= withResolvers()).promise, { ms: finishMs });
+  }
 }

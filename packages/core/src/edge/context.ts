@@ -7,14 +7,21 @@
 // Only AsyncResource is used, which does not enable async hooks. Browsers have no contexts.
 // oxlint-disable-next-line no-restricted-imports -- only types, so a browser can load this file
 import type { AsyncResource } from 'node:async_hooks';
+// oxlint-disable-next-line no-restricted-imports -- the same
+import type * as Timers from 'node:timers';
 
 /** Undefined in browsers. */
 export const nodeProcess: NodeJS.Process | undefined = (globalThis as { readonly process?: NodeJS.Process }).process;
 
 const Resource = nodeProcess?.getBuiltinModule?.('node:async_hooks').AsyncResource;
 
-/** Read once, because fake timers replace it later. */
-const realImmediate = nodeProcess?.getBuiltinModule?.('node:timers').setImmediate;
+const timers = nodeProcess?.getBuiltinModule?.('node:timers');
+
+/** The timers of Node.js when this module was loaded. Fake timers replace them later, and seldom before. */
+export const firstTimers: { readonly [Name in 'setImmediate' | 'setTimeout']: (typeof Timers)[Name] | undefined } = {
+  setImmediate: timers?.setImmediate,
+  setTimeout: timers?.setTimeout,
+};
 
 const currentScope = (): AsyncResource | undefined => Resource && new Resource('grp', { requireManualDestroy: true });
 
@@ -41,7 +48,7 @@ export function bindContext<Args extends readonly unknown[], Result>(
 ): (...args: Args) => Result {
   const scope = currentScope();
   if (scope === undefined) return callback;
-  return (...args) => scope.runInAsyncScope(callback as () => Result, undefined, ...args);
+  return (...args) => scope.runInAsyncScope(callback, undefined, ...args);
 }
 
 /** Calls `work` now, without a context. So the sockets, timers and promises that it creates have none either. */
@@ -56,6 +63,17 @@ export function detached<Result>(work: () => Result): Result {
  * timers, which would discard it and leave a flag such as `isScheduled` set forever.
  */
 export function nextTurn(callback: () => void): void {
-  // oxlint-disable-next-line no-restricted-globals -- browsers have no setImmediate
-  detached(() => (realImmediate === undefined ? setTimeout(callback, 0) : realImmediate(callback)));
+  const host = globalThis as Partial<typeof Timers>;
+  const present = host.setImmediate ?? host.setTimeout; // browsers have no setImmediate
+  const { setImmediate: first = present } = firstTimers;
+  if (present === first) return void detached(() => present?.(callback));
+
+  // Either one can be the fake.
+  let hasRun = false;
+  const once = (): void => {
+    if (hasRun) return;
+    hasRun = true;
+    callback();
+  };
+  detached(() => [first?.(once), present?.(once)]);
 }

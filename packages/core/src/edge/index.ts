@@ -6,7 +6,7 @@
 export { includesRight, parseTokens, TokenFile, tokenRights } from './access.ts';
 export type { ClientListener, ClientPort, ClientService, RefusalReason } from './access.ts';
 export type { Token, TokenCheck, TokenRefusal, TokenRight } from './access.ts';
-export { traced } from './calls.ts';
+export { namingCaller, RunningCalls, traced } from './calls.ts';
 export { checkOptions, checkValue, is, nearestName, required, secret, tagOf } from './checks.ts';
 export type { Check, OptionChecks, OptionRules } from './checks.ts';
 export { bindContext, detached, nextTurn } from './context.ts';

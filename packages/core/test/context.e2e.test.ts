@@ -1,0 +1,31 @@
+import { execFileSync } from 'node:child_process';
+import { expect, test } from 'vitest';
+
+const module = new URL('../src/edge/context.ts', import.meta.url).href;
+
+function outputOf(flags: readonly string[], code: string): string {
+  return execFileSync(process.execPath, [...flags, '--input-type=module', '--eval', code], { encoding: 'utf8' });
+}
+
+/** With this flag, Node.js 24 keeps contexts as 20 and 22 do. */
+const withAsyncHooks = ['--no-async-context-frame'];
+
+test.for([[[]], [withAsyncHooks]])('detached work has no context, even if a request loads grp: %j', ([flags = []]) => {
+  const program = `
+    import { AsyncLocalStorage } from 'node:async_hooks';
+    const tenant = new AsyncLocalStorage();
+    const { detached } = await tenant.run('first', () => import('${module}'));
+    detached(() => tenant.enterWith('entered'));
+    console.log(tenant.run('second', () => detached(() => tenant.getStore())));`;
+
+  expect(outputOf(flags, program)).toBe('undefined\n');
+});
+
+test('grp does not enable async hooks, which would slow down every promise', () => {
+  const program = `
+    import { bindContext, detached } from '${module}';
+    detached(bindContext(() => {}));
+    console.log(Object.getOwnPropertySymbols(Promise.resolve()).length);`;
+
+  expect(outputOf(withAsyncHooks, program)).toBe('0\n');
+});
