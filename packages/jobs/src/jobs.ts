@@ -13,7 +13,17 @@ import {
   type WaitOptions,
 } from '@grp/core';
 import { anySignal, sharedAbortController } from '@grp/core/compat';
-import { checkOptions, checkValue, Ending, is, waitChecks, within } from '@grp/core/edge';
+import {
+  bindContext,
+  checkOptions,
+  checkValue,
+  detached,
+  Ending,
+  is,
+  namingCaller,
+  waitChecks,
+  within,
+} from '@grp/core/edge';
 import { zoneOfStart } from './crontab.ts';
 import { jobError } from './errors.ts';
 import { hostZones } from './host-zones.ts';
@@ -87,10 +97,12 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     this.#store = store;
     this.#options = options;
     this.#clock = options.clock ?? systemClock();
-    this.#reporter = new Reporter(options);
+    this.#reporter = detached(() => new Reporter(options));
     this.#machine = new JobsMachine(options.host ?? hostname());
-    void this.#keep(() => this.#holdLease());
-    void this.#keep(() => this.#follow());
+    detached(() => {
+      void this.#keep(() => this.#holdLease());
+      void this.#keep(() => this.#follow());
+    });
   }
 
   /** Resolves when the jobs have ended: with `undefined` after `close`, or with KV_CLOSED if their store has ended first. */
@@ -108,7 +120,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
 
   /**
    * Runs a function at the scheduled times, on one of the hosts that schedule a job with this name. If the function
-   * throws, the run has failed, and `onError` gets the error.
+   * throws, the run has failed, and `onError` gets the error. The function runs in the async context of this call.
    * @throws GrpError JOB_NAME_INVALID, JOB_NAME_TWICE, JOB_SCHEDULE_INVALID, JOB_TIME_ZONE_INVALID, JOB_OPTION_INVALID
    */
   readonly schedule = (name: string, options: JobOptions, work: JobFunction): void => {
@@ -167,7 +179,8 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     work: (signal?: AbortSignal) => Promise<Result>,
   ): Promise<Result> {
     const timedOut = (timeoutMs: Millis): Error => jobError('JOB_WAIT_TIMEOUT', { context: { call, timeoutMs } });
-    return within(checkOptions(call, options, waitChecks), { clock: this.#clock, timedOut }, work);
+    const limits = { clock: this.#clock, timedOut };
+    return namingCaller(options, () => within(checkOptions(call, options, waitChecks), limits, work));
   }
 
   #define(name: string, options: JobOptions, work: JobFunction, only?: Millis): void {
@@ -179,9 +192,9 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     const timeZone = options.timeZone ?? 'UTC';
     const on = { ...options.on };
     const mayRun = Object.entries(on).every(([tag, value]) => this.#options.tags?.[tag] === value);
-    this.#jobs.set(name, { work, timeLimitMs: jobMillis(options, 'timeLimit') });
+    this.#jobs.set(name, { work: bindContext(work), timeLimitMs: jobMillis(options, 'timeLimit') });
     this.#push({ type: 'define', job: { name, cron, timeZone, mayRun, on, only, ...policy } });
-    void this.#read(name, 'view');
+    void detached(() => this.#read(name, 'view'));
   }
 
   #nextStep(): Promise<void> {
@@ -243,8 +256,12 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     this.#step();
   }
 
+  /** It has no async context, because a step serves all jobs, whichever call has caused it. */
   #step(): void {
-    if (this.#isStepping || this.#closed.signal.aborted) return;
+    if (!this.#isStepping && !this.#closed.signal.aborted) detached(() => this.#runStep());
+  }
+
+  #runStep(): void {
     this.#isStepping = true;
     try {
       do for (const effect of this.#machine.step(this.#inbox.splice(0), this.#time())) this.#perform(effect);
