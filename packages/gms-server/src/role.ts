@@ -1,5 +1,5 @@
 import { causeText, type Address, type Cancel, type Clock, type Millis } from '@grp/core';
-import { settlesWithin } from '@grp/core/edge';
+import { nextTurn, settlesWithin } from '@grp/core/edge';
 import {
   createGroup,
   createHeartbeatDetector,
@@ -156,20 +156,19 @@ function peersFileOf({ own }: GmsContext): string {
 
 function createMember(context: GmsContext, worker: Worker) {
   const { name, id, own, clock, random, logger, recorder } = context;
-  const defer = (callback: () => void): void => void setImmediate(callback);
   const carried = createLinks({
     ...carriersOf(context),
     clock,
     random: random.fork('gms-links'),
     logger,
-    defer,
+    defer: nextTurn,
     config: { announcesAddress: true, ...own.link },
   });
   const judge = detectorOf(context, carried);
   const { detector } = judge;
   const links = recorder === undefined ? judge.links : tapLinks(judge.links, recorder);
   const group = createGroup(
-    { links, detector, clock, random: random.fork('gms'), logger, defer },
+    { links, detector, clock, random: random.fork('gms'), logger, defer: nextTurn },
     {
       name,
       id,

@@ -22,6 +22,7 @@ import {
   guarded,
   guardedLogger,
   is,
+  namingCaller,
   reporterOf,
   Stalls,
   waitChecks,
@@ -272,32 +273,38 @@ class GroupNode implements OpenedGroup<unknown> {
     this.#driver.push({ type: 'contacts', addresses: [...addresses] as Address[] });
   }
 
-  async join(seeds: readonly string[] = [], given: JoinOptions = {}): Promise<View> {
-    if (this.#isClosed || this.#machine.status === 'left') throw gmsError('GMS_CLOSED');
-    checkValue('group.join', 'seeds', seeds, addressesCheck);
-    const options = checkOptions('group.join', given, joinChecks);
-    options.signal?.throwIfAborted();
-    return this.#joining.join([...seeds], options);
+  join(seeds: readonly string[] = [], given: JoinOptions = {}): Promise<View> {
+    return namingCaller(given, () => {
+      if (this.#isClosed || this.#machine.status === 'left') throw gmsError('GMS_CLOSED');
+      checkValue('group.join', 'seeds', seeds, addressesCheck);
+      const options = checkOptions('group.join', given, joinChecks);
+      options.signal?.throwIfAborted();
+      return this.#joining.join([...seeds], options);
+    });
   }
 
-  async multicast(message: unknown, given?: MulticastOptions): Promise<Receipt> {
-    const options = given === undefined ? undefined : checkOptions('group.multicast', given, waitChecks);
-    options?.signal?.throwIfAborted();
-    if (this.#receipts.count >= this.#config.pendingMax)
-      throw gmsError('GMS_BUSY', { context: { what: 'multicasts' } });
-    const number = this.#append(message);
-    if (number === undefined) throw gmsError('GMS_BUSY', { context: { what: 'messages' } });
-    return this.#receipts.wait(number, options);
+  multicast(message: unknown, given?: MulticastOptions): Promise<Receipt> {
+    return namingCaller(given, () => {
+      const options = given === undefined ? undefined : checkOptions('group.multicast', given, waitChecks);
+      options?.signal?.throwIfAborted();
+      if (this.#receipts.count >= this.#config.pendingMax)
+        throw gmsError('GMS_BUSY', { context: { what: 'multicasts' } });
+      const number = this.#append(message);
+      if (number === undefined) throw gmsError('GMS_BUSY', { context: { what: 'messages' } });
+      return this.#receipts.wait(number, options);
+    });
   }
 
   post(message: unknown): boolean {
     return this.#append(message) !== undefined;
   }
 
-  async verify(given?: MulticastOptions): Promise<GroupVerification> {
-    const options = checkOptions('group.verify', given, waitChecks);
-    this.#checkSend(new Uint8Array(0));
-    return this.#comparisons.verify(this.#machine.view as View, options);
+  verify(given?: MulticastOptions): Promise<GroupVerification> {
+    return namingCaller(given, () => {
+      const options = checkOptions('group.verify', given, waitChecks);
+      this.#checkSend(new Uint8Array(0));
+      return this.#comparisons.verify(this.#machine.view as View, options);
+    });
   }
 
   on(first: unknown, second?: unknown): Cancel {

@@ -74,7 +74,7 @@ export function openGroup(shared: Shared, joined: JoinedGroup, self: NodeId, pas
     clock,
     logger,
     onError: shared.onError,
-    ...(defer && { defer: queueMicrotask }),
+    ...(defer && { defer: (step: () => void) => void Promise.resolve().then(step) }),
   });
   ordering.on('deliver', (deliveries) => deliveries.forEach((delivery) => onDelivery(group, delivery)));
   ordering.on('view', (installed) => onInstalled(group, installed));

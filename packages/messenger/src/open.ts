@@ -17,6 +17,7 @@ import {
   is,
   keyBytes,
   keyCheck,
+  nextTurn,
   openChecks,
   opening,
   secret,
@@ -149,7 +150,7 @@ async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
       random,
       transport: keyring === undefined ? network.transport : sealTransport({ transport: network.transport, keyring }),
       signer,
-      defer: (callback) => void setImmediate(callback),
+      defer: nextTurn,
     });
     const closed = messenger.closed.then(async (error) => {
       await network.close();

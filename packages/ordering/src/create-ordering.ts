@@ -22,6 +22,7 @@ import {
   Ending,
   guardedLogger,
   is,
+  namingCaller,
   openChecks,
   reporterOf,
   required,
@@ -231,14 +232,16 @@ export class OrderingNode implements Ordering {
     return this.#events.iterate(options);
   }
 
-  async settled(options?: WaitOptions): Promise<void> {
-    this.#checkOpen();
-    const wait = checkOptions('ordering.settled', options, waitChecks);
-    const timedOut = (timeoutMs: number): Error => {
-      const what = `a delivery by ${this.statistics().waitingFor.join(', ') || 'the group'}`;
-      return orderingError('ORDERING_TIMEOUT', { context: { what, timeoutMs } });
-    };
-    return within(wait, { clock: this.#clock, timedOut }, (signal) => this.#settled(signal));
+  settled(options?: WaitOptions): Promise<void> {
+    return namingCaller(options, () => {
+      this.#checkOpen();
+      const wait = checkOptions('ordering.settled', options, waitChecks);
+      const timedOut = (timeoutMs: number): Error => {
+        const what = `a delivery by ${this.statistics().waitingFor.join(', ') || 'the group'}`;
+        return orderingError('ORDERING_TIMEOUT', { context: { what, timeoutMs } });
+      };
+      return within(wait, { clock: this.#clock, timedOut }, (signal) => this.#settled(signal));
+    });
   }
 
   async #settled(signal: AbortSignal | undefined): Promise<void> {

@@ -181,7 +181,7 @@ export class LogWriter {
     batch.lastIndex = this.#parts.image.index.last;
     this.split();
     // Not at once, so that messages of this turn are sent first. Starting a write takes some time.
-    if (this.#inFlight === undefined) queueMicrotask(() => this.#kick());
+    if (this.#inFlight === undefined) void Promise.resolve().then(() => this.#kick());
     return this.#ticket;
   }
 

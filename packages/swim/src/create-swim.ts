@@ -21,6 +21,7 @@ import {
   is,
   keyBytes,
   keyCheck,
+  namingCaller,
   reporterOf,
   Stalls,
   waitChecks,
@@ -153,7 +154,7 @@ export class SwimNode implements OpenedSwim {
     const attemptMs = this.#config.streamTimeoutMs;
     const swim: Pick<Swim, 'join' | 'members'> = {
       join: (seeds, how) =>
-        this.#running(() => this.#requests.contact(seeds, { timeoutMs: attemptMs, signal: how?.signal })),
+        this.#running(how, () => this.#requests.contact(seeds, { timeoutMs: attemptMs, signal: how?.signal })),
       members: () => this.members(),
     };
     const resolve = ports.resolve ?? (async (seeds: readonly string[]) => resolveLiteral(seeds));
@@ -179,7 +180,7 @@ export class SwimNode implements OpenedSwim {
   }
 
   join(seeds: readonly string[], options: JoinOptions = {}): Promise<JoinResult> {
-    return this.#running(() => {
+    return this.#running(options, () => {
       checkValue('swim.join', 'seeds', seeds, seedsCheck);
       const { keepTrying = false, ...wait } = checkOptions('swim.join', options, joinChecks);
       const own = [...seeds];
@@ -232,7 +233,7 @@ export class SwimNode implements OpenedSwim {
   }
 
   query(name: string | number, options: QueryOptions = {}): Promise<QueryResult> {
-    return this.#running(() => {
+    return this.#running(options, () => {
       checkValue('swim.query', 'the name', name, textCheck);
       const { payload = noBytes, names = [], tags, ...rest } = checkOptions('swim.query', options, queryChecks);
       const copies = { payload: new Uint8Array(payload), names: [...names], tags: givenTags(tags ?? {}) };
@@ -300,7 +301,7 @@ export class SwimNode implements OpenedSwim {
     key: Uint8Array | string | undefined,
     options: WaitOptions | undefined,
   ): Promise<KeyReport> {
-    return this.#running(() => {
+    return this.#running(options, () => {
       const call = `swim.keys.${action}`;
       if (this.#ports.keyring === undefined) throw swimError('SWIM_NO_KEYRING');
       if (action !== 'list') checkValue(call, 'the key', key, keyCheck);
@@ -334,9 +335,11 @@ export class SwimNode implements OpenedSwim {
   }
 
   /** Runs a request of a started member; whatever is wrong with it becomes a rejection, never a throw. */
-  async #running<Result>(request: () => Promise<Result>): Promise<Result> {
-    this.#requireStarted();
-    return request();
+  #running<Result>(options: unknown, request: () => Promise<Result>): Promise<Result> {
+    return namingCaller(options, () => {
+      this.#requireStarted();
+      return request();
+    });
   }
 
   #requireStarted(): void {

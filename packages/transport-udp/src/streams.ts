@@ -13,7 +13,16 @@ import {
   type StreamHandlers,
   type Streams,
 } from '@grp/core';
-import { checkOptions, checkValue, guardedLogger, is, openChecks, reporterOf, type Report } from '@grp/core/edge';
+import {
+  checkOptions,
+  checkValue,
+  detached,
+  guardedLogger,
+  is,
+  openChecks,
+  reporterOf,
+  type Report,
+} from '@grp/core/edge';
 import { acceptedBy, checkDial, clockCheck, guardedHandlers, meterCheck, writtenBytes } from './edge.ts';
 import { allowList, Endpoints, Origins, type Endpoint, type Family } from './endpoints.ts';
 import { systemCode } from './errors.ts';
@@ -71,6 +80,11 @@ export class TcpStreams implements Streams {
 
   dial(to: Address, handlers: StreamHandlers, options: { readonly timeoutMs?: number } = {}): ByteStream {
     checkDial(to, handlers, options);
+    // Later requests use the connection, too.
+    return detached(() => this.#dial(to, handlers, options));
+  }
+
+  #dial(to: Address, handlers: StreamHandlers, options: { readonly timeoutMs?: number }): ByteStream {
     const { report } = this.#options;
     if (this.#closing !== undefined) return deadStream(report, to, handlers, 'aborted');
     const endpoint = this.#endpoints.find(to) ?? this.#named(to);

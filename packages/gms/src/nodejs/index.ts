@@ -6,7 +6,7 @@
  * @module
  */
 import { systemClock } from '@grp/core';
-import { guardedLogger, is, secret } from '@grp/core/edge';
+import { guardedLogger, is, nextTurn, secret } from '@grp/core/edge';
 import { openLinks, type OpenLinksOptions } from '@grp/link/node';
 import { resolveSeeds } from '@grp/transport-udp';
 import { checkOpenOptions, keysCheck } from '@grp/transport-udp/internal';
@@ -57,10 +57,9 @@ export async function openGroup(options: OpenGroupOptions & Partial<OpenTypedGro
   const own = await openLinks({ ...given, streams: true, config: { announcesAddress: true } });
   const id = givenId ?? `${name ?? own.self}#${Math.round(clock.wallMs())}`;
   const detector = createHeartbeatDetector({ links: own, id, clock, config: timings });
-  const defer = (callback: () => void): void => void setImmediate(callback);
   const resolve = (seeds: readonly string[]) => resolveSeeds(seeds, { defaultPort });
   const logger = given.logger && guardedLogger(given.logger);
-  const ports = { links: detector.links, detector, clock, defer, resolve, ...(logger && { logger }) };
+  const ports = { links: detector.links, detector, clock, defer: nextTurn, resolve, ...(logger && { logger }) };
   const release = async (): Promise<void> => {
     detector.close();
     await own.close();

@@ -1,5 +1,15 @@
 import { Events, type Clock, type GrpError, type WaitOptions } from '@grp/core';
-import { callbackError, checkOptions, checkValue, guarded, is, waitChecks, within, type Report } from '@grp/core/edge';
+import {
+  callbackError,
+  checkOptions,
+  checkValue,
+  guarded,
+  is,
+  namingCaller,
+  waitChecks,
+  within,
+  type Report,
+} from '@grp/core/edge';
 import { nodeError } from '../errors.ts';
 import type { Host, HostEvent, StopOptions } from '../host.ts';
 import type { Lifecycle } from './lifecycle.ts';
@@ -31,8 +41,10 @@ export function hostHandle({ lifecycle, events, clock, report, service, ...rest 
     return nodeError('NODE_NOT_READY', { context: { timeoutMs, reasons: reasons.join('; ') || 'it is starting' } });
   };
   const waiting = (call: 'start' | 'ready' | 'joined') => {
-    const limited = async (options: WaitOptions): Promise<void> =>
-      within(checkOptions(`host.${call}`, options, waitChecks), { clock, timedOut }, () => lifecycle[call]());
+    const limited = (options: WaitOptions): Promise<void> =>
+      namingCaller(options, () =>
+        within(checkOptions(`host.${call}`, options, waitChecks), { clock, timedOut }, () => lifecycle[call]()),
+      );
     return (options?: WaitOptions): Promise<void> => (options === undefined ? lifecycle[call]() : limited(options));
   };
   /** A node that is told to stop does so, also if the options are wrong. */

@@ -1,4 +1,4 @@
-import { is, secret, guardedLogger } from '@grp/core/edge';
+import { guardedLogger, is, nextTurn, secret } from '@grp/core/edge';
 import { openNetwork, sealStreams, type NetworkOptions } from '@grp/transport-udp';
 import { checkHandshake, checkOpenOptions, keyringOf, keysCheck, runtimeWithoutTls } from '@grp/transport-udp/internal';
 import type { LinkSettings } from '../config.ts';
@@ -49,7 +49,7 @@ export async function openLinks(options: OpenLinksOptions): Promise<OpenedLinks>
       ...(given.clock && { clock: given.clock }),
       logger: guardedLogger(given.logger),
       ...(config && { config }),
-      defer: (flush) => void setImmediate(flush),
+      defer: nextTurn,
     });
   } catch (cause) {
     await Promise.all([transport.close(), streams.close()]);

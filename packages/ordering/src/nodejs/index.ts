@@ -29,6 +29,7 @@ import {
   Ending,
   guardedLogger,
   is,
+  nextTurn,
   opening,
   reporterOf,
   waitChecks,
@@ -152,8 +153,17 @@ async function open<Message>(options: OpenOrderingOptions): Promise<OpenedOrderi
   };
   try {
     const self = { id: id ?? links.self, address: links.self };
-    const defer = (callback: () => void): void => void setImmediate(callback);
-    const own = { order, sequencer, config, self, links, onError, defer, clock, ...(given.logger && { logger }) };
+    const own = {
+      order,
+      sequencer,
+      config,
+      self,
+      links,
+      onError,
+      defer: nextTurn,
+      clock,
+      ...(given.logger && { logger }),
+    };
     group = new OrderingNode(own, codec === jsonCodec ? 'shared' : 'copied');
     if (members !== undefined) {
       const first = await resolveMembers(members, links.self);

@@ -1,6 +1,6 @@
 // The one assembly of a Raft server. `openRaft` and the host of a node both run it.
 import { causeText, defined, sleep, type Clock, type GrpError, type Logger, type Millis, type Random } from '@grp/core';
-import { within, type MemorySize, type SizedState } from '@grp/core/edge';
+import { nextTurn, within, type MemorySize, type SizedState } from '@grp/core/edge';
 import { firstNodeOf } from '@grp/core/judgement';
 import { Histogram } from '@grp/core/metrics';
 import { newestLevel, openLog, type Log, type LogConfig, type SnapshotReader } from '@grp/storage';
@@ -487,7 +487,7 @@ export class ManagedServer {
     const { clock, random, logger, network, onError } = this.#ports;
     const { group, address } = this.#options;
     const raft = createRaft(
-      { log, network, clock, random: random.fork(`raft-${group}`), logger, defer: setImmediate },
+      { log, network, clock, random: random.fork(`raft-${group}`), logger, defer: nextTurn },
       {
         ...this.#options.raft,
         ...(bootstrap && { bootstrap }),

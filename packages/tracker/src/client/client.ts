@@ -27,6 +27,7 @@ import {
   Ending,
   guardedLogger,
   is,
+  namingCaller,
   reporterOf,
   required,
   secret,
@@ -257,30 +258,34 @@ class Client implements TrackerClient {
     return wallOffsetMs === undefined ? this.#clock.wallMs() : this.#clock.now() + wallOffsetMs;
   }
 
-  async start(options?: RequestOptions): Promise<TrackerSession> {
-    const { timeoutMs = this.#config.requestTimeoutMs, signal } = checkOptions('client.start', options, waitChecks);
-    if (this.state !== 'new') throw trackerError('TRACKER_CLIENT_STOPPED');
-    signal?.throwIfAborted();
-    const giveUp = (): void => this.#halt(unreachedError(this.#options.tracker, timeoutMs, this.#lastEnding));
-    const cancelTimer = this.#after(timeoutMs, giveUp);
-    try {
-      return (await this.#ask((caller) => ({ type: 'start', caller }), signal)) as unknown as TrackerSession;
-    } catch (cause) {
-      this.#halt(cause as Error);
-      throw cause;
-    } finally {
-      cancelTimer();
-    }
+  start(options?: RequestOptions): Promise<TrackerSession> {
+    return namingCaller(options, async () => {
+      const { timeoutMs = this.#config.requestTimeoutMs, signal } = checkOptions('client.start', options, waitChecks);
+      if (this.state !== 'new') throw trackerError('TRACKER_CLIENT_STOPPED');
+      signal?.throwIfAborted();
+      const giveUp = (): void => this.#halt(unreachedError(this.#options.tracker, timeoutMs, this.#lastEnding));
+      const cancelTimer = this.#after(timeoutMs, giveUp);
+      try {
+        return (await this.#ask((caller) => ({ type: 'start', caller }), signal)) as unknown as TrackerSession;
+      } catch (cause) {
+        this.#halt(cause as Error);
+        throw cause;
+      } finally {
+        cancelTimer();
+      }
+    });
   }
 
-  async request<Name extends CommandName>(
+  request<Name extends CommandName>(
     name: Name,
     body: CommandBody<Name>,
     options?: RequestOptions,
   ): Promise<ResultOf<Name>> {
-    return this.#request('client.request', () => commandOf('client.request', name, body), options) as Promise<
-      ResultOf<Name>
-    >;
+    return namingCaller(options, () => {
+      return this.#request('client.request', () => commandOf('client.request', name, body), options) as Promise<
+        ResultOf<Name>
+      >;
+    });
   }
 
   #request(call: string, make: () => Command, options: RequestOptions | undefined): Promise<Body> {
@@ -300,20 +305,24 @@ class Client implements TrackerClient {
     );
   }
 
-  async join(group: string, options?: JoinOptions): Promise<JoinedGroup> {
-    const { timeoutMs, signal, ...body } = fieldsOf('client.join', 'join', options, waitChecks) as JoinOptions;
-    const make = (): Command => commandOf('client.join', 'join', { group, ...body });
-    const result = (await this.#request('client.join', make, { timeoutMs, signal })) as ResultOf<'join'>;
-    // Another notice may have removed this client again before the promise resolves.
-    const nothing = { number: result.number, members: [] };
-    return this.group(group) ?? { info: safeInfo(result), view: nothing, ticket: undefined };
+  join(group: string, options?: JoinOptions): Promise<JoinedGroup> {
+    return namingCaller(options, async () => {
+      const { timeoutMs, signal, ...body } = fieldsOf('client.join', 'join', options, waitChecks) as JoinOptions;
+      const make = (): Command => commandOf('client.join', 'join', { group, ...body });
+      const result = (await this.#request('client.join', make, { timeoutMs, signal })) as ResultOf<'join'>;
+      // Another notice may have removed this client again before the promise resolves.
+      const nothing = { number: result.number, members: [] };
+      return this.group(group) ?? { info: safeInfo(result), view: nothing, ticket: undefined };
+    });
   }
 
-  async relay(group: string, to: NodeId, payload: Uint8Array, options?: RequestOptions): Promise<void> {
-    checkValue('client.relay', 'the payload', payload, is.bytes);
-    if (payload.length > relayBytesMax) throw trackerError('TRACKER_LINE_TOO_LONG', { max: relayBytesMax });
-    const make = (): Command => commandOf('client.relay', 'relay', { group, to, payload: toBase64(payload) });
-    await this.#request('client.relay', make, options);
+  relay(group: string, to: NodeId, payload: Uint8Array, options?: RequestOptions): Promise<void> {
+    return namingCaller(options, async () => {
+      checkValue('client.relay', 'the payload', payload, is.bytes);
+      if (payload.length > relayBytesMax) throw trackerError('TRACKER_LINE_TOO_LONG', { max: relayBytesMax });
+      const make = (): Command => commandOf('client.relay', 'relay', { group, to, payload: toBase64(payload) });
+      await this.#request('client.relay', make, options);
+    });
   }
 
   adopt(succession: Succession): boolean {
