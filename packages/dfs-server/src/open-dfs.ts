@@ -1,5 +1,5 @@
 import { invariant, sleep, systemClock, type Closable } from '@grp/core';
-import { opening } from '@grp/core/edge';
+import { opening, RunningCalls } from '@grp/core/edge';
 import type { DfsClient } from '@grp/dfs/node';
 import { createHost, type Host, type HostOptions, type Role } from '@grp/host';
 import { nodeError } from '@grp/host/api';
@@ -31,7 +31,7 @@ export interface Dfs
     Pick<DfsClient, 'put' | 'get' | 'read' | 'list' | 'versions' | 'stat' | 'remove' | 'on' | 'events'> {
   /** The node that serves it, with its status and its ports. */
   readonly host: Host;
-  /** Leaves the cluster and closes the ports. The files stay in the data directory. */
+  /** Lets begun calls finish for up to 3 seconds, leaves the cluster and closes the ports. The files stay in the data directory. */
   close(): Promise<void>;
 }
 
@@ -70,20 +70,28 @@ async function started(host: Host, timeoutMs: number, signal: AbortSignal | unde
   }
   const client = host.service(dfs);
   invariant(client !== undefined, 'the host has the role');
+
+  const calls = new RunningCalls();
+  const counted = <Call extends (...args: never[]) => Promise<unknown>>(call: Call): Call =>
+    ((...args) => calls.run(() => call(...args))) as Call;
+  const close = async (): Promise<void> => {
+    if (calls.count > 0) await calls.finished(systemClock());
+    await host.close();
+  };
   return {
     host,
-    put: client.put.bind(client),
+    put: counted(client.put.bind(client)),
     get: client.get.bind(client),
-    read: client.read.bind(client),
-    list: client.list.bind(client),
-    versions: client.versions.bind(client),
-    stat: client.stat.bind(client),
-    remove: client.remove.bind(client),
+    read: counted(client.read.bind(client)),
+    list: counted(client.list.bind(client)),
+    versions: counted(client.versions.bind(client)),
+    stat: counted(client.stat.bind(client)),
+    remove: counted(client.remove.bind(client)),
     on: client.on.bind(client),
     events: client.events.bind(client),
-    close: () => host.close(),
+    close,
     closed: host.closed,
-    [Symbol.asyncDispose]: () => host.close(),
+    [Symbol.asyncDispose]: close,
   };
 }
 

@@ -2,11 +2,12 @@ import { WriteStream } from 'node:fs';
 import { Socket } from 'node:net';
 import { Readable, Writable } from 'node:stream';
 import { freeMemory } from '@grp/core';
+import { bindContext } from '@grp/core/edge';
 
 /**
  * The stream of a get. If it is piped only into a file, a socket or an HTTP response, it frees each piece when the system has
  * it. The next piece then gets the same memory, and V8 need not collect the whole heap every 64 MiB. A piece that the program
- * may have seen is never freed.
+ * may have seen is never freed. Its events have the async context of the get.
  */
 export class ContentStream extends Readable {
   /** Pieces that nobody has received yet. */
@@ -15,6 +16,7 @@ export class ContentStream extends Readable {
   /** The pieces that only the sink has received, the oldest first. */
   readonly #passed: Uint8Array[] = [];
   #passedBytes = 0;
+  readonly #emitInContext = bindContext((name: string | symbol, args: unknown[]) => this.#emit(name, args));
 
   /** Like `push`, for a piece whose memory nobody else uses. */
   pushOwn(piece: Uint8Array): boolean {
@@ -34,6 +36,10 @@ export class ContentStream extends Readable {
   }
 
   override emit(name: string | symbol, ...args: unknown[]): boolean {
+    return this.#emitInContext(name, args);
+  }
+
+  #emit(name: string | symbol, args: unknown[]): boolean {
     if (name !== 'data') return super.emit(name, ...args);
     const piece = args[0] as Uint8Array;
     const sink = this.#sink;

@@ -18,6 +18,7 @@ import {
 } from '@grp/core';
 import { anySignal, sharedAbortController } from '@grp/core/compat';
 import {
+  bindContext,
   callbackError,
   checkOptions,
   checkValue,
@@ -28,6 +29,7 @@ import {
   mayRetry,
   reporterOf,
   retryUntil,
+  traced,
   waitChecks,
   within,
   type Report,
@@ -145,7 +147,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     // An idle client must not keep the process alive.
     const idleClock = options.clock ?? systemClock({ keepsAlive: false });
     const waits = new Waits(idleClock, options.logger);
-    this.#context = { peers, waits, ...memory, servers, ...here, clock, random, config, transfer, onFatal };
+    this.#context = { peers, waits, ...memory, servers, ...here, clock, random, config, transfer, logger, onFatal };
     this.#report = report;
     this.#events = new Events((cause) => report(callbackError('A listener', cause)), ['servers']);
     this.#meta = new MetaClient(this.#context);
@@ -168,19 +170,21 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
    * @throws GrpError DFS_NAME_INVALID, DFS_CONFLICT, DFS_NO_SERVERS, DFS_NO_QUORUM, DFS_META_UNREACHABLE, DFS_FULL,
    * DFS_SOURCE_CHANGED, CALLBACK_FAILED
    */
-  async put(
+  put(
     name: string,
     from: Uint8Array | Blob | Readable | AsyncIterable<Uint8Array>,
     options?: PutFileOptions,
   ): Promise<PutFileResult> {
-    this.#assertName(name);
-    const checked = optionsOf('put', options, putChecks);
-    const put = this.#within('put', checked, (signal) =>
-      from instanceof Blob
-        ? this.#put(name, from.stream(), { ...checked, bytesHint: checked.bytesHint ?? from.size }, signal)
-        : this.#put(name, from, checked, signal),
-    );
-    return this.#context.waits.during(put, `The put of ${name}`, is.bytes.holds(from) ? enoughServers : undefined);
+    return traced('dfs.put', options, async () => {
+      this.#assertName(name);
+      const checked = optionsOf('put', options, putChecks);
+      const put = this.#within('put', checked, (signal) =>
+        from instanceof Blob
+          ? this.#put(name, from.stream(), { ...checked, bytesHint: checked.bytesHint ?? from.size }, signal)
+          : this.#put(name, from, checked, signal),
+      );
+      return this.#context.waits.during(put, `The put of ${name}`, is.bytes.holds(from) ? enoughServers : undefined);
+    });
   }
 
   async #put(
@@ -208,6 +212,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     });
     const put = {
       ...asked,
+      ...(typeof asked.attributes === 'function' && { attributes: bindContext(asked.attributes) }),
       name,
       requestId,
       replicas: replicas ?? view?.replicasDefault ?? serviceConfig.defaults.replicasDefault,
@@ -238,7 +243,10 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     this.#assertName(name);
     const checked = optionsOf('get', options, getChecks);
     const { known, version = known?.manifest.version, timeoutMs } = checked;
-    const run = this.#get(name, { ...checked, version });
+    const origin = {};
+    Error.captureStackTrace(origin);
+    const run = this.#get(name, { ...checked, version }, { origin });
+    traced('dfs.get', undefined, () => outcomeOf(run.stream)).catch(() => {});
     if (timeoutMs !== undefined) {
       const ended = (): Promise<unknown> => new Promise((resolve) => run.stream.once('close', resolve));
       this.#within('get', { timeoutMs }, ended).catch((cause: unknown) => run.fail(cause));
@@ -251,16 +259,28 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
    * Reads a file, or a range of it, into memory. For small files, this costs a fifth of a stream.
    * @throws GrpError as the stream of `get`
    */
-  async read(name: string, options?: ReadFileOptions): Promise<Uint8Array> {
-    this.#assertName(name);
-    const checked = optionsOf('read', options, readChecks);
-    const { clock } = this.#context;
-    const startedAt = clock.now();
-    const read = this.#within('read', checked, (signal) => this.#read(name, checked, signal));
-    const content = await this.#context.waits.during(read, `The read of ${name}`, 'a file server with a replica of it');
-    this.#named.note(content.length, clock.now() - startedAt);
-    if (checked.into === undefined) this.#context.garbage.note(content.length);
-    return content;
+  read(
+    name: string,
+    options?: ReadFileOptions & { readonly into?: Uint8Array<ArrayBuffer> | undefined },
+  ): Promise<Uint8Array<ArrayBuffer>>;
+  /** The same, where `into` may be shared memory. */
+  read(name: string, options?: ReadFileOptions): Promise<Uint8Array>;
+  read(name: string, options?: ReadFileOptions): Promise<Uint8Array> {
+    return traced('dfs.read', options, async () => {
+      this.#assertName(name);
+      const checked = optionsOf('read', options, readChecks);
+      const { clock } = this.#context;
+      const startedAt = clock.now();
+      const read = this.#within('read', checked, (signal) => this.#read(name, checked, signal));
+      const content = await this.#context.waits.during(
+        read,
+        `The read of ${name}`,
+        'a file server with a replica of it',
+      );
+      this.#named.note(content.length, clock.now() - startedAt);
+      if (checked.into === undefined) this.#context.garbage.note(content.length);
+      return content;
+    });
   }
 
   async #read(name: string, { version, verify, range, into }: ReadFileOptions, signal: Signal): Promise<Uint8Array> {
@@ -288,7 +308,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     // The length is sure only with the first bytes. Until then, a newer version can replace the one that was found.
     const memoryOf = (length: number): Uint8Array =>
       into ?? (memory = memory?.length === length ? memory : Buffer.allocUnsafe(length));
-    const run = this.#get(name, options, memoryOf);
+    const run = this.#get(name, options, { into: memoryOf });
     let bytes = 0;
     // An iterator would join the pieces that wait into a copy.
     run.stream.on('data', (part: Uint8Array) => (bytes += part.length));
@@ -297,73 +317,89 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   }
 
   /** Files whose names start with `prefix`, in order. */
-  async list(
+  list(
     prefix = '',
     options?: ListFilesOptions,
   ): Promise<{ readonly files: readonly FileSummary[]; readonly more: boolean }> {
-    checkValue('list', 'prefix', prefix, is.string);
-    const { after, limit = 1_000, ...wait } = optionsOf('list', options, listChecks);
-    const { files, more } = await this.#expect('listed', { kind: 'list', prefix, after, limit }, wait);
-    return { files: files.map(detached), more };
+    return traced('dfs.list', options, async () => {
+      checkValue('list', 'prefix', prefix, is.string);
+      const { after, limit = 1_000, ...wait } = optionsOf('list', options, listChecks);
+      const { files, more } = await this.#expect('listed', { kind: 'list', prefix, after, limit }, wait);
+      return { files: files.map(withOwnHolders), more };
+    });
   }
 
   /** The newest versions, deletion markers included. @throws GrpError DFS_NOT_FOUND */
   versions(name: string, options?: VersionsOptions): Promise<readonly Manifest[]>;
   /** @deprecated Pass `{ limit, signal }`. */
   versions(name: string, limit?: number, signal?: AbortSignal): Promise<readonly Manifest[]>;
-  async versions(name: string, given?: VersionsOptions | number, signal?: AbortSignal): Promise<readonly Manifest[]> {
-    this.#assertName(name);
-    const options = typeof given === 'object' ? given : { limit: given, signal };
-    const { limit = 100, ...wait } = optionsOf<VersionsOptions>('versions', options, versionsChecks);
-    return (await this.#expect('versions-listed', { kind: 'versions', name, limit }, wait)).versions.map(detached);
+  versions(name: string, given?: VersionsOptions | number, signal?: AbortSignal): Promise<readonly Manifest[]> {
+    return traced('dfs.versions', signal ?? given, async () => {
+      this.#assertName(name);
+      const options = typeof given === 'object' ? given : { limit: given, signal };
+      const { limit = 100, ...wait } = optionsOf<VersionsOptions>('versions', options, versionsChecks);
+      return (await this.#expect('versions-listed', { kind: 'versions', name, limit }, wait)).versions.map(
+        withOwnHolders,
+      );
+    });
   }
 
   /** The newest version of a file, and the running servers that have it. @throws GrpError DFS_NOT_FOUND */
-  async stat(name: string, options?: WaitOptions | AbortSignal): Promise<FoundReply> {
-    this.#assertName(name);
-    const reply = await this.#expect('found', { kind: 'stat', name }, waitOf('stat', options));
-    return { ...reply, manifest: detached(reply.manifest) };
+  stat(name: string, options?: WaitOptions | AbortSignal): Promise<FoundReply> {
+    return traced('dfs.stat', options, async () => {
+      this.#assertName(name);
+      const reply = await this.#expect('found', { kind: 'stat', name }, waitOf('stat', options));
+      return { ...reply, manifest: withOwnHolders(reply.manifest) };
+    });
   }
 
   /** Removes a file by adding a deletion marker. @throws GrpError DFS_NOT_FOUND, DFS_CONFLICT */
-  async remove(name: string, options?: RemoveFileOptions): Promise<{ readonly version: number }> {
-    this.#assertName(name);
-    const checked = optionsOf('remove', options, removeChecks);
-    const { ifVersion, attributes, keep, erase, at, restoredVersion } = checked;
-    const { requestId = blobIdFrom(this.#context.random) } = checked;
-    const request = {
-      kind: 'remove',
-      name,
-      requestId,
-      ifVersion,
-      attributes,
-      keep,
-      erase,
-      at,
-      restoredVersion,
-    } as const;
-    const { version } = await this.#expect('committed', request, checked);
-    return { version };
+  remove(name: string, options?: RemoveFileOptions): Promise<{ readonly version: number }> {
+    return traced('dfs.remove', options, async () => {
+      this.#assertName(name);
+      const checked = optionsOf('remove', options, removeChecks);
+      const { ifVersion, attributes, keep, erase, at, restoredVersion } = checked;
+      const { requestId = blobIdFrom(this.#context.random) } = checked;
+      const request = {
+        kind: 'remove',
+        name,
+        requestId,
+        ifVersion,
+        attributes,
+        keep,
+        erase,
+        at,
+        restoredVersion,
+      } as const;
+      const { version } = await this.#expect('committed', request, checked);
+      return { version };
+    });
   }
 
   /** How many replicas the store still has to make or delete. */
-  async repairStatus(options?: WaitOptions | AbortSignal): Promise<RepairStatus> {
-    const wait = waitOf('repairStatus', options);
-    return (await this.#expect('repair-status-reply', { kind: 'repair-status' }, wait)).status;
+  repairStatus(options?: WaitOptions | AbortSignal): Promise<RepairStatus> {
+    return traced('dfs.repairStatus', options, async () => {
+      const wait = waitOf('repairStatus', options);
+      return (await this.#expect('repair-status-reply', { kind: 'repair-status' }, wait)).status;
+    });
   }
 
   /** The file servers, according to the metadata. */
-  async servers(options?: WaitOptions | AbortSignal): Promise<ServerView> {
-    return (await this.#expect('servers-listed', { kind: 'servers' }, waitOf('servers', options))).view;
+  servers(options?: WaitOptions | AbortSignal): Promise<ServerView> {
+    return traced('dfs.servers', options, async () => {
+      return (await this.#expect('servers-listed', { kind: 'servers' }, waitOf('servers', options))).view;
+    });
   }
 
   /**
    * Sends any other request of the protocol, such as a join or a report. Undefined: no node has responded before `signal`
    * aborted, or within the setting `requestMs`.
    */
-  async request(request: MetaRequest, options?: WaitOptions | AbortSignal): Promise<MetaReply | undefined> {
-    const wait = waitOf('request', options);
-    return refusalOf(request) ?? this.#within('request', wait, (signal) => this.#meta.ask(request, signal));
+  request(request: MetaRequest, options?: WaitOptions | AbortSignal): Promise<MetaReply | undefined> {
+    return traced('dfs.request', options, async () => {
+      const wait = waitOf('request', options);
+      return refusalOf(request) ?? this.#within('request', wait, (signal) => this.#meta.ask(request, signal));
+    });
   }
 
   /** Calls the listener for each event with this name, until the returned function is called. */
@@ -425,7 +461,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     );
   }
 
-  #get(name: string, options: GetFileOptions, into?: GetRunOptions['into']): GetRun {
+  #get(name: string, options: GetFileOptions, own: Pick<GetRunOptions, 'into' | 'origin'>): GetRun {
     const { known, version, verify, signal } = options;
     const range = options.range && { offset: options.range.offset ?? 0, length: options.range.length ?? undefined };
     const kept = options.isKept === true ? known : undefined;
@@ -433,7 +469,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     const { config } = this.#context;
     const get = { name, version, known, kept, range, isWhole, prefer: this.#views.preferred(), config };
     const servers = (): Promise<readonly FileServer[]> => this.#views.running();
-    const run = new GetRun(this.#context, { get, into, servers, parts: this.#parts, ...this.#common(signal) });
+    const run = new GetRun(this.#context, { get, servers, parts: this.#parts, ...own, ...this.#common(signal) });
     this.#views.keepCurrent();
     return run;
   }
@@ -518,8 +554,15 @@ function guardedHere({ local, incarnation }: DfsClientOptions, report: Report) {
 }
 
 /** A server in this process responds with its own list of holders, which the program must not be able to change. */
-function detached<Version extends Pick<Manifest, 'holders'>>(version: Version): Version {
+function withOwnHolders<Version extends Pick<Manifest, 'holders'>>(version: Version): Version {
   return { ...version, holders: [...version.holders] };
+}
+
+/** Settles when the stream has closed. It adds no listener for errors, which would count as the program's. */
+function outcomeOf(stream: Readable): Promise<void> {
+  return new Promise((resolve, reject) =>
+    stream.once('close', () => (stream.errored ? reject(stream.errored) : resolve())),
+  );
 }
 
 /** An error that the program does not listen for is reported, because Node.js would end the process. */
@@ -534,7 +577,7 @@ function fileStreamOf(run: GetRun, report: Report): FileStream {
     stream,
     get found() {
       if (found === undefined) {
-        found = run.found.then((what) => ({ ...what, manifest: detached(what.manifest) }));
+        found = run.found.then((what) => ({ ...what, manifest: withOwnHolders(what.manifest) }));
         found.catch(() => {});
       }
       return found;

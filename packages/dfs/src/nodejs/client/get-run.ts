@@ -1,6 +1,6 @@
 import { createHash, hash, type Hash } from 'node:crypto';
 import { Readable } from 'node:stream';
-import { drive, type Driver } from '@grp/core';
+import { drive, GrpError, type Driver } from '@grp/core';
 import { anySignal, withResolvers } from '@grp/core/compat';
 import {
   GetMachine,
@@ -38,6 +38,8 @@ export interface GetRunOptions {
   /** The file servers that run, as far as the client knows. */
   readonly servers: () => Promise<readonly FileServer[]>;
   readonly signal: AbortSignal;
+  /** Has the stack of the program's call. No function awaits a stream, so its errors name that call instead. */
+  readonly origin?: { readonly stack?: string } | undefined;
   /** Returns the memory for content of this length. The stream then has views of it. */
   readonly into?: ((length: number) => Uint8Array) | undefined;
   readonly onFailed: (server: ServerId) => void;
@@ -146,7 +148,7 @@ export class GetRun {
     this.found.catch(() => {});
     this.stream = new ContentStream({
       highWaterMark: frameBytes,
-      read: () => queueMicrotask(() => this.#wanted()),
+      read: () => void Promise.resolve().then(() => this.#wanted()),
       destroy: (cause, done) => {
         if (!this.#isOver) this.#onAbort();
         this.#over?.abort();
@@ -285,7 +287,13 @@ export class GetRun {
         known: undefined,
         kept: kept[index],
       };
-      return new GetRun(this.#context, { ...this.#options, into: undefined, signal: over, get: part }).stream;
+      return new GetRun(this.#context, {
+        ...this.#options,
+        into: undefined,
+        origin: undefined,
+        signal: over,
+        get: part,
+      }).stream;
     });
     if (!isKept) return reads;
     await keepBlobs(this.#context, kept, over);
@@ -427,6 +435,9 @@ export class GetRun {
 
   /** Ends the get with an error. */
   fail(cause: unknown): void {
+    const callers = this.#options.origin?.stack?.replace(/^.*/, '');
+    if (callers !== undefined && cause instanceof GrpError && !this.#isOver) cause.stack += callers;
+
     this.#isOver = true;
     this.#begun.reject(cause);
     this.stream.destroy(cause as Error);

@@ -1,4 +1,5 @@
 import type { ByteStream, Clock, StreamEnd, StreamHandlers } from '@grp/core';
+import { nextTurn } from '@grp/core/edge';
 import {
   bodies,
   decodeCluster,
@@ -249,7 +250,7 @@ export class Session {
     if (this.#hasFlushed) return;
     this.#hasFlushed = true;
     queueMicrotask(() => this.#flush());
-    setImmediate(() => {
+    nextTurn(() => {
       this.#hasFlushed = false;
       if (this.#isFlushing) this.#flush();
     });
