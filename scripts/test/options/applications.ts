@@ -159,6 +159,12 @@ const ofChatClient: Effects<ChatClient> = {
     expect(given.machine.view.account('eve')).toBeDefined();
   },
   credentials: shownIn('chat/test/credentials.e2e.test.ts', { credentials: undefined }),
+  async logger({ open }) {
+    const logger = recordingLogger();
+    const client = await open({ servers: [await freeAddress()], logger });
+    await expect(client.whoAmI({ timeoutMs: 1_000 })).rejects.toMatchObject({ code: 'CHAT_UNREACHABLE' });
+    expect(logger.events()).toContain('chat.client-retry');
+  },
   // It is deprecated, and says that it has no effect.
   leaders: ({ open }) => open({ leaders: [] }),
   async token({ open, work }) {

@@ -1,36 +1,36 @@
-import { isIP } from 'node:net';
-import { checkServerIdentity } from 'node:tls';
 import {
   callServers,
-  defineErrors,
-  FailoverServers,
   isSetback,
   systemClock,
   systemRandom,
-  tryParseAddress,
   type Clock,
   type FailoverTimings,
   type GivenUp,
+  type OpenOptions,
   type Random,
 } from '@grp/core';
-import { sharedAbortController } from '@grp/core/compat';
+import { anySignal, sharedAbortController } from '@grp/core/compat';
 import {
   checkOptions,
   checkValue,
+  detached,
   is,
+  openChecks,
   required,
+  RunningCalls,
   secret,
+  traced,
   waitChecks,
   type Check,
   type OptionChecks,
 } from '@grp/core/edge';
 import type { MethodName, RequestOf, ResponseOf } from '../messages.ts';
-import { Channels, type Security } from './channels.ts';
+import { Channels } from './channels.ts';
+import { Directory } from './directory.ts';
 import { localFirst, type Ways } from './local.ts';
 import type { ChatVisitor, LocalChat } from '../ports.ts';
 import { chatError } from '../errors.ts';
 import { clientConfig, type ClientConfig } from '../config.ts';
-import { ChannelCredentials } from '@grpc/grpc-js';
 import {
   invitationOf,
   messageOf,
@@ -39,6 +39,7 @@ import {
   type ChatRoom,
   type ChatRoomDetails,
 } from './results.ts';
+import { securityOf, type ChatClientTls, type GrpcCredentials } from './security.ts';
 import { watchRoom } from './watch.ts';
 
 /** The options of a client. */
@@ -58,6 +59,8 @@ export interface ChatClientOptions {
   readonly token?: string | undefined;
   /** `local` of a server in this process. While it is ready, the client asks it without a socket. */
   readonly local?: LocalChat | undefined;
+  /** Gets the retries and failovers. */
+  readonly logger?: OpenOptions['logger'];
   readonly clock?: Clock;
   readonly random?: Random;
   readonly config?: Partial<ClientConfig>;
@@ -114,6 +117,7 @@ const clientChecks: OptionChecks<ChatClientOptions> = {
   // Servers close the connection if the headers are longer.
   token: secret(is.such('the token of a session', (token) => typeof token === 'string' && token.length <= 65_536)),
   local: is.objectWith('isReady', 'unary', 'converse', 'statusOf'),
+  logger: openChecks.logger,
   clock: is.objectWith('now', 'wakeAt'),
   random: is.objectWith('nextU32'),
   config: is.anything,
@@ -146,6 +150,13 @@ function checked<Options extends CallOptions>(
     checkValue(call, name, value, argumentChecks[name as keyof typeof argumentChecks]);
   return checkOptions(call, options, { ...waitChecks, ...more } as OptionChecks<Options>);
 }
+
+/** Sends one request to the servers. */
+type Call = <Name extends MethodName>(
+  method: Name,
+  request: Partial<RequestOf<Name>>,
+  options?: CallOptions,
+) => Promise<ResponseOf<Name>>;
 
 const markTimeoutMs = 2_000;
 /** Calls for which a server hashes a password. On a busy server, this takes a few hundred ms. */
@@ -202,240 +213,288 @@ export class ChatClient {
    * @param given `invitation`: the token of an invitation, for servers that create accounts only with one
    * @throws GrpError CHAT_NAME_INVALID, CHAT_NAME_TAKEN, CHAT_PASSWORD_SIZE, CHAT_INVITATION_NEEDED, CHAT_UNREACHABLE
    */
-  async register(name: string, password: string, given: JoinOptions = {}): Promise<void> {
-    const more = { invitation: secret(is.string) };
-    const { invitation = '', ...options } = checked('register', { name, password }, given, more);
-    await this.#call('register', { requestId: this.#id(), name, password, invitation }, options);
+  register(name: string, password: string, given: JoinOptions = {}): Promise<void> {
+    return this.#run('chat.register', given, async (call) => {
+      const more = { invitation: secret(is.string) };
+      const { invitation = '', ...options } = checked('register', { name, password }, given, more);
+      await call('register', { requestId: this.#id(), name, password, invitation }, options);
+    });
   }
 
   /**
    * Logs in. Resolves with the token, which this client uses from now on.
    * @throws GrpError CHAT_LOGIN_REFUSED, CHAT_UNREACHABLE
    */
-  async login(name: string, password: string, given?: CallOptions): Promise<string> {
-    const options = checked('login', { name, password }, given);
-    const { token } = await this.#call('login', { name, password }, options);
-    this.#token = token;
-    return token;
+  login(name: string, password: string, given?: CallOptions): Promise<string> {
+    return this.#run('chat.login', given, async (call) => {
+      const options = checked('login', { name, password }, given);
+      const { token } = await call('login', { name, password }, options);
+      this.#token = token;
+      return token;
+    });
   }
 
-  async logout(given?: CallOptions): Promise<void> {
-    const options = checked('logout', {}, given);
-    await this.#call('logout', {}, options);
-    this.#token = undefined;
+  logout(given?: CallOptions): Promise<void> {
+    return this.#run('chat.logout', given, async (call) => {
+      const options = checked('logout', {}, given);
+      await call('logout', {}, options);
+      this.#token = undefined;
+    });
   }
 
-  async changePassword(oldPassword: string, newPassword: string, given?: CallOptions): Promise<void> {
-    const options = checked('changePassword', { oldPassword, newPassword }, given);
-    await this.#call('changePassword', { requestId: this.#id(), oldPassword, newPassword }, options);
+  changePassword(oldPassword: string, newPassword: string, given?: CallOptions): Promise<void> {
+    return this.#run('chat.changePassword', given, async (call) => {
+      const options = checked('changePassword', { oldPassword, newPassword }, given);
+      await call('changePassword', { requestId: this.#id(), oldPassword, newPassword }, options);
+    });
   }
 
-  async deleteAccount(password: string, given?: CallOptions): Promise<void> {
-    const options = checked('deleteAccount', { password }, given);
-    await this.#call('deleteAccount', { requestId: this.#id(), password }, options);
-    this.#token = undefined;
+  deleteAccount(password: string, given?: CallOptions): Promise<void> {
+    return this.#run('chat.deleteAccount', given, async (call) => {
+      const options = checked('deleteAccount', { password }, given);
+      await call('deleteAccount', { requestId: this.#id(), password }, options);
+      this.#token = undefined;
+    });
   }
 
   /**
    * Returns the names that match a pattern with `*` and `?`, in alphabetical order.
    * @param given `registeredByMs`: the accounts up to this Unix time, also closed ones. Servers up to 0.4.0 ignore it
    */
-  async users(
-    pattern = '*',
-    given: CallOptions & { readonly registeredByMs?: number } = {},
-  ): Promise<readonly string[]> {
-    const { registeredByMs, ...options } = checked('users', { pattern }, given, { registeredByMs: is.whole() });
-    const names: string[] = [];
-    for (let more = true; more;) {
-      const page = await this.#call('listUsers', { pattern, after: names.at(-1) ?? '', registeredByMs }, options);
-      names.push(...page.names);
-      more = page.more && page.names.length > 0;
-    }
-    return names;
+  users(pattern = '*', given: CallOptions & { readonly registeredByMs?: number } = {}): Promise<readonly string[]> {
+    return this.#run('chat.users', given, async (call) => {
+      const { registeredByMs, ...options } = checked('users', { pattern }, given, { registeredByMs: is.whole() });
+      const names: string[] = [];
+      for (let more = true; more;) {
+        const page = await call('listUsers', { pattern, after: names.at(-1) ?? '', registeredByMs }, options);
+        names.push(...page.names);
+        more = page.more && page.names.length > 0;
+      }
+      return names;
+    });
   }
 
-  async rooms(given?: CallOptions): Promise<readonly ChatRoom[]> {
-    const options = checked('rooms', {}, given);
-    return this.#roomPages('listRooms', options);
+  rooms(given?: CallOptions): Promise<readonly ChatRoom[]> {
+    return this.#run('chat.rooms', given, async (call) => {
+      const options = checked('rooms', {}, given);
+      return roomPages(call, 'listRooms', options);
+    });
   }
 
-  async unread(given?: CallOptions): Promise<readonly ChatRoom[]> {
-    const options = checked('unread', {}, given);
-    return this.#roomPages('unread', options);
+  unread(given?: CallOptions): Promise<readonly ChatRoom[]> {
+    return this.#run('chat.unread', given, async (call) => {
+      const options = checked('unread', {}, given);
+      return roomPages(call, 'unread', options);
+    });
   }
 
   /** @param given `invitation`: the token of an invitation, whose room counts instead of `room` */
-  async join(room: string, given: JoinOptions = {}): Promise<void> {
-    const { invitation = '', ...options } = checked('join', { room }, given, { invitation: secret(is.string) });
-    await this.#call('joinRoom', { requestId: this.#id(), room, invitation }, options);
+  join(room: string, given: JoinOptions = {}): Promise<void> {
+    return this.#run('chat.join', given, async (call) => {
+      const { invitation = '', ...options } = checked('join', { room }, given, { invitation: secret(is.string) });
+      await call('joinRoom', { requestId: this.#id(), room, invitation }, options);
+    });
   }
 
   /**
    * Creates a private room, which only invited people can read. This account owns it. @throws GrpError CHAT_NAME_TAKEN
    */
-  async createRoom(room: string, given?: CallOptions): Promise<void> {
-    const options = checked('createRoom', { room }, given);
-    await this.#call('createRoom', { requestId: this.#id(), room }, options);
+  createRoom(room: string, given?: CallOptions): Promise<void> {
+    return this.#run('chat.createRoom', given, async (call) => {
+      const options = checked('createRoom', { room }, given);
+      await call('createRoom', { requestId: this.#id(), room }, options);
+    });
   }
 
   /**
    * Deletes a room with its messages. This account must own it: it has been in the room longest.
    * @throws GrpError CHAT_ROOM_UNKNOWN, CHAT_ROOM_NOT_YOURS
    */
-  async deleteRoom(room: string, given?: CallOptions): Promise<void> {
-    const options = checked('deleteRoom', { room }, given);
-    await this.#call('deleteRoom', { requestId: this.#id(), room }, options);
+  deleteRoom(room: string, given?: CallOptions): Promise<void> {
+    return this.#run('chat.deleteRoom', given, async (call) => {
+      const options = checked('deleteRoom', { room }, given);
+      await call('deleteRoom', { requestId: this.#id(), room }, options);
+    });
   }
 
   /**
    * Returns the people in a room. @param given `identity`: also returns `incarnation` and `createdAt`
    * @throws GrpError CHAT_ROOM_DENIED
    */
-  async describeRoom(
-    room: string,
-    given: CallOptions & { readonly identity?: boolean } = {},
-  ): Promise<ChatRoomDetails> {
-    const { identity, ...options } = checked('describeRoom', { room }, given, { identity: is.boolean });
-    const { id, invitedOnly, members, invitations, ...more } = await this.#call('describeRoom', { room }, options);
-    const details = { id, invitedOnly, members, invitations: invitations.map(invitationOf) };
-    return identity === true ? { ...details, incarnation: more.incarnation, createdAt: more.createdAtMs } : details;
+  describeRoom(room: string, given: CallOptions & { readonly identity?: boolean } = {}): Promise<ChatRoomDetails> {
+    return this.#run('chat.describeRoom', given, async (call) => {
+      const { identity, ...options } = checked('describeRoom', { room }, given, { identity: is.boolean });
+      const { id, invitedOnly, members, invitations, ...more } = await call('describeRoom', { room }, options);
+      const details = { id, invitedOnly, members, invitations: invitations.map(invitationOf) };
+      return identity === true ? { ...details, incarnation: more.incarnation, createdAt: more.createdAtMs } : details;
+    });
   }
 
   /** Returns all members of a room, in the order in which they have joined. `describeRoom` has only the first 1,000. */
-  async members(room: string, given?: CallOptions): Promise<readonly string[]> {
-    const options = checked('members', { room }, given);
-    const names: string[] = [];
-    let from = 0;
-    do {
-      const page = await this.#call('describeRoom', { room, from }, options);
-      names.push(...page.members);
-      from = page.next;
-    } while (from > 0);
-    return names;
+  members(room: string, given?: CallOptions): Promise<readonly string[]> {
+    return this.#run('chat.members', given, async (call) => {
+      const options = checked('members', { room }, given);
+      const names: string[] = [];
+      let from = 0;
+      do {
+        const page = await call('describeRoom', { room, from }, options);
+        names.push(...page.members);
+        from = page.next;
+      } while (from > 0);
+      return names;
+    });
   }
 
   /** Adds somebody to a room that this account owns. */
-  async addMember(room: string, name: string, given?: CallOptions): Promise<void> {
-    const options = checked('addMember', { room, name }, given);
-    await this.#call('setMember', { requestId: this.#id(), room, name }, options);
+  addMember(room: string, name: string, given?: CallOptions): Promise<void> {
+    return this.#run('chat.addMember', given, async (call) => {
+      const options = checked('addMember', { room, name }, given);
+      await call('setMember', { requestId: this.#id(), room, name }, options);
+    });
   }
 
   /** Removes somebody from a room that this account owns, and ends the room's invitations. */
-  async removeMember(room: string, name: string, given?: CallOptions): Promise<void> {
-    const options = checked('removeMember', { room, name }, given);
-    await this.#call('setMember', { requestId: this.#id(), room, name, isRemoved: true }, options);
+  removeMember(room: string, name: string, given?: CallOptions): Promise<void> {
+    return this.#run('chat.removeMember', given, async (call) => {
+      const options = checked('removeMember', { room, name }, given);
+      await call('setMember', { requestId: this.#id(), room, name, isRemoved: true }, options);
+    });
   }
 
   /** Creates an invitation to a room, and returns its token. Everybody who has the token can join until `expiresAt`. */
-  async invite(room: string, expiresAt: number, given?: CallOptions): Promise<string> {
-    const options = checked('invite', { room, expiresAt }, given);
-    const token = Buffer.concat([this.#id(), this.#id()]).toString('base64url');
-    const expiresAtMs = Math.min(Math.floor(numberOf(expiresAt)), Number.MAX_SAFE_INTEGER);
-    await this.#call('invite', { requestId: this.#id(), room, token, expiresAtMs }, options);
-    return token;
+  invite(room: string, expiresAt: number, given?: CallOptions): Promise<string> {
+    return this.#run('chat.invite', given, async (call) => {
+      const options = checked('invite', { room, expiresAt }, given);
+      const token = Buffer.concat([this.#id(), this.#id()]).toString('base64url');
+      const expiresAtMs = Math.min(Math.floor(numberOf(expiresAt)), Number.MAX_SAFE_INTEGER);
+      await call('invite', { requestId: this.#id(), room, token, expiresAtMs }, options);
+      return token;
+    });
   }
 
   /** Takes back an invitation. */
-  async uninvite(id: string, given?: CallOptions): Promise<void> {
-    const options = checked('uninvite', { id }, given);
-    await this.#call('uninvite', { requestId: this.#id(), id }, options);
+  uninvite(id: string, given?: CallOptions): Promise<void> {
+    return this.#run('chat.uninvite', given, async (call) => {
+      const options = checked('uninvite', { id }, given);
+      await call('uninvite', { requestId: this.#id(), id }, options);
+    });
   }
 
   /** Returns the invitation with this token. It needs no login. @throws GrpError CHAT_INVITATION_ENDED */
-  async findInvitation(token: string, given?: CallOptions): Promise<ChatInvitation> {
-    const options = checked('findInvitation', { token }, given);
-    return invitationOf((await this.#call('findInvitation', { token }, options)).invitation);
+  findInvitation(token: string, given?: CallOptions): Promise<ChatInvitation> {
+    return this.#run('chat.findInvitation', given, async (call) => {
+      const options = checked('findInvitation', { token }, given);
+      return invitationOf((await call('findInvitation', { token }, options)).invitation);
+    });
   }
 
   /** Returns the newest messages that contain all words of a text, from all rooms that this account can read. */
-  async search(
+  search(
     text: string,
     given: CallOptions & { readonly limit?: number } = {},
   ): Promise<{ readonly messages: readonly ChatMessage[]; readonly more: boolean }> {
-    const { limit = 0, ...options } = checked('search', { text }, given, { limit: limitCheck });
-    const { messages, more } = await this.#call('search', { text, limit: Math.min(numberOf(limit), pageMax) }, options);
-    return { messages: messages.map(messageOf), more };
+    return this.#run('chat.search', given, async (call) => {
+      const { limit = 0, ...options } = checked('search', { text }, given, { limit: limitCheck });
+      const { messages, more } = await call('search', { text, limit: Math.min(numberOf(limit), pageMax) }, options);
+      return { messages: messages.map(messageOf), more };
+    });
   }
 
   /** Returns the current addresses of all servers, for a later client. It needs no login. */
-  async servers(given?: CallOptions): Promise<readonly string[]> {
-    const options = checked('servers', {}, given);
-    return (await this.#call('listServers', {}, options)).servers;
+  servers(given?: CallOptions): Promise<readonly string[]> {
+    return this.#run('chat.servers', given, async (call) => {
+      const options = checked('servers', {}, given);
+      return (await call('listServers', {}, options)).servers;
+    });
   }
 
   /** Returns the name of this account. */
-  async whoAmI(given?: CallOptions): Promise<string> {
-    const options = checked('whoAmI', {}, given);
-    return (await this.#call('whoAmI', {}, options)).name;
+  whoAmI(given?: CallOptions): Promise<string> {
+    return this.#run('chat.whoAmI', given, async (call) => {
+      const options = checked('whoAmI', {}, given);
+      return (await call('whoAmI', {}, options)).name;
+    });
   }
 
   /** Leaves a room. A private room is deleted when it has no member and no invitation any more. */
-  async leave(room: string, given?: CallOptions): Promise<void> {
-    const options = checked('leave', { room }, given);
-    await this.#call('leaveRoom', { requestId: this.#id(), room }, options);
+  leave(room: string, given?: CallOptions): Promise<void> {
+    return this.#run('chat.leave', given, async (call) => {
+      const options = checked('leave', { room }, given);
+      await call('leaveRoom', { requestId: this.#id(), room }, options);
+    });
   }
 
   /**
    * Sends a message. Resolves when a majority of the servers has it on disk.
    * @throws GrpError CHAT_TEXT_TOO_LONG, CHAT_USER_UNKNOWN, …
    */
-  async send(room: string, text: string, given: SendOptions = {}): Promise<ChatMessage> {
-    const checks = { requestId: is.bytes, incarnation: wordCheck };
-    const { requestId: own, incarnation, ...options } = checked('send', { room, text }, given, checks);
-    const requestId = own === undefined ? this.#id() : Uint8Array.from(own);
-    const { message } = await this.#call('send', { requestId, room, text, incarnation }, options);
-    return messageOf(message);
+  send(room: string, text: string, given: SendOptions = {}): Promise<ChatMessage> {
+    return this.#run('chat.send', given, async (call) => {
+      const checks = { requestId: is.bytes, incarnation: wordCheck };
+      const { requestId: own, incarnation, ...options } = checked('send', { room, text }, given, checks);
+      const requestId = own === undefined ? this.#id() : Uint8Array.from(own);
+      const { message } = await call('send', { requestId, room, text, incarnation }, options);
+      return messageOf(message);
+    });
   }
 
-  async deleteMessage(room: string, sequence: number, given?: CallOptions): Promise<void> {
-    const options = checked('deleteMessage', { room, sequence }, given);
-    await this.#call('deleteMessage', { requestId: this.#id(), room, sequence: BigInt(sequence) }, options);
+  deleteMessage(room: string, sequence: number, given?: CallOptions): Promise<void> {
+    return this.#run('chat.deleteMessage', given, async (call) => {
+      const options = checked('deleteMessage', { room, sequence }, given);
+      await call('deleteMessage', { requestId: this.#id(), room, sequence: BigInt(sequence) }, options);
+    });
   }
 
-  async markRead(room: string, sequence: number, given?: CallOptions): Promise<void> {
-    const options = checked('markRead', { room, sequence }, given);
-    await this.#call('markRead', { requestId: this.#id(), room, sequence: BigInt(sequence) }, options);
+  markRead(room: string, sequence: number, given?: CallOptions): Promise<void> {
+    return this.#run('chat.markRead', given, async (call) => {
+      const options = checked('markRead', { room, sequence }, given);
+      await call('markRead', { requestId: this.#id(), room, sequence: BigInt(sequence) }, options);
+    });
   }
 
   /** Returns the sequence up to which this account has read a room. Undefined: it is not in the room. */
-  async lastRead(room: string, given?: CallOptions): Promise<number | undefined> {
-    const options = checked('lastRead', { room }, given);
-    return (await this.#call('history', { room, limit: 1 }, options)).read;
+  lastRead(room: string, given?: CallOptions): Promise<number | undefined> {
+    return this.#run('chat.lastRead', given, async (call) => {
+      const options = checked('lastRead', { room }, given);
+      return (await call('history', { room, limit: 1 }, options)).read;
+    });
   }
 
   /**
    * Returns the last `limit` messages (0: all), or those from `from` on. The read is linearizable unless `local` is
    * set. With `markRead`, the messages no longer count as unread.
    */
-  async history(room: string, given: HistoryOptions = {}): Promise<readonly ChatMessage[]> {
-    const checks = { from: countCheck, limit: limitCheck, local: is.flag, markRead: is.flag };
-    const {
-      from: first = 0,
-      limit: most = 0,
-      local = false,
-      markRead,
-      ...options
-    } = checked('history', { room }, given, checks);
-    const [from, limit] = [numberOf(first), most === Infinity ? 0 : numberOf(most)];
-    const all: ChatMessage[] = [];
-    // Without a limit, reads all messages from the first one on, page by page.
-    let next = from === 0 && limit === 0 ? 1 : from;
-    if (from === 0 && limit > pageMax) {
-      const [newest] = await this.history(room, { limit: 1, local, ...options });
-      next = Math.max(1, (newest?.sequence ?? 0) - limit + 1);
-    }
-    for (;;) {
-      const wanted = limit === 0 ? 0 : limit - all.length;
-      const request = { room, fromSequence: BigInt(next), limit: wanted, local };
-      const { messages, more, read } = await this.#call('history', request, options);
-      all.push(...messages.map(messageOf));
-      const last = all.at(-1)?.sequence ?? 0;
-      if (!more || messages.length === 0 || (limit > 0 && all.length >= limit)) {
-        if (markRead && read !== undefined && last > read) await this.#markSeen(room, last);
-        return all;
+  history(room: string, given: HistoryOptions = {}): Promise<readonly ChatMessage[]> {
+    return this.#run('chat.history', given, async (call) => {
+      const checks = { from: countCheck, limit: limitCheck, local: is.flag, markRead: is.flag };
+      const {
+        from: first = 0,
+        limit: most = 0,
+        local = false,
+        markRead,
+        ...options
+      } = checked('history', { room }, given, checks);
+      const [from, limit] = [numberOf(first), most === Infinity ? 0 : numberOf(most)];
+      const all: ChatMessage[] = [];
+      // Without a limit, reads all messages from the first one on, page by page.
+      let next = from === 0 && limit === 0 ? 1 : from;
+      if (from === 0 && limit > pageMax) {
+        const [newest] = await this.history(room, { limit: 1, local, ...options });
+        next = Math.max(1, (newest?.sequence ?? 0) - limit + 1);
       }
-      next = last + 1;
-    }
+      for (;;) {
+        const wanted = limit === 0 ? 0 : limit - all.length;
+        const request = { room, fromSequence: BigInt(next), limit: wanted, local };
+        const { messages, more, read } = await call('history', request, options);
+        all.push(...messages.map(messageOf));
+        const last = all.at(-1)?.sequence ?? 0;
+        if (!more || messages.length === 0 || (limit > 0 && all.length >= limit)) {
+          if (markRead && read !== undefined && last > read) await this.#markSeen(room, last);
+          return all;
+        }
+        next = last + 1;
+      }
+    });
   }
 
   /**
@@ -462,15 +521,26 @@ export class ChatClient {
   }
 
   /**
-   * Ends all watches, and closes all connections, so that unanswered requests fail. For clients from `as`, the
-   * connections stay open.
+   * Ends all watches. Begun calls get 3 seconds to finish, and then fail with CHAT_UNREACHABLE. After them, it closes
+   * all connections. For clients from `as`, it only ends the watches.
    */
   close(): void {
     this.#closing.abort();
     this.#closing = sharedAbortController();
     if (this.#parent !== undefined) return;
-    this.#shared.directory.close();
-    this.#shared.channels.close();
+
+    const { directory, channels, clock, begun } = this.#shared;
+    directory.close();
+    if (begun.calls.count === 0) return channels.close();
+
+    // A closed client connects again for a later call, which this `close` must not end.
+    this.#shared.begun = newCalls();
+    const closedAt = clock.now();
+    void begun.calls.finished(clock).then(() => {
+      const context = { timeoutMs: Math.round(clock.now() - closedAt), problem: 'the client was closed' };
+      begun.late.abort(chatError('CHAT_UNREACHABLE', { context }));
+      channels.close();
+    });
   }
 
   /** Marks messages as read. An error is ignored, because the messages have already been read. */
@@ -478,16 +548,15 @@ export class ChatClient {
     await this.markRead(room, sequence, { timeoutMs: markTimeoutMs }).catch(() => {});
   }
 
-  /** Reads all pages of rooms. Servers before 0.1.0 may respond to the first request with all rooms. */
-  async #roomPages(method: 'listRooms' | 'unread', options?: CallOptions): Promise<readonly ChatRoom[]> {
-    const rooms: ChatRoom[] = [];
-    let from = 0;
-    do {
-      const page = await this.#call(method, { limit: pageMax, from: BigInt(from) }, options);
-      rooms.push(...page.rooms);
-      from = page.next;
-    } while (from > 0);
-    return rooms;
+  /** A public call. `work` sends its requests with the function that it gets, so that `close` can end them. */
+  #run<Result>(name: string, given: unknown, work: (call: Call) => Promise<Result>): Promise<Result> {
+    const { calls, late } = this.#shared.begun;
+    const call: Call = (method, request, { timeoutMs, signal } = {}) =>
+      this.#call(method, request, {
+        timeoutMs,
+        signal: signal === undefined ? late.signal : anySignal([signal, late.signal]),
+      });
+    return traced(name, given, () => calls.run(() => work(call)));
   }
 
   #call<Name extends MethodName>(
@@ -538,161 +607,44 @@ export class ChatClient {
   }
 }
 
+/** Reads all pages of rooms. Servers before 0.1.0 may respond to the first request with all rooms. */
+async function roomPages(
+  call: Call,
+  method: 'listRooms' | 'unread',
+  options?: CallOptions,
+): Promise<readonly ChatRoom[]> {
+  const rooms: ChatRoom[] = [];
+  let from = 0;
+  do {
+    const page = await call(method, { limit: pageMax, from: BigInt(from) }, options);
+    rooms.push(...page.rooms);
+    from = page.next;
+  } while (from > 0);
+  return rooms;
+}
+
+/** The calls that have begun since the last `close`. `late` aborts those that take too long after the next one. */
+function newCalls() {
+  return { calls: new RunningCalls(), late: sharedAbortController() };
+}
+
 /** What a client has in common with those from `as`. */
 function sharedParts(options: ChatClientOptions) {
   const { servers, tls, credentials, local, clock = systemClock(), random = systemRandom() } = options;
   const config = clientConfig.resolve(options.config);
-  const network: Ways = new Channels(clock, securityOf(tls, credentials));
-  const channels = local === undefined ? network : localFirst(local, network);
-  return { config, channels, local, directory: new Directory({ servers, channels, clock, random }), random, clock };
+  const network: Ways = new Channels(clock, securityOf(tls, credentials), options);
+  const ways = local === undefined ? network : localFirst(local, network);
+  // A request can start the timers of a connection, which outlive it.
+  const channels: Ways = {
+    unary: (request, wait) => detached(() => ways.unary(request, wait)),
+    converse: (server, token) => detached(() => ways.converse(server, token)),
+    close: () => ways.close(),
+  };
+  const directory = new Directory({ servers, channels, clock, random });
+  return { config, channels, local, directory, random, clock, begun: newCalls() };
 }
 
 function errorAfter(timeoutMs: number): (givenUp: GivenUp) => Error {
   return ({ reason, problem }) =>
     chatError(reason === 'no-quorum' ? 'CHAT_NO_QUORUM' : 'CHAT_UNREACHABLE', { context: { timeoutMs, problem } });
-}
-
-// oxlint-disable no-underscore-dangle -- so gRPC names the methods of its credentials
-const credentialsError = defineErrors({
-  CHAT_CREDENTIALS_UNKNOWN: {
-    kind: 'usage',
-    message: 'The credentials were not created by gRPC 1.13 or newer.',
-    hint: 'Pass the certificates instead: new ChatClient({ tls: { ca }, … })',
-  },
-});
-
-/** The files for connections with TLS, in PEM. */
-interface ChatClientTls {
-  /** Authorities to trust. Default: those that Node trusts. */
-  readonly ca?: string | undefined;
-  /** Certificate of the client, for servers that require one. */
-  readonly cert?: string | undefined;
-  /** Private key of the certificate. */
-  readonly key?: string | undefined;
-}
-
-/** Credentials that `credentials` of `@grpc/grpc-js` creates. */
-interface GrpcCredentials {
-  _isSecure(): boolean;
-}
-
-type SecureConnector = ReturnType<ChannelCredentials['_createSecureConnector']>;
-
-function securityOf(tls?: ChatClientTls, given?: GrpcCredentials): (server: string) => Security {
-  const credentials = channelCredentials(tls, given);
-  return (server) => {
-    const host = tryParseAddress(server)?.host ?? '';
-    if (tls === undefined || isIP(host) === 0) return { credentials };
-    // grpc-js would send an IP address as the server's name, which TLS forbids. The certificate must still have it.
-    return {
-      credentials: ChannelCredentials.createSsl(bytes(tls.ca), bytes(tls.key), bytes(tls.cert), {
-        checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
-      }),
-      options: { 'grpc.ssl_target_name_override': 'unnamed.invalid' },
-    };
-  };
-}
-
-/** Creates the credentials for gRPC. Without arguments, connections have no TLS. */
-function channelCredentials(tls?: ChatClientTls, given?: GrpcCredentials): ChannelCredentials {
-  if (tls !== undefined) return ChannelCredentials.createSsl(bytes(tls.ca), bytes(tls.key), bytes(tls.cert));
-  if (given === undefined) return ChannelCredentials.createInsecure();
-  return given instanceof ChannelCredentials ? given : new CredentialsOfAnotherCopy(given);
-}
-
-function bytes(pem: string | undefined): Buffer | null {
-  return pem === undefined ? null : Buffer.from(pem);
-}
-
-/**
- * gRPC accepts only objects of its own classes. A program that creates credentials itself may have another copy of
- * gRPC.
- */
-class CredentialsOfAnotherCopy extends ChannelCredentials {
-  readonly #given: ChannelCredentials;
-
-  constructor(given: GrpcCredentials) {
-    super();
-    this.#given = given as ChannelCredentials; // checked by the next line
-    if (typeof this.#given._createSecureConnector !== 'function') throw credentialsError('CHAT_CREDENTIALS_UNKNOWN');
-  }
-
-  override _isSecure(): boolean {
-    return this.#given._isSecure();
-  }
-
-  override _equals(other: ChannelCredentials): boolean {
-    return other instanceof CredentialsOfAnotherCopy && this.#given._equals(other.#given);
-  }
-
-  override _createSecureConnector(...args: Parameters<ChannelCredentials['_createSecureConnector']>): SecureConnector {
-    return this.#given._createSecureConnector(...args);
-  }
-}
-
-/**
- * Shorter than the restart of one server, so that the client also finds servers that all get new addresses one after
- * the other.
- */
-const refreshMs = 10_000;
-/** The same while the client is in use. A fast deployment replaces all servers within seconds. */
-const busyRefreshMs = 1_000;
-const attemptMs = 2_000;
-
-interface DirectoryOptions {
-  readonly servers: readonly string[];
-  readonly channels: Ways;
-  readonly clock: Clock;
-  readonly random: Random;
-}
-
-/**
- * Keeps the list of servers up to date, because each server sends the current addresses of all. It also asks while the
- * client is idle, so that it finds the servers even if all get new addresses. Servers of older versions do not send
- * them.
- */
-class Directory {
-  readonly servers: FailoverServers;
-  readonly #options: DirectoryOptions;
-  readonly #isOver = sharedAbortController();
-  #timer: ReturnType<typeof setInterval> | undefined;
-  #refreshedAt = -Infinity;
-
-  constructor(options: DirectoryOptions) {
-    this.#options = options;
-    this.servers = new FailoverServers(options);
-  }
-
-  /** A server has responded. It is asked for the list if the last one is old. */
-  reached(server: string): void {
-    if (this.#options.clock.now() - this.#refreshedAt < busyRefreshMs) return;
-    void this.#ask(server);
-    if (this.#timer !== undefined) return;
-    this.#timer = setInterval(() => void this.#refresh(), refreshMs);
-    this.#timer.unref(); // a program can end even if it has not closed its client
-  }
-
-  close(): void {
-    clearInterval(this.#timer);
-    this.#isOver.abort();
-  }
-
-  async #refresh(): Promise<void> {
-    if (this.#options.clock.now() - this.#refreshedAt < refreshMs / 2) return;
-    for (const server of this.servers.all) if (await this.#ask(server)) return;
-  }
-
-  /** False: this server could not be reached. */
-  async #ask(server: string): Promise<boolean> {
-    const { channels, clock } = this.#options;
-    const { signal } = this.#isOver;
-    if (signal.aborted) return true;
-    this.#refreshedAt = clock.now();
-    const question = { server, method: 'listServers', request: {}, token: undefined } as const;
-    const answer = await channels.unary(question, { timeoutMs: attemptMs, signal }).catch(() => undefined);
-    // Servers of older versions refuse the question.
-    if (isSetback(answer)) return answer.outcome === 'refused';
-    if (answer !== undefined) this.servers.learn(answer.servers);
-    return true;
-  }
 }

@@ -9,6 +9,7 @@ import {
   type Random,
   type Setback,
 } from '@grp/core';
+import { namingCaller } from '@grp/core/edge';
 import type { ConverseResponse } from '../messages.ts';
 import type { ConverseStream } from './channels.ts';
 import type { Ways } from './local.ts';
@@ -55,7 +56,7 @@ export async function* watchRoom(
   try {
     if (!signals.some((signal) => signal?.aborted)) yield* messagesOf({ ...options, signal: over.signal });
   } catch (cause) {
-    if (!over.signal.aborted) throw cause;
+    if (!over.signal.aborted) await namingCaller(undefined, () => Promise.reject(cause));
   } finally {
     for (const signal of signals) signal?.removeEventListener('abort', stop);
   }
