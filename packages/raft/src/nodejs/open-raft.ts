@@ -21,11 +21,15 @@ import {
   callbackError,
   checkOptions,
   checkValue,
+  detached,
   Ending,
   guarded,
   guardedLogger,
   is,
+  namingCaller,
   reporterOf,
+  RunningCalls,
+  traced,
   waitChecks,
   warnThrough,
   within,
@@ -37,7 +41,7 @@ import { raftBackup, replaceFile } from '@grp/storage/internal';
 import { memoryLimits } from '@grp/storage/node';
 import { openNetwork } from '@grp/transport-udp';
 import { answerTimeoutMs, stepsCheck, type WaitOptions } from '../checks.ts';
-import { RaftClient, type ClientReadOptions } from '../client/client.ts';
+import { RaftClient, withoutTracing, type ClientReadOptions } from '../client/client.ts';
 import { needsOtherCode, raftError, stopped } from '../errors.ts';
 import { budgetOf, sizedValues } from '../managed/budget.ts';
 import { changeServers } from '../managed/changes.ts';
@@ -114,7 +118,10 @@ export interface RaftServer<Command, Answer, Query, Result = Answer> extends Lis
   backup(file: string, options?: WaitOptions): Promise<RaftBackup>;
   /** Clears the alert about replicas that differ, on all servers. @throws GrpError RAFT_NO_LEADER */
   clearAlarm(): Promise<void>;
-  /** Hands over the leadership, stops, and releases the port and the directory. Further calls do nothing. */
+  /**
+   * If the group has a leader, lets begun calls finish for up to 3 seconds. Then hands over the leadership, stops, and
+   * releases the port and the directory. Further calls do nothing.
+   */
   close(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }
@@ -139,10 +146,15 @@ export interface RaftServer<Command, Answer, Query, Result = Answer> extends Lis
  * console.log(await server.propose(1));
  * await server.close();
  */
-export async function openRaft<Command, Answer, Query = Command, Result = Answer>(
+export function openRaft<Command, Answer, Query = Command, Result = Answer>(
   options: RaftServerOptions<Command, Answer, Query, Result> | OpenRaftOptions<Command, Answer, Query, Result>,
 ): Promise<RaftServer<Command, Answer, Query, Result>> {
-  const checked = checkedOptions('openRaft', options);
+  return namingCaller(options, () => detached(() => openServer(checkedOptions('openRaft', options))));
+}
+
+async function openServer<Command, Answer, Query, Result>(
+  checked: CheckedOptions<Command, Answer, Query, Result>,
+): Promise<RaftServer<Command, Answer, Query, Result>> {
   const { id, dataDir, signal } = checked;
   const logger = guardedLogger(checked.logger);
   const report = reporterOf({ onError: checked.onError, logger }, 'raft.error');
@@ -152,50 +164,96 @@ export async function openRaft<Command, Answer, Query = Command, Result = Answer
     report(error as GrpError); // only with `folder`
   }
   const onFault = guarded(report, 'onFault', checked.onFault ?? endProcess);
-  const ends: Opening['ends'] = [];
-  const ending = new Ending();
-  const close = (error?: GrpError): Promise<void> =>
-    ending.end(async () => {
-      for (const end of ends.splice(0).toReversed()) await end();
-    }, error);
-  let faultError: GrpError | undefined;
-  const stoppedError = (): GrpError | undefined => {
-    if (!ending.isBegun) return undefined;
-    if (faultError?.code === 'RAFT_STATE_CORRUPT' || needsOtherCode(faultError))
-      return stopped(id, faultError.message, faultError);
-    const hint = 'Nothing was sent. Open the server again.';
-    return raftError('RAFT_STOPPED', { context: { id, reason: 'it is closed' }, hint, cause: faultError });
-  };
-  const fault = (error: GrpError): void => {
-    if (faultError !== undefined) return;
-    faultError = error;
-    close(error).catch(() => {}); // `error` says why
-    onFault(error);
-  };
-  const opening = { clock: systemClock(), logger, report, ends, fault, stoppedError };
+  const clock = systemClock();
+  const { close, closed, call, ...lifetime } = createLifetime(id, clock, onFault);
+  const opening = { clock, logger, report, ...lifetime };
   try {
     const parts = await openParts(checked, opening).catch(fileFailure(dataDir));
     signal?.throwIfAborted();
     const { server, raft } = parts;
-    const refusal = (): GrpError | undefined => stoppedError() ?? otherGroupError(server, dataDir);
+    const refusal = (): GrpError | undefined => opening.stoppedError() ?? otherGroupError(server, dataDir);
+    const untraced = {
+      ...requestsOf(checked, { ...parts, ...opening, refusal }),
+      ...operationsOf(checked, parts, opening),
+    };
+    // Without a leader, the running calls wait for an election, and are withdrawn.
+    const finish = (): Promise<void> =>
+      close(undefined, parts.hasLeader() || Object.keys(checked.servers).length === 1);
     return {
       raft,
       versions: server.consistency.versions,
       get budget() {
         return server.budget?.status;
       },
-      ...requestsOf(checked, { ...parts, ...opening, refusal }),
-      ...operationsOf(checked, parts, opening),
+      ...tracedCalls(untraced, call),
       on: raft.on.bind(raft),
       events: (how) => raft.events(how),
-      close: () => close(),
-      closed: ending.closed,
-      [Symbol.asyncDispose]: () => close(),
+      close: finish,
+      closed,
+      [Symbol.asyncDispose]: finish,
     };
   } catch (cause) {
     await close();
     throw cause;
   }
+}
+
+/** How a server ends: by `close`, which can let its calls finish, or by a fault. */
+function createLifetime(id: string, clock: Clock, onFault: Opening['fault']) {
+  const ends: Opening['ends'] = [];
+  const ending = new Ending();
+  const calls = new RunningCalls();
+  /** `close` has begun, but the running calls may still use the server. */
+  let isFinishing = false;
+  let faultError: GrpError | undefined;
+
+  const release = async (mayFinish: boolean): Promise<void> => {
+    isFinishing = mayFinish && calls.count > 0;
+    if (isFinishing) await calls.finished(clock);
+    isFinishing = false;
+    for (const end of ends.splice(0).toReversed()) await end();
+  };
+  const close = (error?: GrpError, mayFinish = false): Promise<void> =>
+    ending.end(() => detached(() => release(mayFinish)), error);
+
+  const closedError = (): GrpError => {
+    if (faultError?.code === 'RAFT_STATE_CORRUPT' || needsOtherCode(faultError))
+      return stopped(id, faultError.message, faultError);
+    const hint = 'Nothing was sent. Open the server again.';
+    return raftError('RAFT_STOPPED', { context: { id, reason: 'it is closed' }, hint, cause: faultError });
+  };
+  const stoppedError = (): GrpError | undefined => (ending.isBegun && !isFinishing ? closedError() : undefined);
+  const fault = (error: GrpError): void => {
+    if (faultError !== undefined) return;
+    isFinishing = false;
+    faultError = error;
+    close(error).catch(() => {}); // `error` says why
+    onFault(error);
+  };
+
+  // Without a context, because a call can run the functions of the state machine.
+  const call: RunCall = (name, how, work) =>
+    traced(name, how, () => (isFinishing ? Promise.reject(closedError()) : detached(() => calls.run(work))));
+  return { ends, fault, stoppedError, close, closed: ending.closed, call };
+}
+
+/** Runs a call that `close` waits for. */
+type RunCall = <Value>(name: string, options: unknown, work: () => Promise<Value>) => Promise<Value>;
+
+function tracedCalls<Command, Answer, Query, Result>(
+  own: Pick<RaftServer<Command, Answer, Query, Result>, Operation | 'propose' | 'read'>,
+  call: RunCall,
+): typeof own {
+  return {
+    ...own,
+    propose: (command, how) => call('raft.propose', how, () => own.propose(command, how)),
+    read: (query, how) => call('raft.read', how, () => own.read(query, how)),
+    change: (steps, how) => call('raft.change', how, () => own.change(steps, how)),
+    backup: (file, how) => call('raft.backup', how, () => own.backup(file, how)),
+    verify: (how) => call('raft.verify', how, () => own.verify(how)),
+    clearAlarm: () => call('raft.clearAlarm', undefined, () => own.clearAlarm()),
+    ready: (how) => traced('raft.ready', how, () => own.ready(how)),
+  };
 }
 
 interface Opening {
@@ -215,6 +273,7 @@ interface Parts<Command, Answer, Query, Result> {
   readonly network: RaftNetwork;
   readonly client: RaftClient<Command, Answer, Query, Result>;
   readonly values: ValueMachine<Result, Query>;
+  readonly hasLeader: () => boolean;
 }
 
 /** With `autopilot`, `close` waits this long for the group to give the server's vote to another one. */
@@ -276,9 +335,12 @@ async function openParts<Command, Answer, Query, Result>(
     if (leaderId === undefined || server.refusal !== undefined) return undefined;
     return leaderId === server.identity?.id ? servers[id] : network.addressOf(server.wireName, leaderId);
   };
-  const client = new RaftClient<Command, Answer, Query, Result>({ streams, clock, resolve, leader }, asked);
+  const client = withoutTracing(
+    new RaftClient<Command, Answer, Query, Result>({ streams, clock, resolve, leader }, asked),
+  );
   ends.push(() => client.close());
-  return { server, raft: lastingRaft(server, events, closed.promise), network, client, values };
+  const raft = lastingRaft(server, events, closed.promise);
+  return { server, raft, network, client, values, hasLeader: () => leaderId !== undefined };
 }
 
 /** The state machine, and a `fault` that first marks a corrupt database, because `onFault` may end the process. */
@@ -424,7 +486,7 @@ function operationsOf<Command, Answer, Query, Result>(
   return {
     notReady,
     ready: async (given) => ready(checkOptions('raft.ready', given, waitChecks)),
-    metrics: () => registry.metrics(),
+    metrics: () => detached(() => registry.metrics()),
     async change(steps, given) {
       checkValue('raft.change', 'steps', steps, stepsCheck);
       const { signal, timeoutMs = options.timeoutMs ?? answerTimeoutMs } = checkOptions(
