@@ -14,6 +14,9 @@ publicHoistPattern:
   - '@changesets/cli'
   - '@grp/testkit'
   - '@mermaid-js/tiny'
+  - '@opentelemetry/api'
+  - '@opentelemetry/context-async-hooks'
+  - '@opentelemetry/sdk-trace'
   - '@types/node'
   - '@vitest/coverage-v8'
   - esbuild
@@ -100,6 +103,9 @@ catalog:
   '@nats-io/jetstream': 3.4.0
   '@nats-io/kv': 3.4.0
   '@nats-io/transport-node': 3.4.0
+  '@opentelemetry/api': 1.10.0
+  '@opentelemetry/context-async-hooks': 3.1.2
+  '@opentelemetry/sdk-trace': 3.1.2
 catalogs:
   typedoc:
     typescript: 6.0.3
