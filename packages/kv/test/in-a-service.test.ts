@@ -252,7 +252,7 @@ test('each call is traced once, without its inner requests', async () => {
   const { start } = tracingChannel('grp.call');
   const note = (message: unknown): void => void names.push((message as { name: string }).name);
   start.subscribe(note);
-  onTestFinished(() => void start.unsubscribe(note));
+  onTestFinished(() => start.unsubscribe(note));
 
   await using kv = memoryKv();
   await kv.put('a', 'b', { ttlMs: 1_000 });

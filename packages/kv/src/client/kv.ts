@@ -182,8 +182,8 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   /** Returns the entry of a key; undefined: there is no such key. @throws GrpError KV_UNAVAILABLE */
   get(key: string, options: KvReadOptions = {}): Promise<KvEntry | undefined> {
     return this.#calls.run('kv.get', options, async () => {
-      const [entry] = await this.#list(key, checkOptions('kv.get', options, readChecks));
-      return entry;
+      const found = (await this.#read(key, checkOptions('kv.get', options, readChecks))).value[0];
+      return found && entryOf(found);
     });
   }
 
@@ -192,10 +192,13 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
    * @throws GrpError KV_UNAVAILABLE, KV_COMPACTED
    */
   list(keys: KvKeys, options: KvListOptions = {}): Promise<readonly KvEntry[]> {
-    return this.#calls.run('kv.list', options, () => this.#list(keys, checkOptions('kv.list', options, readChecks)));
+    return this.#calls.run('kv.list', options, async () => {
+      const { value } = await this.#read(keys, checkOptions('kv.list', options, readChecks));
+      return value.map(entryOf);
+    });
   }
 
-  async #list(keys: KvKeys, options: KvListOptions): Promise<readonly KvEntry[]> {
+  #read(keys: KvKeys, options: KvListOptions): Promise<AtRevision<readonly KeyValue[]>> {
     const { local, revision = 0, limit = 0, keysOnly } = options;
     const numbers = { revision: whole('revision', revision), limit: whole('limit', limit) };
     const request = create(RangeRequest, {
@@ -204,7 +207,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
       serializable: isSet(local),
       keysOnly: isSet(keysOnly),
     });
-    return (await readAll(this.#client, request, options)).value.map(entryOf);
+    return readAll(this.#client, request, options);
   }
 
   /**
@@ -253,10 +256,9 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   delete(keys: KvKeys, options: ReadOptions = {}): Promise<number> {
     return this.#calls.run('kv.delete', options, async () => {
       const request = create(DeleteRangeRequest, rangeOfKeys(keys));
-      return Number(
-        (await this.#backend.execute({ case: 'deleteRange', value: request }, waitOf('kv.delete', options))).value
-          .deleted,
-      );
+      const wait = waitOf('kv.delete', options);
+      const { value } = await this.#backend.execute({ case: 'deleteRange', value: request }, wait);
+      return Number(value.deleted);
     });
   }
 

@@ -54,7 +54,7 @@ interface Heartbeat {
 type RenewalResult = Millis | string;
 
 /** Node.js has these since 22.15 and 22.19. Before that, all threads trust the same CAs. */
-const trustStore = tls as {
+const trustStore = tls as object as {
   readonly getCACertificates?: () => readonly string[];
   readonly setDefaultCACertificates?: (certificates: readonly string[]) => void;
 };

@@ -176,6 +176,11 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
   async keepWhileBlocked(work: { readonly name: string; readonly limitMs: Millis }): Promise<Cancel> {
     const checks = { name: required(is.string), limitMs: required(is.duration) };
     checkOptions('lease.keepWhileBlocked', work, checks, { isKept: true });
+    // The thread, its timer and the modules that it loads outlive this call.
+    return detached(() => this.#keepInThread(work));
+  }
+
+  async #keepInThread(work: { readonly name: string; readonly limitMs: Millis }): Promise<Cancel> {
     const route = await this.#backend.leaseRoute?.();
     if (route === undefined) return () => {};
     const { LeaseThread } = await import('./lease-thread.ts');
@@ -185,11 +190,9 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
       this.#problem = new Error(problem);
       this.#client.logger.log('warn', 'kv.renewal-failed', { lease: leaseText(this.id), cause: problem });
     };
-    return detached(() => {
-      const { id, ttlMs, signal } = this;
-      this.#thread ??= new LeaseThread({ route, id, ttlMs, ageMs, onFailure, signal });
-      return this.#thread.keep({ ...work });
-    });
+    const { id, ttlMs, signal } = this;
+    this.#thread ??= new LeaseThread({ route, id, ttlMs, ageMs, onFailure, signal });
+    return this.#thread.keep({ ...work });
   }
 
   /** Gives up the lease, and stops its renewal. */
