@@ -15,8 +15,8 @@ import {
   type StoreFacts,
   type StoreRecord,
 } from '@grp/dfs/internal';
-import { backupParts, checkedBackup, chunksOf, recoveryError } from '@grp/host/recovery';
-import { salvagedParts } from '@grp/storage/internal';
+import { backupParts, chunksOf, recoveryError } from '@grp/host/recovery';
+import { BackupFactsDecoder, salvagedParts } from '@grp/storage/internal';
 import { unreachable } from '../../client/failure.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import type { GrpCommand } from '../../frame/base.ts';
@@ -132,15 +132,19 @@ async function* received({ url }: NodeClient, answer: IncomingMessage): AsyncGen
 async function copyInstant(body: AsyncIterable<Uint8Array>, { write, onHead }: StoreBackupOptions) {
   let head: StoreFacts | undefined;
   const missing: MissingVersion[] = [];
-  const checked = checkedBackup(body, 'The response of the node', (part) => {
-    if (part.type !== 'facts') return freeMemory(part.bytes);
-    if (head === undefined) onHead((head = part.facts as StoreFacts));
-    const record = part.facts as StoreRecord;
-    if (record.type === 'missing')
-      missing.push({ name: record.name, version: record.version, problem: record.problem });
-  });
+  const decoder = new BackupFactsDecoder('The response of the node');
 
-  for await (const bytes of checked) await write(bytes);
+  for await (const bytes of body) {
+    for (const facts of decoder.push(bytes).flatMap((part) => (part.type === 'facts' ? [part.facts] : []))) {
+      if (head === undefined) onHead((head = facts as StoreFacts));
+      const record = facts as StoreRecord;
+      if (record.type === 'missing')
+        missing.push({ name: record.name, version: record.version, problem: record.problem });
+    }
+    await write(bytes);
+  }
+  decoder.finish();
+
   const { keysFirst: _keysFirst, ...facts } = head as StoreFacts;
   return { ...facts, missing };
 }
