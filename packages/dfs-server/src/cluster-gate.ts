@@ -8,11 +8,13 @@ const loggedMax = 64;
 export class NodeGate implements ClusterGate {
   refusedCount = 0;
   readonly nameFor: () => ClusterName;
+  readonly storeName: () => string;
   readonly #logger: Logger;
   readonly #logged = new Set<string>();
 
-  constructor(name: () => ClusterName, logger: Logger) {
+  constructor(name: () => ClusterName, storeName: () => string, logger: Logger) {
     this.nameFor = name;
+    this.storeName = storeName;
     this.#logger = logger;
   }
 

@@ -129,7 +129,8 @@ export class DfsPart {
   ) {
     const { name, clock, random, logger, own, recorder, report: onError } = context;
     this.#context = context;
-    this.gate = new NodeGate(() => this.#clusterName(), logger);
+    const storeName = (): string => this.group.manager.storeName;
+    this.gate = new NodeGate(() => this.#clusterName(), storeName, logger);
     const streams = withGate(encrypted(context, context.network.streams), this.gate);
     this.#streams = streams;
     this.store = store;
