@@ -213,7 +213,12 @@ export const lockSubject = partOfStore<KvLock>('KvLock', (client) => client.lock
 
 export const leaseSubject = partOfStore<KvLease>('KvLease', (client) => client.lease({ ttlMs: 60_000 }), {
   event: 'lost',
-  methods: { keepWhileBlocked: [{ name: 'work', limitMs: 10 }], lose: ['enough'], ...without('close', 'revoke') },
+  methods: {
+    toJSON: 'JSON.stringify calls it, and it reads no argument.',
+    keepWhileBlocked: [{ name: 'work', limitMs: 10 }],
+    lose: ['enough'],
+    ...without('close', 'revoke'),
+  },
   lenient: { 'lose 0': 'A reason is any value.' },
 });
 
