@@ -47,20 +47,24 @@ let isPolling = false;
 function startTimer(onTime: () => void, waitMs: number, keepsAlive: boolean): Cancel {
   const [setter, clear] = [setTimeout, clearTimeout];
   const isReplaced = firstTimers.setTimeout !== undefined && setter !== firstTimers.setTimeout;
-  const fire = (): void => {
-    if (!replacedTimers.delete(entry)) return;
-    if (setter !== setTimeout) clear(timer);
-    onTime();
-  };
-  const timer = setter(isReplaced ? fire : onTime, waitMs);
-  if (!keepsAlive) (timer as { readonly unref?: () => void }).unref?.();
+  const timer = setter(isReplaced ? () => fire() : onTime, waitMs);
+  const unref = (): void => void (timer as { readonly unref?: () => unknown }).unref?.();
+  if (!keepsAlive) unref();
   if (!isReplaced) return () => clear(timer);
 
+  const fire = (): void => {
+    if (!replacedTimers.delete(entry)) return;
+    unref();
+    onTime();
+  };
   const entry = { setter, fire };
   replacedTimers.add(entry);
   pollReplacedTimers();
   return () => {
-    if (replacedTimers.delete(entry)) clear(timer);
+    if (!replacedTimers.delete(entry)) return;
+    // After `mock.timers.reset()`, the former `clearTimeout` of node:test can throw.
+    if (setter === setTimeout) clear(timer);
+    else unref();
   };
 }
 

@@ -41,6 +41,17 @@ describe('a timer of the system clock', () => {
     expect(await seen.promise).toBeUndefined();
   });
 
+  it('does not call fake timers that have been removed', () => {
+    vi.useFakeTimers();
+    const clear = vi.fn<typeof clearTimeout>();
+    globalThis.clearTimeout = clear;
+    const cancel = clock.wakeAt(clock.now() + 10, () => {});
+    vi.useRealTimers();
+    cancel();
+
+    expect(clear).not.toHaveBeenCalled();
+  });
+
   it('follows fake timers, and fires once after they have discarded it, unless it is cancelled', async () => {
     const fired: string[] = [];
     const last = withResolvers<void>();
