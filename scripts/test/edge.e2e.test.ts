@@ -12,14 +12,15 @@ import { ChatClient } from '../../packages/chat/src/index.ts';
 import { GrpError } from '../../packages/core/src/index.ts';
 import type { DfsClient } from '../../packages/dfs/src/nodejs/index.ts';
 import { listJobs, listRuns, openJobs, type Jobs } from '../../packages/jobs/src/index.ts';
-import type { Kv } from '../../packages/kv/src/index.ts';
+import { connectKv, type Kv } from '../../packages/kv/src/index.ts';
+import { createNode } from '../../packages/node/src/index.ts';
 import { openRaft } from '../../packages/raft/src/nodejs/index.ts';
 import { methodArgs, open, outcomeOf, run, type Methods } from './sweep/calls.ts';
 import { groupSubject, linksSubject, orderingSubject, swimSubject, udpSubject } from './sweep/groups.ts';
 import * as hosts from './sweep/hosts.ts';
 import { chatClientSubject } from './sweep/servers.ts';
 import { raftClientSubject, raftOptions, raftSubject, trackerClientSubject, trackerSubject } from './sweep/services.ts';
-import { bytes, fresh, hasParts, Scene, subject, wait, type Args, type Subject } from './sweep/subject.ts';
+import { bind, bytes, fresh, hasParts, Scene, subject, wait, type Args, type Subject } from './sweep/subject.ts';
 import { subjects, titled } from './sweep/subjects.ts';
 
 const request = new AsyncLocalStorage<string>();
@@ -27,6 +28,18 @@ const { dfsClientSubject, dfsSubject, hostSubject, kvSubject, nodeSubject } = ho
 const messengerSubject = subjects.find(({ entry }) => entry.name === 'createMessenger') as Subject;
 const stateSubjects = subjects.filter(({ name }) => name?.includes('that a member of a group') === true);
 const everySecond = { cron: 'every 1 second' };
+
+const kvClientSubject: Subject = {
+  ...kvSubject,
+  entry: connectKv,
+  async args(scene) {
+    const http = await freeAddress();
+    const node = scene.own(await createNode({ bind, http, dataDir: scene.folder(), roles: ['swim', 'kv'] }));
+    await node.start();
+    await node.ready();
+    return [{ servers: [http] }];
+  },
+};
 
 const jobsSubject = subject<Jobs>({
   entry: openJobs,
@@ -112,8 +125,12 @@ describe('a function of the program has the async context of its registration, o
     [dfsClientSubject, useFiles],
     [chatClientSubject, useChat],
     [kvSubject, useStore],
+    [kvClientSubject, useStore],
     [jobsSubject, useJobs],
   ];
+
+  /** The HTTP agent of Node.js gives a socket the context of each request that uses it, until it closes it as idle. */
+  const httpSocket = /TCPWRAP|setStreamTimeout/;
 
   /** A copy of the arguments of an opener, in which each function is a spy. A codec runs inside each call. */
   function withSpies(value: unknown, spy: Spy, name = ''): unknown {
@@ -138,7 +155,7 @@ describe('a function of the program has the async context of its registration, o
       };
       const scene = new Scene();
       onTestFinished(() => scene.end());
-      const resources = watchResources();
+      const resources = watchResources(one === kvClientSubject ? httpSocket : undefined);
 
       const args = [...(await one.args(scene))];
       const handle = await request.run('the opener', async () => {
@@ -169,13 +186,14 @@ describe('a function of the program has the async context of its registration, o
   );
 
   /** Finds the sockets and timers that were created in a request, and still exist. */
-  function watchResources(): { kept(): Promise<string[]> } {
+  function watchResources(ignored?: RegExp): { kept(): Promise<string[]> } {
     const alive = new Map<number, string>();
     const hook: AsyncHook = createHook({
       init(id, type) {
         const isLasting = /^(?:Timeout|TCPWRAP|TCPSERVERWRAP|UDPWRAP|HTTP2SESSION|WORKER)$/.test(type);
-        if (isLasting && request.getStore() !== undefined)
-          alive.set(id, `${request.getStore()}: ${type} ${new Error('from').stack}`);
+        if (!isLasting || request.getStore() === undefined) return;
+        const text = `${request.getStore()}: ${type} ${new Error('from').stack}`;
+        if (ignored?.test(text) !== true) alive.set(id, text);
       },
       destroy: (id) => void alive.delete(id),
     }).enable();
@@ -338,7 +356,15 @@ describe('close', () => {
   });
 });
 
-const faked = [dfsClientSubject, chatClientSubject, raftSubject, raftClientSubject, kvSubject, jobsSubject];
+const faked = [
+  dfsClientSubject,
+  chatClientSubject,
+  raftSubject,
+  raftClientSubject,
+  kvSubject,
+  kvClientSubject,
+  jobsSubject,
+];
 
 test.for(titled([...faked, swimSubject, groupSubject, orderingSubject, trackerClientSubject, messengerSubject]))(
   '%s works after a test with fake timers',
