@@ -438,7 +438,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
       if (files.length > 0)
         logger.log('error', 'dfs.files-lost', { folder: folder.path, files: files.join(' '), hint });
       if (!segments.all().some(({ isLost }) => isLost)) return;
-      await Promise.all([small, bulk].map((lane) => lane.leave(({ isLost }) => isLost === true)));
+      await Promise.all([small.leaveLost(), bulk.leaveLost()]);
     } catch (cause) {
       throw state.told(cause);
     }

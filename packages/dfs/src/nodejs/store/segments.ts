@@ -306,6 +306,11 @@ export class Lane {
     return this.#current?.number === segment;
   }
 
+  /** Continues in a new segment if its own are lost, and seals these. @throws the error of the system */
+  async leaveLost(): Promise<void> {
+    await this.leave(({ isLost }) => isLost === true);
+  }
+
   /** Seals those of its segments that match, and continues in a new one. @throws the error of the system */
   async leave(matches: (segment: Segment) => boolean): Promise<void> {
     const isLeft = (writer: SegmentWriter | undefined): boolean => {
