@@ -7,13 +7,13 @@ import { type ConfigOf, defineConfig, failoverDefaults, setting } from '@grp/cor
 export const stateConfig = defineConfig({
   /** Longest message. */
   textBytesMax: setting(4_096, 'bytes', [1, 65_536]),
-  /** Each account needs about 300 bytes in memory and in every snapshot. */
+  /** Most accounts. Each account needs about 300 bytes in memory and in every snapshot. */
   accountsMax: setting(1_000_000, 'count', [1, 100_000_000]),
-  /** Anybody with an account can create rooms. */
+  /** Most rooms. Anybody with an account can create rooms. */
   roomsMax: setting(100_000, 'count', [1, 10_000_000]),
-  /** Enough for one per device. A further login ends the oldest session. */
+  /** Most sessions of one account: enough for one per device. A further login ends the oldest session. */
   sessionsPerAccountMax: setting(32, 'count', [1, 1_024]),
-  /** Links that a person has open. A further one ends the oldest. */
+  /** Most open invitation links of one account. A further one ends the oldest. */
   invitationsPerAccountMax: setting(32, 'count', [1, 1_024]),
   /** Memory for all messages and names. Beyond this, new ones are refused. */
   stateBytesMax: setting(1_073_741_824, 'bytes', [1_024, 1_099_511_627_776]),
@@ -27,15 +27,15 @@ export type StateConfig = ConfigOf<typeof stateConfig.table>;
 /** The settings of a chat client. */
 export const clientConfig = defineConfig(
   {
-    /** A request fails after this time. It is longer than an election. */
+    /** Timeout of a request, with all its attempts. It is longer than an election. */
     timeoutMs: setting(30_000, 'ms', [1, 3_600_000]),
     /** Time for one server to respond. A login takes a few hundred ms. */
     attemptMs: setting(2_000, 'ms', [10, 600_000]),
-    /** If a server does not respond within this time, the client also asks the next one. */
+    /** How long the client waits for one server before it also asks the next one. */
     hedgeMs: setting(failoverDefaults.hedgeMs, 'ms', [10, 60_000]),
     /** First pause before a request is repeated. */
     backoffMinMs: setting(failoverDefaults.backoffMinMs, 'ms', [1, 60_000]),
-    /** Longest pause. */
+    /** Longest pause before a request is repeated. */
     backoffMaxMs: setting(failoverDefaults.backoffMaxMs, 'ms', [1, 60_000]),
   },
   [['backoffMinMs must not exceed backoffMaxMs', (config) => config.backoffMinMs <= config.backoffMaxMs]],
@@ -47,19 +47,22 @@ export type ClientConfig = ConfigOf<typeof clientConfig.table>;
 /** Limits and timings of one chat server. */
 export const serverConfig = defineConfig(
   {
-    /** The minimum of NIST SP 800-63B §5.1.1. */
+    /** Shortest password. The default is the minimum of NIST SP 800-63B §5.1.1. */
     passwordBytesMin: setting(8, 'bytes', [1, 1_024]),
-    /** Limits the time for hashing. */
+    /** Longest password. This limits the time for hashing. */
     passwordBytesMax: setting(1_024, 'bytes', [64, 65_536]),
-    /** Must be the same as in the state. Error messages contain it. */
+    /** Longest message, as error messages name it. It must be the same as in the state. */
     textBytesMax: setting(4_096, 'bytes', [1, 65_536]),
-    /** A login is valid for thirty days. */
+    /** How long a login is valid: thirty days by default. */
     sessionMs: setting(2_592_000_000, 'ms', [1_000, 31_536_000_000]),
     /** Longest gRPC message. A page of history is shortened to fit. */
     messageBytesMax: setting(262_144, 'bytes', [16_384, 16_777_216]),
     /** Open streams. Each needs about 20 KiB. */
     streamsMax: setting(10_000, 'count', [1, 1_000_000]),
-    /** A quarter of all streams, because the people in an office can share one address. */
+    /**
+     * Open streams from one address. The default is a quarter of all, because the people in an office can share one
+     * address.
+     */
     streamsPerAddressMax: setting(2_500, 'count', [1, 1_000_000]),
     /** New accounts per hour from one address. */
     registrationsMax: setting(2_000, 'count', [1, 1_000_000]),
@@ -69,7 +72,7 @@ export const serverConfig = defineConfig(
     loginFailuresMax: setting(10, 'count', [1, 10_000]),
     /** Wrong passwords from one address, or for one name, within loginWindowMs. */
     loginFailuresTotalMax: setting(200, 'count', [1, 1_000_000]),
-    /** After too many wrong passwords, logins are refused until this time is over. */
+    /** Time in which wrong passwords are counted. After too many, logins are refused until it is over. */
     loginWindowMs: setting(60_000, 'ms', [1_000, 3_600_000]),
   },
   [

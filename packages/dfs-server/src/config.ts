@@ -4,13 +4,13 @@ import { defineConfig, setting, type ConfigOf } from '@grp/core';
 export const dfsServerConfig = defineConfig({
   /** Files that clients read or write at the same time. Each can use some megabytes. */
   transfersMax: setting(64, 'count', [1, 4_096]),
-  /** A client that makes no progress for this time is disconnected. Longer than the timeout of the file store. */
+  /** How long a client may make no progress before it is disconnected. Longer than the timeout of the file store. */
   transferStallMs: setting(35_000, 'ms', [100, 3_600_000]),
-  /** A backup whose client reads nothing for this time ends, so that deleted content is freed. */
+  /** How long the client of a backup may read nothing. Then the backup ends, so that deleted content is freed. */
   backupStallMs: setting(600_000, 'ms', [100, 86_400_000]),
   /** Pause between two checks of all stored content. Reads find corrupt content, too. */
   dfsScrubIntervalMs: setting(3_600_000, 'ms', [100, 2_147_483_647]),
-  /** Speed of this check: a terabyte takes half a day. */
+  /** Bytes that the check of stored content reads per second. By default, a terabyte takes half a day. */
   dfsScrubBytesPerSecond: setting(20_971_520, 'bytes', [1_024, 1_099_511_627_776]),
 });
 

@@ -7,9 +7,11 @@ import { defineConfig, fractional, setting, type ConfigOf } from '@grp/core';
 export const metaConfig = defineConfig({
   /** Versions kept of each file, unless the put says otherwise. */
   keepVersions: setting(5, 'count', [1, 1_000]),
-  /** A file with one version needs about 0.2 KiB in the memory of each node. */
+  /** Most files. A file with one version needs about 0.2 KiB in the memory of each node. */
   filesMax: setting(1_000_000, 'count', [1, 100_000_000]),
-  /** Replaces filesMax in a store that S3 clients have used. An object needs about 0.32 KiB. */
+  /**
+   * Most files and objects in a store that S3 clients have used, instead of filesMax. An object needs about 0.32 KiB.
+   */
   objectsMax: setting(5_000_000, 'count', [1, 100_000_000]),
   /** Total size of all versions of all files, not counting replicas. Default: no limit. */
   quotaBytes: setting(Number.MAX_SAFE_INTEGER, 'bytes', [0, Number.MAX_SAFE_INTEGER]),
@@ -37,11 +39,11 @@ export const serviceConfig = defineConfig({
    * the servers first.
    */
   inlineBytesMax: setting(16_777_216, 'bytes', [0, 1_073_741_824]),
-  /** If the log does not respond within this time, the result is reported as unknown. */
+  /** How long a request waits for the log. Then its result is reported as unknown. */
   requestTimeoutMs: setting(5_000, 'ms', [10, 600_000]),
   /** Replication factor of each file, unless the put says otherwise. */
   replicasDefault: setting(3, 'count', [1, 16]),
-  /** A server with less free space gets no new files. */
+  /** Free space that a server needs to get new files. */
   reserveBytes: setting(67_108_864, 'bytes', [0, Number.MAX_SAFE_INTEGER]),
 });
 
@@ -55,15 +57,18 @@ export const masterConfig = defineConfig(
     graceMs: setting(3_000, 'ms', [0, 86_400_000]),
     /** How long a new version may lack a replica before the repair starts: the client may still be sending it. */
     settleMs: setting(1_000, 'ms', [0, 3_600_000]),
-    /** Time for an empty copy. Larger copies have more time: see copyBytesPerSecondMin. */
+    /** Timeout for copying an empty blob. Larger blobs have more time: see copyBytesPerSecondMin. */
     copyTimeoutMs: setting(5_000, 'ms', [10, 3_600_000]),
-    /** A slower copy is cancelled and made from or to another server. */
+    /** Lowest speed of a copy. A slower copy is cancelled and made from or to another server. */
     copyBytesPerSecondMin: setting(4_194_304, 'bytes', [1, 1_099_511_627_776]),
     /** Copies made at the same time in the whole store. */
     copiesMax: setting(32, 'count', [1, 10_000]),
     /** Copies made at the same time from or to one server, so that clients can use its disk, too. */
     copiesPerServerMax: setting(8, 'count', [1, 1_000]),
-    /** So many copies of up to 64 KiB count as one in these two limits, because they share fsyncs. Nodes use 16. */
+    /**
+     * Copies of up to 64 KiB that count as one in copiesMax and copiesPerServerMax, because they share fsyncs. Nodes
+     * use 16.
+     */
     smallCopiesAsOne: setting(1, 'count', [1, 1_000]),
     /** Bytes copied per second in the whole store. Clients keep more than half of a 10-gigabit network. */
     repairBytesPerSecond: setting(209_715_200, 'bytes', [1, 1_099_511_627_776]),
@@ -73,9 +78,11 @@ export const masterConfig = defineConfig(
     retryMs: setting(1_000, 'ms', [1, 3_600_000]),
     /** Blobs that one request deletes. */
     deletionsPerRequestMax: setting(1_000, 'count', [1, 10_000]),
-    /** Content that belongs to no version is deleted after this time, because its put has failed. */
+    /** How long content that belongs to no version is kept. Then it is deleted, because its put has failed. */
     orphanGraceMs: setting(600_000, 'ms', [1, 86_400_000]),
-    /** Versions of a removed file stay readable for this time. Then a leader that has run for as long frees their space. */
+    /**
+     * How long the versions of a removed file stay readable. Then a leader that has run for as long frees their space.
+     */
     removedKeepMs: setting(3_600_000, 'ms', [0, 31_536_000_000]),
     /** How often the master checks whether some servers store much more than others. */
     rebalanceIntervalMs: setting(1_000, 'ms', [10, 86_400_000]),
@@ -95,21 +102,21 @@ export type MasterConfig = ConfigOf<typeof masterConfig.table>;
 
 /** Settings of puts and gets. */
 export const clientConfig = defineConfig({
-  /** If a server makes no progress for this time, the client continues at another one. */
+  /** How long a server may make no progress before the client continues at another one. */
   stallMs: setting(100, 'ms', [1, 60_000]),
-  /** A put fails after this time without progress. */
+  /** How long a put may make no progress before it fails. */
   putTimeoutMs: setting(30_000, 'ms', [10, 3_600_000]),
-  /** A get fails after this time without progress. */
+  /** How long a get may make no progress before it fails. */
   getTimeoutMs: setting(30_000, 'ms', [10, 3_600_000]),
   /** First pause before a request is repeated. It doubles each time. */
   retryMs: setting(50, 'ms', [1, 60_000]),
-  /** Longest pause. */
+  /** Longest pause before a request is repeated. */
   retryMaxMs: setting(1_000, 'ms', [1, 60_000]),
   /** Content kept in memory for a slow server. A server that is further behind gets no replica. */
   lagBytesMax: setting(16_777_216, 'bytes', [65_536, 1_073_741_824]),
   /** Content read from the source before the servers have received it. */
   windowBytes: setting(8_388_608, 'bytes', [65_536, 1_073_741_824]),
-  /** After the put is confirmed, the last replica may make no progress for this time. Then the repair makes it. */
+  /** How long the last replica of a confirmed put may make no progress. Then the repair makes that replica. */
   lateMs: setting(5_000, 'ms', [0, 3_600_000]),
 });
 

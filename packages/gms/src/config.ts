@@ -15,49 +15,50 @@ export const gmsConfig = defineConfig(
     unstableBytesMax: setting(16 * mebibyte, 'bytes', [65_536, 1_024 * mebibyte]),
     /** How far the leader may be ahead of the majority: about one socket buffer. */
     paceBytes: setting(262_144, 'bytes', [4_096, 256 * mebibyte]),
-    /** A member that sends nothing itself acknowledges after this many bytes. */
+    /** Bytes after which a member acknowledges, if it sends nothing itself. */
     ackBytes: setting(32_768, 'bytes', [1, 16 * mebibyte]),
-    /** A member acknowledges after this time. Usually a message carries the ack earlier. */
+    /** Longest delay of an ack. Usually a message carries the ack earlier. */
     ackDelayMs: setting(20, 'ms', [0, 1_000]),
-    /** The leader announces stable messages after this time. Usually a message carries the announcement earlier. */
+    /**
+     * Longest delay before the leader announces stable messages. Usually a message carries the announcement earlier.
+     */
     stableDelayMs: setting(50, 'ms', [0, 10_000]),
     /** How often the leader announces the last sequence number, so that members notice missing messages. */
     heartbeatMs: setting(1_000, 'ms', [20, 60_000]),
-    /** Joins and leaves within this time share one view. */
+    /** How long joins and leaves are collected, so that they share one view. */
     gatherMs: setting(10, 'ms', [0, 1_000]),
     /**
-     * If another member joined within the last second, this time is used instead. So fifty new members need only three
-     * views.
+     * Replaces gatherMs if another member joined within the last second. So fifty new members need only three views.
      */
     gatherBusyMs: setting(200, 'ms', [0, 10_000]),
     /** How often the proposer of a view asks members that have not responded. */
     flushRetryMs: setting(250, 'ms', [10, 10_000]),
-    /** If a view change makes no progress for this time, another member takes over. */
+    /** How long a view change may make no progress before another member takes over. */
     flushTimeoutMs: setting(1_500, 'ms', [50, 60_000]),
-    /** A member that responds to probes but takes no part in a view change is excluded after this time. */
+    /** How long a member may respond to probes without taking part in a view change. Then it is excluded. */
     silentExcludeMs: setting(10_000, 'ms', [200, 600_000]),
-    /** If a slow member delays all others for this time, the failure detector checks it. */
+    /** How long a slow member may delay all others before the failure detector checks it. */
     slowHintMs: setting(500, 'ms', [10, 60_000]),
-    /** If it delays them for this time, it is excluded and joins again with a new state. */
+    /** How long a slow member may delay all others before it is excluded. It then joins again with a new state. */
     slowExcludeMs: setting(10_000, 'ms', [200, 3_600_000]),
     /** Time before a joining member asks the next seed. */
     joinRetryMs: setting(300, 'ms', [10, 60_000]),
-    /** join() fails after this time. It must be enough for a change of leader and for the state. */
+    /** Timeout of join(). It must be enough for a change of leader and for the state. */
     joinTimeoutMs: setting(30_000, 'ms', [100, 3_600_000]),
     /**
-     * With expect: a new group waits this long before it takes messages, so that an older group first notices that it
-     * has lost members.
+     * How long a new group with expect waits before it takes messages, so that an older group first notices that it has
+     * lost members.
      */
     openDelayMs: setting(6_000, 'ms', [0, 600_000]),
     /** How often a member looks for another group of the same name. */
     meetMs: setting(1_000, 'ms', [20, 600_000]),
     /** How long survivors wait for lost members before they continue with restarted ones. */
     recoverMs: setting(5_000, 'ms', [100, 3_600_000]),
-    /** If nobody confirms a leave within this time, the member closes. */
+    /** How long a leave waits for its confirmation. Then the member closes. */
     leaveTimeoutMs: setting(5_000, 'ms', [10, 600_000]),
-    /** If a donor sends nothing for this time, the joining member asks another one. */
+    /** How long the donor of a state may send nothing before the joining member asks another one. */
     stateTimeoutMs: setting(5_000, 'ms', [50, 600_000]),
-    /** The state is sent in pieces of this size, so that it does not delay messages. */
+    /** Size of one piece of the state. Small pieces do not delay messages. */
     stateChunkBytes: setting(32_768, 'bytes', [1_024, 4 * mebibyte]),
     /** State in flight to one joining member: enough for 60 MB/s on loopback. */
     stateWindowBytes: setting(131_072, 'bytes', [1_024, 64 * mebibyte]),
@@ -69,7 +70,10 @@ export const gmsConfig = defineConfig(
     holdBackBytesMax: setting(16 * mebibyte, 'bytes', [65_536, 1_024 * mebibyte]),
     /** Messages and state that the links cannot take yet. */
     outboxBytesMax: setting(64 * mebibyte, 'bytes per peer', [65_536, 4_096 * mebibyte]),
-    /** Every member is in every view. With more than a few hundred, the leader has little time for messages. */
+    /**
+     * Most members. Every member is in every view. With more than a few hundred, the leader has little time for
+     * messages.
+     */
     membersMax: setting(1_024, 'members', [1, 4_096]),
     /** Former members whose requests are remembered, so that none is delivered twice. */
     goneMax: setting(1_024, 'members', [0, 65_536]),

@@ -22,11 +22,13 @@ import { gmsError } from './errors.ts';
 /** The timings of a heartbeat detector. */
 export const heartbeatConfig = defineConfig(
   {
-    /** Each member sends every other member a heartbeat this often. Suits tens of members, not hundreds. */
+    /** Time between two heartbeats to each other member. Suits tens of members, not hundreds. */
     intervalMs: setting(250, 'ms', [5, 60_000]),
-    /** A member that is silent for this time counts as crashed. Longer than a garbage collection and a lost message. */
+    /**
+     * How long a member may be silent before it counts as crashed. Longer than a garbage collection and a lost message.
+     */
     suspectMs: setting(2_000, 'ms', [20, 600_000]),
-    /** After a closed port or a call of hint(), the member is asked at once and must respond within this time. */
+    /** Time for a member to respond when it is checked after a closed port or a call of hint(). */
     hintMs: setting(500, 'ms', [10, 600_000]),
   },
   [

@@ -235,13 +235,16 @@ const mebibyte = 1_048_576;
 const bytesMax = 256 * mebibyte;
 
 const definition = defineConfig({
-  /** one push-pull, nodes and user state together; what memberlist allows */
+  /** Largest push-pull, nodes and user state together. The default is the limit of memberlist. */
   stateBytesMax: setting(20 * mebibyte, 'bytes', [1_024, bytesMax]),
-  /** nodes in one push-pull; what memberlist allows */
+  /** Most nodes in one push-pull. The default is the limit of memberlist. */
   nodesMax: setting(1_048_576, 'count', [1, 16_777_216]),
-  /** one user message; as much as a state */
+  /** Largest user message: by default as large as a push-pull. */
   userMessageBytesMax: setting(20 * mebibyte, 'bytes', [1_024, bytesMax]),
-  /** what a compressed stream may expand to, so that a few bytes cannot fill the memory; twice a state */
+  /**
+   * Largest size of a stream after decompression, so that a few bytes cannot fill the memory: by default twice a
+   * push-pull.
+   */
   expandedBytesMax: setting(40 * mebibyte, 'bytes', [1_024, bytesMax]),
 });
 

@@ -7,7 +7,7 @@ export const orderingConfig = defineConfig(
     payloadBytesMax: setting(1_048_576, 'bytes', [1, 1_048_576]),
     /** Messages that wait while the view changes or the window is full. */
     outboxMessagesMax: setting(16_384, 'messages', [1, 1_048_576]),
-    /** The same limit in bytes. */
+    /** Bytes of the messages that wait while the view changes or the window is full. */
     outboxBytesMax: setting(16_777_216, 'bytes', [1_024, 1_073_741_824]),
     /** Messages in one round. They share one agreed number. */
     roundMessagesMax: setting(1_024, 'messages', [1, 65_535]),
@@ -17,19 +17,19 @@ export const orderingConfig = defineConfig(
     roundsInFlightMax: setting(4, 'rounds', [1, 256]),
     /** Own rounds that some member has not delivered. All members keep them for a view change. */
     windowRoundsMax: setting(256, 'rounds', [2, 4_096]),
-    /** The same limit in bytes. */
+    /** Bytes of own rounds that some member has not delivered. */
     windowBytesMax: setting(8_388_608, 'bytes', [65_536, 268_435_456]),
     /** Rounds of one sender that a member keeps. */
     holdBackRoundsMax: setting(1_024, 'rounds', [2, 8_192]),
-    /** The same limit in bytes. */
+    /** Bytes of the rounds of one sender that a member keeps. */
     holdBackBytesMax: setting(16_777_216, 'bytes', [131_072, 536_870_912]),
-    /** A member acknowledges after this many rounds at the latest. More in groups of more than 16. */
+    /** Most rounds per ack. More in groups of more than 16. */
     ackRounds: setting(16, 'rounds', [1, 256]),
-    /** A member acknowledges after this time. Longer in groups of more than 16. */
+    /** Longest delay of an ack. Longer in groups of more than 16. */
     ackDelayMs: setting(20, 'ms', [0, 10_000]),
     /** How long a member waits for a missing round before it asks for it. Reordered rounds arrive by themselves. */
     gapMs: setting(50, 'ms', [1, 60_000]),
-    /** After this time, the event `gap` reports missing messages. */
+    /** How long messages may be missing before the event `gap` reports them. */
     gapReportMs: setting(5_000, 'ms', [10, 600_000]),
     /** Time before a round is sent again that a link lost when it was reset. It doubles up to 16 times. */
     resendMs: setting(1_000, 'ms', [10, 60_000]),
@@ -37,7 +37,7 @@ export const orderingConfig = defineConfig(
     flushRetryMs: setting(200, 'ms', [5, 60_000]),
     /** Messages of the next view that arrived early. */
     earlyMessagesMax: setting(1_024, 'messages', [16, 65_536]),
-    /** A number that is further ahead of the member's own one is refused as forged. */
+    /** How far a received sequence number may be ahead of the member's own. A higher one is refused as forged. */
     clockLeapMax: setting(1_048_576, 'numbers', [1_024, 4_294_967_296]),
   },
   [

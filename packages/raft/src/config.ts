@@ -2,42 +2,45 @@ import { defineConfig, flag, fractional, setting, type ConfigOf } from '@grp/cor
 
 const settings = defineConfig(
   {
-    /** The leader sends three heartbeats within electionTimeoutMs, and half as many if nobody uses the group. */
+    /**
+     * Time between the leader's heartbeats: three within electionTimeoutMs, and half as many if nobody uses the group.
+     */
     heartbeatMs: setting(60, 'ms', [1, 60_000]),
     /**
-     * A follower that hears nothing from the leader for this time starts an election. Longer than a garbage collection.
+     * How long a follower hears nothing from the leader before it starts an election. Longer than a garbage collection.
      */
     electionTimeoutMs: setting(180, 'ms', [5, 600_000]),
-    /** A follower waits this much longer while its connection to the leader is open: the leader is only busy. */
-    leaderPatienceMs: setting(220, 'ms', [0, 600_000]),
     /**
-     * Each follower waits this much longer than the one ranked before it, so that usually only one starts an election.
+     * Extra election timeout while the follower's connection to the leader is open, because then the leader is only
+     * busy.
      */
+    leaderPatienceMs: setting(220, 'ms', [0, 600_000]),
+    /** Extra election timeout for each rank of a follower, so that usually only one starts an election. */
     electionStaggerMs: setting(40, 'ms', [0, 60_000]),
-    /** Random extra time, in case followers disagree about their ranks. */
+    /** Random extra election timeout, in case followers disagree about their ranks. */
     electionJitterMs: setting(20, 'ms', [0, 600_000]),
     /**
-     * The leader waits this long for new entries before it sends a new commit index without entries. Clients do not
-     * wait for this.
+     * How long the leader waits for new entries before it sends a new commit index without entries. Clients do not wait
+     * for this.
      */
     commitNewsMs: setting(2, 'ms', [0, 1_000]),
-    /** A leader that hears from no majority for this time steps down (Ongaro 2014, §6.2). */
+    /** How long a leader may hear from no majority before it steps down (Ongaro 2014, §6.2). */
     quorumTimeoutMs: setting(400, 'ms', [5, 600_000]),
-    /** Leases end earlier by this share, because clocks do not run at exactly the same speed. */
+    /** Largest difference in the speed of clocks. Leases end earlier by this share. */
     clockDriftMax: fractional(0.1, 'share', [0, 0.9]),
-    /** A leader whose disk does not respond for this time hands over the leadership. */
+    /** How long a leader's disk may not respond before it hands over the leadership. */
     storageStallMs: setting(500, 'ms', [5, 600_000]),
-    /** A handover that takes longer is cancelled. */
+    /** Timeout of a leadership transfer. One that takes longer is cancelled. */
     transferTimeoutMs: setting(300, 'ms', [5, 600_000]),
-    /** A server of higher priority takes over after it was up to date for this time. */
+    /** How long a server of higher priority must be up to date before it takes over. */
     takeoverStableMs: setting(2_000, 'ms', [0, 3_600_000]),
     /** How often a server that lost part of its log asks the others. */
     recoveryIntervalMs: setting(100, 'ms', [5, 600_000]),
-    /** Entries in one message. A longer entry is sent alone. */
+    /** Bytes of entries in one message. A longer entry is sent alone. */
     appendBytesMax: setting(262_144, 'bytes', [1, 16_777_216]),
     /** Messages to one follower that it has not responded to yet. */
     inflightMax: setting(256, 'messages', [1, 65_536]),
-    /** The same limit in bytes. It is enough for a fast network with a round trip of 60 ms. */
+    /** Bytes that one follower has not responded to yet: enough for a fast network with a round trip of 60 ms. */
     inflightBytesMax: setting(8_388_608, 'bytes', [1, 1_073_741_824]),
     /** Proposals that are not committed yet. More are refused. */
     uncommittedBytesMax: setting(33_554_432, 'bytes', [1, 1_073_741_824]),
@@ -51,26 +54,33 @@ const settings = defineConfig(
     memoryBudgetBytes: setting(0, 'bytes', [0, 1_099_511_627_776]),
     /** The highest format level to which the group may rise, so that a downgrade stays possible. 0: no limit. */
     formatLevelMax: setting(0, 'count', [0, 255]),
-    /** A snapshot is taken after this many entries, once they have half the size of the last snapshot. A restart replays them. */
+    /**
+     * Entries between two snapshots. They must also have half the size of the last snapshot. A restart replays them.
+     */
     snapshotEntries: setting(100_000, 'entries', [1, 1_000_000_000]),
-    /** A snapshot is also taken after this many bytes of entries, on the same condition. */
+    /**
+     * Bytes of entries after which a snapshot is taken, even before snapshotEntries. They too must have half the size
+     * of the last snapshot.
+     */
     snapshotBytes: setting(134_217_728, 'bytes', [1, 1_099_511_627_776]),
     /** Entries kept before a snapshot, so that a follower that was away for seconds needs no snapshot. */
     trailingEntries: setting(10_000, 'entries', [0, 1_000_000_000]),
-    /** The same limit in bytes, calculated with the average size of the entries since the last snapshot. */
+    /**
+     * Bytes of entries kept before a snapshot, calculated with the average size of the entries since the last snapshot.
+     */
     trailingBytes: setting(33_554_432, 'bytes', [0, 1_099_511_627_776]),
     /** Size of one piece of a snapshot. The next one is sent after the response. */
     chunkBytes: setting(524_288, 'bytes', [1, 16_777_216]),
-    /** A learner may become a voter if it lacks at most this many entries (§6). */
+    /** Most entries that a learner may lack when it becomes a voter (§6). */
     caughtUpEntries: setting(1_000, 'entries', [0, 1_000_000_000]),
     /**
-     * Before an election, a server asks whether it could win, so that it does not disturb a working leader (Ongaro
+     * Whether a server asks before an election if it could win, so that it does not disturb a working leader (Ongaro
      * 2014, §9.6).
      */
     preVote: flag(true),
-    /** A leader without a majority steps down, so that its clients look for another one. */
+    /** Whether a leader without a majority steps down, so that its clients look for another one. */
     checkQuorum: flag(true),
-    /** Of the servers that are up to date, the one with the highest priority leads; if equal, the highest id. */
+    /** Whether the server with the highest priority leads, of those that are up to date; if equal, the highest id. */
     priorityElections: flag(true),
   },
   [

@@ -65,9 +65,9 @@ export const s3Config = defineConfig({
   requestsMax: setting(256, 'count', [1, 100_000]),
   /** Connections of clients. Further ones are closed. */
   connectionsMax: setting(2_048, 'count', [1, 1_000_000]),
-  /** A client that sends or reads nothing for this time is disconnected. */
+  /** How long a client may send or read nothing before it is disconnected. */
   stallMs: setting(60_000, 'ms', [1_000, 3_600_000]),
-  /** A multipart upload that was not completed is deleted after this time without a new part. */
+  /** How long an incomplete multipart upload is kept without a new part. */
   uploadKeepMs: setting(604_800_000, 'ms', [1_000, 31_536_000_000]),
 });
 

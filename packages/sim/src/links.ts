@@ -28,17 +28,17 @@ export interface LinkSettings {
 const probability = (reason: string) => fractional(0, 'probability', [0, 1], { reason });
 
 const linkConfig = defineConfig({
-  loss: probability('A test asks for the trouble that it wants.'),
-  duplication: probability('A test asks for the trouble that it wants.'),
-  reorder: probability('The spread of the delay reorders by itself.'),
-  /** Far beyond the usual delay. */
+  loss: probability('Share of the datagrams that are lost.'),
+  duplication: probability('Share of the datagrams that arrive twice.'),
+  reorder: probability('Share of the datagrams that get an extra delay. A variable delay reorders without this.'),
+  /** Longest extra delay of a reordered datagram: far beyond the usual delay. */
   reorderMs: fractional(20, 'ms', [0, 60_000]),
-  corruption: probability('UDP checksums catch nearly all of it.'),
-  /** No limit. */
+  corruption: probability('Share of the datagrams with a flipped bit. UDP checksums catch nearly all real ones.'),
+  /** Speed of a link. Default: no limit. */
   bandwidth: fractional(Infinity, 'bytes/s', [1, Infinity]),
-  /** A small router’s queue. */
+  /** Bytes that may wait for the bandwidth: the queue of a small router. */
   queueBytesMax: setting(262_144, 'bytes', [1_500, 1e9]),
-  /** Ethernet. */
+  /** Longest datagram with its headers, by default as on Ethernet. */
   mtuBytes: setting(1_500, 'bytes', [68, 65_535]),
 });
 

@@ -11,7 +11,7 @@ export const logConfig = defineConfig(
   {
     /** Largest segment. It holds about 200,000 small entries. */
     segmentBytes: setting(67_108_864, 'bytes', [8_192, 1_073_741_824]),
-    /** First segment after a start, and the next one. Later ones grow fourfold. */
+    /** Size of the first two segments after a start. Later ones grow fourfold. */
     firstSegmentBytes: setting(4_194_304, 'bytes', [8_192, 1_073_741_824]),
     /** Largest entry. Use snapshots or blobs for more. */
     entryBytesMax: setting(1_048_576, 'bytes', [64, 16_777_216]),

@@ -33,7 +33,7 @@ export const faultConfig = defineConfig({
   duplicate: fractional(0, 'probability', [0, 1]),
   /** Additional time for everything that is sent. */
   delayMs: fractional(0, 'ms', [0, 60_000]),
-  /** Up to this much more, random for each datagram, so that datagrams can overtake each other. */
+  /** Longest random delay of each datagram in addition to delayMs, so that datagrams can overtake each other. */
   delayJitterMs: fractional(0, 'ms', [0, 60_000]),
 });
 

@@ -14,32 +14,39 @@ export const pathBytes = 1_200;
 /** The settings of a network. */
 export const networkConfig = defineConfig({
   /**
-   * With headers, it fits into an Ethernet frame of 1,500 bytes. memberlist has the same limit. Unless you set it, or
-   * bind to loopback, links and swim send at most 1,200 bytes, which also pass tunnels.
+   * Longest datagram. With headers, it fits into an Ethernet frame of 1,500 bytes. memberlist has the same limit.
+   * Unless you set it, or bind to loopback, links and swim send at most 1,200 bytes, which also pass tunnels.
    */
   datagramBytesMax: setting(1_400, 'bytes', [64, 65_507]),
   /**
-   * The default of Linux is 208 KiB, which about 90 datagrams fill. If the system grants less than requested, this is
-   * logged.
+   * Size of the socket buffers that is requested from the system. The default of Linux is 208 KiB, which about 90
+   * datagrams fill. If the system grants less than requested, this is logged.
    */
   socketBufferBytes: setting(2_097_152, 'bytes', [4_096, 67_108_864]),
   /** Datagrams that the system has not accepted yet. More are dropped, because they would arrive too late. */
   sendQueueBytesMax: setting(1_048_576, 'bytes', [0, 67_108_864]),
   /**
-   * Each peer needs a socket. This is faster for many datagrams between few peers. Other systems than Linux ignore it.
+   * Whether busy peers get a connected socket each. This is faster for many datagrams between few peers. Other systems
+   * than Linux ignore it.
    */
   connect: flag(false),
-  /** Each needs a file descriptor (a process usually has 1,024) and two buffers. Other peers share one socket. */
+  /**
+   * Most connected sockets. Each needs a file descriptor (a process usually has 1,024) and two buffers. Other peers
+   * share one socket.
+   */
   connectedPeersMax: setting(64, 'sockets', [1, 4_096]),
-  /** A peer to which this many are sent gets its own socket. */
+  /** Datagrams to one peer within a second after which it gets a connected socket. */
   connectedSends: setting(4, 'datagrams within a second', [1, 100_000]),
-  /** A connected socket with less than one datagram per second during this time is closed. */
+  /** How long a connected socket stays open with less than one datagram per second. */
   connectedIdleMs: setting(30_000, 'ms', [100, 3_600_000]),
-  /** Limits memory and file descriptors (a process usually has 1,024). More streams are refused. */
+  /** Most incoming streams. This limits memory and file descriptors (a process usually has 1,024). More are refused. */
   maxStreams: setting(256, 'incoming streams', [0, 65_536]),
-  /** One host cannot use all streams, but a cluster on one host still works. */
+  /** Most incoming streams from one host. It cannot use all streams, but a cluster on one host still works. */
   maxStreamsPerPeer: setting(128, 'incoming streams per IP address', [0, 65_536]),
-  /** A program that continues to write after `false` loses the stream at this limit. */
+  /**
+   * Bytes that wait to be sent on one stream. A program that continues to write after `false` loses the stream at this
+   * limit.
+   */
   streamBufferBytesMax: setting(16_777_216, 'bytes per stream', [65_536, 1_073_741_824]),
 });
 

@@ -11,7 +11,7 @@ export const transferConfig = defineConfig(
     connectionsMax: setting(512, 'count', [1, 65_536]),
     /** Puts and gets at the same time on one connection. More get DFS_BUSY. */
     transfersMax: setting(1_024, 'count', [1, 65_536]),
-    /** A peer that does not continue within this time is disconnected, and its unfinished content deleted. */
+    /** How long a peer may make no progress. Then it is disconnected, and its unfinished content deleted. */
     stallMs: setting(30_000, 'ms', [10, 3_600_000]),
     /** Blobs that stay readable for running gets, and deleted ones that stay readable for a backup. Each needs some memory. */
     keptBlobsMax: setting(500_000, 'count', [0, 100_000_000]),
