@@ -37,9 +37,8 @@ const portsPerServer = 8;
 const loopback = '127.0.0.1';
 
 /**
- * The base address of a node and the address of its HTTP API: from the options, otherwise the default ports. If a
- * cluster file has several servers on one host, each has ports that are 8 higher than those of the one before. If
- * another program uses one of these ports, the node uses free ones.
+ * The base address of a node and the address of its HTTP API: from the options, otherwise the default ports. A node of
+ * a cluster file that has no option `bind` takes free ports if another program uses its default ones.
  * @param offsets of the roles whose ports the file does not name
  */
 export async function ownAddresses(
@@ -47,18 +46,36 @@ export async function ownAddresses(
   cluster: readonly ClusterServer[],
   offsets: readonly number[],
 ): Promise<{ readonly base: HostPort; readonly http: HostPort }> {
+  const wantedBase = bind === undefined ? defaultBase(cluster, name) : parseAddress(bind, defaultPort);
+  const httpPort = offsetPort(wantedBase, httpOffset);
+  const wantedHttp = http === undefined ? { host: loopback, port: httpPort } : parseAddress(http, httpPort);
+  if (bind !== undefined || cluster.length === 0) return { base: wantedBase, http: wantedHttp };
+
+  return {
+    base: await orFreePort(wantedBase, offsets),
+    http: http === undefined ? await orFreePort(wantedHttp, [0]) : wantedHttp,
+  };
+}
+
+/** If the cluster file has several servers on one host, each has ports that are 8 higher than those of the one before. */
+function defaultBase(cluster: readonly ClusterServer[], name: string | undefined): HostPort {
   const own = cluster.find(({ id }) => id === name);
-  const host = own === undefined ? loopback : parseAddress(own.peer).host;
+  if (own === undefined) return { host: loopback, port: defaultPort };
+
+  const { host } = parseAddress(own.peer);
   const neighbours = cluster.filter(({ peer }) => parseAddress(peer).host === host);
-  const usual = defaultPort + (own === undefined ? 0 : neighbours.indexOf(own) * portsPerServer);
-  const isGiven = bind !== undefined || cluster.length === 0;
-  const port =
-    isGiven || (await Promise.all(offsets.map((offset) => isFree(host, usual + offset)))).every(Boolean) ? usual : 0;
-  const base = bind === undefined ? { host, port } : parseAddress(bind, defaultPort);
-  const httpPort = bind === undefined ? usual + httpOffset : base.port === 0 ? 0 : base.port + httpOffset;
-  if (http !== undefined) return { base, http: parseAddress(http, httpPort) };
-  const isHttpFree = isGiven || (await isFree(loopback, httpPort));
-  return { base, http: { host: loopback, port: isHttpFree ? httpPort : 0 } };
+  return { host, port: defaultPort + neighbours.indexOf(own) * portsPerServer };
+}
+
+/** With the base port 0, the system chooses all ports. */
+function offsetPort(base: HostPort, offset: number): number {
+  return base.port === 0 ? 0 : base.port + offset;
+}
+
+/** The address itself if the ports at all these offsets are free. Otherwise its host with port 0. */
+async function orFreePort({ host, port }: HostPort, offsets: readonly number[]): Promise<HostPort> {
+  const areFree = await Promise.all(offsets.map((offset) => isFree(host, port + offset)));
+  return { host, port: areFree.every(Boolean) ? port : 0 };
 }
 
 function isFree(host: string, port: number): Promise<boolean> {
@@ -88,7 +105,7 @@ export function roleAddresses(
     portOf(role) {
       const port = ports.get(role);
       invariant(port !== undefined, 'a role that listens has a port in its definition');
-      return listed(role)?.port ?? (base.port === 0 ? 0 : base.port + port.offset);
+      return listed(role)?.port ?? offsetPort(base, port.offset);
     },
   };
 }
