@@ -12,7 +12,7 @@ import { Past } from './past.tsx';
 import { Services } from './services.tsx';
 import type { LiveStore } from './store.ts';
 import { ChartsPanel } from './charts-panel.tsx';
-import { otherConsoles } from '../../src/live/elsewhere.ts';
+import { otherConsoles } from '../../src/live/failover.ts';
 import { Verdict } from '../icons.tsx';
 import { stretchOf } from '../../src/live/timeline.ts';
 import { clockText, whenText } from '../../src/words.ts';
@@ -37,7 +37,7 @@ export function LivePage({ store, theme, job }: LiveProps & { readonly job: stri
     );
   return (
     <>
-      <ArrivalNote store={store} />
+      <FailoverNote store={store} />
       <CutOffNote store={store} />
       {state === undefined ? (
         <p class="empty">Waiting for the first response.</p>
@@ -146,16 +146,16 @@ function CutOffNote({ store }: { readonly store: LiveStore }): JSX.Element | nul
 }
 
 /** Says why the page now shows the cluster as another node sees it. */
-function ArrivalNote({ store }: { readonly store: LiveStore }): JSX.Element | null {
-  const arrival = store.arrival.value;
-  if (arrival === undefined) return null;
+function FailoverNote({ store }: { readonly store: LiveStore }): JSX.Element | null {
+  const failover = store.failover.value;
+  if (failover === undefined) return null;
   return (
     <section class="cut-off arrival" role="status">
       <p>
-        {arrival.from} has not responded since {clockText(arrival.since)}. This page now shows what{' '}
+        {failover.from} has not responded since {clockText(failover.since)}. This page now shows what{' '}
         {store.self ?? 'this node'} sees.
       </p>
-      <button onClick={() => (store.arrival.value = undefined)}>Close</button>
+      <button onClick={() => (store.failover.value = undefined)}>Close</button>
     </section>
   );
 }

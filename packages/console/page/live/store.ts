@@ -1,7 +1,7 @@
 import { batch, signal, type Signal } from '@preact/signals';
 import type { ClusterOverview, StopCheckDocument } from '@grp/node/api';
 import { type Chart, type Distribution, Figures, type FiguresDocument } from '../../src/live/charts.ts';
-import { arrivalIn, consoleAt, otherConsoles, type Arrival } from '../../src/live/elsewhere.ts';
+import { arrivalIn, failoverUrl, otherConsoles, type Failover } from '../../src/live/failover.ts';
 import { firstThere, isThere } from '../browser.ts';
 
 /** `none`: the page is not served by a node, so there is no live cluster. */
@@ -60,7 +60,7 @@ export class LiveStore {
   /** Since when the node does not respond, in wall-clock ms; undefined while it does. */
   readonly cutOffSince = signal<number | undefined>(undefined);
   /** Set if the reader was brought here because another node stopped responding. */
-  readonly arrival: Signal<Arrival | undefined>;
+  readonly failover: Signal<Failover | undefined>;
   readonly hasToken: Signal<boolean>;
   readonly #figures = new Figures();
   #figuresAt = 0;
@@ -72,9 +72,9 @@ export class LiveStore {
   constructor(token: string | undefined) {
     this.#token = tokenOfTab(token);
     this.hasToken = signal(this.#token !== undefined);
-    this.arrival = signal(arrivalIn(location.hash));
+    this.failover = signal(arrivalIn(location.hash));
     // Otherwise a copied URL would tell others that they come from a node that has gone.
-    if (this.arrival.value !== undefined) history.replaceState(null, '', '#/');
+    if (this.failover.value !== undefined) history.replaceState(null, '', '#/');
   }
 
   /** The name of the node that serves the page. */
@@ -85,7 +85,7 @@ export class LiveStore {
   /** The address of this page on another node, for a reader whose node has gone. */
   addressAt(url: string): string {
     const since = this.cutOffSince.value ?? Date.now();
-    return consoleAt(url, { from: this.self ?? location.host, since }, this.#token);
+    return failoverUrl(url, { from: this.self ?? location.host, since }, this.#token);
   }
 
   setToken(token: string): void {

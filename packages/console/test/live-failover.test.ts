@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { arrivalIn, consoleAt, otherConsoles } from '../src/live/elsewhere.ts';
+import { arrivalIn, failoverUrl, otherConsoles } from '../src/live/failover.ts';
 import { parseRoute, takeToken } from '../src/route.ts';
 
-const arrival = { from: 'n1 & <b>', since: 1_700_000_000_000 };
+const failover = { from: 'n1 & <b>', since: 1_700_000_000_000 };
 
 test('the page goes on only at nodes that answered last time', () => {
   const node = (name: string, more: object = {}) => ({
@@ -28,10 +28,10 @@ test('the page goes on only at nodes that answered last time', () => {
 test.each(['http://127.0.0.1:7963', 'http://localhost:7963', 'http://[::1]:7963', 'https://10.0.0.2:7963'])(
   'the token and the reason go along to %s, and the page there reads both',
   (url) => {
-    const { hash } = new URL(consoleAt(url, arrival, 'a+token%&of#length'));
+    const { hash } = new URL(failoverUrl(url, failover, 'a+token%&of#length'));
     const taken = takeToken(hash);
     expect(taken.token).toBe('a+token%&of#length');
-    expect(arrivalIn(taken.hash)).toEqual(arrival);
+    expect(arrivalIn(taken.hash)).toEqual(failover);
     expect(parseRoute(taken.hash)).toEqual({ page: 'live' });
   },
 );
@@ -39,9 +39,9 @@ test.each(['http://127.0.0.1:7963', 'http://localhost:7963', 'http://[::1]:7963'
 test.each(['http://10.0.0.2:7963', 'http://127.0.0.1.evil.example:7963', 'http://localhost.evil.example:80'])(
   'the token does not go to %s, where somebody else could listen',
   (url) => {
-    const address = consoleAt(url, arrival, 'secret');
+    const address = failoverUrl(url, failover, 'secret');
     expect(address).not.toContain('secret');
-    expect(arrivalIn(takeToken(new URL(address).hash).hash)).toEqual(arrival);
+    expect(arrivalIn(takeToken(new URL(address).hash).hash)).toEqual(failover);
   },
 );
 
