@@ -38,6 +38,12 @@ export interface Checked extends CheckResult {
 /** `silent`: it has not responded. `older`: its release, or that of the asked node, cannot pass a check on. */
 type NotAsked = 'down' | 'silent' | 'older';
 
+/** How far the check of one file server is. */
+type CheckProgress =
+  | { readonly state: 'not-started'; readonly problem: NotAsked }
+  | { readonly state: 'running' }
+  | { readonly state: 'finished'; readonly result: Checked };
+
 /** The state of one replica: `live`, `down`, or after a check `missing` or `altered`. */
 export interface ReplicaState {
   readonly node: string;
@@ -104,7 +110,8 @@ export class DfsRequests {
   async versions({ name, limit = versionsMax, before, ...asking }: Asking & Page & Named) {
     assertStoredName(name);
     const { versions } = await this.#ask({ kind: 'versions', name, limit, before }, 'versions-listed', asking);
-    // The order counts from the oldest version with content. This node's own replica has the versions before the listed ones.
+    // `order` numbers the versions with content, from the oldest. If this page is full, older versions may follow, and
+    // this node's own replica of the metadata counts them.
     let order = versions.filter(({ blob }) => blob !== undefined).length;
     let next: number | undefined;
     if (versions.length === limit)
@@ -211,24 +218,25 @@ export class DfsRequests {
   }
 
   async #checkOn(nodes: readonly string[], check: string | undefined): Promise<CheckReach> {
-    const answers = await Promise.all(nodes.map(async (node) => ({ node, answer: await this.#checkAt(node, check) })));
-    const checked = answers.flatMap(({ node, answer }) => (typeof answer === 'object' ? { node, ...answer } : []));
+    const servers = await Promise.all(nodes.map(async (node) => ({ node, ...(await this.#checkAt(node, check)) })));
+    const checked = servers.flatMap((one) => (one.state === 'finished' ? { node: one.node, ...one.result } : []));
     return {
-      checking: answers.flatMap(({ node, answer }) => (typeof answer === 'string' ? [] : node)),
-      notAsked: answers.flatMap(({ node, answer }) => (typeof answer === 'string' ? { node, problem: answer } : [])),
+      checking: servers.filter(({ state }) => state !== 'not-started').map(({ node }) => node),
+      notAsked: servers.flatMap((one) => (one.state === 'not-started' ? { node: one.node, problem: one.problem } : [])),
       ...(check !== undefined && { checked }),
     };
   }
 
-  /** Undefined: the server has begun its check. */
-  async #checkAt(node: string, check: string | undefined): Promise<Checked | NotAsked | undefined> {
-    if (node === this.#node) return check === undefined ? undefined : checkedIn(await this.#part.check(check));
+  /** Starts the check on one file server, or polls it if the id `check` is known there. */
+  async #checkAt(node: string, check: string | undefined): Promise<CheckProgress> {
+    if (node === this.#node)
+      return check === undefined ? { state: 'running' } : checkedIn(await this.#part.check(check));
     const address = this.#part.peers.address(node, 'dfs');
-    if (address === undefined) return 'down';
+    if (address === undefined) return { state: 'not-started', problem: 'down' };
     try {
       return checkedIn(await this.#part.askAt(address, { kind: 'check-copies', ...defined({ check }) }));
     } catch {
-      return 'silent';
+      return { state: 'not-started', problem: 'silent' };
     }
   }
 
@@ -238,7 +246,9 @@ export class DfsRequests {
       // A server of an older release cannot say why it refuses, so this one checks the format level before another is asked.
       const own = request.kind === 'set-replicas' ? await this.#part.service.answer(request) : undefined;
       throwIfFinal(own);
-      return own?.kind === kind ? (own as never) : this.#ask(request, kind, { signal });
+      return own?.kind === kind
+        ? (own as Extract<MetaReply, { kind: typeof kind }>)
+        : this.#ask(request, kind, { signal });
     };
     const page = await setReplicas(ask, { replicas, prefix, lower, after, afterVersion });
     return asDocument('dfs.setrep-page', page);
@@ -295,8 +305,11 @@ export function putDocument({ name, version, bytes, sha256, replicas }: PutFileR
   return asDocument('dfs.put', { name, version, bytes, sha256, replicas });
 }
 
-function checkedIn(reply: MetaReply | undefined): Checked | 'older' | undefined {
-  if (reply?.kind !== 'copies-checked') return reply?.kind === 'done' ? undefined : 'older';
+function checkedIn(reply: MetaReply | undefined): CheckProgress {
+  if (reply?.kind === 'done') return { state: 'running' };
+  if (reply?.kind !== 'copies-checked') return { state: 'not-started', problem: 'older' };
+
   const { copies, damaged, lostFiles, problem, unrepairable } = reply;
-  return { copies, damaged, lostFiles, ...defined({ problem, unrepairable: unrepairable?.versions }) };
+  const result = { copies, damaged, lostFiles, ...defined({ problem, unrepairable: unrepairable?.versions }) };
+  return { state: 'finished', result };
 }
