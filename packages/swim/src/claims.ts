@@ -34,8 +34,9 @@ interface ClaimSource {
 export const incarnationMax = 0xf000_0000;
 /** By how much a member's own incarnation may exceed its known one or `incarnationMax`. */
 const refutationsMax = 1_024;
+/** No higher incarnation is accepted from anybody. It leaves room below the end of the 32 bits in a message. */
 const incarnationEnd = 0xffff_0000;
-/** Serf's limit. memberlist has none, so a peer could store any data here without this one. */
+/** The longest name of a member, as in Serf. memberlist has no limit, so a peer could store any data here. */
 const nameLengthMax = 128;
 
 /** A message or a list says that a member is alive. */
@@ -117,8 +118,8 @@ export function onDead(
   emitMember(swim, left ? 'leave' : 'down', record);
   const part = encodeMessage({ type: 'dead', node, incarnation, from });
   if (!record.isUnconfirmed) spread(swim, node, part, { urgent: origin, twice: true, alsoTo: record.address });
-  // Members that left receive no gossip. If one returns with an old incarnation, it must learn the newest one to
-  // exceed it.
+  // A member that has left gets no gossip, so it is sent this message directly. If it has returned with an old
+  // incarnation, it learns which one it must exceed.
   if (left && sender !== undefined && sender !== record.address)
     sendDatagram(swim, record.address, [part], { piggyback: false });
   afterDeparture(swim, record);
@@ -134,11 +135,11 @@ export function isKnownNews(swim: SwimState, news: News): boolean {
   // There are few suspects and failed members, so their maps are faster to search than the list.
   if (news.type === 'dead') return swim.list.down.get(node)?.incarnation === incarnation;
   if (news.type === 'suspect') return swim.claims.suspicions.get(node)?.knows(incarnation, news.from) === true;
-  const number = numberOf(news);
+  const id = messageId(news);
   const { list } = swim;
-  if (list.hasHeard(number)) return true;
+  if (list.redundantAlives.has(id)) return true;
   const isKnown = isKnownAlive(swim, node, incarnation);
-  if (isKnown) list.hear(list.get(node) as MemberRecord, number);
+  if (isKnown) list.redundantAlives.set(list.get(node) as MemberRecord, id);
   return isKnown;
 }
 
@@ -319,10 +320,10 @@ function replaceFacts(swim: SwimState, record: MemberRecord, facts: MemberFacts,
   }
   if (!sameRun) record.refusal = 'none';
   else if (record.refusal === 'seen' && startedAt !== undefined) record.refusal = 'blocked';
-  const oldTags = record.meta;
+  const oldMeta = record.meta;
   list.refresh(record, facts);
   list.setStatus(record, 'alive', facts.incarnation, now);
-  record.heardAt = now; // it has said this itself, a moment ago
+  record.heardAt = now; // only the member itself raises its incarnation, so it was running a moment ago
   if (before === 'suspect' && canSweep(swim)) scheduleSuspicions(swim); // an outage may have ended
   swim.deadlines.delete(`forget:${record.name}`);
   if (!sameRun || before === 'left') return announceMember(swim, record, origin);
@@ -331,7 +332,7 @@ function replaceFacts(swim: SwimState, record: MemberRecord, facts: MemberFacts,
     noteFalseAlarm(swim);
     emitMember(swim, 'alive', record);
   }
-  if (changed || oldTags !== record.meta) emitMember(swim, 'update', record);
+  if (changed || oldMeta !== record.meta) emitMember(swim, 'update', record);
   if (before !== 'down') return spread(swim, record.name, encodeAlive(record), { urgent: origin });
   spreadJoin(swim, record, { urgent: origin });
   afterJoin(swim, record);
@@ -354,14 +355,14 @@ function isSameRun(record: MemberRecord, { address, meta }: MemberFacts): boolea
   return startedAt === record.startedAt && (startedAt !== undefined || record.address === address);
 }
 
-/** Numbers from 1 for messages alive. Equal messages usually are the same object. */
-const numbers = new WeakMap<Message, number>();
-let lastNumber = 0;
+/** Ids from 1 for `alive` messages, as keys of `RedundantAlives`. Equal messages usually are the same object. */
+const messageIds = new WeakMap<Message, number>();
+let lastMessageId = 0;
 
-function numberOf(message: Message): number {
-  let number = numbers.get(message);
-  if (number === undefined) numbers.set(message, (number = ++lastNumber));
-  return number;
+function messageId(message: Message): number {
+  let id = messageIds.get(message);
+  if (id === undefined) messageIds.set(message, (id = ++lastMessageId));
+  return id;
 }
 
 /** The results of `factsOf`, because the members of a simulation receive the same messages. */

@@ -1,4 +1,4 @@
-// The join that keeps trying: for the option `keepTrying` of `join`, and for the role of a node.
+// A join that retries until it succeeds: for the option `keepTrying` of `join`, and for the role of a node.
 import {
   causeText,
   foundingPatienceMs,
@@ -35,7 +35,7 @@ export interface JoinerOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** How the names of its lines in the log begin. */
+  /** The prefix of its log events. */
   readonly logPrefix: 'node' | 'swim';
   /** The time for one attempt, and the first and the longest pause before the next one. */
   readonly config: Readonly<Record<'joinTimeoutMs' | 'joinRetryMinMs' | 'joinRetryMaxMs', Millis>>;
@@ -47,6 +47,7 @@ export interface JoinerOptions {
 
 /** Pause between two checks for missing seeds. Two parts of a cluster must find each other within ten seconds. */
 const lookMs = 5_000;
+/** The most missing seeds that one check contacts. */
 const looksMax = 8;
 
 /**
@@ -191,7 +192,7 @@ export class Joiner {
       return false;
     } catch (cause) {
       if (signal.aborted) return false;
-      // A node reminds its operator. A program hears of each reason once.
+      // A node warns after every failed attempt. The library warns only when the reason changes.
       const isRepeated = logPrefix === 'swim' && attempt > 1 && causeText(cause) === causeText(this.lastFailure);
       this.lastFailure = cause;
       const kind = cause instanceof GrpError ? cause.kind : 'failure';
@@ -228,7 +229,7 @@ const invalidSeedCodes: ReadonlySet<string> = new Set(['ADDRESS_INVALID', 'SEED_
 export class LastingJoins {
   readonly #ports: Ports;
   readonly #attemptMs: Millis;
-  /** Each with the function that fails its call. */
+  /** The running calls, each with the function that rejects it. */
   readonly #waiting = new Map<Joiner, (error: Error) => void>();
   #watching: Joiner | undefined;
 
@@ -264,7 +265,7 @@ export class LastingJoins {
     const timedOut = (): Error =>
       (joiner.lastFailure as Error | undefined) ??
       swimError('SWIM_JOIN_FAILED', { context: { seeds: seeds.join(', ') } });
-    // A member among its own seeds continues alone after some seconds.
+    // A member that is one of its own seeds continues alone after some seconds, so its wait is not reported as a stall.
     const isOwnSeed = seeds.includes(ports.swim.members()[0]?.address ?? '');
     try {
       const joined = within(wait, { clock: ports.clock, timedOut }, () => {

@@ -41,6 +41,7 @@ import { askQuery, expireQueries, respond } from './serf/queries.ts';
 import { canSweep, drop, emit, SwimState, type DeadlineKey, type MachineOptions } from './state.ts';
 import { endJoin, onExchangeReply, onPushPull, settleJoins, startJoin } from './sync.ts';
 
+/** The inputs that do not come from this node's application. */
 const fromOthers: ReadonlySet<string> = new Set(['wake', 'datagram', 'request', 'reply', 'no-reply']);
 
 /**
@@ -160,22 +161,23 @@ function onStart(swim: SwimState): void {
 }
 
 function onDatagram(swim: SwimState, { messages, from, bytes }: Extract<Input, { type: 'datagram' }>): void {
-  // With a key, the encryption proves that the sender is a member. Without one, only the source address does.
+  // Whether the sender is a member; undefined until a message needs to know. With a key, the encryption proves it.
+  // Without one, only the source address does.
   let isProven = swim.keyring !== undefined ? true : undefined;
-  let room = bytes;
+  let responseBytesMax = bytes;
   const sender = canSweep(swim) ? swim.list.at(from) : undefined;
   if (sender !== undefined) sender.heardAt = swim.now;
   for (const message of messages) {
     if (message.type === 'ping') {
       if (message.node === swim.self.name) noteReached(swim);
-      onPing(swim, message, from, room);
-      room = 0; // an unproven sender gets one response for each datagram, even if it contains many pings
+      onPing(swim, message, from, responseBytesMax);
+      responseBytesMax = 0; // an unproven sender gets one response for each datagram, even if it contains many pings
       continue;
     }
-    if (isNews(message) && isKnownNews(swim, message)) continue; // already known
+    if (isNews(message) && isKnownNews(swim, message)) continue;
     if (message.type === 'ack' && awaitsAck(swim, message.sequence)) {
       onAck(swim, message, from);
-      isProven ||= undefined; // the ack may have shown whose address this is
+      isProven ||= undefined; // the ack may have shown whose address this is, so a `false` is checked again
       continue;
     }
     isProven ??= swim.list.at(from) !== undefined;

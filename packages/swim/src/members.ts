@@ -7,8 +7,8 @@ import { memberHash, type RoundTrip } from './rules.ts';
 /** The tag that contains `startedAt` (ms, base 36). Only grp members have it, not Serf agents. */
 const startTag = 'grp';
 export const metaBytesMax = 512;
-/** Numbers of messages that a list remembers: enough for 1,000 members, of which each is heard many times. */
-const heardMax = 1_024;
+/** Slots of `RedundantAlives`: enough for 1,000 members with one message each. */
+const slotCount = 1_024;
 /** A host has few interfaces. The limit keeps a gateway that changes its port repeatedly from filling the list. */
 const otherAddressesMax = 4;
 
@@ -33,7 +33,7 @@ export interface MemberRecord {
   doesNotKnowUs: boolean;
   /** The next ping names this node, because the member may not know its source address. */
   needsName: boolean;
-  /** The probes since its last direct ack that only TCP has saved. */
+  /** Probes since its last direct ack that succeeded only over TCP. */
   streamAnswers: number;
   roundTrip: RoundTrip | undefined;
   /**
@@ -43,10 +43,10 @@ export interface MemberRecord {
   refusal: 'none' | 'seen' | 'blocked';
   /** The probe cycle in which it was last probed. */
   probedCycle: number;
-  /** Its index among the live others; −1: it is not one of them. */
+  /** Its index in `MemberList.live()`; −1 if it is this node or not live. */
   liveIndex: number;
-  /** The number of the message alive that changes nothing: see `MemberList.hear`. */
-  heard: number;
+  /** The id of its message in `RedundantAlives`; 0 before the first. */
+  redundantAlive: number;
 }
 
 /** The data about a member in a message. */
@@ -91,6 +91,31 @@ export function isLive(status: MemberStatus): boolean {
 }
 
 /**
+ * A cache of `alive` messages that would change nothing, by the id of the message. Gossip repeats each message many
+ * times, and this lookup is faster than that of the member, above all in simulations, whose lists do not fit into the
+ * CPU's cache. An id has one slot, which a later id may take. A miss only costs the lookup of the member.
+ *
+ * Invariant: a member has at most one entry, and each change of its record deletes it.
+ */
+class RedundantAlives {
+  readonly #slots = new Uint32Array(slotCount);
+
+  has(id: number): boolean {
+    return this.#slots[id % slotCount] === id;
+  }
+
+  set(record: MemberRecord, id: number): void {
+    this.delete(record);
+    this.#slots[id % slotCount] = id;
+    record.redundantAlive = id;
+  }
+
+  delete(record: MemberRecord): void {
+    this.#slots[record.redundantAlive % slotCount] = 0;
+  }
+}
+
+/**
  * The member list: all members that are not forgotten yet, including this node, with the digest and the probe order.
  */
 export class MemberList {
@@ -114,7 +139,7 @@ export class MemberList {
   readonly #ring: string[] = [];
   /** The index of this member in the ring. */
   #ownIndex = 0;
-  readonly #heard = new Uint32Array(heardMax);
+  readonly redundantAlives = new RedundantAlives();
   #cycle = 1;
   digest = 0;
 
@@ -140,20 +165,6 @@ export class MemberList {
 
   get(name: string): MemberRecord | undefined {
     return this.#records.get(name);
-  }
-
-  /**
-   * Notes that a message alive with this number changes nothing until the member's status changes. This is faster to look
-   * up than the member, above all in simulations, whose lists do not fit into the CPU's cache.
-   */
-  hear(record: MemberRecord, message: number): void {
-    this.#heard[record.heard % heardMax] = 0;
-    this.#heard[message % heardMax] = message;
-    record.heard = message;
-  }
-
-  hasHeard(message: number): boolean {
-    return this.#heard[message % heardMax] === message;
   }
 
   /** The member that is at this address, or that has responded to a probe from there. */
@@ -211,7 +222,7 @@ export class MemberList {
       refusal: 'none',
       probedCycle: 0,
       liveIndex: -1,
-      heard: 0,
+      redundantAlive: 0,
     };
     this.#records.set(record.name, record);
     this.#byAddress.set(record.address, record);
@@ -223,6 +234,7 @@ export class MemberList {
   /** Stores the address and meta from a message with a higher incarnation. */
   refresh(record: MemberRecord, facts: MemberFacts): void {
     invariant(facts.incarnation >= record.incarnation, 'an incarnation never decreases');
+    this.redundantAlives.delete(record);
     this.#toggleInDigest(record);
     if (record.address !== facts.address) {
       this.#releaseAddress(record);
@@ -250,6 +262,7 @@ export class MemberList {
     invariant(incarnation >= record.incarnation, 'an incarnation never decreases');
     const wasLive = isLive(record.status);
     const nowLive = isLive(status);
+    this.redundantAlives.delete(record);
     this.#toggleInDigest(record);
     record.status = status;
     record.incarnation = incarnation;
@@ -262,6 +275,7 @@ export class MemberList {
   }
 
   forget(record: MemberRecord): void {
+    this.redundantAlives.delete(record);
     this.#toggleInDigest(record);
     if (isLive(record.status)) this.#leave(record);
     this.down.delete(record.name);
@@ -301,6 +315,7 @@ export class MemberList {
   sampleLive(count: number, accept: (record: MemberRecord) => boolean = () => true): MemberRecord[] {
     const chosen: MemberRecord[] = [];
     const total = this.#live.length;
+    // A short list is shuffled. From a long one, a few random draws are cheaper, although they may find too few.
     if (total <= 3 * count) return shuffle(this.#random, this.#live.filter(accept)).slice(0, count);
     for (let tries = 0; tries < 4 * count && chosen.length < count; tries++) {
       const record = this.#live[below(this.#random, total)] as MemberRecord;
@@ -366,7 +381,8 @@ export class MemberList {
   }
 
   /**
-   * Removes the address from another member that had it, because that one has a new name or somebody sent wrong data.
+   * This member no longer has its address. If a live member has the same one, lookups find that member from now on. Two
+   * records share an address if a node has restarted with a new name, or somebody sent wrong data.
    */
   #releaseAddress(record: MemberRecord): void {
     const { address } = record;
@@ -383,7 +399,6 @@ export class MemberList {
 
   /** Adds a live member to the digest, or takes it out again. Called before and after each change. */
   #toggleInDigest(record: MemberRecord): void {
-    this.#heard[record.heard % heardMax] = 0;
     if (!isLive(record.status)) return;
     const hash = memberHash(record.name, record.incarnation) | 0;
     this.digest ^= hash;

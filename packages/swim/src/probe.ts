@@ -26,12 +26,14 @@ import { emit, canSweep, drop, type Probe, isOverloaded, type SwimState } from '
 type StreamFailure = 'refused' | 'reset' | 'silent';
 /** A kernel closes the port of a killed process late. Another attempt shows whether it has ended. */
 const redialsMax = 2;
+/** Members that one round considers as its target. */
+const targetAttemptsMax = 3;
 
 export function probeRound(swim: SwimState): void {
   const { list } = swim;
   swim.probing.round = Math.max(swim.probing.round, clockRound(swim));
   // A target that is being probed already needs no second probe; the next on the ring gets this round.
-  for (let attempt = 0; attempt < 3; attempt++) {
+  for (let attempt = 0; attempt < targetAttemptsMax; attempt++) {
     const target = list.nextToProbe(swim.probing.round);
     if (target === undefined || startProbe(swim, target) !== undefined) break;
   }
@@ -124,12 +126,13 @@ export function onPing(swim: SwimState, ping: Extract<Message, { type: 'ping' }>
   const { self, list } = swim;
   if (ping.node !== '' && ping.node !== self.name) return drop(swim, 'misdirected');
   const member = list.at(from);
-  // If both hosts have several addresses, each may see the other's datagrams come from an unknown one. An ack to the
-  // advertised address takes the same path as the rest, and so proves its source.
+  // If both hosts have several addresses, each may see the other's datagrams come from an unknown one. The ack then
+  // goes to the advertised address, like all other datagrams of this node, so the member learns their source address.
   const asker = member ?? (ping.source && list.get(ping.source.name));
   const to = asker?.doesNotKnowUs === true ? asker.address : from;
   if (member === undefined) {
-    // The address is unproven: it gets no more bytes than it sent, so that nobody can aim us at a third party.
+    // An unknown address gets no more bytes than it sent, so that a forged source cannot amplify traffic to a third
+    // party.
     const bare = encodeMessage({ type: 'ack', sequence: ping.sequence, payload: new Uint8Array(0) });
     if (bare.length <= bytes) sendDatagram(swim, to, [bare], { piggyback: false });
     else drop(swim, 'unproven-address');
@@ -168,7 +171,7 @@ export function onAck(swim: SwimState, { sequence, payload }: Extract<Message, {
   } else if (member !== undefined && !probe.relays.has(member.address)) {
     drop(swim, 'source');
   } else if (member !== undefined || probe.isWide) {
-    succeed(swim, probe, new Uint8Array(0), undefined); // perhaps a relay's, which also may have several addresses
+    succeed(swim, probe, new Uint8Array(0), undefined); // it may come from another address of a relay
   } else {
     list.learnAddress(target, from);
     succeed(swim, probe, payload, probe.isLate ? undefined : now - probe.startedAt);
@@ -182,7 +185,10 @@ export function onNack(swim: SwimState, sequence: number, from: Address): void {
   failIfHopeless(swim, probe);
 }
 
-/** So many in a row are no chance, even if a third of all datagrams is lost. */
+/**
+ * After this many probes in a row that succeed only over TCP, UDP counts as blocked. Loss does not explain that, even
+ * if a third of all datagrams is lost.
+ */
 const streamAnswersMax = 10;
 
 /** The end of an exchange. False: it does not belong to a probe. */
@@ -316,7 +322,8 @@ function fail(swim: SwimState, probe: Probe): void {
   endProbe(swim, probe);
   const { target, incarnation, relays, cause } = probe;
   if (!isLive(target.status)) return;
-  // A sweep looks for members that have failed together. If one of the two was heard, messages were only lost.
+  // A sweep looks for members that have failed together. If this target or that of the first probe was heard meanwhile,
+  // messages were only lost.
   if (cause !== undefined && Math.max(target.heardAt, cause.target.heardAt) >= cause.startedAt) return;
   const evidence = probe.stream === 'refused' ? 'refused' : 'silent';
   sweep(swim, probe);
@@ -375,7 +382,10 @@ function endProbe(swim: SwimState, probe: Probe): void {
   if (probe.isWide) swim.deadlines.delete(`again:${probe.sequence}`);
 }
 
-/** A relay's nack takes its own probe timeout and a round trip: after this long, a request or a nack was lost. */
+/**
+ * The time after which a probe repeats its requests. A relay's nack takes that relay's probe timeout and a round trip,
+ * so after this time the request or the nack was lost.
+ */
 function againMs({ probeTimeoutMinMs, probeIntervalMs }: SwimConfig): number {
   return Math.max(2.5 * probeTimeoutMinMs, probeIntervalMs / 4);
 }

@@ -48,8 +48,8 @@ export class Requests {
   }
 
   /**
-   * Contacts seeds that are addresses during this call, and names after a lookup. `timeoutMs` includes both. If a lookup
-   * is slow, the response of another seed ends the call, and the late seeds are still contacted.
+   * Contacts the seeds: addresses at once, and names after a lookup. `timeoutMs` includes the lookup. If it is slow,
+   * the response of another seed ends the call, and the late seeds are still contacted.
    */
   async contact(
     seeds: readonly string[],
@@ -159,8 +159,8 @@ export class Requests {
   }
 
   /**
-   * The machine knows which seeds have responded. It reports nothing while names are looked up, or while it is unclear
-   * whether another member has this node's name.
+   * Ends a join at its timeout. The machine settles it with the seeds that have responded. It cannot while names are
+   * looked up, or while another member may have this node's name; then the join fails here.
    */
   #endJoin(ticket: number, attempt: Attempt, timeoutMs: number): void {
     const reason = `no response within ${timeoutMs} ms`;

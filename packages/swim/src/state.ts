@@ -41,7 +41,7 @@ export class SwimState {
   /** The time of this step. */
   now: Millis = 0;
   readonly deadlines = new Deadlines<DeadlineKey>();
-  /** What this step asks for, in order. */
+  /** The effects of this step, in order. */
   effects: Effect[] = [];
   /** The number of the last exchange that this node has started. */
   lastTicket = 0;
@@ -55,6 +55,7 @@ export class SwimState {
   resumedAt: Millis = -Infinity;
   /** When a timer was last late by a fifth of `stallMs`. */
   lateAt: Millis = -Infinity;
+  /** See `noteFalseAlarm`. */
   strainedUntil: Millis = -Infinity;
   /** When the list last changed. Lists are compared only some time after a change. */
   changedAt: Millis = 0;
@@ -90,7 +91,7 @@ export class SwimState {
   }
 }
 
-/** After the colon stands the name of a member, or the sequence number of a ping. */
+/** The names of the deadlines. A colon is followed by the name of a member, or the sequence number of a ping. */
 export type DeadlineKey =
   | 'round'
   | 'gossip'
@@ -167,6 +168,7 @@ export interface Probe {
   /** Relays that have sent neither an ack nor a nack yet. */
   relays: Set<Address>;
   relaysAsked: number;
+  /** The probe has become indirect: it also runs through relays and over TCP. */
   isWide: boolean;
   widenedAt: Millis;
   /** A response to the first ping is on time until then. */

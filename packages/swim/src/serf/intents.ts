@@ -6,8 +6,12 @@ import { intentNameLengthMax, passOnBytesMax, recentIntentMs, recentIntentsMax }
 import { broadcast, refuse } from './send.ts';
 import type { IntentStatus } from './state.ts';
 
-// Join and leave intents tell a leave from a failure. Each has a Lamport time, and the newest intent about a member
-// counts, in whatever order they arrive.
+// Serf's join and leave intents, which distinguish a leave from a failure. Each has a Lamport time. The newest intent
+// about a member counts, in whatever order they arrive.
+//
+// A push-pull has no intents, only each member's last time and the names of those that have left. Its receiver dates
+// each leave one later than that time (`mergeIntents`). So the time of a member that has left rises with every
+// push-pull, and several rules here allow for that.
 
 type Leave = Extract<SerfMessage, { type: 'leave' }>;
 type Join = Extract<SerfMessage, { type: 'join' }>;
@@ -19,8 +23,8 @@ const leaveType = 0;
 export function sendJoinIntent(swim: SwimState): void {
   if (swim.leaving) return;
   const { name } = swim.self;
-  // A list that still shows an earlier run of this node as gone gives that leave a time one too late (see `mergeIntents`),
-  // which may be the very next one. A join must come after it.
+  // Skips one time, because the join must be newer than the leave of an earlier run of this node. A push-pull may have
+  // dated that leave with exactly the next time.
   swim.intents.clock.take();
   const time = swim.intents.clock.take();
   swim.intents.statuses.set(name, { time, leaving: false });
@@ -39,7 +43,7 @@ export function sendLeaveIntent(swim: SwimState): void {
 export function sendPruneIntent(swim: SwimState, name: string): void {
   const status = swim.list.get(name)?.status;
   if (status !== 'down' && status !== 'left') return;
-  // Other members may have given its leave the next time: see `mergeIntents`.
+  // The prune must be newer than the leave, which a push-pull may have dated one later at other members.
   swim.intents.clock.witness((swim.intents.statuses.get(name)?.time ?? 0) + 1);
   const message = { type: 'leave', time: swim.intents.clock.take(), node: name, prune: true } as const;
   if (takeLeave(swim, message)) broadcastIntent(swim, encodeSerf(message), name, true);
@@ -72,7 +76,7 @@ export function intentState(swim: SwimState): MemberState {
   const leftMembers: string[] = [];
   for (const { name, status } of listedMembers(swim)) {
     const time = swim.intents.statuses.get(name)?.time;
-    if (time !== undefined) statusTimes.set(name, time); // without one, the reader takes 0, as is meant
+    if (time !== undefined) statusTimes.set(name, time); // a missing time means 0
     if (status === 'left') leftMembers.push(name);
   }
   if (swim.leaving && !leftMembers.includes(swim.self.name)) leftMembers.push(swim.self.name);
@@ -81,7 +85,7 @@ export function intentState(swim: SwimState): MemberState {
 
 export function mergeIntents(swim: SwimState, { time, statusTimes, leftMembers }: MemberState): void {
   if (isLamportTime(time) && time > 0) swim.intents.clock.witness(time - 1);
-  // A list does not say when its members left, only when they last joined: one later is the earliest it can have been.
+  // A push-pull has no time for a leave, so this takes the earliest possible one: the member's last time plus 1.
   for (const node of leftMembers)
     takeLeave(swim, { type: 'leave', time: (statusTimes.get(node) ?? 0) + 1, node, prune: false });
   const left = new Set(leftMembers);
@@ -90,12 +94,12 @@ export function mergeIntents(swim: SwimState, { time, statusTimes, leftMembers }
   }
 }
 
-/** True when the intent is news worth passing on. */
+/** Applies a leave intent. True: it is new, so it is gossiped on. */
 function takeLeave(swim: SwimState, { time, node, prune }: Leave): boolean {
   if (!isValid(swim, time, node)) return false;
   swim.intents.clock.witness(time);
   if (node === swim.self.name) {
-    // An intent of an earlier run, or a lie: a newer join intent outdoes it.
+    // The intent is from an earlier run of this node, or forged. A newer join intent refutes it.
     if (!swim.leaving && time > (swim.intents.statuses.get(node)?.time ?? 0)) sendJoinIntent(swim);
     return false;
   }
@@ -103,7 +107,8 @@ function takeLeave(swim: SwimState, { time, node, prune }: Leave): boolean {
   if (member === undefined) return keepEarly(swim, node, { time, leaving: true });
   const status = swim.intents.statuses.get(node);
   if (time <= (status?.time ?? 0)) {
-    // Each exchange of lists raises the time of a member that has left, so the sender cannot know the newest one.
+    // An old intent is ignored, unless it prunes a member that has left. Push-pulls keep raising the time of such a
+    // member, so the sender cannot know the newest one.
     if (!prune || member.status !== 'left' || !isListed(swim, member)) return false;
     pruneMember(swim, member);
     return true;
@@ -114,11 +119,14 @@ function takeLeave(swim: SwimState, { time, node, prune }: Leave): boolean {
   return true;
 }
 
+/** Applies a join intent. True: it is new, so it is gossiped on. */
 function takeJoin(swim: SwimState, { time, node }: Join): boolean {
   if (!isValid(swim, time, node)) return false;
   swim.intents.clock.witness(time);
   const member = swim.list.get(node);
-  // For one that has left it is early too: its time would be told as that of the leave, and the leave outlive the return.
+  // The intent is buffered until the member is alive here, also if it is listed as left. Example: bob has left, and
+  // rejoins at time 7. If 7 were stored now, the next push-pull would say "bob, 7, left". Its receiver would date the
+  // leave 8, and that would override the join.
   if (node !== swim.self.name && (member === undefined || member.status === 'left'))
     return time > (swim.intents.statuses.get(node)?.time ?? 0) && keepEarly(swim, node, { time, leaving: false });
   const status = swim.intents.statuses.get(node);
@@ -128,11 +136,12 @@ function takeJoin(swim: SwimState, { time, node }: Join): boolean {
   return true;
 }
 
+/** Buffers an intent that has arrived before its member is alive here. False: it is no newer than the buffered one. */
 function keepEarly(swim: SwimState, name: string, status: IntentStatus): boolean {
   const known = swim.intents.early.get(name);
   if (known !== undefined && status.time <= known.time) return false;
   const heardAt = swim.now;
-  swim.intents.early.delete(name); // so that the map stays in order of hearing
+  swim.intents.early.delete(name); // so that the map stays in order of arrival
   swim.intents.early.set(name, { ...status, heardAt });
   for (const [oldest, intent] of swim.intents.early) {
     const outdated = heardAt - intent.heardAt > recentIntentMs;
@@ -150,7 +159,7 @@ function isValid(swim: SwimState, time: number, name: string): boolean {
 }
 
 function broadcastIntent(swim: SwimState, body: Uint8Array, name: string, isPrune = false): void {
-  // Except to forget a member, grp members need only the messages alive and dead.
+  // Only Serf agents need intents, except for a prune. For grp members, the messages `alive` and `dead` are enough.
   if (!swim.list.hasSerfAgents && !isPrune) return;
   // A leave intent must arrive before the end of the member. Otherwise, a Serf agent counts the leave as a failure.
   broadcast(swim, body, `serf|intent|${name}`, swim.isOriginating || body[0] === leaveType);

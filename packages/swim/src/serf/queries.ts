@@ -21,21 +21,27 @@ import {
 import { broadcast, output, refuse, sendTo } from './send.ts';
 import type { Answerable, Asked, Purpose, QueryMessage } from './state.ts';
 
-// The queries of this node are open until their deadline, or until all members that could respond have done so. Queries
-// of others are taken once, passed on, and get a response if their filters select this node.
+// Serf's queries. One of this node is open until its deadline, or until all members that could respond have done so.
+// One of another member is handled once and gossiped on. It gets a response if its filters select this node.
 
 type ResponseMessage = Extract<SerfMessage, { type: 'query-response' }>;
 const queryFlags = { acknowledge: 1, noBroadcast: 2 } as const;
 export const internalPrefix = '_serf_';
 
-/** gossip interval × 16 × ⌈log10(n + 1)⌉, as Serf has it; counted in whole numbers, so that every engine agrees. */
+/**
+ * The default timeout, as in Serf: gossip interval × 16 × ⌈log10(n + 1)⌉. It uses whole numbers, because `Math.log10`
+ * may differ between engines.
+ */
 export function queryTimeoutMs(gossipIntervalMs: Millis, memberCount: number): Millis {
   let digits = 0;
   for (let power = 1; power < memberCount + 1; power *= 10) digits++;
   return gossipIntervalMs * queryTimeoutFactor * digits;
 }
 
-/** `query-result`, `key-report` or `refused` with this ticket follows, perhaps before this returns. */
+/**
+ * Starts a query. The output `query-result`, `key-report` or `refused` with this ticket follows, perhaps before this
+ * returns.
+ */
 export function askQuery(
   swim: SwimState,
   ticket: number,
@@ -54,7 +60,7 @@ export function askQuery(
   swim.queries.open.set(key, { ticket, purpose, ...expectedAnswers(swim, options, message) });
   swim.queries.deadlines.set(key, swim.now + message.timeoutMs);
   broadcast(swim, body, broadcastKey(message));
-  if (isNew(swim, message) && isMeant(swim, message)) takeQuery(swim, message); // this node is asked like everyone else
+  if (isNew(swim, message) && selectsThisNode(swim, message)) takeQuery(swim, message); // this node is asked like everyone else
 }
 
 export function takeResponse(swim: SwimState, response: ResponseMessage): void {
@@ -84,14 +90,14 @@ export function receiveQuery(swim: SwimState, message: QueryMessage, body: Uint8
     if (body.length <= passOnBytesMax) broadcast(swim, body.slice(), broadcastKey(message));
     else refuse(swim, 'too-long-to-pass-on');
   }
-  if (!isMeant(swim, message)) return;
+  if (!selectsThisNode(swim, message)) return;
   // Responses go to members, or back where the query came from: a forged source must not aim the cluster at a third party.
   const { address } = message.source;
   if (address === from || swim.list.at(address) !== undefined) takeQuery(swim, message);
   else refuse(swim, 'query-source');
 }
 
-/** Responds once; ignored after the deadline. What is too long is refused and counted. */
+/** Responds to a query once, and only before its deadline. A response that is too long is dropped and counted. */
 export function respond(swim: SwimState, queryKey: string, payload: Uint8Array): void {
   const query = swim.queries.answerable.get(queryKey);
   if (query === undefined) return;
@@ -148,7 +154,7 @@ function expectedAnswers(
   };
 }
 
-/** True when it is news. Relayed copies are no news. */
+/** Records an acknowledgement. True if the query was waiting for it, so false for a relayed duplicate. */
 function takeAck(swim: SwimState, asked: Asked, { from }: ResponseMessage): boolean {
   if (asked.acknowledgements.has(from)) return false;
   if (asked.acknowledgements.size >= asked.answersMax) return refuse(swim, 'responses-limit');
@@ -193,7 +199,7 @@ function isNew(swim: SwimState, { time, id }: QueryMessage): boolean {
   return true;
 }
 
-function isMeant(swim: SwimState, { filters }: QueryMessage): boolean {
+function selectsThisNode(swim: SwimState, { filters }: QueryMessage): boolean {
   if (filters.length === 0) return true;
   return readFilters(filters)?.(swim.self) ?? refuse(swim, 'filter');
 }
@@ -260,7 +266,7 @@ function bounded(value: number, min: number, max: number): number {
   return value > min ? Math.min(value, max) : min;
 }
 
-/** One query of the whole cluster. */
+/** Identifies a query in the whole cluster. */
 function queryKeyOf({ time, id }: Pick<QueryMessage, 'time' | 'id'>): string {
   return `${time}.${id}`;
 }
