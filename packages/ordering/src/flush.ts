@@ -1,22 +1,13 @@
 import type { Address, NodeId } from '@grp/core';
 import type { OrderingMember, OrderingView } from './api.ts';
-import { addOtherViews, fallbackCut, hasMissedView, isBaseAmbiguous, isSurvivor, type GivenState } from './merge.ts';
-import {
-  greaterKey,
-  noKey,
-  type FlushMessage,
-  type Key,
-  type MessageOf,
-  type PrepareMessage,
-  type RoundBody,
-  type SenderCut,
-  type SenderState,
-} from './messages.ts';
+import { addOtherViews, fallbackCut, hasMissedView, isBaseAmbiguous, type GivenState } from './merge.ts';
+import type { FlushMessage, MessageOf, PrepareMessage, RoundBody, SenderCut } from './messages.ts';
 import { holdRound, type HeldRound, type SenderLog } from './orders.ts';
 import { fits } from './receiving.ts';
 import { FlushState, paceMembers, refuse, transmit, type Epoch, type MemberState } from './state.ts';
 import { tellTerms } from './terms.ts';
 import { install } from './views.ts';
+import { baseOf, computeCut } from './cut.ts';
 
 // The change to the next view. Its first member leads three steps. It collects the states of all members. It sends the cut, and
 // members fetch missing messages from each other. When all members have everything, it tells them to install the view. So a
@@ -26,7 +17,7 @@ import { install } from './views.ts';
 /** How many bytes of missing rounds are requested at a time. */
 const refillBytes = 262_144;
 
-/** Stops the last view and settles it with the members of this one, of whom this is one. */
+/** Stops the last view, and starts the flush to `target`, which contains this member. */
 export function beginFlush(state: MemberState, target: OrderingView): void {
   const { stored, startedAt, target: earlier } = state.flush;
   const ranks = new Map(target.members.map(({ address }, rank) => [address, rank]));
@@ -68,13 +59,17 @@ export function retryFlush(state: MemberState): void {
   if (target === undefined) return;
   state.timers.set('flush', state.now + state.config.flushRetryMs * Math.max(1, target.members.length / paceMembers));
   askAgain(state);
-  // After 1, 2, 4, … retries. Members that all take themselves for the leader send nothing else that would be compared.
+  // Sends the terms after 1, 2, 4, … retries. If members disagree about the view and each takes itself for the leader,
+  // no other message would show that.
   if (Number.isInteger(Math.log2(state.flush.retryCount++))) tellTerms(state, target, awaited(state, target));
   if (stored?.view.number === target.number) tellReady(state, target, stored.position);
   else if (prepare !== undefined) fetchMissing(state, target, prepare);
 }
 
-/** The leader asks the members that have not responded, or only one whose link may have lost the question. */
+/**
+ * The leader repeats its request to the members that have not responded. With `only`, just to that one, whose link was
+ * reset.
+ */
 export function askAgain(state: MemberState, only?: Address): void {
   const { target, cut, states, ready } = state.flush;
   if (target === undefined || !leads(state, target)) return;
@@ -127,7 +122,8 @@ function tellState(state: MemberState, target: OrderingView): void {
   const { number: view } = target;
   if (!leads(state, target)) tellTerms(state, target, awaited(state, target));
   const { epoch, order, flush, isAble } = state;
-  const heard = (epoch?.logs.findLastIndex(({ have }) => have > 0) ?? -1) + 1; // most members of a large group are silent
+  // In a large group, most members have sent nothing, so the list ends at the last sender.
+  const heard = (epoch?.logs.findLastIndex(({ have }) => have > 0) ?? -1) + 1;
   if (isAble) tellLeader(state, { type: 'able', view });
   tellLeader(state, {
     type: 'state',
@@ -284,100 +280,4 @@ function onInstall(state: MemberState, target: OrderingView, position: number): 
 export function endFlush(state: MemberState): void {
   state.flush = new FlushState();
   state.timers.delete('flush');
-}
-
-/** After this number, the next view starts again from 0. Numbers of different views are never compared. */
-const clockMax = 2 ** 47;
-
-/**
- * Decides what the last view delivers, from the states of all members of the next view. One member computes the cut, and the
- * others use it unchanged.
- *
- * The base is the last view that a survivor has installed, or whose cut all survivors have, because a crashed member may
- * have installed that one. No member has installed any other prepared view, so those are dropped.
- *
- * @param isTotal total order: every round that is delivered also gets its agreed key
- */
-export function computeCut(number: number, given: readonly GivenState[], isTotal: boolean): PrepareMessage {
-  const base = baseOf(given);
-  const survivors = given.filter((member) => isSurvivor(member, base));
-  // A member that only has the cut of the base has no messages of the base.
-  const states = survivors.map(({ rank, state }) => ({ rank, senders: state.base === base ? state.senders : [] }));
-  const position = Math.max(0, ...survivors.map((member) => positionOf(member, base)));
-  const clock = Math.max(0, ...given.map(({ state }) => state.clock));
-  const cut = cutSenders(states, clock, isTotal);
-  return {
-    type: 'prepare',
-    view: number,
-    base,
-    position,
-    clock: cut.clock > clockMax ? 0 : cut.clock,
-    senders: base === 0 ? [] : cut.senders,
-  };
-}
-
-function baseOf(given: readonly GivenState[]): number {
-  const installed = Math.max(0, ...given.map(({ state }) => state.base));
-  const survivors = given.filter((member) => isSurvivor(member, installed));
-  const candidate = survivors[0]?.state.stored ?? 0;
-  const isHeldByAll = survivors.every(({ state }) => state.stored === candidate);
-  return isHeldByAll && candidate > installed ? candidate : installed;
-}
-
-function positionOf({ state }: GivenState, base: number): number {
-  return state.base === base ? state.position : state.storedPosition;
-}
-
-const nothing: SenderState = { floor: 0, floorKey: noKey, have: 0, proposed: 0, decided: 0, keys: [] };
-
-function cutSenders(
-  states: readonly { readonly rank: number; readonly senders: readonly SenderState[] }[],
-  given: number,
-  isTotal: boolean,
-): { senders: SenderCut[]; clock: number } {
-  const senderCount = Math.max(0, ...states.map(({ senders }) => senders.length));
-  const drafts = Array.from({ length: senderCount }, (_, sender) =>
-    draftOf(states.map(({ rank, senders }) => ({ ...(senders[sender] ?? nothing), rank }))),
-  );
-  let clock = given;
-  for (const { keys } of drafts) for (const { counter } of keys) clock = Math.max(clock, counter);
-  // A round without the proposals of all members has no agreed key, so no member has delivered it. Such rounds come last,
-  // with keys above all clocks.
-  const senders = drafts.map(({ count, donor, firstKey, keys }): SenderCut => {
-    if (!isTotal) return { count, donor, firstKey: 1, keys: [] };
-    const missing = Math.max(0, count - (firstKey + keys.length - 1));
-    const last = Array.from({ length: missing }, (): Key => ({ counter: ++clock, proposer: 0 }));
-    return { count, donor, firstKey, keys: [...keys, ...last] };
-  });
-  return { senders, clock };
-}
-
-/** With keys to the last round for which all survivors have proposed, or one of them knows the agreed key. */
-function draftOf(known: readonly (SenderState & { readonly rank: number })[]): SenderCut {
-  const longest = known.reduce((best, state) => (state.have > best.have ? state : best));
-  const decider = known.reduce((best, state) => (state.decided > best.decided ? state : best));
-  const lowest = known.reduce((best, state) => (state.floor > best.floor ? state : best));
-  const proposed = Math.min(...known.map((state) => state.proposed));
-  const isAgreed = Math.min(...known.map(({ decided }) => decided));
-  const keys: Key[] = [];
-  let before = lowest.floorKey;
-  const firstKey = lowest.floor + 1;
-  for (let round = firstKey; round <= Math.max(decider.decided, proposed); round++) {
-    let key: Key;
-    if (round <= decider.decided) key = keyOf(decider, round);
-    else {
-      // Two survivors may both lack what a dead member proposed for the round before; the row of a sender rises anyway.
-      const above = { counter: before.counter + 1, proposer: before.proposer };
-      key = known.reduce((best, state) => greaterKey(best, keyOf(state, round)), above);
-    }
-    keys.push(key);
-    before = key;
-  }
-  const skipped = Math.min(Math.max(0, isAgreed - lowest.floor), keys.length);
-  const { have: count, rank: donor } = longest;
-  return { count, donor, firstKey: firstKey + skipped, keys: keys.slice(skipped) };
-}
-
-function keyOf(state: SenderState, round: number): Key {
-  return state.keys[round - state.floor - 1] ?? noKey;
 }

@@ -6,7 +6,15 @@ import { tagOf } from './merge.ts';
 import { acknowledge, askForGaps, remind, tellAgain } from './receiving.ts';
 import { catchUp, onFull, onWritable, resendDue, tellStable } from './sending.ts';
 import { hasRoom, submitAgain } from './sequencer.ts';
-import { MemberState, refuse, type Effect, type Epoch, type Input, type TimerName } from './state.ts';
+import {
+  MemberState,
+  refuse,
+  resendDoublingsMax,
+  type Effect,
+  type Epoch,
+  type Input,
+  type TimerName,
+} from './state.ts';
 import { onTerms } from './terms.ts';
 import { dropEarly, lastSettled, loseOwn, receiveOrdered, settle } from './views.ts';
 
@@ -61,12 +69,12 @@ export class OrderingMachine implements Machine<Input, Effect> {
     return { messages: this.#state.outbox.length, bytes: this.#state.outboxBytes };
   }
 
-  /** Changes when that advances for which this member waits. Undefined: it waits for nothing. */
+  /** A number that changes whenever the current wait makes progress. Undefined: this member waits for nothing. */
   get progress(): number | undefined {
     return progressOf(this.#state);
   }
 
-  /** What it waits for, in words. Undefined: the program holds it. */
+  /** What this member waits for, in words. Undefined: it is a sequencer that the program has put on hold. */
   get waitsFor(): string | undefined {
     return waitsFor(this.#state);
   }
@@ -164,7 +172,7 @@ function onTimer(state: MemberState, timer: TimerName): void {
   }
   if (epoch === undefined || state.flush.target !== undefined) return;
   if (timer === 'submit' && epoch.submissions !== undefined) {
-    epoch.submissions.attempts = Math.min(epoch.submissions.attempts + 1, 4);
+    epoch.submissions.attempts = Math.min(epoch.submissions.attempts + 1, resendDoublingsMax);
     submitAgain(state, epoch);
   } else if (timer === 'catch-up') catchUp(state, epoch);
   else if (timer === 'resend') resendDue(state, epoch);

@@ -59,7 +59,7 @@ const payloads = list(bytes, payloadsMax);
 const marks = {
   /** Received without a gap. */
   have: number,
-  /** With an agreed number, without a gap; equal to `have` in the other orders. */
+  /** Rounds with an agreed number, without a gap. In FIFO and causal order, equal to `have`. */
   decided: number,
   delivered: number,
   /** Delivered by all members, so no longer kept. */
@@ -153,7 +153,7 @@ const bodies = {
   /** `position`: messages delivered by the group at the end of the cut; 0: not counted by this member. */
   ready: record({ position: number }),
   install: record({ position: number }),
-  /** What the sender has for this view: see `terms.ts`. */
+  /** The sender's members and settings for this view, so that differences are found: see `terms.ts`. */
   terms: record({
     isAnswer: number,
     memberSet: number,
@@ -286,7 +286,7 @@ export function decodeMessage(encoded: Uint8Array): Message | Malformed {
   return encoded[1] === sequencedPrepare ? Object.assign(message, { isSequenced: true }) : message;
 }
 
-/** What holds for each message that a member could have sent: numbers that start at 1 are not 0, and marks are in order. */
+/** Checks that every honest message passes: numbers that start at 1 are not 0, and marks are in order. */
 const rules: { readonly [Type in Kind]?: (message: MessageOf<Type>) => boolean } = {
   data: (message) => isRound(message) && message.stable < message.round,
   propose: (message) => message.round > 0 && message.counters.length > 0 && areMarks(message),

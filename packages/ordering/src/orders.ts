@@ -27,10 +27,13 @@ export function holdRound(body: RoundBody, sender: number): HeldRound {
   return { round, firstSequence, counter, vector, payloads, sender, bytes, key: noKey, proposal: 0 };
 }
 
-/** The memory that a round is counted with: its payloads and some bytes for each object. */
+const roundOverheadBytes = 64;
+const payloadOverheadBytes = 16;
+
+/** The estimated memory of a round: its payloads and some bytes for each object. */
 export function roundBytes(payloads: readonly Uint8Array[]): number {
-  let bytes = 64;
-  for (const payload of payloads) bytes += payload.length + 16;
+  let bytes = roundOverheadBytes;
+  for (const payload of payloads) bytes += payload.length + payloadOverheadBytes;
   return bytes;
 }
 
@@ -39,7 +42,8 @@ export function roundBytes(payloads: readonly Uint8Array[]): number {
  * gap is filled, and keeps rounds that another member may need.
  */
 export class SenderLog {
-  // floor ≤ delivered ≤ decided ≤ proposed ≤ have; kept are the rounds floor+1 … have and those ahead of a gap.
+  // Invariant: floor ≤ delivered ≤ decided ≤ proposed ≤ have. The log keeps the rounds floor+1 … have, and those after
+  // a gap.
   floor = 0;
   delivered = 0;
   decided = 0;

@@ -3,16 +3,19 @@ import type { Gap, OrderingMember } from './api.ts';
 import { compareKeys, greaterKey, noKey, type MessageOf, type RoundBody } from './messages.ts';
 import { CausalOrder, holdRound, roundBytes, type HeldRound, type SenderLog } from './orders.ts';
 import { areSenders } from './sequencer.ts';
-import { arm, refuse, transmit, type Debt, type Epoch, type MemberState } from './state.ts';
+import { arm, refuse, resendDoublingsMax, transmit, type Debt, type Epoch, type MemberState } from './state.ts';
 
 // The receiving side of a view: checks messages, requests missing rounds, proposes numbers and acknowledges.
+
+/** How often the requests for a gap double `gapMs` at most. */
+const gapDoublingsMax = 16;
 
 export function onData(state: MemberState, epoch: Epoch, sender: number, data: MessageOf<'data'>): void {
   const log = epoch.logs[sender] as SenderLog;
   log.raiseFloor(data.stable);
   const reason = problemOf(state, epoch, sender, data);
   if (reason !== undefined) return refuse(state, reason);
-  if (!log.insert(holdRound(data, sender))) return repeat(state, epoch, sender, data.round);
+  if (!log.insert(holdRound(data, sender))) return onDuplicate(state, epoch, sender, data.round);
   state.counters.roundsReceived++;
   epoch.held++;
   for (let next = log.advance(); next !== undefined; next = log.advance()) {
@@ -89,18 +92,18 @@ export function flushProposals(state: MemberState, epoch: Epoch): void {
 
 // A duplicate means that the sender does not know that the round has arrived. Sends it the same proposal or the marks
 // again.
-function repeat(state: MemberState, epoch: Epoch, sender: number, round: number): void {
+function onDuplicate(state: MemberState, epoch: Epoch, sender: number, round: number): void {
   const { total, isPair, logs } = epoch;
   const log = logs[sender] as SenderLog;
   const held = log.get(round);
   const isWanted = isPair || round > log.decided;
   if (total !== undefined && held !== undefined && isWanted && round <= log.proposed)
     return offer(state, epoch, sender, held);
-  owe(state, epoch, sender);
+  acknowledgeNow(state, epoch, sender);
 }
 
 /** Sends the marks to this sender at once. */
-function owe(state: MemberState, epoch: Epoch, sender: number): void {
+function acknowledgeNow(state: MemberState, epoch: Epoch, sender: number): void {
   (epoch.debts[sender] as Debt).untold = Infinity;
   state.timers.set('ack', state.now);
 }
@@ -122,7 +125,7 @@ export function onFinal(state: MemberState, epoch: Epoch, sender: number, messag
   }
   decide(state, epoch, sender);
   log.raiseFloor(message.stable);
-  if (isRepeated) owe(state, epoch, sender);
+  if (isRepeated) acknowledgeNow(state, epoch, sender);
 }
 
 function decide(state: MemberState, { logs, debts, total }: Epoch, sender: number): void {
@@ -156,7 +159,7 @@ export function tellAgain(state: MemberState, epoch: Epoch, sender: number): voi
   const log = epoch.logs[sender] as SenderLog;
   for (let round = log.decided + 1; round <= log.proposed; round++)
     offer(state, epoch, sender, log.get(round) as HeldRound);
-  if (log.have > 0 && epoch.rank !== sender) owe(state, epoch, sender);
+  if (log.have > 0 && epoch.rank !== sender) acknowledgeNow(state, epoch, sender);
 }
 
 /** The `ack` timer. */
@@ -177,7 +180,7 @@ export function remind(state: MemberState, epoch: Epoch): void {
     return sender !== epoch.rank && floor !== delivered;
   });
   for (const sender of kept) tell(state, epoch, sender, 0);
-  epoch.floorAttempts = kept.length > 0 ? Math.min(epoch.floorAttempts + 1, 4) : 0;
+  epoch.floorAttempts = kept.length > 0 ? Math.min(epoch.floorAttempts + 1, resendDoublingsMax) : 0;
   if (kept.length > 0) state.timers.set('floor', state.now + state.config.resendMs * 2 ** epoch.floorAttempts);
 }
 
@@ -205,7 +208,7 @@ export function askForGaps(state: MemberState, epoch: Epoch): void {
     if (gapSince === undefined) continue;
     const dueAt = (): Millis => gapSince + config.gapMs * 2 ** debt.askedCount;
     if (dueAt() <= now) {
-      debt.askedCount = Math.min(debt.askedCount + 1, 16);
+      debt.askedCount = Math.min(debt.askedCount + 1, gapDoublingsMax);
       tell(state, epoch, sender, (epoch.logs[sender] as SenderLog).firstAhead() - 1);
     }
     if (now - gapSince >= config.gapReportMs && !debt.isReported) {

@@ -2,7 +2,7 @@ import { invariant, type Address, type Millis } from '@grp/core';
 import { greaterKey, type Key, type Marks, type MessageOf } from './messages.ts';
 import { holdRound, type HeldRound } from './orders.ts';
 import { submitAgain, takeOrdered, takeOwn } from './sequencer.ts';
-import { arm, refuse, transmit, type Epoch, type MemberState, type Receiver } from './state.ts';
+import { arm, refuse, resendDoublingsMax, transmit, type Epoch, type MemberState, type Receiver } from './state.ts';
 
 // The sending side of a view: forms rounds, collects proposals, sends rounds again, and finds out which are stable.
 
@@ -17,7 +17,7 @@ export function sendRounds(state: MemberState, epoch: Epoch): boolean {
   return epoch.own.have > before;
 }
 
-/** Messages that wait for a round. In a view with a sequencer, only that one sends rounds. */
+/** Messages that wait for a round. If the view has a sequencer, no other member sends rounds. */
 function waitingCount(state: MemberState, { isSequenced, sequencer }: Epoch): number {
   return isSequenced ? (sequencer?.waiting.length ?? 0) : state.outbox.length;
 }
@@ -35,7 +35,8 @@ function maySend(state: MemberState, epoch: Epoch): boolean {
   );
 }
 
-// The sequencer of a minority would otherwise order messages that the majority never delivers.
+// A sequencer stops when no majority has acknowledged a round within `resendMs`. In a minority, it would otherwise
+// order messages that the majority never delivers.
 function hasMajority({ now, config, isHeld }: MemberState, epoch: Epoch): boolean {
   const { doubtful, receivers } = epoch;
   if (epoch.isSequenced && isHeld) return false;
@@ -65,7 +66,7 @@ function sendRound(state: MemberState, epoch: Epoch): void {
     receiver.told = epoch.stable;
     receiver.handed = round;
   }
-  state.timers.delete('stable'); // this round has told it
+  state.timers.delete('stable'); // the round carries the stable mark
   awaitProgress(state, epoch);
 }
 
@@ -167,7 +168,7 @@ export function onMarks(state: MemberState, epoch: Epoch, receiver: Receiver, ma
     receiver.told = Math.min(receiver.told, marks.floor);
     tellStableLater(state, epoch);
   }
-  if (delivered <= epoch.stable) settleRounds(state, epoch); // other members do not hold the stable mark back
+  if (delivered <= epoch.stable) settleRounds(state, epoch); // only a receiver at the stable mark can raise it
 }
 
 /**
@@ -208,7 +209,7 @@ export function tellStable(state: MemberState, { receivers, stable, view }: Epoc
   transmit(state, to, { type: 'stable', view: view.number, stable });
 }
 
-// The time to respond starts now for members that had everything until now.
+// Restarts the resend timeout of the receivers that were up to date before this message.
 function awaitProgress(state: MemberState, { own, receivers }: Epoch): void {
   for (const receiver of receivers) {
     const { have, decided } = receiver.marks;
@@ -228,7 +229,7 @@ export function resendDue(state: MemberState, epoch: Epoch): void {
     const hasAll = marks.have >= own.have && marks.decided >= own.decided && firstWithout(epoch, rank) === undefined;
     if (hasAll) continue;
     if (dueAt(receiver) <= now) {
-      receiver.attempts = Math.min(receiver.attempts + 1, 4);
+      receiver.attempts = Math.min(receiver.attempts + 1, resendDoublingsMax);
       receiver.progressAt = now;
       resend(state, epoch, receiver);
     }
@@ -237,7 +238,7 @@ export function resendDue(state: MemberState, epoch: Epoch): void {
   if (next < Infinity) timers.set('resend', next);
 }
 
-/** The oldest round that this member has not proposed for. */
+/** The oldest own round for which the member with this rank has not proposed. */
 function firstWithout({ polls }: Epoch, rank: number): number | undefined {
   return polls.find(({ heard }) => !heard.has(rank))?.round;
 }

@@ -26,7 +26,7 @@ export class MemberState {
   /** The time of this step. */
   now: Millis = 0;
   readonly timers = new Deadlines<TimerName>();
-  /** What this step asks for, in order. */
+  /** The effects of this step, in order. */
   effects: Effect[] = [];
   /** Own messages that have not been sent yet, and their bytes. */
   outbox: Uint8Array[] = [];
@@ -42,7 +42,7 @@ export class MemberState {
   isExcluded = false;
   /** The last installed view, also after an exclusion. */
   lastInstalled: OrderingView | undefined;
-  /** Its tag, or that of the last view under an earlier id; 0: none. See `merge.ts`. */
+  /** The tag of `lastInstalled`, or of the last view under an earlier id of this member; 0: none. See `merge.ts`. */
   lastViewTag = 0;
   /** By member, the last two views with it that were installed here. The member that left first comes first. */
   readonly sharedViews = new Map<string, readonly [before: number, last: number]>();
@@ -83,6 +83,9 @@ export class MemberState {
 
 /** With more members than this, each one acknowledges less often: a message to all would cause as many acks. */
 export const paceMembers = 16;
+
+/** How often a retry doubles `resendMs` at most. */
+export const resendDoublingsMax = 4;
 
 /** An installed view at one member. A rank is the index of a member in the view. */
 export class Epoch {
@@ -130,10 +133,11 @@ export class Epoch {
   readonly debts: readonly Debt[];
   /** Ranks of the senders for whose rounds this step has proposed numbers. */
   proposedTo: number[] = [];
+  /** How often in a row the timer `floor` has repeated acks. */
   floorAttempts = 0;
   /** Rounds that this member receives before it acknowledges them at once. */
   readonly ackRounds: number;
-  /** The time after which it acknowledges fewer. */
+  /** The longest delay of an ack for fewer rounds than `ackRounds`. */
   readonly ackDelayMs: Millis;
 
   /** Only in a view with a sequencer. */
@@ -163,7 +167,7 @@ export class Epoch {
     const pace = Math.max(1, members.length / paceMembers);
     this.ackRounds = Math.max(config.ackRounds, Math.min(config.ackRounds * pace, config.windowRoundsMax / 4));
     const delayMs = Math.max(config.ackDelayMs, Math.min(config.ackDelayMs * pace, config.resendMs / 4));
-    // The members take turns: the sender would lose some of a hundred acks that arrive at the same time.
+    // Each rank has its own delay, because the sender would lose some of a hundred acks that arrive at the same time.
     this.ackDelayMs = pace === 1 ? delayMs : delayMs * (0.5 + this.rank / members.length / 2);
     if (!this.isSequenced) return;
     this.submissions = new Submissions(state.lastSequence - state.outbox.length);
@@ -202,7 +206,7 @@ export interface Poll {
   greatest: Key;
 }
 
-/** What this member must tell a sender, and what it expects from it. */
+/** What this member still has to send to one sender (acks, proposals), and what it is missing from it. */
 export class Debt {
   /** Rounds received since marks were last sent to the sender. Infinity: send them at once. */
   untold = 0;
@@ -245,7 +249,7 @@ class Submissions {
   }
 }
 
-/** The messages of all members, in the order in which their sequencer has received them: the order of delivery. */
+/** The state of the sequencer. It orders the messages of all members as they arrive. */
 class SequencerState {
   /** The sequence of the next message of each member, by rank. */
   readonly next = new Map<number, number>();
@@ -281,7 +285,9 @@ export class FlushState {
 
   // What the leader, the first member of the target, has heard, by rank.
   readonly states = new Map<number, MessageOf<'state'>>();
+  /** Members that can work with a sequencer. */
   readonly able = new Set<number>();
+  /** Members that have all rounds of the cut, each with its position after the cut. */
   readonly ready = new Map<number, number>();
   /** The cut that it has sent. */
   cut: PrepareMessage | undefined;
@@ -293,7 +299,7 @@ export class FlushState {
 /** The one timer of each kind. */
 export type TimerName = 'resend' | 'stable' | 'ack' | 'floor' | 'gap' | 'catch-up' | 'submit' | 'flush';
 
-/** Asks for the message to be sent to each of these peers. */
+/** Emits the effect that sends the message to each of these peers. */
 export function transmit({ effects }: MemberState, to: readonly Address[], message: Message): void {
   if (to.length > 0) effects.push({ type: 'transmit', to, message });
 }

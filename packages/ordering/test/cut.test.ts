@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { computeCut } from '../src/flush.ts';
+import { computeCut } from '../src/cut.ts';
 import type { GivenState } from '../src/merge.ts';
 import type { Key, MessageOf, SenderState } from '../src/messages.ts';
 
