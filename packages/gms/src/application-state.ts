@@ -57,7 +57,7 @@ export function valueState<State>(state: ValueState<State>): StateTransfer {
   };
   const transfer: DigestedState = {
     capture: () => [encoded(codec)],
-    // Of the value as a new member would get it. The bytes depend on the order of keys.
+    // Hashes the decoded value, as a new member would get it, because the encoded bytes depend on the order of keys.
     [stateDigest]: async () => digestOf(await codec.decode(encoded(comparedCodec)), true),
     async restore(chunks) {
       const parts: Uint8Array[] = [];
@@ -83,7 +83,8 @@ const stateCodec: Codec = {
     try {
       return encodeState(value).bytes;
     } catch {
-      // A group has no log to keep instead. So a new member gets what can be written, with a warning.
+      // A group has no log that could replace the state. So a new member gets what the older format can hold, with a
+      // warning.
       return encodeOlderState(value).bytes;
     }
   },
@@ -156,7 +157,10 @@ export class Captures {
     this.#ports = ports;
   }
 
-  /** Called between two deliveries. The application has the state at this position when its readers get there. */
+  /**
+   * Called between two deliveries. If readers of `messages()` or `events()` are behind, the capture waits until they
+   * have reached this position.
+   */
   capture(donation: number, receiver: Receiver): void {
     const { state, listeners } = this.#ports;
     this.#receivers.set(donation, receiver);

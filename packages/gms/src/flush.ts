@@ -12,21 +12,30 @@ import {
   silentApplicants,
 } from './membership.ts';
 import type { AcceptedProposal, Ballot, ControlBody, ProposedMember, Proposal } from './messages.ts';
-import type { ViewTable } from './log.ts';
+import type { ViewTable } from './view-table.ts';
 import { drop, emit, logEvent, mayRepeat, send, type FlushAnswer, type GroupState, type Proposing } from './state.ts';
 
 type Message<Kind extends ControlBody['kind']> = Extract<ControlBody, { kind: Kind }>;
 
 /** The longest time that a flush waits for applicants to confirm. It must exceed a round trip, also between regions. */
 const applicantsMs = 250;
+/** A join within this time after another one is gathered for `gatherBusyMs`. */
 const joinBurstMs = 1_000;
+/** The pause between two attempts to take a flush over. */
 const takeOverMs = 50;
+/** The largest factor by which later rounds extend the flush timeout. */
 const backoffMax = 8;
+/** Each rank waits this much longer for the proposer, so that usually only one member takes over. */
+const rankStaggerMs = 100;
+/** A rejected proposer tries again after this time, plus a random part of the jitter. */
+const rejectedRetryMs = 5;
+const rejectedJitterMs = 50;
 
-// The change from one view to the next, which gives all its members the same messages. The members of the last view decide it with single-decree Paxos (Lamport 1998).
-// `propose` and `promise` collect which messages each member has and what it has accepted. `sync` and `accepted` give the
-// same messages to all members of the next view. `install` announces the decision. A proposer with a higher ballot can
-// take over at any time. It adopts what may have been decided already.
+// The change from one view to the next, which gives all its members the same messages. The members of the last view
+// decide it with single-decree Paxos (Lamport 1998). `propose` and `promise` collect which messages each member has and
+// what it has accepted. `sync` and `accepted` give the same messages to all members of the next view. `install`
+// announces the decision. A proposer with a higher ballot can take over at any time. It adopts what may have been
+// decided already.
 
 /** Called after all inputs of a step. Starts a flush if the view must change and this member leads. */
 export function proposeIfDue(group: GroupState): void {
@@ -130,7 +139,7 @@ export function onReject(group: GroupState, { promised }: Message<'reject'>): vo
   const yields = promised.rank < table.selfRank && rival !== undefined && !isOut(group, rival.id);
   // A proposer that does not yield waits a random time, so that two of them do not keep interrupting each other.
   if (yields) armTimeout(group);
-  else deadlines.set('retry', now + 5 + below(options.random, 50));
+  else deadlines.set('retry', now + rejectedRetryMs + below(options.random, rejectedJitterMs));
 }
 
 export function onSync(group: GroupState, from: Address, { ballot, proposal }: Message<'sync'>): void {
@@ -243,7 +252,7 @@ function block(group: GroupState): void {
 function armTimeout(group: GroupState): void {
   const { deadlines, now, config, table, flush } = group;
   const backoff = Math.min(2 ** ((flush.promised?.round ?? 1) - 1), backoffMax);
-  deadlines.set('flush', now + backoff * (config.flushTimeoutMs + 100 * (table?.selfRank ?? 0)));
+  deadlines.set('flush', now + backoff * (config.flushTimeoutMs + rankStaggerMs * (table?.selfRank ?? 0)));
 }
 
 function missing(
@@ -281,8 +290,8 @@ function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): vo
   if (missing(group, table, own).length > 0) return;
   let goingOn = continuingRanks(group, table, own);
   if (!isQuorum(goingOn.length, table.size, options.quorum)) {
-    // There is no majority without the members that were slow or silent, and they have responded now.
-    for (const rank of own.promises.keys()) unmarkFailed(group, (table.view.members[rank] as { id: NodeId }).id);
+    // There is no quorum without the members that were marked as slow or silent. Those that have promised count again.
+    for (const rank of own.promises.keys()) unmarkFailed(group, table.memberAt(rank).id);
     goingOn = continuingRanks(group, table, own);
     if (!isQuorum(goingOn.length, table.size, options.quorum)) return;
   }
@@ -302,13 +311,13 @@ function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): vo
   own.accepts.add(table.selfRank);
   for (const [rank, { received }] of own.promises) {
     if (rank === table.selfRank) continue;
-    sendSync(group, own.ballot, own.proposal, (table.view.members[rank] as { address: Address }).address, received);
+    sendSync(group, own.ballot, own.proposal, table.memberAt(rank).address, received);
   }
   for (const { id } of silentApplicants(group, own.since)) noteUnreached(group, id);
 }
 
 function continuingRanks(group: GroupState, table: ViewTable, own: Proposing): number[] {
-  const isIn = (rank: number): boolean => !isOut(group, (table.view.members[rank] as { id: NodeId }).id);
+  const isIn = (rank: number): boolean => !isOut(group, table.memberAt(rank).id);
   return [...own.promises.keys()].filter(isIn).toSorted((a, b) => a - b);
 }
 
@@ -381,7 +390,7 @@ function decide(group: GroupState, table: ViewTable, own: Proposing, proposal: P
   const goingOn = proposal.members.filter(({ id }) => id !== group.self.id);
   for (const { address } of goingOn) send(group, address, { kind: 'install', proposal });
   for (const rank of own.promises.keys()) {
-    const { id, address } = table.view.members[rank] as { id: NodeId; address: Address };
+    const { id, address } = table.memberAt(rank);
     if (rank === table.selfRank || proposal.members.some((member) => member.id === id)) continue;
     send(group, address, { kind: 'install', proposal }); // it leaves, or is left out
   }

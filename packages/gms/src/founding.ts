@@ -1,7 +1,9 @@
 import { decideFounding, defined, invariant, type Address, type Millis } from '@grp/core';
 import { chooseFounder } from './history.ts';
-import type { ControlBody, JoinRefusal, Stamp, StatePosition } from './messages.ts';
-import { hashText, type ViewTable } from './log.ts';
+import type { ControlBody, JoinRefusal, StatePosition } from './messages.ts';
+import type { Stamp } from './frames.ts';
+import type { ViewTable } from './view-table.ts';
+import { hashText } from './order-hash.ts';
 import { drop, emit, mayRepeat, type GroupState } from './state.ts';
 
 type JoinMessage = Extract<ControlBody, { kind: 'join' }>;

@@ -60,10 +60,13 @@ import type { JoinDelay } from './status.ts';
 import { gmsError } from './errors.ts';
 import { Listeners } from './listeners.ts';
 import { GroupMachine } from './machine.ts';
-import { decode, eachPayload, encode, frameBytesMin } from './messages.ts';
+import { decode, encode } from './messages.ts';
+import { eachPayload, frameBytesMin } from './frames.ts';
 import { Outbox } from './outbox.ts';
-import { failureOf, Joining, Receipts, type SeedLookup } from './promises.ts';
-import { OrderHash, type Batch } from './log.ts';
+import { failureOf, Joining, type SeedLookup } from './joining.ts';
+import { Receipts } from './receipts.ts';
+import type { Batch } from './log.ts';
+import { OrderHash } from './order-hash.ts';
 
 /**
  * Creates a member of a group. It does nothing before `join()`.

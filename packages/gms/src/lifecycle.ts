@@ -54,7 +54,9 @@ import {
 import { askToLeave, isLeaving, isOut, noteUnheard, resetMembership, speaker, updateMembership } from './membership.ts';
 import type { ControlBody, GroupMessage, PresenceBody, Proposal } from './messages.ts';
 import { beginDeliveries, clearEarly, confirmView, deliver, queueView, stopMulticast } from './multicast.ts';
-import { hashText, RequestCounts, Log, ViewTable } from './log.ts';
+import { RequestCounts, Log } from './log.ts';
+import { ViewTable } from './view-table.ts';
+import { hashText } from './order-hash.ts';
 import {
   beginTransfer,
   checkDonor,
@@ -92,8 +94,9 @@ export function becomeMember(group: GroupState, lineage: number, proposal: Propo
 }
 
 /**
- * True: this node was in another group since its request, so the leader would wait for ever for messages that it no longer
- * has. A leader of 0.3.0 repeats that number in each view. The second one is accepted, or the views would never end.
+ * Whether to decline a view that expects requests which this node no longer has, because it was in another group
+ * meanwhile. The leader would wait for them for ever. Only the first such view is declined: a leader of 0.3.0 repeats
+ * the number in each view, so the view changes would never end.
  */
 function declineOutdated({ own, search }: GroupState, epoch: number, nextRequest: number): boolean {
   if (nextRequest >= own.firstKept) return false;
@@ -209,7 +212,8 @@ export function yieldTo(group: GroupState, table: ViewTable, survivor: Address, 
   if (group.isSettled) emit(group, { type: 'yielded', view: table.view.id, to: survivor });
   dropOut(group, epoch, survivor);
 
-  // If the winner ends before this member has joined it, a state of the winner must still come first.
+  // This group was fenced. Its state gets view 0, so that any state of the winning group ranks higher, even if that
+  // group ends before this member has joined it.
   const hasLost = table.rankAt(survivor) === undefined;
   if (hasLost && group.kept?.lineage === table.stamp.lineage) group.kept = { ...group.kept, view: 0 };
 }
@@ -307,7 +311,8 @@ function goOut(group: GroupState, table: ViewTable, proposal: Proposal, broughtB
   const { log } = group;
   if (log.received >= proposal.cut && log.delivered <= proposal.cut && group.isSettled) {
     log.truncate(proposal.cut);
-    group.blockedAt = proposal.cut; // all members have these, so also with `safe`
+    // All members have the messages up to the cut, so they are delivered with `safe`, too.
+    group.blockedAt = proposal.cut;
     log.stable = proposal.cut;
     deliver(group);
   }
@@ -404,8 +409,8 @@ function forgetFlush(group: GroupState): void {
   for (const key of ['retry', 'flush'] as const) group.deadlines.delete(key);
 }
 
-// A graceful leave. This member repeats its wish until a view without it is decided. Then it waits until the others have
-// installed that view, because otherwise they would have to detect its end as a crash.
+// A graceful leave. This member repeats its request until a view without it is decided. Then it waits until the others
+// have installed that view, because otherwise they would have to detect its end as a crash.
 
 /** Tells the leader, and repeats it until the view has changed. */
 function announceLeave(group: GroupState, table: ViewTable): void {
@@ -428,7 +433,10 @@ function beginDeparture(group: GroupState, table: ViewTable, proposal: Proposal,
   if (waiting.size === 0) endDeparture(group);
 }
 
-/** Responds to a member that counts this node to a view that it is not in. Otherwise that group would wait for this node. */
+/**
+ * Tells the sender that this node is not a member, although the sender's view lists it. Otherwise that group would wait
+ * for this node.
+ */
 export function declineMembership(group: GroupState, from: Address, message: GroupMessage): void {
   const { self } = group;
   if (message.kind !== 'propose' && message.kind !== 'sync' && message.kind !== 'install') return;

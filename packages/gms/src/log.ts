@@ -1,15 +1,11 @@
-import { invariant, type Address, type NodeId } from '@grp/core';
-import { fnv1a } from '@grp/core/wire';
-import type { GroupMember, View } from './api.ts';
-import {
-  eachPayload,
-  segmentsOf,
-  type OrderedMessage,
-  type Proposal,
-  type RequestCount,
-  type Segment,
-  type Stamp,
-} from './messages.ts';
+import { invariant, type NodeId } from '@grp/core';
+import type { RequestCount } from './messages.ts';
+import { eachPayload, segmentsOf, type OrderedMessage, type Segment } from './frames.ts';
+import { OrderHash, type HashState } from './order-hash.ts';
+import type { ViewTable } from './view-table.ts';
+
+/** The list of batches is compacted when this many slots, and half of all, are free. */
+const freeSlotsMin = 64;
 
 /** One ordered frame of the log, and the view in which its messages are delivered. */
 export interface Batch {
@@ -36,7 +32,7 @@ export class Log {
   /** Bytes of the batches that are kept. */
   bytes = 0;
   // A deque: from `#head` on, in order. Batches before it are free.
-  #batches: Batch[] = [];
+  #batches: (Batch | undefined)[] = [];
   #head = 0;
   /** Index of the first batch that was not delivered. */
   #next = 0;
@@ -85,10 +81,10 @@ export class Log {
       if (batch === undefined || batch.last > limit) break;
       const { frame } = batch.message;
       this.bytes -= frame.length;
-      this.#batches[this.#head++] = undefined as unknown as Batch;
+      this.#batches[this.#head++] = undefined;
       frames.push(frame);
     }
-    if (this.#head < 64 || this.#head * 2 < this.#batches.length) return frames;
+    if (this.#head < freeSlotsMin || this.#head * 2 < this.#batches.length) return frames;
     this.#batches = this.#batches.slice(this.#head);
     this.#next -= this.#head;
     this.#head = 0;
@@ -224,117 +220,4 @@ export class RequestCounts {
     const gone = list.filter(({ id }) => !members.has(id)).map(({ id }) => id);
     return new RequestCounts(new Map(list.map(({ id, next }) => [id, next])), gone);
   }
-}
-
-/** A view with tables for fast access. Never changes. */
-export class ViewTable {
-  readonly view: View;
-  readonly proposal: Proposal;
-  readonly stamp: Stamp;
-  /** By rank: 32 bits of each member's id, for the hash of the log. */
-  readonly hashes: Int32Array;
-  /** The rank of this member. */
-  readonly selfRank: number;
-  /** The addresses of the other members, by rank. */
-  readonly others: readonly Address[];
-  readonly #ranks = new Map<Address, number>();
-  readonly #ids = new Map<NodeId, number>();
-
-  constructor(proposal: Proposal, lineage: number, self: GroupMember) {
-    const members = proposal.members.map(({ id, name, address }) => ({ id, name, address }));
-    this.proposal = proposal;
-    this.view = { id: proposal.epoch, members };
-    this.stamp = { lineage, epoch: proposal.epoch };
-    this.hashes = Int32Array.from(members, ({ id }) => hashText(id));
-    this.selfRank = members.findIndex(({ id }) => id === self.id);
-    this.others = members.filter(({ id }) => id !== self.id).map(({ address }) => address);
-    for (const [rank, { id, address }] of members.entries()) {
-      this.#ranks.set(address, rank);
-      this.#ids.set(id, rank);
-    }
-  }
-
-  get size(): number {
-    return this.view.members.length;
-  }
-
-  /** The first member. It numbers the messages of this view. */
-  get leader(): GroupMember {
-    return this.view.members[0] as GroupMember;
-  }
-
-  get isLeader(): boolean {
-    return this.selfRank === 0;
-  }
-
-  rankAt(address: Address): number | undefined {
-    return this.#ranks.get(address);
-  }
-
-  rankOf(id: NodeId): number | undefined {
-    return this.#ids.get(id);
-  }
-}
-
-/** Two lanes of 32 bits. */
-export type HashState = readonly [high: number, low: number];
-
-export const emptyHash: HashState = [0x6a09e667, 0xbb67ae85 | 0];
-
-/**
- * A 64-bit hash over sequence, sender and payload of all messages. It uses four bytes per step, in turn for each of the
- * two lanes, and mixes the lanes after each message. It finds differences between members, but an attacker could forge
- * it.
- */
-export class OrderHash {
-  #high: number;
-  #low: number;
-
-  constructor([high, low]: HashState = emptyHash) {
-    this.#high = high;
-    this.#low = low;
-  }
-
-  get state(): HashState {
-    return [this.#high, this.#low];
-  }
-
-  /** 16 hexadecimal digits. */
-  get hex(): string {
-    return hex(this.#high) + hex(this.#low);
-  }
-
-  /** Adds a message. Its payload is in `view` from `start` to `end`. */
-  add(sequence: number, sender: number, view: DataView, start: number, end: number): void {
-    let high = stir(this.#high, (sequence % 0x1_0000_0000) | 0);
-    let low = stir(this.#low, sender ^ (sequence / 0x1_0000_0000));
-    let at = start;
-    for (; at + 8 <= end; at += 8) {
-      high = stir(high, view.getInt32(at, true));
-      low = stir(low, view.getInt32(at + 4, true));
-    }
-    if (at + 4 <= end) {
-      high = stir(high, view.getInt32(at, true));
-      at += 4;
-    }
-    let tail = end - start; // the length, so that bytes cannot move from one message to the next
-    for (; at < end; at++) tail = (tail << 8) ^ view.getUint8(at) ^ (tail >>> 24);
-    low = stir(low, tail);
-    this.#high = (high + low) | 0;
-    this.#low = low ^ ((this.#high << 13) | (this.#high >>> 19));
-  }
-}
-
-function stir(lane: number, word: number): number {
-  const mixed = Math.imul(lane ^ word, 0x85ebca6b);
-  return mixed ^ (mixed >>> 15);
-}
-
-/** 32 bits of a name (FNV-1a over UTF-16 units, then mixed), for hashes and group lineages. */
-export function hashText(text: string | NodeId): number {
-  return stir(fnv1a(text), text.length) >>> 0;
-}
-
-function hex(lane: number): string {
-  return (lane >>> 0).toString(16).padStart(8, '0');
 }

@@ -64,7 +64,7 @@ import {
   takeEarly,
   watchQueue,
 } from './multicast.ts';
-import type { ViewTable } from './log.ts';
+import type { ViewTable } from './view-table.ts';
 import { onExcluded, onOvertakeDeadline, overtakeRivals, recheckRivals, sendExcluded } from './sides.ts';
 import {
   onCaptured,
@@ -124,7 +124,7 @@ export class GroupMachine implements Machine<Input, Effect> {
     return this.#group.flush.isMinority;
   }
 
-  /** Who is missing then, and how the group can continue. */
+  /** Who is missing while `isMinority`, and how the group can continue. */
   get minorityAdvice(): string {
     return minorityAdvice(this.#group);
   }
@@ -134,7 +134,7 @@ export class GroupMachine implements Machine<Input, Effect> {
     return isWaiting(this.#group);
   }
 
-  /** Whom it waits for then. Undefined: the wait ends by itself at a known time. */
+  /** Whom it waits for while `isWaiting`. Undefined: the wait ends by itself at a known time. */
   get stall(): Stall | undefined {
     return stallOf(this.#group);
   }
@@ -285,7 +285,7 @@ function takeFromApplication(group: GroupState, input: Input): void {
   }
 }
 
-/** Everything that does not wait for one message: orders, delivers, and continues ongoing work. */
+/** The work at the end of each step: orders, delivers, and continues transfers, flushes and leaves. */
 function endStep(group: GroupState): void {
   const { table, isSettled } = group;
   do orderAndDeliver(group);
@@ -437,7 +437,7 @@ function onDeadline(group: GroupState, key: DeadlineKey): void {
   }
 }
 
-// Only these two messages lead into a group. Members of 0.2.0 name no cluster.
+// Only `join` and `presence` have a label, because only they lead into a group. Members of 0.2.0 send none.
 function isOfOtherCluster({ options }: GroupState, { label }: { readonly label?: string | undefined }): boolean {
   return label !== undefined && label !== (options.label ?? label);
 }
@@ -487,7 +487,7 @@ function onDecided(group: GroupState, from: Address, message: Extract<ControlMes
     return group.phase === 'joining' ? declineMembership(group, from, message) : undefined;
   }
   if (lineage !== table.stamp.lineage) return receiveOther(group, from, message);
-  if (proposal.epoch <= table.view.id) return confirmView(group, table, from); // the sender missed it
+  if (proposal.epoch <= table.view.id) return confirmView(group, table, from); // the sender has missed the confirmation
   const isNewcomer = proposal.members.some(({ id, isJoiner }) => isJoiner && id === self.id);
   if (isNewcomer) {
     dropOut(group, proposal.epoch - 1); // the others have already added this member again

@@ -3,8 +3,9 @@ import { keptPosition, noteHeard, noteSending, onGroupFound } from './founding.t
 import { compareGroups, hasPriorMessages, losesTie, type GroupStrength } from './history.ts';
 import { foundGroup, giveWay, goOnAlone } from './lifecycle.ts';
 import { askIfGone, isOut, isUpToMe, noteLater, speaker } from './membership.ts';
-import type { PresenceState, PresenceBody, Stamp } from './messages.ts';
-import type { ViewTable } from './log.ts';
+import type { PresenceState, PresenceBody } from './messages.ts';
+import type { Stamp } from './frames.ts';
+import type { ViewTable } from './view-table.ts';
 import { mayRepeat, send, type GroupState } from './state.ts';
 
 type Presence = PresenceBody & Stamp;

@@ -3,7 +3,7 @@ import type { GroupMember, QuorumRule } from './api.ts';
 import { noteHeard, noteSending } from './founding.ts';
 import type { ControlBody, ControlMessage, ProposedMember } from './messages.ts';
 import { slowest } from './multicast.ts';
-import type { ViewTable } from './log.ts';
+import type { ViewTable } from './view-table.ts';
 import { drop, emit, logEvent, mayRepeat, send, type Applicant, type GroupState } from './state.ts';
 
 type JoinMessage = Extract<ControlMessage, { kind: 'join' }>;

@@ -1,15 +1,16 @@
 import type { Address } from '@grp/core';
 import type { ViewChange } from './api.ts';
+import type { GroupMessage } from './messages.ts';
 import {
   bodyOf,
   headerBytes,
   type AckMessage,
-  type GroupMessage,
   type OrderedMessage,
   type RequestMessage,
   type StableMessage,
-} from './messages.ts';
-import type { Batch, ViewTable } from './log.ts';
+} from './frames.ts';
+import type { Batch } from './log.ts';
+import type { ViewTable } from './view-table.ts';
 import { requestMessage } from './send-queue.ts';
 import { Pace, Sequencer } from './sequencer.ts';
 import { drop, emit, logEvent, mayRepeat, send, type GroupState } from './state.ts';
@@ -17,10 +18,12 @@ import { drop, emit, logEvent, mayRepeat, send, type GroupState } from './state.
 // Messages within a view: requests to the leader, ordered messages from the leader, acknowledgements, stability and
 // deliveries. Installs each view at its position between the deliveries.
 
-/** So few members cost less than the time in which messages would wait for more. */
+/**
+ * Up to this many members, the leader orders messages at once. Waiting for fuller frames would cost more than it saves.
+ */
 const fewMembers = 8;
 
-/** The member that has confirmed the fewest messages. */
+/** The rank of the member that has confirmed the fewest messages. */
 export function slowest(group: GroupState): number {
   const { multicast } = group;
   const least = Math.min(...multicast.acks.filter((_, rank) => rank !== 0));
@@ -57,7 +60,7 @@ export function onStable(group: GroupState, from: Address, { stable, last }: Sta
   if (last > group.log.received) need(group, from);
 }
 
-/** Asks for the next messages. */
+/** Requests the messages after the last received one. */
 export function need(group: GroupState, from: Address): void {
   if (mayRepeat(group, `need ${from}`)) send(group, from, { kind: 'need', received: group.log.received });
 }
@@ -324,7 +327,9 @@ export function watchQueue(group: GroupState): void {
 // Keeps messages of the next view that arrive before this member has installed that view. The buffer has a limit. Members
 // ask again for messages that were dropped.
 
+/** How long early messages wait before this member requests their view. */
 const patienceMs = 50;
+/** The estimated size of a control message in the buffer. */
 const controlBytes = 200;
 
 export function holdEarly(group: GroupState, from: Address, message: GroupMessage): void {
@@ -337,7 +342,7 @@ export function holdEarly(group: GroupState, from: Address, message: GroupMessag
   early.bytes += size;
 }
 
-/** Whether the view that they wait for is installed. */
+/** Whether the view of the early messages is installed. */
 export function isEarlyDue(group: GroupState): boolean {
   const { early } = group;
   return early.held.length > 0 && group.table !== undefined && group.table.view.id >= early.epoch;
@@ -356,7 +361,7 @@ export function clearEarly(group: GroupState): void {
   group.deadlines.delete('early');
 }
 
-/** After a long wait, asks their sender for the view. */
+/** Early messages have waited too long, so this member requests the view from their senders. */
 export function onEarlyDeadline(group: GroupState): void {
   const { deadlines, now } = group;
   if (group.early.held.length === 0) return;

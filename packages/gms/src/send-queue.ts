@@ -9,7 +9,7 @@ import {
   writeLength,
   type RequestMessage,
   type Stamp,
-} from './messages.ts';
+} from './frames.ts';
 
 // The sender's side of a multicast. The leader's side is in `sequencer.ts`.
 

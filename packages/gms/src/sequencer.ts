@@ -6,8 +6,8 @@ import {
   writeHeader,
   writeSegmentHeader,
   type OrderedMessage,
-} from './messages.ts';
-import type { ViewTable } from './log.ts';
+} from './frames.ts';
+import type { ViewTable } from './view-table.ts';
 
 /** Requests of one member that wait to be put into the log. */
 interface Waiting {

@@ -4,7 +4,7 @@ import type { Address } from '@grp/core';
 import { propose } from './flush.ts';
 import { judgeView, type Side } from './history.ts';
 import { dropOut, onDepartureMessage, yieldTo } from './lifecycle.ts';
-import type { ViewTable } from './log.ts';
+import type { ViewTable } from './view-table.ts';
 import { isOut, markFailedAt } from './membership.ts';
 import type { ControlMessage } from './messages.ts';
 import { mayRepeat, send, type GroupState } from './state.ts';

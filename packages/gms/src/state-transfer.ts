@@ -1,8 +1,10 @@
 import type { Address, Millis } from '@grp/core';
 import { typedArrayLevel } from '@grp/core/wire';
 import { isOut } from './membership.ts';
-import type { ControlBody, Stamp } from './messages.ts';
-import { Log, RequestCounts, type ViewTable } from './log.ts';
+import type { ControlBody } from './messages.ts';
+import type { Stamp } from './frames.ts';
+import { Log, RequestCounts } from './log.ts';
+import type { ViewTable } from './view-table.ts';
 import { emit, send, type Donation, type GroupState } from './state.ts';
 
 type Head = Extract<ControlBody, { kind: 'state-head' }>;

@@ -13,11 +13,13 @@ import type {
   StatePosition,
 } from './messages.ts';
 import type { Side } from './history.ts';
-import { Log, type Batch, type HashState, type ViewTable } from './log.ts';
+import { Log, type Batch } from './log.ts';
+import type { ViewTable } from './view-table.ts';
+import type { HashState } from './order-hash.ts';
 import { SendQueue } from './send-queue.ts';
 import { Pace, type Sequencer } from './sequencer.ts';
 
-// What a member of a group knows, and what goes into and out of its machine. The rules are functions in the other files:
+// The state of a group member, and the inputs and effects of its machine. The rules are functions in the other files:
 // each takes this state first.
 
 /** Everything that one member knows. Always: stable ≤ received, delivered ≤ received (`log`). */
@@ -28,7 +30,7 @@ export class GroupState {
   /** The time of this step. */
   now: Millis = 0;
   readonly deadlines = new Deadlines<DeadlineKey>();
-  /** What this step asks for, in order. */
+  /** The effects of this step, in order. */
   effects: Effect[] = [];
   phase: Phase = 'idle';
   /** The view of this member, also before it has the state. */
@@ -92,11 +94,14 @@ export class GroupState {
   }
 }
 
-/** A group that this member creates continues from here. */
+/**
+ * The position of the application's state after this member has lost its view. A group that it creates continues from
+ * here.
+ */
 interface KeptState {
   /** Has no messages, and begins after the state. */
   readonly log: Log;
-  /** 0: its group has lost against another one. */
+  /** The view of the state. 0: its group was fenced by another one. */
   readonly view: number;
   readonly lineage: number;
   /** When the history of this state began. */
@@ -180,7 +185,7 @@ class MulticastState {
   hasOrdered = false;
   /** In this step, own messages went to the leader. */
   hasRequested = false;
-  /** It has ordered a message in this view. */
+  /** This member has ordered a message in this view. */
   isOrdering = false;
   /** Since when the leader waits for the slowest member. */
   stalledSince: Millis | undefined;
@@ -221,7 +226,7 @@ interface Namesake {
   readonly since: Millis;
   /** When the member last acknowledged something, or `since`. */
   memberHeardAt: Millis;
-  /** When the member was last asked to. */
+  /** When the member was last asked for an acknowledgement. */
   probedAt: Millis;
 }
 
@@ -413,7 +418,7 @@ export type Input =
   | { readonly type: 'abandon' }
   /** Own messages wait in the queue. */
   | { readonly type: 'flush' }
-  /** The next part of a captured state, for a new member. `failed`: the application could not provide it. */
+  /** The next part of a captured state, for a new member. `capture-failed`: the application could not provide it. */
   | { readonly type: 'chunk'; readonly donation: number; readonly bytes: Uint8Array; readonly isLast: boolean }
   | { readonly type: 'capture-failed'; readonly donation: number }
   | { readonly type: 'restoring'; readonly transfer: number }
@@ -508,12 +513,15 @@ export function mayRepeat({ answeredAt, now }: GroupState, subject: string): boo
   return true;
 }
 
-/** Since when a joined member has seen no progress. Undefined: it does not wait for that. */
+/**
+ * When a joined member last saw each kind of progress. A field is undefined while the member does not wait for that
+ * kind.
+ */
 interface ProgressState {
   /** The last message from the leader. */
   heardAt?: Millis | undefined;
-  /** Its own messages are not ordered. */
+  /** Since when own messages wait for the leader to order them. */
   unorderedSince?: Millis | undefined;
-  /** It has ordered messages, and delivers none after this sequence. */
+  /** Set while ordered messages wait for delivery: the last delivered sequence, and since when. */
   undelivered?: { readonly after: number; readonly since: Millis } | undefined;
 }

@@ -4,7 +4,7 @@ import type { Stall } from '@grp/core/edge';
 import type { GroupStatus } from './api.ts';
 import { joinHint } from './errors.ts';
 import { knownAddresses, missingMembers, whyJoining } from './founding.ts';
-import type { ViewTable } from './log.ts';
+import type { ViewTable } from './view-table.ts';
 import { mayRecover } from './meeting.ts';
 import { isOut, speaker } from './membership.ts';
 import { slowest } from './multicast.ts';

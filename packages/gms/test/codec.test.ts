@@ -2,16 +2,9 @@ import type { Address, NodeId } from '@grp/core';
 import { seededRandom } from '@grp/sim';
 import { assert as check, constantFrom, property, uint8Array } from 'fast-check';
 import { expect, test } from 'vitest';
-import {
-  decode,
-  eachPayload,
-  encode,
-  segmentsOf,
-  writeLength,
-  type ControlBody,
-  type OrderedMessage,
-} from '../src/messages.ts';
-import { ViewTable } from '../src/log.ts';
+import { decode, encode, type ControlBody } from '../src/messages.ts';
+import { eachPayload, segmentsOf, writeLength, type OrderedMessage } from '../src/frames.ts';
+import { ViewTable } from '../src/view-table.ts';
 import { requestMessage, SendQueue } from '../src/send-queue.ts';
 import { Pace, Sequencer } from '../src/sequencer.ts';
 

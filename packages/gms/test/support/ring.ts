@@ -4,7 +4,8 @@ import type { DeliveryLevel, GroupMember, QuorumRule } from '../../src/api.ts';
 import { gmsConfig, type GmsConfig } from '../../src/config.ts';
 import type { Effect, Founding, Input } from '../../src/state.ts';
 import { GroupMachine } from '../../src/machine.ts';
-import { decode, eachPayload, encode, type GroupMessage } from '../../src/messages.ts';
+import { decode, encode, type GroupMessage } from '../../src/messages.ts';
+import { eachPayload } from '../../src/frames.ts';
 import { digest, earliest } from './helpers.ts';
 
 export interface RingOptions {

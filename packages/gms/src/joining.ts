@@ -1,97 +1,11 @@
-import type { Address, Cancel, Clock, GrpError, Millis } from '@grp/core';
+import type { Address, Clock, GrpError, Millis } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { resolveEarly } from '@grp/core/edge';
-import type { JoinOptions, MulticastOptions, Receipt, SeedResolver, View } from './api.ts';
+import type { JoinOptions, MulticastOptions, SeedResolver, View } from './api.ts';
 import type { GmsConfig } from './config.ts';
 import type { Founding, Input, JoinFailure } from './state.ts';
 import { gmsError } from './errors.ts';
 import type { JoinDelay } from './status.ts';
-
-interface Pending {
-  readonly number: number;
-  readonly resolve: (receipt: Receipt) => void;
-  readonly reject: (cause: unknown) => void;
-  readonly cleanUp: () => void;
-}
-
-/** Multicasts that wait for their delivery, in the order of their request numbers. */
-export class Receipts {
-  readonly #clock: Clock;
-  #pending: (Pending | undefined)[] = [];
-  #head = 0;
-  count = 0;
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
-
-  /** Resolves when request `number` is delivered here. */
-  wait(number: number, { signal, timeoutMs }: MulticastOptions = {}): Promise<Receipt> {
-    return new Promise((resolve, reject) => {
-      let cancelTimer: Cancel = () => {};
-      const giveUp = (cause: unknown): void => this.#giveUp(number, cause);
-      const onAbort = (): void => giveUp(signal?.reason);
-      const cleanUp = (): void => {
-        cancelTimer();
-        signal?.removeEventListener('abort', onAbort);
-      };
-      this.#pending.push({ number, resolve, reject, cleanUp });
-      this.count++;
-      signal?.addEventListener('abort', onAbort, { once: true });
-      if (timeoutMs !== undefined)
-        cancelTimer = this.#clock.wakeAt(this.#clock.now() + timeoutMs, () =>
-          giveUp(gmsError('GMS_TIMEOUT', { context: { timeoutMs } })),
-        );
-    });
-  }
-
-  /** Own requests `first` … `first + count − 1` were delivered, the first of them as message `sequence`. */
-  delivered(first: number, count: number, sequence: number, view: number): void {
-    for (let entry = this.#peek(); entry !== undefined && entry.number < first + count; entry = this.#peek()) {
-      this.#take(entry);
-      if (entry.number >= first) entry.resolve({ sequence: sequence + entry.number - first, view });
-      else entry.reject(gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason: 'it was delivered while it was away' } }));
-    }
-  }
-
-  /** Rejects requests before `next`. The received state may contain them, but their position in the order is unknown. */
-  covered(next: number, cause: GrpError): void {
-    for (let entry = this.#peek(); entry !== undefined && entry.number < next; entry = this.#peek()) {
-      this.#take(entry);
-      entry.reject(cause);
-    }
-  }
-
-  rejectAll(cause: GrpError): void {
-    this.covered(Infinity, cause);
-  }
-
-  #peek(): Pending | undefined {
-    while (this.#head < this.#pending.length && this.#pending[this.#head] === undefined) this.#head++;
-    // The list of a sender that always has a multicast on its way never becomes empty.
-    if (this.#head * 2 > this.#pending.length) {
-      this.#pending = this.#pending.slice(this.#head);
-      this.#head = 0;
-    }
-    return this.#pending[this.#head];
-  }
-
-  #take(entry: Pending): void {
-    this.#pending[this.#head++] = undefined;
-    this.count--;
-    entry.cleanUp();
-  }
-
-  #giveUp(number: number, cause: unknown): void {
-    const index = this.#pending.findIndex((entry) => entry?.number === number);
-    const entry = this.#pending[index];
-    if (entry === undefined) return;
-    this.#pending[index] = undefined;
-    this.count--;
-    entry.cleanUp();
-    entry.reject(cause);
-  }
-}
 
 interface JoiningOptions {
   readonly clock: Clock;
@@ -101,6 +15,13 @@ interface JoiningOptions {
   readonly machine: { mustLeaveAt(now: Millis): boolean };
   readonly view: () => View | undefined;
   readonly delay: () => JoinDelay;
+}
+
+interface Deadline {
+  readonly signal: AbortSignal | undefined;
+  readonly timeoutMs: number;
+  readonly onAbort: (reason: unknown) => void;
+  readonly onTimeout: () => void;
 }
 
 /** Whom a member asks, and whether it may create the group. */
@@ -120,14 +41,14 @@ const refusalTexts = {
   'name-taken': 'a running member already has its name',
 } as const;
 
-/** The promises of `join()` and `leave()`, with their deadlines. */
+/** The running calls of `join()` and `leave()`, with their deadlines. */
 export class Joining {
   readonly #options: JoiningOptions;
   #join: Resolvers<View> | undefined;
   /** The join that has resolved. Its lookup may still run. */
   #succeeded: Resolvers<View> | undefined;
   #leave: Resolvers<void> | undefined;
-  /** Each rejects a join that has failed, and whose member still leaves. */
+  /** The rejections of failed joins. They are delayed until the member has left again: see `failJoin`. */
   readonly #rejections = new Set<() => void>();
 
   constructor(options: JoiningOptions) {
@@ -155,9 +76,15 @@ export class Joining {
       this.failJoin(cause);
       this.#options.push({ type: 'cancel-join' });
     };
-    this.#bound(waiting.promise, signal, timeoutMs, giveUp, () => {
+    const timeoutError = (): GrpError => {
       const { step, hint } = this.#options.delay();
       return gmsError('GMS_JOIN_TIMEOUT', { context: { timeoutMs, seeds: seeds.join(', '), step }, hint });
+    };
+    this.#watchDeadline(waiting.promise, {
+      signal,
+      timeoutMs,
+      onAbort: giveUp,
+      onTimeout: () => giveUp(timeoutError()),
     });
     this.#follow(lookUp, waiting).catch(giveUp);
     return waiting.promise;
@@ -187,7 +114,8 @@ export class Joining {
     const { expect, nodes = seeds.length + 1, joinOnly } = options;
     const foundWith = options.foundWith?.slice() as Address[] | undefined;
     const founding =
-      expect === undefined ? undefined : { expect: countOf(expect), nodes: countOf(nodes), joinOnly, foundWith };
+      // oxlint-disable-next-line typescript/no-unnecessary-type-conversion -- the checks accept numeric strings
+      expect === undefined ? undefined : { expect: Number(expect), nodes: Number(nodes), joinOnly, foundWith };
     const { clock } = this.#options;
     const { resolve } = this.#options.ports;
     if (resolve === undefined || seeds.length === 0) return () => ({ seeds: seeds as readonly Address[], founding });
@@ -210,13 +138,8 @@ export class Joining {
     if (this.#leave !== undefined) return this.#leave.promise;
     const waiting = withResolvers<void>();
     this.#leave = waiting;
-    this.#bound(
-      waiting.promise,
-      signal,
-      timeoutMs,
-      () => this.#options.push({ type: 'abandon' }),
-      () => undefined,
-    );
+    const abandon = (): void => this.#options.push({ type: 'abandon' });
+    this.#watchDeadline(waiting.promise, { signal, timeoutMs, onAbort: abandon, onTimeout: abandon });
     this.#options.push({ type: 'leave' });
     return waiting.promise;
   }
@@ -229,8 +152,8 @@ export class Joining {
   }
 
   /**
-   * The program may end as soon as `join` rejects. A member that the group has added would then count as crashed, and block
-   * a group of two. So it leaves first. False: no call of `join` waits.
+   * Rejects the running `join`; false if there is none. A member that the group has already added leaves first, because
+   * the program may end at the rejection. It would then count as crashed, and block a group of two.
    */
   failJoin(cause: unknown): boolean {
     const { clock, config, machine } = this.#options;
@@ -249,7 +172,7 @@ export class Joining {
     return true;
   }
 
-  /** No group counts this member. */
+  /** This member is in no view any more, so failed joins can reject. */
   onOutside(): void {
     for (const reject of this.#rejections) reject();
   }
@@ -261,16 +184,12 @@ export class Joining {
     this.#leave?.resolve();
   }
 
-  #bound(
-    promise: Promise<unknown>,
-    signal: AbortSignal | undefined,
-    ms: number,
-    giveUp: (cause: unknown) => void,
-    timeout: () => GrpError | undefined,
-  ): void {
+  /** Watches the signal and the timeout of a call until its promise settles. */
+  #watchDeadline(promise: Promise<unknown>, deadline: Deadline): void {
+    const { signal, timeoutMs, onTimeout } = deadline;
     const { clock } = this.#options;
-    const onAbort = (): void => giveUp(signal?.reason);
-    const cancel: Cancel = clock.wakeAt(clock.now() + ms, () => giveUp(timeout()));
+    const onAbort = (): void => deadline.onAbort(signal?.reason);
+    const cancel = clock.wakeAt(clock.now() + timeoutMs, onTimeout);
     if (signal?.aborted === true) onAbort();
     signal?.addEventListener('abort', onAbort, { once: true });
     const cleanUp = (): void => {
@@ -288,8 +207,4 @@ export function failureOf(failure: JoinFailure, cause: unknown): GrpError {
     hint: 'Give this node another name, or stop the other one first.',
   };
   return gmsError('GMS_JOIN_REFUSED', { context: { reason: refusalTexts[failure.reason] }, ...advice });
-}
-
-function countOf(given: number | string): number {
-  return Number(given);
 }
