@@ -51,8 +51,9 @@ interface Traffic {
 // system reports a closed port at the following send. The number is odd, so that this also works for programs that send
 // in pairs.
 const checkedEvery = 7;
-/** `connectedSends` refers to this time. A socket stays open while it has one datagram in this time. */
+/** The interval in which `connectedSends` are counted. A connected socket stays open with one datagram per interval. */
 const countedMs = 1_000;
+/** The most peers whose traffic is counted. */
 const watchedMax = 4_096;
 
 /**
@@ -283,8 +284,8 @@ export function checkSend(to: unknown, payload: unknown): void {
 
 /**
  * Sends over one socket. Copies each datagram, because the caller may reuse its buffer. While nothing waits in the
- * socket, all earlier datagrams were sent, so one buffer is enough. A new buffer for each datagram would need 0.4 of 1.4
- * µs.
+ * socket, all earlier datagrams were sent, so one buffer is enough. A new buffer for each datagram would take 0.4 µs of
+ * the 1.4 µs of a send.
  */
 class Outlet {
   readonly socket: Socket;

@@ -248,7 +248,7 @@ function faultStreams(inner: Streams, state: FaultState, random: Random): Stream
       const stream = add(to);
       stream.attach(handlers);
       if (isClosed) stream.abort();
-      else stream.dial(inner, options?.timeoutMs ?? 10_000);
+      else stream.dial(inner, options?.timeoutMs ?? dialTimeoutMsDefault);
       return stream;
     },
     onAccept(listener) {
@@ -274,7 +274,7 @@ function faultStreams(inner: Streams, state: FaultState, random: Random): Stream
   };
 }
 
-/** Reports the rejection of a handler that no real stream has called. */
+/** Reports a rejected promise of a handler. Needed where this file calls the handler, and not the real stream. */
 const watch = guarded(warn, 'A handler of a stream', (result: unknown) => result);
 
 function hostOf(address: Address): string {
@@ -289,6 +289,7 @@ const queuedBytesHigh = 65_536;
 const retransmitMs = 200;
 const retransmissionsMax = 6;
 const segmentBytes = 1_400;
+const dialTimeoutMsDefault = 10_000;
 
 /** The dial, written bytes or the end of a stream, on their way to the peer. */
 interface Departure {
@@ -323,7 +324,7 @@ class FaultStream implements ByteStream {
   #queue: Departure[] = [];
   #queuedBytes = 0;
   #lastAt: Millis = -Infinity;
-  #held: (() => void)[] = []; // what the real stream reported while stalled: at most one of each kind but data
+  #held: (() => void)[] = []; // events during a stall; only `data` can occur more than once
   #isStalled = false;
   #isPaused = false;
   #isFull = false; // the real stream accepts no more bytes until it drains

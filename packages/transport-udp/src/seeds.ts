@@ -61,6 +61,7 @@ const seedChecks: OptionChecks<ResolveSeedsOptions> = {
 const seedsMax = 256;
 const addressesMax = 1_024;
 const srvTargetsMax = 32;
+const timeoutMsDefault = 5_000;
 const systemResolver: SeedResolver = { host: lookUp, srv: resolveSrv };
 
 /**
@@ -82,7 +83,13 @@ export async function resolveSeeds(text: readonly string[], given: ResolveSeedsO
 type Found = { readonly addresses: readonly Address[] };
 
 async function resolveOne(seed: string, options: ResolveSeedsOptions): Promise<Found | SeedFailure> {
-  const { resolver = systemResolver, defaultPort, family, timeoutMs = 5_000, clock = systemClock() } = options;
+  const {
+    resolver = systemResolver,
+    defaultPort,
+    family,
+    timeoutMs = timeoutMsDefault,
+    clock = systemClock(),
+  } = options;
   const ask = async (): Promise<Found | SeedFailure> => {
     const targets = await targetsOf(seed, resolver, defaultPort);
     if (targets === undefined) return failure(seed, 'SEED_INVALID');

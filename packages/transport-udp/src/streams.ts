@@ -221,7 +221,7 @@ function deadStream(report: Report, peer: Address, handlers: StreamHandlers, rea
   return { peer, write: () => false, pause: nothing, resume: nothing, end: nothing, abort: nothing };
 }
 
-const endOfCode: Readonly<Record<string, StreamEnd>> = {
+const endByErrorCode: Readonly<Record<string, StreamEnd>> = {
   ECONNREFUSED: 'refused',
   ECONNRESET: 'reset',
   ECONNABORTED: 'reset',
@@ -247,7 +247,7 @@ class SocketStream implements ByteStream {
     socket.setNoDelay(true);
     // A peer that disappears is noticed after about 40 s: 30 s of silence, then ten probes, one per second.
     socket.setKeepAlive(true, 30_000);
-    socket.on('error', (cause) => (this.#reason ??= endOfCode[systemCode(cause)] ?? 'unreachable'));
+    socket.on('error', (cause) => (this.#reason ??= endByErrorCode[systemCode(cause)] ?? 'unreachable'));
     socket.on('close', () => this.#closed());
   }
 

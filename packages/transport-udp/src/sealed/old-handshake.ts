@@ -1,6 +1,6 @@
-// The old handshake (version 1) and its records. It exists only for nodes and client programs of releases that do not know TLS, and the
-// option `oldHandshake: 'refuse'` switches it off. It has no forward secrecy: the keys of a stream follow from the
-// cluster key and from salts that everybody on the network can see. Do not use it for anything new.
+// The old handshake (version 1) and its records. It exists only for nodes and client programs of releases that do not
+// know TLS, and the option `oldHandshake: 'refuse'` switches it off. It has no forward secrecy: the keys of a stream
+// follow from the cluster key and from salts that everybody on the network can see. Do not use it for anything new.
 import {
   createCipheriv,
   createDecipheriv,
@@ -29,6 +29,7 @@ export const oldMark = markOf(1);
 /** Each side chooses a new salt for each stream. */
 const saltBytes = 16;
 const proofBytes = 32;
+const keyBytes = 32;
 /** The first bytes of each side: the mark, a salt, and the proof that it has a key. */
 const helloBytes = oldMark.length + saltBytes + proofBytes;
 /**
@@ -112,7 +113,7 @@ function saltOf(hello: Uint8Array): Uint8Array {
   return hello.subarray(oldMark.length, oldMark.length + saltBytes);
 }
 
-/** The acceptor's proof contains the dialer's salt, so that an old response is invalid. */
+/** The acceptor's proof contains the dialer's salt, so that a recorded response cannot be replayed. */
 function proofOf(key: Uint8Array, side: Side, asked: Uint8Array, salt: Uint8Array): Buffer {
   return createHmac('sha256', key).update(`grp stream 1 ${side}`).update(asked).update(salt).digest();
 }
@@ -126,13 +127,14 @@ export function proves(hello: Uint8Array, key: Uint8Array, side: Side, asked: Ui
 export function keysOf(key: Uint8Array, side: Side, salts: readonly Uint8Array[]): StreamKeys {
   const salt = Buffer.concat(salts);
   const keyOf = (from: Side): Uint8Array =>
-    new Uint8Array(hkdfSync('sha256', key, salt, `grp stream 1 from ${from}`, 32));
+    new Uint8Array(hkdfSync('sha256', key, salt, `grp stream 1 from ${from}`, keyBytes));
   return { seals: keyOf(side), opens: keyOf(side === 'dialer' ? 'acceptor' : 'dialer') };
 }
 
 // A record is its length (four bytes, little-endian, protected by the tag), the ciphertext, and a tag of 16 bytes.
 const headBytes = 4;
 const tagBytes = 16;
+const nonceBytes = 12;
 /** Longest record. It stays in memory until its tag is checked. */
 const recordBytesMax = 262_144;
 /** Shorter pieces are copied, which is cheaper than another call. */
@@ -150,8 +152,8 @@ export function sequenceOf(key: Uint8Array): Sequence {
 }
 
 function nextNonce(sequence: Sequence): Buffer {
-  const nonce = Buffer.alloc(12);
-  nonce.writeBigUInt64LE(BigInt(sequence.count++), 4);
+  const nonce = Buffer.alloc(nonceBytes);
+  nonce.writeBigUInt64LE(BigInt(sequence.count++), nonceBytes - BigUint64Array.BYTES_PER_ELEMENT);
   return nonce;
 }
 

@@ -57,7 +57,7 @@ export interface SealStreamsOptions {
 }
 
 const sealChecks: OptionChecks<SealStreamsOptions> = {
-  // The streams of a mere server need no `dial`.
+  // A program that only accepts streams needs no `dial`.
   streams: required(is.objectWith('onAccept')),
   keyring: required(secret(is.objectWith('keys'))),
   oldHandshake: secret(is.anything),
@@ -166,8 +166,8 @@ function reports(
 ): Pick<SealingPort, 'opened' | 'refused'> {
   const { logger, meter = new HandshakeMeter() } = options;
   const onRefused = options.onRefused && guarded(report, 'onRefused', options.onRefused);
-  const logOld = rarely(clock, (fields) => logger.log('info', 'network.old-handshake', fields));
-  const logRefused = rarely(clock, (fields) => logger.log('warn', 'network.unsealed', fields));
+  const logOld = rateLimited(clock, (fields) => logger.log('info', 'network.old-handshake', fields));
+  const logRefused = rateLimited(clock, (fields) => logger.log('warn', 'network.unsealed', fields));
   return {
     opened(kind, peer) {
       if (kind === 'old') logOld({ peer });
@@ -182,13 +182,13 @@ function reports(
 }
 
 /** Passes on one call in `quietMs`, with the number of calls since the last one that it passed on. */
-function rarely(clock: Clock, log: (fields: LogFields) => void): (fields: LogFields) => void {
+function rateLimited(clock: Clock, log: (fields: LogFields) => void): (fields: LogFields) => void {
   let count = 0;
-  let saidAt: Millis = -Infinity;
+  let loggedAt: Millis = -Infinity;
   return (fields) => {
     count++;
-    if (clock.now() - saidAt < quietMs) return;
-    saidAt = clock.now();
+    if (clock.now() - loggedAt < quietMs) return;
+    loggedAt = clock.now();
     log({ ...fields, count });
     count = 0;
   };

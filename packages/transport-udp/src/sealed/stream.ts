@@ -37,7 +37,10 @@ const handshakeMs = 3_000;
 const waitingBytesMax = 16_777_216;
 const nothing = (): void => {};
 
-/** One encrypted stream. It chooses the session of its connection, and keeps bytes while a side cannot take them. */
+/**
+ * One encrypted stream. It chooses between TLS and the old handshake. It buffers writes during the handshake, and
+ * received bytes while it is paused.
+ */
 export class SealedStream implements ByteStream {
   readonly peer: Address;
   readonly #port: SealingPort;
@@ -49,18 +52,18 @@ export class SealedStream implements ByteStream {
   };
   readonly #sessionEvents: SessionEvents = {
     opened: () => this.#open(),
-    data: (bytes) => this.#hand(bytes),
-    ended: () => this.#hand('end'),
+    data: (bytes) => this.#deliver(bytes),
+    ended: () => this.#deliver('end'),
     drained: () => this.#reason ?? this.#handlers.onDrain?.(),
     failed: (why) => this.#refuse(why),
   };
-  /** Undefined: it has closed. */
+  /** The connection below. Undefined: it has closed. */
   #inner: ByteStream | undefined;
   #handlers: StreamHandlers = {};
 
   /** Undefined: this side is the acceptor. */
   #dialling: Dialling | undefined;
-  /** The first bytes of an incoming stream, until they show which handshake it uses. */
+  /** The mark: the first bytes of an incoming stream, which show the handshake that it uses. */
   #mark = noBytes;
   #session: Session | undefined;
   /** The peer has not responded to TLS so far. If it closes the connection now, it may only know the old handshake. */
@@ -145,7 +148,7 @@ export class SealedStream implements ByteStream {
 
   resume(): void {
     this.#isPaused = false;
-    for (const next of this.#held.splice(0)) this.#hand(next);
+    for (const next of this.#held.splice(0)) this.#deliver(next);
     if (!this.#isPaused) this.#inner?.resume();
   }
 
@@ -215,7 +218,7 @@ export class SealedStream implements ByteStream {
   }
 
   /** Passes decrypted bytes or their end to the owner, now or when it resumes. */
-  #hand(next: Uint8Array | 'end'): void {
+  #deliver(next: Uint8Array | 'end'): void {
     if (this.#reason !== undefined) return;
     if (this.#isPaused) return void this.#held.push(next);
     if (next !== 'end') return this.#handlers.onData?.(next);
@@ -238,10 +241,10 @@ export class SealedStream implements ByteStream {
 
   #closed(end: StreamEnd): void {
     this.#inner = undefined;
-    const isSound = this.#reason === undefined;
-    if (isSound && this.#mayBeOld && (end === 'reset' || end === 'aborted')) return this.#dialAgain();
+    const hasNoFailure = this.#reason === undefined;
+    if (hasNoFailure && this.#mayBeOld && (end === 'reset' || end === 'aborted')) return this.#dialAgain();
     // The owner still gets the last bytes and their end.
-    if (isSound && end === 'ended' && !this.#hasEnded) return;
+    if (hasNoFailure && end === 'ended' && !this.#hasEnded) return;
     this.#finish((this.#reason ??= end));
   }
 

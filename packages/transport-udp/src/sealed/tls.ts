@@ -12,6 +12,7 @@ const handshakeBytesMax = 16_384;
 /** Bytes that can wait for their encryption. A writer that ignores backpressure is disconnected at this limit. */
 const unsentBytesMax = 67_108_864;
 const keyBytes = 32;
+const identityBytes = 16;
 
 /** The name of this runtime if its `node:tls` has no pre-shared keys. */
 export function runtimeWithoutTls(): string | undefined {
@@ -71,7 +72,7 @@ function preSharedKeyOf(key: Uint8Array): Buffer {
 
 /** The name of a key, which is sent without encryption. */
 function identityOf(key: Uint8Array): string {
-  return Buffer.from(hkdfSync('sha256', key, noBytes, 'grp stream 2 identity', 16)).toString('hex');
+  return Buffer.from(hkdfSync('sha256', key, noBytes, 'grp stream 2 identity', identityBytes)).toString('hex');
 }
 
 /** Runs `node:tls` over a connection. Decrypted bytes always flow: the stream pauses the connection instead. */
