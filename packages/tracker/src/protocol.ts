@@ -82,7 +82,12 @@ interface Lead {
 
 /** A decision is sent at most this many times to members that do not confirm it. */
 const tellMax = 20;
+/** Decisions that are kept for members that have missed them. */
 const historyMax = 8;
+const roundMsDefault = 500;
+/** Each failed attempt adds a round to the wait, up to this many. */
+const backoffRoundsMax = 4;
+const messageBytesMax = 262_144;
 
 /**
  * Agrees with the other members of a view on the next view, while the tracker cannot be reached. It uses single-decree
@@ -113,7 +118,7 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
 
   constructor(options: AgreementMachineOptions) {
     this.#options = options;
-    this.#roundMs = options.roundMs ?? 500;
+    this.#roundMs = options.roundMs ?? roundMsDefault;
   }
 
   get status(): AgreementStatus {
@@ -177,7 +182,7 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
     const answering = this.#view.members.filter(({ id }) => !this.#suspects.has(id));
     const rank = answering.findIndex(({ id }) => id === this.#options.self);
     const jitter = (rank + this.#attempt) * this.#roundMs * fraction(this.#options.random);
-    return (rank + Math.min(this.#attempt, 4)) * this.#roundMs + jitter;
+    return (rank + Math.min(this.#attempt, backoffRoundsMax)) * this.#roundMs + jitter;
   }
 
   #prepare(): void {
@@ -364,7 +369,7 @@ export function encodeAgreement(message: AgreementMessage): Uint8Array {
 
 /** Undefined if the bytes are not a message. Never throws. */
 export function decodeAgreement(bytes: Uint8Array): AgreementMessage | undefined {
-  const object = bytes.length > 262_144 ? undefined : parseRecord(bytes);
+  const object = bytes.length > messageBytesMax ? undefined : parseRecord(bytes);
   const type = object?.['type'];
   if (object?.['v'] !== 1 || typeof type !== 'string' || !Object.hasOwn(shapes, type)) return undefined;
   const body = readShape(shapes[type as Kind] as Shape, object);

@@ -90,7 +90,12 @@ export interface TrackerClientOptions extends Pick<OpenOptions, 'onError'> {
   readonly config?: Partial<TrackerClientConfig> | undefined;
 }
 
-/** A request without a response. */
+/** Names and short reasons from the tracker are cut to this length. */
+const nameLengthMax = 64;
+/** How often the pause before a new connection doubles at most. */
+const backoffDoublingsMax = 16;
+
+/** A request that waits for its response. */
 interface PendingRequest {
   readonly id: number;
   /** Undefined for requests of the client itself. */
@@ -111,7 +116,7 @@ export class ClientMachine implements Machine<ClientInput, ClientEffect> {
   readonly random: Random;
   /** The time of this step. */
   now: Millis = 0;
-  /** What this step asks for, in order. */
+  /** The effects of this step, in order. */
   effects: ClientEffect[] = [];
   /** A number is the id of a request. */
   readonly deadlines = new Deadlines<'dial' | 'beat' | 'greet' | number>();
@@ -244,7 +249,10 @@ function onLost(state: ClientMachine, reason: string): void {
     pending.isSent = false;
     if (isSent && notRepeated.has(command.do)) lose(state, pending);
   }
-  const retryMs = Math.min(config.backoffMaxMs, config.backoffMinMs * 2 ** Math.min(state.attempts++, 16));
+  const retryMs = Math.min(
+    config.backoffMaxMs,
+    config.backoffMinMs * 2 ** Math.min(state.attempts++, backoffDoublingsMax),
+  );
   const backoffMs = state.isYielding ? config.reclaimedRetryMs : retryMs;
   state.deadlines.set('dial', state.now + backoffMs * (0.5 + fraction(random) / 2));
   if (wasReady) event(state, { type: 'lost', reason });
@@ -270,7 +278,7 @@ function request(state: ClientMachine, command: Command, caller?: Caller, timeou
   if (state.link === 'ready' || isRegistration) write(state, pending);
 }
 
-/** A request of the client's own. */
+/** Sends a request for which no caller waits. Without a session, it is dropped. */
 function ask(state: ClientMachine, command: Command): void {
   if (state.link === 'ready') request(state, command, undefined, state.config.requestTimeoutMs);
 }
@@ -301,7 +309,7 @@ function expire(state: ClientMachine, id: number): void {
   onAbandoned(state, pending);
 }
 
-/** An unanswered request of this kind. */
+/** A pending request of this kind for this group. */
 function find<Name extends 'join' | 'leave'>({ requests }: ClientMachine, name: Name, group: string) {
   const folded = foldName(group);
   for (const { command } of requests.values())
@@ -384,7 +392,7 @@ function onError(state: ClientMachine, pending: PendingRequest | undefined, erro
   if (caller !== undefined || command.do !== 'join') return;
   // A group that could not be joined again under a new session.
   state.groups.delete(foldName(command.group));
-  const group = groups.safe(command.group, 64);
+  const group = groups.safe(command.group, nameLengthMax);
   event(state, { type: 'removed', group, reason: 'lost', by: '', text: error.message });
 }
 
@@ -396,7 +404,7 @@ function onNotice(state: ClientMachine, notice: Notice, n: number | undefined): 
   if (notice.on === 'greeting') return onGreeting(state, notice);
   if (notice.on === 'gap') return;
   if (notice.on === 'bye') {
-    if (notice.reason !== 'reclaimed') return hangUp(state, groups.safe(notice.reason, 64));
+    if (notice.reason !== 'reclaimed') return hangUp(state, groups.safe(notice.reason, nameLengthMax));
     state.credentials = undefined;
     state.isYielding = true;
     return refused(state, trackerError('TRACKER_RECLAIMED'));
@@ -406,7 +414,11 @@ function onNotice(state: ClientMachine, notice: Notice, n: number | undefined): 
     return event(state, { type: 'motd', text: state.motd });
   }
   if (notice.on === 'invite')
-    return event(state, { type: 'invite', group: groups.safe(notice.group, 64), by: groups.safe(notice.by, 64) });
+    return event(state, {
+      type: 'invite',
+      group: groups.safe(notice.group, nameLengthMax),
+      by: groups.safe(notice.by, nameLengthMax),
+    });
   if (notice.on === 'relay') {
     const payload = fromBase64(notice.payload);
     const group = groups.joinedGroup(state.groups, notice.group)?.info.group;
@@ -475,7 +487,7 @@ function onWelcome(state: ClientMachine, welcome: Welcome, isResumed: boolean): 
     return hangUp(state, 'the tracker does not hold its key');
   if (token !== undefined) state.credentials = { id, token };
   const isFirst = state.session === undefined;
-  const session = { id, nick: groups.safe(welcome.nick, 64), observed, trackerKey, motd, nickToken };
+  const session = { id, nick: groups.safe(welcome.nick, nameLengthMax), observed, trackerKey, motd, nickToken };
   state.session = session;
   state.isYielding = false;
   if (!isResumed) state.seen = n;
@@ -493,7 +505,7 @@ function onWelcome(state: ClientMachine, welcome: Welcome, isResumed: boolean): 
   for (const pending of state.requests.values()) if (!pending.isSent) write(state, pending);
 }
 
-/** The session is new. Requests fail if they would mean something else with it. */
+/** Joins the groups again with a new session. Requests that were sent and depend on the old session fail. */
 function joinAgain(state: ClientMachine): void {
   const again = groups.joinedGroups(state.groups).map((group) => groups.rejoinOf(group));
   for (const group of state.groups.values())
@@ -509,8 +521,8 @@ function joinAgain(state: ClientMachine): void {
  * somebody has taken the nick).
  */
 function refused(state: ClientMachine, error: GrpError): void {
-  const isPassing = error.code === 'TRACKER_RATE' || error.code === 'TRACKER_BUSY';
-  if (state.session !== undefined || isPassing) {
+  const isTransient = error.code === 'TRACKER_RATE' || error.code === 'TRACKER_BUSY';
+  if (state.session !== undefined || isTransient) {
     event(state, { type: 'refused', error });
     return hangUp(state, error.code);
   }

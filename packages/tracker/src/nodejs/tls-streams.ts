@@ -81,7 +81,9 @@ export interface RenewableStreams extends Streams {
   renew(server: TlsServerOptions): void;
 }
 
-const defaultMs = 10_000;
+const dialTimeoutMsDefault = 10_000;
+const handshakeTimeoutMsDefault = 5_000;
+const handshakesMaxDefault = 256;
 
 // Node.js also takes PEM as bytes, and in lists.
 const pem = secret(is.either(is.string, is.bytes, is.listOf(is.anything)));
@@ -150,7 +152,7 @@ class TlsStreams implements RenewableStreams {
 
   dial(to: Address, handlers: StreamHandlers, options?: { timeoutMs?: number }): ByteStream {
     checkDial(to, handlers, options);
-    const timeoutMs = options?.timeoutMs ?? defaultMs;
+    const timeoutMs = options?.timeoutMs ?? dialTimeoutMsDefault;
     const { client: { ca, servername, fingerprint256, cert, key } = {} } = this.#options;
     const below = new StreamDuplex();
     below.attach(this.#options.streams.dial(to, below.handlers, { timeoutMs }));
@@ -196,7 +198,11 @@ class TlsStreams implements RenewableStreams {
   }
 
   #accept(raw: ByteStream, accept: (stream: ByteStream) => StreamHandlers | undefined): StreamHandlers | undefined {
-    const { server, handshakesMax = 256, handshakeTimeoutMs = 5_000 } = this.#options;
+    const {
+      server,
+      handshakesMax = handshakesMaxDefault,
+      handshakeTimeoutMs = handshakeTimeoutMsDefault,
+    } = this.#options;
     if (server === undefined || this.#context === undefined || this.#handshakes >= handshakesMax) return undefined;
     const below = new StreamDuplex();
     below.attach(raw);
@@ -205,20 +211,20 @@ class TlsStreams implements RenewableStreams {
     const socket = new TLSSocket(below, { isServer: true, secureContext: this.#context, ...clients });
     const stream = this.#track(new TlsStream(raw.peer, socket, below), below);
     this.#handshakes++;
-    let isShaking = true;
-    const shaken = (): void => {
-      if (isShaking) this.#handshakes--;
-      isShaking = false;
+    let isInHandshake = true;
+    const endHandshake = (): void => {
+      if (isInHandshake) this.#handshakes--;
+      isInHandshake = false;
       cancelTimer();
     };
     const cancelTimer = this.#clock.wakeAt(this.#clock.now() + handshakeTimeoutMs, () => stream.fail('timeout'));
-    below.once('close', shaken);
+    below.once('close', endHandshake);
     socket.on('error', (cause: NodeJS.ErrnoException) => {
       this.#logger.log('debug', 'tls.handshake', { peer: raw.peer, code: cause.code ?? cause.message });
       stream.fail('reset');
     });
     socket.once('secure', () => {
-      shaken();
+      endHandshake();
       const isTrusted = !asksClient || socket.authorized || !this.#hasVerifyError(socket);
       const handlers = isTrusted && !this.#isClosed ? acceptedBy(warn, () => accept(stream)) : undefined;
       if (handlers === undefined) stream.abort();
@@ -227,7 +233,10 @@ class TlsStreams implements RenewableStreams {
     return below.handlers;
   }
 
-  /** A `TLSSocket` that a program creates itself does not check the client's certificate. */
+  /**
+   * Without a `tls.Server`, Node.js does not reject an invalid client certificate. So this reads the result from the
+   * socket's internal handle. If that handle is missing, the client is refused.
+   */
   #hasVerifyError(socket: TLSSocket): boolean {
     const { ssl } = socket as unknown as { readonly ssl?: { verifyError?(): Error | null } };
     return ssl?.verifyError?.() !== null;

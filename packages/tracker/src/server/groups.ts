@@ -68,7 +68,7 @@ function findMember(tracker: TrackerState, group: Group, nick: string): Session 
   throw trackerError('TRACKER_MEMBER_UNKNOWN', { group: group.name });
 }
 
-/** Whether the actor has this role, and if not, why. */
+/** `allowed` if the actor has this role or a higher one, otherwise the code of the error. */
 function checkRole(group: Group, { session, isAdmin }: Actor, role: GroupRole) {
   const rank = isAdmin ? Infinity : session === undefined ? -1 : rankOf(group, session.key);
   const isInside = rank >= ranks.moderator || (session !== undefined && group.members.has(session.id));
@@ -125,6 +125,7 @@ export function joinOrCreate(tracker: TrackerState, actor: MemberActor, command:
   try {
     return join(tracker, actor, group, command);
   } catch (cause) {
+    // A refusal must not reveal that a secret group exists.
     const isHidden = group.policy.secret && !knows(group, actor.session);
     const tells = cause instanceof GrpError && cause.code !== 'TRACKER_RATE';
     throw isHidden && tells ? unknownGroup(command.group) : cause;
@@ -154,7 +155,7 @@ export function policy(
   }
   if (checkRole(group, actor, 'moderator') !== 'allowed') return { ...groupInfo(group) };
   const first = (items: readonly string[]): readonly string[] =>
-    items.slice(0, shownMax).map((item) => item.slice(0, 80));
+    items.slice(0, shownMax).map((item) => item.slice(0, shownLengthMax));
   const { allow, deny } = group.policy;
   const bans = group.bans.map(({ nick }) => nick);
   return { ...groupInfo(group), allow: first(allow), deny: first(deny), bans: first(bans) };
@@ -214,8 +215,12 @@ export function ban(tracker: TrackerState, actor: Actor, command: CommandBody<'b
   return { ...defined({ host }), ...(others.length > 0 && { others }) };
 }
 
-/** Lists can be longer than a line. Entries that are not shown still count. */
+/**
+ * Responses show only the start of a list, and of each entry, so that they fit into a line. The whole list still
+ * applies.
+ */
 const shownMax = 24;
+const shownLengthMax = 80;
 
 function notListed(what: 'ban' | 'invitation', nick: string, group: Group): GrpError {
   return new GrpError({
@@ -385,9 +390,7 @@ export function groups(tracker: TrackerState, { session, isAdmin }: Actor, { aft
   return { groups: page, ...(page.length < infos.length && { next: page.at(-1)?.group ?? '' }) };
 }
 
-/**
- * A page of a group's members, those that joined first come first. Only members of the group get addresses and keys.
- */
+/** A page of a group's members, in the order of joining. Only members of the group get addresses and keys. */
 export function members(tracker: TrackerState, actor: Actor, { group: name, after }: CommandBody<'members'>): Reply {
   const group = findGroup(tracker, actor, name);
   const isInside = checkRole(group, actor, 'member') === 'allowed';

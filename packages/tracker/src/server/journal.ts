@@ -7,7 +7,10 @@ import { listOf, pair, text as textField, whole, type ValueIn } from '../wire/fi
 
 const file = 'journal.jsonl';
 const freshFile = 'journal.new';
-/** Says how long the journal is at least. Nothing else tells a file that was cut short or removed from a young one. */
+/**
+ * Records where the last synced line begins. Without it, a truncated or deleted journal could not be told from a new
+ * one.
+ */
 const endFile = 'journal.end';
 const format = 1;
 /** Approximate length of the lines in a compacted journal. */
@@ -15,6 +18,10 @@ const dumpBytes = 65_536;
 /** Smaller journals are not compacted. */
 const smallBytes = 1_048_576;
 const newline = 10;
+/** Hashes are cut to this length, which gives 16 characters. */
+const hashBytes = 12;
+/** More than the text of `endFile` has. */
+const endFileBytesMax = 128;
 
 export interface JournalOptions {
   readonly disk: Disk;
@@ -41,7 +48,10 @@ export class Journal {
   bytes = 0;
   #hash = '';
   #sequence = 0;
-  /** The hash of the first line. It tells this file from one that an older release has compacted since. */
+  /**
+   * The hash of the first line. It shows whether `endFile` is about this file, which an older release may have
+   * compacted since.
+   */
   #firstHash = '';
   /** Where the last synced line begins. */
   #lastStart = 0;
@@ -144,11 +154,12 @@ export class Journal {
   }
 
   /**
-   * Throws if more than the last synced line is missing. Returns whether that line is.
-   * @param end of the valid lines; -1: there is no file
+   * Compares the journal with `endFile`. True: exactly the last synced line is missing.
+   * @param end the offset after the valid lines; -1: there is no file
+   * @throws GrpError TRACKER_JOURNAL_CORRUPT if more is missing
    */
   async #refuseShort(end: number): Promise<boolean> {
-    const text = fromUtf8(await this.#options.disk.read(endFile, 0, 128)) ?? '';
+    const text = fromUtf8(await this.#options.disk.read(endFile, 0, endFileBytesMax)) ?? '';
     const [firstHash = '', offset = ''] = text.split(' ');
     if (text !== this.#endText(firstHash, Number(offset))) return false; // it is corrupt itself
     const isSameFile = end <= 0 || firstHash === this.#firstHash;
@@ -216,7 +227,7 @@ export class Journal {
         await this.#append(batch.map(({ key, json }) => [key, json] as const));
         const last = batch.at(-1);
         if (last !== undefined) this.#options.onDurable(last.record);
-        if (this.bytes > smallBytes && this.bytes > 2 * this.#liveBytes + smallBytes) await this.#compact();
+        if (this.bytes > 2 * this.#liveBytes + smallBytes) await this.#compact();
       }
     } catch (cause) {
       this.#isClosed = true;
@@ -251,7 +262,7 @@ export class Journal {
       bytes += line.length;
       [batch, size] = [[], 0];
     };
-    await flush(); // older releases never begin with an empty line
+    await flush(); // Begins with a line without entries. The compactions of older releases never do.
     for (const [key, json] of this.#live) {
       batch.push([key, json]);
       size += key.length + json.length;
@@ -289,7 +300,7 @@ export class Journal {
   }
 
   #digest(text: string): string {
-    return toBase64(this.#options.crypto.digest(utf8(text)).subarray(0, 12));
+    return toBase64(this.#options.crypto.digest(utf8(text)).subarray(0, hashBytes));
   }
 
   /** Reads the valid lines from the start, and returns the offset after them. */

@@ -1,38 +1,21 @@
-import {
-  GrpError,
-  sanitizeText,
-  tryParseAddress,
-  type Address,
-  type Machine,
-  type Millis,
-  type NodeId,
-  type Wake,
-} from '@grp/core';
-import { utf8 } from '@grp/core/wire';
-import { fromBase64, isSigned, randomBytes, sameBytes, statement, toBase64 } from '../encoding.ts';
+import { GrpError, type Machine, type Millis, type NodeId, type Wake } from '@grp/core';
+import { randomBytes, toBase64 } from '../encoding.ts';
 import { toWire, trackerError } from '../errors.ts';
-import { checkName } from '../names.ts';
-import type { Body } from '../ports.ts';
-import { helloDomain, welcomeDomain } from '../succession.ts';
 import {
   lineBytesMax,
   safeMotd,
-  textLimits,
   type Command,
   type CommandBody,
   type CommandName,
   type GroupInfo,
-  type LeaveReason,
 } from '../wire/messages.ts';
 import * as groups from './groups.ts';
-import { hostOf, isOwnAddress } from './hosts.ts';
-import { motdKey, restore, saveNick, saveRunTime, saveSession } from './records.ts';
+import { hostOf } from './hosts.ts';
+import { restore, saveRunTime } from './records.ts';
 import * as reports from './reports.ts';
 import {
-  addSession,
   groupInfo,
   lineOf,
-  Session,
   TrackerState,
   type Actor,
   type Connection,
@@ -40,11 +23,11 @@ import {
   type EvictReason,
   type Input,
   type MemberActor,
-  type Nick,
   type Reply,
   type TrackerMachineOptions,
 } from './state.ts';
-import { commitViews, memberChanged, rejoin, removeMember, sendSnapshot, sendTickets } from './views.ts';
+import { commitViews } from './views.ts';
+import { address, admin, away, beat, bye, hello, onSilence, resume, setMotd } from './sessions.ts';
 
 /** The tracker, without its sockets and its disk. */
 export class TrackerMachine implements Machine<Input, Effect> {
@@ -129,8 +112,10 @@ function take(tracker: TrackerState, input: Input | Wake): void {
   }
 }
 
+const nonceBytes = 32;
+
 function open(tracker: TrackerState, number: number, peer: Connection['peer']): void {
-  const nonce = randomBytes(tracker.options.random, 32);
+  const nonce = randomBytes(tracker.options.random, nonceBytes);
   const connection: Connection = { number, peer, host: hostOf(peer), nonce, session: undefined, held: [] };
   tracker.connections.set(number, connection);
   tracker.counts.connections++;
@@ -139,7 +124,7 @@ function open(tracker: TrackerState, number: number, peer: Connection['peer']): 
   tracker.send(connection, lineOf(undefined, greeting));
 }
 
-const farewells = {
+const evictionCodes = {
   line: 'TRACKER_LINE_TIMEOUT',
   hello: 'TRACKER_HELLO_TIMEOUT',
   'too-long': 'TRACKER_LINE_TOO_LONG',
@@ -149,12 +134,15 @@ const farewells = {
 
 function evict(tracker: TrackerState, connection: Connection, why: EvictReason): void {
   const context = { max: lineBytesMax, what: 'bytes waiting', retryAfterMs: 1_000 };
-  tracker.refuse(connection, undefined, trackerError(farewells[why], context));
+  tracker.refuse(connection, undefined, trackerError(evictionCodes[why], context));
   tracker.send(connection);
 }
 
-interface Trait<Name extends CommandName> {
-  /** The rate limit of the command. If one with the limit `join` or `change` is repeated, it gets its first response again. */
+interface CommandRule<Name extends CommandName> {
+  /**
+   * The rate limit of the command. Commands with `join` or `change` are deduplicated: a repeated one gets the first
+   * response again.
+   */
   readonly limit: 'hello' | 'join' | 'change' | 'read' | 'none';
   readonly handle: (tracker: TrackerState, actor: Actor, command: CommandBody<Name>) => Reply;
 }
@@ -170,7 +158,7 @@ function asMember<Command>(
   };
 }
 
-const traits: { readonly [Name in CommandName]: Trait<Name> } = {
+const commandRules: { readonly [Name in CommandName]: CommandRule<Name> } = {
   hello: { limit: 'hello', handle: hello },
   resume: { limit: 'hello', handle: resume },
   admin: { limit: 'hello', handle: asMember(admin) },
@@ -206,7 +194,8 @@ const answersMax = 16;
 
 function onCommand(tracker: TrackerState, connection: Connection, id: number, command: Command): void {
   const { session } = connection;
-  const { limit } = traits[command.do];
+  const { limit } = commandRules[command.do];
+  // The session that deduplicates this command, if any.
   const once = limit === 'join' || limit === 'change' ? session : undefined;
   if (once !== undefined) {
     // If the session was lost meanwhile, the join no longer holds, so its old response is not sent again.
@@ -232,11 +221,11 @@ function onCommand(tracker: TrackerState, connection: Connection, id: number, co
 }
 
 function handle(tracker: TrackerState, actor: Actor, command: Command, onRefused: (refusal: GrpError) => void): void {
-  const trait = traits[command.do] as Trait<CommandName>;
+  const rule = commandRules[command.do] as CommandRule<CommandName>;
   let reply: Reply;
   try {
     if (actor.connection !== undefined) checkRate(tracker, actor, command);
-    reply = trait.handle(tracker, actor, command);
+    reply = rule.handle(tracker, actor, command);
   } catch (cause) {
     if (!(cause instanceof GrpError)) throw cause;
     return onRefused(cause);
@@ -247,7 +236,7 @@ function handle(tracker: TrackerState, actor: Actor, command: Command, onRefused
 /** Clients have rate limits, but this process has none. @throws GrpError TRACKER_RATE, TRACKER_NOT_REGISTERED */
 function checkRate(tracker: TrackerState, { session, connection }: Actor, command: Command): void {
   const { config, now } = tracker;
-  const { limit } = traits[command.do];
+  const { limit } = commandRules[command.do];
   if (limit !== 'hello' && session === undefined) throw trackerError('TRACKER_NOT_REGISTERED');
   if (limit === 'none') return;
   const rate = { perSecond: config[`${limit}sPerSecond` as const], burst: config[`${limit}sBurst` as const] };
@@ -270,266 +259,4 @@ function onDeadline(tracker: TrackerState, key: string): void {
   else if (group === undefined) return;
   else if (kind === 'view') commitViews(tracker, group);
   else if (group.members.size === 0 && group.joining.size === 0) groups.forgetGroup(tracker, group, 'the tracker');
-}
-
-// The commands about sessions and nicks, and what happens when a client is silent.
-
-function hello(tracker: TrackerState, { connection }: Actor, command: CommandBody<'hello'>): Reply {
-  if (connection === undefined || connection.session !== undefined) throw trackerError('TRACKER_REGISTERED');
-  const { key, proof, address: given, reserve: isAsked = false } = command;
-  const name = checkName(command.nick);
-  if (typeof name === 'string') throw trackerError('TRACKER_NICK_INVALID', { problem: name });
-  if (!isOwnAddress(given, connection.peer)) throw foreign(given);
-  if (!hasKey(tracker, connection, key, proof, [command.nick, given]))
-    throw trackerError('TRACKER_PROOF_INVALID', { problem: 'hello' });
-  const { name: nick, folded } = name;
-  freeNick(tracker, folded, { ...command, nick });
-  if (tracker.sessions.size >= tracker.config.sessionsMax && !makeRoom(tracker))
-    throw trackerError('TRACKER_BUSY', { what: 'sessions' });
-  const token = tracker.newSecret();
-  const id = freshId(tracker);
-  const identity = { id, nick, folded, key, tokenHash: tracker.hashOf(token), address: given, host: connection.host };
-  const session = new Session(tracker, identity, connection);
-  addSession(tracker, session);
-  connection.session = session;
-  const nickToken = reserve(tracker, session, isAsked);
-  saveSession(tracker, session);
-  tracker.counts.hellos++;
-  tracker.log('info', 'tracker.hello', { nick, session: id, host: session.host });
-  tracker.effects.push({ type: 'registered', connection: connection.number });
-  const answer = { ...welcome(tracker, connection, session), token, n: session.notices.last };
-  return nickToken === undefined ? answer : { ...answer, nickToken };
-}
-
-function resume(tracker: TrackerState, { connection, answer }: Actor, command: CommandBody<'resume'>): Reply {
-  if (connection === undefined || connection.session !== undefined) throw trackerError('TRACKER_REGISTERED');
-  const session = tracker.sessions.get(command.session);
-  if (session === undefined || !sameBytes(utf8(tracker.hashOf(command.token)), utf8(session.tokenHash)))
-    throw trackerError('TRACKER_SESSION_UNKNOWN');
-  const { id, nick, key } = session;
-  if (!hasKey(tracker, connection, key, command.proof, [id]))
-    throw trackerError('TRACKER_PROOF_INVALID', { problem: 'resume' });
-  const wasLost = session.state === 'lost';
-  if (session.connection !== undefined) replaceConnection(tracker, session.connection);
-  tracker.causedBy = tracker.record; // the notices that are sent again below may not be synced yet
-  connection.session = session;
-  session.connection = connection;
-  session.heardAt = tracker.now;
-  session.state = 'here';
-  session.host = connection.host;
-  tracker.deadlines.set(`session/${id}`, tracker.now + tracker.config.lostMs);
-  tracker.counts.resumes++;
-  if (wasLost) {
-    saveSession(tracker, session);
-    tracker.counts.back++;
-  }
-  tracker.log('info', 'tracker.resume', { nick, session: id, wasLost });
-  tracker.effects.push({ type: 'registered', connection: connection.number });
-  answer(welcome(tracker, connection, session));
-  catchUp(tracker, session, connection, command.seen);
-  return 'later';
-}
-
-/** Whether the client has signed these texts for this connection. */
-function hasKey({ options }: TrackerState, { nonce }: Connection, key: string, proof: string, said: readonly string[]) {
-  return isSigned(options.crypto, key, statement(helloDomain, [options.signer.publicKey, nonce, ...said]), proof);
-}
-
-function welcome(tracker: TrackerState, { nonce, peer }: Connection, { id, nick, key }: Session): Body {
-  const message = statement(welcomeDomain, [nonce, fromBase64(key) ?? new Uint8Array(0), id]);
-  const proof = toBase64(tracker.options.signer.sign(message));
-  return { session: id, nick, observed: peer, wallMs: tracker.wallMs, proof };
-}
-
-/** Sends the missed notices again, and adds the session to the groups from which it was removed. */
-function catchUp(tracker: TrackerState, session: Session, connection: Connection, seen: number): void {
-  const missed = session.notices.after(seen);
-  if (missed === 'gap') {
-    tracker.notify([session], 'gap', {});
-    for (const group of session.groups.values())
-      if (group.members.has(session.id)) sendSnapshot(tracker, group, session);
-    session.ticketsAt.clear();
-  } else for (const line of missed) tracker.send(connection, line);
-  for (const group of session.groups.values()) rejoin(tracker, group, session);
-  sendTickets(tracker, session);
-}
-
-function replaceConnection(tracker: TrackerState, connection: Connection, reason = 'replaced'): void {
-  const { session } = connection;
-  if (session !== undefined) session.connection = undefined;
-  connection.session = undefined;
-  tracker.send(connection, lineOf(undefined, { on: 'bye', reason }));
-  tracker.send(connection);
-}
-
-function beat(tracker: TrackerState, { session }: MemberActor, { seen }: CommandBody<'beat'>): Reply {
-  tracker.counts.beats++;
-  session.notices.confirm(seen);
-  sendTickets(tracker, session);
-  return { wallMs: tracker.wallMs };
-}
-
-function bye(tracker: TrackerState, actor: MemberActor, { reason }: CommandBody<'bye'>): Reply {
-  endSession(tracker, actor.session, 'quit', groups.safeReason(reason));
-  actor.answer({});
-  if (actor.connection !== undefined) tracker.send(actor.connection);
-  return 'later';
-}
-
-function away(tracker: TrackerState, { session }: MemberActor, { text = '' }: CommandBody<'away'>): Reply {
-  const safe = sanitizeText(text, { lengthMax: textLimits.away }).trim();
-  session.away = safe === '' ? undefined : safe;
-  saveSession(tracker, session);
-  memberChanged(tracker, session, session.groups.values());
-  return {};
-}
-
-function address(tracker: TrackerState, actor: MemberActor, { reflexive }: CommandBody<'address'>): Reply {
-  const { session, connection } = actor;
-  if (connection === undefined || !isOwnAddress(reflexive, connection.peer)) throw foreign(reflexive);
-  if (session.reflexive === reflexive) return {};
-  session.reflexive = reflexive;
-  session.ticketsAt.clear(); // tickets contain the address
-  saveSession(tracker, session);
-  memberChanged(tracker, session, session.groups.values());
-  sendTickets(tracker, session);
-  return {};
-}
-
-function foreign(given: Address): GrpError {
-  const shown = tryParseAddress(given) === undefined ? 'given' : sanitizeText(given, { lengthMax: 64 });
-  return trackerError('TRACKER_ADDRESS_FOREIGN', { address: shown });
-}
-
-function admin(tracker: TrackerState, { session }: MemberActor, { token }: CommandBody<'admin'>): Reply {
-  if (tracker.hashOf(token) !== tracker.adminHash) throw trackerError('TRACKER_ADMIN_ONLY', { command: 'admin' });
-  session.isAdmin = true;
-  return {};
-}
-
-function setMotd(tracker: TrackerState, { isAdmin }: Actor, { text }: CommandBody<'motd'>): Reply {
-  if (!isAdmin) throw trackerError('TRACKER_ADMIN_ONLY', { command: 'motd' });
-  tracker.motd = safeMotd(text);
-  tracker.persist(motdKey, tracker.motd);
-  tracker.notify(tracker.sessions.values(), 'motd', { text: tracker.motd });
-  return {};
-}
-
-/**
- * The session was silent for too long. Removes it from its views, and deletes it if the client does not return in time.
- */
-function onSilence(tracker: TrackerState, session: Session): void {
-  const { now, config, deadlines } = tracker;
-  const { id, nick, heardAt, state } = session;
-  const lostAt = heardAt + config.lostMs;
-  const endAt = heardAt + config.sessionKeepMs;
-  if (state === 'here' && now < lostAt) return deadlines.set(`session/${id}`, lostAt);
-  if (state === 'lost' && now >= endAt) return endSession(tracker, session, 'lost', '');
-  deadlines.set(`session/${id}`, Math.max(endAt, now + 1));
-  if (state === 'lost') return;
-  session.state = 'lost';
-  tracker.counts.lost++;
-  tracker.log('info', 'tracker.lost', { nick, session: id });
-  saveSession(tracker, session);
-  for (const group of session.groups.values())
-    removeMember(tracker, group, session, { reason: 'lost', mayReturn: true });
-  if (session.connection !== undefined) replaceConnection(tracker, session.connection);
-}
-
-/**
- * Ends a session: removes it from its groups, releases its nick unless it is reserved, and adds its measurements to the
- * totals.
- */
-function endSession(tracker: TrackerState, session: Session, reason: LeaveReason, text: string): void {
-  const { id, nick, folded } = session;
-  reports.addReports(tracker, session);
-  for (const group of session.groups.values()) removeMember(tracker, group, session, { reason, text });
-  tracker.sessions.delete(id);
-  tracker.deadlines.delete(`session/${id}`);
-  saveSession(tracker, session);
-  const known = tracker.nicks.get(folded);
-  if (known?.session === session) {
-    known.session = undefined;
-    if (known.reserved === undefined) tracker.nicks.delete(folded);
-  }
-  if (session.connection !== undefined) session.connection.session = undefined;
-  session.connection = undefined;
-  tracker.counts.ended++;
-  tracker.log('info', 'tracker.ended', { nick, session: id, reason });
-}
-
-/**
- * Releases a nick if another session has it and this client has its key or token.
- * @throws GrpError the nick is taken
- */
-function freeNick(tracker: TrackerState, folded: string, command: CommandBody<'hello'>): void {
-  const { key, nickToken: token, yields, nick } = command;
-  const known = tracker.nicks.get(folded);
-  if (known === undefined) return;
-  const { session, reserved } = known;
-  const hasToken = token !== undefined && reserved !== undefined && tracker.hashOf(token) === reserved.tokenHash;
-  if (reserved !== undefined && !hasToken && reserved.key !== key && !isExpired(tracker, known))
-    throw trackerError('TRACKER_NICK_OWNED', { nick });
-  if (session === undefined) return;
-  const hasRight = hasToken || session.key === key || reserved?.key === key;
-  if (!hasRight || (yields === true && session.connection !== undefined))
-    throw trackerError('TRACKER_NICK_TAKEN', { nick });
-  const { connection } = session;
-  endSession(tracker, session, 'reclaimed', '');
-  if (connection !== undefined) replaceConnection(tracker, connection, 'reclaimed');
-}
-
-/**
- * Reserves the nick of a session. Returns a new token if it was not reserved before; otherwise, only updates the time of
- * its last use.
- */
-function reserve(tracker: TrackerState, { folded, key }: Session, isAsked: boolean): string | undefined {
-  const known = tracker.nicks.get(folded);
-  if (known === undefined || (known.reserved === undefined && !isAsked)) return undefined;
-  const usedAt = tracker.stamp;
-  if (known.reserved !== undefined && !isExpired(tracker, known)) {
-    known.reserved = { ...known.reserved, usedAt };
-    saveNick(tracker, folded, known);
-    return undefined;
-  }
-  known.reserved = undefined;
-  if (!isAsked || !hasRoomForNick(tracker)) return undefined;
-  const token = tracker.newSecret();
-  known.reserved = { tokenHash: tracker.hashOf(token), key, usedAt };
-  saveNick(tracker, folded, known);
-  return token;
-}
-
-function hasRoomForNick(tracker: TrackerState): boolean {
-  const { nicks, config } = tracker;
-  if (nicks.size <= config.nicksMax) return true;
-  for (const [folded, nick] of nicks) {
-    if (nick.session !== undefined || !isExpired(tracker, nick)) continue;
-    nicks.delete(folded);
-    saveNick(tracker, folded, { ...nick, reserved: undefined });
-  }
-  return nicks.size <= config.nicksMax;
-}
-
-function isExpired(tracker: TrackerState, { reserved }: Nick): boolean {
-  return reserved !== undefined && reserved.usedAt.runMs + tracker.config.nickKeepMs < tracker.runMs;
-}
-
-/** Ends the lost session that was silent for longest. */
-function makeRoom(tracker: TrackerState): boolean {
-  const lost = [...tracker.sessions.values()].filter(({ connection }) => connection === undefined);
-  const [oldest] = lost.toSorted((a, b) => a.heardAt - b.heardAt);
-  if (oldest !== undefined) endSession(tracker, oldest, 'lost', '');
-  return oldest !== undefined;
-}
-
-const idLetters = 'abcdefghijkmnpqrstuvwxyz23456789';
-
-/** A new session id: twelve random letters (60 bits), never used again. */
-function freshId({ options, sessions }: TrackerState): NodeId {
-  for (;;) {
-    const letters = Array.from({ length: 12 }, () => idLetters.charAt(options.random.nextU32() >>> 27));
-    const id = letters.join('') as NodeId;
-    if (!sessions.has(id)) return id;
-  }
 }

@@ -49,7 +49,7 @@ export interface TrackerMachineOptions {
   readonly motd?: string | undefined;
 }
 
-/** Names with stored rate limits. The one that was unused for longest is removed first. */
+/** The most rate limits that are kept by name. The least recently used one is removed first. */
 const bucketsMax = 8_192;
 
 /** Everything that the tracker knows, and what it does in this step. */
@@ -59,7 +59,7 @@ export class TrackerState {
   readonly trackerKey: string;
   /** The time of this step. */
   now: Millis;
-  /** What this step asks for, in order. */
+  /** The effects of this step, in order. */
   effects: Effect[] = [];
   readonly deadlines = new Deadlines<string>();
   readonly connections = new Map<number, Connection>();
@@ -104,7 +104,10 @@ export class TrackerState {
   /** The last record, and the last one that is synced. */
   record = 0;
   durable = 0;
-  /** The last record that the current input has written. Lines from here on wait for it. */
+  /**
+   * The last journal record that the current input has written. Lines that are sent from now on wait until it is
+   * synced.
+   */
   causedBy = 0;
   /** Connections with lines that wait until a record is synced. */
   readonly #holding = new Set<Connection>();
@@ -264,10 +267,10 @@ export class Session {
   readonly notices: NoticeLog;
   /** Responses to commands that change something, so that a repeated command is carried out only once. */
   readonly answers = new Map<number, string>();
-  /** Commands without a response that change something. */
+  /** The ids of such commands that are still running. */
   readonly pending = new Set<number>();
   readonly reports = new Map<string, GroupReport>();
-  /** By the wall clock, as their expiry. */
+  /** When its ticket for each group was issued. In wall-clock time, like the ticket's expiry. */
   readonly ticketsAt = new Map<string, number>();
   readonly joins: TokenBucket;
   readonly changes: TokenBucket;
@@ -325,11 +328,11 @@ export interface Group {
   readonly firstNumber: number;
   /** The number of the current view. */
   number: number;
-  /** The next view also has a higher number than this one, which the tracker may have used and forgotten. */
+  /** A view number that the tracker may have used and then forgotten. The next view gets a higher one. */
   forgottenNumber?: number;
-  /** When it began; before the first one, -Infinity. */
+  /** When the current view began; -Infinity before the first one. */
   viewedAt: Millis;
-  /** How many members joined or left with it. */
+  /** How many members joined or left with the current view. */
   changes: number;
   /** The current view; those that joined first come first. */
   readonly members: Map<NodeId, Membership>;

@@ -1,0 +1,285 @@
+// The commands about sessions and nicks, and what happens when a client is silent.
+import { sanitizeText, tryParseAddress, type Address, type GrpError, type NodeId } from '@grp/core';
+import { utf8 } from '@grp/core/wire';
+import { fromBase64, isSigned, sameBytes, statement, toBase64 } from '../encoding.ts';
+import { trackerError } from '../errors.ts';
+import { checkName } from '../names.ts';
+import type { Body } from '../ports.ts';
+import { helloDomain, welcomeDomain } from '../succession.ts';
+import { safeMotd, textLimits, type CommandBody, type LeaveReason } from '../wire/messages.ts';
+import { safeReason } from './groups.ts';
+import { isOwnAddress } from './hosts.ts';
+import { motdKey, saveNick, saveSession } from './records.ts';
+import { addReports } from './reports.ts';
+import {
+  addSession,
+  lineOf,
+  Session,
+  type Actor,
+  type Connection,
+  type MemberActor,
+  type Nick,
+  type Reply,
+  type TrackerState,
+} from './state.ts';
+import { memberChanged, rejoin, removeMember, sendSnapshot, sendTickets } from './views.ts';
+
+export function hello(tracker: TrackerState, { connection }: Actor, command: CommandBody<'hello'>): Reply {
+  if (connection === undefined || connection.session !== undefined) throw trackerError('TRACKER_REGISTERED');
+  const { key, proof, address: given, reserve: isAsked = false } = command;
+  const name = checkName(command.nick);
+  if (typeof name === 'string') throw trackerError('TRACKER_NICK_INVALID', { problem: name });
+  if (!isOwnAddress(given, connection.peer)) throw foreign(given);
+  if (!hasKey(tracker, connection, key, proof, [command.nick, given]))
+    throw trackerError('TRACKER_PROOF_INVALID', { problem: 'hello' });
+  const { name: nick, folded } = name;
+  freeNick(tracker, folded, { ...command, nick });
+  if (tracker.sessions.size >= tracker.config.sessionsMax && !makeRoom(tracker))
+    throw trackerError('TRACKER_BUSY', { what: 'sessions' });
+  const token = tracker.newSecret();
+  const id = freshId(tracker);
+  const identity = { id, nick, folded, key, tokenHash: tracker.hashOf(token), address: given, host: connection.host };
+  const session = new Session(tracker, identity, connection);
+  addSession(tracker, session);
+  connection.session = session;
+  const nickToken = reserve(tracker, session, isAsked);
+  saveSession(tracker, session);
+  tracker.counts.hellos++;
+  tracker.log('info', 'tracker.hello', { nick, session: id, host: session.host });
+  tracker.effects.push({ type: 'registered', connection: connection.number });
+  const answer = { ...welcome(tracker, connection, session), token, n: session.notices.last };
+  return nickToken === undefined ? answer : { ...answer, nickToken };
+}
+
+export function resume(tracker: TrackerState, { connection, answer }: Actor, command: CommandBody<'resume'>): Reply {
+  if (connection === undefined || connection.session !== undefined) throw trackerError('TRACKER_REGISTERED');
+  const session = tracker.sessions.get(command.session);
+  if (session === undefined || !sameBytes(utf8(tracker.hashOf(command.token)), utf8(session.tokenHash)))
+    throw trackerError('TRACKER_SESSION_UNKNOWN');
+  const { id, nick, key } = session;
+  if (!hasKey(tracker, connection, key, command.proof, [id]))
+    throw trackerError('TRACKER_PROOF_INVALID', { problem: 'resume' });
+  const wasLost = session.state === 'lost';
+  if (session.connection !== undefined) replaceConnection(tracker, session.connection);
+  tracker.causedBy = tracker.record; // the notices that are sent again below may not be synced yet
+  connection.session = session;
+  session.connection = connection;
+  session.heardAt = tracker.now;
+  session.state = 'here';
+  session.host = connection.host;
+  tracker.deadlines.set(`session/${id}`, tracker.now + tracker.config.lostMs);
+  tracker.counts.resumes++;
+  if (wasLost) {
+    saveSession(tracker, session);
+    tracker.counts.back++;
+  }
+  tracker.log('info', 'tracker.resume', { nick, session: id, wasLost });
+  tracker.effects.push({ type: 'registered', connection: connection.number });
+  answer(welcome(tracker, connection, session));
+  catchUp(tracker, session, connection, command.seen);
+  return 'later';
+}
+
+/** Whether the client has signed these texts for this connection. */
+function hasKey({ options }: TrackerState, { nonce }: Connection, key: string, proof: string, said: readonly string[]) {
+  return isSigned(options.crypto, key, statement(helloDomain, [options.signer.publicKey, nonce, ...said]), proof);
+}
+
+function welcome(tracker: TrackerState, { nonce, peer }: Connection, { id, nick, key }: Session): Body {
+  const message = statement(welcomeDomain, [nonce, fromBase64(key) ?? new Uint8Array(0), id]);
+  const proof = toBase64(tracker.options.signer.sign(message));
+  return { session: id, nick, observed: peer, wallMs: tracker.wallMs, proof };
+}
+
+/** Sends the missed notices again, and adds the session to the groups from which it was removed. */
+function catchUp(tracker: TrackerState, session: Session, connection: Connection, seen: number): void {
+  const missed = session.notices.after(seen);
+  if (missed === 'gap') {
+    tracker.notify([session], 'gap', {});
+    for (const group of session.groups.values())
+      if (group.members.has(session.id)) sendSnapshot(tracker, group, session);
+    session.ticketsAt.clear();
+  } else for (const line of missed) tracker.send(connection, line);
+  for (const group of session.groups.values()) rejoin(tracker, group, session);
+  sendTickets(tracker, session);
+}
+
+function replaceConnection(tracker: TrackerState, connection: Connection, reason = 'replaced'): void {
+  const { session } = connection;
+  if (session !== undefined) session.connection = undefined;
+  connection.session = undefined;
+  tracker.send(connection, lineOf(undefined, { on: 'bye', reason }));
+  tracker.send(connection);
+}
+
+export function beat(tracker: TrackerState, { session }: MemberActor, { seen }: CommandBody<'beat'>): Reply {
+  tracker.counts.beats++;
+  session.notices.confirm(seen);
+  sendTickets(tracker, session);
+  return { wallMs: tracker.wallMs };
+}
+
+export function bye(tracker: TrackerState, actor: MemberActor, { reason }: CommandBody<'bye'>): Reply {
+  endSession(tracker, actor.session, 'quit', safeReason(reason));
+  actor.answer({});
+  if (actor.connection !== undefined) tracker.send(actor.connection);
+  return 'later';
+}
+
+export function away(tracker: TrackerState, { session }: MemberActor, { text = '' }: CommandBody<'away'>): Reply {
+  const safe = sanitizeText(text, { lengthMax: textLimits.away }).trim();
+  session.away = safe === '' ? undefined : safe;
+  saveSession(tracker, session);
+  memberChanged(tracker, session, session.groups.values());
+  return {};
+}
+
+export function address(tracker: TrackerState, actor: MemberActor, { reflexive }: CommandBody<'address'>): Reply {
+  const { session, connection } = actor;
+  if (connection === undefined || !isOwnAddress(reflexive, connection.peer)) throw foreign(reflexive);
+  if (session.reflexive === reflexive) return {};
+  session.reflexive = reflexive;
+  session.ticketsAt.clear(); // tickets contain the address
+  saveSession(tracker, session);
+  memberChanged(tracker, session, session.groups.values());
+  sendTickets(tracker, session);
+  return {};
+}
+
+function foreign(given: Address): GrpError {
+  const shown = tryParseAddress(given) === undefined ? 'given' : sanitizeText(given, { lengthMax: 64 });
+  return trackerError('TRACKER_ADDRESS_FOREIGN', { address: shown });
+}
+
+export function admin(tracker: TrackerState, { session }: MemberActor, { token }: CommandBody<'admin'>): Reply {
+  if (tracker.hashOf(token) !== tracker.adminHash) throw trackerError('TRACKER_ADMIN_ONLY', { command: 'admin' });
+  session.isAdmin = true;
+  return {};
+}
+
+export function setMotd(tracker: TrackerState, { isAdmin }: Actor, { text }: CommandBody<'motd'>): Reply {
+  if (!isAdmin) throw trackerError('TRACKER_ADMIN_ONLY', { command: 'motd' });
+  tracker.motd = safeMotd(text);
+  tracker.persist(motdKey, tracker.motd);
+  tracker.notify(tracker.sessions.values(), 'motd', { text: tracker.motd });
+  return {};
+}
+
+/**
+ * The session was silent for too long. Removes it from its views, and deletes it if the client does not return in time.
+ */
+export function onSilence(tracker: TrackerState, session: Session): void {
+  const { now, config, deadlines } = tracker;
+  const { id, nick, heardAt, state } = session;
+  const lostAt = heardAt + config.lostMs;
+  const endAt = heardAt + config.sessionKeepMs;
+  if (state === 'here' && now < lostAt) return deadlines.set(`session/${id}`, lostAt);
+  if (state === 'lost' && now >= endAt) return endSession(tracker, session, 'lost', '');
+  deadlines.set(`session/${id}`, Math.max(endAt, now + 1));
+  if (state === 'lost') return;
+  session.state = 'lost';
+  tracker.counts.lost++;
+  tracker.log('info', 'tracker.lost', { nick, session: id });
+  saveSession(tracker, session);
+  for (const group of session.groups.values())
+    removeMember(tracker, group, session, { reason: 'lost', mayReturn: true });
+  if (session.connection !== undefined) replaceConnection(tracker, session.connection);
+}
+
+/**
+ * Ends a session: removes it from its groups, releases its nick unless it is reserved, and adds its measurements to the
+ * totals.
+ */
+function endSession(tracker: TrackerState, session: Session, reason: LeaveReason, text: string): void {
+  const { id, nick, folded } = session;
+  addReports(tracker, session);
+  for (const group of session.groups.values()) removeMember(tracker, group, session, { reason, text });
+  tracker.sessions.delete(id);
+  tracker.deadlines.delete(`session/${id}`);
+  saveSession(tracker, session);
+  const known = tracker.nicks.get(folded);
+  if (known?.session === session) {
+    known.session = undefined;
+    if (known.reserved === undefined) tracker.nicks.delete(folded);
+  }
+  if (session.connection !== undefined) session.connection.session = undefined;
+  session.connection = undefined;
+  tracker.counts.ended++;
+  tracker.log('info', 'tracker.ended', { nick, session: id, reason });
+}
+
+/**
+ * Releases a nick if another session has it and this client has its key or token.
+ * @throws GrpError the nick is taken
+ */
+function freeNick(tracker: TrackerState, folded: string, command: CommandBody<'hello'>): void {
+  const { key, nickToken: token, yields, nick } = command;
+  const known = tracker.nicks.get(folded);
+  if (known === undefined) return;
+  const { session, reserved } = known;
+  const hasToken = token !== undefined && reserved !== undefined && tracker.hashOf(token) === reserved.tokenHash;
+  if (reserved !== undefined && !hasToken && reserved.key !== key && !isExpired(tracker, known))
+    throw trackerError('TRACKER_NICK_OWNED', { nick });
+  if (session === undefined) return;
+  const hasRight = hasToken || session.key === key || reserved?.key === key;
+  if (!hasRight || (yields === true && session.connection !== undefined))
+    throw trackerError('TRACKER_NICK_TAKEN', { nick });
+  const { connection } = session;
+  endSession(tracker, session, 'reclaimed', '');
+  if (connection !== undefined) replaceConnection(tracker, connection, 'reclaimed');
+}
+
+/**
+ * Renews the reservation of a session's nick, or reserves it if the client has asked. Only a new reservation returns a
+ * token.
+ */
+function reserve(tracker: TrackerState, { folded, key }: Session, isAsked: boolean): string | undefined {
+  const known = tracker.nicks.get(folded);
+  if (known === undefined || (known.reserved === undefined && !isAsked)) return undefined;
+  const usedAt = tracker.stamp;
+  if (known.reserved !== undefined && !isExpired(tracker, known)) {
+    known.reserved = { ...known.reserved, usedAt };
+    saveNick(tracker, folded, known);
+    return undefined;
+  }
+  known.reserved = undefined;
+  if (!isAsked || !hasRoomForNick(tracker)) return undefined;
+  const token = tracker.newSecret();
+  known.reserved = { tokenHash: tracker.hashOf(token), key, usedAt };
+  saveNick(tracker, folded, known);
+  return token;
+}
+
+function hasRoomForNick(tracker: TrackerState): boolean {
+  const { nicks, config } = tracker;
+  if (nicks.size <= config.nicksMax) return true;
+  for (const [folded, nick] of nicks) {
+    if (nick.session !== undefined || !isExpired(tracker, nick)) continue;
+    nicks.delete(folded);
+    saveNick(tracker, folded, { ...nick, reserved: undefined });
+  }
+  return nicks.size <= config.nicksMax;
+}
+
+function isExpired(tracker: TrackerState, { reserved }: Nick): boolean {
+  return reserved !== undefined && reserved.usedAt.runMs + tracker.config.nickKeepMs < tracker.runMs;
+}
+
+/** Ends the disconnected session that has been silent for longest. False: all sessions are connected. */
+function makeRoom(tracker: TrackerState): boolean {
+  const lost = [...tracker.sessions.values()].filter(({ connection }) => connection === undefined);
+  const [oldest] = lost.toSorted((a, b) => a.heardAt - b.heardAt);
+  if (oldest !== undefined) endSession(tracker, oldest, 'lost', '');
+  return oldest !== undefined;
+}
+
+const idLetters = 'abcdefghijkmnpqrstuvwxyz23456789';
+
+/** A new session id: twelve random letters (60 bits), never used again. */
+function freshId({ options, sessions }: TrackerState): NodeId {
+  for (;;) {
+    const letters = Array.from({ length: 12 }, () => idLetters.charAt(options.random.nextU32() >>> 27));
+    const id = letters.join('') as NodeId;
+    if (!sessions.has(id)) return id;
+  }
+}
