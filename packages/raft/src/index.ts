@@ -21,9 +21,11 @@ export type { MembershipStep } from './protocol/effects.ts';
 export { MapStateMachine, type MapAnswer, type MapCommand } from './state/map-state-machine.ts';
 export { decodeMapAnswer, decodeMapCommand, encodeMapCommand } from './state/map-state-machine.ts';
 export { RaftNetwork } from './network/network.ts';
-export { createRaft, type Raft, type RaftEvent, type RaftOptions, type RaftPorts } from './server/node.ts';
+export { createRaft } from './server/node.ts';
+export type { Raft, RaftEvent, RaftOptions, RaftPorts } from './server/api.ts';
 export type { TransferOptions } from './checks.ts';
-export type { ProposeOptions, ReadOptions, WaitOptions } from './server/node.ts';
+export type { WaitOptions } from './server/node.ts';
+export type { ProposeOptions, ReadOptions } from './server/api.ts';
 export type { RaftStatus } from './protocol/machine.ts';
 export type {
   DatabaseMembers,

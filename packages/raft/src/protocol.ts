@@ -34,7 +34,7 @@ export { RaftMachine, type RaftStatus } from './protocol/machine.ts';
 export type { RaftMachineOptions, Restored } from './protocol/state.ts';
 export { paperRules, type Rules } from './protocol/rules.ts';
 export { Replica, type Ended, type ReadEnded, type ReplicaOptions } from './server/replica.ts';
-export { sessionRules, type SessionRules } from './state/state-machine.ts';
+export { sessionRules, type SessionRules } from './state/sessions.ts';
 export { SessionedStateMachine, type Outcome } from './state/state-machine.ts';
 export type { Command, Configuration, Entry, HardState, LogIndex, LogPosition } from './protocol/types.ts';
 export type { Payload, RoleName, ServerId, SnapshotInfo, Term } from './protocol/types.ts';

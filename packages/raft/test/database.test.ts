@@ -7,7 +7,7 @@ import { typedStateMachine, type DatabaseStateMachine, type Raft } from '../src/
 import { versionEntry } from '../src/managed/level/rules.ts';
 import { SessionedStateMachine, valueMachine, type Entry } from '../src/protocol.ts';
 import type { Restored } from '../src/protocol/state.ts';
-import { sessionLimits, sessionRules, SessionTable } from '../src/state/state-machine.ts';
+import { sessionLimits, sessionRules, SessionTable } from '../src/state/sessions.ts';
 import { valueOf } from '../src/state/value-machine.ts';
 import { Database, machineOn, powerFailures, withDatabases } from './support/databases.ts';
 import { Deployment, names } from './support/deployment.ts';

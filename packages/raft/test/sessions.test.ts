@@ -1,12 +1,6 @@
 import { expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '@grp/core/wire';
-import {
-  SessionTable,
-  sessionLimits,
-  sessionRules,
-  type SessionRules,
-  type Verdict,
-} from '../src/state/state-machine.ts';
+import { SessionTable, sessionLimits, sessionRules, type SessionRules, type Verdict } from '../src/state/sessions.ts';
 import type { StateMachine } from '../src/index.ts';
 import { SessionedStateMachine, type Command, type Entry } from '../src/protocol.ts';
 

@@ -1,7 +1,7 @@
 import { GrpError, type Clock, type Millis } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import { raftError } from '../errors.ts';
-import { sessionLimits } from '../state/state-machine.ts';
+import { sessionLimits } from '../state/sessions.ts';
 import type { Command, LogIndex } from '../protocol/types.ts';
 
 /** Requests of a client that wait for a connection, or for a number in the session. More are refused. */

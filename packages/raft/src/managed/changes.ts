@@ -4,7 +4,7 @@ import { mayRetry, retryUntil } from '@grp/core/edge';
 import { raftError } from '../errors.ts';
 import { wasConnected } from '../network/peer-requests.ts';
 import type { MembershipStep } from '../protocol/effects.ts';
-import type { Raft } from '../server/node.ts';
+import type { Raft } from '../server/api.ts';
 import type { GroupManager } from './group/manager.ts';
 import { wireGroup } from './lineage.ts';
 import { abilitiesOf } from './older-releases.ts';

@@ -14,7 +14,7 @@ import { GroupLevel, type GroupLevelPorts } from './level/group-level.ts';
 import { GroupVersion, type VersionedState } from './level/group-version.ts';
 import type { LevelFacts, LevelQuestion, LeveledState } from './level/rules.ts';
 import type { RaftNetwork } from '../network/network.ts';
-import type { ReplicaGuard, GuardedServer } from '../server/node.ts';
+import type { ReplicaGuard, GuardedServer } from '../server/api.ts';
 import { wasConnected } from '../network/peer-requests.ts';
 import type { DiskState } from '../state/disk-state.ts';
 import type { StateMachine } from '../state/state-machine.ts';

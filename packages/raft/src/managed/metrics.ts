@@ -3,7 +3,7 @@ import { judgeGroup } from '@grp/core/judgement';
 import type { Histogram, Registry, Sample } from '@grp/core/metrics';
 import type { RaftNetwork } from '../network/network.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
-import type { Raft } from '../server/node.ts';
+import type { Raft } from '../server/api.ts';
 import type { ReplicaConsistency } from './consistency.ts';
 import type { GroupManager } from './group/manager.ts';
 import type { NotReady } from './readiness.ts';

@@ -1,4 +1,4 @@
-// What the servers of a group ask each other beside the messages of Raft, as JSON on the same port.
+// RPCs between the servers of a group, besides the messages of Raft. They are JSON, on the same port.
 import { GrpError, isRecord } from '@grp/core';
 import type { MembershipStep } from '../protocol/effects.ts';
 import { isPeerFacts, isPeerQuestion, type PeerAnswer, type PeerQuestion } from './group/facts.ts';
@@ -7,7 +7,7 @@ import { isListOf, isOptional, isText, isWhole } from './shapes.ts';
 
 /** A question to one server. `group` is the name with the lineage. */
 export type GroupQuestion =
-  /** Which server of this group are you? */
+  /** Requests the identity and the format levels of a server. */
   | (PeerQuestion & LevelQuestion & { readonly ask: 'server'; readonly group: string })
   /** Changes the servers of the group; for the leader. */
   | {
@@ -65,7 +65,7 @@ function isStep(value: unknown): boolean {
   return stepTypes.includes(value['type']) && isText(value['id']) && isOptional(value['address'], isText);
 }
 
-/** Encodes an error for another server. */
+/** The response that reports an error to another server. Rethrows anything but a `GrpError`. */
 export function errorAnswer(cause: unknown): ChangeAnswer {
   if (!(cause instanceof GrpError)) throw cause;
   const { code, kind, message, hint = '', context } = cause;

@@ -22,7 +22,8 @@ import { allVoters } from '../protocol/configurations.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { ServerId } from '../protocol/types.ts';
 import { refuseLoss } from '../server/lone-server.ts';
-import { createRaft, type Raft, type RaftEvent, type RaftOptions, type ReadOptions } from '../server/node.ts';
+import { createRaft } from '../server/node.ts';
+import type { Raft, RaftEvent, RaftOptions, ReadOptions } from '../server/api.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import { newcomer, type Identity, type ServerFolder } from './server-folder.ts';
 

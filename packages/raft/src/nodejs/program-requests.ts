@@ -12,7 +12,7 @@ import {
 import type { ClientReadOptions, RaftClient } from '../client/client.ts';
 import { raftError, readUnanswered } from '../errors.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
-import type { Raft, RaftEvent } from '../server/node.ts';
+import type { Raft, RaftEvent } from '../server/api.ts';
 import { copyOfResult, describeThrown, errorOfThrown, resultWithin } from '../state/callbacks.ts';
 import { bytesOf, valueOf, type ValueMachine } from '../state/value-machine.ts';
 import type { ManagedServer } from './managed-server.ts';

@@ -19,7 +19,7 @@ import { replaceFile } from '@grp/storage/internal';
 import { nodeDisk, syncFolder } from '@grp/storage/node';
 import { isAlarm, type Alarm } from '../managed/check/rules.ts';
 import { isGroupMemory, type GroupMemory } from '../managed/group/facts.ts';
-import type { RaftOptions } from '../server/node.ts';
+import type { RaftOptions } from '../server/api.ts';
 import type { UnfinishedMark } from '../state/disk-state.ts';
 
 /**

@@ -19,7 +19,9 @@ import {
   setCommit,
 } from './state.ts';
 
-/** More unconfirmed rounds are forgotten. They do not renew the lease. */
+/**
+ * The most unconfirmed rounds that are kept. Beyond this, the older half is dropped, and can no longer renew the lease.
+ */
 const roundsMax = 4_096;
 
 export function beginLeading(state: RaftState): void {
@@ -150,8 +152,9 @@ export function beat(state: RaftState): void {
 const quietAfterMs = 5_000;
 
 /**
- * Nobody uses the group, and three of the rarer heartbeats are still sent before a follower starts an election. While
- * the responses come within `heartbeatMs / 2`, the lease does not end between them.
+ * Whether heartbeats may be half as frequent: nobody uses the group, all followers are connected, and three such
+ * heartbeats still fit into their election timeout. If responses take less than `heartbeatMs / 2`, the lease does not
+ * end between them.
  */
 function isQuiet({ now, config, leading, election: { connected } }: RaftState): boolean {
   const { heartbeatMs, electionTimeoutMs, leaderPatienceMs } = config;
@@ -175,7 +178,7 @@ function confirmRounds({ configuration, id, leading }: RaftState): void {
   leading.rounds = leading.rounds.filter((begun) => begun.round > round);
 }
 
-/** Until then, a quorum votes for no other server (Ongaro 2014, §6.4.1). */
+/** The end of the lease. Until then, a quorum votes for no other server (Ongaro 2014, §6.4.1). */
 export function leaseUntil({ leading, config }: RaftState): Millis {
   if (leading.confirmedRound === 0 || leading.hasAbdicated) return -Infinity;
   return leading.confirmedAt + config.electionTimeoutMs * (1 - config.clockDriftMax);
@@ -188,7 +191,7 @@ export function postponeStepDown(state: RaftState, stillMs: Millis): void {
   state.patientUntil = now + Math.min(stillMs + 2 * config.heartbeatMs, config.quorumTimeoutMs);
 }
 
-/** Nobody can succeed such a leader, so it gains nothing by stepping down when it is slow. */
+/** A sole voter has no successor, so it gains nothing by stepping down when it is slow. */
 function isSoleVoter({ configuration, id }: RaftState): boolean {
   return allVoters(configuration).every((voter) => voter === id);
 }
@@ -233,8 +236,9 @@ export function onAppendResponse(state: RaftState, from: ServerId, response: App
 }
 
 /**
- * Whether a follower lacks entries that it has acknowledged, and does not know it: its disk is an old copy. It does not
- * count until it has the log again. The next message tells it to recover; older releases only catch up.
+ * Whether a follower has lost acknowledged entries without noticing, because its disk is an old copy. Such a follower
+ * is marked as recovering, and counts for no quorum until it has the log again. The next message tells it to recover;
+ * older releases only catch up.
  */
 function isSetBack({ log }: RaftState, progress: Progress, { mismatch, match, round }: AppendResponse): boolean {
   if (mismatch !== undefined && mismatch.previous <= progress.match && round > progress.matchRound)
@@ -326,7 +330,9 @@ export function replicate(state: RaftState): void {
   else if (deadlines.get('news') === undefined) deadlines.set('news', now + config.commitNewsMs);
 }
 
-/** True: the follower has committed entries of which it does not know yet that they are committed. */
+/**
+ * Sends a follower its next entries, snapshot chunk or heartbeat. True: it still has to learn the newest commit index.
+ */
 function feed(state: RaftState, progress: Progress, isBeat: boolean, mustTell: boolean): boolean {
   const { log, config, commit, snapshot } = state;
   let isSent = false;
@@ -356,7 +362,7 @@ function feed(state: RaftState, progress: Progress, isBeat: boolean, mustTell: b
   return isNews();
 }
 
-/** A patient follower is left out of most rounds, unless it has become a voter meanwhile. */
+/** A learner that has asked for fewer heartbeats is left out of most rounds, unless it has become a voter meanwhile. */
 function needsBeat({ configuration, config, now }: RaftState, { id, isPatient, mode, sentAt }: Progress): boolean {
   const isDue = now - sentAt >= Math.min(patientBeatMs, config.quorumTimeoutMs);
   return !isPatient || mode !== 'replicate' || isDue || isVoter(configuration, id);
@@ -533,7 +539,7 @@ function begin(
  */
 function considerTakeover(state: RaftState): void {
   const { config, now, log, handover } = state;
-  // Not in every step, because comparing the voters takes as long as the rest of a small write.
+  // Checks only once per heartbeat, because comparing the voters takes as long as the rest of a small write.
   handover.lookAt = now + config.heartbeatMs;
   if (!config.priorityElections || handover.target !== undefined) return;
   if (now - handover.ledSince < config.takeoverStableMs * handover.backOff) return;

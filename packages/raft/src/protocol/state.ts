@@ -32,7 +32,7 @@ export class RaftState {
   readonly deadlines = new Deadlines<DeadlineName>();
   /** The time of this step. */
   now: Millis = 0;
-  /** What this step asks for, in order. */
+  /** The effects of this step, in order. */
   effects: Effect[] = [];
   lastTicket: Ticket = 0;
   role: RoleName = 'follower';
@@ -176,7 +176,10 @@ export interface Damage {
   readonly isEndKnown?: boolean;
   /** The newest configuration that the server is known to have held. */
   readonly configuration?: ConfigurationEntry;
-  /** The terms of the stored entries, also behind corrupt ones. The storage then reads those, and heeds `repairThrough`. */
+  /**
+   * The terms of the stored entries, also of those after a corrupt one. If set, the storage can read those, and honours
+   * `repairThrough`.
+   */
   readonly history?: History;
   /** The stored entries do not follow this index, because a snapshot is lost. */
   readonly gapAfter?: LogIndex;
@@ -191,11 +194,11 @@ class ElectionState {
    * vote before it.
    */
   leaderHeardAt: Millis = 0;
-  /** How many others start an election first. The last leader has sent it. */
+  /** How many other voters start an election before this one, as the last leader has said. */
   rank: number | undefined;
   /** Peers with an open connection, if the host reports connections. */
   readonly connected = new Set<ServerId>();
-  /** Peers that were silent for too long while their connection was open, and is still open. */
+  /** Peers that were silent for too long although their connection is open. */
   readonly doubted = new Set<ServerId>();
   /** How much longer this server has waited for the leader because of its own pauses. */
   postponedMs: Millis = 0;
@@ -252,7 +255,7 @@ export class LeadingState {
   }
 }
 
-/** A handover of the leadership: `handover.ts`. */
+/** A handover of the leadership: `leader.ts`. */
 class HandoverState {
   /** Set during a handover. Then proposals are refused, so that the next leader can receive all entries. */
   target: HandoverTarget | undefined;
@@ -328,7 +331,7 @@ class ApplierState {
 
 /** What a server with a corrupt log or hard state has learned: `recovery.ts`. */
 class RecoveryState {
-  /** A nonce that distinguishes this start from earlier ones. The messages carry it under this name. */
+  /** A nonce that distinguishes this start from earlier ones. */
   life = 0;
   isNeeded: boolean;
   isTermUnknown: boolean;
@@ -351,7 +354,7 @@ class RecoveryState {
 /** The search for good copies of entries while there is no leader: `repair.ts`. */
 class RepairState {
   readonly reports = new Map<ServerId, LogReport>();
-  /** The server for which each read from disk is. */
+  /** For each running read from disk, the server that requested it. */
   readonly reads = new Map<Ticket, ServerId>();
   /** The server that has supplied the entries which are being written. */
   source: ServerId | undefined;
@@ -392,7 +395,10 @@ class Patience {
   }
 }
 
-/** If the log has entries of a later term, this term had started. A vote in it would be on disk. */
+/**
+ * The term and vote to start with. If the log shows a later term than the hard state, that term counts. This server has
+ * not voted in it, because a vote would be on disk.
+ */
 function hardStateOf(restored: Restored | undefined): HardState {
   if (restored === undefined) return { term: 0, vote: undefined };
   const { hardState, log, snapshot, damage } = restored;
@@ -481,5 +487,8 @@ export function tellConfiguration(state: RaftState): void {
   emit(state, { type: 'configuration', ...knownConfiguration(state) });
 }
 
-/** What a server that is quarantined reports, below every priority of a program. So leaders do not hand over to it. */
+/**
+ * The priority that a quarantined server reports. It is below any that a program can set, so no leader hands over to
+ * it.
+ */
 export const asidePriority = -(2 ** 51) - 1;

@@ -47,9 +47,11 @@ const frameBytes = 48;
 /** Entries that are kept in memory after a start, and their bytes. */
 const tailEntriesMax = 4_096;
 const tailBytesMax = 4_194_304;
+/** While entries are being written, a snapshot gets an eighth of the time. */
 const snapshotRhythm = busyRhythm(1 / 8);
-/** While a snapshot is written, the log may grow by this much more than the snapshot. Then the snapshot gets half of the time. */
+/** How much more than a running snapshot the log may grow. Beyond this, the snapshot gets half of the time. */
 const leadBytesMax = 4_194_304;
+const metadataVersion = 1;
 
 interface StoragePorts {
   readonly payloads: PayloadCodec;
@@ -114,7 +116,10 @@ export class LogStorage implements RaftStorage {
   #shown: { readonly base: LogPosition; last: LogIndex } | undefined;
   /** The entries that the start could not read, and that can be repaired in place. */
   readonly #corrupt: readonly IndexRange[];
-  /** Whether the log begins after a lost snapshot. Only the start can tell, because a compaction moves the beginning, too. */
+  /**
+   * Whether the log begins after a lost snapshot. It is determined at the start, because later compactions also move
+   * the log's first index.
+   */
   readonly #hasGap: boolean;
   #hardState: HardState;
   /** These two are stored with the hard state. */
@@ -178,7 +183,7 @@ export class LogStorage implements RaftStorage {
     let pieces: readonly (readonly StoredEntry[])[] | undefined;
     let ticket = 0;
     for (const entry of entries) this.#loggedBytes += entryBytes(entry);
-    /** A refused change continues with this piece. */
+    /** The next piece to append. If the log is full or busy, the change is retried from here. */
     let next = 0;
     this.#change(() => {
       const fresh = this.#shown === undefined ? entries : this.#repair(write);
@@ -187,7 +192,7 @@ export class LogStorage implements RaftStorage {
         if (fresh.length > 0 || truncateFrom !== undefined || reset !== undefined) this.#dropDamaged();
         if (reset !== undefined) log.reset(reset);
         if (truncateFrom !== undefined && truncateFrom <= log.entries.lastIndex) log.truncate(truncateFrom);
-        log.hintCommit(commit); // not before, because the hint must never cover the entries that go
+        log.hintCommit(commit); // after the truncation, so that the hint never covers removed entries
         ticket = log.append(pieces[0] ?? [], hardState && this.#encode(hardState), handedOver);
         this.#hardState = hardState ?? this.#hardState;
         next = 1;
@@ -233,7 +238,7 @@ export class LogStorage implements RaftStorage {
     if (isFirst && configuration.voters.length === 0) return;
     this.#configuration = { index, configuration };
 
-    // An empty log stays empty until its first term, and a restart repeats no write.
+    // Skips the write while the server has no term yet, and after a restart with the same configuration.
     const stored = decodeHardState(this.#log.recovered.hardState).configuration;
     if (isFirst && (stored === undefined ? this.#hardState.term === 0 : stored.index === index)) return;
     this.#change(() => this.#log.append([], this.#encode(this.#hardState)));
@@ -310,7 +315,7 @@ export class LogStorage implements RaftStorage {
     const loggedBefore = this.#loggedBytes;
     const rhythm = (isBusy: boolean): Rhythm | undefined => {
       if (this.#isHurried) return undefined;
-      // Only a finished snapshot shortens the log, so it must grow faster than the log.
+      // Only a finished snapshot shortens the log, so the snapshot must be written faster than the log grows.
       const isBehind = this.#loggedBytes - loggedBefore > writer.sizeBytes + leadBytesMax;
       return isBusy && !isBehind ? snapshotRhythm : idleRhythm;
     };
@@ -360,9 +365,9 @@ export class LogStorage implements RaftStorage {
   }
 
   /**
-   * Puts entries in place of their corrupt copies, and keeps the good entries behind them, which may be the last copies.
-   * An entry is the same as the stored one if it, or a later one of the write, has the stored term (log matching).
-   * Returns the other entries. After a refusal of the log, it can be called again.
+   * Overwrites corrupt entries with their good copies. The entries after them stay, because no other server may have
+   * them. By log matching, an entry equals the stored one if it, or a later one of the write, has the stored term.
+   * Returns the entries that remain to be appended. It can be called again if the log refuses a write.
    */
   #repair({ entries, truncateFrom, reset, repairThrough = 0 }: PersistWrite): readonly Entry[] {
     const log = this.#log;
@@ -391,7 +396,7 @@ export class LogStorage implements RaftStorage {
     this.#noteDamage();
     if (this.#hasGap) this.#log.reset(shown.base);
     else if (entries.lastIndex > shown.last) this.#log.truncate(shown.last + 1);
-    this.#shown = undefined; // not before, because a full disk can refuse both
+    this.#shown = undefined; // last, because a full disk can refuse the reset or the truncation
   }
 
   #noteDamage(): void {
@@ -536,14 +541,14 @@ async function* withRests(pieces: SnapshotPieces, clock: Clock, pace: Pace): Asy
 }
 
 function writeMetadata(id: string, configuration: Configuration): Uint8Array {
-  const writer = new ByteWriter(256).varint(1).text(id);
+  const writer = new ByteWriter(256).varint(metadataVersion).text(id);
   writeConfiguration(writer, configuration);
   return writer.finish();
 }
 
 function readMetadata({ metadata }: { readonly metadata: Uint8Array }) {
   const reader = new ByteReader(metadata);
-  if (reader.varint() !== 1) return undefined;
+  if (reader.varint() !== metadataVersion) return undefined;
   const label = { id: reader.text(), configuration: readConfiguration(reader) };
   return reader.isBroken ? undefined : label;
 }

@@ -6,7 +6,8 @@ import type { Restored } from '../protocol/state.ts';
 import { openRaftStorage, readStored, type LogStorage } from './log-storage.ts';
 import { lossOf, type Loss } from './loss.ts';
 import type { DiskState } from '../state/disk-state.ts';
-import { SessionedStateMachine, sessionRules, type SnapshotPieces, type StateMachine } from '../state/state-machine.ts';
+import { SessionedStateMachine, type SnapshotPieces, type StateMachine } from '../state/state-machine.ts';
+import { sessionRules } from '../state/sessions.ts';
 import type { Configuration, Entry, LogIndex, LogPosition, Payload, ServerId } from '../protocol/types.ts';
 import { PayloadCodec } from '../protocol/payload.ts';
 

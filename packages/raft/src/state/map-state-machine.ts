@@ -1,7 +1,8 @@
 import { invariant } from '@grp/core';
 import { checkValue, is, type SizedState } from '@grp/core/edge';
 import { ByteReader, ByteWriter, digestOf } from '@grp/core/wire';
-import { type PiecePlace, RecordReader, type StateMachine } from './state-machine.ts';
+import type { PiecePlace, StateMachine } from './state-machine.ts';
+import { RecordReader } from './sessions.ts';
 
 /** A command for one key. Values are texts. */
 export type MapCommand =

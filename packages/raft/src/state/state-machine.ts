@@ -1,8 +1,19 @@
 import { invariant } from '@grp/core';
 import { isThenable } from '@grp/core/edge';
-import { ByteReader, ByteWriter, joined } from '@grp/core/wire';
+import { ByteWriter, joined } from '@grp/core/wire';
 import type { DiskState } from './disk-state.ts';
 import type { Command, Entry, LogIndex, SnapshotPieces } from '../protocol/types.ts';
+import {
+  formatVersion,
+  readSessions,
+  RecordReader,
+  sessionLimits,
+  sessionRules,
+  SessionTable,
+  type SessionContent,
+  type SessionRefusal,
+  type SessionRules,
+} from './sessions.ts';
 
 export type { SnapshotPieces };
 
@@ -45,7 +56,6 @@ export type Outcome =
   | { readonly type: 'refused'; readonly reason: SessionRefusal };
 
 const noBytes: Uint8Array = new Uint8Array(0);
-const formatVersion = 1;
 
 /** Your state machine together with the client sessions. A snapshot contains both. */
 export class SessionedStateMachine {
@@ -73,7 +83,8 @@ export class SessionedStateMachine {
     if (verdict.type === 'refuse') return { type: 'refused', reason: verdict.reason };
     if (verdict.type === 'answer') return { type: 'done', index, answer: verdict.answer };
     const answer = this.#machine.apply(payload.command, index);
-    this.#sessions.applied(payload, answer.length === 0 ? answer : new Uint8Array(answer)); // it may be filled again
+    // A copy, because the state machine may reuse its buffer.
+    this.#sessions.applied(payload, answer.length === 0 ? answer : new Uint8Array(answer));
     return { type: 'done', index, answer };
   }
 
@@ -86,8 +97,8 @@ export class SessionedStateMachine {
   snapshot(): SnapshotPieces {
     const sessions = this.#sessions.capture(new ByteWriter(4_096).varint(formatVersion));
     const given = this.#machine.snapshot();
-    if (ArrayBuffer.isView(given)) return inTurn(sessions, [given]);
-    return Symbol.asyncIterator in given ? inTurnAsync(sessions, given) : inTurn(sessions, given);
+    if (ArrayBuffer.isView(given)) return concat(sessions, [given]);
+    return Symbol.asyncIterator in given ? concatAsync(sessions, given) : concat(sessions, given);
   }
 
   /** Restores a snapshot, without a promise if the pieces are in memory. The storage has checked them. */
@@ -95,7 +106,7 @@ export class SessionedStateMachine {
   restore(pieces: SnapshotPieces): void | Promise<void>;
   restore(pieces: SnapshotPieces): void | Promise<void> {
     const take = this.#restorer();
-    let held = noBytes; // whether a piece is the last one is known only after it
+    let held = noBytes; // each piece waits for the next, which shows that it is not the last
     const rest = async (later: SnapshotPieces, first?: PromiseLike<unknown>): Promise<void> => {
       await first;
       for await (const piece of later) {
@@ -145,9 +156,10 @@ export class SessionedStateMachine {
   }
 }
 
-// Both read the first of the `later` pieces at once, because a generator copies its state when its first piece is read.
+// These two functions concatenate pieces. They read the first of the `later` pieces at once, because a generator copies
+// its state only when its first piece is read.
 
-function inTurn(sooner: Iterable<Uint8Array>, later: Iterable<Uint8Array>): Iterable<Uint8Array> {
+function concat(sooner: Iterable<Uint8Array>, later: Iterable<Uint8Array>): Iterable<Uint8Array> {
   const iterator = later[Symbol.iterator]();
   const first = iterator.next();
   return (function* () {
@@ -160,7 +172,7 @@ function inTurn(sooner: Iterable<Uint8Array>, later: Iterable<Uint8Array>): Iter
   })();
 }
 
-function inTurnAsync(sooner: Iterable<Uint8Array>, later: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+function concatAsync(sooner: Iterable<Uint8Array>, later: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
   const iterator = later[Symbol.asyncIterator]();
   const first = iterator.next();
   first.catch(() => {}); // reported when the piece is read
@@ -172,265 +184,6 @@ function inTurnAsync(sooner: Iterable<Uint8Array>, later: AsyncIterable<Uint8Arr
       await iterator.return?.();
     }
   })();
-}
-
-/**
- * Limits of the session table. They are constants, because servers with different limits would give different
- * responses.
- */
-export const sessionLimits = {
-  /** Number of sessions. If there are more, the one that was not used for the most log entries is closed. */
-  sessionsMax: 65_536,
-  /** Commands of one session without a response or an acknowledgement of the response. */
-  windowMax: 1_024,
-  /** Bytes of kept responses, of all sessions together. */
-  answerBytesMax: 67_108_864,
-} as const;
-
-/** Why a command of a session is not applied. */
-type SessionRefusal =
-  /** The session does not exist or was closed, so it is unknown whether the command was applied earlier. */
-  | 'session-expired'
-  /** The client has already acknowledged the response. */
-  | 'acknowledged'
-  /** Too far ahead of the oldest command without an acknowledgement. */
-  | 'window-exceeded';
-
-/** What to do with a command. */
-export type Verdict =
-  | { readonly type: 'apply' }
-  | { readonly type: 'answer'; readonly answer: Uint8Array }
-  | { readonly type: 'refuse'; readonly reason: SessionRefusal };
-
-interface Session {
-  /** All commands below have an acknowledged response. */
-  acknowledged: number;
-  readonly answers: Map<number, Uint8Array>;
-  /**
-   * The number of snapshots when this object was created. A later snapshot may still read it, so it must then be copied
-   * before a change.
-   */
-  readonly captures: number;
-}
-
-const pieceBytes = 65_536;
-/** What each response of a state on disk counts for. The response that replaces a lost one is less than half as long. */
-const nominalBytes = 256;
-
-/** The rules that ensure exactly-once. Tests replace them by known mistakes. */
-export interface SessionRules {
-  readonly judge: (session: Pick<Session, 'acknowledged' | 'answers'> | undefined, command: Command) => Verdict;
-}
-
-/**
- * Each command is applied once, however often it is proposed (§8; Ongaro 2014, §6.3). Each command has its own sequence
- * number, so commands that arrive in another order are all applied. Session ids are never reused, because each is the
- * log index at which the session was opened. Sessions are not closed by a clock.
- */
-export const sessionRules: SessionRules = {
-  judge(session, { sequence, acknowledged }) {
-    if (session === undefined) return { type: 'refuse', reason: 'session-expired' };
-    const floor = Math.max(session.acknowledged, acknowledged);
-    if (sequence < floor) return { type: 'refuse', reason: 'acknowledged' };
-    const answer = session.answers.get(sequence);
-    if (answer !== undefined) return { type: 'answer', answer };
-    if (sequence >= floor + sessionLimits.windowMax) return { type: 'refuse', reason: 'window-exceeded' };
-    return { type: 'apply' };
-  },
-};
-
-/**
- * The sessions of all clients. They are part of the replicated state, so only log entries change them.
- *
- * All servers must close the same sessions. A server with a state on disk skips commands after a restart, and does not
- * know how long their responses were: 1 MiB on one server, and a short "lost" on the other. So with such a state, each
- * response counts for `nominalBytes`. Above the real limit, a server forgets long responses, but not their commands.
- */
-export class SessionTable {
-  readonly #rules: SessionRules;
-  readonly #limits: { readonly sessionsMax: number; readonly answerBytesMax: number };
-  // In the order of last use.
-  #sessions = new Map<LogIndex, Session>();
-  #answerBytes = 0;
-  #answerCount = 0;
-  #captures = 0;
-  readonly #lostAnswer: Uint8Array | undefined;
-
-  /** @param lostAnswer only for a state on disk */
-  constructor(
-    rules: SessionRules = sessionRules,
-    limits: { readonly sessionsMax: number; readonly answerBytesMax: number } = sessionLimits,
-    lostAnswer?: Uint8Array,
-  ) {
-    this.#lostAnswer = lostAnswer;
-    this.#rules = rules;
-    this.#limits = limits;
-  }
-
-  get size(): number {
-    return this.#sessions.size;
-  }
-
-  /** Opens a session; its id is the index of the entry that asked for it. */
-  register(index: LogIndex): void {
-    this.#sessions.set(index, { acknowledged: 1, answers: new Map(), captures: this.#captures });
-    this.#evict();
-  }
-
-  judge(command: Command): Verdict {
-    const known = this.#sessions.get(command.session);
-    const verdict = this.#rules.judge(known, command);
-    if (known === undefined) return verdict;
-    const session = this.#own(known);
-    this.#sessions.delete(command.session);
-    this.#sessions.set(command.session, session);
-    if (command.acknowledged <= session.acknowledged) return verdict;
-    session.acknowledged = command.acknowledged;
-    for (const [sequence, answer] of session.answers) {
-      if (sequence >= command.acknowledged) continue;
-      session.answers.delete(sequence);
-      this.#answerCount--;
-      this.#answerBytes -= answer.length;
-    }
-    return verdict;
-  }
-
-  /** As `judge`, without a change. */
-  isSettled(command: Command): boolean {
-    return this.#rules.judge(this.#sessions.get(command.session), command).type !== 'apply';
-  }
-
-  /** Stores the response of an applied command, for the case that the command arrives again. */
-  applied({ session: id, sequence }: Command, answer: Uint8Array): void {
-    // `judge` has found the session, and has copied it if a snapshot may still read it.
-    const session = this.#sessions.get(id);
-    if (session === undefined) return;
-    session.answers.set(sequence, answer);
-    this.#answerCount++;
-    this.#answerBytes += answer.length;
-    this.#evict();
-    if (this.#lostAnswer !== undefined && this.#answerBytes > this.#limits.answerBytesMax)
-      this.#forgetLong(this.#lostAnswer);
-  }
-
-  /** Writes all current sessions after the content of `writer`. The pieces can be read later. */
-  capture(writer: ByteWriter): Iterable<Uint8Array> {
-    this.#captures++;
-    return written(writer, [...this.#sessions]);
-  }
-
-  /** Replaces the sessions by those of a snapshot. */
-  adopt({ sessions, answerBytes }: SessionContent): void {
-    this.#sessions = sessions;
-    this.#answerBytes = answerBytes;
-    this.#answerCount = [...sessions.values()].reduce((count, { answers }) => count + answers.size, 0);
-    this.#captures = 0;
-  }
-
-  /** Returns the session for a change. If a snapshot may still read it, returns a copy. */
-  #own(session: Session): Session {
-    const captures = this.#captures;
-    return session.captures === captures ? session : { ...session, answers: new Map(session.answers), captures };
-  }
-
-  #evict(): void {
-    for (const [id, { answers }] of this.#sessions) {
-      const bytes = this.#lostAnswer === undefined ? this.#answerBytes : this.#answerCount * nominalBytes;
-      if (this.#sessions.size <= this.#limits.sessionsMax && bytes <= this.#limits.answerBytesMax) return;
-      this.#sessions.delete(id);
-      this.#answerCount -= answers.size;
-      for (const answer of answers.values()) this.#answerBytes -= answer.length;
-    }
-  }
-
-  /** Frees a quarter of the limit, the oldest sessions first, so that the next command need not search again. */
-  #forgetLong(lostAnswer: Uint8Array): void {
-    for (const [id, known] of this.#sessions) {
-      const session = this.#own(known);
-      this.#sessions.set(id, session);
-      for (const [sequence, { length }] of session.answers) {
-        if (this.#answerBytes <= this.#limits.answerBytesMax * 0.75) return;
-        if (length <= lostAnswer.length) continue;
-        session.answers.set(sequence, lostAnswer);
-        this.#answerBytes -= length - lostAnswer.length;
-      }
-    }
-  }
-}
-
-function* written(head: ByteWriter, sessions: readonly (readonly [LogIndex, Session])[]): Iterable<Uint8Array> {
-  let writer = head.varint(sessions.length);
-  for (const [id, { acknowledged, answers }] of sessions) {
-    writer.varint(id).varint(acknowledged).varint(answers.size);
-    for (const [sequence, answer] of answers) {
-      writer.varint(sequence).bytes(answer);
-      if (writer.length < pieceBytes) continue;
-      yield writer.finish();
-      writer = new ByteWriter(4_096);
-    }
-    if (writer.length < pieceBytes) continue;
-    yield writer.finish();
-    writer = new ByteWriter(4_096);
-  }
-  yield writer.finish();
-}
-
-interface SessionContent {
-  readonly sessions: Map<LogIndex, Session>;
-  readonly answerBytes: number;
-}
-
-/** Reads the version and the output of `capture`. Yields when it needs another piece. Later bytes stay in the reader. */
-function* readSessions(records: RecordReader): Generator<undefined, SessionContent> {
-  const take = function* <Value>(read: (reader: ByteReader) => Value): Generator<undefined, Value> {
-    for (;;) {
-      const value = records.take(read);
-      if (value !== undefined) return value;
-      yield;
-    }
-  };
-  invariant((yield* take((reader) => reader.varint())) === formatVersion, 'the snapshot is of a known version');
-  const sessions = new Map<LogIndex, Session>();
-  let answerBytes = 0;
-  for (let left = yield* take((reader) => reader.varint()); left > 0; left--) {
-    const [id, acknowledged, count] = yield* take(
-      (reader) => [reader.varint(), reader.varint(), reader.varint()] as const,
-    );
-    const answers = new Map<number, Uint8Array>();
-    for (let answersLeft = count; answersLeft > 0; answersLeft--) {
-      const [sequence, answer] = yield* take((reader) => [reader.varint(), reader.bytes().slice()] as const);
-      answers.set(sequence, answer);
-      answerBytes += answer.length;
-    }
-    sessions.set(id, { acknowledged, answers, captures: 0 });
-  }
-  return { sessions, answerBytes };
-}
-
-/** Reads records from pieces of any size. A record that is not complete waits for the next piece. */
-export class RecordReader {
-  #bytes: Uint8Array = new Uint8Array(0);
-  #offset = 0;
-
-  push(piece: Uint8Array): void {
-    const rest = this.rest();
-    this.#bytes = rest.length === 0 ? piece : joined([rest, piece]);
-    this.#offset = 0;
-  }
-
-  /** The next record; undefined: it is not complete yet. */
-  take<Value>(read: (reader: ByteReader) => Value): Value | undefined {
-    const reader = new ByteReader(this.#bytes, this.#offset);
-    const value = read(reader);
-    if (reader.isBroken) return undefined;
-    this.#offset = reader.offset;
-    return value;
-  }
-
-  /** The remaining bytes, not copied. */
-  rest(): Uint8Array {
-    return this.#bytes.subarray(this.#offset);
-  }
 }
 
 /**

@@ -5,7 +5,7 @@ import { type WaitOptions } from '../../checks.ts';
 import { raftError } from '../../errors.ts';
 import type { GroupLevel } from '../level/group-level.ts';
 import { levelEntry, levelInEntry } from '../level/rules.ts';
-import type { Raft } from '../../server/node.ts';
+import type { Raft } from '../../server/api.ts';
 import { allServers } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { StateMachine } from '../../state/state-machine.ts';

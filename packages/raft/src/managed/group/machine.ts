@@ -44,7 +44,7 @@ import { voterAddressesOfRivalGroups, nextReplaced, replacementIn } from './take
 
 /** An input of `ManagerMachine`. */
 export type GroupInput =
-  /** The directory is empty. `listedCount`: a list of so many first voters names this server. */
+  /** The directory is empty. `listedCount`: the length of the list of first voters, if that list names this server. */
   | { readonly type: 'look'; readonly listedCount: number | undefined }
   /** This server has an identity, and opens its log. `hasChecked`: see `isChecking`. */
   | {
@@ -68,7 +68,7 @@ export type GroupInput =
   /** Ask all peers now. */
   | { readonly type: 'survey' };
 
-/** What is known about an address is kept for this time after the last reason to ask it. */
+/** How long the facts about an address are kept after it was last needed. */
 const keepMs: Millis = 30_000;
 /** A server that stops waits this long for an election. */
 const electionMs: Millis = 2_000;
@@ -273,7 +273,7 @@ function hear(state: GroupState, peer: Peer, facts: PeerFacts): void {
   peer.refusals = 0;
   state.gaveWay ??= replacementIn(state, facts);
   const { id } = facts;
-  // The server may have moved. Its old address must not count as running any longer than it does.
+  // The server may have moved. Its old address is polled at once, so that it soon stops counting as running.
   if (id !== null && before?.id !== id) for (const twin of serversWithId(state, id)) twin.hasNews ||= twin !== peer;
   if (id !== null && hasServer(state, id) && peerOf(state, id) === peer)
     state.effects.push({ type: 'learn', id, address: facts.peer });
@@ -391,7 +391,7 @@ function askPeers(state: GroupState): void {
     peer.isAsked = true;
     peer.hasNews = false;
     peer.askedAt = now;
-    // A peer that has only invited this server knows that already.
+    // Whether this server invites the peer. One that has merely invited this server need not be invited back.
     const isInvited =
       surroundings.contacts.includes(peer.address) ||
       (peer.isInvited && status?.leader === undefined) ||
@@ -469,7 +469,7 @@ export function viewOf(state: GroupState): GroupFacts {
 export function factsOf(state: GroupState): PeerFacts {
   const { options, identity } = state;
   const view = viewOf(state);
-  // A copy has no id, so that no release takes it for the original.
+  // A server whose directory is a copy reports no id, so that no release takes it for the original.
   const id = state.original === undefined ? (identity?.id ?? null) : null;
   return { node: options.name, id, peer: options.address, wantsIn: view.phase === 'new', view };
 }
@@ -510,7 +510,7 @@ function hasRemoved(state: GroupState, id: ServerId, question: PeerQuestion): bo
   return options.voters === undefined || memory.removals?.ids.includes(id) === true;
 }
 
-/** Whether a server that stops need not wait any longer for a change of the voters. */
+/** Whether a leaving server can stop now: it has given up its vote, or no change of the voters can be expected. */
 export function hasLeft(state: GroupState): boolean {
   const { status, leavingSince, now, ledAt, options } = state;
   if (status === undefined || leavingSince === undefined || options.voters === undefined) return true;

@@ -1,7 +1,7 @@
 import { causeText, defined, problemOf, sleep, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
 import { newestLevel } from '@grp/storage';
 import type { RaftNetwork } from '../../network/network.ts';
-import type { Raft } from '../../server/node.ts';
+import type { Raft } from '../../server/api.ts';
 import { wasConnected } from '../../network/peer-requests.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
 import type { Message } from '../../protocol/messages.ts';

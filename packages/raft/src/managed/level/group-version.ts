@@ -3,7 +3,7 @@ import { checkOptions, checkValue, is, waitChecks, within } from '@grp/core/edge
 import { extendedLevel } from '@grp/core/wire';
 import { answerTimeoutMs, type WaitOptions } from '../../checks.ts';
 import { raftError } from '../../errors.ts';
-import type { Raft } from '../../server/node.ts';
+import type { Raft } from '../../server/api.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import type { GroupLevel } from './group-level.ts';
 import { refusalToRise, versionEntry, versionInEntry, type LevelFacts, type LevelQuestion } from './rules.ts';

@@ -7,7 +7,8 @@ import { BackupDecoder, openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
 import { openRaftStorage } from '../../server/log-storage.ts';
 import { PayloadCodec } from '../../protocol/payload.ts';
-import { SessionedStateMachine, sessionRules } from '../../state/state-machine.ts';
+import { SessionedStateMachine } from '../../state/state-machine.ts';
+import { sessionRules } from '../../state/sessions.ts';
 import type { Entry } from '../../protocol/types.ts';
 import type { Server } from './server.ts';
 
