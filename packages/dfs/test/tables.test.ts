@@ -4,7 +4,8 @@ import { blobIdFrom } from '../src/model.ts';
 import { BlobTable } from '../src/meta/blob-table.ts';
 import { metaConfig } from '../src/config.ts';
 import { safeRules, type BlobRecord, type Remembered } from '../src/meta/records.ts';
-import { MetaState, RequestTable } from '../src/meta/state.ts';
+import { MetaState } from '../src/meta/state.ts';
+import { RequestTable } from '../src/meta/request-table.ts';
 import { BlobIndex, type Located } from '../src/nodejs/store/blob-index.ts';
 import { Log, sha256 } from './support.ts';
 

@@ -5,10 +5,16 @@ import { inlineBytesMax } from '../meta/inline-content.ts';
 import { finalFailure, type Failure } from './failure.ts';
 import type { ClientConfig } from '../config.ts';
 
+/**
+ * `finding`: the lookup runs. `taking`: the caller checks content that came with the lookup. `digesting`: it computes
+ * the SHA-256 of the whole file. `checking`: the get is done, and waits for the check of a second replica.
+ */
 type Phase = 'idle' | 'finding' | 'taking' | 'reading' | 'digesting' | 'checking' | 'closed';
 
 // The stall time halves when data has arrived without a stall for this many stall times.
 const steadyFactor = 10;
+/** How often the stall time doubles at most. */
+const stallDoublingsMax = 8;
 /** After so many rounds in which no holder had a good replica, all servers are asked. One round may overlap a move of the replicas. */
 const emptyRoundsMax = 2;
 const goneProblem = 'its content is gone: all file servers run, and none has a good replica';
@@ -31,13 +37,14 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   readonly #sources = new Set<ServerId>();
   /** Servers that have no replica, or a bad one. */
   readonly #lacking = new Set<ServerId>();
-  /** Those of them that have said so since the last lookup. */
+  /** The servers of `#lacking` that have reported this since the last lookup or the last data. */
   readonly #lackingNow = new Set<ServerId>();
   #emptyRounds = 0;
-  /** All file servers, if they are asked since the last lookup. */
+  /** Set while this round asks all file servers, not only the holders. */
   #everybody: readonly FileServer[] | undefined;
   #offset = 0;
   #length = 0;
+  /** Bytes that the consumer has received. */
   #given = 0;
   #stalls = 0;
   /** When the last stall happened, or when the stall time was last shortened. */
@@ -131,7 +138,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
    * halves again only after a while without stalls; otherwise the client would leave slow servers over and over.
    */
   #stallMs(): Millis {
-    return this.#options.config.stallMs * 2 ** Math.min(this.#stalls, 8);
+    return this.#options.config.stallMs * 2 ** Math.min(this.#stalls, stallDoublingsMax);
   }
 
   #find(): void {
@@ -198,7 +205,10 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     return this.#next();
   }
 
-  /** No server that was to be asked is left. */
+  /**
+   * All servers of this round have been tried. Repeats the lookup, or asks all servers after `emptyRoundsMax` rounds
+   * without a replica.
+   */
   #endRound(): void {
     const isEmpty = this.#holders.length > 0 && this.#holders.every(({ id }) => this.#lackingNow.has(id));
     this.#emptyRounds = isEmpty ? this.#emptyRounds + 1 : 0;
@@ -241,7 +251,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     return holders.toSorted((a, b) => rank(a) - rank(b));
   }
 
-  /** Checks the second server's replica, because the first one's is read. */
+  /** Has the second server check its replica. That of the first one is checked by reading it. */
   #startCheck(): void {
     const at = this.#untried[1];
     const blob = this.#manifest?.blob;

@@ -8,6 +8,7 @@ import {
   type ServerId,
   type ServerView,
 } from '../model.ts';
+import { replicasMax } from '../codec.ts';
 import { writeQuorumOf } from '../meta/records.ts';
 import type { MetaReply, RequestOf, Conditions, MetaRequest } from '../messages.ts';
 import { placeReplicas } from '../placement.ts';
@@ -15,11 +16,18 @@ import { finalFailure, type Failure } from './failure.ts';
 import { PutStreams, type StreamProblem } from './put-streams.ts';
 import type { ClientConfig } from '../config.ts';
 
+/**
+ * `inline`: a small file is sent inside its commit. `placing`: the put waits for servers. `settling`: it has failed,
+ * and finds out whether an earlier inline commit has succeeded. `trailing`: it is committed, and the last replicas
+ * finish.
+ */
 type Phase = 'idle' | 'inline' | 'placing' | 'streaming' | 'committing' | 'settling' | 'trailing' | 'closed';
 
+/** How often a put starts again after the master has taken it for abandoned. */
 const restartsMax = 3;
+/** How long a put waits for the first file server of a new store. */
 const joinPatienceMs = 5_000;
-/** A commit that takes longer may have reached the log several times, far apart, because the failover repeats it. */
+/** A commit that takes longer than this may have reached the log more than once, because the failover repeats it. */
 const promptMs = 1_000;
 
 /**
@@ -33,13 +41,16 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   readonly #backoff: FailoverBackoff;
   #phase: Phase = 'idle';
   #blob: BlobId = '';
-  /** Sent inside a commit that the leader refused. The same commit may have reached another leader before, or reach it later. */
+  /**
+   * The blob of an inline commit that the leader refused. The same commit may have reached another leader before, or
+   * reach it later.
+   */
   #inlineBlob: BlobId = '';
   /** A position at which the log had not applied the commit of that blob. */
   #inlineEpoch = 0;
-  /** From this time on, a reply may be that of a repetition of the commit. */
+  /** From this time on, the commit may have been repeated, so a response may be that to a repetition. */
   #inDoubtAt: Millis = Infinity;
-  /** Reported as soon as it is sure that nothing was stored. */
+  /** The failure to report once the log has confirmed that nothing was stored. */
   #failure: Failure | undefined;
   #epoch = 0;
   #streams: PutStreams;
@@ -118,7 +129,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     }
   }
 
-  /** The time in which the servers have waited for the source is no stall of theirs. */
+  /** Time in which the servers have waited for the source does not count as a stall. */
   #onSource(): void {
     if (this.#streams.isCaughtUp(this.#source)) this.#progressAt = this.#now;
     this.#streams.resumed(this.#source, this.#now);
@@ -381,7 +392,10 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#fail({ code: 'DFS_META_UNREACHABLE', context: { timeoutMs: putTimeoutMs, problem } });
   }
 
-  /** These failures mean that nothing was stored. If the file was sent inside a commit before, the log has to say so. */
+  /**
+   * For failures that promise that nothing was stored. An earlier inline commit may still succeed, so the log must rule
+   * that out first.
+   */
   #failUnlessStored(failure: Failure): void {
     if (this.#inlineBlob === '') return this.#fail(failure);
     this.#failure = failure;
@@ -436,7 +450,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #abandon(): void {
     this.#closeStreams();
     if (this.#blob !== '') {
-      const holders = [...this.#streams.servers()].slice(0, 16);
+      const holders = [...this.#streams.servers()].slice(0, replicasMax);
       // If a commit succeeded and only its response was lost, this request has no effect.
       const request = { kind: 'abandon-put', blob: this.#blob, holders } as const;
       this.#effects.push({ type: 'request', call: ++this.#call, request });

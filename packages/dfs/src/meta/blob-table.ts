@@ -17,14 +17,18 @@ import {
 
 const idWords = 4;
 const sha256Words = 8;
-/** Of one record: id, SHA-256, and three numbers of two words each. */
+/** The 32-bit words of one record: id, SHA-256, and three doubles. */
 const recordWords = idWords + sha256Words + 6;
+/** Where the doubles of a record begin, counted in doubles. */
 const numbersAt = (idWords + sha256Words) / 2;
 const field = { version: 0, bytes: 1, at: 2 } as const;
-/** If there are more groups, equal ones may exist several times, which only costs memory. */
+/**
+ * The most groups that can be found by their holders. Beyond this, equal groups may exist several times, which only
+ * costs memory.
+ */
 const groupKeysMax = 4_096;
 
-/** Who has a blob. It is made in a fifth of the time of the whole record. */
+/** The holders of a blob. Creating this takes a fifth of the time of the whole record. */
 export type BlobCopies = Pick<BlobRecord, 'blob' | 'bytes' | 'holders' | 'replicas' | 'version' | 'changedAt'>;
 
 /** The records of some blobs. */
@@ -51,8 +55,8 @@ function copyOf(chunk: Chunk | undefined): Chunk {
 }
 
 /**
- * The holders of the blobs of a chunk. They are apart from the records, because one entry of a report changes them in a thousand
- * chunks, and each chunk that changes during a snapshot is copied.
+ * The holders of the blobs of a chunk. They are stored apart from the records to keep copy-on-write cheap: one log
+ * entry can change the holders in a thousand chunks.
  */
 interface Holding {
   readonly groups: Uint32Array;
@@ -160,7 +164,10 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     return slot === undefined ? undefined : this.#groups[this.#groupAt(slot)];
   }
 
-  /** The blobs of a group, those first that have been in it longest. If it has the blob `after`, the ring begins after that. */
+  /**
+   * The blobs of a group, in the order in which they entered it. If `after` is in the group, starts behind it and wraps
+   * around.
+   */
   *blobsOf(group: BlobGroup, after?: BlobId): Generator<BlobCopies> {
     const isResumed = after !== undefined && this.groupOf(after) === group;
     let slot = isResumed ? this.#rings.next(this.slotOf(after) as Slot) : (group.first as Slot);
@@ -250,6 +257,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
   /** The records whose holders fulfil a condition, and whose id is after `after` and not after `through`. */
   *where(
     isWanted: (holders: readonly ServerId[]) => boolean,
+    // 'g' sorts after every hexadecimal id.
     { after = '', through = 'g' }: { readonly after?: BlobId; readonly through?: BlobId } = {},
   ): Generator<BlobRecord> {
     const [first, last] = [firstWord(after, 0), firstWord(through, 0xffff_ffff)];
@@ -302,7 +310,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     { holders, replicas, changedAt }: Pick<BlobRecord, 'holders' | 'replicas' | 'changedAt'>,
   ): readonly ServerId[] {
     let number = this.#groupWith(holders, replicas);
-    // In a group that has changed later, the blob would get this later position.
+    // A group with a later `changedAt` cannot be used, because the blob would inherit that position.
     if (number === undefined || (this.#groups[number] as BlobGroup).changedAt > changedAt) {
       number = this.#freeGroups.pop() ?? this.#groups.length;
       this.#groups[number] = { holders, replicas, changedAt: 0, first: undefined, count: 0 };
@@ -393,7 +401,7 @@ function attributeBytes({ attributes }: Chunk, slot: Slot): number {
 }
 
 function keyOf({ holders, replicas }: Pick<BlobGroup, 'holders' | 'replicas'>): string {
-  // With their lengths, ids can contain any character.
+  // Each id has its length in front, so that it can contain any character.
   let key = String(replicas);
   for (const holder of holders) key += ` ${holder.length} ${holder}`;
   return key;

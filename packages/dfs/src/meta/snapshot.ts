@@ -23,7 +23,8 @@ import {
 import { partsShape } from '../messages.ts';
 import { deletionShape, type Deletion } from './commands.ts';
 import type { FileRecord, PlainFile, Remembered, VersionRecord } from './records.ts';
-import { versionsPerRecord, type MetaState } from './state.ts';
+import type { MetaState } from './state.ts';
+import { versionsPerRecord } from './file-table.ts';
 
 interface StoredVersion extends VersionRecord {
   readonly holders: readonly string[];

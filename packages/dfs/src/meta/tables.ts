@@ -1,16 +1,16 @@
 import { invariant } from '@grp/core';
 import { fnv1a, textIn, hexIn, utf8 } from '@grp/core/wire';
 
-// Tables for millions of entries. Their content is in arrays of numbers and bytes, because the garbage collector would look at
-// each object, and they grow in small steps, because the node does nothing else meanwhile.
+// Tables for millions of entries. They use typed arrays, because the garbage collector would have to visit each object.
+// They grow in small steps, because the node does nothing else meanwhile.
 
-/** Where an entry is. It stays there until it is deleted. */
+/** The index of an entry in its table. It stays the same until the entry is deleted. */
 export type Slot = number;
 
 /** Entries are kept in chunks of this many. */
 export const chunkSlots = 1_024;
 
-/** The chunks of a table. After a capture, each is copied before it changes. */
+/** The chunks of a table, with copy-on-write: after a capture, each is copied before it changes. */
 export class Chunks<Chunk> {
   readonly #copy: (chunk: Chunk | undefined) => Chunk;
   readonly #all: Chunk[] = [];
@@ -35,7 +35,7 @@ export class Chunks<Chunk> {
     return (this.#all[number] = this.#copy(known));
   }
 
-  /** `of`, as it is now. */
+  /** Returns a version of `of` that later changes do not affect. */
   capture(): (slot: Slot) => Chunk {
     const all = [...this.#all];
     this.#captured = all.map(() => true);
@@ -78,7 +78,7 @@ export class Texts {
   set(slot: Slot, text: string | undefined): void {
     this.#clear(slot);
     if (text === undefined) return;
-    // A character has at most three bytes. To write them in place is much faster than to make an array for them.
+    // A UTF-16 unit needs at most three bytes. Writing them in place is much faster than allocating an array for them.
     const bytes = this.#begin(slot, 3 * text.length);
     let [at, end] = [0, this.#end];
     for (; at < text.length && text.charCodeAt(at) < 0x80; at++) bytes[end++] = text.charCodeAt(at);
@@ -152,6 +152,7 @@ function compareBytes(bytes: Uint8Array, from: number, to: number, other: Uint8A
   return to - from - other.length;
 }
 
+/** The sorted list of names is kept in parts. A part with more names than this is split. */
 const sortedMax = 512;
 
 /** Names with their slots, and in the order of their bytes. To add or remove one costs about O(√n), to find one O(1). */
@@ -164,9 +165,12 @@ export class NameTable {
   #lastHash = 0;
   #lastSlot: Slot | undefined;
   readonly #sorted: Slot[][] = [[]];
-  /** For each part, a name that none of its names is before. They stay in the CPU cache, unlike the names themselves. */
+  /** A lower bound for the names of each part. The bounds stay in the CPU cache, unlike the names themselves. */
   readonly #bounds: Uint8Array[] = [new Uint8Array(0)];
-  /** 1: the name is hidden. In arrays of their own, so that a list passes over a million of them in a few milliseconds. */
+  /**
+   * By slot, 1 if the name is hidden. The flags have their own arrays, so that a listing skips a million hidden names
+   * in a few milliseconds.
+   */
   readonly #hidden: Uint8Array[] = [];
   /** After `deferOrder`: the parts that end with unsorted names, and how many names are before these. */
   #unsorted: Map<Slot[], number> | undefined;
@@ -206,8 +210,8 @@ export class NameTable {
   }
 
   /**
-   * For very many new names: they are sorted part by part, in the CPU cache, which takes a fraction of the time. Nothing may be
-   * deleted or listed until `resumeOrder`.
+   * Speeds up adding very many names: they are sorted later, part by part, within the CPU cache. Nothing may be deleted
+   * or listed until `resumeOrder`.
    */
   deferOrder(): void {
     this.#unsorted ??= new Map();
@@ -263,7 +267,7 @@ export class NameTable {
     }
   }
 
-  /** `at`, as it is now. */
+  /** Returns a version of `at` that later changes do not affect. */
   capture(): (slot: Slot) => string {
     const chunkOf = this.#chunks.capture();
     return (slot) => chunkOf(slot).get(slot) as string;
@@ -319,7 +323,7 @@ export class NameTable {
   }
 }
 
-// Hexadecimal digits in arrays of 32-bit words, which need an eighth of the memory of strings.
+// Hexadecimal ids, stored as 32-bit words, which need an eighth of the memory of strings.
 const digitBytes = new Uint8Array(32);
 const digitWords = new DataView(digitBytes.buffer);
 
@@ -441,18 +445,18 @@ function nextOf(cells: Int32Array, at: number): number {
   return (at + 2) & (cells.length - 1);
 }
 
-// Ids are random, but tests count them upwards.
+// Spreads the bits of a hash. Real ids are random, but those of tests are consecutive.
 function mix(hash: number): number {
   const mixed = Math.imul(hash ^ (hash >>> 15), 0x85eb_ca6b);
   return mixed ^ (mixed >>> 13);
 }
 
-/** The highest bits. The lowest ones say where in the part. */
+/** The highest 8 bits of the hash choose the part. The lowest ones choose the cell in it. */
 function partOf(mixed: number): number {
   return mixed >>> 24;
 }
 
-/** Slots in rings: each is in at most one and knows its neighbours, so it can leave at once. */
+/** Circular doubly linked lists of slots. A slot is in at most one list, and can leave it in O(1). */
 export class Rings {
   readonly #next: Int32Array[] = [];
   readonly #previous: Int32Array[] = [];
@@ -476,7 +480,7 @@ export class Rings {
     return slot === first ? next : first;
   }
 
-  /** `next`, as it is now. */
+  /** Returns a version of `next` that later changes do not affect. */
   capture(): (slot: number) => number {
     const copy = this.#next.map((chunk) => chunk.slice());
     return (slot) => at(copy, slot);

@@ -8,6 +8,9 @@ import type { WireCopy } from './frames.ts';
 import { IncomingGet } from './incoming-get.ts';
 import type { ServerParts } from './server-parts.ts';
 
+/** A blob up to this size is fetched over the shared connection to its source. A larger one gets its own connection. */
+const sharedConnectionBytesMax = frameBytes / 4;
+
 /** Why a copy from another server failed. */
 export const copyError = defineErrors({
   DFS_COPY_SOURCE_BAD: { kind: 'violated', message: 'The replica at the source is corrupt: $problem.' },
@@ -15,8 +18,10 @@ export const copyError = defineErrors({
 });
 
 /**
- * The master also orders a copy that the client is still sending, or has not reported yet, if this server is slower than the others. Resolves with the
- * epoch of that put when the blob is on disk. Undefined: there is no such put, or it has failed.
+ * Waits up to `stallMs` for a put that is writing this blob here, so that it is not fetched as well. If this server is
+ * slower than the others, the master can order a copy before the client has finished or reported its put.
+ * @returns the epoch of the put once the blob is on disk; undefined if there is no such put, or it fails or takes
+ * longer
  */
 export async function awaitPut(
   { store, clock, config }: ServerParts,
@@ -61,6 +66,7 @@ async function receive(parts: ServerParts, order: WireCopy, writer: BlobWriter):
     get.cancel();
     reject(cause);
   };
+  const isSmall = bytes <= sharedConnectionBytesMax;
   const get = new IncomingGet(
     parts.peers.at(order.from),
     { blob, offset: 0, length: 0, windowBytes: config.windowBytes / 2 },
@@ -84,7 +90,7 @@ async function receive(parts: ServerParts, order: WireCopy, writer: BlobWriter):
         reject(copyError(code, { context: { problem } }));
       },
     },
-    bytes <= 262_144,
+    isSmall,
   );
   const watch = (): void => {
     if (clock.now() < movedAt + config.stallMs) stopWatching = clock.wakeAt(movedAt + config.stallMs, watch);

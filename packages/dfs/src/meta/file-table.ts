@@ -1,0 +1,234 @@
+import type { BlobTable } from './blob-table.ts';
+import { Chunks, chunkSlots, Rings, type NameTable, type Slot } from './tables.ts';
+import { keepsAll, type BlobRecord, type FileRecord, type VersionRecord } from './records.ts';
+
+/**
+ * The most versions, and parts, of one file that a command deletes, because a node does nothing else meanwhile. The
+ * master proposes further commands for the rest.
+ */
+export const versionsPerCommand = 1_000;
+
+/** A deletion marker, or the slot of the blob's record. */
+type KeptVersion = VersionRecord | Slot;
+
+interface ManyVersions {
+  readonly keep: number;
+  /** Later versions are added to the same list, so what was captured before has only the first `count` of them. */
+  readonly versions: KeptVersion[];
+  readonly count: number;
+}
+
+/**
+ * A file in the table. Most files have one version, so the slot of its blob is enough: `slot` if the file keeps the
+ * default number of versions, and `−1 − slot` if it keeps only one, as objects do.
+ */
+type KeptFile = ManyVersions | Slot;
+
+/** In snapshots, a file with more versions comes in several records. */
+export const versionsPerRecord = 1_000;
+
+function slotIn(kept: number): Slot {
+  return kept < 0 ? -1 - kept : kept;
+}
+
+/** All files by name, in the order of their creation. The records of their versions are in the table of blobs. */
+export class FileTable implements ReadonlyMap<string, FileRecord> {
+  readonly #names: NameTable;
+  readonly #blobs: BlobTable;
+  readonly #keepVersions: number;
+  /** By the slots of the names. */
+  readonly #chunks = new Chunks<(KeptFile | undefined)[]>((chunk) => [...(chunk ?? [])]);
+  readonly #order = new Rings();
+  #first: Slot | undefined;
+  size = 0;
+  /** Some file has, or had, more versions than one record of a snapshot. */
+  hasLong = false;
+
+  /** @param keepVersions how many versions a file keeps unless it was put with another number */
+  constructor({ names, blobs }: { readonly names: NameTable; readonly blobs: BlobTable }, keepVersions: number) {
+    this.#names = names;
+    this.#blobs = blobs;
+    this.#keepVersions = keepVersions;
+  }
+
+  has(name: string): boolean {
+    return this.#keptOf(name) !== undefined;
+  }
+
+  get(name: string): FileRecord | undefined {
+    const kept = this.#keptOf(name);
+    return kept === undefined ? undefined : this.#record(name, kept, (slot) => this.#blobs.at(slot));
+  }
+
+  /** How many versions a file has. */
+  countOf(name: string): number {
+    return this.#manyOf(name).versions.length;
+  }
+
+  newest(name: string): VersionRecord | undefined {
+    const kept = this.#keptOf(name);
+    const newest = typeof kept === 'number' ? slotIn(kept) : kept?.versions.at(-1);
+    return newest === undefined ? undefined : this.#versionOf(newest);
+  }
+
+  version(name: string, version: number): VersionRecord | undefined {
+    const [found] = this.history(name, version + 1);
+    return found?.version === version ? found : undefined;
+  }
+
+  /** The versions of a file, newest first, created one by one. `before`: only those with lower numbers. */
+  *history(name: string, before?: number): Generator<VersionRecord> {
+    const { versions } = this.#manyOf(name);
+    const end = before === undefined ? versions.length : this.#positionOf(versions, before);
+    for (let index = end - 1; index >= 0; index--) yield this.#versionOf(versions[index] as KeptVersion);
+  }
+
+  /** Whether the master has to purge this file: because it was removed, or still has versions beyond the limit. */
+  isPurged(name: string): boolean {
+    const { keep, versions } = this.#manyOf(name);
+    return versions.length > keep || (keep < keepsAll && typeof versions.at(-1) === 'object');
+  }
+
+  /** Adds a file, or later versions of one. Their blobs must be in the table of blobs. */
+  extend({ name, versions, keep }: FileRecord): void {
+    const known = this.#manyOf(name).versions;
+    for (const version of versions) known.push(this.#keptVersion(version));
+    this.#keep(name, { keep, versions: known });
+  }
+
+  /** Adds a file with one version, whose blob is in this slot. */
+  addPlain(name: string, keep: number, slot: Slot): void {
+    this.#keep(name, { keep, versions: [slot] });
+  }
+
+  /** Adds the newest version, whose blob is in the table of blobs. Returns the versions beyond the limit. */
+  add(name: string, version: VersionRecord, keep?: number): readonly VersionRecord[] {
+    const { versions, keep: usual } = this.#manyOf(name);
+    const kept = keep ?? usual;
+    versions.push(this.#keptVersion(version));
+    return this.trim(name, { keep: kept, versions });
+  }
+
+  /** Removes the oldest versions beyond the limit, and returns them. If there are very many, some stay for the next call. */
+  trim(name: string, { keep, versions }: Omit<ManyVersions, 'count'> = this.#manyOf(name)): readonly VersionRecord[] {
+    let first = Math.min(versionsPerCommand, Math.max(0, versions.length - keep));
+    // A deletion marker hides older versions. As the oldest version it is useless.
+    if (keep < keepsAll) while (first < versions.length - 1 && typeof versions[first] === 'object') first++;
+    this.#keep(name, { keep, versions: first === 0 ? versions : versions.slice(first) });
+    return versions.slice(0, first).map((one) => this.#versionOf(one));
+  }
+
+  /** Removes a version that exists. False: it is the only one. */
+  removeVersion(name: string, version: number): boolean {
+    const { keep, versions } = this.#manyOf(name);
+    if (versions.length === 1) return false;
+    this.#keep(name, { keep, versions: versions.toSpliced(this.#positionOf(versions, version), 1) });
+    return true;
+  }
+
+  delete(name: string): void {
+    const slot = this.#names.slotOf(name);
+    if (slot === undefined || !this.has(name)) return;
+    this.#chunks.changeable(slot)[slot % chunkSlots] = undefined;
+    this.#first = this.#order.remove(slot, this.#first);
+    this.size--;
+    this.#names.delete(name);
+  }
+
+  *keys(): Generator<string> {
+    for (const { name } of this.values()) yield name;
+  }
+
+  values(): Generator<FileRecord> {
+    return this.capture();
+  }
+
+  *entries(): Generator<[string, FileRecord]> {
+    for (const file of this.values()) yield [file.name, file];
+  }
+
+  [Symbol.iterator](): Generator<[string, FileRecord]> {
+    return this.entries();
+  }
+
+  forEach(action: (file: FileRecord, name: string, table: ReadonlyMap<string, FileRecord>) => void): void {
+    for (const [name, file] of this) action(file, name, this);
+  }
+
+  /**
+   * All present files, created one by one. Later changes of the tables do not affect them.
+   * @param versionsMax a file with more versions comes in several records
+   */
+  capture(versionsMax = Infinity): Generator<FileRecord> {
+    const [first, count, next] = [this.#first, this.size, this.#order.capture()];
+    const [chunkOf, nameAt, blobAt] = [this.#chunks.capture(), this.#names.capture(), this.#blobs.capture()];
+    const record = this.#record.bind(this);
+    return (function* () {
+      let slot = first as Slot;
+      for (let left = count; left > 0; left--) {
+        const kept = chunkOf(slot)[slot % chunkSlots] as KeptFile;
+        const versionCount = typeof kept === 'number' ? 1 : kept.count;
+        for (let from = 0; from < versionCount; from += versionsMax)
+          yield record(nameAt(slot), kept, blobAt, from, from + versionsMax);
+        slot = next(slot);
+      }
+    })();
+  }
+
+  #record(name: string, kept: KeptFile, blobAt: (slot: Slot) => BlobRecord, from = 0, to = Infinity): FileRecord {
+    if (typeof kept === 'number')
+      return { name, versions: [blobAt(slotIn(kept))], keep: kept < 0 ? 1 : this.#keepVersions };
+    const versions = kept.versions.slice(from, Math.min(to, kept.count));
+    return { name, versions: versions.map((one) => (typeof one === 'number' ? blobAt(one) : one)), keep: kept.keep };
+  }
+
+  #keep(name: string, { keep, versions }: Omit<ManyVersions, 'count'>): void {
+    const slot = this.#names.add(name);
+    if (versions.length > versionsPerRecord) this.hasLong = true;
+    const chunk = this.#chunks.changeable(slot);
+    if (chunk[slot % chunkSlots] === undefined) {
+      this.#first = this.#order.add(slot, this.#first);
+      this.size++;
+    }
+    const [only] = versions;
+    const isShort = versions.length === 1 && typeof only === 'number' && (keep === 1 || keep === this.#keepVersions);
+    chunk[slot % chunkSlots] = !isShort
+      ? { keep, versions, count: versions.length }
+      : keep === this.#keepVersions
+        ? only
+        : -1 - only;
+    this.#names.hide(slot, typeof versions.at(-1) === 'object');
+  }
+
+  #keptVersion(version: VersionRecord): KeptVersion {
+    return (version.blob === undefined ? undefined : this.#blobs.slotOf(version.blob)) ?? version;
+  }
+
+  #versionOf(kept: KeptVersion): VersionRecord {
+    return typeof kept === 'number' ? this.#blobs.at(kept) : kept;
+  }
+
+  /** How many versions have lower numbers. */
+  #positionOf(versions: readonly KeptVersion[], version: number): number {
+    let [low, high] = [0, versions.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.#versionOf(versions[middle] as KeptVersion).version < version) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** The versions of a file as a list; without a file, an empty one. */
+  #manyOf(name: string): ManyVersions {
+    const kept = this.#keptOf(name);
+    if (typeof kept === 'object') return kept;
+    const keep = kept !== undefined && kept < 0 ? 1 : this.#keepVersions;
+    return kept === undefined ? { keep, versions: [], count: 0 } : { keep, versions: [slotIn(kept)], count: 1 };
+  }
+
+  #keptOf(name: string): KeptFile | undefined {
+    const slot = this.#names.slotOf(name);
+    return slot === undefined ? undefined : this.#chunks.of(slot)?.[slot % chunkSlots];
+  }
+}
