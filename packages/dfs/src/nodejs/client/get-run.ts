@@ -18,6 +18,7 @@ import type { FileServer, Manifest, Parts, ServerId } from '../../model.ts';
 import {
   getHere,
   IncomingGet,
+  sharedConnectionBytesMax,
   type ActiveGet,
   type IncomingGetEvents,
   type ReceivedFrame,
@@ -52,7 +53,7 @@ export interface GetRunOptions {
  */
 const deepCheckBytesMax = 1_048_576;
 
-/** Files whose parts are remembered. Each has at most 10,000 of them, and each part needs about 0.2 KB. */
+/** The most files whose lists of parts are cached. Each has at most 10,000 parts, and each part needs about 0.2 KB. */
 const tablesMax = 32;
 const partsPerRequest = 1_000;
 
@@ -74,8 +75,8 @@ export class PartTables {
   }
 
   /**
-   * The parts with some of these bytes. Undefined: the file was deleted.
-   * @param isFresh with their present holders
+   * The parts that overlap this range. Undefined: the file was deleted.
+   * @param isFresh bypasses the cache, so that the holders are current
    */
   async within(
     { prefix, bytes: all }: Parts,
@@ -224,7 +225,10 @@ export class GetRun {
     this.#driver.push(reply === undefined ? { type: 'unanswered', call } : { type: 'reply', call, reply });
   }
 
-  /** A server sends one window without waiting for the consumer. A longer get may need the content much later. */
+  /**
+   * Has the servers keep the content of a long get, even if its version is deleted meanwhile. A get of up to one window
+   * does not need that, because a server sends a window without waiting for the consumer.
+   */
   #keepLong(length: number): void {
     const found = this.#lookedUp;
     if (found === undefined || this.#options.get.kept !== undefined || length <= this.#context.transfer.windowBytes)
@@ -297,7 +301,7 @@ export class GetRun {
     });
     if (!isKept) return reads;
     await keepBlobs(this.#context, kept, over);
-    // Perhaps only the log has a short last part yet, so no server can keep it.
+    // A short last part is read at once. It may be only in the log so far, where no server can keep it.
     if ((pieces.at(-1)?.manifest.bytes ?? Infinity) <= inlineBytesMax) {
       const content = await reads.pop()?.().toArray();
       reads.push(() => Readable.from(content ?? []));
@@ -338,7 +342,7 @@ export class GetRun {
     const get =
       from.id === near && store !== undefined
         ? getHere(store, order, events)
-        : new IncomingGet(peers.at(from.address), order, events, length <= frameBytes / 4);
+        : new IncomingGet(peers.at(from.address), order, events, length <= sharedConnectionBytesMax);
     this.#read = { number, from: from.id, get, bytes: 0 };
   }
 
@@ -389,7 +393,7 @@ export class GetRun {
     return undefined;
   }
 
-  /** The version no longer changes. */
+  /** Resolves `found`. From now on, the version does not change. */
   #tellFound(): void {
     if (this.#found === undefined || this.stream.destroyed) return;
     this.isFound = true;

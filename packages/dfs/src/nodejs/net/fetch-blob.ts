@@ -5,11 +5,8 @@ import type { BlobWriter } from '../store/blob-writer.ts';
 import { frameBytes } from '../store/config.ts';
 import { memoryOf, storable } from './budget.ts';
 import type { WireCopy } from './frames.ts';
-import { IncomingGet } from './incoming-get.ts';
+import { IncomingGet, sharedConnectionBytesMax } from './incoming-get.ts';
 import type { ServerParts } from './server-parts.ts';
-
-/** A blob up to this size is fetched over the shared connection to its source. A larger one gets its own connection. */
-const sharedConnectionBytesMax = frameBytes / 4;
 
 /** Why a copy from another server failed. */
 export const copyError = defineErrors({

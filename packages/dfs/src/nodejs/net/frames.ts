@@ -7,7 +7,7 @@ import { ByteReader, ByteWriter } from '@grp/core/wire';
 import type { Ack } from '../../model.ts';
 import type { ClusterName } from './cluster.ts';
 
-// The bodies of frames, as tables of their fields in the order in which they are sent. All numbers are little-endian.
+// The bodies of frames are tables of their fields, in the order in which they are sent.
 const textBytesMax = 1_024;
 /** The most blobs in one removal, and in one page of a list. */
 export const itemsMax = 10_000;
@@ -275,14 +275,17 @@ export interface FrameReaderOptions {
   readonly memoryOf?: ((request: number, bytes: number) => Uint8Array | undefined) | undefined;
 }
 
-/** As much as Node.js reads at once into memory of its own. */
+/** The size of Node.js's own read buffer. */
 const scratchBytes = 65_536;
 
 /** Cuts a byte stream into frames. */
 export class FrameReader {
   readonly #options: FrameReaderOptions;
   #buffer: FrameBuffer | undefined;
-  /** The memory for the long content of the present frame: in `#buffer`, from `memoryOf`, or new. */
+  /**
+   * Where the current frame's content goes if it is long: into `#buffer`, into memory from `memoryOf`, or into new
+   * memory.
+   */
   #content: Uint8Array | undefined;
   /** The memory for all other bytes. Undefined: the stream does not ask for memory. */
   #scratch: Uint8Array | undefined;
@@ -390,7 +393,7 @@ export class FrameReader {
     this.#got = 0;
     this.#wanted = 0;
     if (buffer === undefined) return onFrame({ kind, request, parts, bytes, contentCrc });
-    // The listener may end this reader meanwhile: the buffer is no longer the reader's.
+    // The buffer leaves the reader before the call, because the listener may call `end`, which would give it back.
     this.#buffer = undefined;
     let isKept = false;
     const keep = (): FrameBuffer => {

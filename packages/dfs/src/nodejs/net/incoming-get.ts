@@ -6,6 +6,9 @@ import { frameLength, frameSeed } from '../store/frame-buffers.ts';
 import { bodies, dataHeadBytes, type Content, type GetOrder, joined, kinds, split, type WireFrame } from './frames.ts';
 import { errorOf, type Connection, type Peer } from './peer.ts';
 
+/** A get of up to this size uses the shared connection to its server. A larger one gets a connection of its own. */
+export const sharedConnectionBytesMax = frameBytes / 4;
+
 /** Content with the right CRC. */
 export interface ReceivedFrame {
   readonly parts: readonly Uint8Array[];

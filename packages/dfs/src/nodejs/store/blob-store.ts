@@ -53,7 +53,7 @@ const isBlob = is.such('32 hex digits', (value) => typeof value === 'string' && 
 const isEpoch = is.whole();
 const isCount = is.whole({ max: Infinity });
 
-/** What a blob store tells. */
+/** An event of a blob store. */
 export interface BlobStoreEvent {
   /** The disk has failed. The store acknowledges nothing more; close it. */
   readonly type: 'failed';
@@ -141,7 +141,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
   readonly #compaction: Compaction;
   readonly #writers = new Set<BlobWriter>();
   readonly #kept = new KeptBlobs();
-  /** The long blobs that were written last, the oldest first. */
+  /** The blobs of at least one frame that were written last, the oldest first: see `writing`. */
   readonly #lately = new Set<string>();
   #free = { bytes: 0, at: -Infinity };
   #measuring: Promise<void> | undefined;
@@ -149,8 +149,9 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
   #damagedAtStart = 0;
   #lostFiles = 0;
   #unnamed: readonly string[] = [];
-  /** The last `checkFiles`, and one that has not begun yet. */
+  /** The last call of `checkFiles`. */
   #checking: Promise<void> = Promise.resolve();
+  /** A check that has not begun yet. Further calls share it. */
   #nextCheck: Promise<void> | undefined;
   /** Small blobs that were read last, the oldest first. */
   readonly #recent = new Map<string, { readonly sequence: number; readonly content: Uint8Array }>();
@@ -280,7 +281,8 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
 
   /**
    * Opens a blob for reading. Call `close` on the result.
-   * @param isAwaited a client waits, so it is read on the main thread. That is faster, but blocks it if the disk hangs
+   * @param isAwaited a client waits for it, so it is read on the main thread. That is faster, but blocks the thread if
+   * the disk hangs.
    * @throws GrpError DFS_BLOB_NOT_FOUND, DFS_BLOB_DAMAGED, DFS_STORE_FAILED
    */
   async open(blob: string, isAwaited = false): Promise<BlobReader> {
@@ -317,8 +319,8 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
   }
 
   /**
-   * Removes a blob that was stored in the epoch `upToEpoch` or before. False: there is none. Readers no longer see it
-   * at once, or after a write of it that waits for the disk. Resolves when it cannot return, even after a restart.
+   * Removes a blob that was stored in the epoch `upToEpoch` or before. False: there is none. It disappears for readers
+   * at once, unless a write of it has to finish first. Resolves when the removal is durable.
    * @throws GrpError DFS_DISK_FULL, DFS_STORE_FAILED
    */
   async remove(blob: string, upToEpoch: number = Number.MAX_SAFE_INTEGER): Promise<boolean> {

@@ -21,7 +21,10 @@ import {
   type SegmentName,
 } from './record.ts';
 
-/** The two logs of a store: for small content, removals and large files, and for larger content. */
+/**
+ * The two logs of a store. `small` has small content, removals, and the records of large files. `bulk` has larger
+ * content.
+ */
 export interface Lanes {
   readonly small: Lane;
   readonly bulk: Lane;
@@ -38,8 +41,9 @@ export class StoreState {
   lanes: Lanes | undefined;
   /** Counts wipes. A write that started before a wipe must not finish after it. */
   generation = 0;
-  /** The last numbers that records, and segments and files, have got. */
+  /** The last sequence of a record. */
   sequence = 0;
+  /** The last number of a segment or a large file. */
   number = 0;
   /** The free space of the disk with the reserve, as last measured. */
   diskFreeBytes = 0;
@@ -72,9 +76,9 @@ export class StoreState {
   }
 
   /**
-   * The disk has failed. From now on, nothing is written or acknowledged. After a failed sync, the system takes bytes for
-   * written that are only in its memory, and the next start would believe it. So it learns which segments it must write
-   * again.
+   * The disk has failed, so nothing is written or acknowledged any more. After a failed fsync, the page cache can hold
+   * bytes that count as written but are not on disk, and the next start would trust them. So a marker file names the
+   * unsealed segments, which the next start writes again.
    */
   fail(cause: unknown): Error {
     if (this.failure !== undefined) return this.failure;
@@ -96,11 +100,11 @@ export class StoreState {
   }
 
   /**
-   * Runs a change of a blob after its earlier changes have ended, or at once if there are none.
+   * Runs the changes of one blob one after the other.
    *
-   * Invariant: the index knows all records of a blob when the next one gets its sequence. The next start takes the record with
-   * the highest sequence. For example, write 7 waits for its fsync, and the index still has write 3. A removal that meant 3
-   * would get 8, and would end 7, too.
+   * Invariant: the index has all earlier records of a blob when the next one gets its sequence. This matters because a
+   * start takes the record with the highest sequence. Example: write 7 waits for its fsync, and the index still has
+   * write 3. A removal of write 3 would now get the sequence 8, and so remove write 7 as well.
    */
   async inTurn<Result>(blob: string, change: () => Promise<Result>): Promise<Result> {
     const changing = this.#changes.get(blob)?.then(change, change) ?? change();
@@ -131,7 +135,7 @@ const openMax = 256;
 export interface Segment {
   readonly name: SegmentName;
   isSealed: boolean;
-  /** Its file is open, but no longer has its name. So its records must be copied. */
+  /** Its file was deleted or replaced while it was open, so its records must be copied. */
   isLost?: boolean;
   /** The size of all records. */
   totalBytes: number;
@@ -195,7 +199,7 @@ class Segments {
     });
   }
 
-  /** Marks the segments whose open file somebody has removed or replaced, and returns those that were not known. */
+  /** Marks the segments whose open file was deleted or replaced, and returns the newly found ones. */
   async findLost(): Promise<readonly Segment[]> {
     const found: Segment[] = [];
     for (const [number, opening] of new Map(this.#open)) {
@@ -209,7 +213,7 @@ class Segments {
     return found;
   }
 
-  /** From now on, readers of a lost segment get what is under its name. */
+  /** Closes the file of a lost segment, so that readers open whatever has its name now. */
   giveUp(segment: Segment): void {
     if (segment.isLost === true) this.#close(segment.name.number);
     segment.isLost = false;
@@ -254,6 +258,8 @@ class Segments {
 
 /** Until a segment is sealed, 64 bytes of memory are needed for each of its records. */
 const recordsMax = 32_768;
+/** How full a segment is when the next one is created. */
+const prepareNextAt = 0.75;
 
 /** One log of records. It has a current segment, and prepares the next one when that is nearly full. */
 export class Lane {
@@ -336,7 +342,7 @@ export class Lane {
     const segmentBytes = this.#layout === 'packed' ? smallSegmentBytes : bulkSegmentBytes;
     const writer = this.#current as SegmentWriter;
     const fullness = Math.max((writer.tail + bytes) / segmentBytes, writer.entries.count / recordsMax);
-    if (fullness > 0.75) this.#prepareNext();
+    if (fullness > prepareNextAt) this.#prepareNext();
     // If the next segment is not ready, this one grows beyond its size, so that no writer has to wait.
     if (fullness > 1 && this.#ready !== undefined) this.#goOnIn(this.#ready);
     return this.#current as SegmentWriter;
@@ -432,7 +438,7 @@ class SegmentWriter {
     this.#file = file;
   }
 
-  /** Only small records wait for syncs that have to store a new file size. */
+  /** Only segments for small records are filled with zeros in advance. */
   get #aheadBytes(): number {
     return this.#layout === 'packed' ? this.#state.config.aheadBytes : 0;
   }
@@ -473,8 +479,9 @@ class SegmentWriter {
     const offset = this.tail;
     const exact = header.length + index.length;
     const end = align(exact, 8);
-    await this.#file.write([header, index, zeros.subarray(0, end - exact), encodeTrailer(offset)], offset);
-    await this.#file.truncate(offset + end + 16);
+    const trailer = encodeTrailer(offset);
+    await this.#file.write([header, index, zeros.subarray(0, end - exact), trailer], offset);
+    await this.#file.truncate(offset + end + trailer.length);
     await this.#file.sync();
   }
 
@@ -595,7 +602,8 @@ class SegmentWriter {
       // The disk is full. The next record reports it.
     }
     this.#zeroing = undefined;
-    // Only one sync at a time: the system reports a failure once, and the other sync would seem to have succeeded.
+    // Uses the queue of the records' syncs. Of two concurrent fsyncs, only one would report a failure, and the other
+    // would seem to have succeeded.
     await new Promise<unknown>((done) => {
       this.#written.push({ parts: [], bytes: 0, offset: 0, isAligned: false, done });
       void this.#sync();
