@@ -482,7 +482,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     return this.#again(asked, this.#servers.leader as Address | undefined);
   }
 
-  /** A server that this request has not tried yet. */
+  /** Chooses a server that this request has not tried yet, and marks it as tried. */
   #nextFor(asked: Asked, refusing: Address): Address | undefined {
     const tried = (asked.tried ??= new Set()).add(refusing);
     const next = this.#servers.all.find((server) => !tried.has(server));
@@ -562,7 +562,10 @@ function unanswered({ payload }: Asked): GrpError {
   return payload.type === 'query' ? readUnanswered() : raftError('RAFT_OUTCOME_UNKNOWN');
 }
 
-/** Released programs know `propose` of a closed client by this code, and repeat the command with another client. */
+/**
+ * For compatibility, `propose` of a closed client fails with RAFT_OUTCOME_UNKNOWN. Programs recognise that code, and
+ * repeat the command with another client.
+ */
 function withReleasedCode(cause: GrpError): GrpError {
   const { message, hint, context } = cause;
   return new GrpError({ code: 'RAFT_OUTCOME_UNKNOWN', kind: 'unreachable', message, hint, context, cause });

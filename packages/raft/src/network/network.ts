@@ -258,8 +258,8 @@ export class RaftNetwork {
 }
 
 /**
- * Servers outside the configuration to which this server connects at the same time. One of them may be the leader that
- * adds it.
+ * The most servers outside the configuration to which this server connects at a time. One of them may be the leader
+ * that adds it.
  */
 const strangersMax = 8;
 /** Servers outside the configuration whose addresses are kept. */
@@ -420,7 +420,7 @@ class Group {
     return { ...client, close: () => this.#clients.delete(stream) };
   }
 
-  /** A hello for a group that is not on this port. */
+  /** Handles a hello for a group that is not on this port. It may be this group with another lineage. */
   called({ group, to, label }: Hello): void {
     if (this.#isOtherLabel(label)) return;
     const { group: own, self, onStranger } = this.#options;
@@ -479,14 +479,17 @@ class Group {
     return [...this.#configured].flatMap((id) => (id === this.self ? address : (this.addressOf(id) ?? [])));
   }
 
-  /** From now on, unencrypted streams of this server are refused. False: this was so before. */
+  /** Refuses unencrypted streams of this server from now on. False: they were refused already. */
   #mustSeal(id: ServerId): boolean {
     if (this.#unproven?.delete(id) !== true) return false;
     if (this.#unproven.size === 0) this.#ports.plaintext?.ended();
     return true;
   }
 
-  /** The server has the key, so its unencrypted streams could come from somebody else. */
+  /**
+   * The server has proved that it has the key. Its unencrypted streams are closed, because they could come from
+   * somebody else.
+   */
   #proved(id: ServerId): void {
     if (!this.#mustSeal(id)) return;
     this.#links.get(id)?.refusePlaintext();
@@ -562,7 +565,8 @@ function serveStream(
     return hasRoom;
   });
   let openCount = 0;
-  // Also an empty list is sent, because a client holds its queries until the first one.
+  // The list that was sent last. Even an empty one is sent, because a client holds its queries back until it has a
+  // list.
   let toldServers: string | undefined;
   let sentStore: string | undefined;
   const announceStore = (): void => {

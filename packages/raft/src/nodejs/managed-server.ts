@@ -1,4 +1,4 @@
-// The one assembly of a Raft server. `openRaft` and the host of a node both run it.
+// Assembles a Raft server from its parts. `openRaft` and the host of a node both use it.
 import { causeText, defined, sleep, type Clock, type GrpError, type Logger, type Millis, type Random } from '@grp/core';
 import { nextTurn, within, type MemorySize, type SizedState } from '@grp/core/edge';
 import { firstNodeOf } from '@grp/core/judgement';
@@ -192,7 +192,7 @@ export class ManagedServer {
 
   /** Whether it has dropped an incomplete end of its log at its start, as the only voter. */
   get hasDroppedWrites(): boolean {
-    // Only that voter has the corruption of its start in its status.
+    // Only a sole voter reports the corruption found at its start in its status.
     return this.#open?.log.recovered.damage?.uncertainFrom !== undefined && this.status()?.damage !== undefined;
   }
 
@@ -332,7 +332,10 @@ export class ManagedServer {
     return this.#options.recoverCommand === undefined;
   }
 
-  /** A platform replaces the next pod of a program when this one is ready, so the lost disk must no longer count by then. */
+  /**
+   * A server that replaces a lost disk is not ready until the old voter is removed. In a rolling upgrade, the platform
+   * stops the next pod as soon as this one is ready.
+   */
   #awaitedVote({ id, configuration }: RaftStatus): NotReady | undefined {
     if (!this.#isEmbedded || this.#options.voters === undefined) return undefined;
     const isEarlier = (voter: ServerId): boolean => voter !== id && firstNodeOf(voter) === firstNodeOf(id);
@@ -461,7 +464,8 @@ export class ManagedServer {
       const starting = (raft = this.#newRaft(identity, log));
       await this.#untilAborted(signal, () => starting.start());
     } catch (cause) {
-      // Nothing may write into the directory of a server that has not started. The first error says most.
+      // Closes everything, so that nothing writes into the directory of a server that has not started. Errors of the
+      // clean-up are dropped, because the first one matters.
       await raft?.stop().catch(() => {});
       await log?.close().catch(() => {});
       disk.close();
@@ -573,7 +577,7 @@ export class ManagedServer {
   }
 }
 
-/** The same disk, which counts how long each sync takes. */
+/** Wraps a disk, and records the latency of each sync in seconds. */
 function timedDisk(disk: NodeDisk, clock: Clock, syncs: Histogram): NodeDisk {
   const timed =
     <Args extends readonly unknown[]>(action: (...args: Args) => Promise<void>) =>

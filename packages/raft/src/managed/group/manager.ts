@@ -85,7 +85,7 @@ export interface ManagerPorts {
  */
 export type Origin = 'founded' | 'stored' | 'new';
 
-/** The id of no group, so that the other servers refuse the stream. */
+/** A greeting that matches no group, so that the other servers refuse the stream. */
 const isolatedGreeting = '=none';
 const changeTimeoutMs = 5_000;
 /** An operator's change waits this long for the running voters to store its lists. */
@@ -119,7 +119,7 @@ export class GroupManager {
   /** Each returns true when its condition holds; it is then removed. */
   readonly #waiting = new Set<() => boolean>();
   #saves: Promise<void> = Promise.resolve();
-  /** As of the last poll, because each request of a client asks. */
+  /** Cached at each poll, because every request of a client checks it. */
   #mayServe = false;
   #isStopped = false;
 
@@ -215,7 +215,7 @@ export class GroupManager {
     return isCountedAsVoter(this.#state);
   }
 
-  /** The newest news of another server of the group. */
+  /** The latest facts about another server of the group. */
   peer(id: ServerId): KnownPeer | undefined {
     return peerOf(this.#state, id);
   }
@@ -340,7 +340,7 @@ export class GroupManager {
     this.#push({ type: 'leave', isLeaving: false });
   }
 
-  /** Asks all peers, and resolves when each has responded or has had its time. */
+  /** Polls all peers, and resolves when each has responded or timed out. */
   survey(): Promise<void> {
     const since = this.#ports.clock.now();
     this.#push({ type: 'survey' });
@@ -516,7 +516,7 @@ export class GroupManager {
 
   #push(input: GroupInput): void {
     this.#driver.push(input, true);
-    // Inside a step, the input waits in the driver, which has handled it by the next microtask.
+    // During a step, the driver queues the input. It is handled by the next microtask, so the waiters are checked then.
     if (this.#waiting.size > 0) void Promise.resolve().then(() => this.#wake());
   }
 
