@@ -18,7 +18,7 @@ import type { Tags } from './api.ts';
 /** All settings of a member. The defaults are those of the preset `lan`; `swimPresets` has the others. */
 export const swimConfig = defineConfig(
   {
-    /** Each member probes one other member per interval. */
+    /** Time between two probes of a member. Each probes one other member per interval. */
     probeIntervalMs: setting(1_000, 'ms', [20, 60_000]),
     /** Shortest probe timeout. It must be longer than a garbage collection of a healthy process. */
     probeTimeoutMinMs: setting(100, 'ms', [5, 30_000]),
@@ -28,55 +28,58 @@ export const swimConfig = defineConfig(
     relayCount: setting(3, 'members', [0, 16]),
     /** Also probe over TCP, so that no member is excluded only because datagrams are lost or blocked. */
     streamProbe: flag(true),
-    /** After a refused TCP connection, a probe waits this long, plus two round trips, for other responses. */
+    /** How long a probe waits for other responses after a refused TCP connection, in addition to two round trips. */
     refusedGraceMs: setting(20, 'ms', [1, 30_000]),
-    /** Hints and suspicions cause at most one extra probe of a member in this time. */
+    /** Shortest time between two extra probes of a member, which hints and suspicions cause. */
     hintIntervalMs: setting(250, 'ms', [1, 60_000]),
     /** Time to refute a confirmed suspicion. In clusters of more than ten members it grows with log10 n. */
     suspicionMinMs: setting(1_200, 'ms', [20, 120_000]),
     /** Time to refute if the suspect's host refuses TCP connections, because then its process has ended. */
     refusedSuspicionMinMs: setting(50, 'ms', [10, 120_000]),
-    /** An unconfirmed suspicion can be refuted for suspicionMaxFactor × suspicionMinMs (Lifeguard §IV-B). */
+    /** Time to refute an unconfirmed suspicion, as a multiple of suspicionMinMs (Lifeguard §IV-B). */
     suspicionMaxFactor: setting(6, 'times', [1, 20]),
     /** Confirmations that shorten the time to refute to suspicionMinMs. */
     confirmationCount: setting(2, 'members', [0, 8]),
-    /** About this many members probe a suspect at once, however large the cluster is. */
+    /** Members that probe a suspect at once, on average, however large the cluster is. */
     confirmersMax: setting(16, 'members', [1, 1_000]),
-    /** Up to this many members, a member probes all others if a probe fails, because they may have failed together. */
+    /** Largest cluster in which a member probes all others if a probe fails, because they may have failed together. */
     sweepMembersMax: setting(16, 'members', [0, 64]),
     /** Time between gossip rounds. News reaches all members in about log n rounds. */
     gossipIntervalMs: setting(200, 'ms', [10, 10_000]),
     /** Members that receive news in each gossip round. */
     gossipFanout: setting(3, 'members', [1, 32]),
-    /** A member sends each piece of news retransmitFactor × ⌈log10(n + 1)⌉ times. */
+    /** How often a member sends each piece of news: retransmitFactor × ⌈log10(n + 1)⌉ times. */
     retransmitFactor: setting(4, 'times', [1, 16]),
-    /** Up to this many members, a member sends its own news to all at once. */
+    /** Largest cluster in which a member sends its own news to all at once. */
     broadcastMembersMax: setting(32, 'members', [0, 512]),
-    /** Members that were declared down still receive news for this time, so that they can refute. */
+    /** How long members that were declared down still receive news, so that they can refute. */
     gossipToDownMs: setting(30_000, 'ms', [0, 600_000]),
     /** Time between exchanges of whole lists with a random member. 0: never. Longer above 32 members. */
     pushPullIntervalMs: setting(30_000, 'ms', [0, 3_600_000]),
-    /** Members with different digests exchange their lists at most once in this time. Longer for long lists. */
+    /** Shortest time between two exchanges of lists because of different digests. Longer for long lists. */
     digestSyncMinMs: setting(1_000, 'ms', [50, 600_000]),
     /** How often a member probes another one that is down, so that the cluster is complete again after a partition. */
     healIntervalMs: setting(2_000, 'ms', [50, 600_000]),
-    /** An overloaded member extends its probe timeouts up to healthMax + 1 times (Lifeguard §IV-A). */
+    /**
+     * Highest local health score. An overloaded member extends its probe timeouts up to healthMax + 1 times (Lifeguard
+     * §IV-A).
+     */
     healthMax: setting(8, 'points', [0, 32]),
-    /** If a timer fires this late, this process was paused, and its running probes do not count. */
+    /** How late a timer must fire for this process to count as paused. Its running probes are then ignored. */
     stallMs: setting(250, 'ms', [20, 60_000]),
     /** Time for one exchange over TCP, including the connection. */
     streamTimeoutMs: setting(10_000, 'ms', [100, 120_000]),
     /** Incoming TCP exchanges at the same time. More are refused and counted. */
     streamsMax: setting(128, 'streams', [1, 4_096]),
-    /** A member that is down stays in the list and is probed for a day. */
+    /** How long a member that is down stays in the list and is probed: a day by default. */
     forgetDownMs: setting(86_400_000, 'ms', [1_000, 2_147_483_647]),
-    /** A member that has left stays in the list for this time, because outdated messages about it may still arrive. */
+    /** How long a member that has left stays in the list, because outdated messages about it may still arrive. */
     forgetLeftMs: setting(600_000, 'ms', [1_000, 2_147_483_647]),
     /** Members in the list, also those that are down or have left. More are dropped and counted. */
     membersMax: setting(10_000, 'members', [2, 1_048_576]),
     /** Messages about members that wait to be sent. If there are more, those sent most often are dropped. */
     broadcastsMax: setting(4_096, 'messages', [16, 1_048_576]),
-    /** A member that leaves announces this in this many gossip rounds before it stops. */
+    /** Gossip rounds in which a member announces its leave before it stops. */
     leaveRounds: setting(3, 'rounds', [1, 20]),
     /** Compress messages over TCP if that makes them smaller. */
     compress: flag(true),

@@ -94,7 +94,7 @@ export class SwimNode implements OpenedSwim {
   readonly closed = this.#ending.closed;
   readonly #report: Report;
   readonly #ports: SwimPorts & Required<Pick<SwimPorts, 'clock' | 'logger' | 'meter'>>;
-  /** How datagrams are wrapped. */
+  /** The encryption and the label around each datagram. */
   readonly #wrapping: Wrapping;
   readonly #overheadBytes: number;
   readonly #config: SwimConfig;
@@ -187,7 +187,8 @@ export class SwimNode implements OpenedSwim {
       if (keepTrying) return this.#joins.join(own, wait);
       const { signal, timeoutMs = this.#config.streamTimeoutMs } = wait;
       const joined = this.#requests.contact(own, { timeoutMs, signal }).then(checkJoined);
-      // A simulation may never let promises settle. Its members must not build their whole lists again and again.
+      // In a simulation, a finished join's promise may never settle. `isIdle` then saves building the member list for
+      // each check of the stall.
       return this.#stalls.during(joined, () => (this.#requests.isIdle ? undefined : joinStall(this, own)));
     });
   }
@@ -328,13 +329,13 @@ export class SwimNode implements OpenedSwim {
     return this.#release();
   }
 
-  /** For a change that has no promise. */
+  /** Passes on the input of a call that returns no promise. @throws GrpError SWIM_BUSY */
   #submit(input: Input): void {
     this.#requireStarted();
     if (!this.#push(input)) throw swimError('SWIM_BUSY', { context: { what: 'inputs' } });
   }
 
-  /** Runs a request of a started member; whatever is wrong with it becomes a rejection, never a throw. */
+  /** Runs a request if this member is started. Any error becomes a rejection, so the caller never sees a throw. */
   #running<Result>(options: unknown, request: () => Promise<Result>): Promise<Result> {
     return namingCaller(options, () => {
       this.#requireStarted();
@@ -353,7 +354,7 @@ export class SwimNode implements OpenedSwim {
     return false;
   }
 
-  #receive(from: Parameters<Transport['send']>[0], payload: Uint8Array): void {
+  #receive(from: Member['address'], payload: Uint8Array): void {
     const parts = openDatagram(payload, this.#wrapping);
     if ('malformed' in parts) return this.#ports.meter.drop(parts.malformed);
     const messages: Message[] = [];
@@ -480,7 +481,10 @@ const ownHint =
 const joinerHint =
   'This member joined from another host than it advertises, and never responded there. Start it with an advertised address that the other hosts reach.';
 
-/** The room for messages in a datagram. With a long label, it exceeds what every path carries, so that each message fits. */
+/**
+ * The bytes for messages in one datagram. It normally fits every path. With a long label it is larger than that, so
+ * that the longest message still fits.
+ */
 function gossipBytes(
   { maxPayloadBytes, pathPayloadBytes = maxPayloadBytes }: Transport,
   overheadBytes: number,
