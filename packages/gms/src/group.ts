@@ -118,11 +118,14 @@ const leftOut = 'it was left out of the group meanwhile';
 /** The effects that the program does not see. */
 const unseen: ReadonlySet<Effect['type']> = new Set(['send', 'fan-out', 'hint', 'watch', 'forget', 'log']);
 
-/** The turn in which `join()` resolves. Deliveries wait for its end, because the program may begin to listen only now. */
+/**
+ * Holds deliveries back during the turn in which `join()` resolves, because the program may add its listeners only
+ * then.
+ */
 interface Welcome {
   /** The position of the received state. */
   readonly mark: DeliveredMark;
-  /** The first delivery, and all that the program sees after it. */
+  /** The first delivery, and all later effects that the program sees. */
   readonly held: Effect[];
   readonly cancel: Cancel;
 }
@@ -154,7 +157,10 @@ class GroupNode implements OpenedGroup<unknown> {
   readonly #hasState: boolean;
   /** The program knows that its state lacks a message. */
   #isToldUnheard = false;
-  /** Bytes of the state in this transfer, and in the longest one of this join. A transfer that repeats them is no progress. */
+  /**
+   * Bytes of the state received in this transfer, and the most in any transfer of this join. Only bytes beyond that
+   * count as progress.
+   */
   readonly #received = { bytes: 0, bytesMax: -1 };
   /** Frames that the application may read after their delivery. */
   readonly #kept = new WeakSet<Uint8Array>();
@@ -521,7 +527,7 @@ class GroupNode implements OpenedGroup<unknown> {
       case 'join-cancelled':
         return this.#joining.onOutside();
       case 'left':
-        // After the other effects of this step, which may tell the others.
+        // Ends after the other effects of this step, which may still send messages to the other members.
         void Promise.resolve()
           .then(() => this.#end('this member has left'))
           .catch(() => {}); // `closed` has the error
@@ -630,7 +636,10 @@ class GroupNode implements OpenedGroup<unknown> {
     this.#listeners.emit({ type: 'message', sequence, view, sender, payload });
   }
 
-  /** With messages of 1 KB, half of the CPU time goes into garbage collections if they have to free the frames. */
+  /**
+   * Frees frames at once. If that is left to the garbage collector, it takes half of the CPU time with messages of 1
+   * KB.
+   */
   #free(frames: readonly Uint8Array[]): void {
     if (this.#ports.links.copies !== true || !this.#outbox.isEmpty) return;
     for (const frame of frames) if (!this.#kept.has(frame)) freeBytes(frame);
@@ -646,7 +655,7 @@ class GroupNode implements OpenedGroup<unknown> {
   }
 }
 
-/** The order of the machine's members decides who leads, so a program that sorts them must get a copy. */
+/** Copies a view for the program, which might sort it. In the machine's own list, the order decides who leads. */
 function copyOf({ view, joined, gone }: ViewChange): ViewChange {
   const copies = new Map([...view.members, ...gone].map((member) => [member.id, { ...member }]));
   const copy = (member: GroupMember): GroupMember => copies.get(member.id) ?? { ...member };

@@ -122,7 +122,10 @@ export class OrderingNode implements Ordering {
   readonly #ending = new Ending();
   readonly closed: Promise<Error | undefined> = this.#ending.closed;
   readonly #copies: boolean;
-  /** A turn has ended already when a deferred step runs: what it sends need not wait for the next one. */
+  /**
+   * With `defer`, a step runs at the end of a turn. It then flushes the links, so that its messages do not wait another
+   * turn.
+   */
   readonly #flushes: boolean;
   readonly #links: Links;
   readonly #clock: Clock;
@@ -140,7 +143,9 @@ export class OrderingNode implements Ordering {
   readonly #waiting = new Set<{ sequence: number; resolve: () => void; reject: (cause: Error) => void }>();
   /** Messages that `send` has accepted. The machine gets them with its next step. */
   #sentCount = 0;
-  /** The last of them, until all members have acknowledged them. The outbox and the window limit their number. */
+  /**
+   * The payloads of own messages that not all members have acknowledged. The outbox and the window limit their number.
+   */
   readonly #unsettled: Uint8Array[] = [];
   #queuedBytes = 0;
   #settledSequence = 0;
@@ -346,6 +351,7 @@ export class OrderingNode implements Ordering {
     return this.#driver.push(input);
   }
 
+  /** Wraps the machine: reports its progress to `Stalls`, and adds the effect `end` to each step. */
   #watched(): Machine<Input, NodeEffect> {
     const machine = this.#machine;
     let before: number | undefined;

@@ -100,7 +100,7 @@ export async function resolveBind(bind: string): Promise<Endpoint> {
 }
 
 /**
- * Returns the address for peers. @param bound the bound address with the real port
+ * Resolves the address for peers. Returns a function that completes it with the port, once that is bound.
  * @throws GrpError ADDRESS_INVALID, NETWORK_HOST_UNKNOWN, NETWORK_ADVERTISE_UNKNOWN, NETWORK_ADVERTISE_INVALID
  */
 export async function resolveAdvertised(

@@ -101,7 +101,7 @@ export async function openUdp<Message = unknown>(options: OpenUdpOptions): Promi
   }
 }
 
-/** Part of every seal, so that datagrams of another protocol with the same key are dropped. */
+/** Authenticated with every datagram, so that those of another protocol with the same key are dropped. */
 const purpose = utf8('grp udp 1');
 
 interface UdpParts extends NetworkOptions {
@@ -121,7 +121,7 @@ function udpOn<Message>(network: Network & { readonly faults: Faults }, parts: U
   const events = new Events<UdpEvent<Message>>((cause) => report(callbackError('A listener', cause)), ['message']);
   const ending = new Ending();
   const stalls = new Stalls(clock, parts.logger, 'udp.stalled');
-  // Anybody can send garbage. So only the first error of a codec is reported, and only if it is the program's own.
+  // Anybody can send garbage. So only the first decoding error is reported, and only for a codec of the program.
   let reportsCodec = codec !== jsonCodec;
   transport.onReceive((from, datagram) => {
     const payload = keyring === undefined ? datagram : keyring.open(datagram, purpose);

@@ -58,7 +58,7 @@ import {
 } from '../create-ordering.ts';
 import { commonEvents, Listeners } from '../listeners.ts';
 
-/** A member of a view: `host:port`, or that with the `id` which it was opened with. */
+/** A member of a view: its `host:port`, or an object with that address and the `id` that it was opened with. */
 export type OpenedOrderingMember = string | OrderingMemberInput;
 
 /** The options of `openOrdering`. Only `bind` is required. */
@@ -274,7 +274,10 @@ function decodeOwn<Message>(
   });
 }
 
-/** Returns a function that counts the messages that the codec could not read. */
+/**
+ * Decodes each delivered message and passes it to `take`. Returns a getter for the number that the codec could not
+ * read.
+ */
 function decodeEach<Message>(
   group: Ordering,
   { codec, logger, onError }: ValueOptions,

@@ -130,8 +130,11 @@ export interface CloseOptions extends RequestOptions {
   readonly reason?: string | undefined;
 }
 
-/** The tracker closes the connection after a line that is too long, and the client would only try again. */
-const short = is.such(
+/**
+ * Refuses long strings early. The tracker would close the connection after such a line, and the client would retry for
+ * ever.
+ */
+const shortString = is.such(
   'a string of at most 1,024 characters',
   (value) => typeof value === 'string' && value.length <= 1_024,
 );
@@ -139,12 +142,12 @@ const short = is.such(
 export const clientChecks: OptionChecks<TrackerClientOptions> = {
   ...commonChecks,
   streams: required(is.objectWith('dial')),
-  tracker: required(short),
+  tracker: required(shortString),
   nick: required(is.string),
-  address: required(short),
+  address: required(shortString),
   signer: required(is.objectWith('sign')),
   crypto: required(cryptoCheck),
-  nickToken: secret(short),
+  nickToken: secret(shortString),
   reserve: is.flag,
   // A key of another length is refused when the tracker shows its own.
   trackerKey: secret(is.bytes),
@@ -295,7 +298,7 @@ class Client implements TrackerClient {
     const command = make();
     const answer = this.#ask((caller) => ({ type: 'request', caller, command, timeoutMs }), signal);
     if (command.do !== 'join') return answer;
-    // After `close`, this client is no member, whether the tracker has admitted it before its goodbye or not.
+    // A join that ends after `close` always fails: even if the tracker has admitted this client, it has left again.
     return answer.then(
       (joined) => (this.state === 'stopped' ? Promise.reject(trackerError('TRACKER_CLIENT_STOPPED')) : joined),
       (cause: Partial<GrpError>) => {
@@ -355,7 +358,7 @@ class Client implements TrackerClient {
     if (this.state === 'ready' && signal?.aborted !== true) {
       this.#phase = 'leaving';
       const cancelTimer = this.#after(timeoutMs, () => this.#halt());
-      // The tracker shows less than this, but refuses more.
+      // The tracker refuses a longer reason.
       const said = reason.slice(0, reasonLengthMax);
       await this.#ask((caller) => ({ type: 'bye', caller, reason: said }), signal).catch(() => {});
       cancelTimer();

@@ -53,6 +53,10 @@ import {
 const defaultPort = 7_949;
 /** The discard port (RFC 863), for a member without a socket of its own. */
 const nowhere = '127.0.0.1:9';
+/** The length of a secret key. */
+const seedBytes = 32;
+/** The upper bound of the network's settings for streams. */
+const networkStreamsMax = 65_536;
 
 /** The options of `openTracker`. Only `bind` is required. */
 export interface OpenTrackerOptions
@@ -90,8 +94,8 @@ async function serve(options: OpenTrackerOptions): Promise<OpenedTracker> {
   const { connectionsMax, connectionsPerHostMax } = trackerConfig.resolve(config);
   // The network's limits are above those of the tracker, so that the tracker can say why it refuses a client.
   const limits = {
-    maxStreams: Math.min(65_536, 2 * connectionsMax),
-    maxStreamsPerPeer: Math.min(65_536, 2 * connectionsPerHostMax),
+    maxStreams: Math.min(networkStreamsMax, 2 * connectionsMax),
+    maxStreamsPerPeer: Math.min(networkStreamsMax, 2 * connectionsPerHostMax),
   };
   const network = await openNetwork({ ...limits, ...given, logger, onError });
   const disk = dataDir === undefined ? undefined : nodeDisk(dataDir);
@@ -178,11 +182,11 @@ const openClientChecks: OptionChecks<OpenTrackerClientOptions> = {
   ...givenChecks,
   ...openChecks,
   address: is.string,
-  // Text of another length keeps its own error.
+  // A string of the wrong length passes this check, and gets TRACKER_SEED_INVALID later.
   seed: secret(
     is.such(
       'a Uint8Array or Buffer',
-      (seed) => is.bytes.holds(seed) || (typeof seed === 'string' && seed.length !== 32),
+      (seed) => is.bytes.holds(seed) || (typeof seed === 'string' && seed.length !== seedBytes),
     ),
   ),
   dataDir: is.name,
@@ -207,7 +211,7 @@ export async function openTrackerClient<Message = unknown>(
   const { address = nowhere, seed: ownSeed, dataDir, tls, codec = jsonCodec, timeoutMs, signal, ...given } = all;
   const { clock, onError } = given;
   const logger = guardedLogger(given.logger);
-  if (ownSeed !== undefined && ownSeed.length !== 32)
+  if (ownSeed !== undefined && ownSeed.length !== seedBytes)
     throw trackerError('TRACKER_SEED_INVALID', { bytes: ownSeed.length });
   if (ownSeed !== undefined)
     checkValue(
@@ -219,7 +223,7 @@ export async function openTrackerClient<Message = unknown>(
   signal?.throwIfAborted();
   const crypto = nodeCrypto();
   const signer = crypto.signer(
-    ownSeed ?? (dataDir === undefined ? randomBytes(32) : await storedSeed(dataDir, given.nick)),
+    ownSeed ?? (dataDir === undefined ? randomBytes(seedBytes) : await storedSeed(dataDir, given.nick)),
   );
   const lookUp = (): Promise<Address> => resolveAddress(given.tracker, { defaultPort });
   const tracker = await lookUp();
