@@ -88,12 +88,16 @@ import { ServerViews } from './server-views.ts';
 import { Waits } from './waits.ts';
 import { YoungGarbage } from './young-garbage.ts';
 
+/** Replicas that were stored after their commit are reported in batches: after this time, or at this number. */
 const lateMs = 20;
 const lateMax = 500;
 /** After the leader has refused content, small files go to the file servers first for this time. */
 const refusedMs = 2_000;
 
-/** To copy more would slow down large puts, and double their memory. */
+/**
+ * A put copies content up to this size, so that the caller can reuse it. Copying more would slow down large puts, and
+ * double their memory.
+ */
 const copiedBytesMax = 65_536;
 
 const enoughServers = 'enough file servers, or for the leader to commit it';
@@ -195,7 +199,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   ): Promise<PutFileResult> {
     const { clock, config, random } = this.#context;
     const given = is.bytes.holds(from) ? (from as Uint8Array) : undefined;
-    // Whoever lets the put free its memory does not change it.
+    // With `freesPieces`, the caller does not change the bytes, so only inline content is copied.
     const isCopied = given !== undefined && given.length <= (freesPieces ? inlineBytesMax : copiedBytesMax);
     const bytes = isCopied ? Buffer.from(given) : given;
     const { replicas = this.#replicas, requestId = blobIdFrom(random), bytesHint = bytes?.length } = asked;
@@ -297,7 +301,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
       if (hash('sha256', reply.content, 'hex') === reply.manifest.sha256)
         // A server in this process responds with the memory in which it keeps the file.
         return this.#context.local === undefined ? reply.content : Buffer.from(reply.content);
-    // A file with content in the response is found again, because this content is corrupt or must be copied.
+    // Without holders in the response, the get does its own lookup.
     const known = reply?.kind === 'found' && reply.holders.length > 0 ? reply : undefined;
     return this.#gather(name, { known, version, verify, signal }, into);
   }
@@ -542,7 +546,7 @@ function waitOf(call: string, given: WaitOptions | AbortSignal | undefined): Wai
   return optionsOf<WaitOptions>(call, given, waitChecks);
 }
 
-/** The functions that lead to the server in this process. */
+/** Guards the callbacks for the file server in this process against errors and wrong results. */
 function guardedHere({ local, incarnation }: DfsClientOptions, report: Report) {
   // After this reply, the client asks the other nodes.
   const otherwise = { kind: 'not-leader' } as const;
@@ -553,7 +557,7 @@ function guardedHere({ local, incarnation }: DfsClientOptions, report: Report) {
   };
 }
 
-/** A server in this process responds with its own list of holders, which the program must not be able to change. */
+/** Copies the holders. A server in this process returns its own list, which the program must not be able to change. */
 function withOwnHolders<Version extends Pick<Manifest, 'holders'>>(version: Version): Version {
   return { ...version, holders: [...version.holders] };
 }
