@@ -14,7 +14,6 @@ import {
   report,
   startEtcd,
   startNodes,
-  until,
   warmUp,
   writeFiguresOf,
   writeOptions,
@@ -26,6 +25,7 @@ import {
 } from '@grp/testkit/bench/measuring';
 import { writesTo } from '@grp/testkit/bench/raft-cluster';
 import type { Figure } from '@grp/testkit/bench/turns';
+import { until } from '@grp/testkit/until';
 import { methods } from '../src/messages.ts';
 
 const { values } = parseArgs({ options: writeOptions });
@@ -102,7 +102,7 @@ async function startChat(size: number, folder: string): Promise<ChatServers> {
 function session(address: string): Promise<string> {
   const account = { name: 'bench', password: 'password of the bench' };
   const requestId = new Uint8Array(16).fill(1);
-  return until(`${address} leads`, 60, async () => {
+  return until(async () => {
     const client = new Http2Client(address);
     try {
       const register = encodeShape(methods.register[1], { requestId, ...account, invitation: '' });
@@ -112,5 +112,5 @@ function session(address: string): Promise<string> {
     } finally {
       client.close();
     }
-  });
+  }, `${address} leads`);
 }

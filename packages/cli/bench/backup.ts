@@ -9,9 +9,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 import { DfsClient } from '@grp/dfs/node';
-import { atMost, isInstalled, report, round, until } from '@grp/testkit/bench/measuring';
+import { atMost, isInstalled, report, round } from '@grp/testkit/bench/measuring';
 import { packedCommand } from '@grp/testkit/bench/packed-command';
 import { figureOf, inTurns, median, turnOptions, type Figure, type Turns } from '@grp/testkit/bench/turns';
+import { until } from '@grp/testkit/until';
 import { killClusterNow } from '../src/commands/cluster/control.ts';
 import { readState } from '../src/commands/cluster/state.ts';
 
@@ -79,7 +80,7 @@ async function openCluster({ folder, command }: Setup) {
   const nodes = (await readState(dir))?.nodes ?? [];
   const client = new DfsClient({ servers: nodes.map(({ ports }) => `127.0.0.1:${ports['dfs']}`) });
   const settle = async (): Promise<void> => {
-    await until('all replicas', 300, async () => (await client.repairStatus()).idle || undefined);
+    await until(async () => (await client.repairStatus()).idle, 'all replicas', 300_000);
     await run('sync');
   };
   return {

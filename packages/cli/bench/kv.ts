@@ -16,7 +16,6 @@ import {
   startEtcd,
   startNodes,
   throughputOf,
-  until,
   warmUp,
   writeFiguresOf,
   writeRowsOf,
@@ -25,6 +24,7 @@ import {
 } from '@grp/testkit/bench/measuring';
 import { hasNats, startNats } from '@grp/testkit/bench/nats';
 import { figureOf, ratioOf, steadinessOf, turnOptions, type Figure } from '@grp/testkit/bench/turns';
+import { until } from '@grp/testkit/until';
 import { freeBasePorts, portStep } from '../src/commands/cluster/up.ts';
 
 const { values } = parseArgs({
@@ -93,18 +93,22 @@ interface ServerDocument {
 /** The server with the greatest id takes over once all are in good order; after that, nobody else does. */
 function leaderOf(bases: readonly number[]): Promise<ServerDocument> {
   const takeOverBy = performance.now() + takeOverMs;
-  return until('a leader of grp', 90, async () => {
-    const found = await Promise.all(
-      bases.map(async (port) => {
-        const response = await fetch(`http://127.0.0.1:${port + 7}/v1/kv/status`).catch(() => undefined);
-        const { servers = [] } = ((await response?.json()) ?? {}) as { servers?: readonly ServerDocument[] };
-        return servers.length === bases.length ? servers.find((server) => server.leader) : undefined;
-      }),
-    );
-    const [first] = found;
-    if (first === undefined || found.some((one) => one?.id !== first.id)) return undefined;
-    return first.id.startsWith(`n${bases.length - 1}`) || performance.now() > takeOverBy ? first : undefined;
-  });
+  return until(
+    async () => {
+      const found = await Promise.all(
+        bases.map(async (port) => {
+          const response = await fetch(`http://127.0.0.1:${port + 7}/v1/kv/status`).catch(() => undefined);
+          const { servers = [] } = ((await response?.json()) ?? {}) as { servers?: readonly ServerDocument[] };
+          return servers.length === bases.length ? servers.find((server) => server.leader) : undefined;
+        }),
+      );
+      const [first] = found;
+      if (first === undefined || found.some((one) => one?.id !== first.id)) return undefined;
+      return first.id.startsWith(`n${bases.length - 1}`) || performance.now() > takeOverBy ? first : undefined;
+    },
+    'a leader of grp',
+    90_000,
+  );
 }
 
 function loadOf({ leader, http, pids }: Omit<Servers, 'stop'>, what: Cell['what'], clients: number): Load {

@@ -4,7 +4,7 @@ import { execFileSync, spawn, spawnSync, type ChildProcess, type StdioOptions } 
 import { on } from 'node:events';
 import { mkdirSync } from 'node:fs';
 import { connect } from 'node:net';
-import { until } from '@grp/testkit/bench/measuring';
+import { until } from '@grp/testkit/until';
 
 /** What the network does to packets between two hosts. */
 export interface Link {
@@ -132,11 +132,7 @@ async function addRelay(host: number): Promise<void> {
   });
   // Without backpressure. All three programs block while they write, so a full circle of pipes would never move again.
   relay.stdout.on('data', (bytes: Buffer) => relay.stdin.write(bytes));
-  await until(
-    'a relay',
-    20,
-    async () => [port, end].every((name) => run('ip link').includes(` ${name}:`)) || undefined,
-  );
+  await until(async () => [port, end].every((name) => run('ip link').includes(` ${name}:`)), 'a relay', 20_000);
   run(`ip link set ${port} netns ${switchSpace}`);
   run(`ip link set ${end} netns ${spaceOf(host)}`);
   // The default queue drops a part of a large TCP window before the relay has read it.

@@ -7,8 +7,9 @@ import { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { Keyring, systemRandom } from '@grp/core';
 import { DfsClient } from '@grp/dfs/node';
-import { openLoad, pause, until, warmUp, type CellFigures, type Load } from '@grp/testkit/bench/measuring';
+import { openLoad, pause, warmUp, type CellFigures, type Load } from '@grp/testkit/bench/measuring';
 import { inTurns, median, type Turns } from '@grp/testkit/bench/turns';
+import { until } from '@grp/testkit/until';
 import { dialStreams, nodeAead, sealStreams } from '@grp/transport-udp';
 import { addressOf, hosts, isPlain, layOut, reachHosts, sentBytes, startOn, type Link } from './network-hosts.ts';
 import {
@@ -115,7 +116,7 @@ async function writes({ folder, turns, hasEtcd }: SitePlan) {
 async function files({ folder, turns, links, megabits = 0 }: SitePlan) {
   await layout.setLink(links[0] as Link);
   const grp = await startGrp(folder, 'swim,dfs');
-  const { ports } = await until('the ports', 10, () => grp.get<{ ports: { dfs: number } }>(1, '/v1/node/status'));
+  const { ports } = await until(() => grp.get<{ ports: { dfs: number } }>(1, '/v1/node/status'), 'the ports', 10_000);
   reachHosts('far');
   const keyring = new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [clusterKey] });
   const servers = hosts.map((host) => `${addressOf(host)}:${ports.dfs}`);
@@ -176,9 +177,9 @@ interface Watched {
 async function falseAlarms({ grp, etcd, serf }: Watched, minutes: number) {
   await grp.findings(); // the first overview loads its code and meets the other nodes
   const lastRoleAt = (): number => grp.said.findLast(({ event }) => event === 'raft.role')?.at ?? 0;
-  await until('settled groups', 600, async () => performance.now() - lastRoleAt() > 20_000 || undefined);
+  await until(async () => performance.now() - lastRoleAt() > 20_000, 'settled groups', 600_000);
   const viewId = async (): Promise<number> =>
-    (await until('the view', 30, () => grp.get<{ view: { id: number } }>(1, '/v1/gms/view'))).view.id;
+    (await until(() => grp.get<{ view: { id: number } }>(1, '/v1/gms/view'), 'the view', 30_000)).view.id;
   const before = { at: performance.now(), terms: termsOf(grp.said), view: await viewId(), etcd: await etcd?.term() };
 
   const findings = new Set<string>();
@@ -220,14 +221,14 @@ function termsOf(said: readonly Said[]): number {
 async function freeze(members: Members): Promise<number> {
   const [victim = 0, ...others] = hosts;
   const pid = members.pids[0] as number;
-  await until('a whole cluster', 120, async () => (await members.isWhole()) || undefined);
+  await until(async () => await members.isWhole(), 'a whole cluster', 120_000);
   await pause(3_000 + Math.random() * 1_000); // so that no turn begins at the same point of a probe period
   const from = performance.now();
   process.kill(pid, 'SIGSTOP');
   const isNews = ({ at, event, name }: Said): boolean => at > from && event === 'swim.down' && name === nameOf(victim);
   const times: number[] = [];
   for (const host of others) {
-    const news = await until('a failure', 60, async () => members.said.find((one) => one.host === host && isNews(one)));
+    const news = await until(async () => members.said.find((one) => one.host === host && isNews(one)), 'a failure');
     times.push(news.at - from);
   }
   process.kill(pid, 'SIGCONT');
@@ -254,13 +255,13 @@ async function roundTripOf(link: Link): Promise<number> {
   reachHosts(isPlain(link) ? 'near' : 'far');
   const socket = createSocket('udp4');
   const times: number[] = [];
-  await until('round trips', 60, async () => {
+  await until(async () => {
     const from = performance.now();
     socket.send('x', relayPort, addressOf(1));
     const answer = await once(socket, 'message', { signal: AbortSignal.timeout(2_000) }).catch(() => undefined);
     if (answer !== undefined) times.push(performance.now() - from);
     return times.length === 21 || undefined;
-  });
+  }, 'round trips');
   socket.close();
   reachHosts('near');
   return median(times);

@@ -5,7 +5,7 @@ import { createWriteStream, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { until } from '@grp/testkit/bench/measuring';
+import { until } from '@grp/testkit/until';
 import { newsOfLine } from '../src/commands/bench/swim-measure.ts';
 import { addressOf, hosts, startOn } from './network-hosts.ts';
 
@@ -76,7 +76,7 @@ export async function startGrp(folder: string, roles: string, logLevel: 'info' |
   const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
   const get = <Document>(host: number, path: string): Promise<Document | undefined> =>
     askHttp(`http://${addressOf(host)}:7953${path}`, { headers });
-  for (const host of hosts) await until('grp', startSeconds, () => get(host, '/readyz'));
+  for (const host of hosts) await until(() => get(host, '/readyz'), 'grp', startSeconds * 1_000);
   return {
     pids,
     token,
@@ -97,10 +97,14 @@ export async function startGrp(folder: string, roles: string, logLevel: 'info' |
     },
     // The server with the greatest name takes over when all are in good order.
     leader: () =>
-      until('the leader of grp', startSeconds, async () => {
-        const { servers = [] } = (await get<{ servers: readonly KvServer[] }>(3, '/v1/kv/status')) ?? {};
-        return servers.find(({ leader, id }) => leader && id.startsWith(nameOf(3)))?.etcd;
-      }),
+      until(
+        async () => {
+          const { servers = [] } = (await get<{ servers: readonly KvServer[] }>(3, '/v1/kv/status')) ?? {};
+          return servers.find(({ leader, id }) => leader && id.startsWith(nameOf(3)))?.etcd;
+        },
+        'the leader of grp',
+        startSeconds * 1_000,
+      ),
   };
 }
 
@@ -138,14 +142,18 @@ export async function startEtcd(folder: string, { hasTls = false } = {}) {
     return logged(host, command, join(folder, `${name}-${host}.log`));
   });
   const leading = () =>
-    until('the leader of etcd', startSeconds, async () => {
-      for (const host of hosts) {
-        const request = { method: 'POST', body: '{}' };
-        const status = await askHttp<EtcdStatus>(`${url(host)}/v3/maintenance/status`, request);
-        if (status !== undefined && status.leader === status.header.member_id) return { host, ...status };
-      }
-      return undefined;
-    });
+    until(
+      async () => {
+        for (const host of hosts) {
+          const request = { method: 'POST', body: '{}' };
+          const status = await askHttp<EtcdStatus>(`${url(host)}/v3/maintenance/status`, request);
+          if (status !== undefined && status.leader === status.header.member_id) return { host, ...status };
+        }
+        return undefined;
+      },
+      'the leader of etcd',
+      startSeconds * 1_000,
+    );
   await leading();
   return {
     pids,
@@ -177,7 +185,7 @@ export async function startSerf(folder: string): Promise<Members> {
     said.findLast((one) => one.host === host && one.name === nameOf(other) && one.event !== 'swim.suspect')?.event ===
     'swim.join';
   const isWhole = async (): Promise<boolean> => hosts.every((host) => hosts.every((other) => knows(host, other)));
-  await until('Serf', startSeconds, async () => (await isWhole()) || undefined);
+  await until(async () => await isWhole(), 'Serf', startSeconds * 1_000);
   return { pids, said, isWhole };
 }
 

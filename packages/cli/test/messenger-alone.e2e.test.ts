@@ -1,7 +1,8 @@
 // Messengers without their tracker, and how they end: real processes.
 import { spawnSync, type ChildProcess } from 'node:child_process';
+import { until } from '@grp/testkit/until';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { membersOf, startTalker, TrackerNode, until, type Talker } from './support/talker.ts';
+import { membersOf, startTalker, TrackerNode, type Talker } from './support/talker.ts';
 
 const tracker = new TrackerNode();
 const children: ChildProcess[] = [];

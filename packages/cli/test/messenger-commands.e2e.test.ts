@@ -1,6 +1,7 @@
+import { until } from '@grp/testkit/until';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { runGrp } from './support/process.ts';
-import { membersOf, startTalker, TrackerNode, until, type Line, type Talker } from './support/talker.ts';
+import { membersOf, startTalker, TrackerNode, type Line, type Talker } from './support/talker.ts';
 
 const tracker = new TrackerNode();
 beforeAll(() => tracker.start(), 60_000);

@@ -4,9 +4,10 @@ import { spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Hosts } from '@grp/testkit/namespaces';
+import { until } from '@grp/testkit/until';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { grpCommand } from './support/process.ts';
-import { membersOf, talkerOf, until, type Talker } from './support/talker.ts';
+import { membersOf, talkerOf, type Talker } from './support/talker.ts';
 
 const hasHosts = spawnSync('unshare', ['-n', 'sh', '-c', 'ip link && nft list tables']).status === 0;
 const release = process.env['GRP_RELEASE'];
@@ -29,7 +30,7 @@ interface Fault {
 }
 
 const told = ({ lines }: Talker, code: string): boolean => lines.some((line) => line.code === code);
-const untilOut = ({ bob }: Scene): Promise<number> => until(() => membersOf(bob).length === 2, 'ann is out');
+const untilOut = ({ bob }: Scene): Promise<unknown> => until(() => membersOf(bob).length === 2, 'ann is out');
 
 async function pause({ ann, talk }: Scene, during: Promise<unknown>): Promise<void> {
   ann.child.kill('SIGSTOP');

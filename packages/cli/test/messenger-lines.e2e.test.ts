@@ -1,9 +1,10 @@
 // Where the lines of a conversation go.
 import { openMessenger } from '@grp/messenger';
+import { until } from '@grp/testkit/until';
 import { openTracker } from '@grp/tracker/node';
 import { expect, onTestFinished, test } from 'vitest';
 import { Conversation, type Output } from '../src/commands/messenger/conversation.ts';
-import { membersOf, startTalker, until } from './support/talker.ts';
+import { membersOf, startTalker } from './support/talker.ts';
 
 /** Ann is in board and lobby, and writes to board, which Bob owns. */
 async function meet() {

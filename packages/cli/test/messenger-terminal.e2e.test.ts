@@ -2,10 +2,11 @@
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { openMessenger } from '@grp/messenger';
+import { until } from '@grp/testkit/until';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { cliEntry } from '../src/entry.ts';
 import { ScreenModel } from './support/screen.ts';
-import { membersOf, startTalker, TrackerNode, until, type Talker } from './support/talker.ts';
+import { membersOf, startTalker, TrackerNode, type Talker } from './support/talker.ts';
 
 const python = ['/usr/bin/python3', 'python3'].find(
   (name) => spawnSync(name, ['-c', 'import pty, termios, os; os.waitstatus_to_exitcode']).status === 0,

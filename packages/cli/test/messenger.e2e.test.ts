@@ -2,9 +2,10 @@ import { mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { busyMs, scaled } from '@grp/testkit/long';
+import { msUntil, until } from '@grp/testkit/until';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runGrp } from './support/process.ts';
-import { membersOf, startTalker, TrackerNode, until, type Talker } from './support/talker.ts';
+import { membersOf, startTalker, TrackerNode, type Talker } from './support/talker.ts';
 
 const tracker = new TrackerNode();
 const talkers: Talker[] = [];
@@ -65,7 +66,7 @@ describe('five messengers in total order, each with many lines as fast as it can
       living.every((talker) => talker.transcript().filter((line) => line.endsWith(text)).length === 4);
     await until(() => heard('without a tracker'), 'all read it');
     await tracker.start();
-    const backMs = await until(() => living.every((talker) => told(talker, 'tracker-back')), 'it is back');
+    const backMs = await msUntil(() => living.every((talker) => told(talker, 'tracker-back')), 'it is back');
     expect(backMs).toBeLessThan(5_000 + busyMs);
     for (const talker of living) talker.type(`${talker.nick} with a tracker`);
     await until(() => heard('with a tracker'), 'all read it');

@@ -5,11 +5,12 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { spawnSync } from 'node:child_process';
+import { until } from '@grp/testkit/until';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { installed, type Installed } from './support/installed.ts';
 import { Machines } from './support/machines.ts';
 import { blockOf, commandsOf, healthCheck, startCommand, startForms } from './support/operations-page.ts';
-import { Servers, until } from './support/servers.ts';
+import { Servers } from './support/servers.ts';
 
 const tools = ['ip', 'nft', 'unshare'];
 const hasHosts = process.getuid?.() === 0 && tools.every((tool) => spawnSync(tool, ['-V']).error === undefined);
@@ -51,7 +52,7 @@ test.skipIf(!hasHosts)(
       );
     expect(await isHealthy()).toBe(false);
     servers.start(1, { line: 'grp node start --role gms --token-file /etc/grp/token', env: {} });
-    await until('the container is healthy', 60_000, isHealthy);
+    await until(isHealthy, 'the container is healthy');
     await expect(servers.command(1, 'grp node status')).rejects.toThrow(/token/);
   },
   90_000,
@@ -76,8 +77,10 @@ describe.skipIf(!hasHosts)('three hosts (needs root, ip, nft and unshare)', () =
 
   test('form one group when the command of the page runs on each, in any order', async () => {
     for (const host of [3, 1, 2]) servers.start(host, startCommand('unit', 'gms'));
-    await until('all are ready', 90_000, async () =>
-      (await Promise.all(hosts.map((one) => servers.isReady(one)))).every(Boolean),
+    await until(
+      async () => (await Promise.all(hosts.map((one) => servers.isReady(one)))).every(Boolean),
+      'all are ready',
+      90_000,
     );
     const views = await Promise.all(hosts.map(async (host) => (await servers.ask(host, 'GET', '/v1/gms/view')).body));
     for (const view of views) for (const host of hosts) expect(view).toContain(servers.machines.nameOf(host));
@@ -101,7 +104,7 @@ test.skipIf(!hasHosts || spawnSync('openssl', ['version']).error !== undefined)(
     for (const name of readdirSync(made)) machines.writeSecret(name, readFileSync(join(made, name), 'utf8'));
     for (const host of [1, 2, 3]) servers.start(host, { line: commandsOf('secure-start')[0] ?? '', env: {} });
     const logs = (): readonly string[] => [1, 2, 3].map((host) => readFileSync(servers.logOf(host), 'utf8'));
-    await until('all are ready', 90_000, () => logs().every((log) => log.includes('node.ready')));
+    await until(() => logs().every((log) => log.includes('node.ready')), 'all are ready', 90_000);
     const [put = '', account = ''] = commandsOf('secure-use');
     expect(await servers.command(1, `${put} && ${account}`)).toMatch(/revision \d+\n.*password of ann/);
     expect(logs().join('')).not.toMatch(/node\.(?:unprotected|open-clients|http-plain)|client\.refused/);

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { exportTrace, mergeRecordings, parseRecordingFile, type NodeRecording } from '@grp/lab/trace';
 import { createNode, type Node } from '@grp/node';
+import { until } from '@grp/testkit/until';
 import { expect, test } from 'vitest';
 import { grp } from './support/run.ts';
 
@@ -21,10 +22,6 @@ async function start(name: string, join?: string): Promise<Node> {
   await node.start();
   await node.ready();
   return node;
-}
-
-async function until(condition: () => boolean): Promise<void> {
-  while (!condition()) await new Promise((resolve) => setTimeout(resolve, 20));
 }
 
 test('what two real nodes record is one trace: views, messages that arrive, deliveries in one order', async () => {

@@ -6,10 +6,11 @@ import { delimiter, dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { isLong } from '@grp/testkit/long';
+import { until } from '@grp/testkit/until';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Machines } from './support/machines.ts';
 import { startCommand } from './support/operations-page.ts';
-import { Servers, until } from './support/servers.ts';
+import { Servers } from './support/servers.ts';
 
 const hasHosts =
   process.getuid?.() === 0 && ['ip', 'nft', 'unshare'].every((tool) => spawnSync(tool, ['-V']).error === undefined);
@@ -120,7 +121,7 @@ describe.runIf(hasHosts && isLong)('one name for three hosts (needs root; npm ru
     machines.writeSecret('cluster.key', `${randomBytes(32).toString('base64')}\n`);
     await servers.openDoors(hosts);
     for (const host of hosts) servers.start(host, command);
-    await until('all are ready', 200_000, allReady);
+    await until(allReady, 'all are ready', 200_000);
     const key = JSON.parse(await servers.command(1, 'grp dfs key ann --json')) as { id: string; secret: string };
     mkdirSync(join(home, 'source'));
     for (let file = 0; file < 10; file++) writeFileSync(join(home, 'source', `${file}`), randomBytes(file * 30_000));
@@ -157,7 +158,7 @@ describe.runIf(hasHosts && isLong)('one name for three hosts (needs root; npm ru
         await servers.stop(host, 'SIGKILL');
         await pause(3_000);
         servers.start(host, command);
-        await until('the node is back', 200_000, allReady);
+        await until(allReady, 'the node is back', 200_000);
       }
       writeFileSync(join(home, 'over'), '');
     })();

@@ -6,11 +6,12 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ChatClient } from '@grp/chat';
 import { TestClient, type Key } from '@grp/testkit/s3-client';
+import { until } from '@grp/testkit/until';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { killClusterNow } from '../src/commands/cluster/control.ts';
 import { readStateNow } from '../src/commands/cluster/state.ts';
 import { runGrp } from './support/process.ts';
-import { membersOf, startTalker, TrackerNode, until } from './support/talker.ts';
+import { membersOf, startTalker, TrackerNode } from './support/talker.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-systems-'));
 const names = ['n1', 'n2', 'n3'];

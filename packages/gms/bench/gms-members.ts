@@ -6,9 +6,9 @@ import {
   pause,
   percentile,
   ratesOf,
-  until,
   type MemberFigures,
 } from '@grp/testkit/bench/measuring';
+import { until } from '@grp/testkit/until';
 import type { DeliveryLevel } from '../src/index.ts';
 
 /** What a member sends after the order `go`. */
@@ -167,11 +167,15 @@ export async function measureFailover(plan: { readonly members: number; readonly
   let members: Member[] = [];
   const [gapsMs, quietMs]: [number[], number[]] = [[], []];
   const areWhole = (deliveriesMin: number): Promise<true> =>
-    until('one view', 20, async () => {
-      const gaps = await askAll(members, 'gap');
-      const fits = gaps.every((gap) => gap.members === members.length && gap.deliveries >= deliveriesMin);
-      return fits ? true : undefined;
-    });
+    until(
+      async () => {
+        const gaps = await askAll(members, 'gap');
+        const fits = gaps.every((gap) => gap.members === members.length && gap.deliveries >= deliveriesMin);
+        return fits ? true : undefined;
+      },
+      'one view',
+      20_000,
+    );
   const longestGap = async (): Promise<number> => {
     await pause(settleMs);
     return Math.max(...(await askAll(members, 'gap')).map(({ gapMs }) => gapMs));

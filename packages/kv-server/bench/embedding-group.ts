@@ -1,7 +1,8 @@
 // Three programs, each in a process of its own, and each with one server of a group inside.
 import { join } from 'node:path';
-import { BenchProcess, freePorts, startEtcd, until } from '@grp/testkit/bench/measuring';
+import { BenchProcess, freePorts, startEtcd } from '@grp/testkit/bench/measuring';
 import type { Durations } from '@grp/testkit/bench/timing';
+import { until } from '@grp/testkit/until';
 
 export interface ProgramPlan {
   readonly opener: 'openKv' | 'openKv with a thread' | 'openRaft';
@@ -74,10 +75,10 @@ export async function startGroup(folder: string, shared: Pick<ProgramPlan, 'open
   const all = await Promise.all(Object.keys(addresses).map((name) => start(name)));
   const [, follower, leader] = all as [Program, Program, Program];
   // The greatest id takes over once all are in good order.
-  const { term } = await until('the last server leads', 60, async () => {
+  const { term } = await until(async () => {
     const status = await leader.ask('status');
     return status.leads ? status : undefined;
-  });
+  }, 'the last server leads');
   return {
     all,
     leader,

@@ -22,12 +22,12 @@ import {
   round,
   startEtcd,
   throughputOf,
-  until,
   type Cluster,
 } from '@grp/testkit/bench/measuring';
 import { writesTo } from '@grp/testkit/bench/raft-cluster';
 import { sendAtRate, type Durations } from '@grp/testkit/bench/timing';
 import { figureOf, inTurns, median, turnOptions, type Figure } from '@grp/testkit/bench/turns';
+import { until } from '@grp/testkit/until';
 import { busyKey, keyOf, startGroup, value, type EmbeddingGroup, type Program } from './embedding-group.ts';
 
 const [allParts, allEvents] = [
@@ -106,10 +106,14 @@ async function fill(endpoint: string): Promise<void> {
 
 /** Resolves when the server has a snapshot with this entry. */
 async function snapshotWith(program: Program, index: number): Promise<void> {
-  await until(`a snapshot with entry ${index}`, 180, async () => {
-    await pause(pollMs);
-    return (await program.ask('status')).snapshotIndex >= index ? true : undefined;
-  });
+  await until(
+    async () => {
+      await pause(pollMs);
+      return (await program.ask('status')).snapshotIndex >= index ? true : undefined;
+    },
+    `a snapshot with entry ${index}`,
+    180_000,
+  );
 }
 
 async function takeSnapshot(program: Program): Promise<void> {

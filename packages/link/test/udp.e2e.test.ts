@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { Keyring, systemClock, systemRandom, type Address } from '@grp/core';
 import { transportConformance } from '@grp/sim';
+import { until } from '@grp/testkit/until';
 import {
   injectFaults,
   nodeAead,
@@ -74,14 +75,6 @@ for (const [name, options] of [
       return { a: a.links, b: b.links, close: async () => void (await Promise.all([a.close(), b.close()])) };
     },
   });
-}
-
-async function until(condition: () => boolean, what: string, withinMs = 20_000): Promise<void> {
-  const endsAt = performance.now() + withinMs;
-  while (!condition()) {
-    if (performance.now() > endsAt) throw new Error(`never came true: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
 }
 
 /** Numbered messages both ways until each side has heard all, in order. */

@@ -5,6 +5,7 @@
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { systemClock } from '@grp/core';
+import { until } from '@grp/testkit/until';
 import { dialStreams } from '@grp/transport-udp';
 import { encodeMapCommand, RaftClient } from '../src/index.ts';
 import { Http2Client, putRequest } from '@grp/testkit/bench/http2-client';
@@ -17,7 +18,6 @@ import {
   percentile,
   report,
   startEtcd,
-  until,
   warmUp,
   writeFiguresOf,
   writeOptions,
@@ -105,10 +105,14 @@ async function measureGap(
   await pause(1_000);
   const from = performance.now();
   const ended = end(leader);
-  await until('a new leader accepts writes', 20, async () => {
-    const now = performance.now();
-    return now - from > 500 && now - (acknowledged.at(-1) ?? 0) < 100 ? true : undefined;
-  });
+  await until(
+    async () => {
+      const now = performance.now();
+      return now - from > 500 && now - (acknowledged.at(-1) ?? 0) < 100 ? true : undefined;
+    },
+    'a new leader accepts writes',
+    20_000,
+  );
   stopWriting();
   await ended;
   await cluster.restart(leader);

@@ -9,8 +9,9 @@ import { globSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { until } from '@grp/testkit/until';
 import { build } from 'esbuild';
-import { atMost, pause, percentile, report, until } from '@grp/testkit/bench/measuring';
+import { atMost, pause, percentile, report } from '@grp/testkit/bench/measuring';
 import { freePorts } from '@grp/testkit/free-ports';
 import { connectRaft } from '../src/nodejs/index.ts';
 import type { Calls, Facts } from './sqlite-server.ts';
@@ -186,9 +187,9 @@ async function measureLarge(folder: string) {
   let joinSeconds = 0;
   const joining = await electionsDuring(group, async () => (joinSeconds = await group.start('d')));
   await until(
+    async () => (await group.call('c', 'verify')).isEqual,
     'the new server is equal',
-    patienceSeconds,
-    async () => (await group.call('c', 'verify')).isEqual || undefined,
+    patienceSeconds * 1_000,
   );
   const digests = [before, restarted, rebuilt].flatMap((found) => Object.values(found.digests));
   const peakMegabytes = Math.max(...group.peaks, ...(await group.facts()).map((facts) => facts.peakMegabytes));

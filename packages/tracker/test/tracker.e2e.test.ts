@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { parseAddress, type Address, type Streams } from '@grp/core';
 import { freeAddress } from '@grp/testkit/free-ports';
+import { msUntil, until } from '@grp/testkit/until';
 import { openNetwork, type Network } from '@grp/transport-udp';
 import { isLong } from '@grp/testkit/long';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -57,15 +58,6 @@ async function newClient(
   const client = createTrackerClient({ streams, tracker, nick, address: own.self, signer, crypto, ...options });
   cleanUps.push(() => client.stop());
   return client;
-}
-
-async function until(condition: () => boolean, what: string, withinMs = 30_000): Promise<number> {
-  const start = performance.now();
-  while (!condition()) {
-    if (performance.now() - start > withinMs) throw new Error(`not within ${withinMs} ms: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-  return performance.now() - start;
 }
 
 const members = (client: TrackerClient): readonly string[] =>
@@ -214,7 +206,7 @@ test('a tracker that is killed is back with groups and members within 5 s of its
   first.child.kill('SIGKILL');
   await until(() => ann.state === 'lost' && bob.state === 'lost', 'the loss');
   await trackerProcess(folder, first.address);
-  const backMs = await until(() => ann.state === 'ready' && bob.state === 'ready', 'the return');
+  const backMs = await msUntil(() => ann.state === 'ready' && bob.state === 'ready', 'the return');
   expect([backMs < 5_000, ann.session?.id, ann.group('tea')?.view]).toEqual([true, id, view]);
   const eve = await newClient('eve', first.address);
   await eve.start();

@@ -1,8 +1,9 @@
 // Run by network.e2e.test.ts: opens streams, one of them full and to a stopped process, closes, and must then end.
 import { formatAddress, parseAddress } from '@grp/core';
+import { until } from '@grp/testkit/until';
 import { openNetwork } from '@grp/transport-udp';
 import { silentPeer } from '@grp/testkit/silent-peer';
-import { pass, until } from './helpers.ts';
+import { pass } from './helpers.ts';
 
 const silent = await silentPeer('127.0.0.1', { fill: false });
 const [a, b] = [await openNetwork({ bind: '127.0.0.1:0' }), await openNetwork({ bind: '127.0.0.1:0' })];

@@ -2,10 +2,11 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { systemClock, systemRandom, type Address } from '@grp/core';
+import { until } from '@grp/testkit/until';
 import { injectFaults, openNetwork, type Network } from '@grp/transport-udp';
 import { describe, expect, test } from 'vitest';
 import { freeAddress } from '@grp/testkit/free-ports';
-import { bytesOf, hasIpv6, hasLoopbackRange, Networks, pass, until } from './helpers.ts';
+import { bytesOf, hasIpv6, hasLoopbackRange, Networks, pass } from './helpers.ts';
 
 const connect = { connect: true };
 const isLinux = process.platform === 'linux';

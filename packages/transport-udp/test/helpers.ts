@@ -7,16 +7,6 @@ export const hasIpv6 = Object.values(networkInterfaces()).some((list) =>
   list?.some(({ address }) => address === '::1'),
 );
 
-/** Waits for a condition in real time. */
-export async function until(condition: () => boolean, what: string, withinMs = 5_000): Promise<void> {
-  const clock = systemClock();
-  const deadline = clock.now() + withinMs;
-  while (!condition()) {
-    if (clock.now() > deadline) throw new Error(`never came true: ${what}`);
-    await pass(5);
-  }
-}
-
 /** Lets real time pass. */
 export function pass(ms: number): Promise<void> {
   const clock = systemClock();

@@ -4,11 +4,12 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { parseAddress, systemClock } from '@grp/core';
+import { until } from '@grp/testkit/until';
 import { openNetwork } from '@grp/transport-udp';
 import { busyMs } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { freeAddress } from '@grp/testkit/free-ports';
-import { address, bytesOf, hasIpv6, Networks, noIpv6, until, hasLoopbackRange, noLoopbackRange } from './helpers.ts';
+import { address, bytesOf, hasIpv6, Networks, noIpv6, hasLoopbackRange, noLoopbackRange } from './helpers.ts';
 
 const unavailable = '198.51.100.7'; // RFC 5737: no host has it
 

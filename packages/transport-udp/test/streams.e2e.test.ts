@@ -4,9 +4,10 @@ import { connect, createServer } from 'node:net';
 import { parseAddress, systemClock, type ByteStream } from '@grp/core';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { busyMs } from '@grp/testkit/long';
+import { until } from '@grp/testkit/until';
 import { describe, expect, test } from 'vitest';
 import { silentPeer } from '@grp/testkit/silent-peer';
-import { address, bytesOf, Heard, Networks, pass, until, hasLoopbackRange, noLoopbackRange } from './helpers.ts';
+import { address, bytesOf, Heard, Networks, pass, hasLoopbackRange, noLoopbackRange } from './helpers.ts';
 
 function accepting(): { heard: Heard[]; accept: (stream: ByteStream) => Heard } {
   const heard: Heard[] = [];

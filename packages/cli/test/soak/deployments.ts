@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { ChatClient } from '@grp/chat';
 import { connectKv } from '@grp/kv';
-import { until } from '../support/servers.ts';
+import { until } from '@grp/testkit/until';
 import { Cluster, httpOf, type Host } from './support/platform.ts';
 
 const { values } = parseArgs({
@@ -166,7 +166,7 @@ async function deploy(role: string): Promise<boolean> {
     process.stderr.write(`${role}: ${phase}\n`);
     await deployments[name]?.(cluster, hasCrash);
     const count = acknowledged.length;
-    await until('writes go on', 60_000, () => acknowledged.length > count + 5);
+    await until(() => acknowledged.length > count + 5, 'writes go on');
   }
   // Three hosts tolerate one failure, however they came to be three.
   phase = 'at the end, with a crash';

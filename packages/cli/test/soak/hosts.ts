@@ -14,6 +14,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify, parseArgs } from 'node:util';
+import { msUntil } from '@grp/testkit/until';
 import { Machines } from '../support/machines.ts';
 import {
   type PageCommand,
@@ -23,7 +24,7 @@ import {
   firewallOfTable,
   startForms,
 } from '../support/operations-page.ts';
-import { until, Servers } from '../support/servers.ts';
+import { Servers } from '../support/servers.ts';
 import type { ClientOrder } from './histories/client.ts';
 import { History, type Told } from './histories/judge.ts';
 import { checkNeeds } from '@grp/testkit/needs';
@@ -105,7 +106,7 @@ function now(): number {
 
 async function allReady(servers: Servers): Promise<number> {
   const areReady = async () => (await Promise.all(hosts.map((host) => servers.isReady(host)))).every(Boolean);
-  return until('all nodes are ready', 120_000, areReady);
+  return msUntil(areReady, 'all nodes are ready', 120_000);
 }
 
 async function start({ servers, command }: Scene, some: readonly number[]): Promise<void> {

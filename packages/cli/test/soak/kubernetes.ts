@@ -7,8 +7,8 @@
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '@grp/testkit/until';
 import { blockOf } from '../support/operations-page.ts';
-import { until } from '../support/servers.ts';
 import { ControlPlane, programs, type Pod } from './support/control-plane.ts';
 
 const folders = (process.env['PATH'] ?? '').split(delimiter);
@@ -82,10 +82,14 @@ async function playKubelets(): Promise<void> {
 
 async function settled({ name }: Recipe, count = replicas): Promise<void> {
   await sleep(3 * lookMs);
-  await until(`${name} has ${count} pods, and all are ready`, 120_000, () => {
-    const own = pods.filter(({ namespace }) => namespace === name);
-    return own.length === count && own.every(({ state }) => state === 'ready');
-  });
+  await until(
+    () => {
+      const own = pods.filter(({ namespace }) => namespace === name);
+      return own.length === count && own.every(({ state }) => state === 'ready');
+    },
+    `${name} has ${count} pods, and all are ready`,
+    120_000,
+  );
 }
 
 async function addHost(name: string, taint?: string): Promise<void> {

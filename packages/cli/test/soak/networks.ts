@@ -12,8 +12,9 @@ import { cpSync, readFileSync, rmSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import type { HostStatus } from '@grp/host';
 import { checkNeeds } from '@grp/testkit/needs';
+import { until } from '@grp/testkit/until';
 import { Machines } from '../support/machines.ts';
-import { Servers, until } from '../support/servers.ts';
+import { Servers } from '../support/servers.ts';
 import { tryCopies } from './networks/copies.ts';
 import { clientHost, roleChecks, type Cluster } from './networks/roles.ts';
 import { closedPorts, drop, networks, type Network } from './networks/table.ts';
@@ -69,7 +70,7 @@ async function complaints(servers: Servers, host: number): Promise<string> {
 }
 
 async function ready(servers: Servers, host: number): Promise<void> {
-  await until('', startMs, () => servers.isReady(host)).catch(async () => {
+  await until(() => servers.isReady(host), '', startMs).catch(async () => {
     const log = readFileSync(servers.logOf(host), 'utf8').slice(-500);
     throw new Error(`server${host} is not ready: ${await complaints(servers, host)}\n${log}`);
   });
@@ -102,7 +103,7 @@ async function tryNetwork(servers: Servers, { flags, advertised, fails, oldHost,
   for (const host of hosts) await ready(servers, host);
   const row: Row = {};
   if (fails !== undefined) {
-    await until('', startMs, async () => fails.says.test(await complaints(servers, fails.host))).catch(() => {});
+    await until(async () => fails.says.test(await complaints(servers, fails.host)), '', startMs).catch(() => {});
     row[`server${fails.host}`] = judged(await complaints(servers, fails.host), fails.says);
   }
   const told = await Promise.all(all.map(async (host) => (await statusOf(servers, host))?.advertised?.address));
@@ -132,7 +133,7 @@ async function tryMoved(servers: Servers): Promise<Row> {
     const { servers: members } = JSON.parse((await servers.ask(1, 'GET', '/v1/kv/status')).body) as KvServers;
     return members.every(({ alive }) => alive) && members.find(({ leader }) => leader)?.name === 'server4';
   };
-  const name = await until('server4 leads under its name', startMs, isNamed).then(() => 'works', failure);
+  const name = await until(isNamed, 'server4 leads under its name', startMs).then(() => 'works', failure);
   const command = await servers
     .command(1, 'grp raft transfer server2 --group kv && grp raft transfer server4 --group kv')
     .then(() => 'works', failure);
@@ -154,7 +155,7 @@ async function tryClosed(servers: Servers, { role, protocol, port }: (typeof clo
       `--role ${[...new Set(['swim', role])].join()} --bind 0.0.0.0${host === 1 ? '' : ' --join server1'}`,
     );
   for (const host of hosts)
-    await until(`server${host} runs`, startMs, async () => Boolean(await statusOf(servers, host)));
+    await until(async () => Boolean(await statusOf(servers, host)), `server${host} runs`, startMs);
   const found = await doctor(servers, 'server1');
   const cause = new RegExp(`\\b${port}\\b`);
   const told = async (): Promise<string> => {
@@ -163,7 +164,7 @@ async function tryClosed(servers: Servers, { role, protocol, port }: (typeof clo
       .filter((line) => /\bwarn\b/i.test(line) && !line.includes('unprotected'));
     return [await complaints(servers, 2), ...warnings].join('\n');
   };
-  await until('', 15_000, async () => (await servers.isReady(2)) || cause.test(await told())).catch(() => {});
+  await until(async () => (await servers.isReady(2)) || cause.test(await told()), '', 15_000).catch(() => {});
   const error = await roleChecks[role]?.({ servers, hosts, addresses }).catch((thrown: Error) => thrown.message);
   return {
     [role]: error === undefined ? 'works' : judged(`${error}\n${await told()}`, cause),

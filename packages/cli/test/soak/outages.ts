@@ -12,10 +12,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { chance, fraction, shuffle, systemRandom } from '@grp/core';
 import type { ClusterOverview } from '@grp/node/api';
+import { until } from '@grp/testkit/until';
 import { Machines } from '../support/machines.ts';
 import { startCommand } from '../support/operations-page.ts';
 import { claimOf, gapsIn, judgeHeadlines, judgeHistory, type Headline } from '../support/outage-judge.ts';
-import { Servers, until } from '../support/servers.ts';
+import { Servers } from '../support/servers.ts';
 import { checkNeeds } from '@grp/testkit/needs';
 
 checkNeeds({ root: true, commands: ['ip', 'nft', 'unshare'] });
@@ -111,7 +112,7 @@ async function allWell(): Promise<void> {
   const isWell = (host: number): boolean =>
     (confirmed.get(host)?.at(-1) ?? 0) > since &&
     headlines.some((one) => one.host === host && one.askedAt > since && !one.isTrouble && one.claim === 'writes');
-  await until('all hosts write, and their consoles show no trouble', 120_000, () => hosts.every(isWell));
+  await until(() => hosts.every(isWell), 'all hosts write, and their consoles show no trouble', 120_000);
   await sleep(restMs);
 }
 

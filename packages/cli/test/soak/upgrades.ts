@@ -11,19 +11,9 @@ import { globSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ChatClient } from '@grp/chat';
+import { eventually } from '@grp/testkit/until';
 import { askS3, type S3Key } from '../released/objects.ts';
-import {
-  addressOf,
-  ask,
-  Cluster,
-  eventually,
-  http,
-  lead,
-  nodes,
-  patienceMs,
-  values,
-  type Name,
-} from './support/mixed-cluster.ts';
+import { addressOf, ask, Cluster, http, lead, nodes, patienceMs, values, type Name } from './support/mixed-cluster.ts';
 import { compareReplicas } from './support/mixed-replicas.ts';
 import { packRelease, releaseIn, releaseLevels, type Release } from './support/releases.ts';
 

@@ -12,7 +12,7 @@ import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { until } from '../support/servers.ts';
+import { until } from '@grp/testkit/until';
 import { Cluster, httpOf, type Host } from './support/platform.ts';
 import { forEach, itemsAtOnce, request, stores, type Store, type User } from './support/store-users.ts';
 import type { Usage } from './support/usage.ts';
@@ -114,8 +114,11 @@ async function full(store: Store) {
   const { used, max } = await limitOf(first, store.limit);
   const whenFull = await usageOf(small);
   await user.keepAlive?.();
-  await until('the console has a finding', patienceMs, async () =>
-    JSON.stringify(await request(first, 'GET', '/v1/cluster/overview')).includes(`out of room for ${store.limit}`),
+  await until(
+    async () =>
+      JSON.stringify(await request(first, 'GET', '/v1/cluster/overview')).includes(`out of room for ${store.limit}`),
+    'the console has a finding',
+    patienceMs,
   );
 
   // The smallest node holds its own full state while it gets that of the leader.
@@ -131,7 +134,7 @@ async function full(store: Store) {
 
   await user.remove(itemsAtOnce, itemsAtOnce * Math.ceil(count / itemsAtOnce / 3));
   await forEach(count + itemsAtOnce, count + 2 * itemsAtOnce, (number) => user.write(number));
-  await until('the warning ends', patienceMs, async () => !(await limitOf(first, store.limit)).isWarned);
+  await until(async () => !(await limitOf(first, store.limit)).isWarned, 'the warning ends', patienceMs);
   await user.keepAlive?.();
   await user.close();
   const said = `${refusal.code}: ${refusal.message} ${refusal.hint}`;

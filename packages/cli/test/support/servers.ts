@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { ChildProcess } from 'node:child_process';
+import { until } from '@grp/testkit/until';
 import type { Machines, RunOptions } from './machines.ts';
 import type { PageCommand } from './operations-page.ts';
 
@@ -30,7 +31,7 @@ export class Servers {
   /** Lets the programs of this process reach the HTTP API of each node, which listens on loopback. */
   async openDoors(hosts: readonly number[]): Promise<void> {
     for (const host of hosts) this.run(host, `"${process.execPath}" "${door}" "${this.#doorOf(host)}" ${httpPort}`);
-    await until('the doors are open', 60_000, () => hosts.every((host) => existsSync(this.#doorOf(host))));
+    await until(() => hosts.every((host) => existsSync(this.#doorOf(host))), 'the doors are open');
   }
 
   /** Runs something on a host until `close`. */
@@ -119,14 +120,4 @@ export class Servers {
   #doorOf(host: number): string {
     return join(this.machines.folder, `door${host}`);
   }
-}
-
-/** @throws Error not within this time. Resolves with the milliseconds that it took. */
-export async function until(what: string, withinMs: number, holds: () => boolean | Promise<boolean>): Promise<number> {
-  const startedAt = performance.now();
-  while (!(await holds())) {
-    if (performance.now() - startedAt > withinMs) throw new Error(`${what}: not within ${withinMs / 1_000} s`);
-    await sleep(100);
-  }
-  return Math.round(performance.now() - startedAt);
 }

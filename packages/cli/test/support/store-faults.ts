@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { GrpError } from '@grp/core';
 import type { Kv, KvLock } from '@grp/kv';
+import { until } from '@grp/testkit/until';
 import { startRelay, type Relay, type Store } from './stores.ts';
 
 /** A program with one client. */
@@ -28,25 +29,21 @@ interface Scene {
 
 export type Fault = (scene: Scene) => Promise<void>;
 
-async function until(what: string, holds: () => boolean): Promise<void> {
-  for (const end = Date.now() + 60_000; !holds(); await sleep(20)) assert.ok(Date.now() < end, `never: ${what}`);
-}
-
 async function writeMany(kv: Kv): Promise<number> {
   return Math.max(...(await Promise.all(Array.from({ length: 30 }, (_, at) => kv.put(`other/${at}`, '')))));
 }
 
 async function goesOn({ key, lock, observed, watched }: Program, other: Kv): Promise<void> {
   await other.put(key, 'last');
-  await until('the last value arrives', () => observed.at(-1) === 'last' && watched.length > 1);
+  await until(() => observed.at(-1) === 'last' && watched.length > 1, 'the last value arrives');
   assert.deepEqual({ observed, watched }, { observed: ['first', 'last'], watched: ['first', 'last'] });
   assert.ok(lock.isHeld, 'the lock is lost');
 }
 
 async function noticesLoss({ lock, observed, watched }: Program, value: string | undefined): Promise<void> {
-  await until('the lock is given up', () => lock.signal.aborted);
-  await until('observe has the value', () => observed.at(-1) === value);
-  await until('the watch ends', () => watched.length > 1);
+  await until(() => lock.signal.aborted, 'the lock is given up');
+  await until(() => observed.at(-1) === value, 'observe has the value');
+  await until(() => watched.length > 1, 'the watch ends');
   assert.deepEqual(watched, ['first', 'KV_COMPACTED']);
 }
 
@@ -157,7 +154,7 @@ export async function runFault(store: Store, fault: Fault): Promise<void> {
       for await (const { changes } of kv.watch(key, { fromRevision }))
         for (const change of changes) mine.watched.push(change.type === 'put' ? change.entry.value : 'deleted');
     });
-    await until('the program has begun', () => mine.observed.length > 0 && mine.watched.length > 0);
+    await until(() => mine.observed.length > 0 && mine.watched.length > 0, 'the program has begun');
     return mine;
   };
   try {

@@ -2,7 +2,7 @@ import { spawn, type ChildProcess, type ChildProcessWithoutNullStreams } from 'n
 import { mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '@grp/testkit/until';
 import { grpArgs } from './process.ts';
 
 /** A line of `messenger --json`. */
@@ -68,16 +68,6 @@ export function talkerOf(nick: string, child: ChildProcessWithoutNullStreams): T
 /** Members of the last view that it was told. */
 export function membersOf({ lines }: Talker): readonly string[] {
   return lines.findLast(({ type }) => type === 'view')?.members ?? [];
-}
-
-/** Waits for a condition; on the way it looks often enough to be quick, and seldom enough for a busy machine. */
-export async function until(condition: () => boolean, what: string, withinMs = 60_000): Promise<number> {
-  const startedAt = performance.now();
-  while (!condition()) {
-    if (performance.now() - startedAt > withinMs) throw new Error(`not within ${withinMs} ms: ${what}`);
-    await sleep(20);
-  }
-  return performance.now() - startedAt;
 }
 
 /** A node with the role tracker, in a process of its own, which can be killed and started again in its place. */

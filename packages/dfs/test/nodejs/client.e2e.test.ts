@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
 import { isLong } from '@grp/testkit/long';
+import { until } from '@grp/testkit/until';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { MetaReply } from '../../src/index.ts';
 import { scrub } from '../../src/nodejs/index.ts';
 import { startCluster, type Cluster, type Node } from './cluster.ts';
-import { until } from './net-support.ts';
 import { sha256Of, tempFolder } from './store-support.ts';
 
 let folder = tempFolder();

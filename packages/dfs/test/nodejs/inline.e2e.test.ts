@@ -1,8 +1,8 @@
+import { until } from '@grp/testkit/until';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { silentLogger, systemClock } from '@grp/core';
 import { InlineWriter } from '../../src/nodejs/index.ts';
 import { startCluster, type Cluster } from './cluster.ts';
-import { until } from './net-support.ts';
 import { sha256Of, tempFolder } from './store-support.ts';
 
 let folder = tempFolder();

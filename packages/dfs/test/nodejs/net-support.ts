@@ -118,12 +118,3 @@ export function get(
     );
   });
 }
-
-/** Asks until it holds. */
-export async function until(holds: () => boolean): Promise<void> {
-  for (let tries = 0; tries < 2_000; tries++) {
-    if (holds()) return;
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-  throw new Error(`never held: ${String(holds)}`);
-}

@@ -3,6 +3,7 @@ import { closeSync, openSync, readdirSync, writeSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { until } from '@grp/testkit/until';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import {
   bodies,
@@ -13,7 +14,7 @@ import {
   type Kind,
 } from '../../src/nodejs/net/frames.ts';
 import { fileServerOrders } from '../../src/nodejs/net/peer.ts';
-import { get, put, serve, until, type Served, type World } from './net-support.ts';
+import { get, put, serve, type Served, type World } from './net-support.ts';
 import { contentOf, newBlobId, sha256Of, tempFolder } from './store-support.ts';
 
 let folder = tempFolder();

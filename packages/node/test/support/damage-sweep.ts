@@ -2,9 +2,9 @@
 import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join, relative } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { causeText, GrpError } from '@grp/core';
 import { freePorts } from '@grp/testkit/free-ports';
+import { until } from '@grp/testkit/until';
 import { createNode, type Node } from '../../src/node.ts';
 import { ask, dfsOptions, storedData, type StoredData, type StoringRole } from './damaged-roles.ts';
 
@@ -20,17 +20,17 @@ export interface Harm {
 }
 
 const itemCount = 12;
-const patienceMs = 60_000;
 /** Small segments, so that there are several, and a directory is quickly copied. */
 const raftLog = { segmentBytes: 32_768, firstSegmentBytes: 32_768, entryBytesMax: 12_288, batchBytesMax: 4_096 };
 
-/** Asks until the answer is true, and returns the last problem otherwise. */
-async function until(holds: () => Promise<boolean>): Promise<string | undefined> {
-  for (const endsAt = performance.now() + patienceMs; ; await pause(50)) {
-    const answer = await holds().catch(causeText);
-    if (answer === true) return undefined;
-    if (performance.now() > endsAt) return answer || 'no error';
-  }
+/** Polls until the result is true, also after errors. If it never is, returns the last problem. */
+async function lastingProblem(holds: () => Promise<boolean>): Promise<string | undefined> {
+  let last: boolean | string = false;
+  const poll = async (): Promise<boolean> => (last = await holds().catch(causeText)) === true;
+  return until(poll).then(
+    () => undefined,
+    () => String(last || 'no error'),
+  );
 }
 
 export class DamagedCluster {
@@ -87,7 +87,7 @@ export class DamagedCluster {
     const serves = async (node: Node): Promise<boolean> =>
       node.status().ready ||
       (role === 'dfs' && this.#isAlone && (await ask(node, '/v1/dfs/store'))['incarnation'] !== 0);
-    const ready = until(async () => (await Promise.all(this.nodes.map(serves))).every(Boolean));
+    const ready = lastingProblem(async () => (await Promise.all(this.nodes.map(serves))).every(Boolean));
     if ((await Promise.race([ready, ...ended])) === undefined) return;
     throw new Error(`not ready: ${JSON.stringify(this.nodes.map((node) => node.status().notReady))}`);
   }
@@ -98,7 +98,7 @@ export class DamagedCluster {
 
   async write(count: number): Promise<void> {
     for (const end = this.#written + count; this.#written < end; this.#written++) {
-      const problem = await until(() => this.#data.write(this.nodes, this.#written).then(() => true));
+      const problem = await lastingProblem(() => this.#data.write(this.nodes, this.#written).then(() => true));
       if (problem !== undefined) throw new Error(`${this.#role} stores nothing: ${problem}`);
     }
   }
@@ -153,7 +153,7 @@ export class DamagedCluster {
   async outcome(): Promise<Outcome> {
     let isRefused = false;
     for (let item = 0; item < this.#written; item++) {
-      const problem = await until(async () => {
+      const problem = await lastingProblem(async () => {
         const found = await this.#data.read(this.nodes[0] as Node, item, this.#isAlone);
         isRefused ||= found === 'refused' && this.#isAlone;
         return found === 'whole' || (found === 'refused' && this.#isAlone);

@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { until } from '@grp/testkit/until';
 import { serf, type CommandResult } from './serf-command.ts';
 import { parseHandled, type Handled } from './serf-handler.ts';
 import { parseLine, type LogLine } from './serf-log.ts';
 import { prefer, processWaitedMs } from './serf-starvation.ts';
-import { until } from './serf-waiting.ts';
 
 export interface AgentOptions {
   readonly name: string;
@@ -77,10 +77,10 @@ export class SerfAgent {
       stream.on('data', (text) => (printed = `${printed}${text}`.slice(-2_000)));
       createInterface({ input: stream }).on('line', (text) => this.#onLine(text));
     }
-    await until(`agent ${this.name} answers`, async () => {
+    await until(async () => {
       if (this.#child !== child) throw new Error(`agent ${this.name} ended at once:\n${printed}`);
       return (await this.run('info')).code === 0 ? true : undefined;
-    });
+    }, `agent ${this.name} answers`);
   }
 
   /** A `serf` command to this agent, as `run('members', '-format=json')`. */

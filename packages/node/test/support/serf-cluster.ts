@@ -1,10 +1,10 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { until } from '@grp/testkit/until';
 import { SerfAgent } from './serf-agent.ts';
 import { writeHandler } from './serf-handler.ts';
 import { GrpNode } from './serf-node.ts';
-import { untilTrue } from './serf-waiting.ts';
 import { Watch } from './serf-watch.ts';
 
 export type Peer = SerfAgent | GrpNode;
@@ -79,7 +79,7 @@ export class MixedCluster {
     const seen = (): Promise<Record<string, string>> => this.statusesOf(name);
     const agreed = async (): Promise<boolean> =>
       Object.entries(await seen()).every(([at, said]) => said === status[this.#sideOf(at)]);
-    await untilTrue(`everyone lists ${name} as ${status.serf}`, agreed, { timeoutMs, everyMs: 100 }, seen);
+    await until(agreed, `everyone lists ${name} as ${status.serf}`, timeoutMs, seen);
   }
 
   /** What every running member but itself lists it as. */

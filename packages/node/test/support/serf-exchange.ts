@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
+import { until } from '@grp/testkit/until';
 import type { SerfAgent } from './serf-agent.ts';
 import type { MixedCluster, Peer } from './serf-cluster.ts';
 import { answerTo } from './serf-handler.ts';
 import { GrpNode } from './serf-node.ts';
-import { until, untilTrue } from './serf-waiting.ts';
 
 interface QueryAnswer {
   readonly acknowledgements: readonly string[];
@@ -17,7 +17,7 @@ export async function exchangeTags({ agents, nodes, peers }: MixedCluster, round
     const seen = async (): Promise<unknown[]> => Promise.all(peers.map((peer) => tagsOf(peer, name)));
     const same = async (): Promise<boolean> =>
       (await seen()).every((tags) => JSON.stringify(withoutPorts(tags)) === JSON.stringify(sorted(wanted)));
-    await untilTrue(`everyone sees the tags of ${name}`, same, { everyMs: 100 }, seen);
+    await until(same, `everyone sees the tags of ${name}`, 20_000, seen);
   };
   await everywhere(agent.name, { kind: 'serf', number: '1' });
   await everywhere(node.name, { kind: 'grp', number: '1' });
@@ -51,7 +51,7 @@ export async function exchangeEvents(cluster: MixedCluster, round: string): Prom
   const seen = async (): Promise<string[][]> => Promise.all(peers.map((peer) => heard(peer, 'user', name)));
   const complete = async (): Promise<boolean> => (await seen()).every((payloads) => payloads.length >= wanted.length);
   // Gossip misses a member in one event of a hundred, among agents too; the exchange of states, every 30 s, brings it.
-  await untilTrue(`everyone hears the events ${name}`, complete, { timeoutMs: 75_000 }, seen);
+  await until(complete, `everyone hears the events ${name}`, 75_000, seen);
   for (const [index, payloads] of (await seen()).entries()) {
     assert.deepEqual(payloads, wanted, `events that ${peers[index]?.name} heard`);
   }
@@ -65,7 +65,7 @@ export async function exchangeCoalesced({ agents, nodes }: MixedCluster, round: 
   for (const payload of ['1', '2', '3']) await node.post('/v1/swim/event', { name, payload, coalesce: true });
   const seen = async (): Promise<string[][]> => Promise.all(agents.map((agent) => heard(agent, 'user', name)));
   const complete = async (): Promise<boolean> => (await seen()).every((all) => all.includes('3'));
-  await untilTrue('every agent hears the last event of the bundle', complete, {}, seen);
+  await until(complete, 'every agent hears the last event of the bundle', 20_000, seen);
   for (const payloads of await seen()) {
     assert.equal(new Set(payloads).size, payloads.length, `an event of the bundle came twice: ${payloads.join(' ')}`);
   }
@@ -159,11 +159,14 @@ async function askAll(
 export async function measureDistances({ agents, nodes }: MixedCluster): Promise<void> {
   const [agent, node] = [agents[0] as SerfAgent, nodes[0] as GrpNode];
   for (const pair of [['grp-1'], ['grp-2', 'serf-2'], ['grp-1', 'grp-3']]) {
-    const ms = await until(`serf rtt ${pair.join(' ')}`, async () => {
-      const { stdout } = await agent.run('rtt', ...pair);
-      const found = /rtt: ([\d.]+) ms/.exec(stdout)?.[1];
-      return found === undefined ? undefined : Number(found);
-    });
+    const ms = await until(
+      async () => {
+        const { stdout } = await agent.run('rtt', ...pair);
+        const found = /rtt: ([\d.]+) ms/.exec(stdout)?.[1];
+        return found === undefined ? undefined : Number(found);
+      },
+      `serf rtt ${pair.join(' ')}`,
+    );
     assert.ok(ms < 1_000, `serf rtt ${pair.join(' ')} gives ${ms} ms on one host`);
   }
   // Of the other grp nodes too, but those give their coordinates in one answer of sixteen only.
@@ -172,10 +175,10 @@ export async function measureDistances({ agents, nodes }: MixedCluster): Promise
     const { members } = (await node.get('/v1/swim/rtt')) as { members: { name: string; estimatedMs: number | null }[] };
     return members.filter(({ name }) => names.includes(name));
   };
-  await untilTrue(
-    'estimates of the distance to every agent',
+  await until(
     async () => (await estimated()).every(({ estimatedMs }) => estimatedMs !== null && estimatedMs < 1_000),
-    {},
+    'estimates of the distance to every agent',
+    20_000,
     estimated,
   );
   // It is a query, and gossip can miss a member.

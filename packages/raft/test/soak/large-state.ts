@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePorts } from '@grp/testkit/free-ports';
+import { until } from '@grp/testkit/until';
 import { connectRaft, openRaft } from '../../src/nodejs/index.ts';
 
 interface Report {
@@ -54,21 +55,23 @@ async function run(megabytes: number, folder: string, children: ChildProcess[]):
     await once(child, 'message');
     return child;
   };
-  const until = async (child: ChildProcess, holds: (report: Report) => boolean): Promise<void> => {
-    while (!holds(await ask(child))) await sleep(200);
-  };
+  const untilReported = (child: ChildProcess, holds: (report: Report) => boolean): Promise<unknown> =>
+    until(async () => holds(await ask(child)), String(holds), Infinity);
   const [away, ...others] = await Promise.all([start(0), start(1), start(2)]);
   const client = connectRaft<number>({ servers: Object.values(servers), timeoutMs: 60_000 });
   await client.propose(0);
   await ask(others[0], 'snapshot'); // raises the format level while all servers run
-  await until(others[0], ({ snapshotIndex }) => snapshotIndex > 0);
+  await untilReported(others[0], ({ snapshotIndex }) => snapshotIndex > 0);
   away.kill('SIGKILL');
   for (let count = 0; count < megabytes; count++) await client.propose(1);
   await sleep(3_000);
   const before = await Promise.all(others.map((child) => ask(child, 'snapshot')));
-  for (const child of others) await until(child, ({ snapshotIndex }) => snapshotIndex > megabytes);
+  for (const child of others) await untilReported(child, ({ snapshotIndex }) => snapshotIndex > megabytes);
   const back = await start(0);
-  await until(back, ({ count, snapshotIndex }) => count === megabytes * recordsPerMb && snapshotIndex > megabytes);
+  await untilReported(
+    back,
+    ({ count, snapshotIndex }) => count === megabytes * recordsPerMb && snapshotIndex > megabytes,
+  );
   await client.close();
   const after = await Promise.all([back, ...others].map((child) => ask(child)));
   const [alone, peak] = [before, after].map((reports) => Math.max(...reports.map(({ peakMb }) => peakMb))) as [

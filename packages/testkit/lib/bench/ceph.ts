@@ -4,8 +4,8 @@ import { execFile, spawn, spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { createWriteStream, mkdirSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { until } from '../until.ts';
 
 /** Objects of one size, so many at once, until their `count` or for `seconds`. */
 interface Load {
@@ -97,20 +97,19 @@ export async function startCeph(parent: string, signal: AbortSignal): Promise<Ce
     if (child.pid !== undefined) pids.push(child.pid);
     child.stderr.pipe(createWriteStream(join(folder, `${command}.stderr`), { flags: 'a' }));
   };
-  const until = async (isUp: (status: Record<string, unknown>) => boolean, ...words: readonly string[]) => {
-    const deadline = performance.now() + upWithinMs;
-    const ask = (): Promise<string> => run('ceph', '--connect-timeout', '5', '-f', 'json', ...words);
-    while (!isUp(JSON.parse(await ask().catch(() => '{}')) as Record<string, unknown>)) {
+  const untilUp = async (isUp: (status: Record<string, unknown>) => boolean, ...words: readonly string[]) => {
+    const poll = async (): Promise<boolean> => {
       signal.throwIfAborted();
-      if (performance.now() > deadline) throw new Error(`Ceph is not up after a minute; see the logs in ${folder}`);
-      await pause(100);
-    }
+      const status = await run('ceph', '--connect-timeout', '5', '-f', 'json', ...words).catch(() => '{}');
+      return isUp(JSON.parse(status) as Record<string, unknown>);
+    };
+    await until(poll, `Ceph is up; see the logs in ${folder}`, upWithinMs);
   };
   const map = join(folder, 'monmap');
   await promisify(execFile)('monmaptool', ['--create', '--fsid', fsid, '--addv', 'a', address, map]);
   await run('ceph-mon', '--mkfs', '-i', 'a', '--monmap', map);
   start('ceph-mon', '-i', 'a');
-  await until((status) => Object.keys(status).length > 0, 'mon', 'stat');
+  await untilUp((status) => Object.keys(status).length > 0, 'mon', 'stat');
   for (const id of osds) {
     const uuid = randomUUID();
     mkdirSync(join(folder, `osd.${id}`));
@@ -119,7 +118,7 @@ export async function startCeph(parent: string, signal: AbortSignal): Promise<Ce
     await run('ceph-osd', '-f', '--mkfs', '-i', id, '--osd-uuid', uuid);
     start('ceph-osd', '-i', id);
   }
-  await until((status) => status['num_up_osds'] === osds.length, 'osd', 'stat');
+  await untilUp((status) => status['num_up_osds'] === osds.length, 'osd', 'stat');
   await run('ceph', 'osd', 'pool', 'create', 'bench', '32', '32');
   const bench = async (time: number, ...args: readonly string[]): Promise<number> => {
     const text = await run('rados', '-p', 'bench', '-f', 'json', 'bench', String(time), ...args);

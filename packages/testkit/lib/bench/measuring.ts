@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import type { parseArgs } from 'node:util';
 import { cpuSecondsOf, load, machineOf, percentile, round } from '@grp/host/internal';
 import { freePorts } from '../free-ports.ts';
+import { until } from '../until.ts';
 import { figureOf, inTurns, medianTurn, tableText, turnOptions, type Figure, type Turns } from './turns.ts';
 
 export { cpuSecondsOf, freePorts, load, machineOf, percentile, round };
@@ -438,19 +439,6 @@ export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-/** Asks again until there is an answer. */
-export async function until<Value>(
-  what: string,
-  seconds: number,
-  look: () => Promise<Value | undefined>,
-): Promise<Value> {
-  for (const deadline = performance.now() + seconds * 1_000; performance.now() < deadline; await pause(20)) {
-    const found = await look();
-    if (found !== undefined) return found;
-  }
-  throw new Error(`${what}: not within ${seconds} s`);
-}
-
 /** Servers of one group, in processes of their own. They are named by their index. */
 export interface Cluster {
   readonly endpoints: readonly string[];
@@ -495,10 +483,14 @@ export async function startEtcd(size: number, folder: string): Promise<Cluster> 
     }
   };
   const leader = (): Promise<number> =>
-    until('a leader of etcd', 20, async () => {
-      for (const [index, child] of children.entries()) if (child !== undefined && (await leads(index))) return index;
-      return undefined;
-    });
+    until(
+      async () => {
+        for (const [index, child] of children.entries()) if (child !== undefined && (await leads(index))) return index;
+        return undefined;
+      },
+      'a leader of etcd',
+      20_000,
+    );
   await leader();
   return {
     endpoints,

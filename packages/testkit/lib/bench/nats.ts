@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { jetstreamManager, StorageType } from '@nats-io/jetstream';
 import { Kvm } from '@nats-io/kv';
 import { connect, type NatsConnection } from '@nats-io/transport-node';
-import { endingWithUs, freePorts, over, until, type Load, type LoadShare } from './measuring.ts';
+import { until } from '../until.ts';
+import { endingWithUs, freePorts, over, type Load, type LoadShare } from './measuring.ts';
 
 export interface NatsLoadPlan extends LoadShare {
   /** `publish` appends to the log. `put` and `get` send the requests of a bucket, and `kv.put` lets its library do so. */
@@ -47,17 +48,19 @@ export async function startNats(size: number, parent: string, { hasFsync = true 
     return endingWithUs(spawn('nats-server', args, { stdio: 'ignore' }));
   });
   const pids = children.flatMap(({ pid }) => pid ?? []);
-  const connection = await until('NATS accepts clients', 20, () =>
-    connect({ servers: endpoints }).catch(() => undefined),
+  const connection = await until(
+    () => connect({ servers: endpoints }).catch(() => undefined),
+    'NATS accepts clients',
+    20_000,
   );
   const manager = await jetstreamManager(connection, { checkAPI: false, timeout: 2_000 });
   /** The address of the server that leads a stream, once all its replicas are current. */
   const leaderOf = (kind: StreamKind): Promise<string> =>
-    until(`a leader of the stream ${natsStreams[kind]} of NATS`, 60, async () => {
+    until(async () => {
       const { cluster } = (await manager.streams.info(natsStreams[kind]).catch(() => undefined)) ?? {};
       const isWhole = cluster?.replicas?.filter(({ current }) => current).length === size - 1;
       return isWhole && cluster.leader ? endpoints[Number(cluster.leader.slice(1))] : undefined;
-    });
+    }, `a leader of the stream ${natsStreams[kind]} of NATS`);
   const add = (kind: StreamKind): Promise<unknown> => {
     if (kind === 'bucket') return new Kvm(connection).create('bench', { replicas: size, storage: StorageType.File });
     // A group keeps its messages in memory, and only until all members have them.
@@ -72,7 +75,7 @@ export async function startNats(size: number, parent: string, { hasFsync = true 
       // It refuses until its servers have elected a leader.
       let refusal: unknown;
       const attempt = (): Promise<unknown> => add(kind).catch((cause: unknown) => void (refusal = cause));
-      await until(`NATS creates the stream ${natsStreams[kind]}`, 60, attempt).catch((cause: unknown) => {
+      await until(attempt, `NATS creates the stream ${natsStreams[kind]}`).catch((cause: unknown) => {
         const ended = children.filter(({ exitCode }) => exitCode !== null).length;
         throw new Error(`NATS refuses with ${String(refusal)}, and ${ended} of its servers have ended`, { cause });
       });

@@ -1,5 +1,6 @@
 // Our servers, each in a process of its own, and the writes to them.
-import { BenchProcess, type Cluster, freePorts, type Load, type LoadShare, until } from './measuring.ts';
+import { until } from '../until.ts';
+import { BenchProcess, type Cluster, freePorts, type Load, type LoadShare } from './measuring.ts';
 
 export interface RaftMemberPlan {
   readonly id: string;
@@ -42,11 +43,11 @@ export async function startRaft(size: number, folder: string, { hasKey = false }
   };
   await Promise.all(endpoints.map((_, index) => restart(index)));
   const leader = (from = 0): Promise<number> =>
-    until('a leader', 60, async () => {
+    until(async () => {
       for (let index = from; index < size; index++)
         if ((await servers[index]?.ask('status'))?.leads === true) return index;
       return undefined;
-    });
+    }, 'a leader');
   // The greatest id takes over once all have been in good order for a while; leaders do not change after that.
   await leader(size - 1);
   const take = (index: number): BenchProcess<Answers> | undefined => {

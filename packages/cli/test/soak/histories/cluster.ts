@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { Hosts } from '@grp/testkit/namespaces';
-import { until } from '../../support/servers.ts';
+import { until } from '@grp/testkit/until';
 import { preloadSickDisk, whyNoSickDisk } from '../../support/sick-disk.ts';
 import type { ClientOrder } from './client.ts';
 import { History, type Told } from './judge.ts';
@@ -188,7 +188,7 @@ export class Cluster {
   /** Waits for the first report from now on that all nodes are ready. */
   async untilReady(): Promise<void> {
     this.history.readyCount = 0;
-    await until('all nodes are ready', 300_000, () => this.history.readyCount === nodes.length);
+    await until(() => this.history.readyCount === nodes.length, 'all nodes are ready', 300_000);
   }
 
   killAll(): void {

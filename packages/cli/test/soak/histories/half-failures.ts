@@ -3,7 +3,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Hosts } from '@grp/testkit/namespaces';
-import { until } from '../../support/servers.ts';
+import { until } from '@grp/testkit/until';
 import { clientHost, nodes, type Cluster } from './cluster.ts';
 import { progressMs } from './judge.ts';
 
@@ -74,7 +74,7 @@ function repeated(step: () => Promise<void>): Heal {
 function nextInLog(cluster: Cluster, node: number, event: string): () => Promise<unknown> {
   const count = (): number => readFileSync(cluster.logOf(node), 'utf8').split(`: ${event}`).length;
   const before = count();
-  return () => until(`n${node} logs ${event}`, 120_000, () => count() > before || cluster.hasEnded(node));
+  return () => until(() => count() > before || cluster.hasEnded(node), `n${node} logs ${event}`, 120_000);
 }
 
 /** A node exits within this time after it has stopped. A lookup takes longer. */

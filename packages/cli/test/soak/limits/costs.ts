@@ -2,10 +2,11 @@
 // against jobs in UTC. The time is that of the client and all servers together.
 import assert from 'node:assert/strict';
 import { changeJob, openJobs } from '@grp/jobs';
+import { until } from '@grp/testkit/until';
 import { bucketOf, chatOf, dfsOf, kvOf, putKeys } from './clients.ts';
 import { watchesAt } from './keys.ts';
 import type { Part } from './page.ts';
-import { cpuMsOf, forEach, until, type Cluster, type Rig } from './rig.ts';
+import { cpuMsOf, forEach, type Cluster, type Rig } from './rig.ts';
 
 const factorMax = 2;
 
@@ -86,7 +87,7 @@ async function prefixWatches(rig: Rig, count: number): Promise<void> {
         .watch({ prefix: `watched/${index}/` })
         .next()
         .catch(() => {});
-    await until('all watches have begun', async () => (await watchesAt(cluster))[0] === to);
+    await until(async () => (await watchesAt(cluster))[0] === to, 'all watches have begun', 120_000);
   };
   await compare(rig, count, { cluster, grow, operate: () => kv.put('watched/5x', 'v'), times: 100 });
 }

@@ -11,9 +11,10 @@ import { metaConfig } from '@grp/dfs';
 import { diskSpace } from '@grp/storage/internal';
 import { signedHeaders, type Key } from '@grp/testkit/s3-client';
 import { Connection, sentOf } from '@grp/testkit/s3-connection';
+import { until } from '@grp/testkit/until';
 import { bucketOf, dfsOf } from './clients.ts';
 import type { Part } from './page.ts';
-import { errorOf, forEach, until, type Cluster, type Rig } from './rig.ts';
+import { errorOf, forEach, type Cluster, type Rig } from './rig.ts';
 
 const mebibyte = 1_048_576;
 const small = Buffer.from('small');
@@ -23,7 +24,7 @@ const block = randomBytes(mebibyte);
 async function open(rig: Rig, cluster: Cluster) {
   const dfs = dfsOf(rig, cluster);
   const write = () => dfs.put('probe', small);
-  await until('the store takes a file', async () => (await errorOf(write)) === undefined);
+  await until(async () => (await errorOf(write)) === undefined, 'the store takes a file', 120_000);
   return { cluster, dfs, serves: () => rig.serves(write) };
 }
 
@@ -146,10 +147,10 @@ async function keptBlobs(rig: Rig, countMax: number): Promise<void> {
   const { cluster, dfs, serves } = await fresh(rig);
   await dfs.put(obstacle.name, obstacle.content());
   await forEach([0, count], 256, (index) => dfs.put(`kept/${index}`, small));
-  await until('all replicas are stored', async () => (await dfs.repairStatus()).idle);
+  await until(async () => (await dfs.repairStatus()).idle, 'all replicas are stored', 120_000);
   const backup = await beginBackup(rig, cluster, 0);
   await forEach([0, count], 256, (index) => dfs.remove(`kept/${index}`, { erase: 0 }));
-  await until('all replicas are deleted', async () => (await dfs.repairStatus()).idle);
+  await until(async () => (await dfs.repairStatus()).idle, 'all replicas are deleted', 120_000);
   await serves();
 
   const file = rig.path('files.backup');

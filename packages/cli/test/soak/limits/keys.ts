@@ -4,9 +4,10 @@ import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Kv } from '@grp/kv';
+import { until } from '@grp/testkit/until';
 import { kvOf, putKeys } from './clients.ts';
 import type { Part } from './page.ts';
-import { forEach, until, type Cluster, type Rig } from './rig.ts';
+import { forEach, type Cluster, type Rig } from './rig.ts';
 
 /** What a request or a response may need besides its few keys and values. */
 const framingBytes = 256;
@@ -113,7 +114,7 @@ async function timeToLive(rig: Rig, secondsMin: number, secondsMax: number): Pro
   assert.equal((await kv.grantLease({ ttlMs: 1_000 * secondsMin })).ttl, secondsMin);
   await kv.put('brief', '', { ttlMs: 1_000 * secondsMin });
   await kv.put('lasting', '', { ttlMs: 1_000 * secondsMax });
-  await until('the brief key has ended', async () => (await kv.get('brief')) === undefined);
+  await until(async () => (await kv.get('brief')) === undefined, 'the brief key has ended', 120_000);
   assert.ok(await kv.get('lasting'));
   await serves();
 
@@ -215,10 +216,10 @@ async function watches(rig: Rig, countMax: number): Promise<void> {
       seen += changes.length;
   };
   for (let index = 0; index < countMax; index++) follow(watcher, index).catch(() => {});
-  await until('all watches have begun', async () => (await watchesAt(cluster))[0] === countMax);
+  await until(async () => (await watchesAt(cluster))[0] === countMax, 'all watches have begun', 120_000);
   await serves();
   await putKeys(kv, 'watched/', [0, countMax]);
-  await until('each watch has its change', () => seen === countMax);
+  await until(() => seen === countMax, 'each watch has its change', 120_000);
 
   // A client goes on to another server by itself, so the refusal shows only in a request of its own.
   const further = async (): Promise<void> => {

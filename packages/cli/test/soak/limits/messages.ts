@@ -4,12 +4,13 @@ import { Agent, get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { openMessenger } from '@grp/messenger';
 import { createNode } from '@grp/node';
+import { until } from '@grp/testkit/until';
 import { openTracker, openTrackerClient } from '@grp/tracker/node';
 import { openNetwork, openUdp } from '@grp/transport-udp';
 import { freeBasePorts } from '../../../src/commands/cluster/up.ts';
 import { account, chatOf } from './clients.ts';
 import type { Part } from './page.ts';
-import { forEach, until, type Cluster, type Rig } from './rig.ts';
+import { forEach, type Cluster, type Rig } from './rig.ts';
 
 async function openChat(rig: Rig, cluster: Cluster) {
   const chat = await chatOf(rig, cluster);
@@ -54,7 +55,7 @@ async function browsers(rig: Rig, countMax: number): Promise<void> {
   };
   await forEach([0, countMax], 16, openPage);
   await chat.send('general', 'to everybody');
-  await until('each browser has the message', () => reached.size === countMax);
+  await until(() => reached.size === countMax, 'each browser has the message', 120_000);
   await serves();
 
   await rig.refuses(() => openPage(countMax), /streamsMax/);
@@ -95,7 +96,7 @@ async function multicast(rig: Rig, count: number): Promise<void> {
       forEach([0, 10], 10, async (index) => gms?.multicast(Buffer.from(`${sender}/${index}`))),
     ),
   );
-  await until('each member has all messages', () => orders.every(({ length }) => length === 10 * count));
+  await until(() => orders.every(({ length }) => length === 10 * count), 'each member has all messages', 120_000);
   for (const order of orders) assert.deepEqual(order, orders[0]);
   for (const { http } of nodes) for (const path of ['/readyz', '/metrics']) assert.ok((await fetch(http + path)).ok);
 }
@@ -129,21 +130,25 @@ async function channel(rig: Rig, membersMax: number, bytesMax: number, keptCount
   const ann = await join('ann');
   const texts = Array.from({ length: keptCount + 1 }, (_, index) => `line ${index}`);
   for (const line of texts) ann.messenger.send('all', line);
-  await until('the sender has its messages', () => ann.heard.length === texts.length);
+  await until(() => ann.heard.length === texts.length, 'the sender has its messages', 120_000);
   const bob = await join('bob');
-  await until('a new member has the last messages', () => bob.heard.length >= keptCount);
+  await until(() => bob.heard.length >= keptCount, 'a new member has the last messages', 120_000);
   assert.deepEqual(bob.heard, texts.slice(1));
 
   const members = [ann, bob];
   const count = Math.ceil(membersMax / 10);
   await forEach([2, count], 1, async (index) => members.push(await join(`member${index}`)));
-  await until('the sender knows all members', () => ann.messenger.group('all').state.members.length === count);
+  await until(() => ann.messenger.group('all').state.members.length === count, 'the sender knows all members', 120_000);
   const longest = 'ä'.repeat(bytesMax / 2);
   ann.messenger.send('all', longest);
-  await until('each member has the longest message', () => members.every(({ heard }) => heard.includes(longest)));
+  await until(
+    () => members.every(({ heard }) => heard.includes(longest)),
+    'each member has the longest message',
+    120_000,
+  );
   await rig.serves(async () => {
     bob.messenger.send('all', 'x');
-    await until('the message arrives', () => ann.heard.includes('x'));
+    await until(() => ann.heard.includes('x'), 'the message arrives', 120_000);
   });
 
   await rig.refuses(() => ann.messenger.send('all', `${longest}a`), /MESSENGER_TEXT_TOO_LONG/, /textBytesMax/);
@@ -155,11 +160,15 @@ async function channel(rig: Rig, membersMax: number, bytesMax: number, keptCount
 async function traffic(rig: Rig, burstBytes: number, bytesPerSecond: number, heldBytesMax: number): Promise<void> {
   const { join } = await openChannel(rig);
   const [ann, bob] = [await join('ann'), await join('bob')];
-  await until('the sender knows the other member', () => ann.messenger.group('all').state.members.length === 2);
+  await until(
+    () => ann.messenger.group('all').state.members.length === 2,
+    'the sender knows the other member',
+    120_000,
+  );
   const line = 'x'.repeat(4_096);
   const from = performance.now();
   const secondsUntil = async (bytes: number): Promise<number> => {
-    await until(`${bytes} bytes have arrived`, () => bob.heard.length * line.length >= bytes);
+    await until(() => bob.heard.length * line.length >= bytes, `${bytes} bytes have arrived`, 120_000);
     return Math.round(performance.now() - from) / 1_000;
   };
 
@@ -195,7 +204,7 @@ async function datagram(rig: Rig, pathBytes: number, mtuBytes: number, loopbackB
   // As JSON, it has two more bytes.
   const longest = 'x'.repeat(loopbackBytes - 2);
   await sender.send(receiver.self, longest);
-  await until('the datagram arrives', () => heard.includes(longest));
+  await until(() => heard.includes(longest), 'the datagram arrives', 120_000);
   await rig.refuses(() => sender.send(receiver.self, `${longest}x`), /datagramBytesMax/);
 }
 

@@ -9,9 +9,10 @@ import { systemClock } from '@grp/core';
 import { openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
 import { connectEcho, echoRequest } from '@grp/testkit/echo-raft';
+import { until } from '@grp/testkit/until';
 import { freeBasePorts } from '../../../src/commands/cluster/up.ts';
 import type { Part } from './page.ts';
-import { errorOf, forEach, until, type Rig } from './rig.ts';
+import { errorOf, forEach, type Rig } from './rig.ts';
 
 const small = echoRequest(4, 1);
 
@@ -28,7 +29,7 @@ async function open(rig: Rig) {
   const raft = connectEcho(addresses);
   rig.defer(() => raft.close());
   const write = () => raft.propose(small, { session: 'none' });
-  await until('the group has a leader', async () => (await errorOf(write)) === undefined);
+  await until(async () => (await errorOf(write)) === undefined, 'the group has a leader', 120_000);
   const inSession = (id: number, sequence: number, request = small) =>
     raft.propose(request, { session: { id, sequence, acknowledged: 1 } });
   return { raft, inSession, serves: () => rig.serves(write) };

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { until } from '@grp/testkit/until';
 import { freeBasePorts } from '../../../src/commands/cluster/up.ts';
 import type { Usage } from '../support/usage.ts';
 
@@ -128,7 +129,11 @@ export class Rig {
     this.#running = { cluster };
 
     for (const address of addresses('http'))
-      await until(`${address} is ready`, async () => (await fetch(`http://${address}/readyz`).catch(() => {}))?.ok);
+      await until(
+        async () => (await fetch(`http://${address}/readyz`).catch(() => {}))?.ok,
+        `${address} is ready`,
+        120_000,
+      );
     // The next report has the pauses of the start, which delay nobody.
     if (plan.isQuiet !== true) await Promise.all(nodes.map(({ child }) => once(child, 'message')));
     for (const { child } of nodes)
@@ -215,12 +220,6 @@ export async function errorOf(call: () => unknown): Promise<Refusal | undefined>
   } catch (cause) {
     return cause as Refusal;
   }
-}
-
-/** @throws Error not within two minutes */
-export async function until(what: string, holds: () => unknown): Promise<void> {
-  for (const end = performance.now() + 120_000; !(await holds()); await sleep(50))
-    assert.ok(performance.now() < end, `not in time: ${what}`);
 }
 
 /** Calls the function for each number from `from` to `to` - 1, with up to `atOnce` calls at a time. */

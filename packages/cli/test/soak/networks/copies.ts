@@ -10,12 +10,12 @@ import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { connectKv } from '@grp/kv';
+import { eventually } from '@grp/testkit/until';
 import { releaseIn, type Release } from '../support/releases.ts';
 
 const today = releaseIn('today', resolve(import.meta.dirname, '../../../../..'));
 const originals = ['a', 'b', 'c'];
 const ports = { original: 21_900, copy: 21_950, step: 10, http: 7 };
-const patienceMs = 120_000;
 /** For so long, a copy may try to reach the original. */
 const besideMs = 8_000;
 
@@ -80,15 +80,6 @@ function addressOf({ base, names }: Side, name: string, offset = 0): string {
 async function grp(cwd: string, ...args: readonly string[]): Promise<void> {
   const [program, ...first] = today.command;
   await promisify(execFile)(program, [...first, ...args], { cwd });
-}
-
-async function eventually<Value>(attempt: () => Promise<Value>): Promise<Value> {
-  for (const deadline = Date.now() + patienceMs; ; await sleep(250))
-    try {
-      return await attempt();
-    } catch (cause) {
-      if (Date.now() > deadline) throw cause;
-    }
 }
 
 async function http(side: Side, name: string, path: string, init: RequestInit = {}): Promise<string> {

@@ -3,7 +3,8 @@ import type { ChildProcess } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { formatAddress, parseAddress } from '@grp/core';
-import { until, type Servers } from '../../support/servers.ts';
+import { until } from '@grp/testkit/until';
+import { type Servers } from '../../support/servers.ts';
 
 /** The nodes that must work. */
 export interface Cluster {
@@ -38,7 +39,7 @@ async function soon(check: () => Promise<void>): Promise<void> {
       () => true,
       (cause: unknown) => ((last = cause), false),
     );
-  await until('', patienceMs, passes).catch(() => Promise.reject(last as Error));
+  await until(passes, '', patienceMs).catch(() => Promise.reject(last as Error));
 }
 
 function portAbove(address: string, offset: number): string {
@@ -60,7 +61,7 @@ function startClient(servers: Servers, host: number, args: readonly string[]): C
   const reader = createInterface({ input: child.stdout as NodeJS.ReadableStream });
   reader.on('line', (line) => lines.push(line)).on('close', () => (isOver = true));
   const says = async (line: string): Promise<void> => {
-    await until(`the client on host ${host} says ${line}`, 6 * patienceMs, () => isOver || lines.includes(line));
+    await until(() => isOver || lines.includes(line), `the client on host ${host} says ${line}`, 6 * patienceMs);
     if (!lines.includes(line)) throw new Error(lines.at(-1));
   };
   return { child, says };

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { freePorts } from '@grp/testkit/free-ports';
-import { until } from '../../support/servers.ts';
+import { until } from '@grp/testkit/until';
 
 export const programs = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler', 'kubectl'];
 
@@ -69,7 +69,7 @@ export class ControlPlane {
       'disable-admission-plugins': 'ServiceAccount,TaintNodesByCondition',
     });
     const isReady = () => this.#ask('GET', '/readyz').then(Boolean, () => false);
-    await until('the API server is ready', 180_000, isReady);
+    await until(isReady, 'the API server is ready', 180_000);
     const common = { kubeconfig: this.#file('kubeconfig'), 'secure-port': 0, 'leader-elect': false };
     const controllers = 'deployment,replicaset,statefulset,disruption,persistentvolume-binder';
     this.#run('kube-controller-manager', { ...common, controllers });

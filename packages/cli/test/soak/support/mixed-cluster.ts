@@ -5,8 +5,8 @@ import { once } from 'node:events';
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { eventually } from '@grp/testkit/until';
 import type { Release } from './releases.ts';
 
 /** The flags of the soak `upgrades`. */
@@ -25,16 +25,6 @@ export const patienceMs = 120_000;
 
 export function addressOf(name: Name, port: keyof typeof offsets): string {
   return `127.0.0.1:${Number(values['base-port']) + 20 * nodes.indexOf(name) + offsets[port]}`;
-}
-
-/** Repeats `attempt` until it succeeds. A failed assertion is a wrong answer, and ends the run at once. */
-export async function eventually<Value>(attempt: () => Promise<Value>): Promise<Value> {
-  for (const deadline = Date.now() + patienceMs; ; await sleep(250))
-    try {
-      return await attempt();
-    } catch (cause) {
-      if (cause instanceof assert.AssertionError || Date.now() > deadline) throw cause;
-    }
 }
 
 /** @throws Error with the text of the answer, unless it has succeeded */

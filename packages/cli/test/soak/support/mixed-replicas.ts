@@ -5,7 +5,8 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ChatClient } from '@grp/chat';
 import { connectKv, type Kv } from '@grp/kv';
-import { addressOf, ask, Cluster, eventually, http, lead, nodes, patienceMs, type Name } from './mixed-cluster.ts';
+import { eventually } from '@grp/testkit/until';
+import { addressOf, ask, Cluster, http, lead, nodes, patienceMs, type Name } from './mixed-cluster.ts';
 import type { Release } from './releases.ts';
 
 const groups = ['kv', 'chat', 'dfs-meta'];

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { until } from '../../support/servers.ts';
+import { until } from '@grp/testkit/until';
 
 const grp = [...process.execArgv, fileURLToPath(new URL('../../../bin/dev.ts', import.meta.url))];
 const children = new Set<ChildProcess>();
@@ -80,7 +80,7 @@ export class Cluster {
       mustRun(host);
       return (await fetch(`${httpOf(host)}/readyz`).catch(() => undefined))?.ok === true;
     };
-    await until(`${host.name} is ready`, 300_000, isReady);
+    await until(isReady, `${host.name} is ready`, 300_000);
   }
 
   seeds(): readonly string[] {
