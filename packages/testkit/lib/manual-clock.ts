@@ -1,10 +1,10 @@
-import type { Cancel, Clock } from '@grp/core';
+import { Deadlines, type Cancel, type Clock } from '@grp/core';
 
 /** Time that stands still until it is advanced. Timers of the same instant fire in the order in which they were set. */
 export class ManualClock implements Clock {
   #now = 0;
-  #order = 0;
-  readonly #timers = new Map<number, { readonly at: number; readonly callback: () => void }>();
+  #setCount = 0;
+  readonly #timers = new Deadlines<{ readonly at: number; readonly callback: () => void }>();
 
   now(): number {
     return this.#now;
@@ -15,9 +15,10 @@ export class ManualClock implements Clock {
   }
 
   wakeAt(at: number, callback: () => void): Cancel {
-    const key = this.#order++;
-    this.#timers.set(key, { at, callback });
-    return () => void this.#timers.delete(key);
+    const timer = { at, callback };
+    this.#setCount++;
+    this.#timers.set(timer, at);
+    return () => void this.#timers.delete(timer);
   }
 
   get pendingCount(): number {
@@ -26,7 +27,7 @@ export class ManualClock implements Clock {
 
   /** The number of timers that were ever set. */
   get setCount(): number {
-    return this.#order;
+    return this.#setCount;
   }
 
   /** Runs everything that is due in the next `ms`, in order, and lets promises settle after each step. */
@@ -46,14 +47,10 @@ export class ManualClock implements Clock {
   }
 
   #fireNext(end: number): boolean {
-    const [due] = [...this.#timers]
-      .filter(([, { at }]) => at <= end)
-      .toSorted(([a, x], [b, y]) => x.at - y.at || a - b);
+    const due = this.#timers.takeDue(end);
     if (due === undefined) return false;
-    const [key, { at, callback }] = due;
-    this.#timers.delete(key);
-    this.#now = Math.max(this.#now, at);
-    callback();
+    this.#now = Math.max(this.#now, due.at);
+    due.callback();
     return true;
   }
 }
