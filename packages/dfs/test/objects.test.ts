@@ -121,10 +121,16 @@ function purgeAll(meta: DfsMeta): number {
 }
 
 describe('a file with 100,000 versions', () => {
-  const log = started();
-  /** As in production, the ids differ from their first digits on. */
-  const idOf = (blob: number): string => blob.toString(16).padStart(8, '0').padEnd(32, '0');
-  for (let blob = 1; blob <= 100_000; blob++) log.put('b/a', blob, nodes, { blob: idOf(blob), keep: keepsAll });
+  function withVersions(): Log {
+    const log = started();
+    for (let version = 1; version <= 100_000; version++) {
+      // As in production, the ids differ from their first digits on.
+      const blob = version.toString(16).padStart(8, '0').padEnd(32, '0');
+      log.put('b/a', version, nodes, { blob, keep: keepsAll });
+    }
+    return log;
+  }
+
   /** For so long, a node does nothing else. */
   const stepMsMax = 50;
 
@@ -134,7 +140,7 @@ describe('a file with 100,000 versions', () => {
   }
 
   /** Copies the file by a snapshot, and returns the longest step. */
-  function longestStep(): number {
+  function longestStep(log: Log): number {
     const [pieces, copy]: [Uint8Array[], DfsMeta] = [[], new DfsMeta()];
     let [from, longest] = [threadMs(), 0];
     const step = (): void => {
@@ -158,24 +164,27 @@ describe('a file with 100,000 versions', () => {
   }
 
   test.runIf(isLong)('is written to a snapshot and restored in short steps', () => {
+    const log = withVersions();
     // The first time, the code is compiled meanwhile.
-    expect(Math.min(longestStep(), longestStep())).toBeLessThan(stepMsMax);
+    expect(Math.min(longestStep(log), longestStep(log))).toBeLessThan(stepMsMax);
   });
 
   test('is deleted in several commands, and is gone after the first one', () => {
+    const log = withVersions();
     const { state } = log.meta;
     log.do({ kind: 'remove', name: 'b/a', requestId: 'x', at: 1, erase: 0 });
     expect([state.blobs.size, browsed(log, {}).names]).toEqual([99_000, []]);
     expect(purgeAll(log.meta)).toBeGreaterThan(90);
     expect([state.blobs.size, state.files.size, state.versionCount]).toEqual([0, 0, 0]);
   });
+});
 
-  test('loses them in several commands when it is to keep fewer', () => {
-    for (let blob = 1; blob <= 3_000; blob++) log.put('b/b', blob, nodes, { keep: keepsAll });
-    log.put('b/b', 3_001, nodes, { keep: 2 });
-    expect(log.meta.state.versionCount).toBe(2_001);
-    expect([purgeAll(log.meta), log.meta.state.versionCount]).toEqual([2, 2]);
-  });
+test('a file loses its versions in several commands when it is to keep fewer', () => {
+  const log = started();
+  for (let blob = 1; blob <= 3_000; blob++) log.put('b/b', blob, nodes, { keep: keepsAll });
+  log.put('b/b', 3_001, nodes, { keep: 2 });
+  expect(log.meta.state.versionCount).toBe(2_001);
+  expect([purgeAll(log.meta), log.meta.state.versionCount]).toEqual([2, 2]);
 });
 
 test('a store with objects has a limit of its own', () => {

@@ -10,10 +10,20 @@ function study(name: string): LabStudy {
   return found;
 }
 
+/** Runs a study. A fact is found by its whole label, and a missing fact or a wrong unit fails the test. */
 async function run(name: string, variant: string, seed = study(name).seed) {
-  const report = await study(name).run(variant, seed);
-  const fact = (what: string): string => report.facts.find((one) => one.what.startsWith(what))?.value ?? `no "${what}"`;
-  return { report, fact };
+  const { facts } = await study(name).run(variant, seed);
+  const fact = (label: string): string => {
+    const found = facts.find(({ what }) => what === label);
+    if (found === undefined) throw new Error(`no fact "${label}" among ${JSON.stringify(facts)}`);
+    return found.value;
+  };
+  const durationMs = (label: string): number => {
+    const [, amount, unit] = /^([\d.]+) (ms|s)$/.exec(fact(label)) ?? [];
+    if (amount === undefined) throw new Error(`"${label}" is no duration: ${fact(label)}`);
+    return Number(amount) * (unit === 's' ? 1_000 : 1);
+  };
+  return { fact, durationMs };
 }
 
 const broken = ({ violations }: StudyReport): readonly string[] =>
@@ -57,10 +67,10 @@ describe('order', () => {
   });
 
   test.each([1, 2, 3, 4, 5])('total, seed %i: one row for all, and the longest wait is longer', async (seed) => {
-    const { fact } = await run('order', 'total', seed);
-    expect(fact('different rows (1: all are equal)')).toBe('1');
-    const wait = (text: string): number => Number.parseInt(text, 10);
-    expect(wait(fact('longest wait'))).toBeGreaterThan(wait((await run('order', 'fifo', seed)).fact('longest wait')));
+    const [total, fifo] = [await run('order', 'total', seed), await run('order', 'fifo', seed)];
+    expect(total.fact('different rows (1: all are equal)')).toBe('1');
+    const wait = 'longest wait from saying to seeing';
+    expect(total.durationMs(wait)).toBeGreaterThan(fifo.durationMs(wait));
   });
 });
 
@@ -72,7 +82,7 @@ describe('suspicion', () => {
       const quick = await run('suspicion', 'none', seed);
       expect([slow.fact('lists that suspected n3'), slow.fact('lists that declared n3 down')]).toEqual(['4', '0']);
       expect(quick.fact('lists that declared n3 down')).toBe('4');
-      const lateMs = Number.parseInt(slow.fact('all lists'), 10) - Number.parseInt(quick.fact('all lists'), 10);
+      const lateMs = slow.durationMs('all lists without n5') - quick.durationMs('all lists without n5');
       expect(lateMs).toBeGreaterThan(500);
       expect(lateMs).toBeLessThan(2_500);
     },
@@ -82,7 +92,9 @@ describe('suspicion', () => {
 describe('quorum', () => {
   const seen = async (variant: string, seed: number) => {
     const { fact } = await run('quorum', variant, seed);
-    return ['ann reads', 'ben reads, 150', 'ben reads, 650'].map(fact);
+    return ['ann reads, 50', 'ben reads, 150', 'ben reads, 650'].map((read) =>
+      fact(`${read} ms after the write began`),
+    );
   };
 
   test.each([1, 2, 3])('seed %i: who reads what, under each rule', async (seed) => {
@@ -93,7 +105,7 @@ describe('quorum', () => {
   });
 
   test('a confirmation costs what the W-th nearest copy costs', async () => {
-    const cost = async (variant: string) => Number.parseInt((await run('quorum', variant)).fact('confirmed'), 10);
+    const cost = async (variant: string) => (await run('quorum', variant)).durationMs('confirmed to the writer after');
     expect(await cost('w1r1')).toBeLessThan(10);
     expect(await cost('w2r2')).toBeGreaterThan(300);
     expect(await cost('w2r2')).toBeLessThan(320);
@@ -102,42 +114,45 @@ describe('quorum', () => {
 
 describe('priority', () => {
   test.each([3, 4, 6])('seed %i: the greatest leads, and leads again when it is back', async (seed) => {
-    const { fact } = await run('priority', 'priorities', seed);
+    const { fact, durationMs } = await run('priority', 'priorities', seed);
     const seen = ['leads at first', 'after the crash of n5', 'after the crash of n4', 'when both are back'].map(fact);
     expect(seen).toEqual(['n5', 'n4', 'n3', 'n5']);
-    expect(Number.parseInt(fact('longest time'), 10)).toBeLessThan(500);
+    expect(durationMs('longest time without a leader')).toBeLessThan(500);
   });
 
   test('without priorities who comes back follows', async () => {
     const { fact } = await run('priority', 'none');
-    expect(fact('changes of leader after')).toBe('0');
+    expect(fact('changes of leader after they came back')).toBe('0');
     expect(fact('leads at first')).toBe('n3');
   });
 });
 
 describe('partition', () => {
   test('swim: both sides go on with lists of their own, and find each other again', async () => {
-    const { fact } = await run('partition', 'swim');
-    expect([fact('living in the list of n1, while'), fact('living in the list of n3, while')]).toEqual([
+    const { fact, durationMs } = await run('partition', 'swim');
+    expect([fact('living in the list of n1, while cut'), fact('living in the list of n3, while cut')]).toEqual([
       'n1 n2',
       'n3 n4 n5',
     ]);
     expect(fact('living in the list of n1, at the end')).toBe('n1 n2 n3 n4 n5');
-    expect(Number.parseFloat(fact('one list again'))).toBeLessThan(10);
+    expect(durationMs('one list again after')).toBeLessThan(10_000);
   });
 
   test.each([1, 2])('gms, seed %i: the two deliver nothing, the three go on, and all end alike', async (seed) => {
     const { fact } = await run('partition', 'gms', seed);
-    expect([fact('delivered by n1'), fact('delivered by n3')]).toEqual(['0', '3']);
+    expect([fact('delivered by n1 while cut'), fact('delivered by n3 while cut')]).toEqual(['0', '3']);
     expect(fact('members of the last view').split(' ').toSorted().join()).toBe('n1,n2,n3,n4,n5');
-    expect(new Set(fact('colours of n1 and n3').split(' ')).size).toBe(1);
-    expect(fact('own messages of n1')).toBe('0');
+    expect(new Set(fact('colours of n1 and n3 at the end').split(' ')).size).toBe(1);
+    expect(fact('own messages of n1 never delivered')).toBe('0');
   });
 
   test.each([1, 2])('raft, seed %i: the two confirm nothing and end with what the three wrote', async (seed) => {
     const { fact } = await run('partition', 'raft', seed);
-    expect([fact('writes confirmed by n1 and n2'), fact('writes confirmed by n3')]).toEqual(['0', '1']);
-    expect(fact('leaders among n1 and n2')).toBe('0');
-    expect(fact('colour at n1 and at n3')).toBe('blue blue');
+    expect([fact('writes confirmed by n1 and n2 while cut'), fact('writes confirmed by n3, the new leader')]).toEqual([
+      '0',
+      '1',
+    ]);
+    expect(fact('leaders among n1 and n2 at the end of the cut')).toBe('0');
+    expect(fact('colour at n1 and at n3 at the end')).toBe('blue blue');
   });
 });

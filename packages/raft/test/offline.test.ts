@@ -81,7 +81,7 @@ class Cluster {
   async write(names: readonly string[], keys: readonly string[]): Promise<void> {
     for (const key of keys) {
       const { raft } = await this.leaderOf(names);
-      await this.settle(raft.propose(put(key)).catch(() => undefined));
+      await this.settle(raft.propose(put(key)));
     }
   }
 
@@ -151,16 +151,9 @@ describe('a survivor that goes on alone', () => {
     }
   });
 
-  test('mixes both histories if the group keeps its name on the wire: the same check finds it', async () => {
-    const found: string[] = [];
-    for (let seed = 1; seed <= 8 && found.length === 0; seed++) {
-      try {
-        found.push(...mixed((await survive(seed, '')).cluster));
-      } catch (cause) {
-        found.push(String(cause)); // nobody can lead any more
-      }
-    }
-    expect(found).not.toEqual([]);
+  test('needs a new name on the wire: with the old one, the two groups do not both elect a leader', async () => {
+    const noElection = { code: 'SIM_TIMEOUT', message: expect.stringContaining('an election') };
+    await expect(survive(1, '')).rejects.toMatchObject(noElection);
   });
 
   test('takes in new servers, which get everything', async () => {
