@@ -1,10 +1,8 @@
-import { execFileSync } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
+import { examples } from '@grp/testkit/examples';
 import { expect, test } from 'vitest';
 
-test('the example of the README: one server, one client', () => {
-  const file = fileURLToPath(new URL('../examples/one-server.ts', import.meta.url));
-  const flags = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];
-  const output = execFileSync(process.execPath, [...flags, file], { encoding: 'utf8', timeout: 60_000 });
-  expect(output.trim().split('\n')).toEqual(['1 ann: hello', '2 ann: is anybody there?']);
+const { run } = examples('chat');
+
+test('the example of the README: one server, one client', async () => {
+  expect(await run('one-server.ts')).toBe('1 ann: hello\n2 ann: is anybody there?\n');
 });

@@ -1,11 +1,8 @@
-import { execFile } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
+import { examples } from '@grp/testkit/examples';
 import { expect, test } from 'vitest';
 
+const { run } = examples('cli');
+
 test('the example of the README runs', async () => {
-  const example = fileURLToPath(new URL('../examples/local-cluster.ts', import.meta.url));
-  const args = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning', example];
-  const { stdout } = await promisify(execFile)(process.execPath, args);
-  expect(stdout).toMatch(/ n1 lists n3 as down\n$/);
+  expect(await run('local-cluster.ts')).toMatch(/ n1 lists n3 as down\n$/);
 });

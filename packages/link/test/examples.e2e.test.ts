@@ -1,10 +1,8 @@
-import { execFileSync } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
+import { examples } from '@grp/testkit/examples';
 import { expect, test } from 'vitest';
 
-test('the README’s example says what it promises', () => {
-  const file = fileURLToPath(new URL('../examples/hello.ts', import.meta.url));
-  const flags = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];
-  const output = execFileSync(process.execPath, [...flags, file], { encoding: 'utf8', timeout: 60_000 });
-  expect(output).toBe('bob has all 1000, in order\n');
+const { run } = examples('link');
+
+test('the README’s example says what it promises', async () => {
+  expect(await run('hello.ts')).toBe('bob has all 1000, in order\n');
 });

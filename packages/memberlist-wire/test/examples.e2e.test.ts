@@ -1,19 +1,17 @@
-import { execFileSync } from 'node:child_process';
-import { readFileSync, readdirSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
+import { readdirSync } from 'node:fs';
+import { examples } from '@grp/testkit/examples';
 import { expect, test } from 'vitest';
 
-const pathOf = (name: string): string => fileURLToPath(new URL(`../${name}`, import.meta.url));
+const { folder, run, read } = examples('memberlist-wire');
+
 const printed: Readonly<Record<string, string>> = {
   'say-hello.ts': 'ping\nsuspect\na stranger: label\n',
 };
 
-test.each(readdirSync(pathOf('examples')))('%s prints what its reader expects', (file) => {
-  const options = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];
-  const output = execFileSync(process.execPath, [...options, pathOf(`examples/${file}`)], { encoding: 'utf8' });
-  expect(output).toBe(printed[file]);
+test.each(readdirSync(folder))('%s prints what its reader expects', async (file) => {
+  expect(await run(file)).toBe(printed[file]);
 });
 
 test('the README shows the example as it is', () => {
-  expect(readFileSync(pathOf('README.md'), 'utf8')).toContain(readFileSync(pathOf('examples/say-hello.ts'), 'utf8'));
+  expect(read('README.md')).toContain(read('examples/say-hello.ts'));
 });

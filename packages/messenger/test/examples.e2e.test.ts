@@ -1,21 +1,14 @@
-import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
+import { examples } from '@grp/testkit/examples';
 import { expect, test } from 'vitest';
 
-function run(name: string): string {
-  const file = fileURLToPath(new URL(`../examples/${name}`, import.meta.url));
-  const flags = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];
-  return execFileSync(process.execPath, [...flags, file], { encoding: 'utf8', timeout: 60_000 });
-}
+const { run, read } = examples('messenger');
 
-test('the guide’s ordering with a tracker continues in a new session', () => {
-  const lines = run('ordering-with-tracker.ts').split('\n');
+test('the guide’s ordering with a tracker continues in a new session', async () => {
+  const lines = (await run('ordering-with-tracker.ts')).split('\n');
   expect(lines).toEqual(expect.arrayContaining(['ann reads: still there?', 'bob reads: still there?']));
-  const read = (path: string): string => readFileSync(new URL(path, import.meta.url), 'utf8');
-  expect(read('../../../docs/systems/messenger.md')).toContain(read('../examples/ordering-with-tracker.ts'));
+  expect(read('../../docs/systems/messenger.md')).toContain(read('examples/ordering-with-tracker.ts'));
 });
 
-test('the README’s example says what it promises', () => {
-  expect(run('tea.ts')).toBe('1 ann: milk?\n2 bob: just a little\n');
+test('the README’s example says what it promises', async () => {
+  expect(await run('tea.ts')).toBe('1 ann: milk?\n2 bob: just a little\n');
 });

@@ -1,16 +1,12 @@
-import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
+import { examples } from '@grp/testkit/examples';
 import { expect, test } from 'vitest';
 
-const pathOf = (file: string): string => fileURLToPath(new URL(`../${file}`, import.meta.url));
+const { run, read } = examples('storage');
 
-test('examples/notes.ts runs, and ends by itself', () => {
-  const args = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning', pathOf('examples/notes.ts')];
-  const { stdout, stderr, status } = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 100_000 });
-  expect([stdout, stderr, status]).toEqual(['durable: milk\nremembered: milk\ndurable: bread\n', '', 0]);
+test('examples/notes.ts runs, and ends by itself', async () => {
+  expect(await run('notes.ts')).toBe('durable: milk\nremembered: milk\ndurable: bread\n');
 });
 
 test('the README shows the example as it is', () => {
-  expect(readFileSync(pathOf('README.md'), 'utf8')).toContain(readFileSync(pathOf('examples/notes.ts'), 'utf8'));
+  expect(read('README.md')).toContain(read('examples/notes.ts'));
 });

@@ -1,14 +1,12 @@
-import { execFile, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readdir, readFile } from 'node:fs/promises';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
+import { readdir } from 'node:fs/promises';
+import { examples, sourceFlags } from '@grp/testkit/examples';
 import { openNetwork } from '@grp/transport-udp';
 import { expect, test } from 'vitest';
 import { createSwim } from '../src/index.ts';
 
-const folder = fileURLToPath(new URL('../examples/', import.meta.url));
-const flags = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];
+const { folder, run, read } = examples('swim');
 const outputs: Readonly<Record<string, string>> = {
   'embed.ts': ['ann: join bob', 'bob: join ann', "[ 'bob is alive', 'ann is alive' ]", 'ann: leave bob', ''].join('\n'),
   'sealed.ts': ['bob is in: true', 'eve is not: SWIM_JOIN_FAILED 1', 'rotated on 2 of 2 {}', ''].join('\n'),
@@ -19,10 +17,7 @@ test('every example is run here', async () => {
 });
 
 test.each(Object.entries(outputs))('%s runs, prints what it should, and ends by itself', async (file, output) => {
-  const { stdout, stderr } = await promisify(execFile)(process.execPath, [...flags, folder + file], {
-    timeout: 60_000,
-  });
-  expect([stdout, stderr]).toEqual([output, '']);
+  expect(await run(file)).toBe(output);
 });
 
 test('member.ts joins a running cluster, and leaves it on SIGTERM', async () => {
@@ -32,8 +27,8 @@ test('member.ts joins a running cluster, and leaves it on SIGTERM', async () => 
   seed.on((event) => void ('member' in event && events.push(`${event.type} ${event.member.name}`)));
   seed.start();
   // The port of the example may be taken on this host: the seed has any that is free.
-  const code = (await readFile(`${folder}member.ts`, 'utf8')).replace('127.0.0.1:7946', network.self);
-  const child = spawn(process.execPath, [...flags, '--input-type=module', '--eval', code], { cwd: folder }); // it has no types
+  const code = read('examples/member.ts').replace('127.0.0.1:7946', network.self);
+  const child = spawn(process.execPath, [...sourceFlags, '--input-type=module', '--eval', code], { cwd: folder }); // it has no types
   let printed = '';
   child.stdout.on('data', (chunk: Buffer) => {
     printed += chunk.toString();
