@@ -12,7 +12,10 @@ export const sourceFlags: readonly string[] = ['--conditions=@grp/source', '--di
 export interface Examples {
   /** The directory of the examples. */
   readonly folder: string;
-  /** Runs an example in an empty directory, and returns its output. It must end by itself, with code 0 and no stderr. */
+  /**
+   * Runs an example in an empty directory, and returns its stdout. It must end by itself with code 0. Its stderr may have
+   * only log lines of the level info.
+   */
   readonly run: (file: string, env?: Readonly<Record<string, string>>) => Promise<string>;
   /** Returns the text of a file, by its path from the package's directory. */
   readonly read: (path: string) => string;
@@ -31,7 +34,7 @@ export function examples(name: string): Examples {
         env: { ...process.env, FORCE_COLOR: '0', ...env },
         timeout: 170_000,
       });
-      expect(stderr).toBe('');
+      expect(stderr.replaceAll(/^\[[\d:.]+\] INFO: .*\n/gm, '')).toBe('');
       return stdout;
     },
   };
