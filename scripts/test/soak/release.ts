@@ -178,7 +178,7 @@ const releaseSteps = {
   },
   async 'old-tests'({ work }: Machine, root: string, earlier: Earlier) {
     exportCommit(root, earlier.commit, work);
-    return checkTests(root, work, earlier);
+    return checkTests(root, work, earlier.only);
   },
   async versions(machine: Machine, root: string) {
     const { work, run } = machine;

@@ -1,17 +1,11 @@
 // Runs the tests of an earlier release with today's sources and today's command, and judges each failure.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, globSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, globSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { publicPackages } from '../../../workspace/packages.ts';
 import { linkDependencies } from './last-release.ts';
-import {
-  changedLines,
-  meantDifferences,
-  rewordings,
-  type ChangedLine,
-  type MeantDifference,
-} from './meant-differences.ts';
-import { followMoves, goneNameIn } from './moved-sources.ts';
+import { meantDifferences, type MeantDifference } from './meant-differences.ts';
+import { readEntries, withStableImports } from './stable-imports.ts';
 
 /** How a test has ended. */
 export interface Outcome {
@@ -26,35 +20,39 @@ export interface Outcome {
 const nameOf = ({ file, title }: Outcome | MeantDifference): string => `${file}: ${title}`;
 
 /**
- * Runs the tests of the release that was exported to a directory.
- * @param options.only packages, or beginnings of paths below `packages/`; undefined: all files
+ * Runs the tests of the release that was exported to a directory, except those that import private names.
+ * @param only packages, or beginnings of paths below `packages/`; undefined: all files
  * @throws Error with the problems that `judge` finds
  */
-export function checkTests(
-  root: string,
-  release: string,
-  { commit, only }: { readonly commit: string; readonly only?: readonly string[] | undefined },
-): string {
+export function checkTests(root: string, release: string, only?: readonly string[]): string {
   const all = publicPackages(release)
     .flatMap(({ folder }) => globSync(join(folder, 'test/**/*.test.ts')))
     .map((file) => relative(join(release, 'packages'), file));
-  const files = only === undefined ? all : filesNamed(all, only);
+  const chosen = only === undefined ? all : filesNamed(all, only);
+  const files = keepStable(release, chosen);
+  if (files.length === 0) throw new Error('Each of these files imports a private name, so none proves a promise.');
+
   // Tests of the command start it as it is installed. All others need no build.
   const needsBuild = files.some((file) => /^cli\/.*\.e2e\./.test(file));
   if (needsBuild) execFileSync('turbo', ['run', 'build'], { cwd: root, maxBuffer: 2 ** 26 });
 
-  prepare(root, release, commit);
+  prepare(root, release);
   const outcomes = runTests(root, release, { files, needsBuild });
 
-  // A difference from a later release counts for the same test of this one.
-  const lists = Object.entries(meantDifferences);
-  const at = lists.findIndex(([name]) => commit.startsWith(name));
-  const own = (lists[at]?.[1] ?? []).filter(({ file }) => only === undefined || files.includes(file));
-  const failed = outcomes.filter(({ status }) => status === 'failed').map(nameOf);
-  const later = lists.slice(at + 1).flatMap(([, list]) => list.filter((one) => failed.includes(nameOf(one))));
-  const { summary, problems } = judge(outcomes, [...own, ...later]);
+  const meant = meantDifferences.filter(({ file }) => only === undefined || files.includes(file));
+  const { summary, problems } = judge(outcomes, meant);
   if (problems.length > 0) throw new Error([`${summary}. ${problems.length} problems:`, ...problems].join('\n'));
-  return summary;
+  return `${summary}; ${chosen.length - files.length} files import private names and are left out`;
+}
+
+/** Returns the files that import only stable names, and lets them import these from the entries. */
+function keepStable(release: string, files: readonly string[]): readonly string[] {
+  const entries = readEntries(release);
+  return files.filter((file) => {
+    const texts = withStableImports(entries, join(release, 'packages', file));
+    for (const [path, text] of texts ?? []) writeFileSync(path, text);
+    return texts !== undefined;
+  });
 }
 
 /** @throws Error if a name matches no file */
@@ -68,8 +66,8 @@ export function filesNamed(all: readonly string[], names: readonly string[]): re
 }
 
 /**
- * A test may fail only if a meant difference has its file and its whole title, or if it uses a private name that is gone.
- * A difference whose test does not fail is a problem, too: it would hide a later failure.
+ * A test may fail only if a meant difference has its file and its whole title. A difference whose test does not fail is
+ * a problem, too: it would hide a later failure.
  */
 export function judge(
   outcomes: readonly Outcome[],
@@ -77,17 +75,14 @@ export function judge(
 ): { readonly summary: string; readonly problems: readonly string[] } {
   const excused = new Set(meant.filter(({ title }) => title !== '').map(nameOf));
   const failed = outcomes.filter(({ status }) => status === 'failed');
-  const unnamed = failed.filter((one) => !excused.has(nameOf(one)));
-  const gone = unnamed.flatMap(({ problem }) => goneNameIn(problem) ?? []);
-  const broken = unnamed.filter(({ problem }) => goneNameIn(problem) === undefined);
+  const broken = failed.filter((one) => !excused.has(nameOf(one)));
   const unpassed = outcomes.filter(({ status }) => status !== 'passed').map(nameOf);
   const needless = meant.map(nameOf).filter((name) => !unpassed.includes(name));
 
   const counts = [
     `${outcomes.length - unpassed.length} tests of ${new Set(outcomes.map(({ file }) => file)).size} files pass`,
     `${unpassed.length - failed.length} are skipped`,
-    `${failed.length - unnamed.length} differ as meant`,
-    ...(gone.length > 0 ? [`${gone.length} use a private name that is gone (${[...new Set(gone)].join(', ')})`] : []),
+    `${failed.length - broken.length} differ as meant`,
   ];
   const problems = [
     ...broken.map((one) => `${nameOf(one)}\n    ${one.problem.split('\n', 1)[0]?.slice(0, 300)}`),
@@ -96,45 +91,24 @@ export function judge(
   return { summary: counts.join(', '), problems };
 }
 
-function prepare(root: string, release: string, commit: string): void {
+/** Gives the tests of the release today's sources and today's build. They keep their own helpers. */
+function prepare(root: string, release: string): void {
+  mkdirSync(join(release, 'node_modules/@grp'), { recursive: true });
+  symlinkSync(join(release, 'packages/testkit'), join(release, 'node_modules/@grp/testkit'));
   linkDependencies(root, release, root);
-  for (const one of rewordings[commit.slice(0, 7)] ?? []) reword(root, release, one);
-  for (const one of changedLines[commit.slice(0, 7)] ?? []) changeLine(release, one);
-  followMoves(root, release, commit);
 
-  // With these, a package would find itself by its name, and not today's.
-  for (const { folder, manifest } of publicPackages(release))
+  for (const { folder, manifest } of publicPackages(release)) {
+    rmSync(join(folder, 'src'), { recursive: true });
+    symlinkSync(join(root, relative(release, folder), 'src'), join(folder, 'src'));
+    // With its exports, a package would find itself by its name, and not today's.
     writeFileSync(join(folder, 'package.json'), JSON.stringify({ ...manifest, exports: undefined }));
+  }
+
   // Helpers of the tests start the built command by its path.
   for (const file of globSync('packages/*/{dist,oclif.manifest.json}', { cwd: root }))
     if (existsSync(dirname(join(release, file)))) symlinkSync(join(root, file), join(release, file));
   // A test gives its programs the dependencies of the command through this directory.
   symlinkSync(join(release, 'node_modules'), join(release, 'packages/cli/node_modules'));
-}
-
-function changeLine(release: string, { file, before, after }: ChangedLine): void {
-  const path = join(release, 'packages', file);
-  const parts = readFileSync(path, 'utf8').split(before);
-  if (parts.length !== 2) throw new Error(`${file} must have this text exactly once: ${before}`);
-  writeFileSync(path, parts.join(after));
-}
-
-/** Gives the tests of a release the changes that this commit has made to the same lines of today's tests. */
-function reword(root: string, release: string, commit: string): void {
-  const args = ['show', '--unified=0', '--format=', commit, '--', 'packages/*/test/*.ts'];
-  for (const diff of execFileSync('git', args, { cwd: root, encoding: 'utf8', maxBuffer: 2 ** 26 }).split(/^diff /m)) {
-    const [head = '', ...hunks] = diff.split(/^@@.*\n/m);
-    const file = join(release, /^--- a\/(.*)/m.exec(head)?.[1] ?? 'none');
-    if (!existsSync(file)) continue;
-    let text = readFileSync(file, 'utf8');
-    for (const hunk of hunks) {
-      const [before, after] = [/^-(.*\n)/gm, /^\+(.*\n)/gm].map((side) =>
-        Array.from(hunk.matchAll(side), ([, line]) => line).join(''),
-      );
-      if (before) text = text.replace(before, () => after ?? '');
-    }
-    writeFileSync(file, text);
-  }
 }
 
 interface TestReport {
