@@ -12,7 +12,7 @@ const grp = [...sources, 'packages/cli/bin/dev.ts'];
 const { scripts } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8'));
 const checks = Object.keys(scripts).filter((name) => /^(?:format|lint|types)\b/.test(name));
 /** The vitest projects of the two steps of tests. */
-const projects = { test: ['unit', 'smoke'], 'test:rest': ['surface', 'e2e'] };
+const projects = { test: ['unit', 'smoke'], 'test:rest': ['slow-unit', 'surface', 'e2e'] };
 
 /** Task → the commands it runs in turn; further arguments go to the last one. */
 const tasks = {

@@ -99,7 +99,7 @@ async function runTests(root: string, files: readonly string[], limit: number): 
   // Threads, because their CPU time is that of this process.
   const run = { watch: false, bail: 1, cache: false, pool: 'threads', maxWorkers: 1 } as const;
   process.env['GRP_LONG'] = '1'; // with all seeds
-  const vitest = await createVitest({ root, project: ['unit', 'long-unit'], reporters: [{}], ...run });
+  const vitest = await createVitest({ root, project: ['unit', 'slow-unit', 'long-unit'], reporters: [{}], ...run });
   // A thread refuses the flags for the size of the heap.
   for (const { config } of vitest.projects)
     config.execArgv = config.execArgv.filter((flag) => !flag.includes('-space-size'));

@@ -9,7 +9,7 @@
 // These steps try the last release (or COMMIT) against today's packages, once: old-settings accepts every setting that it accepted,
 // old-readmes runs the programs of its READMEs, old-tests its tests. --tests runs only that step, for these packages or files:
 //
-//   npm run soak -- release --tests swim,raft/test/budget.test.ts
+//   npm run soak -- release --tests swim,raft/test/paper.test.ts
 //
 // One JSON document on stdout, progress on stderr. Exit code 0, or 8 when something does not work; 2: usage.
 import { execFileSync } from 'node:child_process';

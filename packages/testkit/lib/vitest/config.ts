@@ -4,6 +4,7 @@ import { join, relative } from 'node:path';
 import type { TestUserConfig, ViteUserConfig } from 'vitest/config';
 import { longFiles } from './long-files.ts';
 import { LongestFirst } from './longest-first.ts';
+import { slowFiles } from './slow-files.ts';
 
 const root = join(import.meta.dirname, '../../../..');
 const script = (name: string): string => join(root, 'scripts/vitest', name);
@@ -62,8 +63,9 @@ const surfaceFile = 'scripts/test/surface.test.ts';
 
 /** Each file of tests is in exactly one project. CONTRIBUTING.md says which command runs which. */
 export const projects = [
-  { ...unit, name: 'unit', include: allFiles, exclude: [...e2eFiles, ...longFiles, surfaceFile] },
+  { ...unit, name: 'unit', include: allFiles, exclude: [...e2eFiles, ...slowFiles, ...longFiles, surfaceFile] },
   { ...e2e, ...besideUnit, name: 'smoke', include: [smokeFile], exclude: [], retry: 0 },
+  { ...unit, name: 'slow-unit', include: slowFiles, exclude: [] },
   { ...unit, name: 'surface', include: [surfaceFile], exclude: [] },
   { ...e2e, name: 'e2e', include: e2eFiles, exclude: [...longFiles, smokeFile] },
   { ...unit, name: 'long-unit', include: longFiles, exclude: e2eFiles },

@@ -1,0 +1,25 @@
+/**
+ * Files of unit tests that `npm run test:rest` runs instead of `npm test`, because each takes seconds of CPU time.
+ * Quicker files of the same packages cover their subjects.
+ */
+export const slowFiles: readonly string[] = [
+  // Many seeds of random faults
+  'packages/lab/test/{seeds,dfs-seeds,gms-seeds,raft-seeds,ordering,lease,kv-reads}.test.ts',
+  'packages/dfs/test/nodejs/{store-seeds,failing-calls}.test.ts',
+  'packages/gms/test/{second-faults,socket-io-gaps,founding}.test.ts',
+  'packages/kv/test/faults.test.ts',
+  'packages/storage/test/crash.test.ts',
+  'packages/chat/test/access-model.test.ts',
+  // Whole Raft groups in long stories
+  'packages/raft/test/{group,copies,learners,verdicts,damage,replica-check}.test.ts',
+  // Large content, many files, many watches, and inputs at their limits
+  'packages/dfs/test/{objects,master-bad-data}.test.ts',
+  'packages/dfs/test/nodejs/{chain,slow-clients}.test.ts',
+  'packages/kv/test/watch-streams.test.ts',
+  'packages/memberlist-wire/test/limits.test.ts',
+  'packages/swim/test/hostile-streams.test.ts',
+  // The simulator and the lab, through the command, the page and the example
+  'packages/cli/test/{sim,lab}.test.ts',
+  'packages/console/test/lab.test.ts',
+  'packages/lab/test/examples.test.ts',
+];
