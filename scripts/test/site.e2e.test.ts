@@ -11,7 +11,7 @@ import type { Searched } from '../site/browser/searched.ts';
 import { writeLab } from '../site/lab.ts';
 import { writeManual } from '../site/manual.ts';
 import { root } from '../site/pages.ts';
-import { everydayQuestions, questions } from './support/questions.ts';
+import { everydayQueries, searchQueries } from './support/search-queries.ts';
 import { brokenLinks } from './support/site-links.ts';
 
 type Browser = Awaited<ReturnType<typeof openBrowser>>;
@@ -37,15 +37,15 @@ describe('the search', () => {
       .slice(0, 3)
       .map(({ url }) => url.replace(/\.html.*/, ''));
 
-  test.each(questions)('answers "%s" among its first three results', (question, ...wanted) => {
-    expect(firstPages(question)).toContainEqual(expect.toBeOneOf(wanted));
+  test.each(searchQueries)('answers "%s" among its first three results', (query, ...wanted) => {
+    expect(firstPages(query)).toContainEqual(expect.toBeOneOf(wanted));
   });
 
   test('answers four of five questions in everyday words among its first three results', () => {
-    const missed = everydayQuestions.filter(
-      ([question, ...wanted]) => !firstPages(question).some((page) => wanted.includes(page)),
+    const missed = everydayQueries.filter(
+      ([query, ...wanted]) => !firstPages(query).some((page) => wanted.includes(page)),
     );
-    expect(missed).toSatisfy(() => missed.length <= everydayQuestions.length / 5);
+    expect(missed).toSatisfy(() => missed.length <= everydayQueries.length / 5);
   });
 
   test.each(['lock', 'timeout', 'snapshot', 'quorum'])('shows a guide before the reference for "%s"', (word) => {

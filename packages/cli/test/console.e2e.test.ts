@@ -7,7 +7,7 @@ import { consoleFolder } from '../src/commands/console/page.ts';
 import { runGrp, startGrp } from './support/process.ts';
 import { grp } from './support/run.ts';
 
-/** A question as somebody other than a browser of this machine could ask it. */
+/** A request as somebody other than a browser of this machine could send it. */
 function ask(url: string, path: string, headers: Record<string, string> = {}, method = 'GET') {
   return new Promise<{ status: number; headers: Record<string, unknown>; body: string }>((resolve, reject) => {
     // Not through a URL, which would resolve what a hostile path holds.

@@ -54,7 +54,7 @@ test('a node that has just started is asked again until it has the address of th
   expect(await answer).toEqual({ done: true });
 });
 
-test('a request continues if an election begins between the refusal and the question for the leader', async () => {
+test('a request continues if an election begins between the refusal and the request for the leader', async () => {
   const [follower, next] = [await begin(), await begin()];
   const servers = [follower, next].map(({ url }) => ({ leader: false, http: new URL(url).host }));
   follower.answer('POST /v1/raft/add', { status: 409, body: notLeader });

@@ -48,7 +48,7 @@ test('after Ctrl-C, the begun requests end, and no other begins', async () => {
   expect([paths.length, report.files]).toEqual([8, 8]);
 });
 
-test('the question says how much goes, and whether it can be undone', () => {
+test('the prompt says how much goes, and whether it can be undone', () => {
   expect(removalText(files, false)).toBe('remove 40 files (40 B): a/0, a/1, a/2, a/3, a/4 and 35 more');
   expect(removalText(files.slice(0, 1), true)).toBe('permanently erase all versions of 1 file (1 B): a/0');
 });

@@ -62,10 +62,10 @@ const eventsPath = '/v1/cluster/self/events';
 const readable = /^\/v1\/cluster\/self(?:\/(?:history|recording|events))?(?:\?[\w=&]*)?$/;
 /** Logs and recordings can contain what clients have sent. */
 const confidential = /\/recording|kind=log/;
-/** A question is at least as long as the hello of an encrypted stream, so that a node with a key refuses it at once. */
-const questionBytesMin = 64;
-const questionBytesMax = 2_048;
-/** The time for a question and its response. */
+/** A request is at least as long as the hello of an encrypted stream, so that a node with a key refuses it at once. */
+const requestBytesMin = 64;
+const requestBytesMax = 2_048;
+/** The time for a request and its response. */
 const exchangeMs = 10_000;
 
 function parseAnswer(text: string): PeerAnswer {
@@ -73,12 +73,12 @@ function parseAnswer(text: string): PeerAnswer {
   return status === undefined ? failureOf('reset') : answerOf(Number(status), body);
 }
 
-/** Responds to the questions of other nodes until the ports close. Undefined: this node has no port for them. */
+/** Responds to the requests of other nodes until the ports close. Undefined: this node has no port for them. */
 export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
   const { keyring, handshakes, clock, token, label = '' } = parts;
   const encrypt = (streams: Streams) => (keyring ? sealStreams({ streams, keyring, clock, ...handshakes }) : streams);
   const ports = parts.ports.map(encrypt);
-  for (const port of ports) port.onAccept((stream) => answerQuestion(stream, parts));
+  for (const port of ports) port.onAccept((stream) => serveRequest(stream, parts));
   const [own] = ports;
   if (own === undefined) return undefined;
 
@@ -86,7 +86,7 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
     const known = keyring === undefined ? token() : undefined;
     const proof = known && provePeer(known, { method: 'GET', path, node }, clock.wallMs());
     const stream = own.dial(address, handlers);
-    stream.write(Buffer.from(`${JSON.stringify({ node, label, path, proof }).padEnd(questionBytesMin)}\n`));
+    stream.write(Buffer.from(`${JSON.stringify({ node, label, path, proof }).padEnd(requestBytesMin)}\n`));
     return stream;
   };
 
@@ -154,7 +154,7 @@ function failureOf(end: StreamEnd): PeerAnswer {
   return { reach: 'unseen', reason: 'it has an older release, or another cluster key' };
 }
 
-function answerQuestion(stream: ByteStream, parts: ChannelParts): StreamHandlers {
+function serveRequest(stream: ByteStream, parts: ChannelParts): StreamHandlers {
   const { clock, hub, get } = parts;
   const cancelLimit = clock.wakeAt(clock.now() + exchangeMs, () => stream.abort());
   let asked = Buffer.alloc(0);
@@ -166,10 +166,10 @@ function answerQuestion(stream: ByteStream, parts: ChannelParts): StreamHandlers
     write(`${status}\n${body}`);
     stream.end();
   };
-  const answer = (question: Readonly<Record<string, unknown>> = {}): void => {
-    const { path } = question;
+  const answer = (request: Readonly<Record<string, unknown>> = {}): void => {
+    const { path } = request;
     if (typeof path !== 'string' || !readable.test(path)) return finish(404);
-    const refusal = refusalOf(path, question, parts);
+    const refusal = refusalOf(path, request, parts);
     if (refusal !== undefined) return finish(refusal);
     if (path !== eventsPath)
       return void get(path).then(
@@ -180,14 +180,14 @@ function answerQuestion(stream: ByteStream, parts: ChannelParts): StreamHandlers
     if (events === undefined) return finish(429);
     cancelLimit();
     cancelCheck = parts.tokens.onWithdrawn(() => {
-      if (refusalOf(path, question, parts) !== undefined) stream.abort();
+      if (refusalOf(path, request, parts) !== undefined) stream.abort();
     });
     write('200\n');
   };
   return {
     onData(bytes) {
       asked = Buffer.concat([asked, bytes]);
-      if (isAsked || asked.length > questionBytesMax || !'{'.startsWith(asked.toString('latin1', 0, 1)))
+      if (isAsked || asked.length > requestBytesMax || !'{'.startsWith(asked.toString('latin1', 0, 1)))
         return stream.abort();
       isAsked = asked.includes('\n');
       if (isAsked) answer(parseRecord(asked));
@@ -203,7 +203,7 @@ function answerQuestion(stream: ByteStream, parts: ChannelParts): StreamHandlers
 }
 
 /**
- * The status with which a question is refused. Without a cluster key, anybody who reaches the port could also join the
+ * The status with which a request is refused. Without a cluster key, anybody who reaches the port could also join the
  * cluster. Then a token of the node still protects all responses, and without one only confidential ones are refused.
  */
 function refusalOf(

@@ -188,8 +188,8 @@ export function judgeGroup({ name, reports, moved = [] }: GroupReports): GroupJu
 }
 
 /** The verdict on one question, from the obstacles of all groups and roles. */
-export function stopVerdict(obstacles: readonly StopObstacle[], question: StopObstacle['against']): StopVerdict {
-  const found = obstacles.filter(({ against }) => question === 'discard-disk' || against === 'stop');
+export function stopVerdict(obstacles: readonly StopObstacle[], action: StopObstacle['against']): StopVerdict {
+  const found = obstacles.filter(({ against }) => action === 'discard-disk' || against === 'stop');
   if (found.length === 0) return 'yes';
   return found.every(({ isUnknown }) => isUnknown === true) ? 'unknown' : 'no';
 }

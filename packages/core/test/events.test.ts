@@ -67,7 +67,7 @@ describe('listeners', () => {
 });
 
 describe('iterations', () => {
-  test('hear from the moment they were made, not from the first question', async () => {
+  test('hear from the moment they were made, not from the first request', async () => {
     const events = new Events<number>();
     const iteration = events.iterate();
     events.emit(1);

@@ -12,7 +12,7 @@ type Client = Pick<DfsClient, 'request'>;
 const silentLeader = 'the leader of the file store does not respond';
 const olderLeader = 'the leader of the file store has an older release, which cannot say where replicas are missing';
 
-/** `older`: the leader does not know the question. Undefined: no leader has responded. */
+/** `older`: the leader does not know the request. Undefined: no leader has responded. */
 async function ask(client: Client, node: string, intent: Intent): Promise<Departure | 'older' | undefined> {
   const reply = await client.request({ kind: 'repair-status', node, intent });
   return reply?.kind === 'repair-status-reply' ? (reply.departure ?? 'older') : undefined;

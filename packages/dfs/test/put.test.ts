@@ -82,8 +82,8 @@ describe('a put whose content was inside a commit before', () => {
 
   test('succeeds if the log has that commit', () => {
     const put = unsure();
-    const { call, request: question } = asked(put) as Extract<PutEffect, { type: 'request' }>;
-    expect(question).toMatchObject({ kind: 'abandon-put' });
+    const { call, request: query } = asked(put) as Extract<PutEffect, { type: 'request' }>;
+    expect(query).toMatchObject({ kind: 'abandon-put' });
     const reply = { kind: 'committed', version: 7, holders: ['n1'], serversChangedAt: 0 } as const;
     expect(put.give({ type: 'reply', call, reply })).toMatchObject([{ type: 'done', version: 7 }, {}, {}]);
   });

@@ -32,7 +32,7 @@ export interface MemberPlan {
   readonly seeds: readonly string[];
 }
 
-/** The response of a member, by the type of the question. */
+/** The response of a member, by the type of the request. */
 export interface Answers {
   readonly ready: { readonly seed: string };
   readonly figures: MemberFigures & {

@@ -4,11 +4,11 @@ import { RaftNetwork } from '@grp/raft';
 import { nodeAead, openNetwork, sealStreams } from '@grp/transport-udp';
 import { afterEach, expect, test } from 'vitest';
 import type { RaftContext } from '../src/options/options.ts';
-import { askNode } from '../src/raft/questions.ts';
+import { askNode } from '../src/raft/rpc.ts';
 import { RaftHost } from '../src/raft/raft-host.ts';
 
 const clock = systemClock();
-const question = { ask: 'server', group: 'chat' } as const;
+const request = { ask: 'server', group: 'chat' } as const;
 const ends: (() => void | Promise<void>)[] = [];
 afterEach(async () => {
   for (const end of ends.splice(0).toReversed()) await end();
@@ -32,7 +32,7 @@ async function ask(address: string, seal: (streams: Streams) => Streams): Promis
   const network = await openNetwork({ bind: '127.0.0.1:0' });
   ends.push(() => network.close());
   const { requests } = new RaftNetwork({ streams: seal(network.streams), clock, logger: silentLogger });
-  const answer = askNode(requests, address, question, 2_000);
+  const answer = askNode(requests, address, request, 2_000);
   return answer.then(
     (facts) => facts.node,
     (cause: { readonly code: string }) => cause.code,
@@ -45,7 +45,7 @@ const sealed =
   (streams: Streams): Streams =>
     sealStreams({ streams, keyring: keyringOf(byte) });
 
-test('a node that has a key and no data directory answers questions only to holders of the key', async () => {
+test('a node that has a key and no data directory answers requests only to holders of the key', async () => {
   const address = await node(keyringOf(1));
   expect(await ask(address, sealed(1))).toBe('ann');
   expect(await ask(address, plain)).toBe('RAFT_PEER_SILENT');

@@ -3,7 +3,7 @@
 //   npm run bench -- replica-check [--seconds 30] [--keys 50000] [--control]
 //
 // Three servers run in this process. The same group writes in short turns with and without the digests of its outcomes, so
-// that noise hits both sides alike. The questions between the servers and the digest of the whole state come by the clock, not
+// that noise hits both sides alike. The requests between the servers and the digest of the whole state come by the clock, not
 // with a write, so each is measured alone and spread over the writes of its period. With --control, both sides are without
 // digests, which shows the noise. Exit code 8: the cost may be above 5 %.
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -52,13 +52,13 @@ ReplicaConsistency.prototype.watch = function (this: ReplicaConsistency, machine
   };
 };
 
-/** The questions about outcomes so far, and a function that repeats the last one. */
-const questions = { count: 0, repeat: async (): Promise<unknown> => undefined };
+/** The requests about outcomes so far, and a function that repeats the last one. */
+const requests = { count: 0, repeat: async (): Promise<unknown> => undefined };
 const ask = Object.getOwnPropertyDescriptor(PeerRequests.prototype, 'ask')?.value as PeerRequests['ask'];
 PeerRequests.prototype.ask = function (this: PeerRequests, ...given) {
   if (Buffer.from(given[1]).includes('"outcomes"')) {
-    questions.count++;
-    questions.repeat = () => ask.apply(this, given);
+    requests.count++;
+    requests.repeat = () => ask.apply(this, given);
   }
   return ask.apply(this, given);
 };
@@ -137,7 +137,7 @@ async function measure(what: string, open: (folder: string) => Promise<Group>): 
 
   // In the order A B B A, a steady drift cancels. Which side is A changes, too.
   const [shares, turnsUs]: [number[], number[]] = [[], []];
-  const before = { at: performance.now(), us: cpuUs(), questions: questions.count };
+  const before = { at: performance.now(), us: cpuUs(), requests: requests.count };
   while (shares.length < roundsMin || performance.now() - before.at < 1_000 * Number(values.seconds)) {
     const us = { with: 0, without: 0 };
     for (const isOuter of [true, false, false, true]) {
@@ -149,10 +149,10 @@ async function measure(what: string, open: (folder: string) => Promise<Group>): 
   }
   const seconds = (performance.now() - before.at) / 1_000;
   const usPerSecond = (cpuUs() - before.us) / seconds;
-  const questionsPerSecond = (questions.count - before.questions) / seconds;
+  const requestsPerSecond = (requests.count - before.requests) / seconds;
 
   await writeTurn(group, true);
-  const questionsShare = (questionsPerSecond * (await cpuOf(300, questions.repeat))) / usPerSecond;
+  const requestsShare = (requestsPerSecond * (await cpuOf(300, requests.repeat))) / usPerSecond;
   const stateUs = await cpuOf(2, async () => {
     if ((await overseers[0]?.check.verify())?.isEqual !== true) throw new Error('the replicas were not found equal');
   });
@@ -161,14 +161,14 @@ async function measure(what: string, open: (folder: string) => Promise<Group>): 
   rmSync(folder, { recursive: true });
 
   const [least, middle, most] = withInterval(shares);
-  const rest = questionsShare + stateShare;
+  const rest = requestsShare + stateShare;
   if (most + rest > 0.05) process.exitCode = 8;
   return [
     what,
     `${(median(turnsUs) / turnWrites).toFixed(1)} µs`,
     `${2 * shares.length}`,
     percent(middle),
-    `${percent(questionsShare)} (${((questionsShare * usPerSecond) / 1_000).toFixed(1)} ms/s)`,
+    `${percent(requestsShare)} (${((requestsShare * usPerSecond) / 1_000).toFixed(1)} ms/s)`,
     `${percent(stateShare)} (${(stateUs / 1_000).toFixed(0)} ms)`,
     `${percent(middle + rest)} (${percent(least + rest)} to ${percent(most + rest)})`,
   ];

@@ -17,7 +17,7 @@ import { post } from './support/http-client.ts';
 import { isReady, raftStatusOf, startNode, untilReady } from './support/raft-nodes.ts';
 import { seedOf } from './support/real-nodes.ts';
 
-/** A server of the chat with an empty log. It answers questions with these fields, as an earlier release does. */
+/** A server of the chat with an empty log. It answers requests with these fields, as an earlier release does. */
 async function earlierServer(id: string, folder: string, fields: object) {
   const [clock, disk, sockets] = [systemClock(), nodeDisk(folder), await openNetwork({ bind: '127.0.0.1:0' })];
   const network = new RaftNetwork({ streams: sockets.streams, clock, logger: silentLogger });

@@ -102,7 +102,7 @@ test('without a key, a token protects the status, and without both only the log 
   expect(await ask(`${self}/history?kind=log`)).toMatchObject({ reach: 'denied' });
 });
 
-test('a question without an end is cut off at its limit', async () => {
+test('a request without an end is cut off at its limit', async () => {
   const socket = connect((await started({})).status().ports.swim as number, '127.0.0.1');
   socket.on('error', () => {});
   socket.write(`\u00FEgrp status 1\n{${' '.repeat(3_000)}`, 'latin1');

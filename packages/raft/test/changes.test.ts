@@ -38,7 +38,7 @@ test('after a transfer, the new leader is told to stay, because it may have won 
   let leader = 'c';
   const status = () => ({ role: leader === 'c' ? 'leader' : 'follower', id: 'c', leader });
   const raft = { status, transfer: async () => Boolean((leader = 'b')) };
-  const ask = async (address: string, question: object) => asked.push(address, question);
+  const ask = async (address: string, request: object) => asked.push(address, request);
   const server = { raft, ask, wireName: 'kv', addressOf: (id: string) => `${id}:1` } as unknown as ChangingServer;
   expect(await transferHere(server, undefined)).toEqual({ status: { from: 'c', leader: 'b' } });
   expect(asked).toEqual(['b:1', { ask: 'transfer', group: 'kv', to: 'b' }]);

@@ -68,14 +68,14 @@ function wantingNodes({ seed, count, expect: expected, rules = {} }: Setting, ch
           clock,
           peers: () => peers,
           save: (memory) => save(host, memory),
-          ask: async (to, question) => {
-            const answer = await requests.ask(to.address, encode(question), 1_000).catch(() => undefined);
+          ask: async (to, request) => {
+            const answer = await requests.ask(to.address, encode(request), 1_000).catch(() => undefined);
             return answer === undefined ? undefined : decode(answer);
           },
         },
         { self, expect: expected, random, memory, rules },
       );
-      requests.answer = async (question) => encode(await founding.answer(decode(question)));
+      requests.answer = async (request) => encode(await founding.answer(decode(request)));
       const app: App = { founding, result: undefined };
       void founding.result.then((result) => {
         app.result = result.type;
@@ -253,7 +253,7 @@ test.each<[mistake: string, rules: Partial<FoundingRules>, how: Parameters<typeo
   expect((await tornApart(rules, how)).join(' ')).toMatch(/is in the group of n\d, and n\d in that of n\d/);
 });
 
-test('a node that answers slowly gets one question at a time', async () => {
+test('a node that answers slowly gets one request at a time', async () => {
   let [open, openMax, count] = [0, 0, 0];
   const world = createWorld({
     seed: 1,

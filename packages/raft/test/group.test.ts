@@ -265,7 +265,7 @@ test('a listed server does not take the verdict of a starting server for that of
     { type: 'look', listedCount: 2 },
     { type: 'observed', status: undefined, surroundings: { contacts: ['b:1'], members: [], announced: [] } },
     { type: 'answered', from: 'b:1', answer: { ...b('starting'), hasRemovedYou: false, hasYou: false } },
-    { type: 'asked', question: { from: b('member') } },
+    { type: 'asked', request: { from: b('member') } },
   ];
   for (const input of inputs) machine.step([input], 0);
   expect(listedBeginning(machine.state)).toBe('first-voter');
@@ -277,7 +277,7 @@ test('a server keeps facts about a limited number of addresses', () => {
   const machine = newMachine();
   const from = (index: number) => ({ node: `n${index}`, id: null, peer: `n${index}:1`, wantsIn: false });
   machine.step(
-    Array.from({ length: peersMax + 1 }, (_, index) => ({ type: 'asked', question: { from: from(index) } })),
+    Array.from({ length: peersMax + 1 }, (_, index) => ({ type: 'asked', request: { from: from(index) } })),
     0,
   );
   expect(machine.state.peers.size).toBe(peersMax);

@@ -101,9 +101,9 @@ describe('a server', () => {
 
     expect(strangersAfter({ type: 'survey' }, 1)).toEqual([]);
     expect(strangersAfter({ type: 'saved', memory: { groupId: final } }, 2)).toEqual([]);
-    expect(strangersAfter(answered, 3)).toEqual([]); // to the question of the survey
-    const question = { from: { ...facts, peer: 'new:1' }, isInvited: true };
-    expect(strangersAfter({ type: 'asked', question }, 4)).toEqual(['new:1']);
+    expect(strangersAfter(answered, 3)).toEqual([]); // to the request of the survey
+    const request = { from: { ...facts, peer: 'new:1' }, isInvited: true };
+    expect(strangersAfter({ type: 'asked', request }, 4)).toEqual(['new:1']);
     expect(strangersAfter(answered, 5)).toEqual(['b:1', 'new:1']);
   });
 

@@ -1,4 +1,4 @@
-// While a leader has a lease, its state machine is read without a question. So no other server may lead at that time.
+// While a leader has a lease, its state machine is read without a request. So no other server may lead at that time.
 import { expect, test } from 'vitest';
 import { Script, type Flying } from './support/script.ts';
 
@@ -21,7 +21,7 @@ function isLeasedBesideAnother(script: Script): boolean {
   return script.isLeased('n3');
 }
 
-test('the state machine may be read without a question on a leader, until its lease ends or it hands over', () => {
+test('the state machine may be read without a request on a leader, until its lease ends or it hands over', () => {
   const script = ledByN3();
   expect(three.filter((id) => script.isLeased(id))).toEqual(['n3']);
   for (let ms = 0; ms < 200; ms++) script.pass(1, ['n3']); // it hears nobody

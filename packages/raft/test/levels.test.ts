@@ -69,8 +69,8 @@ function serverWith(peers: Record<string, Release | undefined>, { marked = 1, ro
       },
       remove: () => void steps.push(`mark ${(world.marked = 1)}`),
     },
-    async ask(id, question) {
-      if (question.level !== undefined) steps.push(`tell ${id} ${question.level}`);
+    async ask(id, request) {
+      if (request.level !== undefined) steps.push(`tell ${id} ${request.level}`);
       const release = peers[id];
       if (release === undefined) throw new Error('no answer');
       return { id, ...releases[release] };

@@ -1,4 +1,4 @@
-// Questions between nodes, on the simulator's network.
+// Requests between nodes, on the simulator's network.
 import { FrameReader } from '@grp/core/wire';
 import { frameBytesMax } from '../src/network/frames.ts';
 import type { ByteStream } from '@grp/core';
@@ -10,7 +10,7 @@ import { requestBytesMax } from '../src/network/peer-requests.ts';
 const port = 7_950;
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 
-/** Two nodes; a stream that is no question is refused as the network of raft refuses it. */
+/** Two nodes; a stream that is no request is refused as the network of raft refuses it. */
 function pair(): World<PeerRequests> {
   return createWorld<PeerRequests>({
     seed: 1,
@@ -50,16 +50,16 @@ async function settled<Value>(world: World<PeerRequests>, promise: Promise<Value
   return promise;
 }
 
-test('a question gets the answer of the node that listens there', async () => {
+test('a request gets the answer of the node that listens there', async () => {
   const world = pair();
-  world.node('bob').answer = (question) => text(`${new TextDecoder().decode(question)}? yes`);
+  world.node('bob').answer = (request) => text(`${new TextDecoder().decode(request)}? yes`);
   const answer = await settled(world, world.node('ann').ask(world.address('bob', port), text('is it raining')));
   expect(new TextDecoder().decode(answer)).toBe('is it raining? yes');
 });
 
-test('questions one after the other share a stream, until it was idle for ten seconds or the other node ends it', async () => {
+test('requests one after the other share a stream, until it was idle for ten seconds or the other node ends it', async () => {
   const world = pair();
-  world.node('bob').answer = (question) => question;
+  world.node('bob').answer = (request) => request;
   const ask = async (value: string) => {
     const answer = await settled(world, world.node('ann').ask(world.address('bob', port), text(value)));
     expect(answer).toEqual(text(value));
@@ -73,7 +73,7 @@ test('questions one after the other share a stream, until it was idle for ten se
   expect(acceptedCount).toBe(2);
   world.crash('bob');
   world.restart('bob');
-  world.node('bob').answer = (question) => question;
+  world.node('bob').answer = (request) => request;
   await world.run(1_000);
   await ask('5');
   expect(acceptedCount).toBe(3);
@@ -82,19 +82,19 @@ test('questions one after the other share a stream, until it was idle for ten se
 test('after a power cut, a node answers on a new stream', async () => {
   const world = pair();
   const ask = () => settled(world, world.node('ann').ask(world.address('bob', port), text('x')));
-  world.node('bob').answer = (question) => question;
+  world.node('bob').answer = (request) => request;
   await ask();
   await world.run(10);
   world.crash('bob', 'host');
   await world.run(1_000);
   world.restart('bob');
-  world.node('bob').answer = (question) => question;
+  world.node('bob').answer = (request) => request;
   acceptedCount = 0;
   expect(await ask()).toEqual(text('x'));
   expect(acceptedCount).toBe(1);
 });
 
-test('a node that answers no questions can be told from an address where nobody listens', async () => {
+test('a node that answers no requests can be told from an address where nobody listens', async () => {
   const world = pair();
   const ask = async (to: string) => {
     const failure = await settled(world, world.node('ann').ask(to, text('x'))).catch((cause: unknown) => cause);
@@ -118,7 +118,7 @@ test('an answer that does not come in time, throws or is too long is a failure',
   await expect(ask()).rejects.toMatchObject({ code: 'RAFT_PEER_SILENT' });
 });
 
-test('at most 256 questions are answered at a time', async () => {
+test('at most 256 requests are answered at a time', async () => {
   const world = pair();
   let begun = 0;
   world.node('bob').answer = () => {
@@ -138,14 +138,14 @@ test('at most 256 questions are answered at a time', async () => {
 test.each([
   [8, 0],
   [11, 3],
-])('%i questions at a time need %i new streams when they are asked again', async (count, more) => {
+])('%i requests at a time need %i new streams when they are asked again', async (count, more) => {
   const world = pair();
-  world.node('bob').answer = (question) => question;
-  const questions = Array.from({ length: count }, (_, index) => text(`${index}`));
+  world.node('bob').answer = (request) => request;
+  const requests = Array.from({ length: count }, (_, index) => text(`${index}`));
   for (const expected of [count, more]) {
     acceptedCount = 0;
-    const asked = questions.map((question) => world.node('ann').ask(world.address('bob', port), question));
-    expect(await settled(world, Promise.all(asked))).toEqual(questions);
+    const asked = requests.map((request) => world.node('ann').ask(world.address('bob', port), request));
+    expect(await settled(world, Promise.all(asked))).toEqual(requests);
     await world.run(10);
     expect(acceptedCount).toBe(expected);
   }
@@ -158,7 +158,7 @@ test.each([
   const world = pair();
   const ask = (value: string) =>
     settled(world, world.node('ann').ask(world.address('bob', port), text(value), 300, true));
-  world.node('bob').answer = (question) => question;
+  world.node('bob').answer = (request) => request;
   acceptedCount = 0;
   await ask('first');
   await world.run(10);
@@ -173,12 +173,12 @@ test.each([
   expect(acceptedCount).toBe(streams);
 });
 
-test('a stream that opens too late carries the next question, and not the one that has failed', async () => {
+test('a stream that opens too late carries the next request, and not the one that has failed', async () => {
   const world = pair();
   const ask = (value: string) =>
     settled(world, world.node('ann').ask(world.address('bob', port), text(value), 300, true));
   const heard: string[] = [];
-  world.node('bob').answer = (question) => (heard.push(new TextDecoder().decode(question)), question);
+  world.node('bob').answer = (request) => (heard.push(new TextDecoder().decode(request)), request);
   acceptedCount = 0;
 
   world.network.partition(['ann'], ['bob']);
@@ -191,11 +191,11 @@ test('a stream that opens too late carries the next question, and not the one th
   expect([heard, acceptedCount]).toEqual([['next'], 1]);
 });
 
-test('a question that is no poll does not arrive after its timeout', async () => {
+test('a request that is no poll does not arrive after its timeout', async () => {
   const world = pair();
   const ask = (value: string) => settled(world, world.node('ann').ask(world.address('bob', port), text(value), 300));
   const heard: string[] = [];
-  world.node('bob').answer = (question) => (heard.push(new TextDecoder().decode(question)), question);
+  world.node('bob').answer = (request) => (heard.push(new TextDecoder().decode(request)), request);
   await ask('add');
   await world.run(10);
 

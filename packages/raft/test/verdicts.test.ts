@@ -31,7 +31,7 @@ test
       { advice: () => ({ action: 'wait', node: null }) },
     ],
     ['the advice gives up a disk', 'stop', 'stop', 'advice', { advice: (one) => ({ ...one, action: 'set-aside' }) }],
-  ])('the checks notice it if %s, and only then', async (_, trouble, question, checker, planted) => {
+  ])('the checks notice it if %s, and only then', async (_, trouble, action, checker, planted) => {
   const checkersWith = async (mistakes: Mistakes): Promise<readonly string[]> => {
     const operator = new Operator(2, mistakes);
     await operator.found('expect');
@@ -39,7 +39,7 @@ test
     await operator.untilWritten();
     await operator.world.run(2_000);
     await troubles[trouble](operator, 'n3');
-    await actOnVerdict(operator, question, 'n2');
+    await actOnVerdict(operator, action, 'n2');
     return operator.violations.map((violation) => violation.checker);
   };
   expect(await checkersWith(planted)).toContain(checker);

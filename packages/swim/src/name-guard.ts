@@ -34,7 +34,7 @@ export function onOwnName(swim: SwimState, facts: MemberFacts): void {
   }
 }
 
-/** The end of an exchange. False: it was not the question to the rival. */
+/** The end of an exchange. False: it was not the request to the rival. */
 export function onRivalReply(swim: SwimState, ticket: number, outcome: StreamMessage | string): boolean {
   const rival = swim.rival;
   if (rival === undefined || rival.ticket !== ticket) return false;

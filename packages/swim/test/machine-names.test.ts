@@ -72,7 +72,7 @@ describe('one name, one living node', () => {
     expect(solo.status('a')).toBe('left@10');
   });
 
-  test('an earlier run at this very address is superseded at once, without a question', () => {
+  test('an earlier run at this very address is superseded at once, without a request', () => {
     const solo = joining(node('a', { startedAt: epochMs - 60_000, incarnation: 500 }));
     expect(solo.takeStory()).toEqual([
       '0 dial b: push-pull [a alive@10] within 10000',

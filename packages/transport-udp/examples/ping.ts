@@ -1,4 +1,4 @@
-// One socket repeats its question until the other one responds, although half of its datagrams are lost.
+// One socket repeats its request until the other one responds, although half of its datagrams are lost.
 import { openUdp } from '@grp/transport-udp';
 
 const server = await openUdp({ bind: '127.0.0.1:0' }); // port 0: a free port

@@ -37,7 +37,7 @@ export interface HostAddress {
   readonly cidr: string | null;
 }
 
-/** As `networkInterfaces` of Node.js. Empty: a sandbox forbids this question. */
+/** As `networkInterfaces` of Node.js. Empty: a sandbox forbids this query. */
 export function systemInterfaces(read = networkInterfaces): ReturnType<HostFacts['interfaces']> {
   try {
     return read();

@@ -65,7 +65,7 @@ export function createChatAccess({ servers, local, tls, vouch, clock }: ChatAcce
       const client = as(session);
       const name = await client.whoAmI({ timeoutMs: whoAmITimeoutMs }).catch(async (cause: unknown) => {
         if ((cause as { readonly code?: unknown }).code !== 'CHAT_UNREACHABLE') throw cause;
-        // During an upgrade, there may be only servers of older releases, which do not know this question.
+        // During an upgrade, there may be only servers of older releases, which do not know this request.
         await client.users(session.name, changeOptions);
         return session.name;
       });

@@ -70,8 +70,8 @@ export interface Topic {
 }
 
 /** @param isKnown whether the manual has a term */
-export function topicsOf(question: string, isKnown: (term: string) => boolean): readonly Topic[] {
-  const words = wordsOf(question).flatMap((word) => (isKnown(stemOf(word)) ? word : partsOf(word)));
+export function topicsOf(query: string, isKnown: (term: string) => boolean): readonly Topic[] {
+  const words = wordsOf(query).flatMap((word) => (isKnown(stemOf(word)) ? word : partsOf(word)));
   const hasOnlyStopWords = words.every(isStopWord);
   const topics: Topic[] = [];
   let phraseEnd = 0;

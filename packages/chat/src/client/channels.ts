@@ -38,7 +38,7 @@ import { trailers, visitorHeader } from '../server/status.ts';
 export type ConverseStream = ClientDuplexStream<ConverseRequest, ConverseResponse>;
 
 /** A request for one server. Missing fields are empty. */
-export interface Question<Name extends MethodName> {
+export interface UnaryRequest<Name extends MethodName> {
   readonly server: string;
   readonly method: Name;
   readonly request: Partial<RequestOf<Name>>;
@@ -88,7 +88,7 @@ export class Channels {
 
   /** Sends a request to one server. If another server may succeed, the result is a setback. Other errors are thrown. */
   async unary<Name extends MethodName>(
-    { server, method, request, token, visitor }: Question<Name>,
+    { server, method, request, token, visitor }: UnaryRequest<Name>,
     { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal },
   ): Promise<ResponseOf<Name> | Setback> {
     const connection = this.#connection(server);

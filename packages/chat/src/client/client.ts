@@ -580,8 +580,8 @@ export class ChatClient {
         : errorAfter(timeoutMs)(givenUp);
     return callServers<ResponseOf<Name>>(
       async (server, over) => {
-        const question = { server, method, request, token, visitor: this.#visitor };
-        const answer = await this.#shared.channels.unary(question, { timeoutMs: attemptMs, signal: over });
+        const call = { server, method, request, token, visitor: this.#visitor };
+        const answer = await this.#shared.channels.unary(call, { timeoutMs: attemptMs, signal: over });
         if (!isSetback(answer) || answer.outcome === 'refused') this.#shared.directory.reached(server);
         if (isSetback(answer) && answer.isCause === true) lackOfUpgrade = answer.problem;
         return answer;

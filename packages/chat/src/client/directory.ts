@@ -62,9 +62,9 @@ export class Directory {
     const { signal } = this.#isOver;
     if (signal.aborted) return true;
     this.#refreshedAt = clock.now();
-    const question = { server, method: 'listServers', request: {}, token: undefined } as const;
-    const answer = await channels.unary(question, { timeoutMs: attemptMs, signal }).catch(() => undefined);
-    // Servers of older versions refuse the question.
+    const call = { server, method: 'listServers', request: {}, token: undefined } as const;
+    const answer = await channels.unary(call, { timeoutMs: attemptMs, signal }).catch(() => undefined);
+    // Servers of older versions refuse the request.
     if (isSetback(answer)) return answer.outcome === 'refused';
     if (answer !== undefined) this.servers.learn(answer.servers);
     return true;

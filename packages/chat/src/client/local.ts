@@ -13,7 +13,7 @@ import {
   type ResponseOf,
 } from '../messages.ts';
 import type { LocalChat } from '../ports.ts';
-import { setbackOrError, type Channels, type ConverseStream, type Question } from './channels.ts';
+import { setbackOrError, type Channels, type ConverseStream, type UnaryRequest } from './channels.ts';
 
 /** How a client reaches the servers. */
 export type Ways = Pick<Channels, 'unary' | 'converse' | 'close'>;
@@ -21,7 +21,7 @@ export type Ways = Pick<Channels, 'unary' | 'converse' | 'close'>;
 /** Asks the local server while it is ready, whichever server the client has chosen. Otherwise, it uses the network. */
 export function localFirst(local: LocalChat, network: Ways): Ways {
   return {
-    unary: (question, wait) => (local.isReady() ? ask(local, question, wait) : network.unary(question, wait)),
+    unary: (call, wait) => (local.isReady() ? ask(local, call, wait) : network.unary(call, wait)),
     converse: async (server, token) => (local.isReady() ? converse(local, token) : network.converse(server, token)),
     close: () => network.close(),
   };
@@ -29,7 +29,7 @@ export function localFirst(local: LocalChat, network: Ways): Ways {
 
 async function ask<Name extends MethodName>(
   local: LocalChat,
-  { method, request, token, visitor }: Question<Name>,
+  { method, request, token, visitor }: UnaryRequest<Name>,
   { signal }: { readonly signal: AbortSignal },
 ): Promise<ResponseOf<Name> | Setback> {
   const [, asked, answered] = methods[method] as unknown as readonly [

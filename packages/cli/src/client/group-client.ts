@@ -112,11 +112,11 @@ export class GroupClient {
   }
 
   /**
-   * The response of the first node that succeeds. @param question must use the given client once
+   * The response of the first node that succeeds. @param send must use the given client once
    * @throws GrpError the error of a node that refuses, or after `timeoutMs` the last error
    */
   async ask<Document extends object>(
-    question: (client: NodeClient, signal: AbortSignal) => Promise<Document>,
+    send: (client: NodeClient, signal: AbortSignal) => Promise<Document>,
     { isRepeatable, timeoutMs, group }: GroupRequest,
   ): Promise<Document> {
     let last: unknown;
@@ -125,7 +125,7 @@ export class GroupClient {
     const attempt = async (server: string, signal: AbortSignal): Promise<Document | Setback> => {
       const client = this.#at(server);
       try {
-        return await question(client, signal);
+        return await send(client, signal);
       } catch (cause) {
         last = signal.aborted ? last : cause;
         if (cause instanceof GrpError && cause.code === 'RAFT_NO_LEADER') noLeader = cause;

@@ -266,11 +266,11 @@ export abstract class GrpCommand extends Command {
   /** Sends a request to the leader of a Raft group, and follows it if it changes. */
   async askLeader<Document extends object>(
     flags: GlobalFlags,
-    question: (client: NodeClient) => Promise<Document>,
+    send: (client: NodeClient) => Promise<Document>,
     request: GroupRequest,
   ): Promise<Document> {
     const leader = await leadingNode(await this.servingClients(flags, hasRaft), request.group);
-    return new GroupClient([leader]).ask(question, request);
+    return new GroupClient([leader]).ask(send, request);
   }
 
   /** The user may have meant the stopped cluster in the directory, so this says which node responds instead. */

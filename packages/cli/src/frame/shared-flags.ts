@@ -124,7 +124,7 @@ const declared: Readonly<Record<string, Partial<Record<Effect, string>>>> = {
 };
 
 /**
- * These flags make a command remove more, or without a question. They count only on the command line, not even in the
+ * These flags make a command remove more, or without a prompt. They count only on the command line, not even in the
  * file of `--config`, where `recursive: true` may be meant for `dfs put`.
  */
 const typedOnly: Readonly<Record<string, readonly string[]>> = {

@@ -9,14 +9,14 @@ export interface S3Key {
 }
 
 /** A request of the AWS SDK: `GetObject` stands for its `GetObjectCommand`. */
-export interface S3Question {
+export interface S3Request {
   readonly s3: string;
   readonly input: object;
   readonly key: S3Key;
 }
 
 /** Sends one request. Content comes as its length and digest; a refusal as its code. */
-export async function askS3(endpoint: string, { s3, input, key }: S3Question): Promise<Record<string, unknown>> {
+export async function askS3(endpoint: string, { s3, input, key }: S3Request): Promise<Record<string, unknown>> {
   const credentials = { accessKeyId: key.id, secretAccessKey: key.secret };
   const client = new sdk.S3Client({ endpoint, region: 'us-east-1', forcePathStyle: true, credentials });
   const Command = Reflect.get(sdk, `${s3}Command`) as typeof sdk.GetObjectCommand;
@@ -35,21 +35,21 @@ export async function askS3(endpoint: string, { s3, input, key }: S3Question): P
   }
 }
 
-/** Stores objects of every kind. `snapshot` is called in the middle. Returns the questions about them. */
+/** Stores objects of every kind. `snapshot` is called in the middle. Returns the requests about them. */
 export async function writeObjects(ports: {
   readonly endpoint: string;
   readonly grp: (argv: readonly string[]) => Promise<Readonly<Record<string, unknown>>>;
   readonly snapshot: () => Promise<unknown>;
   readonly patterned: (length: number, seed: string) => Buffer;
-}): Promise<readonly S3Question[]> {
+}): Promise<readonly S3Request[]> {
   const { endpoint, grp, snapshot, patterned } = ports;
   const keyOf = async (user: string): Promise<S3Key> => {
     const { id, secret } = await grp(['dfs', 'key', user]);
     return { id: String(id), secret: String(secret) };
   };
   const [ann, bob, eve, revoked] = [await keyOf('ann'), await keyOf('bob'), await keyOf('eve'), await keyOf('ann')];
-  const questions: S3Question[] = [];
-  const later = (s3: string, input: object, key = ann): void => void questions.push({ s3, input, key });
+  const requests: S3Request[] = [];
+  const later = (s3: string, input: object, key = ann): void => void requests.push({ s3, input, key });
   const send = async (s3: string, input: object): Promise<Record<string, unknown>> => {
     const answer = await askS3(endpoint, { s3, input, key: ann });
     if ('refused' in answer) throw new Error(`${s3}: ${String(answer['refused'])}`);
@@ -89,5 +89,5 @@ export async function writeObjects(ports: {
   }
   await grp(['dfs', 'revoke', revoked.id]);
   later('ListBuckets', {});
-  return questions;
+  return requests;
 }

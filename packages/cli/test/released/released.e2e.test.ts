@@ -11,7 +11,7 @@ import { runGrp } from '../support/process.ts';
 import { grp } from '../support/run.ts';
 import { unpackFolder } from './archive.ts';
 import { changedFields, readFields, type Fields } from './fields.ts';
-import { ask, differences, type Account, type Asked, type Document, type Recorded } from './questions.ts';
+import { ask, differences, type Account, type Asked, type Document, type Recorded } from './requests.ts';
 
 const releases = globSync('*.tar.br', { cwd: import.meta.dirname })
   .map((file) => basename(file, '.tar.br'))
@@ -79,21 +79,21 @@ describe.each(releases)('the data folders of three nodes of release %s', (releas
   afterAll(remove);
 
   test('open, and hold every message, value, version and byte', async ({ task }) => {
-    // The questions mark messages as read, so a second try needs the folders anew.
+    // The requests mark messages as read, so a second try needs the folders anew.
     if (task.result?.retryCount) await remove().then(start);
     const http = (await readState(folder))?.nodes[0]?.http ?? '';
     const asked = askedIn(folder, http);
     const found: string[] = [];
     const loggedIn = new Set<string | undefined>();
-    for (const question of recorded) {
-      // A login takes longer than most questions, so each account has only one.
-      const account = 'account' in question ? question.account : undefined;
-      const isKnown = 'argv' in question && account !== undefined && loggedIn.has(account);
-      const asIs = isKnown ? { ...question, argv: [...question.argv, '--as', account], account: undefined } : question;
+    for (const read of recorded) {
+      // A login takes longer than most requests, so each account has only one.
+      const account = 'account' in read ? read.account : undefined;
+      const isKnown = 'argv' in read && account !== undefined && loggedIn.has(account);
+      const asIs = isKnown ? { ...read, argv: [...read.argv, '--as', account], account: undefined } : read;
       loggedIn.add(account);
       const answer = await ask(asked, asIs, accounts).catch((cause: unknown) => ({ failed: String(cause) }));
-      const what = JSON.stringify({ ...question, answer: undefined, key: undefined });
-      for (const difference of differences(expectedResponse(question, recorded, release), answer))
+      const what = JSON.stringify({ ...read, answer: undefined, key: undefined });
+      for (const difference of differences(expectedResponse(read, recorded, release), answer))
         found.push(`${what}: ${difference}`);
     }
     expect(found).toEqual([]);

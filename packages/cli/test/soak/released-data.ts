@@ -23,7 +23,7 @@ import { waitFor } from '../../src/frame/wait.ts';
 import { packFolder } from '../released/archive.ts';
 import { readFields } from '../released/fields.ts';
 import { writeObjects } from '../released/objects.ts';
-import { logIn, ask, s3Of, type Document, type Question, type Recorded } from '../released/questions.ts';
+import { logIn, ask, s3Of, type Document, type ReadRequest, type Recorded } from '../released/requests.ts';
 
 /** Those of `ann`, `bob` and `eve` stay. */
 const accounts = [
@@ -169,8 +169,8 @@ try {
   await packFolder(folder, `${target}.tar.br`);
   await start();
   const recorded: Recorded[] = [];
-  for (const question of aboutObjects ? [...aboutObjects, { argv: ['dfs', 'keys'] }] : await questions())
-    recorded.push({ ...question, answer: await ask(cluster, question, accounts) });
+  for (const request of aboutObjects ? [...aboutObjects, { argv: ['dfs', 'keys'] }] : await readRequests())
+    recorded.push({ ...request, answer: await ask(cluster, request, accounts) });
   const fields = await readFields(http);
   writeFileSync(`${target}.json`, `${JSON.stringify({ roles, accounts, recorded, fields }, undefined, 2)}\n`);
   process.stdout.write(`${JSON.stringify({ archive: `${target}.tar.br`, answers: recorded.length })}\n`);
@@ -305,8 +305,8 @@ async function writeAll(): Promise<void> {
 }
 
 /** The tracker first: it forgets a group some time after its last member is lost. */
-async function questions(): Promise<readonly Question[]> {
-  const contents: Question[] = [];
+async function readRequests(): Promise<readonly ReadRequest[]> {
+  const contents: ReadRequest[] = [];
   for (const name of new Set([...fileChanges, ...lastFiles].map(([one]) => one))) {
     const { versions } = (await grp(['dfs', 'versions', name])) as {
       readonly versions: readonly { readonly version: number; readonly deleted?: boolean }[];

@@ -1,11 +1,11 @@
-import type { WorkerAnswers, WorkerQuestion, WorkerReply } from '../../src/lab/simulation.ts';
+import type { WorkerAnswers, WorkerRequest, WorkerReply } from '../../src/lab/simulation.ts';
 
 /**
- * Sends a question to the simulator, which runs in a worker.
+ * Sends a request to the simulator, which runs in a worker.
  * @throws Error with what went wrong there
  */
-export type Simulator = <Type extends WorkerQuestion['type']>(
-  question: Extract<WorkerQuestion, { readonly type: Type }>,
+export type Simulator = <Type extends WorkerRequest['type']>(
+  request: Extract<WorkerRequest, { readonly type: Type }>,
 ) => Promise<WorkerAnswers[Type]>;
 
 /** Starts the worker. */
@@ -19,12 +19,12 @@ export function createSimulator(): Simulator {
     if (problem === undefined) asked?.resolve(answer);
     else asked?.reject(new Error(problem));
   });
-  return <Type extends WorkerQuestion['type']>(question: Extract<WorkerQuestion, { readonly type: Type }>) => {
+  return <Type extends WorkerRequest['type']>(request: Extract<WorkerRequest, { readonly type: Type }>) => {
     const id = ++lastId;
     const asked = Promise.withResolvers<unknown>();
     waiting.set(id, asked);
     // oxlint-disable-next-line unicorn/require-post-message-target-origin -- that is for windows
-    worker.postMessage({ id, question });
+    worker.postMessage({ id, request });
     return asked.promise as Promise<WorkerAnswers[Type]>;
   };
 }

@@ -5,29 +5,29 @@ import {
   shrink,
   simulate,
   type WorkerAnswers,
-  type WorkerQuestion,
+  type WorkerRequest,
   type WorkerReply,
 } from '../../src/lab/simulation.ts';
 
 const catalogue = makeCatalogue();
 
-async function answer(question: WorkerQuestion): Promise<WorkerAnswers[keyof WorkerAnswers]> {
-  switch (question.type) {
+async function answer(request: WorkerRequest): Promise<WorkerAnswers[keyof WorkerAnswers]> {
+  switch (request.type) {
     case 'catalogue':
       return catalogue;
     case 'run':
-      return simulate(catalogue, question.request, () => performance.now());
+      return simulate(catalogue, request.request, () => performance.now());
     case 'shrink':
-      return shrink(question.request, question.checker);
+      return shrink(request.request, request.checker);
     default:
-      return readRecordings(question.files);
+      return readRecordings(request.files);
   }
 }
 
 // The simulator runs beside the page, so that a long run does not stop it.
-addEventListener('message', (event: MessageEvent<{ readonly id: number; readonly question: WorkerQuestion }>) => {
-  const { id, question } = event.data;
-  answer(question)
+addEventListener('message', (event: MessageEvent<{ readonly id: number; readonly request: WorkerRequest }>) => {
+  const { id, request } = event.data;
+  answer(request)
     .then(
       (given): WorkerReply => ({ id, answer: given }),
       (cause: unknown): WorkerReply => ({ id, problem: causeText(cause) }),

@@ -69,7 +69,7 @@ export class ChatStore {
   #visit = new AbortController();
   /** The open room is joined as soon as the list of rooms has it. To join any other would create it. */
   #wantsToJoin = false;
-  /** Numbers of the questions for the list of rooms, whose responses can overtake each other. */
+  /** Numbers of the requests for the list of rooms, whose responses can overtake each other. */
   readonly #looks = { asked: 0, taken: 0, failed: 0 };
   #isDelivering = false;
   #isLoading = false;

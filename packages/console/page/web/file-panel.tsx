@@ -174,7 +174,7 @@ export function Progress({ upload, label: name }: { readonly upload: Upload; rea
           </span>
         </>
       ) : (
-        <Question name={name} taken={taken} />
+        <ConflictPrompt name={name} taken={taken} />
       )}
       <button type="button" onClick={cancel} aria-label={`Cancel the upload of ${name}`}>
         Cancel
@@ -184,7 +184,13 @@ export function Progress({ upload, label: name }: { readonly upload: Upload; rea
 }
 
 /** Two people may have different files with the same name. */
-function Question({ name, taken: { author, answer } }: { readonly name: string; readonly taken: Taken }): JSX.Element {
+function ConflictPrompt({
+  name,
+  taken: { author, answer },
+}: {
+  readonly name: string;
+  readonly taken: Taken;
+}): JSX.Element {
   const whose = author === undefined ? 'it' : `${author}’s file`;
   return (
     <>

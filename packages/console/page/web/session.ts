@@ -42,10 +42,10 @@ export function createSession(page: SessionPage) {
   let hasEnded = false;
 
   /** Asks, and notes whether the node responds and whether the session still holds. @throws ApiError */
-  async function watched<Answer>(path: string, question: Question = {}): Promise<Answer> {
+  async function watched<Answer>(path: string, options: RequestOptions = {}): Promise<Answer> {
     const asking = session.peek();
     try {
-      const answer = await ask<Answer>(path, question, asking?.proof);
+      const answer = await ask<Answer>(path, options, asking?.proof);
       awaySince.value = undefined;
       return answer;
     } catch (cause) {
@@ -149,7 +149,7 @@ function watchNode({ move, isBound }: SessionPage, look: () => Promise<void>) {
 }
 
 /** Ends the session at the node. @throws ApiError the node does not respond, so the cookie is still there */
-async function deleteSession(send: (path: string, question: Question) => Promise<unknown>): Promise<void> {
+async function deleteSession(send: (path: string, options: RequestOptions) => Promise<unknown>): Promise<void> {
   await send('/api/session', { method: 'DELETE' }).catch((cause: ApiError) => {
     if (cause.code === away || cause.code === 'HTTP') throw cause;
   });
@@ -176,7 +176,7 @@ export const away = 'AWAY';
 /** A new leader is elected within a second; a request that waits longer has met a node that stands still. */
 const timeoutMs = 20_000;
 
-interface Question {
+interface RequestOptions {
   readonly method?: 'GET' | 'POST' | 'DELETE';
   readonly body?: object;
   /** Of the room for which a message is meant. */
@@ -190,7 +190,7 @@ interface Question {
  */
 async function ask<Answer>(
   path: string,
-  { method = 'GET', body, incarnation }: Question,
+  { method = 'GET', body, incarnation }: RequestOptions,
   proof?: string,
 ): Promise<Answer> {
   const headers = {

@@ -173,8 +173,8 @@ export function checksAt(
   });
 }
 
-/** The questions of the page to the simulator. */
-export type WorkerQuestion =
+/** The requests of the page to the simulator. */
+export type WorkerRequest =
   | { readonly type: 'catalogue' }
   | { readonly type: 'run'; readonly request: LabRequest }
   | { readonly type: 'shrink'; readonly request: LabRequest & { readonly plan: Plan }; readonly checker: string }

@@ -43,7 +43,7 @@ export function fileApi() {
       if (state.answer === undefined) return aborted(options.signal);
       return { name, version: 1, bytes: bytes.length, sha256: '0'.repeat(64), replicas: ['n1'] };
     },
-    remove: () => new Promise(() => {}), // in a pause between two questions
+    remove: () => new Promise(() => {}), // in a pause between two requests
     async request(_request: MetaRequest, signal) {
       return state.answer ?? (await aborted(signal as AbortSignal | undefined).catch(() => undefined));
     },

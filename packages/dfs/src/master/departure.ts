@@ -13,7 +13,7 @@ export const intents = ['stop', 'discard-disk', 'retire'] as const;
 /** What is planned for a server. */
 export type Intent = (typeof intents)[number];
 
-export interface DepartureQuestion {
+export interface DepartureRequest {
   readonly node: ServerId;
   readonly intent: Intent;
   /** The replicas of new files. */
@@ -27,15 +27,15 @@ const sampleBlobs = 256;
 const namesMax = 3;
 
 /** The versions that have too few replicas without a server. */
-export function departureOf(context: MasterContext, question: DepartureQuestion): Omit<Departure, 'isClosed'> {
+export function departureOf(context: MasterContext, request: DepartureRequest): Omit<Departure, 'isClosed'> {
   const { state, running } = context;
-  const { node, intent, speed } = question;
+  const { node, intent, speed } = request;
   const others = [...running.values()].filter(
     ({ id, isRetiring }) => id !== node && (intent === 'stop' || !isRetiring),
   );
   const total = { versions: 0, lastCopies: 0, corrupt: 0, bytes: 0, copies: 0, copyBytes: 0 };
   const names = new Set<string>();
-  let serversNeeded = intent === 'retire' ? writeQuorumOf(question.replicasDefault) : 0;
+  let serversNeeded = intent === 'retire' ? writeQuorumOf(request.replicasDefault) : 0;
   let isRepairable = true;
 
   for (const cohort of cohortsOf(context)) {

@@ -160,9 +160,9 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     if (intent === undefined)
       return context.reply(ticket, failed('DFS_REQUEST_INVALID', `the intent is not one of ${intents.join(', ')}`));
     const judge = (): Departure => {
-      const question = { node, intent, replicasDefault: this.#replicasDefault };
+      const request = { node, intent, replicasDefault: this.#replicasDefault };
       const isClosed = context.state.isCurrent(node, this.#closed.get(node) ?? 0);
-      return { ...departureOf(context, { ...question, speed: this.#repair.speed(context) }), isClosed };
+      return { ...departureOf(context, { ...request, speed: this.#repair.speed(context) }), isClosed };
     };
     const give = (departure: Departure): void =>
       context.reply(ticket, { kind: 'repair-status-reply', status: this.status(), departure });

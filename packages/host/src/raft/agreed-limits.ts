@@ -8,7 +8,7 @@ import { differing, LimitedState, limitsLevel, type LimitedParts, type Limits } 
 import { differenceWarning } from './group-reports.ts';
 import type { HostedGroup } from './hosted-group.ts';
 import { checksum, logFolder, readIdentity } from './identity.ts';
-import type { ServerFacts } from './questions.ts';
+import type { ServerFacts } from './rpc.ts';
 import type { RaftHost } from './raft-host.ts';
 import type { RoleContext } from '../roles/role.ts';
 

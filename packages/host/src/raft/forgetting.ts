@@ -4,7 +4,7 @@ import { reportAgeMaxMs } from '@grp/core/judgement';
 import { PeerRequests, wasConnected } from '@grp/raft/protocol';
 import { addressesOfRole, livingMembers } from '../roles/membership.ts';
 import type { Forgetting } from '../roles/running-role.ts';
-import { askNode } from './questions.ts';
+import { askNode } from './rpc.ts';
 import { RaftRequests } from './raft-requests.ts';
 import { groupsOf, serversOf, unseenRoles, type JudgedGroup, type Survey, type Witnesses } from './stop-check.ts';
 

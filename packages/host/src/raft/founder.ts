@@ -18,7 +18,7 @@ import { readOwnText, writeAtomically } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
 import { addressesOfRole } from '../roles/membership.ts';
 import type { RaftContext, ResolvedOptions } from '../options/options.ts';
-import { askNode } from './questions.ts';
+import { askNode } from './rpc.ts';
 
 const schema = 'grp.raft.founding/1';
 const fileBytesMax = 262_144;
@@ -110,11 +110,11 @@ export async function openFounder(
       return { id: name, bootstrap: { voters, addresses } };
     },
     /** Responds to another node that looks for the group. Undefined: this node cannot respond. */
-    async answer(question: FoundingQuestion, status: RaftStatus | undefined): Promise<FoundingAnswer | undefined> {
-      if (status === undefined) return founding?.answer(question);
+    async answer(request: FoundingQuestion, status: RaftStatus | undefined): Promise<FoundingAnswer | undefined> {
+      if (status === undefined) return founding?.answer(request);
       // A new server that has chosen its group is evidence that the group exists.
       const knowsGroup = status.configuration.voters.length > 0 || manager.finalId !== undefined;
-      return knowsGroup ? answerAsMember(question, memory) : undefined;
+      return knowsGroup ? answerAsMember(request, memory) : undefined;
     },
     stop: (): void => founding?.stop(),
   };

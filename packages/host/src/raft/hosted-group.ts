@@ -24,7 +24,7 @@ import {
 } from './group-readiness.ts';
 import { strangerWarning } from './group-reports.ts';
 import { logFolder, nodeFormat } from './identity.ts';
-import { askNode, type NodeQuestion, type ServerFacts } from './questions.ts';
+import { askNode, type NodeRequest, type ServerFacts } from './rpc.ts';
 import { beginSealed } from './sealing.ts';
 import { ownAddresses, ServerDirectory, type ServerAddresses } from './server-directory.ts';
 import { ServerShortcuts } from './server-shortcuts.ts';
@@ -242,20 +242,20 @@ export class HostedGroup extends ServerShortcuts {
     if (role === 'leader' && configuration.voters.length > 1) await this.raft.transfer(undefined, { isLasting: false });
   }
 
-  /** Sends a question to the node at `to`. @throws GrpError RAFT_PEER_SILENT */
-  ask<Question extends NodeQuestion>(to: string, question: Question, timeoutMs: number) {
-    return askNode(this.#network.requests, to, question, timeoutMs);
+  /** Sends a request to the node at `to`. @throws GrpError RAFT_PEER_SILENT */
+  ask<Request extends NodeRequest>(to: string, request: Request, timeoutMs: number) {
+    return askNode(this.#network.requests, to, request, timeoutMs);
   }
 
   /** Responds to another node with the facts of this server, and what it knows about the other one. */
-  factsFor(question: PeerQuestion): ServerFacts {
-    this.firstLimits?.heard((question.from as ServerFacts | undefined)?.firstLimits);
-    return this.server.factsFor(question) as ServerFacts;
+  factsFor(request: PeerQuestion): ServerFacts {
+    this.firstLimits?.heard((request.from as ServerFacts | undefined)?.firstLimits);
+    return this.server.factsFor(request) as ServerFacts;
   }
 
   /** Responds to nodes that look for this group. */
-  founding(question: FoundingQuestion) {
-    return this.#state.founder?.answer(question, this.server.status());
+  founding(request: FoundingQuestion) {
+    return this.#state.founder?.answer(request, this.server.status());
   }
 
   #newServer(stateMachine: StateMachine): ManagedServer {
@@ -268,9 +268,9 @@ export class HostedGroup extends ServerShortcuts {
         logger,
         network: this.#network,
         folder: this.#folder,
-        ask: async (to, question, timeoutMs) => {
-          const answer = await this.ask(to, question, timeoutMs);
-          if ('from' in question) this.firstLimits?.heard((answer as ServerFacts).firstLimits);
+        ask: async (to, request, timeoutMs) => {
+          const answer = await this.ask(to, request, timeoutMs);
+          if ('from' in request) this.firstLimits?.heard((answer as ServerFacts).firstLimits);
           return answer;
         },
         surroundings: () => ({

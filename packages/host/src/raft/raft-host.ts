@@ -21,7 +21,7 @@ import { recoveryError } from './backup.ts';
 import { followContacts, type Contacts } from './contacts.ts';
 import type { OpenOptions } from './group-options.ts';
 import { HostedGroup } from './hosted-group.ts';
-import { decodeQuestion } from './questions.ts';
+import { decodeRequest } from './rpc.ts';
 import { RaftRequests, raftStatus } from './raft-requests.ts';
 import { replicate, type ReplicatedMachine } from './replicate.ts';
 import { raftStreams } from './sealing.ts';
@@ -54,7 +54,7 @@ export class RaftHost {
     };
     const ports = { ...raftStreams({ ...sealing, streams: network.streams }), clock, logger, resolve };
     this.#network = recorder === undefined ? new RaftNetwork(ports) : new RecordedNetwork(ports, recorder);
-    this.#network.requests.answer = (question) => this.#answer(question);
+    this.#network.requests.answer = (request) => this.#answer(request);
     this.#contacts = followContacts(parts);
   }
 
@@ -133,21 +133,20 @@ export class RaftHost {
     addRaftMetrics(registry, () => this.groups.map(({ server }) => server), this.#network);
   }
 
-  /** Responds to a question of another node. @throws Error if it is not a question; then there is no response */
+  /** Responds to a request of another node. @throws Error if it is not a request; then there is no response */
   async #answer(bytes: Uint8Array): Promise<Uint8Array> {
-    const question = decodeQuestion(bytes);
-    if (question === undefined) throw new Error('that is no question of this version');
-    if (question.ask === 'forget')
-      return encodeAnswer((await this.#parts.forget?.(question.group, question.node)) ?? {});
+    const request = decodeRequest(bytes);
+    if (request === undefined) throw new Error('that is no question of this version');
+    if (request.ask === 'forget') return encodeAnswer((await this.#parts.forget?.(request.group, request.node)) ?? {});
     // A node that looks for its group does not know its lineage yet. One that sends its facts compares lineages itself.
-    const isForAny = question.ask === 'founding' || (question.ask === 'server' && question.from !== undefined);
-    const named = this.#groups.get(groupOfWire(question.group));
+    const isForAny = request.ask === 'founding' || (request.ask === 'server' && request.from !== undefined);
+    const named = this.#groups.get(groupOfWire(request.group));
     // A server without a log can join a group with any lineage.
-    const group = isForAny || named?.wireName === question.group || named?.isEmpty === true ? named : undefined;
-    if (question.ask === 'server') {
-      if (group !== undefined) return encodeAnswer(group.factsFor(question));
+    const group = isForAny || named?.wireName === request.group || named?.isEmpty === true ? named : undefined;
+    if (request.ask === 'server') {
+      if (group !== undefined) return encodeAnswer(group.factsFor(request));
       // A server that sends its facts stores the verdict permanently, so only the manager, which compares them, gives it.
-      const isSuperseded = named?.formerServers.includes(question.id ?? '') === true;
+      const isSuperseded = named?.formerServers.includes(request.id ?? '') === true;
       const nobody = { id: null, client: null, http: null, wantsIn: false, hasRemovedYou: false, isSuperseded };
       return encodeAnswer({
         node: this.#parts.name,
@@ -157,8 +156,8 @@ export class RaftHost {
       });
     }
     if (group === undefined) throw new Error('this node is not in that group');
-    if (question.ask !== 'founding') return encodeAnswer(await group.server.answer(question));
-    return encodeAnswer((await group.founding(question.question)) ?? { kind: 'none' });
+    if (request.ask !== 'founding') return encodeAnswer(await group.server.answer(request));
+    return encodeAnswer((await group.founding(request.question)) ?? { kind: 'none' });
   }
 }
 

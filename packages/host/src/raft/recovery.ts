@@ -161,7 +161,7 @@ export async function goOnFromSurvivor(
   const group = await groupIn(path, given);
   const { continueAlone, dialRequests, finishSwap, pollOldGroup, randomDigits, refuseLeader } =
     await import('@grp/raft/internal');
-  const { askNode } = await import('./questions.ts');
+  const { askNode } = await import('./rpc.ts');
   const keys = defined({ keys: keyFile === undefined ? undefined : await readKeyFile(keyFile) });
   const lineage = randomDigits();
   const stopped = await stoppedRole(roles, group, lineage);

@@ -8,7 +8,7 @@ import { addressesOfRole, type Membership } from '../roles/membership.ts';
 import { PeerForwarding } from '../network/forwarded-ports.ts';
 import { advertisedPort } from '../network/ports.ts';
 import type { GroupParts } from './group-options.ts';
-import type { ServerFacts } from './questions.ts';
+import type { ServerFacts } from './rpc.ts';
 
 /** The kinds of addresses at which a server has clients. */
 const kinds = ['client', 'http'] as const;

@@ -40,12 +40,12 @@ export interface Talk {
   readonly delete: { readonly asked: DeletionOrder; readonly told: boolean };
 }
 
-/** Responds to questions of each kind, some of them with several messages. */
+/** Responds to requests of each kind, some of them with several messages. */
 export type Answers = {
   readonly [Kind in keyof Talk]?: (asked: Talk[Kind]['asked'], tell: (told: Talk[Kind]['told']) => void) => void;
 };
 
-/** A question, or without a kind a response, which has the number of its question. */
+/** A request, or without a kind a response, which has the number of its request. */
 export interface DfsMessage {
   readonly number: number;
   readonly kind?: keyof Talk;
@@ -53,7 +53,7 @@ export interface DfsMessage {
 }
 
 export interface Call {
-  /** Sends the question again. */
+  /** Sends the request again. */
   readonly repeat: () => void;
   /** Ignores further responses. */
   readonly end: () => void;
@@ -119,7 +119,7 @@ export interface LogTrouble {
 const attemptMs = 120;
 const attemptsMax = 8;
 
-/** The questions of one process to others, and of others to it. */
+/** The requests of one process to others, and of others to it. */
 export class Calls {
   readonly self: Address;
   readonly #host: Host;

@@ -23,7 +23,7 @@ const strains: readonly Strain[] = [
     network.cut({ from: leader, to: others });
     network.cut({ from: others, to: leader });
   },
-  /** The leader's questions get lost, but it still receives late responses to earlier ones. */
+  /** The leader's requests get lost, but it still receives late responses to earlier ones. */
   function* answerLate({ world, random }, leader, others) {
     world.network.set({ delay: 60 + below(random, 100) }, { from: others, to: leader });
     yield 300;

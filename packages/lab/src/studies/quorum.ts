@@ -29,9 +29,9 @@ interface Versioned {
   readonly value: string;
 }
 
-type Question = { readonly type: 'get' } | { readonly type: 'put'; readonly held: Versioned };
+type QuorumRequest = { readonly type: 'get' } | { readonly type: 'put'; readonly held: Versioned };
 type Answer = { readonly type: 'put-ack' } | { readonly type: 'get-ack'; readonly held: Versioned };
-type Message = (Question | Answer) & { readonly id: number };
+type Message = (QuorumRequest | Answer) & { readonly id: number };
 
 /** Three replicas; the variant says how many must respond. */
 const copiesPlan: Plan = { ...storyPlan, founders: 3 };
@@ -153,12 +153,12 @@ class Copies {
     });
   }
 
-  #ask(from: string, question: Question, heard: (message: Message) => void): void {
+  #ask(from: string, request: QuorumRequest, heard: (message: Message) => void): void {
     const id = this.#waiting.size + 1;
     this.#waiting.set(id, heard);
     if (this.world.state(from) === 'crashed') return;
     for (const replica of this.#replicas)
-      this.#wires.get(from)?.send(this.world.address(replica, port), { id, ...question });
+      this.#wires.get(from)?.send(this.world.address(replica, port), { id, ...request });
   }
 
   #receive(name: string, from: Address, message: Message): void {

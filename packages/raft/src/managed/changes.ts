@@ -8,7 +8,7 @@ import type { Raft } from '../server/api.ts';
 import type { GroupManager } from './group/manager.ts';
 import { wireGroup } from './lineage.ts';
 import { abilitiesOf } from './older-releases.ts';
-import { errorAnswer, statusIn, type AskServer, type ChangeAnswer, type GroupQuestion } from './questions.ts';
+import { errorAnswer, statusIn, type AskServer, type ChangeAnswer, type GroupRequest } from './rpc.ts';
 
 /** The part of a `ManagedServer` that a change needs. */
 export interface ChangingServer {
@@ -27,7 +27,7 @@ export interface ChangingServer {
 }
 
 /** The steps of one change. */
-export type Change = Pick<Extract<GroupQuestion, { ask: 'change' }>, 'steps' | 'timeoutMs'>;
+export type Change = Pick<Extract<GroupRequest, { ask: 'change' }>, 'steps' | 'timeoutMs'>;
 
 /** The result of a transfer. */
 export interface Handover {
@@ -39,7 +39,7 @@ const leaderKnownMs: Millis = 2_000;
 const leaderPollMs: Millis = 10;
 const changeTimeoutMs: Millis = 5_000;
 const backoffMs: Millis = 50;
-const questionTimeoutMs: Millis = 2_000;
+const requestTimeoutMs: Millis = 2_000;
 /** A transfer has no time limit from its caller, so it waits only for one election. */
 const transferRetryMs: Millis = 1_000;
 const transferTimeoutMs: Millis = 4_000;
@@ -103,12 +103,12 @@ function leaderElsewhere(server: ChangingServer): Leader | undefined {
 async function askLeader(
   server: ChangingServer,
   { leader, address }: Leader,
-  question: Extract<GroupQuestion, { ask: 'change' | 'transfer' }>,
+  request: Extract<GroupRequest, { ask: 'change' | 'transfer' }>,
   timeoutMs: Millis,
 ): Promise<ChangeAnswer> {
   const { id } = server.raft.status();
   try {
-    return await server.ask(address, question, timeoutMs);
+    return await server.ask(address, request, timeoutMs);
   } catch (cause) {
     // The leader's release does not accept this from other servers, so the caller must ask it directly.
     if (wasConnected(cause))
@@ -129,8 +129,8 @@ async function changeOnce(server: ChangingServer, change: Change): Promise<Chang
   const steps = isOlder ? await server.manager.withIds(change.steps) : change.steps;
   if (isOlder && tellsView && steps.some(({ type }) => type === 'demote'))
     throw raftError('RAFT_LEADER_OLDER', { context: { leader: found.leader } });
-  const question = { ask: 'change', group: found.wireName, ...change, steps } as const;
-  return askLeader(server, found, question, (change.timeoutMs ?? changeTimeoutMs) + questionTimeoutMs);
+  const request = { ask: 'change', group: found.wireName, ...change, steps } as const;
+  return askLeader(server, found, request, (change.timeoutMs ?? changeTimeoutMs) + requestTimeoutMs);
 }
 
 /** Changes the servers on the leader itself. */
@@ -177,8 +177,8 @@ export async function transferHere(server: ChangingServer, to: string | undefine
 async function confirmChoice(server: ChangingServer): Promise<void> {
   const found = leaderElsewhere(server);
   if (found === undefined) return;
-  const question = { ask: 'transfer', group: found.wireName, to: found.leader } as const;
-  await server.ask(found.address, question, confirmTimeoutMs).catch(() => {}); // usually, it knows already
+  const request = { ask: 'transfer', group: found.wireName, to: found.leader } as const;
+  await server.ask(found.address, request, confirmTimeoutMs).catch(() => {}); // usually, it knows already
 }
 
 /** Waits for the next leader. The old one steps down first and learns of the new one shortly afterwards. */
@@ -222,7 +222,7 @@ async function silenceOf(server: ChangingServer, step: MembershipStep): Promise<
   if (step.type !== 'add-learner' || step.address === undefined) return undefined;
   const { id, address } = step;
   try {
-    const facts = await server.ask(address, { ask: 'server', group: server.wireName }, questionTimeoutMs);
+    const facts = await server.ask(address, { ask: 'server', group: server.wireName }, requestTimeoutMs);
     if (facts.id === id || (facts.id !== null && facts.node === (id as string))) return undefined;
     return facts.id === null
       ? `The node at ${address} has no server of the group ${server.group}.`

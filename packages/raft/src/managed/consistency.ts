@@ -4,7 +4,7 @@ import { ReplicaCheck } from './check/replica-check.ts';
 import {
   differenceText,
   isCheckAnswer,
-  isCheckQuestion,
+  isCheckRequest,
   type Alarm,
   type CheckedState,
   type ReplicaDifference,
@@ -40,7 +40,7 @@ interface ConsistencyPorts extends Omit<GroupLevelPorts, 'state'> {
 }
 
 type Join = RaftNetwork['join'];
-/** The fields of a question or response between servers that belong to the comparison of replicas. */
+/** The fields of a request or response between servers that belong to the comparison of replicas. */
 type WithCheck = { readonly check?: unknown };
 
 const answerTimeoutMs: Millis = 1_000;
@@ -50,7 +50,7 @@ const unversioned: VersionedState = { known: 1, current: () => 1, neededBy: () =
 
 /**
  * Keeps the replicas of one group equal, on one server of a host or of `openRaft`: by the format level, by the version of
- * the state machine, and by comparing them. All three use the same question between servers.
+ * the state machine, and by comparing them. All three use the same request between servers.
  */
 export class ReplicaConsistency implements ReplicaGuard {
   readonly level: GroupLevel;
@@ -78,7 +78,7 @@ export class ReplicaConsistency implements ReplicaGuard {
       level: this.level,
       group: () => (isEmbedded === true ? undefined : group().name),
       raft,
-      ask: (id, question) => this.#ask(id, question),
+      ask: (id, request) => this.#ask(id, request),
       clock,
     });
     this.admit = versioned ? (command) => this.versions.admit(command) : admit;
@@ -134,22 +134,22 @@ export class ReplicaConsistency implements ReplicaGuard {
     };
   }
 
-  /** Acts on a peer's question, and returns its part of the response. Undefined: as false of `GroupLevel.hear`. */
-  answer(question: LevelQuestion & WithCheck): (LevelFacts & WithCheck) | undefined {
-    if (!this.level.hear(question)) return undefined;
-    this.versions.hear(question);
-    const check = isCheckQuestion(question.check) ? { check: this.check.answer(question.check) } : {};
+  /** Acts on a peer's request, and returns its part of the response. Undefined: as false of `GroupLevel.hear`. */
+  answer(request: LevelQuestion & WithCheck): (LevelFacts & WithCheck) | undefined {
+    if (!this.level.hear(request)) return undefined;
+    this.versions.hear(request);
+    const check = isCheckRequest(request.check) ? { check: this.check.answer(request.check) } : {};
     return { ...this.level.facts, ...(this.#known > 1 && { machineVersion: this.#known }), ...check };
   }
 
-  async #ask(id: ServerId, question: LevelQuestion & WithCheck): Promise<(LevelFacts & WithCheck) | undefined> {
+  async #ask(id: ServerId, request: LevelQuestion & WithCheck): Promise<(LevelFacts & WithCheck) | undefined> {
     const { ask, group } = this.#ports;
     try {
-      const facts = await ask(id, { ask: 'server', group: group().wireName, ...question }, answerTimeoutMs);
+      const facts = await ask(id, { ask: 'server', group: group().wireName, ...request }, answerTimeoutMs);
       return facts?.id === id ? facts : undefined;
     } catch (cause) {
       // The oldest release closes the stream without a response; so does a starting server.
-      return wasConnected(cause) && question.check === undefined ? {} : undefined;
+      return wasConnected(cause) && request.check === undefined ? {} : undefined;
     }
   }
 

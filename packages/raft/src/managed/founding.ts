@@ -26,7 +26,7 @@ export type FoundingResult =
 export interface FoundingPorts {
   readonly clock: Clock;
   /** Resolves with undefined if there is no valid response. Never rejects. */
-  readonly ask: (to: FoundingPeer, question: FoundingQuestion) => Promise<FoundingAnswer | undefined>;
+  readonly ask: (to: FoundingPeer, request: FoundingQuestion) => Promise<FoundingAnswer | undefined>;
   /** Resolves when the data is synced. */
   readonly save: (memory: FoundingMemory | undefined) => Promise<void>;
   /** The nodes that are running now. */
@@ -42,7 +42,7 @@ export class Founding {
   readonly #machine: FoundingMachine;
   readonly #driver: Driver<FoundingInput>;
   readonly #answers = new Map<number, (answer: FoundingAnswer) => void>();
-  /** The peer and the kind of each question without a response. */
+  /** The peer and the kind of each request without a response. */
   readonly #asking = new Set<string>();
   #saves: Promise<void> = Promise.resolve();
   #cancel: Cancel = () => {};
@@ -105,7 +105,7 @@ export class Founding {
   }
 
   /**
-   * A question is not repeated before it has ended. Each repetition would open another connection, and on a host with
+   * A request is not repeated before it has ended. Each repetition would open another connection, and on a host with
    * little CPU time, their handshakes would keep all of them from ending in time.
    */
   async #ask(to: FoundingPeer, question: FoundingQuestion): Promise<void> {
@@ -119,11 +119,11 @@ export class Founding {
 }
 
 /** The response of a server that belongs to a group, to nodes that look for one. */
-export function answerAsMember(question: FoundingQuestion, memory: FoundingMemory | undefined): FoundingAnswer {
-  if (question.kind === 'look') return { kind: 'member' };
-  const id = question.kind === 'pledge' ? question.round.id : question.round;
+export function answerAsMember(request: FoundingQuestion, memory: FoundingMemory | undefined): FoundingAnswer {
+  if (request.kind === 'look') return { kind: 'member' };
+  const id = request.kind === 'pledge' ? request.round.id : request.round;
   const isSame = memory?.round.id === id && memory.state === 'founded';
-  if (question.kind === 'pledge') return { kind: isSame ? 'granted' : 'member' };
+  if (request.kind === 'pledge') return { kind: isSame ? 'granted' : 'member' };
   return { kind: isSame ? 'founded' : 'void' };
 }
 
@@ -147,7 +147,7 @@ export interface FoundingMemory {
   readonly state: 'pledged' | 'founded';
 }
 
-/** The questions between nodes. */
+/** The requests between nodes. */
 export type FoundingQuestion =
   | { readonly kind: 'look'; readonly from: string }
   /** Will you be a first voter in this round, and in no other? */
@@ -170,7 +170,7 @@ export type FoundingAnswer =
   /** This node takes no part in that round. From its founder: the round has failed. */
   | { readonly kind: 'void' };
 
-/** An input: a response, a question, or a finished write. */
+/** An input: a response, a request, or a finished write. */
 export type FoundingInput =
   | { readonly type: 'start' }
   /** The other nodes that are running now. */
@@ -243,7 +243,7 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
   readonly #rules: FoundingRules;
   readonly #deadlines = new Deadlines<'look' | 'round'>();
   readonly #seen = new Map<string, Seen>();
-  /** The peers that have not responded yet, with the time of the first question. Null: it has responded. */
+  /** The peers that have not responded yet, with the time of the first request. Null: it has responded. */
   readonly #silentSince = new Map<string, Millis | null>();
   readonly #granted = new Set<string>();
   readonly #saving = new Map<number, () => void>();
@@ -313,7 +313,7 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
     }
   }
 
-  /** Sends the questions of the current state: who is running, who takes part, or how the round ended. */
+  /** Sends the requests of the current state: who is running, who takes part, or how the round ended. */
   #look(): void {
     const { name: from } = this.#options.self;
     const memory = this.#memory;
@@ -398,9 +398,9 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
     this.#remember(undefined, () => {});
   }
 
-  #hear(from: string, question: FoundingQuestion, answer: FoundingAnswer): void {
+  #hear(from: string, request: FoundingQuestion, answer: FoundingAnswer): void {
     const memory = this.#memory;
-    if (question.kind === 'look') {
+    if (request.kind === 'look') {
       this.#silentSince.set(from, null);
       if (memory !== undefined) return;
       if (answer.kind === 'member') return this.#finish({ type: 'found-group', through: from });
@@ -410,27 +410,27 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
         this.#seen.set(from, { name: from, address: peer.address, since, heardAt: this.#now });
       return;
     }
-    const id = question.kind === 'pledge' ? question.round.id : question.round;
+    const id = request.kind === 'pledge' ? request.round.id : request.round;
     if (memory === undefined || memory.round.id !== id || memory.state === 'founded') return;
-    if (question.kind === 'pledge') {
+    if (request.kind === 'pledge') {
       if (answer.kind === 'granted') this.#grantedBy(memory.round, from);
       else if (answer.kind === 'denied' || answer.kind === 'member') this.#giveUp();
-    } else if (question.kind === 'outcome') {
+    } else if (request.kind === 'outcome') {
       if (answer.kind === 'founded') this.#found(memory.round);
       // Only the founder decides, and it has not stored that the group exists.
       else if (answer.kind === 'void' && from === memory.round.founder) this.#remember(undefined, () => {});
     }
   }
 
-  #answer(ticket: number, question: FoundingQuestion): void {
+  #answer(ticket: number, request: FoundingQuestion): void {
     const memory = this.#memory;
     const say = (kind: FoundingAnswer['kind']): void =>
       void this.#effects.push({ type: 'answer', ticket, answer: { kind } });
-    if (question.kind === 'pledge') return this.#pledge(question.round, say);
-    if (question.kind === 'look') return say(!this.#isOver ? 'candidate' : memory === undefined ? 'void' : 'member');
-    if (memory?.round.id !== question.round) return say('void');
+    if (request.kind === 'pledge') return this.#pledge(request.round, say);
+    if (request.kind === 'look') return say(!this.#isOver ? 'candidate' : memory === undefined ? 'void' : 'member');
+    if (memory?.round.id !== request.round) return say('void');
     // The result counts only when it is on disk.
-    if (question.kind === 'outcome') return say(memory.state === 'founded' && this.#isOver ? 'founded' : 'pending');
+    if (request.kind === 'outcome') return say(memory.state === 'founded' && this.#isOver ? 'founded' : 'pending');
     if (memory.state === 'pledged') this.#found(memory.round);
     return say('founded');
   }

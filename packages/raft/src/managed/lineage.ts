@@ -14,7 +14,7 @@ export function groupOfWire(wireName: string): string {
 }
 
 /** The data that decide whether a server uses the lineage of a leader that has connected. */
-interface LineageQuestion {
+interface LineageRequest {
   /** The group's name without the lineage. */
   readonly group: string;
   /** The lineage of this server; undefined: it has none. */
@@ -29,7 +29,7 @@ interface LineageQuestion {
  * Returns the lineage that this server should use. Undefined: it keeps its own, and the leader belongs to another
  * group. Only a server without a log or vote can change its group.
  */
-export function lineageToAdopt({ group, lineage, isEmpty, called }: LineageQuestion): string | undefined {
+export function lineageToAdopt({ group, lineage, isEmpty, called }: LineageRequest): string | undefined {
   if (!isEmpty || lineage !== undefined || !called.startsWith(`${group}${separator}`)) return undefined;
   const offered = called.slice(group.length + separator.length);
   return lineagePattern.test(offered) ? offered : undefined;

@@ -79,7 +79,7 @@ function managerPortsOf(ports: KeeperPorts): ManagerPorts {
     logger: ports.logger,
     raft: () => ports.raft(),
     surroundings: () => ports.surroundings(),
-    ask: (to, question) => ports.ask(to, question),
+    ask: (to, request) => ports.ask(to, request),
     save: (memory) => ports.save(memory),
     learn: (id, address) => ports.learn(id, address),
     startOver: () => ports.startOver(),

@@ -25,7 +25,7 @@ export function abilitiesOf(view: GroupFacts | undefined): Abilities {
 }
 
 /**
- * Whether a server closes all questions, as those of the oldest release and of `createRaft` do. So its id is not known.
+ * Whether a server closes all requests, as those of the oldest release and of `createRaft` do. So its id is not known.
  */
 export function hasMutePeer({ peers }: GroupState): boolean {
   return [...peers.values()].some(({ refusals }) => refusals > 0);

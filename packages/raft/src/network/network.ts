@@ -22,7 +22,7 @@ import * as frames from './frames.ts';
 import type { ClientHello, ClientRequest, ClientResponse, Hello } from './frames.ts';
 import type { PayloadCodec } from '../protocol/payload.ts';
 
-/** Longest first frame of a stream: a hello, or a question of another node. */
+/** Longest first frame of a stream: a hello, or a request of another node. */
 const helloBytesMax = 16_384;
 /** How often streams are checked. */
 const tickMs = 500;
@@ -78,7 +78,7 @@ interface Joined {
  * come from the server itself, from `learn` or from the configuration.
  */
 export class RaftNetwork {
-  /** Questions between nodes, besides raft's messages. */
+  /** Requests between nodes, besides raft's messages. */
   readonly requests: PeerRequests;
   readonly #ports: NetworkPorts;
   readonly #dial: Dial;

@@ -5,14 +5,14 @@ import { raftError } from '../errors.ts';
 import type { Dial } from './dial.ts';
 import { frameBytesMax } from './frames.ts';
 
-const magic = 0x67_72_70_71; // 'grpq': a question, where 'grpr' is a server of a group and 'grpc' a client
+const magic = 0x67_72_70_71; // 'grpq': a request, where 'grpr' is a server of a group and 'grpc' a client
 const version = 1;
-/** Longest question. A list of 64 servers with long names needs much less. */
+/** Longest request. A list of 64 servers with long names needs much less. */
 export const requestBytesMax = 262_144;
-/** Questions that are handled at the same time. More are refused. */
+/** Requests that are handled at the same time. More are refused. */
 const openMax = 256;
 const answerTimeoutMs = 5_000;
-/** A stream without questions is closed after this time. The accepting side waits twice as long. */
+/** A stream without requests is closed after this time. The accepting side waits twice as long. */
 const idleMs = 10_000;
 /** Most idle streams to one address, and most late ones. The groups of a node ask at once, each on its own stream. */
 const idleMax = 8;
@@ -20,39 +20,39 @@ const idleMax = 8;
 const lateMs = 5_000;
 
 /**
- * Responds to a question of another node. If it throws an error, the stream ends, and the other node does not learn the
+ * Responds to a request of another node. If it throws an error, the stream ends, and the other node does not learn the
  * reason.
  */
-export type AnswerRequest = (question: Uint8Array) => Promise<Uint8Array> | Uint8Array;
+export type AnswerRequest = (request: Uint8Array) => Promise<Uint8Array> | Uint8Array;
 
-/** A stream on which another node asks questions. */
+/** A stream on which another node sends requests. */
 export interface AcceptedRequest {
-  /** False: the frame is not a question, or the previous question has no response yet. */
+  /** False: the frame is not a request, or the previous request has no response yet. */
   take(frame: Uint8Array): boolean;
   drained(): void;
   close(): void;
 }
 
-/** Asks a question on an open stream. */
-type Ask = (question: Uint8Array, timeoutMs: Millis, isPoll: boolean) => Promise<Uint8Array>;
+/** Sends a request on an open stream. */
+type Ask = (request: Uint8Array, timeoutMs: Millis, isPoll: boolean) => Promise<Uint8Array>;
 
 /**
- * Questions between nodes on the port of raft, for example to find or create a group. A stream has one question at a
+ * Requests between nodes on the port of raft, for example to find or create a group. A stream has one request at a
  * time. Nodes of earlier versions close such a stream.
  *
  * Invariant: a node that responds, however late within `lateMs`, soon gets no new connections for polls. A TLS handshake
- * costs many times as much as a question, so a node that is short of CPU would stay late because of them.
+ * costs many times as much as a request, so a node that is short of CPU would stay late because of them.
  */
 export class PeerRequests {
   readonly #dial: Dial;
   readonly #clock: Clock;
-  /** Open streams without a question, by address, the most recently used one last. */
+  /** Open streams without a request, by address, the most recently used one last. */
   readonly #idle = new Map<string, Ask[]>();
-  /** Streams whose question has timed out, with their address. */
+  /** Streams whose request has timed out, with their address. */
   readonly #late = new Map<ByteStream, string>();
   #isClosed = false;
   #openCount = 0;
-  /** Absent: questions are refused. */
+  /** Absent: requests are refused. */
   answer: AnswerRequest | undefined;
 
   constructor({ dial, clock }: { readonly dial: Dial; readonly clock: Clock }) {
@@ -60,7 +60,7 @@ export class PeerRequests {
     this.#clock = clock;
   }
 
-  /** Accepts a stream by its first frame. Undefined: the frame is not a question, or there are too many questions. */
+  /** Accepts a stream by its first frame. Undefined: the frame is not a request, or there are too many requests. */
   accept(stream: ByteStream, first: Uint8Array): AcceptedRequest | undefined {
     let state: 'idle' | 'busy' | 'closed' = 'idle';
     let cancel: Cancel = () => {};
@@ -72,19 +72,18 @@ export class PeerRequests {
       if (state === 'closed') return;
       leave('idle');
       if (answer === undefined || answer.length > requestBytesMax) return stream.abort();
-      // The empty frame tells the other node that another question may follow.
+      // The empty frame tells the other node that another request may follow.
       stream.write(new ByteWriter(answer.length + 8).u32(answer.length).raw(answer).u32(0).finish());
       cancel = this.#clock.wakeAt(this.#clock.now() + 2 * idleMs, () => stream.abort());
     };
     const take = (frame: Uint8Array): boolean => {
-      const question = decodeQuestion(frame);
+      const request = decodeRequest(frame);
       const { answer } = this;
-      if (question === undefined || answer === undefined || state !== 'idle' || this.#openCount >= openMax)
-        return false;
+      if (request === undefined || answer === undefined || state !== 'idle' || this.#openCount >= openMax) return false;
       cancel();
       this.#openCount++;
       state = 'busy';
-      (async () => answer(question))().then(reply, () => reply(undefined));
+      (async () => answer(request))().then(reply, () => reply(undefined));
       return true;
     };
     const close = (): void => {
@@ -96,32 +95,27 @@ export class PeerRequests {
 
   /**
    * Asks the node that listens at `to`.
-   * @param isPoll the question does no harm if it arrives after its timeout, and after the next one
+   * @param isPoll the request does no harm if it arrives after its timeout, and after the next one
    * @throws GrpError RAFT_PEER_SILENT
    */
-  async ask(
-    to: string,
-    question: Uint8Array,
-    timeoutMs: Millis = answerTimeoutMs,
-    isPoll = false,
-  ): Promise<Uint8Array> {
+  async ask(to: string, request: Uint8Array, timeoutMs: Millis = answerTimeoutMs, isPoll = false): Promise<Uint8Array> {
     const known = this.#idle.get(to)?.pop();
     try {
-      if (known !== undefined) return await known(question, timeoutMs, isPoll);
+      if (known !== undefined) return await known(request, timeoutMs, isPoll);
     } catch (cause) {
       // After a power cut, the other host no longer knows the connection. The node may respond on a new one.
       if (!wasConnected(cause)) throw cause;
     }
-    return this.#open(to, timeoutMs)(question, timeoutMs, isPoll);
+    return this.#open(to, timeoutMs)(request, timeoutMs, isPoll);
   }
 
-  /** From now on, no stream outlasts the timeout of its question, so that none delays the exit. */
+  /** From now on, no stream outlasts the timeout of its request, so that none delays the exit. */
   close(): void {
     this.#isClosed = true;
     for (const stream of this.#late.keys()) stream.abort();
   }
 
-  /** Opens a stream to another node, for one question after the other. */
+  /** Opens a stream to another node, for one request after the other. */
   #open(to: string, dialMs: Millis): Ask {
     const reader = new FrameReader(frameBytesMax);
     let isConnected = false;
@@ -144,7 +138,7 @@ export class PeerRequests {
       if (this.#isClosed || lateCount >= idleMax) return fail('timeout');
       this.#late.set(stream, to);
       reject('timeout');
-      // A question that has not left yet must not arrive after its sender has given up.
+      // A request that has not left yet must not arrive after its sender has given up.
       if (!isConnected) waiting = undefined;
       after(lateMs, () => stream.abort());
     };
@@ -178,18 +172,18 @@ export class PeerRequests {
       },
       { timeoutMs: dialMs + lateMs },
     );
-    const ask: Ask = (question, timeoutMs, isPoll) => {
+    const ask: Ask = (query, timeoutMs, isPoll) => {
       const asked = withResolvers<Uint8Array>();
       waiting = asked;
       after(timeoutMs, isPoll ? linger : () => fail('timeout'));
-      request = frameOf(new ByteWriter(question.length + 16).varint(magic).varint(version).raw(question).finish());
+      request = frameOf(new ByteWriter(query.length + 16).varint(magic).varint(version).raw(query).finish());
       if (isConnected) stream.write(request);
       return asked.promise; // `write` can have ended the stream, and with it `waiting`
     };
     return ask;
   }
 
-  /** Keeps a stream for the next question. */
+  /** Keeps a stream for the next request. */
   #rest(to: string, stream: ByteStream, ask: Ask): void {
     this.#forget(to, stream, ask);
     const others = this.#idle.get(to) ?? [];
@@ -205,12 +199,12 @@ export class PeerRequests {
   }
 }
 
-/** Undefined: the frame is not a question of this version. */
-function decodeQuestion(frame: Uint8Array): Uint8Array | undefined {
+/** Undefined: the frame is not a request of this version. */
+function decodeRequest(frame: Uint8Array): Uint8Array | undefined {
   const reader = new ByteReader(frame);
   if (reader.varint() !== magic || reader.varint() !== version) return undefined;
-  const question = reader.raw(reader.remaining);
-  return reader.isBroken || question.length > requestBytesMax ? undefined : question;
+  const request = reader.raw(reader.remaining);
+  return reader.isBroken || request.length > requestBytesMax ? undefined : request;
 }
 
 /** Whether the other side accepted the connection and then closed it, as nodes of earlier versions do. */

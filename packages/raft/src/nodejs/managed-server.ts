@@ -15,7 +15,7 @@ import type { PeerFacts } from '../managed/group/facts.ts';
 import { GroupManager, type Origin } from '../managed/group/manager.ts';
 import type { GroupOptions, Surroundings } from '../managed/group/state.ts';
 import { lineageToAdopt, wireGroup } from '../managed/lineage.ts';
-import type { AskServer, GroupAnswers, GroupQuestion } from '../managed/questions.ts';
+import type { AskServer, GroupAnswers, GroupRequest } from '../managed/rpc.ts';
 import { notReadyBy, notReadyByConflict, roleNews, type NotReady } from '../managed/readiness.ts';
 import type { RaftNetwork } from '../network/network.ts';
 import { allVoters } from '../protocol/configurations.ts';
@@ -275,17 +275,17 @@ export class ManagedServer {
     await this.#close(open);
   }
 
-  /** Responds to the question of another server. */
-  async answer(question: GroupQuestion): Promise<object> {
-    if (question.ask === 'server') return this.factsFor(question);
-    return question.ask === 'change' ? changeHere(this, question) : transferHere(this, question.to);
+  /** Responds to the request of another server. */
+  async answer(request: GroupRequest): Promise<object> {
+    if (request.ask === 'server') return this.factsFor(request);
+    return request.ask === 'change' ? changeHere(this, request) : transferHere(this, request.to);
   }
 
   /** The facts of this server, and what it knows about the one that asks. */
-  factsFor(question: Omit<Extract<GroupQuestion, { ask: 'server' }>, 'ask' | 'group'>): GroupAnswers['server'] {
+  factsFor(request: Omit<Extract<GroupRequest, { ask: 'server' }>, 'ask' | 'group'>): GroupAnswers['server'] {
     const { name: node, address: peer } = this.#options;
-    const levels = this.consistency.answer(question);
-    if (levels !== undefined) return { ...this.#described(this.manager.answer(question)), ...levels };
+    const levels = this.consistency.answer(request);
+    if (levels !== undefined) return { ...this.#described(this.manager.answer(request)), ...levels };
     // Without an id, the peer asks again. It sends no entries until the directory has the mark of its format level.
     return this.#described({ node, peer, id: null, wantsIn: false, hasRemovedYou: false, formatLevel: newestLevel });
   }
@@ -377,9 +377,9 @@ export class ManagedServer {
         levelMax: this.#levelMax,
         isDatabase: this.#options.state.onDisk !== undefined,
         mark: levelMark(folder.path),
-        ask: async (id, question, timeoutMs) => {
-          const address = network.addressOf(question.group, id);
-          return address === undefined ? undefined : ask(address, question, timeoutMs);
+        ask: async (id, request, timeoutMs) => {
+          const address = network.addressOf(request.group, id);
+          return address === undefined ? undefined : ask(address, request, timeoutMs);
         },
         saveAlarm: (alarm) => folder.saveAlarm(alarm).catch(onFatal),
         onError,
@@ -409,8 +409,8 @@ export class ManagedServer {
           return { announced: [], ...found, members: found.members ?? members(), isAside };
         },
         ask: (to, { from, ...rest }) => {
-          const question = { ...rest, from: from && this.#described(from) };
-          return ask(to, { ask: 'server', group: this.wireName, ...question }, answerTimeoutMs);
+          const request = { ...rest, from: from && this.#described(from) };
+          return ask(to, { ask: 'server', group: this.wireName, ...request }, answerTimeoutMs);
         },
         save: (memory) => folder.saveMemory(memory),
         learn,

@@ -7,7 +7,7 @@ import { levelMark, nodeDisk, renameFile, syncFolder } from '@grp/storage/node';
 import { raftError } from '../errors.ts';
 import { firstLevel, levelInEntry } from '../managed/level/rules.ts';
 import { wireGroup } from '../managed/lineage.ts';
-import type { AskServer } from '../managed/questions.ts';
+import type { AskServer } from '../managed/rpc.ts';
 import { lossText } from '../server/loss.ts';
 import {
   beginFromSnapshot,

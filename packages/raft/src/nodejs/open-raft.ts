@@ -49,7 +49,7 @@ import type { Verification } from '../managed/check/rules.ts';
 import { votersMax, votersMin } from '../managed/group/votes.ts';
 import type { Versions } from '../managed/level/group-version.ts';
 import { addRaftMetrics } from '../managed/metrics.ts';
-import { encodeAnswer } from '../managed/questions.ts';
+import { encodeAnswer } from '../managed/rpc.ts';
 import type { NotReady } from '../managed/readiness.ts';
 import { RaftNetwork } from '../network/network.ts';
 import type { MembershipStep } from '../protocol/effects.ts';
@@ -62,7 +62,7 @@ import { protection } from './keys.ts';
 import { ManagedServer } from './managed-server.ts';
 import { draftName } from './new-group.ts';
 import { advisedNotReady, adviceWatch, otherGroupError } from './program-advice.ts';
-import { claimFolder, fileFailure, firstVoter, programAsk, programQuestion } from './program-formats.ts';
+import { claimFolder, fileFailure, firstVoter, programAsk, parseProgramRequest } from './program-formats.ts';
 import {
   checkedOptions,
   type CheckedOptions,
@@ -323,9 +323,9 @@ async function openParts<Command, Answer, Query, Result>(
   });
   ends.push(() => server.stop().finally(finish));
   network.requests.answer = async (bytes) => {
-    const question = programQuestion(bytes, group, server.wireName);
-    if (question === undefined) throw new Error('that is no question for this server');
-    return encodeAnswer(await server.answer(question));
+    const request = parseProgramRequest(bytes, group, server.wireName);
+    if (request === undefined) throw new Error('that is no question for this server');
+    return encodeAnswer(await server.answer(request));
   };
   await startServer(server, folder, options);
   if (autopilot) ends.push(() => giveUpVote(server));

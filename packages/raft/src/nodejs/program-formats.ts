@@ -1,4 +1,4 @@
-// How the servers of `openRaft` encode their small files and their questions. Nodes have other encodings for the same.
+// How the servers of `openRaft` encode their small files and their requests. Nodes have other encodings for the same.
 import { GrpError, isRecord, parseRecord, problemOf, systemErrorCode } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
 import { crc32 } from '@grp/core/wire';
@@ -6,11 +6,11 @@ import { raftError } from '../errors.ts';
 import {
   encodeAnswer,
   isGroupAnswer,
-  isGroupQuestion,
+  isGroupRequest,
   type AskServer,
   type GroupAnswers,
-  type GroupQuestion,
-} from '../managed/questions.ts';
+  type GroupRequest,
+} from '../managed/rpc.ts';
 import { isText } from '../managed/shapes.ts';
 import type { PeerRequests } from '../network/peer-requests.ts';
 import type { FolderFormat, Identity, ServerFolder } from './server-folder.ts';
@@ -106,7 +106,7 @@ export function fileFailure(file: string): (cause: unknown) => never {
   };
 }
 
-/** The question for a server's facts names the group without its lineage, so that an old group hears of a new one. */
+/** The request for a server's facts names the group without its lineage, so that an old group hears of a new one. */
 export function programAsk(requests: PeerRequests, group: string): AskServer {
   return async (to, asked, timeoutMs) => {
     const { ask, group: _wireName, ...question } = asked;
@@ -118,11 +118,11 @@ export function programAsk(requests: PeerRequests, group: string): AskServer {
   };
 }
 
-/** Reads what `programAsk` has sent. Undefined: it is no question for this group. */
-export function programQuestion(bytes: Uint8Array, group: string, wireName: string): GroupQuestion | undefined {
+/** Reads what `programAsk` has sent. Undefined: it is no request for this group. */
+export function parseProgramRequest(bytes: Uint8Array, group: string, wireName: string): GroupRequest | undefined {
   const request = parseRecord(bytes) ?? {};
   const { group: named, question } = request;
   const asked = isRecord(question) ? { ...question, ask: 'server', group: named } : request;
   const isOwn = isRecord(question) ? named === group : named === wireName && request['ask'] === 'change';
-  return isOwn && isGroupQuestion(asked) ? asked : undefined;
+  return isOwn && isGroupRequest(asked) ? asked : undefined;
 }

@@ -126,9 +126,9 @@ export class Deployment {
     const ports: ConstructorParameters<typeof ReplicaConsistency>[0] = {
       group: () => ({ name: 'raft', wireName: 'raft', raft: server.raft as Raft }),
       mark: { read: () => this.#marks.get(id) ?? 1, write: (to) => this.#marks.set(id, to), remove() {} },
-      ask: async (peer, question, ms) =>
+      ask: async (peer, request, ms) =>
         jsonCodec.decode(
-          await network.requests.ask(this.world.address(peer, port), jsonCodec.encode(question), ms),
+          await network.requests.ask(this.world.address(peer, port), jsonCodec.encode(request), ms),
         ) as never,
       saveAlarm: async (alarm) => void this.#alarms.set(id, alarm),
       clock,

@@ -28,9 +28,9 @@ export interface Flags {
   expect?: number;
   /** The first voters of a cluster file. */
   listed?: readonly string[];
-  /** A release without ids and questions. */
+  /** A release without ids and requests. */
   isOld?: boolean;
-  /** Preview 3: it answers questions without a view, and only an operator changes its group. */
+  /** Preview 3: it answers requests without a view, and only an operator changes its group. */
   isPreview?: boolean;
   neverVotes?: boolean;
   label?: string;
@@ -258,8 +258,8 @@ export class Platform {
     const address = streams.self;
     const network = new RaftNetwork({ streams, clock, logger });
     const fail = (cause: unknown): void => void this.faults.push(`${name}: ${String(cause)}`);
-    const ask = async (to: string, question: object) =>
-      decode(await network.requests.ask(to, encode(question), 1_000, 'configurationIndex' in question));
+    const ask = async (to: string, request: object) =>
+      decode(await network.requests.ask(to, encode(request), 1_000, 'configurationIndex' in request));
     const others = (): readonly string[] =>
       (flags.listed ?? this.running.filter((other) => this.flags.get(other)?.cluster === flags.cluster)).filter(
         (other) => other !== name && world.names.includes(other),
@@ -389,12 +389,12 @@ export class Platform {
     let pledge: Parameters<typeof answerAsMember>[1];
     if (!flags.isOld)
       network.requests.answer = async (bytes) => {
-        const question: { founding?: Parameters<Founding['answer']>[0] } = decode(bytes);
-        if (question.founding === undefined) return encode(keeper.answer(question as never));
+        const request: { founding?: Parameters<Founding['answer']>[0] } = decode(bytes);
+        if (request.founding === undefined) return encode(keeper.answer(request as never));
         const status = app.status();
-        if (status === undefined) return encode(await founding?.answer(question.founding));
+        if (status === undefined) return encode(await founding?.answer(request.founding));
         const knowsGroup = status.configuration.voters.length > 0 || keeper.finalId !== undefined;
-        return encode(knowsGroup ? answerAsMember(question.founding, pledge) : { kind: 'none' });
+        return encode(knowsGroup ? answerAsMember(request.founding, pledge) : { kind: 'none' });
       };
     if (flags.isPreview === true)
       network.requests.answer = () =>
@@ -405,8 +405,8 @@ export class Platform {
           clock,
           peers: () => others().map((other) => ({ name: other, address: world.address(other, port) })),
           save: (memory) => save(host, 'founding.json', memory).then(() => void (pledge = memory)),
-          ask: (to, question) =>
-            ask(to.address, { founding: question }).then(
+          ask: (to, request) =>
+            ask(to.address, { founding: request }).then(
               (answer) => answer ?? undefined,
               () => undefined,
             ),

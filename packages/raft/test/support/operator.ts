@@ -356,7 +356,7 @@ const adviceStepsMax = 20;
  * Asks any node whether `target` may stop or lose its disk, or how many may fail, and follows its advice until it says
  * yes. Then does it, and checks that writes go on.
  */
-export async function actOnVerdict(operator: Operator, question: 'stop' | 'discard-disk' | 'fail', target: string) {
+export async function actOnVerdict(operator: Operator, action: 'stop' | 'discard-disk' | 'fail', target: string) {
   const { platform, world } = operator;
   let asked: string | null = null;
   for (let step = 0; ; step++) {
@@ -368,27 +368,27 @@ export async function actOnVerdict(operator: Operator, question: 'stop' | 'disca
     );
     if (judgement === undefined) continue;
     const obstacles = [judgement.obstacleTo(target) ?? []].flat();
-    if (question === 'fail' && judgement.doubt === undefined) {
+    if (action === 'fail' && judgement.doubt === undefined) {
       const voters = judgement.servers.voters.map(nodeOfServer).filter((name) => platform.isRunning(name));
       const fit = voters.filter((name) => !judgement.missing.some(({ node }) => node === name));
       for (const name of operator.shuffled(fit).slice(0, judgement.tolerance)) world.crash(name, 'host');
       break;
     }
-    if (question !== 'fail' && stopVerdict(obstacles, question) === 'yes') {
+    if (action !== 'fail' && stopVerdict(obstacles, action) === 'yes') {
       await platform.stop(target);
       // A node that has no part in a group without a leader may stop, although there are no writes.
       if (judgement.doubt !== undefined) return;
       break;
     }
-    const [given] = operator.shuffled((question === 'fail' ? judgement.doubt : obstacles[0])?.advice ?? []);
+    const [given] = operator.shuffled((action === 'fail' ? judgement.doubt : obstacles[0])?.advice ?? []);
     if (given === undefined) return operator.violate('advice', `there is none for ${target}`);
     const advice = platform.mistakes.advice?.(given) ?? given;
     operator.counts[`advice ${advice.action}`] = (operator.counts[`advice ${advice.action}`] ?? 0) + 1;
     asked = advice.action === 'ask' ? advice.node : null;
     await follow(operator, advice);
   }
-  await operator.untilWritten().catch(() => operator.violate('verdict', `no writes after a yes to ${question}`));
-  if (question !== 'discard-disk') return;
+  await operator.untilWritten().catch(() => operator.violate('verdict', `no writes after a yes to ${action}`));
+  if (action !== 'discard-disk') return;
   platform.setFull(target, false);
   platform.start(target, operator.flags, { disk: 'empty' });
 }
@@ -476,9 +476,9 @@ export const deeds: Readonly<Record<string, (operator: Operator, hasFault: boole
     for (const kind of kinds.toSorted((a, b) => Number(b === 'full disk') - Number(a === 'full disk')))
       await troubles[kind](operator, victims.pop() as string);
     await world.run(operator.below(4_000));
-    const question = (['stop', 'discard-disk', 'fail'] as const)[operator.below(3)] ?? 'stop';
-    world.note(`${kinds.join(', ')}; ${question}`);
-    await actOnVerdict(operator, question, operator.shuffled(operator.nodes)[0] as string);
+    const action = (['stop', 'discard-disk', 'fail'] as const)[operator.below(3)] ?? 'stop';
+    world.note(`${kinds.join(', ')}; ${action}`);
+    await actOnVerdict(operator, action, operator.shuffled(operator.nodes)[0] as string);
     world.network.heal();
     for (const name of operator.nodes) {
       const { lacksRole, ...flags } = platform.flags.get(name) as Flags;

@@ -375,8 +375,8 @@ class Client implements TrackerClient {
     return this.#clock.wakeAt(this.#clock.now() + ms, call);
   }
 
-  /** Passes a question to the machine, and waits for the response to its caller. */
-  async #ask(question: (caller: Caller) => ClientInput, signal?: AbortSignal): Promise<Body> {
+  /** Passes a request to the machine, and waits for the response to its caller. */
+  async #ask(makeInput: (caller: Caller) => ClientInput, signal?: AbortSignal): Promise<Body> {
     const { promise, resolve, reject } = withResolvers<Body>();
     const caller = { resolve, reject };
     const onAbort = (): void => {
@@ -386,7 +386,7 @@ class Client implements TrackerClient {
     signal?.addEventListener('abort', onAbort, { once: true });
     this.#callers.add(caller);
     try {
-      if (!this.#driver.push(question(caller))) throw trackerError('TRACKER_CLIENT_BUSY');
+      if (!this.#driver.push(makeInput(caller))) throw trackerError('TRACKER_CLIENT_BUSY');
       return await this.#stalls.during(promise, () => this.#stall());
     } finally {
       this.#callers.delete(caller);

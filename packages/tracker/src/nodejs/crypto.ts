@@ -36,12 +36,12 @@ export function nodeCrypto(): TrackerCrypto {
     },
     verify(publicKey, message, signature) {
       if (publicKey.length !== 32 || signature.length !== 64) return false;
-      const question = Buffer.concat([publicKey, signature, message]).toString('latin1');
-      if (valid.has(question)) return true;
+      const cacheKey = Buffer.concat([publicKey, signature, message]).toString('latin1');
+      if (valid.has(cacheKey)) return true;
       try {
         if (!verify(undefined, message, keyOf(publicKey), signature)) return false;
         if (valid.size >= keptMax) valid.clear();
-        if (question.length <= keptBytesMax) valid.add(question);
+        if (cacheKey.length <= keptBytesMax) valid.add(cacheKey);
         return true;
       } catch {
         return false; // the 32 bytes are not a point on the curve

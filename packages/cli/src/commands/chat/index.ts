@@ -23,7 +23,7 @@ import { roomCommands } from './rooms.ts';
 import { ChatWatch, pipedTexts } from './watch.ts';
 import { nextStepsText } from '../raft/index.ts';
 
-interface PasswordQuestion {
+interface PasswordPrompt {
   readonly message: string;
   /** Asks twice, because nobody sees what is typed. */
   readonly isNew?: boolean;
@@ -33,18 +33,18 @@ interface PasswordQuestion {
  * Passwords from the first lines of stdin, or typed at the terminal unseen.
  * @throws GrpError CHAT_PASSWORD_NEEDED without either, CHAT_PASSWORDS_DIFFER, TEXT_ENCODING
  */
-async function readPasswords(fromStdin: boolean, questions: readonly PasswordQuestion[]): Promise<readonly string[]> {
+async function readPasswords(fromStdin: boolean, prompts: readonly PasswordPrompt[]): Promise<readonly string[]> {
   if (fromStdin) {
-    const lines = (await readStdin()).split('\n').slice(0, questions.length);
-    if (lines.length < questions.length || lines.includes('')) throw cliError('CHAT_PASSWORD_NEEDED');
+    const lines = (await readStdin()).split('\n').slice(0, prompts.length);
+    if (lines.length < prompts.length || lines.includes('')) throw cliError('CHAT_PASSWORD_NEEDED');
     return lines;
   }
   if (!process.stdin.isTTY) throw cliError('CHAT_PASSWORD_NEEDED');
   const { default: prompt } = await import('@inquirer/password');
-  // The questions go to stderr, so that stdout has only data.
+  // The prompts go to stderr, so that stdout has only data.
   const ask = (message: string): Promise<string> => prompt({ message, mask: '•' }, { output: process.stderr });
   const passwords: string[] = [];
-  for (const { message, isNew = false } of questions) {
+  for (const { message, isNew = false } of prompts) {
     const password = await ask(message);
     if (isNew && (await ask(`${message}, again`)) !== password) throw cliError('CHAT_PASSWORDS_DIFFER');
     passwords.push(password);
@@ -192,8 +192,8 @@ export const chatCommands = {
     },
     async run({ args, flags }) {
       const invitation = flags.invitation?.split('/').at(-1);
-      const question = { message: 'Password', isNew: true };
-      const [password = ''] = await readPasswords(flags['password-stdin'], [question]);
+      const prompt = { message: 'Password', isNew: true };
+      const [password = ''] = await readPasswords(flags['password-stdin'], [prompt]);
       await this.withServers(flags, async (client) => {
         await client.register(args.name, password, { invitation });
         if (invitation === undefined) return;
@@ -266,8 +266,8 @@ export const chatCommands = {
       'password-stdin': toggle('the old and the new password are the first two lines of stdin'),
     },
     async run({ flags }) {
-      const questions = [{ message: 'Password so far' }, { message: 'New password', isNew: true }];
-      const [old = '', fresh = ''] = await readPasswords(flags['password-stdin'], questions);
+      const prompts = [{ message: 'Password so far' }, { message: 'New password', isNew: true }];
+      const [old = '', fresh = ''] = await readPasswords(flags['password-stdin'], prompts);
       const name = await this.withChat(flags, (client, account) =>
         client.changePassword(old, fresh).then(() => account),
       );

@@ -51,11 +51,11 @@ export abstract class DfsCommand extends GrpCommand {
   /** Asks the nodes until one responds. @param isRepeatable false for a request that changes something */
   async ask<Document extends object>(
     flags: GlobalFlags,
-    question: (client: NodeClient) => Promise<Document>,
+    send: (client: NodeClient) => Promise<Document>,
     isRepeatable = true,
   ): Promise<Document> {
     const group = new GroupClient(await this.clients(flags));
-    return group.ask(question, { isRepeatable, timeoutMs: flags.timeout ?? transferTimeoutMs });
+    return group.ask(send, { isRepeatable, timeoutMs: flags.timeout ?? transferTimeoutMs });
   }
 
   /**
@@ -68,8 +68,8 @@ export abstract class DfsCommand extends GrpCommand {
     const others = lookAlikes(name);
     if (others.length === 0) return name;
     for (const form of [name, ...others]) {
-      const question = { name: form, limit: 1, local };
-      const found = await this.ask(flags, (client) => client.ask(dfsApi.versions, question)).catch((cause: unknown) => {
+      const query = { name: form, limit: 1, local };
+      const found = await this.ask(flags, (client) => client.ask(dfsApi.versions, query)).catch((cause: unknown) => {
         if (cause instanceof GrpError && cause.kind === 'not-found') return undefined;
         throw cause;
       });

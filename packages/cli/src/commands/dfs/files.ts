@@ -376,8 +376,8 @@ export async function untilRepaired(
 
 function anyAnswer<Document extends object>(
   clients: readonly NodeClient[],
-  question: (client: NodeClient) => Promise<Document>,
+  send: (client: NodeClient) => Promise<Document>,
 ): Promise<Document> {
   const group = new GroupClient(clients as readonly [NodeClient, ...NodeClient[]]);
-  return group.ask(question, { isRepeatable: true, timeoutMs: answerTimeoutMs });
+  return group.ask(send, { isRepeatable: true, timeoutMs: answerTimeoutMs });
 }

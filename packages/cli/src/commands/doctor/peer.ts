@@ -242,14 +242,14 @@ function dateOf(url: string, timeoutMs: number) {
     const sentAt = Date.now();
     // The certificate need not be checked, because the request has no secrets, and only the time is read.
     const options = { timeout: timeoutMs, rejectUnauthorized: false };
-    const question = httpModule(url).request(`${url}/livez`, options, ({ headers }) => {
+    const request = httpModule(url).request(`${url}/livez`, options, ({ headers }) => {
       const theirMs = Date.parse(headers.date ?? '');
-      question.destroy();
+      request.destroy();
       resolve(Number.isNaN(theirMs) ? undefined : { theirMs, sentAt, heardAt: Date.now() });
     });
-    question.on('timeout', () => question.destroy());
-    question.on('error', () => resolve(undefined));
-    question.on('close', () => resolve(undefined));
-    question.end();
+    request.on('timeout', () => request.destroy());
+    request.on('error', () => resolve(undefined));
+    request.on('close', () => resolve(undefined));
+    request.end();
   });
 }

@@ -40,7 +40,7 @@ export abstract class RaftCommand extends GrpCommand {
     const { timeout = route.waitMs ?? changeTimeoutMs, group } = flags;
     let deadline: number | undefined;
     let underWay: Promise<Answer> | undefined;
-    const question = (client: NodeClient): Promise<Answer> => {
+    const send = (client: NodeClient): Promise<Answer> => {
       deadline ??= performance.now() + timeout;
       const leftMs = Math.max(1, Math.ceil(deadline - performance.now()));
       underWay = client.ask(route, input, { timeoutMs: route.waitMs === undefined ? flags.timeout : leftMs });
@@ -48,7 +48,7 @@ export abstract class RaftCommand extends GrpCommand {
     };
 
     try {
-      return await this.askLeader(flags, question, { isRepeatable: false, timeoutMs: timeout, group });
+      return await this.askLeader(flags, send, { isRepeatable: false, timeoutMs: timeout, group });
     } catch (cause) {
       // The node's time ends with ours. Only its response says whether a majority is missing, or the change was made.
       if (underWay === undefined) throw cause;

@@ -19,7 +19,7 @@ export interface ClientOrder {
 
 const { name, token, urls, roles, pauseMs } = JSON.parse(process.argv[2] ?? '{}') as ClientOrder;
 const authorization: Record<string, string> = token === undefined ? {} : { authorization: `Bearer ${token}` };
-/** Short, so that a frozen node has new questions when it continues. */
+/** Short, so that a frozen node has new requests when it continues. */
 const readMs = 1_000;
 const writeMs = 3_000;
 /** Shorter than most pauses. */

@@ -19,7 +19,7 @@ import {
   type Alarm,
   type CheckAnswer,
   type CheckedState,
-  type CheckQuestion,
+  type CheckRequest,
   type ReplicaDifference,
   type Verification,
 } from './rules.ts';
@@ -27,14 +27,14 @@ import { StateDigest } from './state-digest.ts';
 
 interface CheckPorts {
   readonly state: CheckedState;
-  /** As in `CheckQuestion`. Code of another version may keep the same state in another form. */
+  /** As in `CheckRequest`. Code of another version may keep the same state in another form. */
   readonly version: number;
   readonly level: Pick<GroupLevel, 'required' | 'raise'>;
   readonly group: () => string;
   /** @throws GrpError while the server does not run */
   readonly raft: () => Raft;
   /** `unable`: the server has an older release. Undefined: no response. Never rejects. */
-  readonly ask: (id: ServerId, question: CheckQuestion) => Promise<CheckAnswer | 'unable' | undefined>;
+  readonly ask: (id: ServerId, request: CheckRequest) => Promise<CheckAnswer | 'unable' | undefined>;
   /** `difference` or `isAside` has changed. */
   readonly onChange: () => void;
   /** Stores the alert for `resume`. Never rejects. */
@@ -42,7 +42,7 @@ interface CheckPorts {
   readonly clock: Clock;
 }
 
-type Asked = Pick<CheckQuestion, 'outcomes' | 'state' | 'begin'>;
+type Asked = Pick<CheckRequest, 'outcomes' | 'state' | 'begin'>;
 
 const roundMs: Millis = 1_000;
 const pollMs: Millis = 50;
@@ -140,7 +140,7 @@ export class ReplicaCheck {
     this.#compared.clear();
   }
 
-  answer({ term, leader, outcomes, state, begin, cleared }: CheckQuestion): CheckAnswer {
+  answer({ term, leader, outcomes, state, begin, cleared }: CheckRequest): CheckAnswer {
     const status = this.#status();
     if (status?.leader === undefined || status.leader !== leader || status.term !== term)
       return { isAside: this.#isAside };

@@ -63,8 +63,8 @@ export interface Verification {
 /** A release that changes a digest, or a response or record of one of grp's stores, must change this number. */
 export const checkScheme = 1;
 
-/** A question of one server to another. */
-export interface CheckQuestion {
+/** A request of one server to another. */
+export interface CheckRequest {
   readonly scheme: number;
   /** Only servers that follow the same leader are sure to have the same log. */
   readonly term: Term;
@@ -136,8 +136,8 @@ const isSpan = (value: unknown): value is Record<string, unknown> =>
   isRecord(value) && isWhole(value['after']) && isWhole(value['through']);
 const isIds = (value: unknown): boolean => Array.isArray(value) && value.every((id) => typeof id === 'string');
 
-/** Whether a value from the network is a question that this release supports. */
-export function isCheckQuestion(value: unknown): value is CheckQuestion {
+/** Whether a value from the network is a request that this release supports. */
+export function isCheckRequest(value: unknown): value is CheckRequest {
   if (!isRecord(value) || value['scheme'] !== checkScheme) return false;
   const { outcomes, state, cleared } = value;
   return (

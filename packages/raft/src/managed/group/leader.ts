@@ -14,14 +14,14 @@ import { absenceLimits, isForgotten, voteSteps, type ServerHealth, type VoteSitu
 
 /** A server that lacks more entries cannot take a vote yet. */
 const entriesBehindMax = 256;
-/** A follower that has not responded to the leader for this time, and does not respond to questions, is missing. */
+/** A follower that has not responded to the leader for this time, and does not respond to requests, is missing. */
 const silenceMs: Millis = 1_500;
 /** Most servers in the configuration to which the leader adds more by itself. */
 const serversMax = 256;
 
 function isRunning(state: GroupState, status: RaftStatus, id: ServerId): boolean {
   if (id === status.id || peerOf(state, id)?.reach === 'answers') return true;
-  // A mute server does not respond to questions.
+  // A mute server does not respond to requests.
   const follower = status.followers[id];
   return follower !== undefined && follower.mode !== 'probe' && (follower.silentMs ?? 0) < silenceMs;
 }

@@ -58,7 +58,7 @@ export type GroupInput =
   | { readonly type: 'observed'; readonly status: RaftStatus | undefined; readonly surroundings?: Surroundings }
   /** Like `observed`, but decisions wait for the next input, which follows at once. */
   | { readonly type: 'glanced'; readonly status: RaftStatus | undefined }
-  | { readonly type: 'asked'; readonly question: PeerQuestion }
+  | { readonly type: 'asked'; readonly request: PeerQuestion }
   /** `refused`: the server closes the stream: see `hasMutePeer`. */
   | { readonly type: 'answered'; readonly from: string; readonly answer: PeerAnswer | 'silent' | 'refused' }
   | { readonly type: 'saved'; readonly memory: GroupMemory }
@@ -86,7 +86,7 @@ export interface ManagerMachineOptions extends GroupOptions {
 /**
  * Manages one server's membership in its group: which group it belongs to (`identity.ts`), and on the leader, which
  * servers belong to the group and vote (`leader.ts`, `votes.ts`). All decisions come from the status of the server's
- * log, and from facts that the servers exchange at regular intervals. A question carries the facts of its sender, too.
+ * log, and from facts that the servers exchange at regular intervals. A request carries the facts of its sender, too.
  */
 export class ManagerMachine implements Machine<GroupInput, GroupEffect> {
   readonly state: GroupState;
@@ -172,7 +172,7 @@ function take(state: GroupState, input: GroupInput | Wake): void {
       observe(state, input.status);
       break;
     case 'asked':
-      onQuestion(state, input.question);
+      onRequest(state, input.request);
       break;
     case 'answered':
       onAnswer(state, input.from, input.answer);
@@ -222,7 +222,7 @@ function noteDropped(state: GroupState, before: RaftStatus, status: RaftStatus):
   state.forgotten = outside([...state.forgotten, ...(isRelease(status.leader) ? gone.filter(isRelease) : [])]);
 }
 
-/** The facts of this server have changed, so each peer is asked as soon as its last question has ended. */
+/** The facts of this server have changed, so each peer is asked as soon as its last request has ended. */
 function tellAll(state: GroupState, needsIt: typeof needsProgress = () => true): void {
   for (const peer of state.peers.values()) if (needsIt(state, peer)) peer.hasNews = peer.refusals === 0;
 }
@@ -260,7 +260,7 @@ function hear(state: GroupState, peer: Peer, facts: PeerFacts): void {
   const before = peer.facts;
   const was = before?.view;
   const is = facts.view;
-  // A question brings new facts but no verdict. The last one may be that of a server that had not read its log yet.
+  // A request brings new facts but no verdict. The last one may be that of a server that had not read its log yet.
   if (before?.id !== facts.id || was?.phase !== is?.phase || was?.groupId?.value !== is?.groupId?.value)
     peer.verdict = undefined;
   // Another node has this address now.
@@ -279,7 +279,7 @@ function hear(state: GroupState, peer: Peer, facts: PeerFacts): void {
     state.effects.push({ type: 'learn', id, address: facts.peer });
 }
 
-function onQuestion(state: GroupState, { from, isInvited }: PeerQuestion): void {
+function onRequest(state: GroupState, { from, isInvited }: PeerQuestion): void {
   const peer = from !== undefined && isRelevant(state, from) ? want(state, from.peer) : undefined;
   if (from === undefined || peer === undefined) return;
   hear(state, peer, from);
@@ -396,7 +396,7 @@ function askPeers(state: GroupState): void {
       surroundings.contacts.includes(peer.address) ||
       (peer.isInvited && status?.leader === undefined) ||
       (peer.facts !== undefined && isAwaited(state, peer.facts));
-    state.effects.push({ type: 'ask', to: peer.address, question: { id, configurationIndex, from, isInvited } });
+    state.effects.push({ type: 'ask', to: peer.address, request: { id, configurationIndex, from, isInvited } });
   }
 }
 
@@ -474,16 +474,16 @@ export function factsOf(state: GroupState): PeerFacts {
   return { node: options.name, id, peer: options.address, wantsIn: view.phase === 'new', view };
 }
 
-/** What this server says about the sender of a question. */
-export function verdictOn(state: GroupState, question: PeerQuestion): Verdict {
+/** What this server says about the sender of a request. */
+export function verdictOn(state: GroupState, request: PeerQuestion): Verdict {
   const { status, identity } = state;
-  const { id, from } = question;
+  const { id, from } = request;
   if (id === undefined) return { hasRemovedYou: false };
   const isOtherLineage = from?.view !== undefined && from.view.lineage !== identity?.lineage;
   const isTwin = from !== undefined && serversWithId(state, id).some(({ facts }) => facts.peer === from.peer);
   const isLeaving = from?.view?.isLeaving === true && status?.role === 'leader';
   return {
-    hasRemovedYou: !isOtherLineage && hasRemoved(state, id, question),
+    hasRemovedYou: !isOtherLineage && hasRemoved(state, id, request),
     isSuperseded: from !== undefined && supersedes(state, id, from),
     twinAt: isTwin ? serversWithId(state, id).find(({ facts }) => facts.peer !== from.peer)?.facts.peer : undefined,
     hasYou: hasServer(state, id),
@@ -492,14 +492,14 @@ export function verdictOn(state: GroupState, question: PeerQuestion): Verdict {
   };
 }
 
-function hasRemoved(state: GroupState, id: ServerId, question: PeerQuestion): boolean {
+function hasRemoved(state: GroupState, id: ServerId, request: PeerQuestion): boolean {
   const { status, memory, options, forgotten } = state;
-  if (status === undefined || question.configurationIndex === undefined) return false;
+  if (status === undefined || request.configurationIndex === undefined) return false;
   const { index, configuration } = status.committedConfiguration;
-  // The index in the question may be that of a snapshot. Index 0 is the first configuration of the group.
-  const isOutdated = index === 0 || status.commitIndex < question.configurationIndex;
+  // The index in the request may be that of a snapshot. Index 0 is the first configuration of the group.
+  const isOutdated = index === 0 || status.commitIndex < request.configurationIndex;
   if (isOutdated || allServers(configuration).includes(id)) return false;
-  const view = question.from?.view;
+  const view = request.from?.view;
   // A new server may have been added by the time that it gets this response.
   if (view !== undefined && view.phase !== 'member') return false;
   const theirs = view?.groupId;

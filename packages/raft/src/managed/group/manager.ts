@@ -66,7 +66,7 @@ export interface ManagerPorts {
   readonly raft: () => Raft | undefined;
   readonly surroundings: () => Surroundings;
   /** Rejects if there is no valid response within about a second. */
-  readonly ask: (to: string, question: PeerQuestion) => Promise<PeerAnswer>;
+  readonly ask: (to: string, request: PeerQuestion) => Promise<PeerAnswer>;
   /** Resolves when the data is synced. */
   readonly save: (memory: GroupMemory) => Promise<void>;
   /** A server of the group has responded at this address. */
@@ -110,7 +110,7 @@ function listsAfter(state: GroupState, status: RaftStatus, steps: readonly Membe
   };
 }
 
-/** Runs a `ManagerMachine` for one server, and responds to questions about its findings. */
+/** Runs a `ManagerMachine` for one server, and responds to requests about its findings. */
 export class GroupManager {
   readonly #ports: ManagerPorts;
   readonly #group: string;
@@ -319,10 +319,10 @@ export class GroupManager {
     this.#ports.onPoll();
   }
 
-  /** Responds to the question of another server. */
-  answer(question: PeerQuestion): PeerAnswer {
-    this.#report({ type: 'asked', question });
-    return { ...factsOf(this.#state), ...verdictOn(this.#state, question) };
+  /** Responds to the request of another server. */
+  answer(request: PeerQuestion): PeerAnswer {
+    this.#report({ type: 'asked', request });
+    return { ...factsOf(this.#state), ...verdictOn(this.#state, request) };
   }
 
   /**
@@ -463,7 +463,7 @@ export class GroupManager {
       case 'observe':
         return this.notice();
       case 'ask':
-        return void ask(effect.to, effect.question)
+        return void ask(effect.to, effect.request)
           .catch((cause: unknown) => (wasConnected(cause) ? ('refused' as const) : ('silent' as const)))
           .then((answer) => this.#report({ type: 'answered', from: effect.to, answer }));
       case 'save':
@@ -508,7 +508,7 @@ export class GroupManager {
     this.#push({ type: 'observed', status: this.#status() });
   }
 
-  /** Passes on a question, or the result of an effect. The server's status may have changed meanwhile. */
+  /** Passes on a request, or the result of an effect. The server's status may have changed meanwhile. */
   #report(input: GroupInput): void {
     this.#push({ type: 'glanced', status: this.#status() });
     this.#push(input);

@@ -1,21 +1,21 @@
 // How often a server polls its log, and asks each of its peers for their facts.
 //
-// Invariant: apart from the leader, a server sends about as many questions in a large group as in one of ten. Otherwise an
+// Invariant: apart from the leader, a server sends about as many requests in a large group as in one of ten. Otherwise an
 // election makes all servers ask all others, and that load causes the next election.
 //
 // Example: a group has 7 voters and 18 learners. Each server asks each voter every 5 s. The leader asks each learner as
-// often, and the others ask it every 90 s. A question has the facts of its sender, so the voters know all servers, and all
+// often, and the others ask it every 90 s. A request has the facts of its sender, so the voters know all servers, and all
 // servers know the voters.
 import type { Millis } from '@grp/core';
 import { allVoters, smallGroupMax } from '../../protocol/configurations.ts';
 import { referralsMax } from './facts.ts';
 import { hasServer, phaseOf, type GroupState, type Peer } from './state.ts';
 
-/** The pause between two polls, and two questions to a peer, while something is under way. */
+/** The pause between two polls, and two requests to a peer, while something is under way. */
 export const busyMs: Millis = 100;
 /** The same while a group is in order. Only the leader and its followers ask each other this often. */
 const quietMs: Millis = 1_000;
-/** The pause between two questions from one follower to another. */
+/** The pause between two requests from one follower to another. */
 const rareMs: Millis = 5_000;
 /** A mute server is asked less and less often, but at least once in this time. */
 const refusedMs: Millis = 60_000;
@@ -23,9 +23,9 @@ const refusedMs: Millis = 60_000;
 const hurryMs: Millis = 10_000;
 /** A server with more peers is in a large group. */
 const fewPeersMax = smallGroupMax - 1;
-/** Each further peer makes the shortest pause between two questions longer by this time. */
+/** Each further peer makes the shortest pause between two requests longer by this time. */
 const perPeerMs: Millis = 200;
-/** The pause after a question is at least this many times as long as the question took, up to `quietMs`. */
+/** The pause after a request is at least this many times as long as the request took, up to `quietMs`. */
 const slowFactor = 10;
 
 /** The time until the next poll. A poll looks at all peers, so a large group hurries less while it waits for a leader. */
@@ -38,13 +38,13 @@ export function pollPause(state: GroupState): Millis {
   return onlyWaits ? Math.min(quietMs, busyMs * Math.max(1, (peers.size - fewPeersMax) / 2)) : busyMs;
 }
 
-/** Whether the leader leaves its plans to the next poll. They cost the square of the servers, and most questions bring no news. */
+/** Whether the leader leaves its plans to the next poll. They cost the square of the servers, and most requests bring no news. */
 export function plansAtPolls(state: GroupState): boolean {
   if (state.peers.size <= fewPeersMax || isBusy(state)) return false;
   return [...state.peers.values()].every(({ facts }) => facts?.wantsIn !== true && facts?.view?.isLeaving !== true);
 }
 
-/** The peers that get a question now. */
+/** The peers that get a request now. */
 export function duePeers(state: GroupState): readonly Peer[] {
   const isDue = (peer: Peer): boolean => {
     const waitedMs = state.now - peer.askedAt;
@@ -76,7 +76,7 @@ function isWithLeader({ status }: GroupState, { facts }: Peer): boolean {
   return status?.role === 'leader' || (leader !== undefined && facts?.id === leader);
 }
 
-/** The time between two questions to a peer in a small group. */
+/** The time between two requests to a peer in a small group. */
 function pauseFor(state: GroupState, { refusals, facts, reach }: Peer): Millis {
   const { status, leavingSince, now } = state;
   if (refusals > 0) return Math.min(refusedMs, quietMs * 2 ** (refusals - 1));
@@ -89,7 +89,7 @@ function pauseFor(state: GroupState, { refusals, facts, reach }: Peer): Millis {
   return isFollower && !isLeader && reach === 'answers' && hasServer(state, facts?.id) ? rareMs : quietMs;
 }
 
-/** The least time between two questions to a peer that the size of the group allows. */
+/** The least time between two requests to a peer that the size of the group allows. */
 function shortestPause(state: GroupState, peer: Peer): Millis {
   const { status, peers, leavingSince } = state;
   const crowdMs = (peers.size - fewPeersMax) * perPeerMs;
@@ -109,8 +109,8 @@ function shortestPause(state: GroupState, peer: Peer): Millis {
 }
 
 /**
- * A slow response may come from a server that is short of CPU, so it gets fewer questions. Example: with 25 servers, a learner
- * whose question took 200 ms asks again after 3.6 s. After more than `rareMs`, the facts would be too old for `judgeGroup`.
+ * A slow response may come from a server that is short of CPU, so it gets fewer requests. Example: with 25 servers, a learner
+ * whose request took 200 ms asks again after 3.6 s. After more than `rareMs`, the facts would be too old for `judgeGroup`.
  */
 function pauseAfterSlow(state: GroupState, peer: Peer): Millis {
   const { status, peers, leavingSince } = state;

@@ -73,7 +73,7 @@ function serverReports(state: GroupState): readonly ServerReport[] {
     const { absentMs, isCaughtUp, isFull, isBarred } = healthOf(id);
     const peer = peerOf(state, id);
     if (absentMs !== undefined) return peer === undefined ? [] : [peerReport(state, peer)];
-    // A mute server does not respond to questions, but follows the leader.
+    // A mute server does not respond to requests, but follows the leader.
     const said: ServerReport =
       peer?.reach === 'answers'
         ? peerReport(state, peer)

@@ -105,15 +105,15 @@ export interface Peer {
   readonly address: string;
   /** The newest facts from there, also if it no longer responds. */
   facts: PeerFacts | undefined;
-  /** Its last response to a question of this server. */
+  /** Its last response to a request of this server. */
   verdict: PeerAnswer | undefined;
   /**
-   * The time at which this server's id became final. The peer's proposal may be outdated until it answers a later question.
+   * The time at which this server's id became final. The peer's proposal may be outdated until it answers a later request.
    * Example: b proposes y, then takes x, and stops. Only a hears of that. c takes the final x from a, and still sees b with y.
    */
   unconfirmedSince?: Millis | undefined;
   heardAt: Millis;
-  /** `unknown`: the first question has not ended yet. */
+  /** `unknown`: the first request has not ended yet. */
   reach: 'unknown' | 'answers' | 'silent';
   /**
    * One of the two servers was told that the other belongs to its cluster. An old address from the log is no such
@@ -122,16 +122,16 @@ export interface Peer {
   isInvited: boolean;
   /** The last time at which there was a reason to ask it. */
   wantedAt: Millis;
-  /** When the last question was sent. */
+  /** When the last request was sent. */
   askedAt: Millis;
   isAsked: boolean;
   /** The facts of this server have changed since then. */
   hasNews: boolean;
-  /** When the last question was sent that has ended, with or without a response. */
+  /** When the last request was sent that has ended, with or without a response. */
   checkedAt: Millis;
-  /** How long that question took. */
+  /** How long that request took. */
   tookMs?: Millis;
-  /** Questions in a row that it refused, as a mute server does: see `hasMutePeer`. */
+  /** Requests in a row that it refused, as a mute server does: see `hasMutePeer`. */
   refusals: number;
 }
 
@@ -140,7 +140,7 @@ export type GroupEffect =
   /** Respond with the input `observed`. */
   | { readonly type: 'observe' }
   /** Respond with the input `answered`. */
-  | { readonly type: 'ask'; readonly to: string; readonly question: PeerQuestion }
+  | { readonly type: 'ask'; readonly to: string; readonly request: PeerQuestion }
   /** Respond with the input `saved`, when the data is synced. */
   | { readonly type: 'save'; readonly memory: GroupMemory }
   /** Respond with the input `changed`, whether the change has succeeded or not. */

@@ -27,7 +27,7 @@ interface GatePorts {
 /** An open connection to a peer. */
 interface Connection {
   answer: { readonly reads: number; readonly told: number } | undefined;
-  /** A question is on its way, or waits to be repeated. */
+  /** A request is on its way, or waits to be repeated. */
   isAsking: boolean;
   refusals: number;
   cancelRetry: Cancel;
@@ -95,7 +95,7 @@ export class LevelGate {
       for (const message of held) this.send(peer, message);
       return;
     }
-    // A node that is starting closes its first connections, as the oldest release closes all questions.
+    // A node that is starting closes its first connections, as the oldest release closes all requests.
     if (reads !== undefined && ++connection.refusals === 2) onRefused(peer, reads);
     const again = (): void => void this.#ask(peer, connection, Math.min(2 * timeoutMs, timeoutMaxMs));
     connection.cancelRetry = clock.wakeAt(clock.now() + (reads === undefined ? retryMs : refusedMs), again);

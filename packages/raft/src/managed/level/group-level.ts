@@ -40,7 +40,7 @@ export interface GroupLevelPorts {
   /** Undefined: the server has no address. @throws GrpError RAFT_PEER_SILENT */
   readonly ask: (
     id: ServerId,
-    question: LevelQuestion & { readonly ask: 'server'; readonly group: string },
+    request: LevelQuestion & { readonly ask: 'server'; readonly group: string },
     timeoutMs: Millis,
   ) => Promise<(LevelFacts & { readonly id: ServerId | null }) | undefined>;
   readonly clock: Clock;
@@ -63,7 +63,7 @@ const aboveHeldHint = 'The group has this format level already, and formatLevelM
 /**
  * The format level of one group on this server.
  *
- * A server takes a level over from the first of: its founding, its leader's decision, a peer's question, its log, its directory. From
+ * A server takes a level over from the first of: its founding, its leader's decision, a peer's request, its log, its directory. From
  * then on, it sends raft's messages only to peers that read this level and have marked their directories. So no entry of a
  * level reaches an older release, or a directory that an older release would open.
  */
@@ -172,7 +172,7 @@ export class GroupLevel {
     }
   }
 
-  /** Acts on the question of a peer. False: as `follow`. */
+  /** Acts on the request of a peer. False: as `follow`. */
   hear({ level = 1, wantedLevel = 1 }: LevelQuestion): boolean {
     // The peer finds out by itself if the level does not rise.
     if (wantedLevel <= newestLevel) this.raise(wantedLevel).catch(() => {});
@@ -316,7 +316,7 @@ export class GroupLevel {
       const facts = await ask(id, { ask: 'server', group: group().wireName, ...told }, timeoutMs);
       return { id, reads: facts?.id === id ? levelReadBy(facts) : undefined, isHeld: facts?.isLevelHeld === true };
     } catch (cause) {
-      return { id, reads: wasConnected(cause) ? 1 : undefined }; // the oldest release does not respond to questions
+      return { id, reads: wasConnected(cause) ? 1 : undefined }; // the oldest release does not respond to requests
     }
   }
 

@@ -43,7 +43,7 @@ interface VersionPorts {
   /** @throws GrpError while the server does not run */
   readonly raft: () => Raft;
   /** Undefined: no response. Never rejects. */
-  readonly ask: (id: ServerId, question: LevelQuestion) => Promise<LevelFacts | undefined>;
+  readonly ask: (id: ServerId, request: LevelQuestion) => Promise<LevelFacts | undefined>;
   readonly clock: Clock;
 }
 
@@ -109,7 +109,7 @@ export class GroupVersion implements Versions {
     return version <= this.current ? undefined : this.#attempt(version);
   }
 
-  /** Acts on the question of a peer, which finds out by itself if the version does not rise. */
+  /** Acts on the request of a peer, which finds out by itself if the version does not rise. */
   hear({ wantedVersion = 1 }: LevelQuestion): void {
     if (wantedVersion > this.current && wantedVersion <= this.#ports.state.known)
       this.#attempt(wantedVersion).catch(() => {});

@@ -1,7 +1,7 @@
 // The format level of a raft group says which features its log may contain. These rules decide when it rises, who is kept
 // out of the group, and what the directory must contain. `docs/upgrading.md` lists the levels.
 
-/** What a server says about levels when it responds to a question. */
+/** What a server says about levels when it responds to a request. */
 export interface LevelFacts {
   /** The last release before 0.1.0 sends and reads this instead of `formatLevel`. Older releases send neither. */
   readonly commandVersion?: number;
@@ -13,7 +13,7 @@ export interface LevelFacts {
   readonly machineVersion?: number;
 }
 
-/** What a question between servers says about levels. */
+/** What a request between servers says about levels. */
 export interface LevelQuestion {
   /** The sender's format level. The receiver marks its directory with it before it responds. */
   readonly level?: number;
@@ -23,7 +23,7 @@ export interface LevelQuestion {
   readonly wantedVersion?: number;
 }
 
-/** Whether these fields of a question or response from the network are absent or valid. */
+/** Whether these fields of a request or response from the network are absent or valid. */
 export function hasValidLevels(fields: Record<string, unknown>): boolean {
   const isValid = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;
   return ['level', 'wantedLevel', 'wantedVersion', 'formatLevel', 'commandVersion', 'machineVersion'].every(
@@ -96,7 +96,7 @@ export function refusalToRise(
 /**
  * What a server at `level` does with a raft message for a peer. `hold`: the peer must first respond on this connection,
  * because a new connection may lead to another release.
- * @param peer its response, and the level that the question told it; undefined: there is no response yet
+ * @param peer its response, and the level that the request told it; undefined: there is no response yet
  */
 export function passage(
   level: number,

@@ -1,5 +1,5 @@
 /** What users of etcd, Consul and S3 type into the search, each with the pages that answer it. */
-export const questions: readonly (readonly [question: string, ...pages: string[]])[] = [
+export const searchQueries: readonly (readonly [question: string, ...pages: string[]])[] = [
   // etcd
   ['how do I take a snapshot and restore it', 'docs/backup'],
   ['recover cluster after quorum loss', 'docs/backup'],
@@ -26,7 +26,7 @@ export const questions: readonly (readonly [question: string, ...pages: string[]
 ];
 
 /** What developers, operators and students ask in words that the manual may not have. */
-export const everydayQuestions: typeof questions = [
+export const everydayQueries: typeof searchQueries = [
   ['my server died, how do I put in a new one', 'docs/cluster'],
   ['can I run it with just two machines', 'docs/guarantees'],
   ['make sure only one instance does a task', 'docs/kv', 'docs/jobs'],

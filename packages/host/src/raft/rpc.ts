@@ -2,12 +2,12 @@ import { isRecord, parseRecord } from '@grp/core';
 import {
   encodeAnswer,
   isGroupAnswer,
-  isGroupQuestion,
+  isGroupRequest,
   isListOf,
   isOptional,
   isText,
   type GroupAnswers,
-  type GroupQuestion,
+  type GroupRequest,
 } from '@grp/raft/internal';
 import {
   raftError,
@@ -20,9 +20,9 @@ import {
 } from '@grp/raft/protocol';
 import type { Forgetting } from '../roles/running-role.ts';
 
-/** The questions between nodes on the port of raft. `group` is the name with the lineage. */
-export type NodeQuestion =
-  | GroupQuestion
+/** The requests between nodes on the port of raft. `group` is the name with the lineage. */
+export type NodeRequest =
+  | GroupRequest
   /** Forgets a dead node, for a node that lacks the group. Release 0.1.0 closes the stream. */
   | { readonly ask: 'forget'; readonly group: string; readonly node: string }
   | { readonly ask: 'founding'; readonly group: string; readonly question: FoundingQuestion };
@@ -45,42 +45,42 @@ export interface ServerFacts extends PeerFacts, Verdict, LevelFacts {
   readonly firstLimits?: unknown;
 }
 
-/** The responses, by question. */
+/** The responses, by request. */
 export interface Answers extends GroupAnswers {
   readonly server: ServerFacts;
   readonly forget: Forgetting;
   readonly founding: FoundingAnswer;
 }
 
-/** Sends a question to the node at `to`. @throws GrpError RAFT_PEER_SILENT, also for an invalid response */
-export async function askNode<Question extends NodeQuestion>(
+/** Sends a request to the node at `to`. @throws GrpError RAFT_PEER_SILENT, also for an invalid response */
+export async function askNode<Request extends NodeRequest>(
   requests: PeerRequests,
   to: string,
-  question: Question,
+  request: Request,
   timeoutMs: number,
-): Promise<Answers[Question['ask']]> {
-  const isPoll = question.ask === 'server' && 'from' in question;
-  const answer = parseRecord(await requests.ask(to, encodeAnswer(question), timeoutMs, isPoll));
-  if (answer === undefined || !isAnswer[question.ask](answer))
-    throw raftError('RAFT_ANSWER_INVALID', { context: { address: to, question: question.ask } });
-  return answer as unknown as Answers[Question['ask']];
+): Promise<Answers[Request['ask']]> {
+  const isPoll = request.ask === 'server' && 'from' in request;
+  const answer = parseRecord(await requests.ask(to, encodeAnswer(request), timeoutMs, isPoll));
+  if (answer === undefined || !isAnswer[request.ask](answer))
+    throw raftError('RAFT_ANSWER_INVALID', { context: { address: to, question: request.ask } });
+  return answer as unknown as Answers[Request['ask']];
 }
 
-/** Undefined: this is not a question of this version. */
-export function decodeQuestion(bytes: Uint8Array): NodeQuestion | undefined {
+/** Undefined: this is not a request of this version. */
+export function decodeRequest(bytes: Uint8Array): NodeRequest | undefined {
   const value = parseRecord(bytes);
   if (!isText(value?.['group'])) return undefined;
   const { ask } = value;
   const hasValidSender = isOptional(value['from'], (from) => isRecord(from) && isAnswer.server(from));
-  if (isGroupQuestion(value)) return hasValidSender ? value : undefined;
-  if (ask === 'forget' && isText(value['node'])) return value as unknown as NodeQuestion;
-  if (ask === 'founding' && isFoundingQuestion(value['question'])) return value as unknown as NodeQuestion;
+  if (isGroupRequest(value)) return hasValidSender ? value : undefined;
+  if (ask === 'forget' && isText(value['node'])) return value as unknown as NodeRequest;
+  if (ask === 'founding' && isFoundingRequest(value['question'])) return value as unknown as NodeRequest;
   return undefined;
 }
 
 const foundersMax = 64;
 
-const isAnswer: Readonly<Record<NodeQuestion['ask'], (answer: Record<string, unknown>) => boolean>> = {
+const isAnswer: Readonly<Record<NodeRequest['ask'], (answer: Record<string, unknown>) => boolean>> = {
   server: (facts) =>
     [facts['client'], facts['http']].every((value) => value === null || isText(value)) &&
     isGroupAnswer('server', facts),
@@ -91,7 +91,7 @@ const isAnswer: Readonly<Record<NodeQuestion['ask'], (answer: Record<string, unk
   founding: ({ kind }) => typeof kind === 'string',
 };
 
-function isFoundingQuestion(value: unknown): boolean {
+function isFoundingRequest(value: unknown): boolean {
   if (!isRecord(value) || !isText(value['from'])) return false;
   const { kind, round } = value;
   if (kind === 'look') return true;

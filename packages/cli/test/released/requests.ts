@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { askS3, type S3Question } from './objects.ts';
+import { askS3, type S3Request } from './objects.ts';
 
 /** One JSON document, as the command line or the HTTP API gives it. */
 export type Document = Readonly<Record<string, unknown>>;
@@ -9,13 +9,13 @@ export type Document = Readonly<Record<string, unknown>>;
  * What is asked of a cluster: by a command line, for `chat` as an account; a key of the map that the role raft keeps; or
  * by an S3 client. `mustFail`: the answer is the code of the command's error.
  */
-export type Question =
+export type ReadRequest =
   | { readonly argv: readonly string[]; readonly account?: string | undefined; readonly mustFail?: boolean }
   | { readonly mapKey: string }
-  | S3Question;
+  | S3Request;
 
-/** A question with the answer that the release gave which wrote the data. */
-export type Recorded = Question & { readonly answer: Document };
+/** A request with the answer that the release gave which wrote the data. */
+export type Recorded = ReadRequest & { readonly answer: Document };
 
 /** A cluster that can be asked, whichever release runs it. */
 export interface Asked {
@@ -35,11 +35,11 @@ export interface Account {
   readonly password: string;
 }
 
-/** Asks one question; fields that do not come from what is stored are left out. */
-export async function ask(cluster: Asked, question: Question, accounts: readonly Account[]): Promise<Document> {
-  if ('mapKey' in question) return stable(await readMap(cluster.http, question.mapKey)) as Document;
-  if ('s3' in question) return askS3(await s3Of(cluster.http), question);
-  const { argv, account, mustFail } = question;
+/** Sends one request; fields that do not come from what is stored are left out. */
+export async function ask(cluster: Asked, read: ReadRequest, accounts: readonly Account[]): Promise<Document> {
+  if ('mapKey' in read) return stable(await readMap(cluster.http, read.mapKey)) as Document;
+  if ('s3' in read) return askS3(await s3Of(cluster.http), read);
+  const { argv, account, mustFail } = read;
   if (account !== undefined) await logIn(cluster, account, accounts);
   if (mustFail === true)
     return cluster.grp(argv).catch((cause: unknown) => ({ refused: /"code":"(\w+)"/.exec(String(cause))?.[1] }));

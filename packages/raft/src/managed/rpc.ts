@@ -5,8 +5,8 @@ import { isPeerFacts, isPeerQuestion, type PeerAnswer, type PeerQuestion } from 
 import { hasValidLevels, type LevelFacts, type LevelQuestion } from './level/rules.ts';
 import { isListOf, isOptional, isText, isWhole } from './shapes.ts';
 
-/** A question to one server. `group` is the name with the lineage. */
-export type GroupQuestion =
+/** A request to one server. `group` is the name with the lineage. */
+export type GroupRequest =
   /** Requests the identity and the format levels of a server. */
   | (PeerQuestion & LevelQuestion & { readonly ask: 'server'; readonly group: string })
   /** Changes the servers of the group; for the leader. */
@@ -26,25 +26,25 @@ export type ChangeAnswer =
       readonly error: Pick<GrpError, 'code' | 'kind' | 'message'> & { readonly hint: string; readonly context: object };
     };
 
-/** The responses, by question. */
+/** The responses, by request. */
 export interface GroupAnswers {
   readonly server: PeerAnswer & LevelFacts;
   readonly change: ChangeAnswer;
   readonly transfer: ChangeAnswer;
 }
 
-/** Sends a question to the server at an address. @throws GrpError RAFT_PEER_SILENT, RAFT_ANSWER_INVALID */
-export type AskServer = <Question extends GroupQuestion>(
+/** Sends a request to the server at an address. @throws GrpError RAFT_PEER_SILENT, RAFT_ANSWER_INVALID */
+export type AskServer = <Request extends GroupRequest>(
   to: string,
-  question: Question,
+  request: Request,
   timeoutMs: number,
-) => Promise<GroupAnswers[Question['ask']]>;
+) => Promise<GroupAnswers[Request['ask']]>;
 
 const stepTypes: readonly unknown[] = ['add-learner', 'add-voter', 'promote', 'demote', 'remove'];
 const stepsMax = 64;
 
-/** Whether a value from the network is a question of this release. */
-export function isGroupQuestion(value: unknown): value is GroupQuestion {
+/** Whether a value from the network is a request of this release. */
+export function isGroupRequest(value: unknown): value is GroupRequest {
   if (!isRecord(value) || !isText(value['group'])) return false;
   const { ask, steps } = value;
   if (ask === 'server') return hasValidLevels(value) && isPeerQuestion(value);
@@ -53,8 +53,8 @@ export function isGroupQuestion(value: unknown): value is GroupQuestion {
   return ask === 'change' && hasSteps && isOptional(value['timeoutMs'], isWhole);
 }
 
-/** Whether a value from the network is a response to such a question. */
-export function isGroupAnswer(ask: GroupQuestion['ask'], answer: Record<string, unknown>): boolean {
+/** Whether a value from the network is a response to such a request. */
+export function isGroupAnswer(ask: GroupRequest['ask'], answer: Record<string, unknown>): boolean {
   if (ask === 'server') return hasValidLevels(answer) && isPeerFacts(answer);
   const { status, error } = answer;
   return isRecord(status) || (isRecord(error) && typeof error['code'] === 'string');
@@ -81,7 +81,7 @@ export function statusIn(answer: ChangeAnswer): object {
 
 const encoder = new TextEncoder();
 
-/** Encodes a question or a response. */
+/** Encodes a request or a response. */
 export function encodeAnswer(answer: object): Uint8Array {
   return encoder.encode(JSON.stringify(answer));
 }
