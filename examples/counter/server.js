@@ -38,7 +38,7 @@ const operations = {
 };
 
 /** GET /tea reads a counter, POST /tea?add=2 changes it, and PUT /tea?max=9 limits it (version 2). */
-async function answer({ method, url }) {
+async function respond({ method, url }) {
   const { pathname, searchParams } = new URL(url, 'http://localhost');
   const operation = operations[`${method} ${pathname}`];
   if (operation !== undefined) return operation();
@@ -57,7 +57,7 @@ async function answer({ method, url }) {
 const statuses = { RAFT_COMMAND_REFUSED: 409, RAFT_NO_LEADER: 503, RAFT_VERSION_UNAVAILABLE: 501 };
 
 const http = createServer(async (request, response) => {
-  const [status, text] = await answer(request).catch((error) => [statuses[error.code] ?? 500, error.message]);
+  const [status, text] = await respond(request).catch((error) => [statuses[error.code] ?? 500, error.message]);
   response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8' }).end(`${text}\n`);
 });
 http.listen(places[id].http, '127.0.0.1', () => console.log(`http://127.0.0.1:${places[id].http}`));

@@ -14,7 +14,7 @@ const api = {
   book: post('/v1/seats/book', {
     summary: 'Book a seat. A guest who asks again gets the same one',
     args: { guest: text('name of the guest', 100) },
-    // Answers when a majority of the nodes has the command on disk.
+    // Responds when a majority of the nodes has the command on disk.
     answer: ({ seats, capacity }, { guest }) => seats.propose({ guest, capacity }),
   }),
   list: get('/v1/seats/list', {

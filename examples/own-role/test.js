@@ -46,8 +46,8 @@ function book(node, guest) {
 async function ask(node, path, request) {
   for (let tries = 1; ; tries++) {
     const response = await fetch(node.http + path, request);
-    const answer = await response.json();
-    if (response.status < 500 || tries === 100) return answer;
+    const reply = await response.json();
+    if (response.status < 500 || tries === 100) return reply;
     await sleep(200);
   }
 }

@@ -18,13 +18,13 @@ let isStopping = false;
 
 // The probes must get responses while the store still waits for the other processes.
 const server = createServer((request, response) => {
-  answer(request).then(
+  respond(request).then(
     ([status, body]) => response.writeHead(status).end(`${JSON.stringify(body)}\n`),
     (error) => response.writeHead(error.kind === 'usage' ? 400 : 503).end(`${JSON.stringify(error.message)}\n`),
   );
 }).listen(Number(PORT), () => console.log(`listens on port ${server.address().port}`));
 
-async function answer(request) {
+async function respond(request) {
   const { method, url } = request;
   if (url === '/livez') return [200, 'alive'];
   if (kv === undefined) return [503, 'the store is not open yet'];

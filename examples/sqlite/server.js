@@ -36,14 +36,14 @@ const routes = {
 };
 const statuses = { RAFT_COMMAND_REFUSED: 409, RAFT_NO_LEADER: 503, RAFT_STARTING: 503 };
 
-async function answer({ method, url }) {
+async function respond({ method, url }) {
   const { pathname, searchParams } = new URL(url, 'http://localhost');
   const route = routes[`${method} ${pathname}`];
   return route === undefined ? [404, Object.keys(routes)] : [200, await route(Object.fromEntries(searchParams))];
 }
 
 const http = createServer(async (request, response) => {
-  const [status, body] = await answer(request).catch((error) => [statuses[error.code] ?? 500, error.message]);
+  const [status, body] = await respond(request).catch((error) => [statuses[error.code] ?? 500, error.message]);
   response.writeHead(status, { 'content-type': 'application/json' }).end(`${JSON.stringify(body)}\n`);
 });
 http.listen(places[id].http, '127.0.0.1', () => console.log(`http://127.0.0.1:${places[id].http}`));

@@ -48,12 +48,12 @@ function rowOf({ method, path, summary = '', takes = {} }: ListedRoute, record: 
     code(request),
     text,
     [...parameters, ...(note.parameters ?? []).map(code)].join(', '),
-    answerText(`grp.${document}/1`, record),
+    responseText(`grp.${document}/1`, record),
   ];
 }
 
 /** The schema of a document and its outer fields, from the record of the public interface. */
-function answerText(schema: string, record: string): string {
+function responseText(schema: string, record: string): string {
   const prefix = `document ${schema} `;
   const lines = record.split('\n').filter((line) => line.startsWith(prefix));
   const fields = new Set(lines.map((line) => /^[^ .]+/.exec(line.slice(prefix.length))?.[0] ?? ''));

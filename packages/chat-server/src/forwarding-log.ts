@@ -50,9 +50,9 @@ export function forwardingLog(
       const forwarded = own.leading || !reachesLeader() ? undefined : forwarding.propose(command, options);
       if (forwarded === undefined) return own.propose(command, options);
       try {
-        const answer = await forwarded;
+        const result = await forwarded;
         await own.readBarrier(options); // the caller reads the result in this server's replica
-        return answer;
+        return result;
       } catch (cause) {
         if (!(cause instanceof GrpError)) throw cause;
         if (cause.code !== 'RAFT_CLIENTS_REFUSED') throw refusalIn(cause) ?? cause;

@@ -93,12 +93,12 @@ export function chatRoutes(app: Router, options: ChatRouteOptions): void {
   const get = (
     what: string,
     known: readonly string[],
-    answer: (query: Query, caller: Caller) => Promise<object>,
+    respond: (query: Query, caller: Caller) => Promise<object>,
   ): void => {
     app.get<{ Querystring: Query }>(`/v1/chat/${what}`, async (request, reply) => {
       checkQuery(request.query, known);
       if (!serving()) throw chatError('CHAT_RECOVERING');
-      return asDocument(`chat.${what}`, await answer(request.query, callerOf(request, reply)));
+      return asDocument(`chat.${what}`, await respond(request.query, callerOf(request, reply)));
     });
   };
   get('history', ['room', 'from', 'limit', 'local'], async (query, caller) => {

@@ -123,9 +123,9 @@ test.each([
   ['&from=9999', undefined, undefined, false],
 ] as const)('of 2,500 messages, %s gives %s to %s', async (query, first, last, more) => {
   const { get, calls } = open(2_500);
-  const answer = await get(`history?room=general${query}`);
-  const given = sequences(answer);
-  expect([given[0], given.at(-1), answer.body['more']]).toEqual([first, last, more]);
+  const response = await get(`history?room=general${query}`);
+  const given = sequences(response);
+  expect([given[0], given.at(-1), response.body['more']]).toEqual([first, last, more]);
   expect(given).toEqual(given.toSorted((a, b) => a - b));
   // The first page is what the leader had been asked for; this server's copy has the rest by then.
   expect(calls.map(({ local }) => local)).toEqual([false, ...calls.slice(1).map(() => true)]);

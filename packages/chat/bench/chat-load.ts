@@ -24,7 +24,7 @@ const writes = Array.from({ length: plan.clients }, (_, index) => {
   return client.inTurn(
     client.headers('/grp.chat.v1.Chat/Converse', { authorization: `Bearer ${plan.token}` }),
     // The first byte says which kind of response it is: field 2, `sent`.
-    (answer) => answer[0] === 18,
+    (response) => response[0] === 18,
     () => randomFillSync(Buffer.from(message), idAt, requestId.length),
   );
 });

@@ -107,8 +107,8 @@ function session(address: string): Promise<string> {
     try {
       const register = encodeShape(methods.register[1], { requestId, ...account, invitation: '' });
       if ((await client.ask('/grp.chat.v1.Chat/Register', register)) === undefined) return undefined;
-      const answer = await client.ask('/grp.chat.v1.Chat/Login', encodeShape(methods.login[1], account));
-      return answer && decodeShape(methods.login[2], answer)?.token;
+      const response = await client.ask('/grp.chat.v1.Chat/Login', encodeShape(methods.login[1], account));
+      return response && decodeShape(methods.login[2], response)?.token;
     } finally {
       client.close();
     }

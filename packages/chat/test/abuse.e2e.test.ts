@@ -91,7 +91,7 @@ describe('messages from other versions', () => {
       server.client().makeUnaryRequest(
         path(method),
         raw,
-        (answer) => answer,
+        (response) => response,
         bytes,
         metadataOf(token),
         (error) => resolve(error?.code ?? 0),
@@ -119,7 +119,9 @@ describe('messages from other versions', () => {
 
   test('an unknown kind of request on a stream ends it with INVALID_ARGUMENT', async () => {
     const bytes = Uint8Array.of(0xa2, 0x06, 0x00); // field 100, an empty message
-    const stream = server.client().makeBidiStreamRequest(path('Converse'), raw, (answer) => answer, metadataOf(token));
+    const stream = server
+      .client()
+      .makeBidiStreamRequest(path('Converse'), raw, (response) => response, metadataOf(token));
     const ended = new Promise<number>((resolve) => stream.on('error', (error: ServiceError) => resolve(error.code)));
     stream.resume();
     stream.write(bytes);
@@ -128,7 +130,7 @@ describe('messages from other versions', () => {
 });
 
 describe('half-open streams', () => {
-  test('a client that says everything and then nothing more gets all its answers', async () => {
+  test('a client that says everything and then nothing more gets all its responses', async () => {
     const stream = server.converse(token);
     const { responses, ended } = heard(stream);
     for (let number = 0; number < 20; number++) stream.write(sending('half', `${number}`) as never);

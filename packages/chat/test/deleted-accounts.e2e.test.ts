@@ -68,7 +68,7 @@ test('servers of the first release carry out a deletion in the same way: it cons
   expect(commands).toEqual(['changePassword', 'logout']);
 });
 
-test('a deletion whose answer was lost is confirmed when it is asked for again', async () => {
+test('a deletion whose response was lost is confirmed when it is asked for again', async () => {
   const [ann] = (await open('ann')) as [ChatClient];
   const { token = '' } = ann;
   const request = { requestId: requestId(77), password: 'password of ann' };

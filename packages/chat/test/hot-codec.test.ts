@@ -58,7 +58,7 @@ describe.each(texts)('a message %#', (text) => {
     expect(textOf(asked?.text ?? utf8(''))).toBe(read.case === 'send' ? read.value.text : undefined);
   });
 
-  test.each([true, false])('as it is answered (deleted: %s)', (deleted) => {
+  test.each([true, false])('as it gets a response (deleted: %s)', (deleted) => {
     const id = keyOf(new ByteRange(new Uint8Array(16).fill(0xab)));
     const common = { atMs: 7, index: 300, sequence: 1, deleted };
     const record: MessageRecord = { id, from: utf8('ann'), text: utf8(text), ...common };

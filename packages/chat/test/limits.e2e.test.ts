@@ -1,4 +1,4 @@
-// What one address, one answer and one page hold.
+// What one address, one response and one page hold.
 import { afterEach, expect, test } from 'vitest';
 import { ChatClient } from '../src/client/client.ts';
 import { addressKey } from '../src/server/login-limits.ts';
@@ -54,7 +54,7 @@ test('addresses are told apart as their owners are', () => {
   expect(['::1', 'fe80::1%eth0', ''].map(addressKey)).toEqual(['0:0:0:0', 'fe80:0:0:0', '']);
 });
 
-test('a page of history that is larger than an answer may be is cut, and nothing is missing', async () => {
+test('a page of history that is larger than a response may be is cut, and nothing is missing', async () => {
   server = await new TestServer().start();
   const client = new ChatClient({ servers: [`127.0.0.1:${server.port}`] });
   await client.register('ann', 'password of ann');

@@ -107,7 +107,7 @@ describe('the name of a server', () => {
     expect((await client.send('general', 'hello')).sequence).toBe(1);
   });
 
-  test('may stand for several addresses, of which one answers', async () => {
+  test('may stand for several addresses, of which one responds', async () => {
     const { address } = await serve(new ChatMachine(), 0, '127.0.0.2');
     resolve(['127.0.0.3', '127.0.0.2']);
     const client = clientOf([`chat.test:${address.split(':')[1]}`]);
@@ -126,7 +126,7 @@ describe('the name of a server', () => {
   });
 });
 
-describe('a server without an answer', () => {
+describe('a server without a response', () => {
   test('is no obstacle when it accepts connections and stays silent', async () => {
     const sockets: Socket[] = [];
     const silent: Server = createServer((socket) => void sockets.push(socket.on('error', () => {})));

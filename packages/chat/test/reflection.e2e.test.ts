@@ -41,7 +41,7 @@ test.each([
   ['a file', field(3, 'grp/chat/v1/chat.proto')],
 ])('%s is found with its schema', async (_, request) => {
   const response = await ask('v1', request);
-  // The request, the tag and the length of the answer, and those of the only file in it.
+  // The request, the tag and the length of the response, and those of the only file in it.
   const file = response.subarray(2 + request.length);
   const descriptor = fromBinary(FileDescriptorProtoSchema, file.subarray(6));
   expect([file[0], file[3]]).toEqual([4 * 8 + 2, 10]);
@@ -62,7 +62,7 @@ test('the schema of the health service is complete', async () => {
   expect(registry.getEnum('grpc.health.v1.HealthCheckResponse.ServingStatus')?.value[1]?.name).toBe('SERVING');
 });
 
-test('what the schema does not have is an answer, and the stream goes on', async () => {
+test('what the schema does not have is a response, and the stream goes on', async () => {
   const response = await ask('v1', field(4, 'grp.chat.v1.Dance'));
   expect(response.toString()).toContain('this server does not know grp.chat.v1.Dance');
 });

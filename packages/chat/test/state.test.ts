@@ -22,7 +22,7 @@ describe('accounts', () => {
     });
   });
 
-  test('a retry of a registration answers as the first did, and another request does not', () => {
+  test('a retry of a registration responds as the first did, and another request does not', () => {
     const chat = script();
     const register = { case: 'register', value: { name: 'ann', passwordHash: 'x' } } as const;
     const first = chat.do(register, requestId(7));
@@ -134,7 +134,7 @@ describe('messages', () => {
     expect(chat.texts('general')).toEqual(['one', 'two']);
   });
 
-  test('an id is applied once, and answers the same for ever', () => {
+  test('an id is applied once, and returns the same for ever', () => {
     const chat = script('ann');
     const first = chat.send('ann', 'general', 'once', requestId(900));
     for (let other = 0; other < 50; other++) chat.send('ann', 'general', `later ${other}`);

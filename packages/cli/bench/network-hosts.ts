@@ -110,13 +110,13 @@ function controlOf(host: number): string {
 
 async function setRelay(host: number, { roundTripMs, lossPercent }: Link): Promise<void> {
   const control = connect(controlOf(host));
-  const answers = on(control, 'data', { signal: AbortSignal.timeout(10_000) });
+  const responses = on(control, 'data', { signal: AbortSignal.timeout(10_000) });
   // It only counts whole milliseconds, and reads one command at a time.
   for (const command of [`delay ${Math.ceil(roundTripMs / 2)}`, `loss ${lossPercent}`]) {
     control.write(`${command}\n`);
-    for (let said = ''; !said.includes('1000 Success');) said += String((await answers.next()).value);
+    for (let said = ''; !said.includes('1000 Success');) said += String((await responses.next()).value);
   }
-  await answers.return?.();
+  await responses.return?.();
   control.destroy();
 }
 

@@ -258,8 +258,8 @@ async function roundTripOf(link: Link): Promise<number> {
   await until(async () => {
     const from = performance.now();
     socket.send('x', relayPort, addressOf(1));
-    const answer = await once(socket, 'message', { signal: AbortSignal.timeout(2_000) }).catch(() => undefined);
-    if (answer !== undefined) times.push(performance.now() - from);
+    const response = await once(socket, 'message', { signal: AbortSignal.timeout(2_000) }).catch(() => undefined);
+    if (response !== undefined) times.push(performance.now() - from);
     return times.length === 21 || undefined;
   }, 'round trips');
   socket.close();

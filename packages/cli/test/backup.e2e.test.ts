@@ -120,8 +120,7 @@ test('a run whose node breaks off in the middle of a group continues at the next
   await node.ready();
   const proxy = createServer(({ url = '' }, response) => {
     if (url.startsWith('/v1/raft/backup')) response.write('grp backup\n', () => response.destroy());
-    else
-      get(`${node.http}${url}`, (answer) => answer.pipe(response.writeHead(answer.statusCode ?? 500, answer.headers)));
+    else get(`${node.http}${url}`, (reply) => reply.pipe(response.writeHead(reply.statusCode ?? 500, reply.headers)));
   }).listen(0, '127.0.0.1');
   onTestFinished(() => void proxy.close());
   await once(proxy, 'listening');

@@ -28,7 +28,7 @@ let node: FakeNode;
 
 beforeAll(async () => {
   node = await fakeNode();
-  node.answer('GET /v1/swim/members', { status: 200, body: members });
+  node.respond('GET /v1/swim/members', { status: 200, body: members });
 });
 afterAll(() => node.close());
 afterEach(() => vi.unstubAllEnvs());
@@ -93,7 +93,7 @@ describe('requests that change something', () => {
     ],
     ['swim reset', 'POST /v1/swim/reset', {}],
   ])('grp %s', async (line, route, body) => {
-    const answer = {
+    const response = {
       schema: 'grp.x.y/1',
       tags: {},
       contacted: [],
@@ -102,7 +102,7 @@ describe('requests that change something', () => {
       responses: [],
       since: '',
     };
-    node.answer(route, { status: 200, body: answer });
+    node.respond(route, { status: 200, body: response });
     const { code, lines } = await grp(...line.split(' '), '--node', node.url, '--json');
     expect(code).toBe(0);
     expect(lines[0]?.['schema']).toMatch(/^grp\.\w+\.\w+\/1$/);
@@ -114,7 +114,7 @@ describe('requests that change something', () => {
     const file = join(folder, 'new.key');
     const key = Buffer.from(crypto.getRandomValues(new Uint8Array(32))).toString('base64');
     writeFileSync(file, `${key}\n`, { mode: 0o600 });
-    node.answer('POST /v1/swim/keys', {
+    node.respond('POST /v1/swim/keys', {
       status: 200,
       body: { answered: 1, members: 2, keys: {}, errors: { n2: 'no answer' } },
     });
@@ -146,7 +146,7 @@ describe('what a node refuses', () => {
     [503, 7],
     [504, 5],
   ])('status %i is exit code %i, with its code and hint', async (status, code) => {
-    node.answer('GET /v1/swim/rtt', {
+    node.respond('GET /v1/swim/rtt', {
       status,
       body: { error: { code: 'SOME_CODE', message: 'No.\u001B[2J', hint: 'Try.' } },
     });
@@ -159,15 +159,15 @@ describe('what a node refuses', () => {
     ['no JSON', { status: 200, body: '<html>' }],
     ['no object', { status: 200, body: '[]' }],
     ['an error without a form', { status: 500, body: 'oops' }],
-  ])('%s is no grp node', async (_, answer) => {
-    node.answer('GET /v1/swim/rtt', answer);
+  ])('%s is no grp node', async (_, response) => {
+    node.respond('GET /v1/swim/rtt', response);
     const { code, lines } = await grp('swim', 'rtt', '--node', node.url, '--json');
     expect(code).toBe(1);
     expect(lines[0]).toMatchObject({ error: { code: 'CLI_NODE_ANSWER' } });
   });
 
   test('silence ends with --timeout', async () => {
-    node.answer('GET /v1/swim/rtt', () => {});
+    node.respond('GET /v1/swim/rtt', () => {});
     const { code, lines } = await grp('swim', 'rtt', '--node', node.url, '--timeout', '100ms', '--json');
     expect(code).toBe(5);
     expect(lines[0]).toMatchObject({ error: { code: 'CLI_NODE_TIMEOUT', message: expect.stringContaining('100 ms') } });
@@ -200,7 +200,7 @@ describe('events', () => {
 
   test('come one document per line, torn as they may arrive, nonsense left out', async () => {
     const first = JSON.stringify(event('join'));
-    node.answer(
+    node.respond(
       'GET /v1/events',
       stream(
         `data: ${first.slice(0, 20)}`,
@@ -215,7 +215,7 @@ describe('events', () => {
   });
 
   test('end in time with --duration, as text without control characters', async () => {
-    node.answer('GET /v1/events', stream(`data: ${JSON.stringify(event('user-event', { name: 'x\u001B[2Jy' }))}\n\n`));
+    node.respond('GET /v1/events', stream(`data: ${JSON.stringify(event('user-event', { name: 'x\u001B[2Jy' }))}\n\n`));
     const { code, stdout } = await grp(
       'node',
       'events',
@@ -232,9 +232,9 @@ describe('events', () => {
   });
 
   test('count --duration from the connection', async () => {
-    node.answer('GET /v1/events', (response) => void setTimeout(stream(), 200, response));
+    node.respond('GET /v1/events', (response) => void setTimeout(stream(), 200, response));
     expect(await grp('swim', 'events', '--node', node.url, '--duration', '10ms')).toMatchObject({ code: 0 });
-    node.answer('GET /v1/events', () => {});
+    node.respond('GET /v1/events', () => {});
     const silent = await grp(
       'swim',
       'events',
@@ -250,13 +250,15 @@ describe('events', () => {
   });
 
   test('that the node ends are an error', async () => {
-    node.answer('GET /v1/events', (response) => response.writeHead(200, { 'content-type': 'text/event-stream' }).end());
+    node.respond('GET /v1/events', (response) =>
+      response.writeHead(200, { 'content-type': 'text/event-stream' }).end(),
+    );
     const { code } = await grp('node', 'events', '--node', node.url, '--json');
     expect(code).toBe(5);
   });
 
   test('of an unknown kind are refused by the node', async () => {
-    node.answer('GET /v1/events', {
+    node.respond('GET /v1/events', {
       status: 400,
       body: { error: { code: 'NODE_REQUEST_INVALID', message: 'No kind.' } },
     });
@@ -267,11 +269,11 @@ describe('events', () => {
 test('node stop waits until the life that it stopped is gone', async () => {
   let asked = 0;
   const status = (id: string) => ({ schema: 'grp.node.status/1', name: 'n1', id });
-  node.answer('GET /v1/node/status', (response) => {
+  node.respond('GET /v1/node/status', (response) => {
     asked++;
     response.end(JSON.stringify(status(asked < 3 ? 'n1#1' : 'n1#2')));
   });
-  node.answer('POST /v1/node/stop', { status: 202, body: {} });
+  node.respond('POST /v1/node/stop', { status: 202, body: {} });
   const { code, lines } = await grp('node', 'stop', '--no-leave', '--node', node.url, '--json');
   expect(code).toBe(0);
   expect(lines[0]).toMatchObject({ schema: 'grp.node.stop/1', name: 'n1', leave: false });

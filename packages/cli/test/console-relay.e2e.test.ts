@@ -41,8 +41,8 @@ test('the console goes on through the next node, and says so once', async () => 
 test('what the page sends reaches the node as if it had served the page', async () => {
   const { ann, relay } = await relayed();
   const headers = { authorization: 'Bearer secret', origin: relay.url };
-  const answer = await fetch(`${relay.url}/v1/node/faults`, { method: 'POST', body: 'a body', headers });
-  expect(await answer.text()).toBe('a body');
+  const response = await fetch(`${relay.url}/v1/node/faults`, { method: 'POST', body: 'a body', headers });
+  expect(await response.text()).toBe('a body');
   expect(ann.seen[0]).toMatchObject({ authorization: 'Bearer secret', origin: ann.url, host: ann.url.slice(7) });
 });
 
@@ -52,8 +52,8 @@ test('the page comes from here if the nodes do not have it, and all else from th
   const relay = await openRelay({ urls: [ann.url], tls: {}, page, onMoved: () => {} });
   onTestFinished(() => relay.close());
   const ask = async (path: string): Promise<string> => {
-    const answer = await fetch(relay.url + path);
-    return answer.headers.get('x-node') ?? (await answer.text());
+    const response = await fetch(relay.url + path);
+    return response.headers.get('x-node') ?? (await response.text());
   };
   expect(await ask('/')).toBe('page /');
   expect(await ask('/assets/a.js')).toBe('page /assets/a.js');

@@ -12,11 +12,11 @@ function ask(url: string, path: string, headers: Record<string, string> = {}, me
   return new Promise<{ status: number; headers: Record<string, unknown>; body: string }>((resolve, reject) => {
     // Not through a URL, which would resolve what a hostile path holds.
     const { hostname, port } = new URL(url);
-    const asked = request({ hostname, port, path, headers, method, agent: false }, (answer) => {
+    const asked = request({ hostname, port, path, headers, method, agent: false }, (response) => {
       let body = '';
-      answer.setEncoding('utf8');
-      answer.on('data', (text: string) => (body += text));
-      answer.on('end', () => resolve({ status: answer.statusCode ?? 0, headers: answer.headers, body }));
+      response.setEncoding('utf8');
+      response.on('data', (text: string) => (body += text));
+      response.on('end', () => resolve({ status: response.statusCode ?? 0, headers: response.headers, body }));
     });
     asked.on('error', reject);
     asked.end();

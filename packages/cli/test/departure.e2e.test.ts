@@ -53,7 +53,7 @@ test('nodes without swim join a first one, say who may stop, and take the vote o
     code: 0,
     stdout: 'n1 may be stopped, and its disk may be given up.\n',
   });
-  // On a busy machine, an election can come at any time. Meanwhile, the answer is "not known".
+  // On a busy machine, an election can come at any time. Meanwhile, the result is "not known".
   await expect
     .poll(() => ask('check-stop', 'n9'))
     .toMatchObject({ code: 3, stderr: expect.stringContaining('n0, n1, n2') });

@@ -256,8 +256,12 @@ test('bad input over HTTP: names, lies about length and digest, a source that ch
   const put = (path: string, init: RequestInit = {}) =>
     fetch(`${url}/v1/dfs/files/${path}`, { method: 'PUT', body: 'bytes', ...init });
   for (const path of ['%2E%2E%2Fx', 'a%00b', 'a%FFb', '%2Fetc', 'x'.repeat(4_096)]) {
-    const answer = await put(path);
-    expect({ path, status: answer.status, error: ((await answer.json()) as { error: object }).error }).toMatchObject({
+    const response = await put(path);
+    expect({
+      path,
+      status: response.status,
+      error: ((await response.json()) as { error: object }).error,
+    }).toMatchObject({
       status: 400,
       error: { code: 'DFS_NAME_INVALID' },
     });

@@ -18,12 +18,12 @@ afterEach(() => {
 
 /** A host whose clock is wrong by so much, as its HTTP API shows; returns the port of a swim that would be below it. */
 async function hostWithClock(aheadMs: number, isSecure = false): Promise<number> {
-  const answerIt: RequestListener = (_, answer) => {
-    answer.sendDate = false;
-    answer.setHeader('date', new Date(Date.now() + aheadMs).toUTCString());
-    answer.end();
+  const respond: RequestListener = (_, response) => {
+    response.sendDate = false;
+    response.setHeader('date', new Date(Date.now() + aheadMs).toUTCString());
+    response.end();
   };
-  const server = isSecure ? createSecureServer({ cert, key }, answerIt) : createServer(answerIt);
+  const server = isSecure ? createSecureServer({ cert, key }, respond) : createServer(respond);
   open.push(server);
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   return (server.address() as AddressInfo).port - 7;
@@ -55,7 +55,7 @@ test('without HTTP clocks are not compared', async () => {
 });
 
 test.each([undefined, 'staging'])(
-  'a peer with a cluster key and the label %s answers a doctor that has both',
+  'a peer with a cluster key and the label %s responds to a doctor that has both',
   async (label) => {
     const [clusterKey, keyFile] = [randomBytes(32), join(mkdtempSync(join(tmpdir(), 'grp-doctor-')), 'key')];
     writeFileSync(keyFile, clusterKey.toString('base64'), { mode: 0o600 });

@@ -18,7 +18,7 @@ async function untilConverged(): Promise<void> {
   if (code !== 0) throw new Error(JSON.stringify(documents));
 }
 
-/** Waits until all of these nodes have delivered the same row; answers how many different ones there are. */
+/** Waits until all of these nodes have delivered the same row; returns how many different ones there are. */
 async function untilEqual(ids: readonly string[]): Promise<number> {
   const marks = async () =>
     new Set((await Promise.all(ids.map(viewAt))).map(({ delivered }) => JSON.stringify(delivered)));

@@ -19,13 +19,13 @@ const run = {
 const failing: JobNews = { name: 'backup', state: 'failing', run };
 const { signal: never } = new AbortController();
 
-/** A server that answers with these statuses, and then with 200. */
+/** A server that responds with these statuses, and then with 200. */
 async function serve(statuses: number[], location = '/new') {
   const calls: { readonly url: unknown; readonly authorization: unknown; readonly body: unknown }[] = [];
-  const server = createServer((request, answer) => {
+  const server = createServer((request, response) => {
     void json(request).then((body) => {
       calls.push({ url: request.url, authorization: request.headers.authorization, body });
-      answer.writeHead(statuses.shift() ?? 200, { location, connection: 'close' }).end();
+      response.writeHead(statuses.shift() ?? 200, { location, connection: 'close' }).end();
     });
   });
   const [port] = await freePorts(1);

@@ -14,7 +14,7 @@ function start(nick: string, ...more: readonly string[]): Talker {
 }
 
 /** Types a line, and returns the next output with this type or code. */
-async function answer(talker: Talker, line: string, kind: string): Promise<Line | undefined> {
+async function respond(talker: Talker, line: string, kind: string): Promise<Line | undefined> {
   const from = talker.lines.length;
   const find = (): Line | undefined =>
     talker.lines.slice(from).find(({ type, code }) => type === kind || code === kind);
@@ -39,31 +39,33 @@ test('an owner returns after a closed window, ends what she has begun, and does 
   const ann = start('ann');
   await until(() => membersOf(ann).length === 1, 'ann is back');
   expect(ann.lines).toContainEqual(expect.objectContaining({ code: 'motd', text: 'be kind' }));
-  expect(await answer(ann, '!o', 'order')).toMatchObject({ isis: true });
-  expect((await answer(ann, '!b eve', 'banned'))?.text).toContain('!ub eve');
-  expect((await answer(ann, '!ub', 'bans'))?.text).toBe('banned: eve');
-  await answer(ann, '!ub eve', 'unbanned');
-  await answer(ann, '!i EVE', 'ignored');
-  expect((await answer(ann, '!i eve', 'ignored'))?.text).toBe('you see eve again');
-  await answer(ann, '!n eve', 'invited');
-  await answer(ann, '!un eve', 'uninvited');
-  await answer(ann, '!t milk', 'topic');
-  expect((await answer(ann, '!t -', 'topic'))?.text).toContain('removed the topic');
-  await answer(ann, '!j pub', 'you-joined');
-  expect(await answer(ann, '!q tea', 'error')).toMatchObject({ error: { hint: expect.stringContaining('!e tea') } });
+  expect(await respond(ann, '!o', 'order')).toMatchObject({ isis: true });
+  expect((await respond(ann, '!b eve', 'banned'))?.text).toContain('!ub eve');
+  expect((await respond(ann, '!ub', 'bans'))?.text).toBe('banned: eve');
+  await respond(ann, '!ub eve', 'unbanned');
+  await respond(ann, '!i EVE', 'ignored');
+  expect((await respond(ann, '!i eve', 'ignored'))?.text).toBe('you see eve again');
+  await respond(ann, '!n eve', 'invited');
+  await respond(ann, '!un eve', 'uninvited');
+  await respond(ann, '!t milk', 'topic');
+  expect((await respond(ann, '!t -', 'topic'))?.text).toContain('removed the topic');
+  await respond(ann, '!j pub', 'you-joined');
+  expect(await respond(ann, '!q tea', 'error')).toMatchObject({ error: { hint: expect.stringContaining('!e tea') } });
 
   await operate('motd', '');
   await operate('policy', 'tea', '--deny', 'eve');
   expect(await operate('policy', 'tea', '--deny', '')).toMatchObject({ deny: [] });
   await operate('role', 'tea', 'ann', 'voice');
-  await answer(ann, '!j bar', 'you-joined');
+  await respond(ann, '!j bar', 'you-joined');
   await operate('drop', 'bar');
   await until(() => ann.lines.some(({ code }) => code === 'removed'), 'bar has ended');
 
   await tracker.kill();
-  expect(await answer(ann, '!lm tea', 'members')).toMatchObject({ members: [{ nick: 'ann', role: 'voice' }] });
-  expect(await answer(ann, '!g', 'groups')).toMatchObject({ groups: [{ group: 'tea', isis: true }, { group: 'pub' }] });
-  await answer(ann, '!e pub', 'you-left');
+  expect(await respond(ann, '!lm tea', 'members')).toMatchObject({ members: [{ nick: 'ann', role: 'voice' }] });
+  expect(await respond(ann, '!g', 'groups')).toMatchObject({
+    groups: [{ group: 'tea', isis: true }, { group: 'pub' }],
+  });
+  await respond(ann, '!e pub', 'you-left');
   ann.type('!q tea');
   expect(await ann.ended).toBe(0);
 }, 120_000);

@@ -21,7 +21,7 @@ const status = {
 async function nodeWith(change: object): Promise<string> {
   const node = await fakeNode();
   onTestFinished(() => node.close());
-  node.answer('GET /v1/node/status', { status: 200, body: { ...status, ...change } });
+  node.respond('GET /v1/node/status', { status: 200, body: { ...status, ...change } });
   return node.url;
 }
 
@@ -37,7 +37,7 @@ test('node status names the roles that are not ready, and the state of the disk'
   expect(stdout).toMatch(/^disk +low: \/data has 500 MB left \(500.0 MB of 10.0 GB free\)$/m);
 });
 
-test('node status reads the answer of a node that does not know reasons yet', async () => {
+test('node status reads the response of a node that does not know reasons yet', async () => {
   expect((await grp('node', 'status', '--node', await nodeWith({}))).stdout).toMatch(/^ready +no$/m);
 });
 

@@ -74,7 +74,7 @@ test('node start --json prints one document; node stop ends it', async () => {
 });
 
 test.runIf(isLong)(
-  'a node whose seed has answered never gives up, and says that it is ready when its group is complete',
+  'a node whose seed has responded never gives up, and says that it is ready when its group is complete',
   async () => {
     const bases = (await freeBasePorts('127.0.0.1', 3)).map((port) => `127.0.0.1:${port}`);
     const start = (name: string, index: number, timeout: string): GrpProcess => {

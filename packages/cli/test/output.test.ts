@@ -205,10 +205,10 @@ test('a picture higher than the terminal is cut, not scrolled', () => {
 });
 
 describe('a watch without a terminal', () => {
-  async function watch(answers: readonly (string | Error)[]): Promise<readonly string[]> {
+  async function watch(responses: readonly (string | Error)[]): Promise<readonly string[]> {
     const ended = new AbortController();
     const written: string[] = [];
-    const queue = [...answers];
+    const queue = [...responses];
     await watchLive({
       signal: ended.signal,
       intervalMs: 0,

@@ -15,7 +15,7 @@ test.each([
     isEqual: b !== null,
     digests: { a: '0000002a', b },
   };
-  node.answer('POST /v1/raft/verify', { status: 200, body });
+  node.respond('POST /v1/raft/verify', { status: 200, body });
   const verify = (...more: string[]) => grp('raft', 'verify', '--node', node.url, ...more);
   expect(await verify()).toMatchObject({ code, stdout: expect.stringContaining(text) as string });
   expect(await verify('--json')).toMatchObject({ code, lines: [body] });

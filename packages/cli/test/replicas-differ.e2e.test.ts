@@ -12,7 +12,7 @@ import { grp } from './support/run.ts';
 const groups = ['chat', 'dfs-meta', 'kv'];
 const patient = { timeoutMs: 60_000 };
 
-/** From now on, this machine reads `right` in a command as `wrong`. Its answers do not show it. */
+/** From now on, this machine reads `right` in a command as `wrong`. Its responses do not show it. */
 function plant(found: unknown): void {
   const machine = found as { apply(command: Uint8Array, index: number): Uint8Array };
   const apply = machine.apply.bind(machine);

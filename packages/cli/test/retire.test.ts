@@ -2,11 +2,11 @@ import { expect, onTestFinished, test } from 'vitest';
 import { fakeNode } from './support/fake-node.ts';
 import { grp } from './support/run.ts';
 
-test('retire waits for each answer as long as --timeout allows, and names what is set aside', async () => {
+test('retire waits for each response as long as --timeout allows, and names what is set aside', async () => {
   const node = await fakeNode();
   onTestFinished(() => node.close());
   const limits: number[] = [];
-  node.answer('POST /v1/node/retire', (response) => {
+  node.respond('POST /v1/node/retire', (response) => {
     const state = limits.push(Number(response.req.headers['grp-timeout-ms'])) === 1 ? 'retiring' : 'retired';
     const left = { votesLeft: 0, filesLeft: 0, bytesLeft: 0, waitsFor: [] };
     response.end(JSON.stringify({ schema: 'grp.node.retire/1', name: 'n1', state, ...left, setAside: ['/d/old'] }));

@@ -47,7 +47,7 @@ const model = (Object.values(sdk) as unknown[])
   .map(modelled);
 const supported = model.filter(({ name }) => operations.some((one) => one.name === name));
 
-function answerTo(request: Modelled['least']): string {
+function responseTo(request: Modelled['least']): string {
   try {
     return operationOf(request).name;
   } catch (cause) {
@@ -60,12 +60,12 @@ test('each request of the SDK is taken for itself or refused, with and without i
   expect(supported).toHaveLength(operations.length);
   for (const one of model) {
     const expected = supported.includes(one) ? one.name : 'NotImplemented';
-    expect([one.name, answerTo(one.least)]).toEqual([one.name, expected]);
+    expect([one.name, responseTo(one.least)]).toEqual([one.name, expected]);
     // Without x-id, only its host distinguishes ListDirectoryBuckets from ListBuckets.
     const query = new Map(
       [...one.least.query].filter(([name, value]) => name !== 'x-id' || value === 'ListDirectoryBuckets'),
     );
-    expect([one.name, answerTo({ ...one.least, query })]).toEqual([one.name, expected]);
+    expect([one.name, responseTo({ ...one.least, query })]).toEqual([one.name, expected]);
   }
 });
 
@@ -90,8 +90,8 @@ test('each header and parameter of a supported request is obeyed, is refused, or
       ...parameters.map((field) => [field, { ...least, query: new Map([...least.query, [field, '1']]) }] as const),
     ];
     for (const [field, request] of requests) {
-      expect([name, 'NotImplemented']).toContain(answerTo(request));
-      if (answerTo(request) === name && !isObeyed(field)) ignored.add(field);
+      expect([name, 'NotImplemented']).toContain(responseTo(request));
+      if (responseTo(request) === name && !isObeyed(field)) ignored.add(field);
     }
   }
   const listed = [...withoutEffect.headers, ...withoutEffect.parameters];
@@ -102,12 +102,12 @@ test('each header and parameter of a supported request is obeyed, is refused, or
 
 test('a header that the model does not have yet is refused, and so is such a parameter in a change', () => {
   for (const { name, method, least } of supported) {
-    const answers = [
-      answerTo({ ...least, headers: { ...least.headers, 'x-amz-new-thing': '1' } }),
-      answerTo({ ...least, query: new Map([...least.query, ['newThing', '']]) }),
-      answerTo({ ...least, query: new Map([...least.query, ['v', '3']]) }),
+    const responses = [
+      responseTo({ ...least, headers: { ...least.headers, 'x-amz-new-thing': '1' } }),
+      responseTo({ ...least, query: new Map([...least.query, ['newThing', '']]) }),
+      responseTo({ ...least, query: new Map([...least.query, ['v', '3']]) }),
     ];
     const ofParameter = ['GET', 'HEAD'].includes(method) ? name : 'NotImplemented';
-    expect([name, ...answers]).toEqual([name, 'NotImplemented', ofParameter, ofParameter]);
+    expect([name, ...responses]).toEqual([name, 'NotImplemented', ofParameter, ofParameter]);
   }
 });

@@ -62,8 +62,8 @@ async function storeOf(count: 1 | 3, options: Partial<NodeOptions> = {}, ofLast:
     },
     /** All facts of all versions, except their replication factor. */
     async inventory() {
-      const answer = await client.download('/v1/dfs/inventory', { headers: objectHeaders });
-      const lines = Buffer.concat(await answer.toArray())
+      const response = await client.download('/v1/dfs/inventory', { headers: objectHeaders });
+      const lines = Buffer.concat(await response.toArray())
         .toString()
         .replaceAll(/"replicas":\d+/g, '');
       return lines.split('\n').slice(1).toSorted();

@@ -12,7 +12,7 @@ test.each([[['--json']], [[]]])('keys of a node of an older version are shown as
   const key = randomBytes(32);
   const fingerprint = createHash('sha256').update(key).digest('hex').slice(0, 16);
   const body = { answered: 2, members: 2, keys: { [key.toString('base64')]: 2, aaaabbbbccccdddd: 1 }, errors: {} };
-  node.answer('GET /v1/swim/keys', { status: 200, body });
+  node.respond('GET /v1/swim/keys', { status: 200, body });
   const { code, stdout } = await grp('swim', 'keys', 'list', '--node', node.url, ...flags);
   expect(code).toBe(0);
   expect(stdout).toContain(fingerprint);
@@ -33,8 +33,8 @@ test('the removal of a key names the voters that do not run, and no learner', as
     name,
     state,
   }));
-  node.answer('POST /v1/swim/keys', { status: 200, body: { answered: 2, members: 2, keys: {}, errors: {} } });
-  node.answer('GET /v1/cluster/overview', { status: 200, body: { services: [{ seats }, { seats }], nodes } });
+  node.respond('POST /v1/swim/keys', { status: 200, body: { answered: 2, members: 2, keys: {}, errors: {} } });
+  node.respond('GET /v1/cluster/overview', { status: 200, body: { services: [{ seats }, { seats }], nodes } });
   const { code, stdout } = await grp('swim', 'keys', 'remove', '--key-file', keyFile, '--node', node.url);
   expect([code, stdout.match(/^.* has a vote but does not run/gm)]).toEqual([0, ['c has a vote but does not run']]);
 });

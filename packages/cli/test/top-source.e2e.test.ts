@@ -67,7 +67,7 @@ test('all nodes are seen through one, and through the next when that one is gone
   await expect(sample()).rejects.toMatchObject({ code: 'CLI_NODE_UNREACHABLE' });
 });
 
-test('a node that was named is asked when the first one never answered', async () => {
+test('a node that was named is asked when the first one never responded', async () => {
   const [ann, bob] = (await cluster('ann', 'bob')) as [FakeNode, FakeNode];
   await ann.stop();
   const sample = clusterSource([NodeClient.local(ann.url, 2_000), NodeClient.local(bob.url, 2_000)], undefined);
@@ -78,9 +78,9 @@ test('an older release that cannot tell of the others is shown, and the others a
   const old = await fakeNode();
   onTestFinished(() => old.close());
   const members = ['ann', 'bob'].map((name) => ({ name, status: 'alive' }));
-  old.answer('GET /v1/cluster/nodes', { status: 500, body: { error: { code: 'NODE_INTERNAL', message: 'Failed.' } } });
-  old.answer('GET /v1/node/status', { status: 200, body: { name: 'ann', state: 'running', ready: true, roles: [] } });
-  old.answer('GET /v1/swim/members', { status: 200, body: { members } });
+  old.respond('GET /v1/cluster/nodes', { status: 500, body: { error: { code: 'NODE_INTERNAL', message: 'Failed.' } } });
+  old.respond('GET /v1/node/status', { status: 200, body: { name: 'ann', state: 'running', ready: true, roles: [] } });
+  old.respond('GET /v1/swim/members', { status: 200, body: { members } });
   const { nodes } = await clusterSource([NodeClient.local(old.url, 10_000)], undefined)();
   expect(nodes).toMatchObject([
     { name: 'ann', state: 'running', ready: true },
@@ -100,7 +100,7 @@ test('a slow node of a large local cluster is waited for, because the next one w
     await Promise.all([slow.close(), others.close()]);
     rmSync(dir, { recursive: true });
   });
-  slow.answer('GET /v1/cluster/nodes', (response) => void setTimeout(() => response.end('{"nodes":[]}'), 1_500));
+  slow.respond('GET /v1/cluster/nodes', (response) => void setTimeout(() => response.end('{"nodes":[]}'), 1_500));
   const mark = { pid: process.pid, startTicks: lookUp(process.pid)?.startTicks ?? null };
   await updateState(dir, () =>
     Array.from({ length: 50 }, (_, index) => {

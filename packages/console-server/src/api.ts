@@ -7,7 +7,7 @@ export {
   type ChartDefinition,
   type HistogramDefinition,
 } from './charts.ts';
-export { Answers, type ClusterModel } from './cluster-state.ts';
+export { LastResponses, type ClusterModel } from './cluster-state.ts';
 export { documentsOneByOne } from './documents.ts';
 export { findingText, type Finding } from './finding.ts';
 export { summarize, type ClusterSummary, type NodeSummary } from './health.ts';

@@ -186,7 +186,7 @@ const slowMs = 3_000;
 const rememberedMax = 1_000;
 
 /** Remembers the last response of each node, so that one slow response changes nothing. */
-export class Answers {
+export class LastResponses {
   readonly #last = new Map<string, { readonly node: Json; readonly at: number }>();
   /** Nodes that have not responded yet: since when. */
   readonly #awaited = new Map<string, number>();
@@ -234,11 +234,11 @@ export function clusterModel(document: unknown, now: number): ClusterModel {
   const members = new Map(
     records(documentOf(self, 'swim.members')['members']).map((member) => [text(member['name'], '?'), member]),
   );
-  const answered = answersOfServers(self);
+  const respondedAt = lastResponsesOfServers(self);
   const settings = documentOf(self, 'node.settings');
   const silent = [...members.keys()].filter((name) => !nodes.some((node) => node['name'] === name));
   const rows = [...nodes, ...silent.map((name) => ({ name, reach: 'skipped' }))]
-    .map((node) => rowOf(node, { members, answered, now }))
+    .map((node) => rowOf(node, { members, respondedAt, now }))
     .toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
   return {
     rows,
@@ -252,7 +252,7 @@ export function clusterModel(document: unknown, now: number): ClusterModel {
 }
 
 /** When each server of a Raft group has last responded to the node that was asked. */
-function answersOfServers(self: Json | undefined): ReadonlyMap<string, number> {
+function lastResponsesOfServers(self: Json | undefined): ReadonlyMap<string, number> {
   const servers = logsOf(self).flatMap((group) => records(documentOf(self, `raft.status ${group}`)['servers']));
   const times = servers.map(
     (one) => [currentNodeOf(text(one['id']), movedIn([one])), Date.parse(text(one['answeredAt']))] as const,
@@ -262,11 +262,11 @@ function answersOfServers(self: Json | undefined): ReadonlyMap<string, number> {
 
 interface Known {
   readonly members: ReadonlyMap<string, Json>;
-  readonly answered: ReadonlyMap<string, number>;
+  readonly respondedAt: ReadonlyMap<string, number>;
   readonly now: number;
 }
 
-function rowOf(node: Json, { members, answered, now }: Known): NodeRow {
+function rowOf(node: Json, { members, respondedAt, now }: Known): NodeRow {
   const name = text(node['name'], '?');
   const member = record(members.get(name));
   const status = documentOf(node, 'node.status');
@@ -288,7 +288,7 @@ function rowOf(node: Json, { members, answered, now }: Known): NodeRow {
     rttMs: optional(member['rttMs']),
     changedAt:
       (Date.parse(text(member['changedAt'])) || undefined) ??
-      (state === 'down' ? (silentSince ?? answered.get(name)) : undefined),
+      (state === 'down' ? (silentSince ?? respondedAt.get(name)) : undefined),
     reach: text(node['reach'], 'failed'),
     reason: text(node['reason']),
     isMute: node['reach'] === 'ok' && !('node.status' in record(node['documents'])),
@@ -358,8 +358,8 @@ function replicationOf(store: Json): Replication | undefined {
 /** Without a membership list, a node is down if it has ended, or if it has not responded for some time. */
 function stateWithoutSwim(node: Json): MemberState {
   const reach = text(node['reach']);
-  const hasAnswered = Object.keys(record(node['documents'])).length > 0;
-  if (reach === 'ok' || (reach === 'late' && hasAnswered)) return 'alive';
+  const hasResponded = Object.keys(record(node['documents'])).length > 0;
+  if (reach === 'ok' || (reach === 'late' && hasResponded)) return 'alive';
   return isUnheard({ reach, http: httpOf(node['http']) }) ? 'down' : 'unknown';
 }
 

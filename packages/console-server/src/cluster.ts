@@ -16,7 +16,7 @@ import {
   type Credentials,
   type ListenToPeer,
   type PeerAddress,
-  type PeerAnswer,
+  type PeerResponse,
   type PeerStream,
 } from './peers.ts';
 
@@ -26,7 +26,7 @@ export interface ClusterNode {
   readonly isSelf: boolean;
   /** The URL of its HTTP API; null if it is unknown, or if `reach` is about the port of a role. */
   readonly http: string | null;
-  readonly reach: PeerAnswer['reach'] | 'skipped';
+  readonly reach: PeerResponse['reach'] | 'skipped';
   /** Why there was no response. */
   readonly reason?: string;
   /** Its documents by name, such as `swim.members`. */
@@ -57,7 +57,7 @@ const freshMs = 300;
 const httpLaterMs = 100;
 
 /** The response of a node, and the URL from which it came; null for the port of a role. */
-type Reached = PeerAnswer & { readonly http: string | null };
+type Reached = PeerResponse & { readonly http: string | null };
 
 /** Collects the documents of all nodes, for a page that can connect only to this node. */
 export class ClusterView {
@@ -114,12 +114,13 @@ export class ClusterView {
     if (url === undefined || path === undefined) return { ...node, http: url ?? null, reach: 'skipped' };
     const options = { url, credentials: credentialsFor(peer, token, isSealed), timeoutMs };
     const overHttp = async (): Promise<Reached> => ({ ...(await askAnyRelease(ask, path, options)), http: url });
-    const answer = await (channel === undefined
+    const response = await (channel === undefined
       ? overHttp()
       : this.#eitherWay(peer, overHttp, async () => ({ ...(await channel.ask(peer, path, timeoutMs)), http: null })));
-    if (answer.reach !== 'ok') return { ...node, http: answer.http, reach: answer.reach, reason: answer.reason };
-    const { documents = {} } = answer.document;
-    return { ...node, http: answer.http, reach: 'ok', documents: documents as ClusterNode['documents'] };
+    if (response.reach !== 'ok')
+      return { ...node, http: response.http, reach: response.reach, reason: response.reason };
+    const { documents = {} } = response.document;
+    return { ...node, http: response.http, reach: 'ok', documents: documents as ClusterNode['documents'] };
   }
 
   /** Asks the way that has worked last, otherwise both ways. Older releases respond only over HTTP. */
@@ -130,36 +131,36 @@ export class ClusterView {
   ): Promise<Reached> {
     // On this machine, every HTTP API can be reached.
     if (isLoopback(host)) {
-      const answer = await overHttp();
-      const second = answer.reach === 'denied' ? await overChannel() : undefined;
-      return second?.reach === 'ok' ? second : answer;
+      const response = await overHttp();
+      const second = response.reach === 'denied' ? await overChannel() : undefined;
+      return second?.reach === 'ok' ? second : response;
     }
     const known = this.#ways.get(name);
     if (known !== undefined) {
-      const answer = await (known === 'http' ? overHttp() : overChannel());
-      if (answer.reach !== 'ok') this.#ways.delete(name);
-      if (answer.reach === 'ok' || answer.reach === 'silent') return answer;
+      const response = await (known === 'http' ? overHttp() : overChannel());
+      if (response.reach !== 'ok') this.#ways.delete(name);
+      if (response.reach === 'ok' || response.reach === 'silent') return response;
     }
     const [http, own] = [overHttp(), overChannel()];
     const first = await Promise.race([http.then((one) => (one.reach === 'ok' ? one : own)), own]);
     const isEnough = first.reach === 'ok' && !(await settlesWithin(this.#parts.clock, http, { ms: httpLaterMs }));
     const other = isEnough ? first : await http;
-    const answer = other.reach === 'ok' || (first.reach === 'unseen' && other.reach === 'denied') ? other : first;
-    if (answer.reach === 'ok') this.#ways.set(name, answer.http === null ? 'channel' : 'http');
-    return answer;
+    const reply = other.reach === 'ok' || (first.reach === 'unseen' && other.reach === 'denied') ? other : first;
+    if (reply.reach === 'ok') this.#ways.set(name, reply.http === null ? 'channel' : 'http');
+    return reply;
   }
 }
 
 /** Some older releases respond to `/v1/cluster/self` with an error, although they work. */
-async function askAnyRelease(ask: AskPeer, path: string, options: AskOptions): Promise<PeerAnswer> {
-  const answer = await ask(path, options);
-  const isOld = answer.reach === 'failed' && (answer.status === 404 || answer.status === 500);
-  if (!isOld || path.split('?', 1)[0] !== '/v1/cluster/self') return answer;
+async function askAnyRelease(ask: AskPeer, path: string, options: AskOptions): Promise<PeerResponse> {
+  const response = await ask(path, options);
+  const isOld = response.reach === 'failed' && (response.status === 404 || response.status === 500);
+  if (!isOld || path.split('?', 1)[0] !== '/v1/cluster/self') return response;
   const documents = await documentsOneByOne(async (one) => {
     const found = await ask(one, options);
     return found.reach === 'ok' ? found.document : undefined;
   });
-  return documents === undefined ? answer : { reach: 'ok', document: { documents } };
+  return documents === undefined ? response : { reach: 'ok', document: { documents } };
 }
 
 /**

@@ -4,7 +4,7 @@ import { asDocument } from '@grp/host';
 import type { History, HistoryKind } from '@grp/host/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { charts, histograms } from './charts.ts';
-import { Answers, type NodeRow } from './cluster-state.ts';
+import { LastResponses, type NodeRow } from './cluster-state.ts';
 import { compressed, type ClusterView } from './cluster.ts';
 import { summarize, type ClusterSummary } from './health.ts';
 import { eventLines, IncidentLog, type EventLine, type Incident } from './incidents.ts';
@@ -40,12 +40,12 @@ interface OverviewParts {
 
 /** Puts the reports of all nodes together, with what has happened in the last hours. */
 function createOverview({ cluster, clock, history, get, name: ownName }: OverviewParts) {
-  const answers = new Answers();
+  const responses = new LastResponses();
   const incidents = new IncidentLog();
   const jobIncidents = new JobIncidents(async (job) => {
-    const answer = get(`/v1/jobs/${encodeURIComponent(job)}`);
-    return (await settlesWithin(clock, answer, { ms: runsMs }))
-      ? parseRecord((await answer).body)?.['runs']
+    const response = get(`/v1/jobs/${encodeURIComponent(job)}`);
+    return (await settlesWithin(clock, response, { ms: runsMs }))
+      ? parseRecord((await response).body)?.['runs']
       : undefined;
   });
   /** For each node: the time of its newest event that is known here. */
@@ -93,7 +93,7 @@ function createOverview({ cluster, clock, history, get, name: ownName }: Overvie
     async state(token: string | undefined): Promise<ClusterOverview> {
       const nodes = await cluster.nodes(token);
       const now = clock.wallMs();
-      const model = answers.take({ nodes }, now);
+      const model = responses.take({ nodes }, now);
       await readEvents(model.rows, token);
       incidents.look(model, now);
       const failedJobs = await jobIncidents.of(model.jobs, now);

@@ -16,13 +16,13 @@ import type { TokenCheck } from '@grp/core/edge';
 import type { EventHub, Subscription } from '@grp/host/api';
 import { sealStreams, type SealStreamsOptions } from '@grp/transport-udp';
 import {
-  answerBytesMax,
-  answerOf,
+  responseBytesMax,
+  decodeResponse,
   eventReader,
   isProvenPeer,
   provePeer,
   silentMs,
-  type PeerAnswer,
+  type PeerResponse,
   type PeerStream,
 } from './peers.ts';
 
@@ -53,7 +53,7 @@ interface Peer {
 /** Asks other nodes over the ports of their roles. */
 export interface PeerChannel {
   /** Never rejects. */
-  ask(peer: Peer, path: string, timeoutMs: number): Promise<PeerAnswer>;
+  ask(peer: Peer, path: string, timeoutMs: number): Promise<PeerResponse>;
   /** Receives the events of a node until its stream ends or is cancelled. */
   listen(peer: Peer, stream: PeerStream): Cancel;
 }
@@ -68,9 +68,9 @@ const requestBytesMax = 2_048;
 /** The time for a request and its response. */
 const exchangeMs = 10_000;
 
-function parseAnswer(text: string): PeerAnswer {
+function parseResponse(text: string): PeerResponse {
   const [, status, body = ''] = /^(\d{3})\n(.*)$/s.exec(text) ?? [];
-  return status === undefined ? failureOf('reset') : answerOf(Number(status), body);
+  return status === undefined ? failureOf('reset') : decodeResponse(Number(status), body);
 }
 
 /** Responds to the requests of other nodes until the ports close. Undefined: this node has no port for them. */
@@ -95,8 +95,8 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
       new Promise((resolve) => {
         const pieces: Uint8Array[] = [];
         let size = 0;
-        const giveUp = (answer: PeerAnswer): void => {
-          resolve(answer);
+        const giveUp = (response: PeerResponse): void => {
+          resolve(response);
           stream.abort();
         };
         // A busy process must first read a response that has already arrived.
@@ -104,11 +104,11 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
         const stream = dial(peer, path, {
           onData(bytes) {
             size += bytes.length;
-            if (size > answerBytesMax) giveUp({ reach: 'failed', reason: 'too long a response' });
+            if (size > responseBytesMax) giveUp({ reach: 'failed', reason: 'too long a response' });
             else pieces.push(bytes);
           },
           onEnd() {
-            resolve(parseAnswer(Buffer.concat(pieces).toString()));
+            resolve(parseResponse(Buffer.concat(pieces).toString()));
             stream.end();
           },
           onClose(reason) {
@@ -148,7 +148,7 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
   };
 }
 
-function failureOf(end: StreamEnd): PeerAnswer {
+function failureOf(end: StreamEnd): PeerResponse {
   if (end === 'refused') return { reach: 'refused', reason: 'its process has ended' };
   if (end === 'timeout' || end === 'unreachable') return { reach: 'silent', reason: 'no response in time' };
   return { reach: 'unseen', reason: 'it has an older release, or another cluster key' };
@@ -166,7 +166,7 @@ function serveRequest(stream: ByteStream, parts: ChannelParts): StreamHandlers {
     write(`${status}\n${body}`);
     stream.end();
   };
-  const answer = (request: Readonly<Record<string, unknown>> = {}): void => {
+  const respond = (request: Readonly<Record<string, unknown>> = {}): void => {
     const { path } = request;
     if (typeof path !== 'string' || !readable.test(path)) return finish(404);
     const refusal = refusalOf(path, request, parts);
@@ -190,7 +190,7 @@ function serveRequest(stream: ByteStream, parts: ChannelParts): StreamHandlers {
       if (isAsked || asked.length > requestBytesMax || !'{'.startsWith(asked.toString('latin1', 0, 1)))
         return stream.abort();
       isAsked = asked.includes('\n');
-      if (isAsked) answer(parseRecord(asked));
+      if (isAsked) respond(parseRecord(asked));
     },
     onEnd: () => (events === undefined ? undefined : stream.abort()),
     onDrain: () => events?.drained(),

@@ -115,7 +115,7 @@ function digest(token: string, { method, path, node }: PeerRequest, time: string
 }
 
 /** The response of another node. */
-export type PeerAnswer =
+export type PeerResponse =
   | { readonly reach: 'ok'; readonly document: Readonly<Record<string, unknown>> }
   /**
    * `silent`: no response in time. `refused`: the connection was refused. `denied`: it has another token. `unseen`:
@@ -143,9 +143,9 @@ export interface Credentials {
 }
 
 /** Sends a request to one node. Never rejects. */
-export type AskPeer = (path: string, options: AskOptions) => Promise<PeerAnswer>;
+export type AskPeer = (path: string, options: AskOptions) => Promise<PeerResponse>;
 
-export const answerBytesMax = 2 * 1_048_576;
+export const responseBytesMax = 2 * 1_048_576;
 /** A proof is valid if the clocks differ by less than this. */
 const clockMsMax = 60_000;
 
@@ -174,11 +174,11 @@ export function peerClient(tls: PeerTls): { readonly ask: AskPeer; readonly clos
  * A proof contains a time. If the other node refuses it because the clocks differ, a new proof with the other node's
  * time is sent.
  */
-async function askInTime(path: string, options: AskOptions, agent: Agent): Promise<PeerAnswer> {
+async function askInTime(path: string, options: AskOptions, agent: Agent): Promise<PeerResponse> {
   const startedAt = performance.now();
-  const { theirMs, ...answer } = await ask(path, options, agent, Date.now());
+  const { theirMs, ...response } = await ask(path, options, agent, Date.now());
   const isClock = theirMs !== undefined && Math.abs(theirMs - Date.now()) > clockMsMax;
-  if (answer.reach !== 'denied' || !isClock || options.credentials?.isTold !== false) return answer;
+  if (response.reach !== 'denied' || !isClock || options.credentials?.isTold !== false) return response;
   const timeoutMs = Math.max(1, options.timeoutMs - (performance.now() - startedAt));
   const { theirMs: _, ...second } = await ask(path, { ...options, timeoutMs }, agent, theirMs);
   return second;
@@ -197,28 +197,28 @@ function clockOf({ headers }: IncomingMessage): number | undefined {
   return Number.isNaN(date) ? undefined : date;
 }
 
-type TimedAnswer = PeerAnswer & { readonly theirMs?: number | undefined };
+type TimedResponse = PeerResponse & { readonly theirMs?: number | undefined };
 
 async function ask(
   path: string,
   { url, credentials, timeoutMs }: AskOptions,
   agent: Agent,
   theirMs: number,
-): Promise<TimedAnswer> {
+): Promise<TimedResponse> {
   const shown = authorization(credentials, path, theirMs);
   const headers = { accept: 'application/json', ...defined({ authorization: shown }) };
   const late = new AbortController();
   // A busy process must first read a response that has already arrived.
   const timer = setTimeout(() => setImmediate(() => late.abort()), timeoutMs);
   try {
-    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const asked = httpModule(url).request(new URL(path, url), { headers, agent, signal: late.signal }, resolve);
       asked.on('error', reject);
       asked.end();
     });
-    const body = await readWhole(answer, answerBytesMax);
+    const body = await readWhole(response, responseBytesMax);
     if (body === undefined) return { reach: 'failed', reason: 'too long a response' };
-    return { ...answerOf(answer.statusCode ?? 0, body.toString('utf8')), theirMs: clockOf(answer) };
+    return { ...decodeResponse(response.statusCode ?? 0, body.toString('utf8')), theirMs: clockOf(response) };
   } catch (cause) {
     return failure(cause as Error, late.signal.aborted);
   } finally {
@@ -226,7 +226,7 @@ async function ask(
   }
 }
 
-export function answerOf(status: number, text: string): PeerAnswer {
+export function decodeResponse(status: number, text: string): PeerResponse {
   if (status === 401 || status === 403) return { reach: 'denied', reason: 'it wants another token' };
   const document = status === 200 ? parseRecord(text) : undefined;
   return document === undefined
@@ -234,7 +234,7 @@ export function answerOf(status: number, text: string): PeerAnswer {
     : { reach: 'ok', document };
 }
 
-function failure(cause: Error, isLate: boolean): PeerAnswer {
+function failure(cause: Error, isLate: boolean): PeerResponse {
   if (isLate) return { reach: 'silent', reason: 'no response in time' };
   const { code } = cause as NodeJS.ErrnoException;
   if (code === 'ECONNREFUSED' || code === 'ECONNRESET' || code === 'EPIPE')
@@ -285,23 +285,23 @@ export function peerListener(tls: PeerTls): ListenToPeer {
       asked?.destroy();
       stream.closed();
     };
-    const read = (answer: IncomingMessage): void => {
+    const read = (response: IncomingMessage): void => {
       stream.opened();
       const take = eventReader((json) => (isOver ? undefined : stream.event(json)));
-      answer.setEncoding('utf8');
-      answer.on('data', (piece: string) => take(piece) || end());
-      answer.on('close', end);
-      answer.on('error', end);
+      response.setEncoding('utf8');
+      response.on('data', (piece: string) => take(piece) || end());
+      response.on('close', end);
+      response.on('error', end);
     };
     const open = (theirMs: number, isFirst: boolean): void => {
       const shown = authorization(credentials, path, theirMs);
       const headers = { accept: 'text/event-stream', ...defined({ authorization: shown }) };
       asked = httpModule(url).request(new URL(path, url), { headers, agent: false, timeout: silentMs, ...tls });
-      asked.on('response', (answer) => {
-        if (answer.statusCode === 200) return read(answer);
-        const date = clockOf(answer);
+      asked.on('response', (response) => {
+        if (response.statusCode === 200) return read(response);
+        const date = clockOf(response);
         if (!isFirst || credentials?.isTold !== false || date === undefined) return end();
-        answer.resume();
+        response.resume();
         open(date, false); // again with the other node's time, because the clocks may differ
       });
       asked.on('timeout', end);

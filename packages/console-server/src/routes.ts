@@ -51,8 +51,8 @@ export async function localDocuments(
       (members || name !== 'swim.members') && app.hasRoute({ method: 'GET', url: url.split('?', 1)[0] as string }),
   );
   const ask = async ([name, url]: readonly [string, string]): Promise<void> => {
-    const answer = await app.inject({ method: 'GET', url, headers });
-    if (answer.statusCode === 200) documents[name] = answer.json<unknown>();
+    const response = await app.inject({ method: 'GET', url, headers });
+    if (response.statusCode === 200) documents[name] = response.json<unknown>();
   };
   const read = disk?.().then((contents) => void (documents['node.disk'] = contents));
   const asked = [...wanted.map(ask), ...(read === undefined ? [] : [read])];

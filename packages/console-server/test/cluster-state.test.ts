@@ -1,7 +1,7 @@
 import { notReadyCodes } from '@grp/host/api';
 import { expect, test } from 'vitest';
 import { startAdvice } from '../src/advice.ts';
-import { Answers, clusterModel as modelAt, type ClusterModel, type NodeRow } from '../src/cluster-state.ts';
+import { LastResponses, clusterModel as modelAt, type ClusterModel, type NodeRow } from '../src/cluster-state.ts';
 import { findingText } from '../src/finding.ts';
 import { reportsOn } from '../src/group-reports.ts';
 import { healthOf, problemsFirst, reasonRules, shownState, summarize } from '../src/health.ts';
@@ -109,7 +109,7 @@ test('a member that nobody could ask is still a row, with the roles that it anno
   expect(model.rows[1]?.roles).toEqual(['swim', 'gms', 'raft']);
 });
 
-test('a node that does not answer is told before the membership has judged, and then as down', () => {
+test('a node that does not respond is told before the membership has judged, and then as down', () => {
   const silent = clusterModel({ nodes: [node('n1'), { ...node('n2', { reach: 'refused' }), documents: {} }] });
   expect(texts(silent)[0]).toBe(
     'n2 does not respond. The other nodes decide within seconds whether it is down. Check the network:\n  grp doctor --peer 127.0.0.1:2',
@@ -234,7 +234,7 @@ test('a start is only a notice, an election gets some seconds, and a full disk d
   });
 });
 
-/** Servers of one log: those in `running` answer, and name this leader. Without swim, as after `--role raft`. */
+/** Servers of one log: those in `running` respond, and name this leader. Without swim, as after `--role raft`. */
 function logServers(running: readonly string[], leader: string | null, { reach = 'refused', since = 1 } = {}) {
   const voters = ['n1', 'n2', 'n3', 'n4', 'n5'];
   const servers = voters.map((id) => ({ id, answeredAt: '2026-01-02T03:04:07.000Z' }));
@@ -278,7 +278,7 @@ test('an election is no outage while a majority runs, unless it lasts', () => {
   expect(texts(logServers(['n1', 'n2', 'n3'], null))[0]).toContain('A majority runs, but elects no leader.');
 });
 
-test('without swim, a dead server is a problem, with the time of its last answer and how many more may fail', () => {
+test('without swim, a dead server is a problem, with the time of its last response and how many more may fail', () => {
   const { rows } = logServers(['n1', 'n2', 'n4', 'n5'], 'n2');
   expect(rows[2]).toMatchObject({ name: 'n3', state: 'down', roles: [] });
   const down = (running: readonly string[]) => texts(logServers(running, 'n2'))[0];
@@ -305,11 +305,11 @@ test('servers that are cut off from a leader are named, with the leader', () => 
   expect(texts(model)[0]).toMatch(/^n1 cannot write to the log raft since .* does not reach the leader n2\. Check/);
 });
 
-test('one slow answer changes nothing; three seconds of silence do', () => {
-  const answers = new Answers();
+test('one slow response changes nothing; three seconds of silence do', () => {
+  const responses = new LastResponses();
   const status = { 'node.status': { roles: ['raft'], version: '1.0.0' } };
   const look = (reach: string, now: number) =>
-    answers.take(
+    responses.take(
       {
         nodes: [
           { name: 'n1', isSelf: true, reach: 'ok', documents: status },
@@ -329,9 +329,9 @@ test('one slow answer changes nothing; three seconds of silence do', () => {
   expect(seen(look('refused', 6_100))).toEqual(['down', 6_000]);
 });
 
-test('a member that has not answered yet does not count as working', () => {
+test('a member that has not responded yet does not count as working', () => {
   const late = { ...node('n2', { reach: 'silent' }), documents: {} };
-  const model = new Answers().take({ nodes: [node('n1'), late, node('n10')] }, now);
+  const model = new LastResponses().take({ nodes: [node('n1'), late, node('n10')] }, now);
   expect(texts(model)).toEqual(['n2 has not responded yet.']);
 });
 

@@ -3,13 +3,13 @@ import { systemClock, type Address } from '@grp/core';
 import type { HostedGroup } from '@grp/host/raft';
 import { expect, test } from 'vitest';
 import { ClusterView } from '../src/cluster.ts';
-import { answerOf, peersOfGroup, type PeerAnswer } from '../src/peers.ts';
+import { decodeResponse, peersOfGroup, type PeerResponse } from '../src/peers.ts';
 
-const ok: PeerAnswer = { reach: 'ok', document: { documents: { 'node.status': { name: 'bob' } } } };
-const failure = (reach: Exclude<PeerAnswer['reach'], 'ok'>, reason = ''): PeerAnswer => ({ reach, reason });
+const ok: PeerResponse = { reach: 'ok', document: { documents: { 'node.status': { name: 'bob' } } } };
+const failure = (reach: Exclude<PeerResponse['reach'], 'ok'>, reason = ''): PeerResponse => ({ reach, reason });
 const url = 'http://10.0.0.2:7953';
 
-function view(ways: { http: (path: string) => PeerAnswer | Promise<PeerAnswer>; channel: () => PeerAnswer }) {
+function view(ways: { http: (path: string) => PeerResponse | Promise<PeerResponse>; channel: () => PeerResponse }) {
   const asked: string[] = [];
   const cluster = new ClusterView({
     clock: systemClock(),
@@ -25,7 +25,7 @@ function view(ways: { http: (path: string) => PeerAnswer | Promise<PeerAnswer>; 
 
 test.each([
   ['its HTTP port is closed', failure('refused'), ok, { reach: 'ok', http: null }],
-  ['a firewall drops HTTP', new Promise<PeerAnswer>(() => {}), ok, { reach: 'ok', http: null }],
+  ['a firewall drops HTTP', new Promise<PeerResponse>(() => {}), ok, { reach: 'ok', http: null }],
   ['both ways work', ok, ok, { reach: 'ok', http: url }],
   ['an older release has an open HTTP port', ok, failure('unseen'), { reach: 'ok', http: url }],
   ['an older release has none', failure('refused'), failure('unseen'), { reach: 'unseen' }],
@@ -37,7 +37,7 @@ test.each([
 });
 
 test('only the way that works is asked again, until it fails', async () => {
-  const ways = { http: (): PeerAnswer => ok, channel: (): PeerAnswer => failure('unseen') };
+  const ways = { http: (): PeerResponse => ok, channel: (): PeerResponse => failure('unseen') };
   const { asked, bob } = view(ways);
   await bob();
   await bob();
@@ -47,8 +47,8 @@ test('only the way that works is asked again, until it fails', async () => {
 });
 
 test('an older release that cannot send its documents together is asked for each', async () => {
-  const status: PeerAnswer = { reach: 'ok', document: { name: 'bob' } };
-  const http = (path: string) => (path === '/v1/node/status' ? status : answerOf(500, ''));
+  const status: PeerResponse = { reach: 'ok', document: { name: 'bob' } };
+  const http = (path: string) => (path === '/v1/node/status' ? status : decodeResponse(500, ''));
   const { bob } = view({ http, channel: () => failure('unseen') });
   expect(await bob()).toMatchObject({ reach: 'ok', documents: { 'node.status': { name: 'bob' } } });
 });

@@ -10,7 +10,7 @@ import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { testApi, type TestApiOptions } from '@grp/testkit/test-api';
 import { expect, test } from 'vitest';
 import { askedMax, ClusterEvents, ClusterView, type ClusterParts } from '../src/cluster.ts';
-import { peerOfMember, peerOfRole, peerOfServer, urlOf, type AskOptions, type PeerAnswer } from '../src/peers.ts';
+import { peerOfMember, peerOfRole, peerOfServer, urlOf, type AskOptions, type PeerResponse } from '../src/peers.ts';
 import { clusterEventRoutes, clusterRoutes, localDocuments } from '../src/routes.ts';
 
 const token = 'a-token-of-decent-length';
@@ -88,16 +88,16 @@ test.each([
   '/assets/__proto__',
 ])('what is no file of the page, %s, is 404', async (url) => {
   const api = await consoleApi();
-  const answer = await api.get(url);
-  expect([answer.statusCode, answer.json().error.code]).toEqual([404, 'NODE_ROUTE_UNKNOWN']);
+  const response = await api.get(url);
+  expect([response.statusCode, response.json().error.code]).toEqual([404, 'NODE_ROUTE_UNKNOWN']);
 });
 
 test('the files of a page are sent compressed to a browser that accepts this', async () => {
   const api = await consoleApi();
   const script = 'console.log(1);'.repeat(100);
   await writeFile(join(api.folder, 'assets', 'app-2.js'), script);
-  const answer = await api.get('/assets/app-2.js', { 'accept-encoding': 'gzip, br' });
-  expect([answer.headers['content-encoding'], gunzipSync(answer.rawPayload).toString()]).toEqual(['gzip', script]);
+  const response = await api.get('/assets/app-2.js', { 'accept-encoding': 'gzip, br' });
+  expect([response.headers['content-encoding'], gunzipSync(response.rawPayload).toString()]).toEqual(['gzip', script]);
   expect((await api.get('/assets/app-2.js')).body).toBe(script);
 });
 
@@ -128,23 +128,23 @@ test('cross-origin requests for the page and its data are refused', async () => 
     '/v1/events',
   ])
     for (const headers of [{ origin: 'https://evil.example' }, { 'sec-fetch-site': 'cross-site' }]) {
-      const answer = await api.get(url, headers);
-      expect([url, answer.statusCode, answer.json().error.code]).toEqual([url, 403, 'NODE_ORIGIN_REFUSED']);
-      expect(answer.headers['access-control-allow-origin']).toBeUndefined();
+      const response = await api.get(url, headers);
+      expect([url, response.statusCode, response.json().error.code]).toEqual([url, 403, 'NODE_ORIGIN_REFUSED']);
+      expect(response.headers['access-control-allow-origin']).toBeUndefined();
     }
 });
 
-test('the page may ask other nodes whether they answer; a member whose address is no origin changes nothing', () => {
+test('the page may ask other nodes whether they respond; a member whose address is no origin changes nothing', () => {
   const good = ['http://10.0.0.2:7953', 'https://n2.example:443', 'http://[::1]:7953'];
   const bad = ['http://x;script-src:1', 'http://x,y:1', 'http://*:80', 'javascript:alert(1)', 'http://ä:1'];
   expect(pagePolicy([...good, ...bad]).split('; ')).toContain(`connect-src 'self' ${good.join(' ')}`);
 });
 
-test('the page of another node may ask whether this one is there, and reads no answer', async () => {
+test('the page of another node may ask whether this one is there, and reads no response', async () => {
   const api = await consoleApi();
   const headers = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'no-cors' };
-  const answer = await api.get('/livez', headers);
-  expect([answer.statusCode, answer.headers['access-control-allow-origin']]).toEqual([200, undefined]);
+  const response = await api.get('/livez', headers);
+  expect([response.statusCode, response.headers['access-control-allow-origin']]).toEqual([200, undefined]);
 });
 
 test('a link to the page may be followed, and be neither framed nor fetched', async () => {
@@ -159,11 +159,11 @@ test('a link to the page may be followed, and be neither framed nor fetched', as
   );
 });
 
-test('DNS rebinding: the page and its data answer to names of this machine alone', async () => {
+test('DNS rebinding: the page and its data respond to names of this machine alone', async () => {
   const api = await consoleApi();
   for (const url of ['/', '/assets/app-1.js', '/v1/cluster/nodes', '/v1/cluster/self', '/v1/cluster/events']) {
-    const answer = await api.get(url, { host: 'evil.example:7953' });
-    expect([url, answer.statusCode, answer.json().error.code]).toEqual([url, 403, 'NODE_HOST_REFUSED']);
+    const response = await api.get(url, { host: 'evil.example:7953' });
+    expect([url, response.statusCode, response.json().error.code]).toEqual([url, 403, 'NODE_HOST_REFUSED']);
   }
 });
 
@@ -173,26 +173,26 @@ test('missing token: the page opens, since it holds no data, and all data is ref
   expect((await api.get('/assets/app-1.js')).statusCode).toBe(200);
   for (const url of ['/v1/cluster/nodes', '/v1/cluster/self', '/v1/cluster/events', '/v1/events', '/v1/swim/members'])
     expect([url, (await api.get(url)).statusCode]).toEqual([url, 401]);
-  const answer = await api.get('/v1/cluster/self?members=true', { authorization: `Bearer ${token}` });
-  expect(answer.json()).toMatchObject({ documents: { 'swim.members': { self: 'ann#1000' } } });
+  const response = await api.get('/v1/cluster/self?members=true', { authorization: `Bearer ${token}` });
+  expect(response.json()).toMatchObject({ documents: { 'swim.members': { self: 'ann#1000' } } });
 });
 
 test('the events of all nodes come as one stream, with the name of their node', async () => {
   const api = await consoleApi();
-  const answer = await api.ask({ method: 'GET', url: '/v1/cluster/events', payloadAsStream: true });
-  expect([answer.statusCode, answer.headers['content-type']]).toEqual([200, 'text/event-stream; charset=utf-8']);
+  const response = await api.ask({ method: 'GET', url: '/v1/cluster/events', payloadAsStream: true });
+  expect([response.statusCode, response.headers['content-type']]).toEqual([200, 'text/event-stream; charset=utf-8']);
   let text = '';
-  answer.stream().on('data', (piece: Buffer) => (text += piece.toString('utf8')));
+  response.stream().on('data', (piece: Buffer) => (text += piece.toString('utf8')));
   api.hub.publish({ noun: 'gms', type: 'view' });
   await expect.poll(() => text).toContain('"noun":"cluster","type":"event","node":"ann","isSelf":true');
-  answer.stream().destroy();
+  response.stream().destroy();
 });
 
 test('without a token a page is read-only: what a browser sends changes nothing', async () => {
   const api = await consoleApi();
   for (const headers of [{ origin: 'http://127.0.0.1:7953' }, { 'sec-fetch-site': 'same-origin' }]) {
-    const answer = await api.ask({ method: 'POST', url: '/v1/node/stop', headers, payload: {} });
-    expect([answer.statusCode, answer.json().error.code]).toEqual([403, 'NODE_PAGE_READ_ONLY']);
+    const response = await api.ask({ method: 'POST', url: '/v1/node/stop', headers, payload: {} });
+    expect([response.statusCode, response.json().error.code]).toEqual([403, 'NODE_PAGE_READ_ONLY']);
   }
   expect(api.state.stops).toEqual([]);
   expect((await api.post('/v1/node/stop', {})).statusCode).toBe(202); // a program may, as before
@@ -201,10 +201,10 @@ test('without a token a page is read-only: what a browser sends changes nothing'
 test('names and messages with markup leave as JSON that no browser takes for a page', async () => {
   const api = await consoleApi();
   api.swim.others = [member('<script>alert(1)</script>')];
-  const answer = await api.get('/v1/cluster/self?members=true');
-  expect(answer.headers['content-type']).toMatch(/^application\/json/);
-  expect(answer.headers['x-content-type-options']).toBe('nosniff');
-  expect(answer.json().documents['swim.members'].members[1].name).toBe('<script>alert(1)</script>');
+  const response = await api.get('/v1/cluster/self?members=true');
+  expect(response.headers['content-type']).toMatch(/^application\/json/);
+  expect(response.headers['x-content-type-options']).toBe('nosniff');
+  expect(response.json().documents['swim.members'].members[1].name).toBe('<script>alert(1)</script>');
 });
 
 test('a document that takes too long is left out, and all others are there', async () => {
@@ -220,7 +220,7 @@ test('a document that takes too long is left out, and all others are there', asy
 
 test('each node is asked once for all that it tells; what cannot be reached is told with the reason', async () => {
   const asked: [string, AskOptions][] = [];
-  const answers: Readonly<Record<string, PeerAnswer>> = {
+  const responses: Readonly<Record<string, PeerResponse>> = {
     'http://127.0.0.1:10': { reach: 'ok', document: { documents: { 'gms.view': 1 } } },
     'http://127.0.0.1:20': { reach: 'refused', reason: 'its port is closed' },
   };
@@ -235,7 +235,7 @@ test('each node is asked once for all that it tells; what cannot be reached is t
       ],
       async ask(path, options) {
         asked.push([path, options]);
-        return answers[options.url] as PeerAnswer;
+        return responses[options.url] as PeerResponse;
       },
     },
   );
@@ -319,8 +319,8 @@ test('the recordings of all nodes are asked for by time, and only nodes that rec
       },
     },
   );
-  const answer = await api.get('/v1/cluster/recordings?from=1700000000000&to=1700000009000');
-  expect(answer.json()).toEqual({ schema: 'grp.cluster.recordings/1', recordings: [{ name: 'bob', text }] });
+  const response = await api.get('/v1/cluster/recordings?from=1700000000000&to=1700000009000');
+  expect(response.json()).toEqual({ schema: 'grp.cluster.recordings/1', recordings: [{ name: 'bob', text }] });
   expect(asked[0]).toBe('/v1/cluster/self/recording?from=1700000000000&to=1700000009000');
   expect((await api.get('/v1/cluster/recordings?from=x')).statusCode).toBe(400);
   expect((await api.get('/v1/cluster/self/recording')).statusCode).toBe(404);
@@ -328,8 +328,8 @@ test('the recordings of all nodes are asked for by time, and only nodes that rec
 
 test('the documents of the nodes are compressed for whoever accepts it', async () => {
   const api = await consoleApi({}, { peers: () => [{ name: 'bob', host: '127.0.0.1', port: 7_953, address }] });
-  const answer = await api.get('/v1/cluster/nodes', { 'accept-encoding': 'gzip, br' });
-  expect(answer.headers['content-encoding']).toBe('gzip');
-  const { nodes } = JSON.parse(gunzipSync(answer.rawPayload).toString('utf8')) as { nodes: { documents: object }[] };
+  const response = await api.get('/v1/cluster/nodes', { 'accept-encoding': 'gzip, br' });
+  expect(response.headers['content-encoding']).toBe('gzip');
+  const { nodes } = JSON.parse(gunzipSync(response.rawPayload).toString('utf8')) as { nodes: { documents: object }[] };
   expect(nodes[1]?.documents).toEqual({ some: 'thing' });
 });

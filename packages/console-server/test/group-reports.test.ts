@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { ClusterNode } from '../src/cluster.ts';
 import { diskOf } from '../src/group-reports.ts';
 
-test('only a node that answers tells what its disk has, and one of 0.1.0 names nothing', () => {
+test('only a node that responds tells what its disk has, and one of 0.1.0 names nothing', () => {
   const disk = { groups: ['kv'], setAside: [{ folder: '/then', copyOf: [] }] };
   const usual = { isSelf: false, http: null, reach: 'ok', documents: {} } as const;
   const nodes: ClusterNode[] = [

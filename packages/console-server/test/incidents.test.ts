@@ -55,7 +55,7 @@ function seen(status: string, changedMs: number, reach: object = { reach: 'ok' }
   return clusterModel({ nodes }, now);
 }
 
-test('the last answer of a node is the first sign of its failure, if it was asked all the time', () => {
+test('the last response of a node is the first sign of its failure, if it was asked all the time', () => {
   for (const [silentMs, startedMs] of [
     [1_000, 1_000],
     [60_000, 2_000],

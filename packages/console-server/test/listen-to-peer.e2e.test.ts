@@ -3,8 +3,8 @@ import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { isProvenPeer, peerListener, type Credentials } from '../src/peers.ts';
 
-async function listened(answer: RequestListener, credentials?: Credentials) {
-  const server = createServer(answer);
+async function listened(response: RequestListener, credentials?: Credentials) {
+  const server = createServer(response);
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   onTestFinished(() => {
     server.closeAllConnections();
@@ -58,7 +58,7 @@ test('a node on another host gets a proof, with the time of its own clock', asyn
   const behindMs = 86_400_000;
   const request = { method: 'GET', path: '/v1/cluster/self/events', node: 'bob' };
   let refusals = 0;
-  const answer: RequestListener = ({ url, headers: { authorization } }, response) => {
+  const respond: RequestListener = ({ url, headers: { authorization } }, response) => {
     const now = Date.now() - behindMs;
     expect(url).toBe(request.path);
     expect(authorization).not.toContain('secret');
@@ -66,7 +66,7 @@ test('a node on another host gets a proof, with the time of its own clock', asyn
     if (isProvenPeer(authorization, 'secret', request, now)) response.end('data: 1\n');
     else response.writeHead(401).end(String(refusals++));
   };
-  const { told } = await listened(answer, { token: 'secret', isTold: false, node: 'bob' });
+  const { told } = await listened(respond, { token: 'secret', isTold: false, node: 'bob' });
   await expect.poll(() => told).toEqual(['opened', '1', 'closed']);
   expect(refusals).toBe(1);
 });

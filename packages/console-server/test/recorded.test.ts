@@ -38,7 +38,7 @@ test.each([0, 1, 40_000, 99_990])('the part from %i ms on is a recording whose c
   expect(rest.at(-1)).toEqual({ type: 'end', at: 9, omitted: 0 });
 });
 
-test('what does not fit into an answer is counted', async () => {
+test('what does not fit into a response is counted', async () => {
   const text = await recordedIn(await recording(100_000), { from: wallMs, to: wallMs + 100_000 });
   const [, ...rest] = read(text);
   expect(text.length).toBeLessThan(1_300_000);

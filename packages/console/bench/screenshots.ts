@@ -62,7 +62,7 @@ async function work(seconds: number): Promise<void> {
   const body = JSON.stringify({ key: btoa('orders'), value: btoa('214') });
   for (let count = 0; count < seconds * 5; count++) {
     void fetch(`${urlOf(2)}/v1/kv/put`, { method: 'POST', headers, body }).then(
-      (answer) => answer.text(),
+      (response) => response.text(),
       () => {},
     );
     await sleep(200);

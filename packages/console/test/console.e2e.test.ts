@@ -211,8 +211,8 @@ describe.skipIf(noBrowser !== undefined)(`the page in a browser${why}`, () => {
   test('another origin and another name for this machine learn nothing: cross-origin requests, DNS rebinding', async () => {
     const { port } = new URL(urls[0] as string);
     const rebound = await browser.newPage();
-    const answer = await rebound.goto(`http://evil.example:${port}/v1/swim/members`);
-    expect([answer?.status(), await rebound.content()]).toEqual([403, expect.stringContaining('NODE_HOST_REFUSED')]);
+    const reply = await rebound.goto(`http://evil.example:${port}/v1/swim/members`);
+    expect([reply?.status(), await rebound.content()]).toEqual([403, expect.stringContaining('NODE_HOST_REFUSED')]);
     const stranger = createServer((_request, response) => {
       response.setHeader('content-type', 'text/html');
       response.end('<title>another origin</title>');

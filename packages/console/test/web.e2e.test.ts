@@ -110,8 +110,8 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
   async function say(page: Page, room: string, texts: readonly string[]): Promise<void> {
     const send = async (some: readonly string[]): Promise<void> => {
       const bodies = some.map((text) => ({ room, text, id: randomBytes(16).toString('hex') }));
-      const answers = await Promise.all(bodies.map((data) => page.request.post('/api/messages', { data })));
-      expect(new Set(answers.map((answer) => answer.status()))).toEqual(new Set([200]));
+      const responses = await Promise.all(bodies.map((data) => page.request.post('/api/messages', { data })));
+      expect(new Set(responses.map((response) => response.status()))).toEqual(new Set([200]));
     };
     await send(texts.slice(0, -1));
     await send(texts.slice(-1));

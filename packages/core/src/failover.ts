@@ -277,7 +277,7 @@ export class FailoverBackoff {
  * Sends the request to one server. The signal aborts when the response is no longer needed. If it throws an error, the
  * call ends with it.
  */
-export type FailoverAttempt<Answer> = (server: string, signal: AbortSignal) => Promise<Answer | Setback>;
+export type FailoverAttempt<Result> = (server: string, signal: AbortSignal) => Promise<Result | Setback>;
 
 /** The options of `callServers`. */
 export interface FailoverCallOptions extends Omit<FailoverOptions, 'deadline'> {
@@ -293,14 +293,14 @@ export interface FailoverCallOptions extends Omit<FailoverOptions, 'deadline'> {
  * The reason with which remaining attempts are cancelled. It is a text, because creating an error with a stack for each
  * call would be slow.
  */
-const answered = 'another attempt has ended the call';
+const endedByOtherAttempt = 'another attempt has ended the call';
 
 /**
  * Sends a request to a Raft group until a server responds, by the rules of `FailoverMachine`. The first response
  * counts.
  * @throws the error of an attempt, the signal's reason, or the error of `errorOf`
  */
-export function callServers<Answer>(attempt: FailoverAttempt<Answer>, options: FailoverCallOptions): Promise<Answer> {
+export function callServers<Result>(attempt: FailoverAttempt<Result>, options: FailoverCallOptions): Promise<Result> {
   const { clock, timeoutMs, signal, errorOf, servers } = options;
   return new Promise((resolve, reject) => {
     const over = new AbortController();
@@ -315,7 +315,7 @@ export function callServers<Answer>(attempt: FailoverAttempt<Answer>, options: F
       stopListening?.();
       settle();
       // Usually there is no other attempt, and its event would take long.
-      if (runningCount > 0) over.abort(answered);
+      if (runningCount > 0) over.abort(endedByOtherAttempt);
     };
     const onAbort = (): void => {
       machine.abandon(clock.now());

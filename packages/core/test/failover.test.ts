@@ -183,11 +183,11 @@ describe('the failover policy', () => {
   ])('the cause that a leader names counts until it says something else: $problem', ({ last, reason, problem }) => {
     const servers = new FailoverServers({ servers: given, random });
     const machine = new FailoverMachine({ servers, random, ...timings, deadline: 5_000, isRepeatable: true });
-    const answer = (server: string, one: Setback) => machine.step([{ type: 'setback', server, setback: one }], 1);
+    const respond = (server: string, one: Setback) => machine.step([{ type: 'setback', server, setback: one }], 1);
     machine.step([{ type: 'start' }], 0);
-    answer(a, setback('refused', { noQuorum: true, leader: b }));
-    answer(b, setback('refused', { isCause: true, problem: 'too old', leader: c }));
-    answer(c, setback('refused', { noQuorum: true }));
+    respond(a, setback('refused', { noQuorum: true, leader: b }));
+    respond(b, setback('refused', { isCause: true, problem: 'too old', leader: c }));
+    respond(c, setback('refused', { noQuorum: true }));
     servers.lead(b);
     machine.step([wake], 100);
     machine.step([{ type: 'setback', server: b, setback: last }], 101);
@@ -280,33 +280,33 @@ describe('a call', () => {
     return callServers(attempt, options);
   };
 
-  test('ends the other attempts as soon as one server has answered', async () => {
+  test('ends the other attempts as soon as one server has responded', async () => {
     const clock = new ManualClock();
     const ended: string[] = [];
-    const answer = call(clock, (server, signal) => {
+    const result = call(clock, (server, signal) => {
       signal.addEventListener('abort', () => ended.push(server));
       return server === a ? new Promise(() => {}) : Promise.resolve(`from ${server}`);
     });
     clock.advanceSync(300);
-    expect(await answer).toBe(`from ${b}`);
+    expect(await result).toBe(`from ${b}`);
     expect(ended).toEqual([a, b]);
     expect(clock.pendingCount).toBe(0);
   });
 
   test('ends with the reason of its signal', async () => {
     const stop = new AbortController();
-    const answer = call(new ManualClock(), () => new Promise(() => {}), stop.signal);
+    const result = call(new ManualClock(), () => new Promise(() => {}), stop.signal);
     stop.abort(new Error('enough'));
-    await expect(answer).rejects.toThrow('enough');
+    await expect(result).rejects.toThrow('enough');
     await expect(call(new ManualClock(), async () => 'never', stop.signal)).rejects.toThrow('enough');
   });
 
   test('ends with what an attempt throws, or with the error for its reason', async () => {
     await expect(call(new ManualClock(), () => Promise.reject(new Error('denied')))).rejects.toThrow('denied');
     const clock = new ManualClock();
-    const answer = call(clock, () => new Promise(() => {}));
+    const result = call(clock, () => new Promise(() => {}));
     clock.advanceSync(5_000);
-    await expect(answer).rejects.toThrow('unreachable');
+    await expect(result).rejects.toThrow('unreachable');
   });
 });
 

@@ -29,7 +29,7 @@ describe('who founds a group', () => {
     expect(decideFounding({ ...due, self: 'a' })).toEqual({ action: 'found' });
   });
 
-  test('a node waits for seeds and remembered peers that do not answer, but not for ever', () => {
+  test('a node waits for seeds and remembered peers that do not respond, but not for ever', () => {
     const waiting = { ...alone, unanswered: 2 };
     expect(decideFounding(waiting)).toEqual({
       action: 'wait',

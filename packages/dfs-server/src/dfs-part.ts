@@ -504,11 +504,11 @@ export class DfsPart {
       const reply = await this.askAt(address, { kind: 'servers' });
       return reply?.kind === 'servers-listed' && reply.view.servers.some(({ id }) => id === this.#context.name);
     });
-    const answers = await Promise.race([
+    const responses = await Promise.race([
       Promise.allSettled(asked),
       pause(rememberedTimeoutMs, [], { signal: this.#stopping.signal }),
     ]);
-    return answers.some((answer) => answer.status === 'fulfilled' && answer.value);
+    return responses.some((response) => response.status === 'fulfilled' && response.value);
   }
 }
 

@@ -23,7 +23,7 @@ export const goneHint =
   'Restore it from a backup with "grp dfs restore", or put the file again. Or give it up: "grp dfs rm --erase NAME" deletes all its versions.';
 
 const goneListedMax = 20;
-const answerMs = 1_000;
+const responseTimeoutMs = 1_000;
 const lackingCodes: readonly string[] = ['DFS_BLOB_NOT_FOUND', 'DFS_BLOB_DAMAGED'];
 
 /**
@@ -42,18 +42,18 @@ export async function isGone(
   if (servers.size === 0 || running.some((id) => !servers.has(id))) return false;
   if ([...servers.values()].some(({ id, up }) => !up || !running.includes(id))) return false;
   const asked = [...servers.values()].filter(({ id }) => !corruptAt.includes(id));
-  const answers = asked.map(({ address }) =>
+  const responses = asked.map(({ address }) =>
     store.digest(address, blob, false).then(
       () => false,
       (cause: unknown) => cause instanceof GrpError && lackingCodes.includes(cause.code),
     ),
   );
-  const answered = new AbortController();
+  const settled = new AbortController();
   const lacking = await Promise.race([
-    Promise.all(answers),
-    sleep(clock, answerMs, answered.signal).then(() => [false]),
+    Promise.all(responses),
+    sleep(clock, responseTimeoutMs, settled.signal).then(() => [false]),
   ]);
-  answered.abort();
+  settled.abort();
   return lacking.every(Boolean);
 }
 

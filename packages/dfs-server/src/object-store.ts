@@ -26,11 +26,11 @@ interface StoreOptions extends DfsSource {
 export function objectStore(options: StoreOptions): ObjectStore {
   const { client, clock, differs = () => false } = options;
   /** The responses from which versions were made, so that a read needs no lookup of its own. */
-  const answers = new WeakMap<StoredVersion, FoundReply>();
+  const responses = new WeakMap<StoredVersion, FoundReply>();
   const ask = async (request: MetaRequest & { readonly kind: 'lookup' | 'stat' }) => {
     const reply = await orUndefined(asked(options, { request, kind: 'found', clock }));
     const version = reply && storedVersion(reply.manifest);
-    if (version !== undefined) answers.set(version, reply as FoundReply);
+    if (version !== undefined) responses.set(version, reply as FoundReply);
     return version;
   };
   const versionsOf = async (name: string, limit: number, before?: number): Promise<readonly StoredVersion[]> => {
@@ -68,7 +68,7 @@ export function objectStore(options: StoreOptions): ObjectStore {
       return { ...reply, versions: reply.versions.map(storedVersion) };
     },
     async read(found, range, signal) {
-      const known = answers.get(found);
+      const known = responses.get(found);
       const own = known !== undefined && range === undefined ? await options.replicas?.read(known) : undefined;
       return own ?? read(client, found, { known, range, signal });
     },

@@ -80,7 +80,7 @@ test('a version in the query counts besides the headers', async () => {
   expect([await none.done, none.asked]).toEqual([2, [{ ifVersion: 1 }]]);
 });
 
-test('where there is nothing to delete, conditions do not count: the answer is that there is no file', async () => {
+test('where there is nothing to delete, conditions do not count: the response is that there is no file', async () => {
   const { asked, done } = file([undefined], { 'if-match': '"a"' }, { method: 'DELETE' });
   await done;
   expect(asked).toEqual([{ ifAbsent: true }]);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { openStore } from './support/file-store.ts';
 
-interface Answer {
+interface HttpResult {
   readonly status: number;
   readonly text: string;
   readonly headers: Headers;
@@ -10,10 +10,10 @@ interface Answer {
 /** The HTTP API of a store with three servers. */
 async function openFiles() {
   const { url } = await openStore();
-  const ask = async (method: string, name: string, headers: object = {}, body?: string): Promise<Answer> => {
+  const ask = async (method: string, name: string, headers: object = {}, body?: string): Promise<HttpResult> => {
     const init = { method, headers: headers as Record<string, string>, ...(body !== undefined && { body }) };
-    const answer = await fetch(`${url}/v1/dfs/files/${name}`, init);
-    return { status: answer.status, text: await answer.text(), headers: answer.headers };
+    const response = await fetch(`${url}/v1/dfs/files/${name}`, init);
+    return { status: response.status, text: await response.text(), headers: response.headers };
   };
   const put = async (name: string, text: string): Promise<string> =>
     (await ask('PUT', name, {}, text)).headers.get('etag') ?? '';

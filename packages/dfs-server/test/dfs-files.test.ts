@@ -42,8 +42,8 @@ test.each([
 ])('a put with %s: %s replaces nothing', async (name, value) => {
   const { app, state } = withFile();
   const headers = { 'content-type': 'application/octet-stream', 'grp-objects': 'true', [name]: value };
-  const answer = await app.inject({ method: 'PUT', url, headers, payload: 'bytes' });
-  expect([answer.statusCode, answer.json()]).toMatchObject([400, { error: { code: 'DFS_REQUEST_INVALID' } }]);
+  const response = await app.inject({ method: 'PUT', url, headers, payload: 'bytes' });
+  expect([response.statusCode, response.json()]).toMatchObject([400, { error: { code: 'DFS_REQUEST_INVALID' } }]);
   expect(state.puts).toEqual([]);
 });
 

@@ -11,8 +11,8 @@ test.each([
   const { app, state } = fileApi();
   state.answer = { kind: 'done' };
   const payload = Buffer.alloc(length, 'x');
-  const answer = await app.inject({ method: 'PUT', url: '/v1/dfs/files/a', headers, payload });
-  expect(answer.statusCode).toBe(201);
+  const response = await app.inject({ method: 'PUT', url: '/v1/dfs/files/a', headers, payload });
+  expect(response.statusCode).toBe(201);
   expect(state.puts).toMatchObject([{ name: 'a' }]);
   expect(state.puts[0]?.bytes.equals(payload)).toBe(true);
   expect(state.puts[0]?.content instanceof Uint8Array).toBe(isWhole);
@@ -22,8 +22,8 @@ test('of what turns out to have another digest nothing is put, also when it is t
   const { app, state } = fileApi();
   state.answer = { kind: 'done' };
   const wrong = { ...headers, 'grp-sha256': '0'.repeat(64) };
-  const answer = await app.inject({ method: 'PUT', url: '/v1/dfs/files/a', headers: wrong, payload: 'bytes' });
-  expect([answer.statusCode, answer.json<{ error: { code: string } }>().error.code]).toEqual([
+  const response = await app.inject({ method: 'PUT', url: '/v1/dfs/files/a', headers: wrong, payload: 'bytes' });
+  expect([response.statusCode, response.json<{ error: { code: string } }>().error.code]).toEqual([
     400,
     'DFS_REQUEST_INVALID',
   ]);

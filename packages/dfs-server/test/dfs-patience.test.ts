@@ -20,14 +20,14 @@ test.each([
     ['n1', 504, 'DFS_META_UNREACHABLE'],
   ] as const) {
     state.leader = leader;
-    const answering = app.inject({ ...request, headers });
-    const isAnswered = answering.then(() => true);
+    const injected = app.inject({ ...request, headers });
+    const hasResponded = injected.then(() => true);
     await settle();
     await clock.advance(1_790);
-    expect(await Promise.race([isAnswered, settle().then(() => false)])).toBe(false);
+    expect(await Promise.race([hasResponded, settle().then(() => false)])).toBe(false);
     await clock.advance(10);
-    const answer = await answering;
-    expect({ status: answer.statusCode, body: answer.json<object>() }).toMatchObject({
+    const response = await injected;
+    expect({ status: response.statusCode, body: response.json<object>() }).toMatchObject({
       status,
       body: { error: { code } },
     });
@@ -37,7 +37,7 @@ test.each([
 test('a timeout that is no positive whole number is refused', async () => {
   const { app } = fileApi();
   for (const text of ['0', '-1', '1.5', 'soon', '9999999999', '']) {
-    const answer = await app.inject({ method: 'GET', url: '/v1/dfs/ls', headers: { 'grp-timeout-ms': text } });
-    expect([text, answer.statusCode]).toEqual([text, 400]);
+    const response = await app.inject({ method: 'GET', url: '/v1/dfs/ls', headers: { 'grp-timeout-ms': text } });
+    expect([text, response.statusCode]).toEqual([text, 400]);
   }
 });

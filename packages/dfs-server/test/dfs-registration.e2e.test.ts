@@ -11,12 +11,12 @@ const [needed, unneeded] = ['1'.repeat(32), '2'.repeat(32)];
 /** The digest of no bytes. */
 const sha256 = 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855';
 
-test('a server that starts again deletes only what the master tells it to, and reports until the master answers', async () => {
+test('a server that starts again deletes only what the master tells it to, and reports until the master responds', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'grp-life-'));
   const store = await openBlobStore({ dir, config: { reserveBytes: 0 } });
   for (const blob of [needed, unneeded]) await store.create(blob, 1).finish(sha256);
   const reports: MetaRequest[] = [];
-  const answers: MetaReply[] = [{ kind: 'not-leader' }, { kind: 'unwanted', epoch: 9, blobs: [unneeded] }];
+  const responses: MetaReply[] = [{ kind: 'not-leader' }, { kind: 'unwanted', epoch: 9, blobs: [unneeded] }];
   const registration = new Registration({
     node: 'n1',
     address: '127.0.0.1:1',
@@ -31,7 +31,7 @@ test('a server that starts again deletes only what the master tells it to, and r
       if (request.kind === 'join') return { kind: 'joined', incarnation: 9 };
       if (request.kind === 'heartbeat') return { kind: 'alive', epoch: 9 };
       reports.push(request);
-      return answers.shift() ?? { kind: 'done' };
+      return responses.shift() ?? { kind: 'done' };
     },
   });
   try {

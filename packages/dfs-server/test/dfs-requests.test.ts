@@ -35,8 +35,8 @@ test.each([
 ])('%s lists files', async (url, more) => {
   const { app, state } = fileApi();
   state.answer = { kind: 'listed', files: [], more: false };
-  const answer = await app.inject({ method: 'GET', url });
-  expect([answer.statusCode, answer.json()]).toEqual([200, { schema: 'grp.dfs.ls/1', files: [], ...more }]);
+  const response = await app.inject({ method: 'GET', url });
+  expect([response.statusCode, response.json()]).toEqual([200, { schema: 'grp.dfs.ls/1', files: [], ...more }]);
 });
 
 test.each([
@@ -49,10 +49,10 @@ test.each([
   ['/v1/dfs/stat?name=a&local', 'NODE_REQUEST_INVALID', 'local'],
   ['/v1/dfs/inventory?x', 'NODE_REQUEST_INVALID', 'x'],
   ['/v1/dfs/files/a?versoin=1', 'NODE_REQUEST_INVALID', 'versoin'],
-])('%s is refused, and the answer says why', async (url, code, part) => {
+])('%s is refused, and the response says why', async (url, code, part) => {
   const { app } = fileApi();
-  const answer = await app.inject({ method: 'GET', url });
-  expect([answer.statusCode, answer.json().error]).toEqual([
+  const response = await app.inject({ method: 'GET', url });
+  expect([response.statusCode, response.json().error]).toEqual([
     400,
     expect.objectContaining({ code, message: expect.stringContaining(part) }),
   ]);

@@ -47,7 +47,7 @@ test.each([
   ['has not reported its copy yet', true, async () => 'digest', 0],
   ['is busy', true, failing('DFS_BUSY'), 0],
   ['is silent', true, () => new Promise(() => {}), 0],
-])('content is gone only if all servers say so: the second one %s', async (what, up, answer, count) => {
+])('content is gone only if all servers say so: the second one %s', async (what, up, respond, count) => {
   const clock = new ManualClock();
   const servers = new Map(['n1', 'n2'].map((id) => [id, { id, address: id, up: up || id === 'n1' }]));
   const blobs = {
@@ -58,7 +58,7 @@ test.each([
   const store = {
     meta: { state: { servers, blobs, inline: new Map() } },
     peers: { up: () => ['n1', 'n2'] },
-    digest: (address: string) => (address === 'n1' ? failing('DFS_BLOB_NOT_FOUND')() : answer()),
+    digest: (address: string) => (address === 'n1' ? failing('DFS_BLOB_NOT_FOUND')() : respond()),
   };
   const gone = goneVersions(store as never, clock);
   await (what === 'is silent' ? clock.advance(1_000) : undefined);
@@ -69,7 +69,7 @@ test.each([
   ['lacks it', true, failing('DFS_BLOB_NOT_FOUND'), [{ name: 'last', version: 4 }]],
   ['is down', false, failing('DFS_BLOB_NOT_FOUND'), []],
   ['has returned, and has not reported its replica yet', true, async () => 'digest', []],
-])('a corrupt replica is the last one only if the other server says so: it %s', async (_, up, answer, wanted) => {
+])('a corrupt replica is the last one only if the other server says so: it %s', async (_, up, respond, wanted) => {
   const servers = new Map(['n1', 'n2'].map((id) => [id, { id, address: id, up: up || id === 'n1' }]));
   const holders: Record<string, string[]> = { last: ['n1'], inline: ['n1'], moved: ['n2'], shared: ['n1', 'n2'] };
   const blobs = {
@@ -79,7 +79,7 @@ test.each([
   const store = {
     meta: { state: { servers, blobs, inline: new Map([['inline', new Uint8Array(1)]]) } },
     peers: { up: () => ['n1', 'n2'] },
-    digest: async (address: string) => (address === 'n1' ? 'digest' : answer()),
+    digest: async (address: string) => (address === 'n1' ? 'digest' : respond()),
   };
   const found = { node: 'n1', blobs: [...Object.keys(holders), 'erased'] };
   expect(await unrepairableVersions(store as never, found, new ManualClock())).toEqual(wanted);

@@ -13,18 +13,18 @@ test('what the master of the file store has servers do, and what becomes of it',
     from: server('n1'),
     to: server('n2'),
   };
-  const answers = [{ node: 'n2', incarnation: 1, epoch: 3 }, 'target-full'] as const;
+  const responses = [{ node: 'n2', incarnation: 1, epoch: 3 }, 'target-full'] as const;
   let count = 0;
   const marks = await recordedMarks(async (recorder) => {
     const copied = tapOrders(
       {
-        copy: async () => answers[count++] ?? 'source-bad',
+        copy: async () => responses[count++] ?? 'source-bad',
         verify: async () => 'intact',
         remove: async () => false,
       },
       recorder,
     );
-    expect(await copied.copy(copy)).toBe(answers[0]);
+    expect(await copied.copy(copy)).toBe(responses[0]);
     expect(await copied.copy(copy)).toBe('target-full');
     expect(await copied.remove({ deletion: 1, at: server('n3'), items: [{ blob: 'ab', epoch: 1 }] })).toBe(false);
   });

@@ -78,7 +78,7 @@ test('an object is a file, whichever node stores and reads it', async () => {
   expect((await two.send('GET', '/photos/a\0b')).text).toBe('x');
   expect((await fetch(`${nodes[2]?.status().http}/v1/dfs/files/photos%2Fa%00b`)).status).toBe(400);
   await one.send('DELETE', '/photos/a\0b');
-  // The store keeps small content in memory, and each answer frees the memory of its pieces.
+  // The store keeps small content in memory, and each response frees the memory of its pieces.
   for (const bytes of [16_384, 3_000_000]) {
     const body = randomBytes(bytes).toString('hex').slice(0, bytes);
     await one.send('PUT', '/photos/again', { body });
@@ -216,8 +216,8 @@ test.runIf(isLong)(
     const uploadId = (await client.send('POST', '/space/b', { query: { uploads: '' } })).all('UploadId')[0] ?? '';
     await client.send('PUT', '/space/b', { query: { uploadId, partNumber: '1' }, body: 'part of b' });
     const counted = async (): Promise<unknown> => {
-      const answer = await fetch(`${nodes[1]?.status().http}/v1/dfs/buckets`);
-      return ((await answer.json()) as { buckets: readonly { name: string }[] }).buckets.filter(({ name }) =>
+      const response = await fetch(`${nodes[1]?.status().http}/v1/dfs/buckets`);
+      return ((await response.json()) as { buckets: readonly { name: string }[] }).buckets.filter(({ name }) =>
         name.startsWith('space'),
       );
     };

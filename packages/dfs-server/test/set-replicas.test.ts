@@ -17,11 +17,11 @@ function store() {
     const fixed = { epoch: 4, bytes: 1, sha256: 'ab'.repeat(32), acks, replicas: 1, keep: 2_000, at: 1 };
     apply({ kind: 'put', name, requestId: blob, blob, ...fixed, ...more });
   };
-  const answer = (request: MetaRequest) => {
+  const respond = (request: MetaRequest) => {
     if (request.kind === 'servers') return { view: { servers: [...meta.state.servers.values()] } };
     return request.kind === 'set-replicas' ? apply(request) : answerLocally(meta.state, request, []);
   };
-  const ask = (async (request: MetaRequest) => answer(request)) as Ask;
+  const ask = (async (request: MetaRequest) => respond(request)) as Ask;
   const change = async (given: Partial<ReplicasChange>) => {
     const pages = [];
     for (let place: object | undefined = {}; place !== undefined;) {

@@ -22,7 +22,7 @@ export interface BareLoad {
 }
 
 /** The messages of these processes, by type. */
-export interface BareAnswers {
+export interface BareResponses {
   readonly listening: { readonly port: number };
   readonly get: { readonly perSecond: number };
 }

@@ -10,7 +10,7 @@ import { Keyring, systemRandom } from '@grp/core';
 import { dialStreams, nodeAead, sealStreams } from '@grp/transport-udp';
 import { BenchProcess, freePorts, startNodes } from '@grp/testkit/bench/measuring';
 import { DfsClient } from '../src/nodejs/index.ts';
-import type { BareAnswers, BareLoad, BarePlan } from './bare-process.ts';
+import type { BareResponses, BareLoad, BarePlan } from './bare-process.ts';
 
 export const mebibyte = 1_048_576;
 const portsPerNode = 10;
@@ -124,12 +124,12 @@ export async function startLimit({ folder, signal }: Bench, fileMib: number): Pr
   const file = join(folder, 'bare');
   // On the disk now, so that the system does not write it during a turn.
   for (let mib = 1; mib <= fileMib; mib++) appendFileSync(file, block, { flush: mib === fileMib });
-  const start = (plan: BarePlan): BenchProcess<BareAnswers> => {
-    const child = new BenchProcess<BareAnswers>(new URL('./bare-process.ts', import.meta.url), plan);
+  const start = (plan: BarePlan): BenchProcess<BareResponses> => {
+    const child = new BenchProcess<BareResponses>(new URL('./bare-process.ts', import.meta.url), plan);
     signal.addEventListener('abort', () => void child.end());
     return child;
   };
-  const { port } = await start({ file }).answer('listening');
+  const { port } = await start({ file }).response('listening');
   const client = start({ port, crc: crc32(block) });
   return async (load) => (await client.ask('get', load)).perSecond;
 }

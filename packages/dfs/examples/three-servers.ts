@@ -38,10 +38,10 @@ const servers = await Promise.all(
     const store = await openBlobStore({ dataDir: join(folder, node) });
     const own = streams[at] as (typeof streams)[0];
     let incarnation = 0;
-    const answer = service.answer.bind(service);
-    const server = createFileServer({ node, store, streams: own, incarnation: () => incarnation, answer });
+    const respond = service.answer.bind(service);
+    const server = createFileServer({ node, store, streams: own, incarnation: () => incarnation, answer: respond });
     const request = { kind: 'join', node, life: node, address: server.address, zone: '' } as const;
-    const reply = await answer({ ...request, freeBytes: store.status().freeBytes });
+    const reply = await respond({ ...request, freeBytes: store.status().freeBytes });
     if (reply.kind === 'joined') ({ incarnation } = reply);
     const close = async (): Promise<void> => {
       await server.close();

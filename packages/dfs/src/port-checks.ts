@@ -18,7 +18,7 @@ interface Expected<Result> {
 }
 
 /** Guards a function whose result is needed at once. */
-export function answering<Result>(
+export function guardSync<Result>(
   { what, gives, otherwise, report }: Expected<NoInfer<Result>>,
   callback: () => Result,
 ): () => Result {

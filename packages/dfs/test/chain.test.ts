@@ -26,7 +26,7 @@ function linked(): ReturnType<typeof put> {
 }
 
 describe('a chain', () => {
-  test('begins after the first frame, with the server that has answered first', () => {
+  test('begins after the first frame, with the server that has responded first', () => {
     const { take, routes, allowed } = put();
     take(10, 1, [3]);
     take(11, 1, [1]);
@@ -35,7 +35,7 @@ describe('a chain', () => {
     expect(routes).toEqual([{ type: 'link', streams: [3, 1, 2], offset: 1 }]);
   });
 
-  test('leaves out a server that does not answer', () => {
+  test('leaves out a server that does not respond', () => {
     const { machine, step, take, routes, allowed } = put();
     take(10, 1, [1, 2]);
     expect(machine.nextDeadline()).toBe(140);

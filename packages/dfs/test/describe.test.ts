@@ -33,7 +33,7 @@ test('an entry is told in a sentence for each command, with what it came to', ()
   expect(told({ kind: 'purge', name: 'a.txt', version: 9 })).toEqual(['a.txt forgotten']);
 });
 
-test('bytes that are no entry are told by nothing, and an answer that is none leaves the outcome open', () => {
+test('bytes that are no entry are told by nothing, and a response that is none leaves the outcome open', () => {
   const entry = encodeCommands([putOf({ name: 'a' })]);
   expect(describeEntry(new Uint8Array([255, 255, 1]), new Uint8Array())).toEqual([]);
   expect(describeEntry(entry, new Uint8Array([255]))).toEqual(['put a: unknown']);

@@ -41,7 +41,7 @@ function outcome(options: Partial<PutOptions>, meanwhile: (scene: Scene) => void
   const config = serviceConfig.defaults;
   const service = new RequestMachine({ meta: log.meta, config, random, free, storesInline: () => true });
   service.step([{ type: 'leadership', leading: true, serving: true, leader: 'h:1' }], now);
-  const answer = (request: MetaRequest): MetaReply => {
+  const respond = (request: MetaRequest): MetaReply => {
     let [effect] = service.step([{ type: 'request', ticket: 1, request, wallMs: 5, isCurrent: true }], now);
     if (effect?.type === 'barrier') [effect] = service.step([{ ...effect, failure: undefined }], now);
     if (effect?.type === 'propose') {
@@ -64,9 +64,9 @@ function outcome(options: Partial<PutOptions>, meanwhile: (scene: Scene) => void
     }
     if (effect.type !== 'request') return [];
     const { call, request } = effect;
-    if (!isFirst || request.kind !== 'commit-put') return [{ type: 'reply', call, reply: answer(request) }];
+    if (!isFirst || request.kind !== 'commit-put') return [{ type: 'reply', call, reply: respond(request) }];
     isFirst = false;
-    if (isFirstApplied) answer(request);
+    if (isFirstApplied) respond(request);
     meanwhile(scene);
     return [{ type: 'unanswered', call }];
   };

@@ -186,14 +186,14 @@ describe('a get', () => {
     expect(get.wait(config.stallMs - 1)).toEqual([]);
   });
 
-  test('of what is not there says so; one that nobody answers gives up', () => {
+  test('of what is not there says so; one that nobody responds to gives up', () => {
     expect(new Get().find({ kind: 'not-found' })[0]).toMatchObject({ failure: { code: 'DFS_NOT_FOUND' } });
     const failed = new Get().wait(config.getTimeoutMs).find(({ type }) => type === 'failed');
     expect(failed).toMatchObject({ failure: { code: 'DFS_META_UNREACHABLE' } });
   });
 });
 
-test('a get that is given the answer of a lookup reads at once, and looks up that version if no copy is left', () => {
+test('a get that is given the response of a lookup reads at once, and looks up that version if no copy is left', () => {
   const get = new Get({ version: 7, known: { kind: 'found', manifest, holders: holders.slice(0, 1) } });
   expect(get.effects.map(({ type }) => type)).toEqual(['found', 'read']);
   get.give({ type: 'read-failed', read: get.last('read').read, problem: 'missing' });

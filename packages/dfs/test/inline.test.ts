@@ -264,7 +264,7 @@ describe('a client', () => {
     expect(effects.filter(({ type }) => type === 'open-stream')).toHaveLength(3);
   });
 
-  test('takes the content that came with the answer, and asks for the servers if it was altered', () => {
+  test('takes the content that came with the response, and asks for the servers if it was altered', () => {
     const manifest = { name: 'a', version: 7, blob: blobId(1), bytes: 3, sha256, holders: [], replicas: 3, at: 0 };
     const reply = { kind: 'found', manifest, holders: [], content } as const;
     const last = [true, false].map((isGood) => {

@@ -53,7 +53,7 @@ describe('a copy', () => {
     expect(master.of('copy')).toHaveLength(1);
   });
 
-  test('of a small blob counts as a part of one, and the next begins before the log has answered', () => {
+  test('of a small blob counts as a part of one, and the next begins before the log has responded', () => {
     const master = new Master(3, { copiesPerServerMax: 2, smallCopiesAsOne: 4 });
     master.log.put('large', 1, ['n1', 'n2'], { bytes: 65_537 });
     for (let blob = 2; blob < 20; blob++) master.put(blob, 1, 2);
@@ -146,7 +146,7 @@ describe('a copy', () => {
     expect(master.log.meta.state.blobs.get(blobId(1))?.holders).toHaveLength(3);
   });
 
-  test('that is there is not made once more because the log was busy: it is told to the log until that answers', () => {
+  test('that is there is not made once more because the log was busy: it is told to the log until that responds', () => {
     const master = new Master(4);
     master.put(1, 1, 2, 3);
     master.log.do({ kind: 'down', node: 'n3', incarnation: 3 });
@@ -161,7 +161,7 @@ describe('a copy', () => {
     expect(master.of('copy')).toHaveLength(1);
   });
 
-  test('that is never answered is begun again after its time', () => {
+  test('that never gets a response is begun again after its time', () => {
     const master = new Master(4);
     master.put(1, 1, 2, 3);
     master.log.do({ kind: 'down', node: 'n3', incarnation: 3 });
@@ -285,7 +285,7 @@ describe('reports', () => {
     expect([holdersOf(master)?.length, master.corrupt.size]).toEqual([3, 0]);
   });
 
-  test('are answered when the log knows the copies, so that the server can repeat them', () => {
+  test('get a response when the log knows the copies, so that the server can repeat them', () => {
     const master = new Master(4);
     master.put(1, 1, 2);
     const blobs = [{ ...held, blob: blobId(1) }];
@@ -371,9 +371,9 @@ describe('a report of rot', () => {
     expect(master.ask({ ...report, node: 'n4', incarnation: 4 })).toEqual({ kind: 'done' });
     expect(master.ask({ ...report, incarnation: 99 })).toEqual({ kind: 'done' });
     expect(master.of('verify')).toEqual([]);
-    const answers = Array.from({ length: 65 }, (_, index) => master.ask({ ...report, blob: blobId(index + 1) }));
-    expect(answers.filter((answer) => answer?.kind === 'done')).toHaveLength(64);
-    expect(answers.at(-1)).toMatchObject({ kind: 'failed', code: 'DFS_BUSY' });
+    const responses = Array.from({ length: 65 }, (_, index) => master.ask({ ...report, blob: blobId(index + 1) }));
+    expect(responses.filter((result) => result?.kind === 'done')).toHaveLength(64);
+    expect(responses.at(-1)).toMatchObject({ kind: 'failed', code: 'DFS_BUSY' });
     master.up(2, 3, 4);
     expect(master.ask({ ...report, blob: blobId(65) })).toMatchObject({ code: 'DFS_BUSY' });
   });
@@ -584,7 +584,7 @@ describe('a server that is to go', () => {
     expect(departureOf(master, 'n1', 'retire')).toMatchObject({ serversMissing: 1 });
   });
 
-  test('may lose its disk only after the log has confirmed the answer', () => {
+  test('may lose its disk only after the log has confirmed the response', () => {
     const master = new Master(3);
     master.put(1, 1, 2, 3);
     master.isLogBusy = true;

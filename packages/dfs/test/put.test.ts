@@ -208,7 +208,7 @@ describe('a put', () => {
     ]);
   });
 
-  test('asks again, under the same request id, when nobody answered its commit', () => {
+  test('asks again, under the same request id, when nobody responded to its commit', () => {
     const put = new Put();
     put.end();
     put.store(1);
@@ -233,7 +233,7 @@ describe('a put', () => {
     expect(put.opened().length).toBeGreaterThan(3);
   });
 
-  test('keeps what was acknowledged while the answer was on its way, which does not judge it', () => {
+  test('keeps what was acknowledged while the response was on its way, which does not judge it', () => {
     const put = new Put({ replayable: false });
     put.end();
     put.store(1);

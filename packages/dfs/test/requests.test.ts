@@ -39,7 +39,7 @@ class Service {
     return { kind: 'commit-put', ...put };
   }
 
-  /** Has the log do what an entry says, and answers it. */
+  /** Has the log do what an entry says, and responds to it. */
   apply(effect: RequestEffect | undefined): readonly RequestEffect[] {
     if (effect?.type !== 'propose') throw new Error('nothing is proposed');
     const answer = this.log.meta.apply(effect.bytes, ++this.log.index);
@@ -78,7 +78,7 @@ describe('commands', () => {
     expect(repliesOf(service.apply(second))).toMatchObject([{ kind: 'committed' }]);
   });
 
-  test('that the log never answers are given up after a while', () => {
+  test('that the log never responds to are given up after a while', () => {
     const service = new Service({ requestTimeoutMs: 100 });
     service.give(service.ask(1, service.commit(1)));
     expect(service.machine.nextDeadline()).toBe(100);
@@ -106,7 +106,7 @@ describe('commands', () => {
     expect(repliesOf(service.give(put(3)))).toMatchObject([{ code: 'DFS_REQUEST_INVALID' }]);
   });
 
-  test('to remove what is not there are answered so', () => {
+  test('to remove what is not there get a response that says so', () => {
     const service = new Service();
     const [effect] = service.give(service.ask(1, { kind: 'remove', name: 'x', requestId: 'r' }));
     expect(repliesOf(service.apply(effect))).toEqual([{ kind: 'not-found' }]);
@@ -168,10 +168,10 @@ describe('reads', () => {
   test('of a placement go to the leader if a follower knows too few servers', () => {
     const service = new Service();
     const open = { kind: 'open-put', name: 'a', requestId: 'r', avoid: [] } as const;
-    const answers = () => repliesOf(service.give(service.ask(1, open), service.ask(2, { ...open, replicas: 9 })));
-    expect(answers()).toMatchObject([{ kind: 'placement' }, { kind: 'placement', writeQuorum: 5 }]);
+    const responses = () => repliesOf(service.give(service.ask(1, open), service.ask(2, { ...open, replicas: 9 })));
+    expect(responses()).toMatchObject([{ kind: 'placement' }, { kind: 'placement', writeQuorum: 5 }]);
     service.give({ type: 'leadership', leading: false, serving: true, leader: 'h:2' });
-    expect(answers()).toMatchObject([{ kind: 'placement' }, { kind: 'not-leader', leader: 'h:2' }]);
+    expect(responses()).toMatchObject([{ kind: 'placement' }, { kind: 'not-leader', leader: 'h:2' }]);
   });
 
   test('of a placement under a condition are linearizable, and spare the bytes when it does not hold', () => {

@@ -26,7 +26,7 @@ export class Log {
     return this.do(command)[0] as Result;
   }
 
-  /** Joins servers n1 … nN, and answers their incarnations by name. */
+  /** Joins servers n1 … nN, and returns their incarnations by name. */
   join(count: number): Map<string, number> {
     const incarnations = new Map<string, number>();
     for (let number = 1; number <= count; number++) {

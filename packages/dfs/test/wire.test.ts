@@ -195,9 +195,9 @@ describe('what is written is read again, and is what the schema in proto/ says',
     const bytes = encodeCommands(commands);
     expect(decodeCommands(bytes)).toEqual(commands);
     expect(toBinary(EntrySchema, fromBinary(EntrySchema, bytes, strict))).toEqual(bytes);
-    const answer = encodeResults(results);
-    expect(decodeResults(answer)).toEqual(results);
-    expect(toBinary(ResultsSchema, fromBinary(ResultsSchema, answer, strict))).toEqual(answer);
+    const result = encodeResults(results);
+    expect(decodeResults(result)).toEqual(results);
+    expect(toBinary(ResultsSchema, fromBinary(ResultsSchema, result, strict))).toEqual(result);
   });
 
   test('snapshots', () => {

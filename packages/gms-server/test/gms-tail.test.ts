@@ -33,14 +33,14 @@ function open(given: Parameters<typeof hostConfig.resolve>[0] = {}) {
 
 test('deliveries come as lines, the documents of gms tail, until the node ends them', async () => {
   const { app, clock, tail } = open();
-  const answering = app.inject({ method: 'GET', url: '/v1/gms/tail' });
+  const injected = app.inject({ method: 'GET', url: '/v1/gms/tail' });
   await settle();
   tail.publish(message(7, 'to all'));
   await clock.advance(60_000); // what other streams say meanwhile is no JSON
   tail.publish(message(8, new Uint8Array([254])));
   tail.publish({ noun: 'gms', type: 'excluded', view: 3 });
   tail.close();
-  const { statusCode, headers, payload } = await answering;
+  const { statusCode, headers, payload } = await injected;
   expect([statusCode, headers['content-type']]).toEqual([200, 'application/x-ndjson; charset=utf-8']);
   expect(payload.split('\n').map((line) => (line === '' ? '' : (JSON.parse(line) as unknown)))).toEqual([
     { schema: 'grp.gms.tail/1', sequence: 7, view: 2, sender: 'ann#1', payload: 'to all' },

@@ -44,12 +44,12 @@ test('a group beside swim: found by tags, in one order', async () => {
     ['bob', 'cid'].map((name) => open({ roles: [swim(), gms(), httpApi()], name, join: [baseOf(ann)] })),
   );
   await Promise.all(others.map((node) => node.ready()));
-  // Node.js cancels the body of an answer that nobody holds any more.
-  const answer = await fetch(`${ann.status().http}/v1/gms/tail`);
+  // Node.js cancels the body of a response that nobody holds any more.
+  const response = await fetch(`${ann.status().http}/v1/gms/tail`);
   const [first, ...rest] = await converse([ann, ...others]);
   for (const row of rest) expect(row).toEqual(first);
   await ann.stop();
-  const tail = (await buffer(answer.body as ReadableStream)).toString('utf8').trimEnd().split('\n');
+  const tail = (await buffer(response.body as ReadableStream)).toString('utf8').trimEnd().split('\n');
   expect(tail.map((line) => (JSON.parse(line) as { readonly payload: string }).payload)).toEqual(first);
 });
 

@@ -3,7 +3,7 @@ import { Keyring, systemClock, systemRandom, type NodeId } from '@grp/core';
 import { createLinks, sealTransport } from '@grp/link';
 import { nodeAead, openNetwork, sealStreams } from '@grp/transport-udp';
 import { createGroup, createHeartbeatDetector, type Group } from '../src/index.ts';
-import type { Answers, MemberPlan, Sending } from './gms-members.ts';
+import type { Responses, MemberPlan, Sending } from './gms-members.ts';
 
 const timesKept = 4_096;
 const latenciesMax = 50_000;
@@ -145,7 +145,7 @@ function sendAtRate(perSecond: number): void {
   }, 1);
 }
 
-const orders: Readonly<Record<string, (given: Sending) => Answers[keyof Answers] | void>> = {
+const orders: Readonly<Record<string, (given: Sending) => Responses[keyof Responses] | void>> = {
   go(given) {
     sending = given;
     payload = new Uint8Array(sending.payloadBytes).fill(plan.name.charCodeAt(plan.name.length - 1));
@@ -175,8 +175,8 @@ const orders: Readonly<Record<string, (given: Sending) => Answers[keyof Answers]
   end: () => process.exit(0),
 };
 process.on('message', ({ type, ...given }: Sending & { readonly type: string }) => {
-  const answer = orders[type]?.(given);
-  if (answer !== undefined) process.send?.({ type, ...answer });
+  const response = orders[type]?.(given);
+  if (response !== undefined) process.send?.({ type, ...response });
 });
 process.on('disconnect', () => process.exit(0));
 process.send?.({ type: 'ready', seed });

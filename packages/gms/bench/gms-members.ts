@@ -33,7 +33,7 @@ export interface MemberPlan {
 }
 
 /** The response of a member, by the type of the request. */
-export interface Answers {
+export interface Responses {
   readonly ready: { readonly seed: string };
   readonly figures: MemberFigures & {
     /** µs from `post` to own delivery, sampled. */
@@ -56,7 +56,7 @@ export interface Answers {
   };
 }
 
-class Member extends BenchProcess<Answers> {
+class Member extends BenchProcess<Responses> {
   readonly name: string;
   seed = '';
 
@@ -70,7 +70,7 @@ class Member extends BenchProcess<Answers> {
 async function add(members: Member[], plan: Omit<MemberPlan, 'seeds'> & Partial<MemberPlan>): Promise<Member> {
   const member = new Member({ seeds: members.slice(0, 1).map(({ seed }) => seed), ...plan });
   members.push(member);
-  member.seed = (await member.answer('ready')).seed;
+  member.seed = (await member.response('ready')).seed;
   return member;
 }
 
@@ -78,7 +78,7 @@ function tellAll(members: readonly Member[], type: 'stop' | 'measure' | 'watch')
   for (const member of members) member.tell(type);
 }
 
-function askAll<Type extends keyof Answers>(members: readonly Member[], type: Type): Promise<Answers[Type][]> {
+function askAll<Type extends keyof Responses>(members: readonly Member[], type: Type): Promise<Responses[Type][]> {
   return Promise.all(members.map((member) => member.ask(type)));
 }
 

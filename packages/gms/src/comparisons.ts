@@ -12,7 +12,7 @@ import {
   type TransferPorts,
 } from './application-state.ts';
 import { gmsError } from './errors.ts';
-import type { DigestAnswer, Mark } from './messages.ts';
+import type { DigestResponse, Mark } from './messages.ts';
 
 interface ComparisonPorts extends TransferPorts {
   readonly self: NodeId;
@@ -25,7 +25,7 @@ interface ComparisonPorts extends TransferPorts {
 interface Round {
   readonly number: number;
   readonly view: View;
-  readonly answers: Map<NodeId, DigestAnswer>;
+  readonly responses: Map<NodeId, DigestResponse>;
   readonly cancel: Cancel;
   /** Members that have not responded are no longer waited for. */
   isLate: boolean;
@@ -66,10 +66,10 @@ export class Comparisons {
     }
   }
 
-  onAnswer(member: NodeId, answer: DigestAnswer): void {
+  onResponse(member: NodeId, response: DigestResponse): void {
     const round = this.#round;
-    if (round?.number !== answer.round) return;
-    round.answers.set(member, answer);
+    if (round?.number !== response.round) return;
+    round.responses.set(member, response);
     this.#review(round);
   }
 
@@ -120,19 +120,19 @@ export class Comparisons {
       round.isLate = true;
       this.#review(round);
     });
-    const round: Round = { number: ++this.#roundCount, view, answers: new Map(), cancel, isLate: false };
+    const round: Round = { number: ++this.#roundCount, view, responses: new Map(), cancel, isLate: false };
     this.#round = round;
     push({ type: 'verify', round: round.number });
   }
 
-  #review({ view: { members }, answers, isLate }: Round): void {
-    const all = [...answers.values()];
+  #review({ view: { members }, responses, isLate }: Round): void {
+    const all = [...responses.values()];
     if (all.some(({ status }) => status === 'pending') || (all.length < members.length && !isLate)) return;
     const sequence = all[0]?.sequence;
     if (sequence === undefined) return this.#fail(notVerified('the leader does not respond, or has an older release'));
-    const textOf = (answer: DigestAnswer | undefined): string | null =>
-      answer?.status === 'done' ? (answer.digest >>> 0).toString(16).padStart(8, '0') : null;
-    const digests = members.map(({ id }) => [id, textOf(answers.get(id))] as const);
+    const textOf = (response: DigestResponse | undefined): string | null =>
+      response?.status === 'done' ? (response.digest >>> 0).toString(16).padStart(8, '0') : null;
+    const digests = members.map(({ id }) => [id, textOf(responses.get(id))] as const);
     const isEqual = digests.every(([, text]) => text !== null && text === digests[0]?.[1]);
     this.#endRound();
     for (const call of this.#calls) call.resolve({ sequence, isEqual, digests: Object.fromEntries(digests) });

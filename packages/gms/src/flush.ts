@@ -13,7 +13,7 @@ import {
 } from './membership.ts';
 import type { AcceptedProposal, Ballot, ControlBody, ProposedMember, Proposal } from './messages.ts';
 import type { ViewTable } from './view-table.ts';
-import { drop, emit, logEvent, mayRepeat, send, type FlushAnswer, type GroupState, type Proposing } from './state.ts';
+import { drop, emit, logEvent, mayRepeat, send, type FlushResponse, type GroupState, type Proposing } from './state.ts';
 
 type Message<Kind extends ControlBody['kind']> = Extract<ControlBody, { kind: Kind }>;
 
@@ -112,7 +112,7 @@ export function onPropose(
   send(group, from, { kind: 'promise', ballot, ...ownPromise(group) });
 }
 
-function ownPromise({ log, flush, isSettled, options }: GroupState): FlushAnswer {
+function ownPromise({ log, flush, isSettled, options }: GroupState): FlushResponse {
   return {
     received: log.received,
     accepted: flush.accepted,
@@ -260,9 +260,9 @@ function missing(
   table: ViewTable,
   own: Proposing,
 ): readonly { readonly id: NodeId; readonly address: Address }[] {
-  const answered = (rank: number): boolean =>
+  const hasResponded = (rank: number): boolean =>
     own.proposal === undefined ? own.promises.has(rank) : own.accepts.has(rank);
-  return table.view.members.filter(({ id }, rank) => !answered(rank) && !isOut(group, id));
+  return table.view.members.filter(({ id }, rank) => !hasResponded(rank) && !isOut(group, id));
 }
 
 function askAgain(group: GroupState, table: ViewTable, own: Proposing, isRetry: boolean): void {
@@ -271,16 +271,16 @@ function askAgain(group: GroupState, table: ViewTable, own: Proposing, isRetry: 
   if (isRetry) for (const { id } of missing(group, table, own)) emit(group, { type: 'hint', member: id });
   for (const [rank, { address }] of table.view.members.entries()) {
     if (rank === table.selfRank) continue;
-    const answer = own.promises.get(rank);
-    if (isRetry && answer !== undefined && answer.received > log.received)
+    const response = own.promises.get(rank);
+    if (isRetry && response !== undefined && response.received > log.received)
       send(group, address, { kind: 'need', received: log.received });
     // Suspected members are asked, too. After a partition without a majority, their responses end the wait.
     // A member that is asked again says whether it has the state by now, and does not take the flush over.
-    if (answer === undefined || own.awaitsTransfer) {
+    if (response === undefined || own.awaitsTransfer) {
       const body = { kind: 'propose', ballot, received: log.received, current: table.proposal } as const;
       send(group, address, body, isRetry);
     } else if (proposal !== undefined && !own.accepts.has(rank))
-      sendSync(group, ballot, proposal, address, answer.received);
+      sendSync(group, ballot, proposal, address, response.received);
   }
   deadlines.set('retry', now + config.flushRetryMs);
 }
@@ -296,15 +296,15 @@ function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): vo
     if (!isQuorum(goingOn.length, table.size, options.quorum)) return;
   }
   own.promises.set(table.selfRank, ownPromise(group));
-  const answers = [...own.promises.values()];
+  const responses = [...own.promises.values()];
   own.awaitsTransfer = !goingOn.some((rank) => own.promises.get(rank)?.isSettled);
   if (own.awaitsTransfer) return; // no member here has the state
-  if (answers.some(({ received }) => received > log.received)) return; // another member has more
+  if (responses.some(({ received }) => received > log.received)) return; // another member has more
   const { deadlines, now } = group;
   if (now < own.since + applicantsMs && silentApplicants(group, own.since).length > 0)
     return deadlines.set('retry', own.since + applicantsMs);
   const continuing = goingOn.map((rank) => table.proposal.members[rank] as ProposedMember);
-  own.proposal = highestAccepted(answers)?.proposal ?? proposalWithState(group, table, continuing, own);
+  own.proposal = highestAccepted(responses)?.proposal ?? proposalWithState(group, table, continuing, own);
   own.awaitsTransfer = own.proposal === undefined;
   if (own.proposal === undefined) return;
   group.flush.accepted = { ballot: own.ballot, proposal: own.proposal };
@@ -333,7 +333,7 @@ function proposalWithState(
   continuing: readonly ProposedMember[],
   { promises, since }: Proposing,
 ): Proposal | undefined {
-  const promiseOf = ({ id }: ProposedMember): FlushAnswer | undefined => promises.get(table.rankOf(id) ?? -1);
+  const promiseOf = ({ id }: ProposedMember): FlushResponse | undefined => promises.get(table.rankOf(id) ?? -1);
   const stateful = continuing.filter((member) => promiseOf(member)?.isStateless !== true);
   const holders = stateful.filter((member) => promiseOf(member)?.isSettled);
   const proposal = nextProposal(group, table, continuing, since, true);
@@ -417,9 +417,9 @@ function noteFlushMinority(group: GroupState, table: ViewTable): void {
   if (isMinority && group.isSettled) emit(group, { type: 'blocked', reason: 'minority' });
 }
 
-function highestAccepted(answers: readonly FlushAnswer[]): AcceptedProposal | undefined {
+function highestAccepted(responses: readonly FlushResponse[]): AcceptedProposal | undefined {
   let highest: AcceptedProposal | undefined;
-  for (const { accepted } of answers) {
+  for (const { accepted } of responses) {
     if (accepted === undefined) continue;
     if (highest === undefined || compareBallots(accepted.ballot, highest.ballot) > 0) highest = accepted;
   }

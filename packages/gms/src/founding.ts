@@ -153,7 +153,7 @@ export function onRefusal(group: GroupState, from: Address, reason: JoinRefusal)
   if (reason !== 'not-a-member') return reason;
   const { deadlines, now, founding, search } = group;
   noteHeard(group, from);
-  if (search.answered.size < candidatesMax) search.answered.add(from);
+  if (search.responded.size < candidatesMax) search.responded.add(from);
   if (founding !== undefined) return undefined;
   // That node may be joining, too. Asks the next address soon, but each address only once in this way.
   const all = new Set([...search.former, ...search.seeds]).size;
@@ -194,7 +194,7 @@ function startSearch(group: GroupState, since: Millis): void {
   search.isNameTaken = false;
   search.outdated = undefined;
   search.candidates.clear();
-  search.answered.clear();
+  search.responded.clear();
   group.phase = 'joining';
   group.deadlines.set('join', group.now);
 }
@@ -209,14 +209,14 @@ function mayFound(group: GroupState, known: readonly Address[], expect: number):
   const { now, self, search } = group;
   search.decision = undefined;
   if (now - search.groupHeardAt < groupSilenceMs) return false;
-  const isUnanswered = (address: Address): boolean => !search.answered.has(address) && !search.candidates.has(address);
+  const isSilent = (address: Address): boolean => !search.responded.has(address) && !search.candidates.has(address);
   const candidates = [...search.candidates.values()];
   search.decision = decideFounding({
     self: self.name,
     // One that only joins counts for `expect`, even if it has the name of this node.
     candidates: candidates.map((one) => (one.isJoinOnly ? { ...one, name: '' } : one)),
     expect,
-    unanswered: known.filter(isUnanswered).length,
+    unanswered: known.filter(isSilent).length,
     searchingSince: search.since,
     now,
   });
@@ -252,15 +252,16 @@ export function rememberMembers(group: GroupState, table: ViewTable): void {
 
 /** Call it before each message. */
 export function noteSending(group: GroupState, to: Address): void {
-  const count = (group.unanswered.get(to) ?? 0) + 1;
-  group.unanswered.delete(to);
-  group.unanswered.set(to, count > sendsMax ? 1 : count);
+  const count = (group.sentSinceHeard.get(to) ?? 0) + 1;
+  group.sentSinceHeard.delete(to);
+  group.sentSinceHeard.set(to, count > sendsMax ? 1 : count);
   if (count > sendsMax) emit(group, { type: 'forget', peer: to });
-  if (group.unanswered.size > peersMax) group.unanswered.delete(group.unanswered.keys().next().value as Address);
+  if (group.sentSinceHeard.size > peersMax)
+    group.sentSinceHeard.delete(group.sentSinceHeard.keys().next().value as Address);
 }
 
 export function noteHeard(group: GroupState, from: Address): void {
-  group.unanswered.delete(from);
+  group.sentSinceHeard.delete(from);
 }
 
 // Whether the group accepts messages. With `expect`, it accepts none until it has that many members. It stops again

@@ -550,7 +550,7 @@ class GroupNode implements OpenedGroup<unknown> {
       case 'digest':
         return this.#comparisons.digest(effect.mark);
       case 'verify-answer':
-        return this.#comparisons.onAnswer(effect.member, effect.answer);
+        return this.#comparisons.onResponse(effect.member, effect.response);
       case 'restore':
         // The state waits for the readers, and one of them may wait for its multicast.
         if (!this.#listeners.areReadersDone)

@@ -332,9 +332,9 @@ function receive(group: GroupState, from: Address, message: GroupMessage): void 
   const rank = table.rankAt(from);
   const lag = table.view.id - message.epoch;
   if (lag === -1) return holdEarly(group, from, message); // also from members that join with the next view
-  if (rank === undefined) return answerStranger(group, from, lag, table);
+  if (rank === undefined) return respondToUnknownPeer(group, from, lag, table);
   if (lag < -1) return need(group, from);
-  if (lag > 0) return answerLaggard(group, from, message);
+  if (lag > 0) return respondToLaggard(group, from, message);
   group.multicast.heard[rank] = true;
   if (rank === 0) group.progress.heardAt = group.now;
   handle(group, rank, from, message);
@@ -381,7 +381,7 @@ function handleVerify(group: GroupState, rank: number, message: GroupMessage): v
   if (member === undefined) return;
   if (message.kind === 'verify-request') onVerifyRequest(group, member, message.round);
   else if (message.kind === 'verify-mark' && rank === 0) onMark(group, message);
-  else if (message.kind === 'verify-answer') emit(group, { type: 'verify-answer', member, answer: message });
+  else if (message.kind === 'verify-answer') emit(group, { type: 'verify-answer', member, response: message });
 }
 
 function handleState(group: GroupState, from: Address, message: GroupMessage): void {
@@ -455,12 +455,12 @@ function receiveOther(group: GroupState, from: Address, message: GroupMessage): 
 }
 
 // Any member tells an excluded one that it is excluded.
-function answerStranger(group: GroupState, from: Address, lag: number, table: ViewTable): void {
+function respondToUnknownPeer(group: GroupState, from: Address, lag: number, table: ViewTable): void {
   if (lag < 0) return need(group, from);
   if (mayRepeat(group, `excluded ${from}`)) sendExcluded(group, table, from);
 }
 
-function answerLaggard(group: GroupState, from: Address, message: GroupMessage): void {
+function respondToLaggard(group: GroupState, from: Address, message: GroupMessage): void {
   const { kind } = message;
   // State slices of a transfer that began in the last view are still valid.
   if (kind.startsWith('state-')) return handleState(group, from, message);

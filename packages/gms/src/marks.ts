@@ -1,5 +1,5 @@
 import type { NodeId } from '@grp/core';
-import type { DigestAnswer, Mark } from './messages.ts';
+import type { DigestResponse, Mark } from './messages.ts';
 import { emit, send, type GroupState } from './state.ts';
 
 // A comparison of the states. The leader sends a mark between two ordered frames, and each member responds with the digest
@@ -27,17 +27,17 @@ export function onMark(group: GroupState, { asker, round, sequence }: Mark): voi
   // Another member may have passed on later frames.
   const isAble = group.isSettled && log.delivered <= sequence;
   if (isAble) multicast.marks.push(mark);
-  answer(group, mark, { status: isAble ? 'pending' : 'unable', digest: 0 });
+  respond(group, mark, { status: isAble ? 'pending' : 'unable', digest: 0 });
 }
 
 export function onDigested(group: GroupState, mark: Mark, digest: number | undefined): void {
-  answer(group, mark, { status: digest === undefined ? 'unable' : 'done', digest: (digest ?? 0) >>> 0 });
+  respond(group, mark, { status: digest === undefined ? 'unable' : 'done', digest: (digest ?? 0) >>> 0 });
 }
 
-function answer(group: GroupState, mark: Mark, result: Pick<DigestAnswer, 'status' | 'digest'>): void {
+function respond(group: GroupState, mark: Mark, result: Pick<DigestResponse, 'status' | 'digest'>): void {
   const { asker, round, sequence } = mark;
   const body = { round, sequence, ...result };
   const to = group.table?.view.members.find(({ id }) => id === asker)?.address;
-  if (asker === group.self.id) emit(group, { type: 'verify-answer', member: asker, answer: body });
+  if (asker === group.self.id) emit(group, { type: 'verify-answer', member: asker, response: body });
   else if (to !== undefined) send(group, to, { kind: 'verify-answer', ...body });
 }

@@ -156,14 +156,14 @@ const mark = message({ asker: id(1), round: uint(2), sequence: count(3) });
 /** The states after the message `sequence` are compared. `round` counts the requests of the member `asker`. */
 export type Mark = ValueOf<typeof mark>;
 
-const digestAnswer = message({
+const digestResponse = message({
   round: uint(1),
   sequence: count(2),
   /** `pending`: another response follows. Only `done` has a digest. */
   status: choice(3, ['pending', 'done', 'unable']),
   digest: fixed32(4),
 });
-export type DigestAnswer = ValueOf<typeof digestAnswer>;
+export type DigestResponse = ValueOf<typeof digestResponse>;
 
 const statePosition = message({ view: uint(1), sequence: count(2) });
 /** The last view and the last message that a state contains. */
@@ -267,7 +267,7 @@ export const controlBody = union({
   ],
   'verify-request': [28, message({ round: uint(1) })],
   'verify-mark': [29, mark],
-  'verify-answer': [30, digestAnswer],
+  'verify-answer': [30, digestResponse],
 });
 
 /** The body of a control message. */

@@ -5,7 +5,7 @@ import type {
   AcceptedProposal,
   Ballot,
   ControlBody,
-  DigestAnswer,
+  DigestResponse,
   GroupMessage,
   JoinRefusal,
   Mark,
@@ -78,9 +78,9 @@ export class GroupState {
   /** Set once a view without this member is decided. */
   departure: DepartureState | undefined;
   /** How many messages were sent to each peer outside the view since the last one from it. */
-  readonly unanswered = new Map<Address, number>();
+  readonly sentSinceHeard = new Map<Address, number>();
   /** When a repeated response was last given, by its subject. */
-  readonly answeredAt = new Map<string, Millis>();
+  readonly respondedAt = new Map<string, Millis>();
   /** How many messages were dropped, by reason. */
   readonly drops: Record<string, number> = {};
 
@@ -258,7 +258,7 @@ export interface Proposing {
   readonly since: Millis;
   readonly ballot: Ballot;
   /** By rank. */
-  readonly promises: Map<number, FlushAnswer>;
+  readonly promises: Map<number, FlushResponse>;
   /** Set after enough promises. It does not change under this ballot. */
   proposal: Proposal | undefined;
   readonly accepts: Set<number>;
@@ -266,7 +266,7 @@ export interface Proposing {
   awaitsTransfer: boolean;
 }
 
-export interface FlushAnswer {
+export interface FlushResponse {
   readonly received: number;
   readonly isSettled: boolean;
   readonly isStateless?: boolean | undefined;
@@ -284,7 +284,7 @@ class SearchState {
   /** Other nodes that look for the group and may create it. */
   readonly candidates = new Map<Address, Candidate>();
   /** Addresses that have responded that they are not members. */
-  readonly answered = new Set<Address>();
+  readonly responded = new Set<Address>();
   since: Millis = 0;
   groupHeardAt: Millis = -Infinity;
   /** The speaker of the group that was last heard. */
@@ -476,7 +476,7 @@ export type Effect =
   /** Calculates the digest of the application's state as it is now. */
   | { readonly type: 'digest'; readonly mark: Mark }
   /** A member has responded to the input `verify`. */
-  | { readonly type: 'verify-answer'; readonly member: NodeId; readonly answer: DigestAnswer }
+  | { readonly type: 'verify-answer'; readonly member: NodeId; readonly response: DigestResponse }
   /** The next delivery is the first message after this state. */
   | { readonly type: 'state'; readonly sequence: number; readonly view: number; readonly hash: HashState }
   | { readonly type: 'log'; readonly event: string; readonly fields: Readonly<Record<string, string | number>> };
@@ -504,12 +504,12 @@ const rateLimitMs = 50;
 const limitedMax = 1_024;
 
 /** True at most once in 50 ms for each subject, so that responses do not multiply. */
-export function mayRepeat({ answeredAt, now }: GroupState, subject: string): boolean {
-  const last = answeredAt.get(subject);
+export function mayRepeat({ respondedAt, now }: GroupState, subject: string): boolean {
+  const last = respondedAt.get(subject);
   if (last !== undefined && now - last < rateLimitMs) return false;
-  answeredAt.delete(subject);
-  answeredAt.set(subject, now);
-  if (answeredAt.size > limitedMax) answeredAt.delete(answeredAt.keys().next().value as string);
+  respondedAt.delete(subject);
+  respondedAt.set(subject, now);
+  if (respondedAt.size > limitedMax) respondedAt.delete(respondedAt.keys().next().value as string);
   return true;
 }
 

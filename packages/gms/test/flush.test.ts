@@ -11,7 +11,7 @@ test('a view change takes a few message delays after the suspicion', () => {
   expect(ring.now - startedAt).toBeLessThan(30); // five delays, of which one in twenty is forty times as long
 });
 
-test('members that were judged too silent count again when they answer, or nobody could go on', () => {
+test('members that were judged too silent count again when they respond, or nobody could go on', () => {
   const ring = wholeRing(5, { config: { silentExcludeMs: 500, flushTimeoutMs: 400 } });
   ring.pause('n3', true);
   ring.pause('n4', true);
@@ -25,7 +25,7 @@ test('members that were judged too silent count again when they answer, or nobod
   expect(judge(ring)).toEqual([]);
 });
 
-test('a member that answers no flush is left out in the end, though nobody suspects it', () => {
+test('a member that responds to no flush is left out in the end, though nobody suspects it', () => {
   const ring = wholeRing(5, { config: { silentExcludeMs: 500, flushTimeoutMs: 400 } });
   ring.pause('n3', true);
   crashNoticed(ring, 'n4');
@@ -81,7 +81,7 @@ test('neither half of a group goes on alone', () => {
   expect([...ring.peers.values()].map(({ machine }) => machine.status)).toEqual(Array(4).fill('blocked'));
 });
 
-/** A view change without `n1`, in which the test answers for all members but the proposer. */
+/** A view change without `n1`, in which the test responds for all members but the proposer. */
 function proposing(count: number): {
   readonly proposal: Extract<GroupMessage, { kind: 'propose' }>;
   readonly others: readonly GroupMember[];

@@ -32,7 +32,7 @@ describe('founding a group', () => {
     expect(world.node('b').view?.members[0]?.name).toBe('a');
   });
 
-  test('a node alone founds the group when the nodes that it knows do not answer', async () => {
+  test('a node alone founds the group when the nodes that it knows do not respond', async () => {
     const world = groupWorld(['a', 'b', 'c']);
     world.crash('b');
     world.crash('c');

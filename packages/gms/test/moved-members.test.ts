@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { addressOf, groupWorld, joinAll } from './support/world.ts';
 
-/** The longest time between two deliveries while all members move, and their old addresses do not answer any more. */
+/** The longest time between two deliveries while all members move, and their old addresses do not respond any more. */
 async function longestPauseMs(seed: number, kind: 'process' | 'host'): Promise<number> {
   const names = ['n1', 'n2', 'n3'];
   const world = groupWorld(names, () => ({ hasUniqueNames: true }), seed, 256);

@@ -102,7 +102,7 @@ test('servers wait neither for a server that was closed nor for one that has cra
   const ann = host(0);
   const bob = host(1);
   const eve = host(2);
-  bob.io.on('question', (answer: (text: string) => void) => answer('bob'));
+  bob.io.on('question', (respond: (text: string) => void) => respond('bob'));
   eve.io.on('question', () => void eve.group.close()); // for the others, it has crashed
   expect(await ann.io.serverSideEmitWithAck('question')).toEqual(['bob']);
   expect(await ann.io.fetchSockets()).toHaveLength(2);

@@ -100,7 +100,7 @@ export class GrpcCall implements StreamHandlers {
     if (this.isOver) return false;
     let length = 0;
     for (const part of parts) length += part.length;
-    const isSmall = length <= smallAnswerBytes;
+    const isSmall = length <= smallResponseBytes;
     const head = Buffer.allocUnsafe(messageHeadBytes + (isSmall ? length : 0));
     head[0] = 0;
     head.writeUInt32BE(length, 1);
@@ -222,7 +222,7 @@ export class GrpcCall implements StreamHandlers {
 /** A flag, and the length in 32 bits. */
 const messageHeadBytes = 5;
 /** A response of this size is one part with its head: thousands of them may wait, and each part is an object. */
-const smallAnswerBytes = 512;
+const smallResponseBytes = 512;
 /** The time is read after so many messages. */
 const messagesPerLook = 16;
 
@@ -346,31 +346,31 @@ export type UnaryAnswer = (request: Buffer, gone: () => AbortSignal) => Promise<
 export type UnaryResponse = (...asked: Parameters<UnaryAnswer>) => Promise<readonly Uint8Array[] | LateResponse>;
 
 /** Serves a call that has one request and one response. */
-export function serveUnary(call: GrpcCall, answer: UnaryResponse): CallHandlers {
-  return new UnaryHandlers(call, answer);
+export function serveUnary(call: GrpcCall, respond: UnaryResponse): CallHandlers {
+  return new UnaryHandlers(call, respond);
 }
 
 class UnaryHandlers implements CallHandlers {
   readonly #call: GrpcCall;
-  readonly #answer: UnaryResponse;
+  readonly #respond: UnaryResponse;
   #isAsked = false;
-  #isAnswered = false;
+  #hasResponded = false;
   #isGone = false;
   /** Most calls do not ask for a signal, and it costs more than the rest of the call. */
   #controller: AbortController | undefined;
 
-  constructor(call: GrpcCall, answer: UnaryResponse) {
+  constructor(call: GrpcCall, respond: UnaryResponse) {
     this.#call = call;
-    this.#answer = answer;
+    this.#respond = respond;
   }
 
   onMessage(request: Buffer): void {
     const call = this.#call;
     if (this.#isAsked) return call.fail(refusal(status.INTERNAL, 'the call has more than one request'));
     this.#isAsked = true;
-    this.#answer(request, () => this.#gone())
+    this.#respond(request, () => this.#gone())
       .then((response) => {
-        this.#isAnswered = true;
+        this.#hasResponded = true;
         if (typeof response === 'function') return call.respondLater(response);
         call.send(...response);
         return call.end();
@@ -385,7 +385,7 @@ class UnaryHandlers implements CallHandlers {
   }
 
   onClose(): void {
-    this.#isGone = !this.#isAnswered;
+    this.#isGone = !this.#hasResponded;
     if (this.#isGone) this.#controller?.abort();
   }
 

@@ -102,7 +102,7 @@ export function reflection(descriptors: readonly Uint8Array[]): GrpcMethods {
   checkValue('reflection', 'descriptors', descriptors, is.listOf(is.bytes));
   const files = descriptors.map(fileOf);
   const services = files.flatMap((file) => file.services.map((name) => ({ name })));
-  const answer = (bytes: Uint8Array): Uint8Array => {
+  const respond = (bytes: Uint8Array): Uint8Array => {
     const asked = decodeShape(reflectionRequest, bytes);
     if (asked === undefined) throw new StatusError({ code: status.INTERNAL, details: 'the request cannot be read' });
     if (asked.services !== undefined)
@@ -114,7 +114,7 @@ export function reflection(descriptors: readonly Uint8Array[]): GrpcMethods {
     return encodeShape(reflectionResponse, { request: bytes, error: { code: status.NOT_FOUND, details } });
   };
   const serve = (call: GrpcCall) => ({
-    onMessage: (bytes: Buffer) => void call.send(answer(bytes)),
+    onMessage: (bytes: Buffer) => void call.send(respond(bytes)),
     onEnd: () => call.end(),
   });
   return new Map([

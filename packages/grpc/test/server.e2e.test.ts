@@ -25,7 +25,7 @@ import { GrpcServer, type GrpcServerOptions } from '../src/server.ts';
 
 const requestBytesMax = 300_000;
 
-/** Answers each message with the same message, and the header `echo` with its value. */
+/** Responds to each message with the same message, and the header `echo` with its value. */
 function echo(call: GrpcCall): CallHandlers {
   const header = call.metadata.get('echo');
   return {
@@ -312,15 +312,15 @@ test('messages after a compressed one keep their order, and others are served in
   expect(order).toEqual([...Array.from({ length: 100 }, () => requestBytesMax), 1]);
 });
 
-test('HTTP/1.1 is answered on the same port, with and without TLS', async () => {
+test('HTTP/1.1 gets a response on the same port, with and without TLS', async () => {
   const http1: GrpcServerOptions['http1'] = (request, response) => void request.pipe(response);
   for (const tls of [undefined, { cert, key }]) {
     const { port } = await open({ http1, tls });
-    const answer = await new Promise<IncomingMessage>((resolve) => {
+    const response = await new Promise<IncomingMessage>((resolve) => {
       const options = { port, host: '127.0.0.1', method: 'POST', ca: cert, servername: 'localhost', agent: false };
       (tls === undefined ? httpRequest : httpsRequest)(options, resolve).end('hello');
     });
-    expect((await answer.toArray()).join('')).toBe('hello');
+    expect((await response.toArray()).join('')).toBe('hello');
     const grpc = grpcClient(port, tls === undefined ? undefined : credentials.createSsl(cert));
     expect(await ask(grpc, '/test.Test/Echo', Buffer.from('a'))).toEqual(Buffer.from('a'));
   }

@@ -1,5 +1,5 @@
 // Raft groups, for roles of grp that run their group themselves. These names can change in any release.
-export { encodeAnswer, newcomer } from '@grp/raft/internal';
+export { encodeJson, newcomer } from '@grp/raft/internal';
 export { raftBackup } from '@grp/storage/internal';
 export { Departure } from './raft/departure.ts';
 export { GroupLevel } from '@grp/raft/protocol';

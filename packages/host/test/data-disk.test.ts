@@ -41,7 +41,7 @@ test.each([
   ['ENOSPC', 'full', '/data cannot store more data: the disk is full', 'free some space, or use a larger disk'],
   ['EROFS', 'failing', '/data cannot be written: the file system is read-only', 'check this disk'],
   ['EIO', 'failing', '/data cannot be written: EIO', 'check this disk'],
-])('a disk that answers with %s is %s until it works again', async (code, state, problem, remedy) => {
+])('a disk that responds with %s is %s until it works again', async (code, state, problem, remedy) => {
   let works = false;
   const { watched, clock, logger } = disk(async () => {
     if (!works) throw failure(code);
@@ -59,7 +59,7 @@ test.each([
   ]);
 });
 
-test('a disk that does not answer is failing, and is not asked again meanwhile', async () => {
+test('a disk that does not respond is failing, and is not asked again meanwhile', async () => {
   let asked = 0;
   const { watched, clock } = disk(() => {
     asked++;

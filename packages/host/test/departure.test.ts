@@ -57,10 +57,10 @@ test('the steps of a retirement do not pile up while a role is slow', async () =
   const node = new Departure({ name: 'a', groups: () => [], roles, members: () => [], clock });
   onTestFinished(() => node.close());
   for (let count = 0; count < 5; count++) {
-    const answers: unknown[] = [];
-    void node.retire({}).then((answer) => answers.push(answer));
-    for (let second = 0; second < 20 && answers.length === 0; second++) await clock.advance(1_000);
-    expect(answers).toHaveLength(1);
+    const responses: unknown[] = [];
+    void node.retire({}).then((response) => responses.push(response));
+    for (let second = 0; second < 20 && responses.length === 0; second++) await clock.advance(1_000);
+    expect(responses).toHaveLength(1);
     await clock.advance(2_000);
   }
 });
@@ -87,9 +87,9 @@ test.each([
   ['answers only on the port of raft', 'e', 'ask', /^e has not said .*; ask e$/],
 ])('a node that %s may stop, but the verdict on its disk is unknown', async (_, node, action, reason) => {
   const { name, reports } = kv(['b'], 'b');
-  const answer = await nodeWith([{ name, reports: [...reports, { ...absent, node: 'e' }] }]).check(node);
-  expect(answer).toMatchObject({ stop: 'yes', discardDisk: 'unknown', mayDiscardDisk: false });
-  expect(answer.obstacles).toMatchObject([
+  const response = await nodeWith([{ name, reports: [...reports, { ...absent, node: 'e' }] }]).check(node);
+  expect(response).toMatchObject({ stop: 'yes', discardDisk: 'unknown', mayDiscardDisk: false });
+  expect(response.obstacles).toMatchObject([
     { of: 'set-aside', reason: expect.stringMatching(reason), advice: [{ action, node }] },
   ]);
 });

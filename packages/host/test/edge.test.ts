@@ -116,10 +116,10 @@ describe.each([
     ['notReady', expect.objectContaining({ code: 'failed' })],
     ['warning', expect.objectContaining({ code: 'failed' })],
     ['summary', expect.stringContaining('its code has failed')],
-  ] as const)('%s has a safe answer, and is reported once', (hook, answer) => {
+  ] as const)('%s has a safe result, and is reported once', (hook, result) => {
     const report = vi.fn<Report>();
     const role = guardRole('oven', { [hook]: broken }, onceEach(report));
-    expect([role[hook]?.(), role[hook]?.()]).toEqual([answer, answer]);
+    expect([role[hook]?.(), role[hook]?.()]).toEqual([result, result]);
     expect(report.mock.calls).toEqual([
       [expect.objectContaining({ message: expect.stringContaining(`${hook} of the role oven`) })],
     ]);

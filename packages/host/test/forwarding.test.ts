@@ -16,9 +16,9 @@ test('a follower forwards a command although a fork has forgotten the address of
     clock,
     random: systemRandom(),
   });
-  const answer = forwarding.propose(new Uint8Array(1), {})?.catch(() => {});
+  const response = forwarding.propose(new Uint8Array(1), {})?.catch(() => {});
   await clock.advance(100);
   expect(dialled).toEqual(['10.0.0.2:7950']);
   forwarding.close();
-  await answer;
+  await response;
 });

@@ -31,7 +31,7 @@ test('a group without its majority for a minute tells the operator once which se
   expect(lines).toHaveLength(2);
 });
 
-test('nothing is said while a majority answers, or while there is a leader', () => {
+test('nothing is said while a majority responds, or while there is a leader', () => {
   const { lines, look } = watch();
   for (let now = 0; now < 300_000; now += 10_000) look(now, ['a', 'b']);
   for (let now = 300_000; now < 600_000; now += 10_000) look(now, ['a'], 'a');

@@ -32,8 +32,8 @@ async function ask(address: string, seal: (streams: Streams) => Streams): Promis
   const network = await openNetwork({ bind: '127.0.0.1:0' });
   ends.push(() => network.close());
   const { requests } = new RaftNetwork({ streams: seal(network.streams), clock, logger: silentLogger });
-  const answer = askNode(requests, address, request, 2_000);
-  return answer.then(
+  const response = askNode(requests, address, request, 2_000);
+  return response.then(
     (facts) => facts.node,
     (cause: { readonly code: string }) => cause.code,
   );
@@ -45,13 +45,13 @@ const sealed =
   (streams: Streams): Streams =>
     sealStreams({ streams, keyring: keyringOf(byte) });
 
-test('a node that has a key and no data directory answers requests only to holders of the key', async () => {
+test('a node that has a key and no data directory responds to requests only to holders of the key', async () => {
   const address = await node(keyringOf(1));
   expect(await ask(address, sealed(1))).toBe('ann');
   expect(await ask(address, plain)).toBe('RAFT_PEER_SILENT');
   expect(await ask(address, sealed(2))).toBe('RAFT_PEER_SILENT');
 });
 
-test('a node without a key answers in plaintext', async () => {
+test('a node without a key responds in plaintext', async () => {
   expect(await ask(await node(undefined), plain)).toBe('ann');
 });

@@ -107,7 +107,7 @@ describe('recorder', () => {
     expect(lines()[1].label).toHaveLength(300);
   });
 
-  test('an operation is recorded with its answer, as not done when it was refused, or as unsure', async () => {
+  test('an operation is recorded with its response, as not done when it was refused, or as unsure', async () => {
     const { recorder, clock, lines } = await openRecorder('operations');
     const write = { process: 'req-1', f: 'write', key: 'k', value: 'v' };
     await recorder.operation(

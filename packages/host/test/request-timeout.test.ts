@@ -25,7 +25,7 @@ test('as long as bytes pass, in either direction, nobody loses patience', async 
   expect([patience.ranOut(), patience.signal.aborted]).toEqual([true, true]);
 });
 
-test('a client that hangs up has not run out of patience, and leaves no timer; neither does an answer that began', async () => {
+test('a client that hangs up has not run out of patience, and leaves no timer; neither does a response that began', async () => {
   const { clock, raw, patience } = begin({ 'grp-timeout-ms': '1000' });
   raw.emit('close');
   expect([patience.ranOut(), patience.signal.aborted, clock.pendingCount]).toEqual([false, true, 0]);

@@ -167,12 +167,12 @@ test('closing ends the streams, cuts those that are stuck, and takes no more', (
 
 test('the route streams events to the client until the node closes', async () => {
   const api = testApi();
-  const answer = await api.ask({ method: 'GET', url: '/v1/events?kinds=join,node', payloadAsStream: true });
-  expect([answer.statusCode, answer.headers['content-type']]).toEqual([200, 'text/event-stream; charset=utf-8']);
+  const response = await api.ask({ method: 'GET', url: '/v1/events?kinds=join,node', payloadAsStream: true });
+  expect([response.statusCode, response.headers['content-type']]).toEqual([200, 'text/event-stream; charset=utf-8']);
   api.hub.publish(swimEventBody({ type: 'update', member: member('bob') }));
   api.hub.publish(swimEventBody({ type: 'join', member: member('bob') }));
   api.hub.close();
-  const text = await readAll(answer.stream());
+  const text = await readAll(response.stream());
   expect(text).toMatch(/^: open\nretry: 1000\n\n/);
   expect(text.match(/^data: .*$/gm)?.map((line) => JSON.parse(line.slice(6)).type)).toEqual(['join']);
 });
@@ -192,8 +192,8 @@ test('a client that goes away gives its place free; one too many is 429', async 
 test.each(['/v1/events?kinds=jion', '/v1/events?kind=join', '/v1/events?kinds=join&kinds=down'])(
   '%s is 400',
   async (url) => {
-    const answer = await testApi().get(url);
-    expect([answer.statusCode, answer.json().error.code]).toEqual([400, 'NODE_REQUEST_INVALID']);
+    const response = await testApi().get(url);
+    expect([response.statusCode, response.json().error.code]).toEqual([400, 'NODE_REQUEST_INVALID']);
   },
 );
 

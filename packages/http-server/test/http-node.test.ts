@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { testApi } from '@grp/testkit/test-api';
 
-test('livez answers as long as the process does; readyz only while the node serves', async () => {
+test('livez responds as long as the process does; readyz only while the node serves', async () => {
   const api = testApi();
   const live = await api.get('/livez');
   expect([live.statusCode, live.json()]).toEqual([200, { schema: 'grp.node.livez/1', status: 'live' }]);
@@ -13,7 +13,7 @@ test('livez answers as long as the process does; readyz only while the node serv
   expect((await api.get('/livez')).statusCode).toBe(200);
 });
 
-test('a route of a program can have a schema for its answer, although none of grp has one', async () => {
+test('a route of a program can have a schema for its response, although none of grp has one', async () => {
   const api = testApi();
   const response = { 200: { type: 'object', properties: { name: { type: 'string' } } } };
   api.server.app.get('/v1/own', { schema: { response } }, async () => ({ name: 'ann', password: 'secret' }));
@@ -39,10 +39,10 @@ test('readyz?verbose says which role is not ready and why, to those who may know
 
 test('status is the document of the contract', async () => {
   const api = testApi();
-  const answer = await api.get('/v1/node/status');
-  expect(answer.headers['content-type']).toMatch(/^application\/json/);
-  expect(answer.headers['cache-control']).toBe('no-store');
-  expect(answer.json()).toMatchObject({
+  const response = await api.get('/v1/node/status');
+  expect(response.headers['content-type']).toMatch(/^application\/json/);
+  expect(response.headers['cache-control']).toBe('no-store');
+  expect(response.json()).toMatchObject({
     schema: 'grp.node.status/1',
     name: 'ann',
     id: 'ann#1000',
@@ -68,10 +68,10 @@ test.each([
     { leave: true, timeoutMs: 700 },
     { leave: true, timeoutMs: 700 },
   ],
-])('stop with %j answers 202 and stops the node with %j', async (body, expected) => {
+])('stop with %j responds with 202 and stops the node with %j', async (body, expected) => {
   const api = testApi();
-  const answer = await api.post('/v1/node/stop', body);
-  expect([answer.statusCode, answer.json()]).toEqual([
+  const response = await api.post('/v1/node/stop', body);
+  expect([response.statusCode, response.json()]).toEqual([
     202,
     { schema: 'grp.node.stopping/1', state: 'stopping', leave: expected.leave },
   ]);
@@ -80,8 +80,8 @@ test.each([
 
 test('swim leave leaves and stops the node', async () => {
   const api = testApi();
-  const answer = await api.post('/v1/swim/leave', { timeoutMs: 300 });
-  expect([answer.statusCode, answer.json()]).toEqual([202, { schema: 'grp.swim.leave/1', state: 'stopping' }]);
+  const response = await api.post('/v1/swim/leave', { timeoutMs: 300 });
+  expect([response.statusCode, response.json()]).toEqual([202, { schema: 'grp.swim.leave/1', state: 'stopping' }]);
   expect(api.state.stops).toEqual([{ leave: true, timeoutMs: 300 }]);
 });
 
@@ -120,8 +120,8 @@ test.each([{ loss: 1.5 }, { loss: '0.1' }, { delayMs: -1 }, { block: ['nonsense'
   async (body) => {
     const api = testApi();
     const before = api.faults.settings;
-    const answer = await api.post('/v1/node/faults', body);
-    expect(answer.statusCode).toBe(400);
+    const response = await api.post('/v1/node/faults', body);
+    expect(response.statusCode).toBe(400);
     expect(api.faults.settings).toEqual(before);
   },
 );

@@ -7,8 +7,8 @@ const token = 'a-token-of-decent-length';
 test('an unknown route is 404 in our form, also below v1', async () => {
   const api = testApi();
   for (const url of ['/', '/nope', '/v1/swim/nope?x=1', '/v1/node/status/more']) {
-    const answer = await api.get(url);
-    expect([answer.statusCode, answer.json().error.code]).toEqual([404, 'NODE_ROUTE_UNKNOWN']);
+    const response = await api.get(url);
+    expect([response.statusCode, response.json().error.code]).toEqual([404, 'NODE_ROUTE_UNKNOWN']);
   }
 });
 
@@ -21,21 +21,21 @@ test('what belongs to a role that this node lacks is 404, and says which', async
     ['/v1/chat/history?room=general', 'chat'],
     ['/v1/tracker/groups', 'tracker'],
   ] as const) {
-    const answer = await api.get(url);
-    expect([answer.statusCode, answer.json().error.code]).toEqual([404, 'NODE_ROLE_ABSENT']);
-    expect(answer.json().error.hint).toContain(`--role ${role}`);
+    const response = await api.get(url);
+    expect([response.statusCode, response.json().error.code]).toEqual([404, 'NODE_ROLE_ABSENT']);
+    expect(response.json().error.hint).toContain(`--role ${role}`);
   }
 });
 
 test('a seed that is no address is refused before anybody is asked', async () => {
-  const answer = await testApi().post('/v1/swim/join', { seeds: ['127.0.0.1:7946', 'bad host:port'] });
-  expect([answer.statusCode, answer.json().error.code]).toEqual([400, 'NODE_SEED_INVALID']);
+  const response = await testApi().post('/v1/swim/join', { seeds: ['127.0.0.1:7946', 'bad host:port'] });
+  expect([response.statusCode, response.json().error.code]).toEqual([400, 'NODE_SEED_INVALID']);
 });
 
 test('a known path with the wrong method is 405 and says what it takes', async () => {
   const api = testApi();
-  const answer = await api.ask({ method: 'DELETE', url: '/v1/swim/tags?x' });
-  expect([answer.statusCode, answer.json().error]).toEqual([
+  const response = await api.ask({ method: 'DELETE', url: '/v1/swim/tags?x' });
+  expect([response.statusCode, response.json().error]).toEqual([
     405,
     {
       code: 'NODE_METHOD_WRONG',
@@ -58,8 +58,8 @@ test.each(['evil.example', 'evil.example:7953', 'localhost.evil.example', '10.0.
   async (host) => {
     const api = testApi();
     for (const url of ['/livez', '/v1/node/status', '/nope']) {
-      const answer = await api.get(url, { host });
-      expect([answer.statusCode, answer.json().error.code]).toEqual([403, 'NODE_HOST_REFUSED']);
+      const response = await api.get(url, { host });
+      expect([response.statusCode, response.json().error.code]).toEqual([403, 'NODE_HOST_REFUSED']);
     }
   },
 );
@@ -80,8 +80,8 @@ test('on a loopback port, only a valid token allows another Host, as a proxy pas
 
 test('elsewhere any Host is fine: the token protects', async () => {
   const api = testApi({ host: '0.0.0.0', token });
-  const answer = await api.get('/v1/node/status', { host: 'node1.example', authorization: `Bearer ${token}` });
-  expect(answer.statusCode).toBe(200);
+  const response = await api.get('/v1/node/status', { host: 'node1.example', authorization: `Bearer ${token}` });
+  expect(response.statusCode).toBe(200);
 });
 
 test.each([
@@ -96,9 +96,9 @@ test.each([
 ])('a web page with %j gets %i', async (given, status) => {
   const api = testApi({ token });
   const headers = { ...given, authorization: `Bearer ${token}` };
-  const answer = await api.ask({ method: 'POST', url: '/v1/swim/reset', headers, payload: {} });
-  expect(answer.statusCode).toBe(status);
-  expect(answer.headers['access-control-allow-origin']).toBeUndefined();
+  const response = await api.ask({ method: 'POST', url: '/v1/swim/reset', headers, payload: {} });
+  expect(response.statusCode).toBe(status);
+  expect(response.headers['access-control-allow-origin']).toBeUndefined();
 });
 
 test.each([undefined, 'Bearer wrong-token-of-length-24', 'Bearer', `Basic ${token}`, `Bearer ${token}x`, token])(
@@ -107,9 +107,9 @@ test.each([undefined, 'Bearer wrong-token-of-length-24', 'Bearer', `Basic ${toke
     const api = testApi({ token });
     const headers = authorization === undefined ? {} : { authorization };
     for (const url of ['/v1/node/status', '/metrics', '/v1/events', '/nope']) {
-      const answer = await api.get(url, headers);
-      expect([answer.statusCode, answer.json().error.code]).toEqual([401, 'NODE_TOKEN_REFUSED']);
-      expect(answer.headers['www-authenticate']).toMatch(/^Bearer/);
+      const response = await api.get(url, headers);
+      expect([response.statusCode, response.json().error.code]).toEqual([401, 'NODE_TOKEN_REFUSED']);
+      expect(response.headers['www-authenticate']).toMatch(/^Bearer/);
     }
   },
 );
@@ -124,8 +124,8 @@ test('the token opens everything; the probes need none', async () => {
 
 test('a body that is too long is 413', async () => {
   const api = testApi({ config: { bodyBytesMax: 1_024 } });
-  const answer = await api.post('/v1/swim/event', { name: 'x', payload: 'y'.repeat(2_000) });
-  expect([answer.statusCode, answer.json().error]).toEqual([
+  const response = await api.post('/v1/swim/event', { name: 'x', payload: 'y'.repeat(2_000) });
+  expect([response.statusCode, response.json().error]).toEqual([
     413,
     {
       code: 'NODE_BODY_TOO_LARGE',
@@ -148,21 +148,21 @@ test.each([
 ])('a body of %s, %j, is refused with %i', async (type, payload, status, code) => {
   const api = testApi();
   const headers = { 'content-type': type };
-  const answer = await api.ask({ method: 'POST', url: '/v1/swim/event', headers, payload });
-  expect([answer.statusCode, answer.json().error.code]).toEqual([status, code]);
+  const response = await api.ask({ method: 'POST', url: '/v1/swim/event', headers, payload });
+  expect([response.statusCode, response.json().error.code]).toEqual([status, code]);
   expect(api.swim.calls).toEqual([]);
 });
 
 test('a post without a body changes nothing, so that no simple form of a web page can', async () => {
   const api = testApi();
-  const answer = await api.ask({ method: 'POST', url: '/v1/node/stop' });
-  expect([answer.statusCode, answer.json().error.code]).toEqual([400, 'NODE_BODY_INVALID']);
+  const response = await api.ask({ method: 'POST', url: '/v1/node/stop' });
+  expect([response.statusCode, response.json().error.code]).toEqual([400, 'NODE_BODY_INVALID']);
   expect(api.state.stops).toEqual([]);
 });
 
 test('a URL that cannot be decoded is 400 in our form', async () => {
-  const answer = await testApi().get('/v1/%zz');
-  expect([answer.statusCode, answer.json().error.code]).toEqual([400, 'NODE_REQUEST_INVALID']);
+  const response = await testApi().get('/v1/%zz');
+  expect([response.statusCode, response.json().error.code]).toEqual([400, 'NODE_REQUEST_INVALID']);
 });
 
 test('a failure of our own tells nothing to the client and everything to the log', async () => {
@@ -170,9 +170,9 @@ test('a failure of our own tells nothing to the client and everything to the log
   api.swim.health = () => {
     throw new TypeError('secret detail');
   };
-  const answer = await api.get('/v1/swim/health');
-  expect([answer.statusCode, answer.json().error.code]).toEqual([500, 'NODE_INTERNAL']);
-  expect(answer.body).not.toContain('secret');
+  const response = await api.get('/v1/swim/health');
+  expect([response.statusCode, response.json().error.code]).toEqual([500, 'NODE_INTERNAL']);
+  expect(response.body).not.toContain('secret');
   const line = api.logger.lines.find(({ event }) => event === 'node.http-failed');
   expect(String(line?.['detail'])).toContain('secret detail');
 });
@@ -182,8 +182,8 @@ test.each(Object.keys(exitCodes) as ErrorKind[])('an error of kind %s has the st
   api.swim.health = () => {
     throw new GrpError({ code: 'SOME_CODE', kind, message: 'What.' });
   };
-  const answer = await api.get('/v1/swim/health');
-  expect([answer.statusCode, answer.json()]).toEqual([
+  const response = await api.get('/v1/swim/health');
+  expect([response.statusCode, response.json()]).toEqual([
     httpStatuses[kind],
     { error: { code: 'SOME_CODE', message: 'What.', hint: expect.stringMatching(/^\S.*\.$/) } },
   ]);

@@ -131,11 +131,11 @@ export async function writeJob(
     do: steps,
     else: readOf(name),
   };
-  const answer = await store.txn(transaction, options);
-  if (!answer.succeeded) return viewOf(name, answer);
-  const after = { take: { session, token: answer.revision }, release: undefined, keep: held };
-  const next = { value: record, revision: answer.revision };
-  return { name, revision: answer.revision, record: next, hold: { value: after[hold] } };
+  const response = await store.txn(transaction, options);
+  if (!response.succeeded) return viewOf(name, response);
+  const after = { take: { session, token: response.revision }, release: undefined, keep: held };
+  const next = { value: record, revision: response.revision };
+  return { name, revision: response.revision, record: next, hold: { value: after[hold] } };
 }
 
 /** A job, for people. */

@@ -209,14 +209,14 @@ export class SimulatedCluster {
   #write(host: Host, write: JobWrite): void {
     const { life } = host;
     this.after(this.between(1, 300), () => {
-      // A request or its answer can be lost together with the connection.
+      // A request or its response can be lost together with the connection.
       if (host.state === 'up' || this.#random() < 0.5) this.#apply(write);
-      const answer = (): void => {
+      const respond = (): void => {
         if (host.life !== life) return;
         if (host.state === 'up') this.#see(host, 'written');
-        else this.after(1_000, answer);
+        else this.after(1_000, respond);
       };
-      this.after(this.between(1, 300), answer);
+      this.after(this.between(1, 300), respond);
     });
   }
 

@@ -107,7 +107,7 @@ test('ttlMs and blockLimitMs reach the lease', async () => {
   expect(given).toEqual([4_000, 250]);
 });
 
-test('a wait for a store that does not answer ends with its timeoutMs or its signal', async () => {
+test('a wait for a store that does not respond ends with its timeoutMs or its signal', async () => {
   const { clock, open, storeWith } = start();
   const jobs = open({}, storeWith({ txn: () => new Promise(() => {}) }));
   jobs.schedule('a', yearly, () => {});

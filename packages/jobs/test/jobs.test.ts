@@ -183,20 +183,20 @@ test('jobs end with their store at once, which is no failure, and nothing keeps 
 
 test('a lease that the store grants while the jobs are closed is given back', async () => {
   const { clock, kv, service, open } = start();
-  const answer = Promise.withResolvers<void>();
+  const response = Promise.withResolvers<void>();
   const store: JobStore = {
     txn: (...given) => kv.txn(...given),
     watch: (...given) => kv.watch(...given),
     async lease(ttl) {
       const lease = await kv.lease(ttl);
-      await answer.promise;
+      await response.promise;
       return lease;
     },
   };
   const jobs = open('a', { store });
   await settle();
   await jobs.close();
-  answer.resolve();
+  response.resolve();
   await clock.advance(30_000);
   expect(await service.leases()).toEqual([]);
   expect(clock.pendingCount).toBe(0);

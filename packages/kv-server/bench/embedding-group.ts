@@ -24,7 +24,7 @@ export interface Status {
   readonly snapshotIndex: number;
 }
 
-export interface Answers {
+export interface Responses {
   readonly ready: object;
   readonly status: Status;
   /** One call after the other, for a while. */
@@ -42,7 +42,7 @@ export interface Answers {
   readonly remove: object;
 }
 
-export type Program = BenchProcess<Answers>;
+export type Program = BenchProcess<Responses>;
 
 /** What each write stores. */
 export const value = 'v'.repeat(256);
@@ -69,7 +69,7 @@ export async function startGroup(folder: string, shared: Pick<ProgramPlan, 'open
   const start = async (name: string, own: Partial<ProgramPlan> = {}): Promise<Program> => {
     const plan: ProgramPlan = { ...shared, name, addresses, dataDir: join(folder, `${shared.opener}-${name}`), ...own };
     const program: Program = new BenchProcess(new URL('./embedding-program.ts', import.meta.url), plan);
-    await program.answer('ready');
+    await program.response('ready');
     return program;
   };
   const all = await Promise.all(Object.keys(addresses).map((name) => start(name)));
@@ -105,7 +105,7 @@ export async function startEtcdCallers(folder: string, stack: AsyncDisposableSta
   const start = async (index: number): Promise<Program> => {
     const script = new URL('../../kv/bench/etcd3-caller.ts', import.meta.url);
     const program: Program = new BenchProcess(script, { target: etcd.endpoints[index % 3], value });
-    await stack.adopt(program, () => program.end()).answer('ready');
+    await stack.adopt(program, () => program.end()).response('ready');
     return program;
   };
   const all = await Promise.all([start(at), start(at + 1), start(at + 2)]);

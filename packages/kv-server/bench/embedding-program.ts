@@ -1,9 +1,9 @@
 // A program with one server of `openKv` or `openRaft` inside; forked by `embedding-group.ts`.
 import { openRaft } from '@grp/raft/node';
-import { answerWith } from '@grp/testkit/bench/measuring';
+import { respondWith } from '@grp/testkit/bench/measuring';
 import { pacedCalls, sendAtRate, timeCalls, watchEventLoop, type Pace } from '@grp/testkit/bench/timing';
 import { openKv } from '../src/open-kv.ts';
-import { busyKey, value, type Answers, type ProgramPlan } from './embedding-group.ts';
+import { busyKey, value, type Responses, type ProgramPlan } from './embedding-group.ts';
 import { asking, probe, statusOf } from './probe-role.ts';
 
 const plan = JSON.parse(process.argv[2] ?? '{}') as ProgramPlan;
@@ -20,7 +20,7 @@ async function withRaft({ name: id, addresses: servers, dataDir }: ProgramPlan):
     },
   };
   const server = await openRaft({ id, servers, dataDir, stateMachine });
-  answerWith({
+  respondWith({
     status: () => statusOf(server.raft),
     calls: ({ forMs }: { readonly forMs: number }) => timeCalls(() => server.propose({ key, value }), forMs),
   });
@@ -42,9 +42,9 @@ async function withKv({ opener, name, addresses, dataDir, isNew, snapshotBytes }
     get: () => kv.get(key),
     lock: async () => (await kv.lock(`lock-${process.pid}`)).release(),
   };
-  let stop: (() => Promise<Answers['stop']>) | undefined;
+  let stop: (() => Promise<Responses['stop']>) | undefined;
   await calls.put();
-  answerWith({
+  respondWith({
     status: asking('status'),
     calls: ({ call, forMs }: { readonly call: keyof typeof calls; readonly forMs: number }) =>
       timeCalls(calls[call], forMs),

@@ -41,8 +41,8 @@ async function busyTurn({ all }: { readonly all: readonly Program[] }, blockMs: 
   for (const busy of all) {
     const ask = async (one: Program) =>
       one.ask('paced', { forMs: 1_000 + Math.max(1_000, blockMs), blockMs: one === busy ? blockMs : 0 });
-    const answers = await Promise.all(all.map(ask));
-    tookMs.push(...answers.flatMap((answer, at) => (all[at] === busy ? [] : answer.tookMs)));
+    const responses = await Promise.all(all.map(ask));
+    tookMs.push(...responses.flatMap((response, at) => (all[at] === busy ? [] : response.tookMs)));
   }
   return percentile(tookMs, 0.99);
 }

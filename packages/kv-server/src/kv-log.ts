@@ -100,7 +100,7 @@ export class KvLog implements ReplicatedLog {
 }
 
 /** Without swim, a server is asked at least this often. The learners of a large group ask each other less often. */
-function answerMs(isVoter: boolean, serverCount: number): number {
+function pollIntervalMs(isVoter: boolean, serverCount: number): number {
   return isVoter ? 10_000 : 5_000 * Math.max(2, serverCount - 6);
 }
 
@@ -113,9 +113,10 @@ function membersOf({
   const servers = group.servers();
   return servers.map(({ node: name, peer, http, leader, voter, answeredAt }) => {
     const member = membership?.members().find((one) => one.name === name);
-    const hasAnswered =
-      answeredAt !== null && clock.wallMs() - Date.parse(answeredAt) < answerMs(voter, servers.length);
-    const isThere = membership === undefined ? hasAnswered : member?.status === 'alive' || member?.status === 'suspect';
+    const hasResponded =
+      answeredAt !== null && clock.wallMs() - Date.parse(answeredAt) < pollIntervalMs(voter, servers.length);
+    const isThere =
+      membership === undefined ? hasResponded : member?.status === 'alive' || member?.status === 'suspect';
     const alive = name === group.nodeName || isThere;
     return { name, address: member?.address ?? peer, http: http ?? undefined, alive, leader };
   });

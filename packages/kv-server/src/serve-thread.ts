@@ -53,9 +53,9 @@ async function serve(data: ThreadData, known: readonly unknown[]): Promise<Error
     signal: closing.signal,
   });
   const leases = new BroadcastChannel(data.channel);
-  const answerLease = answering(kv.backend, leases);
-  leases.addEventListener('message', (event) => answerLease((event as MessageEvent).data as Call));
-  port.on('message', answering(kv.backend, port));
+  const serveLease = callListener(kv.backend, leases);
+  leases.addEventListener('message', (event) => serveLease((event as MessageEvent).data as Call));
+  port.on('message', callListener(kv.backend, port));
   send(port, { type: 'opened' });
   return new Promise((resolve, reject) => {
     closing.signal.addEventListener('abort', () => void kv.close().then(() => resolve(undefined), reject));
@@ -88,7 +88,7 @@ function loggerOn(port: Channel, waitingLines: Int32Array): Logger {
 }
 
 /** Returns the listener for the calls on a channel. */
-function answering(backend: KvBackend, channel: Channel): (call: Call) => void {
+function callListener(backend: KvBackend, channel: Channel): (call: Call) => void {
   const running = new Map<number, { readonly over: AbortController; readonly watch?: AsyncIterator<WatchedEvents> }>();
   const reply = async (id: number, ask: () => Promise<unknown>, pack: (value: unknown) => unknown): Promise<void> => {
     try {

@@ -201,7 +201,7 @@ class Share {
     const others = new Set<ServerResponse>();
     const streams = new HttpStreams(clock);
     const server = process.getBuiltinModule('node:http').createServer({ keepAliveTimeout: 0 }, (request, response) => {
-      answer({ service: own.service, clock, secret, others, streams }, request, response).catch((cause: unknown) =>
+      respond({ service: own.service, clock, secret, others, streams }, request, response).catch((cause: unknown) =>
         refuse(response, cause),
       );
     });
@@ -245,7 +245,7 @@ class Share {
     return cancel;
   }
 
-  #through<Answer>(send: (transport: KvTransport, server: string) => Promise<Answer>): Promise<Answer> {
+  #through<Result>(send: (transport: KvTransport, server: string) => Promise<Result>): Promise<Result> {
     const door = this.#door;
     if (door === undefined)
       throw kvError('KV_UNAVAILABLE', { context: { problem: 'no process of this host runs the server' } });
@@ -261,7 +261,7 @@ async function untilEnd(lines: AsyncIterable<string>): Promise<void> {
   }
 }
 
-interface Answering {
+interface ServingParts {
   readonly service: KvService;
   readonly clock: Clock;
   readonly secret: string;
@@ -273,8 +273,8 @@ interface Answering {
 /**
  * Responds to the requests of `connectKv`. The node's own HTTP API may need certificates that a program does not have.
  */
-async function answer(
-  { service, clock, secret, others, streams }: Answering,
+async function respond(
+  { service, clock, secret, others, streams }: ServingParts,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {

@@ -86,13 +86,13 @@ export class ThreadBackend implements KvBackend {
   }
 
   #ask<Value>(id: number, call: Call, signal: AbortSignal | undefined): Promise<Value> {
-    const answer = new Promise<Value>((resolve, reject) => {
+    const result = new Promise<Value>((resolve, reject) => {
       signal?.throwIfAborted();
       this.closed.throwIfAborted();
       send(this.#channel, call);
       this.#waiting.set(id, { resolve, reject });
     });
-    if (signal === undefined) return answer;
+    if (signal === undefined) return result;
     const cancel = (): void => {
       const waiting = this.#waiting.get(id);
       if (waiting === undefined) return;
@@ -101,6 +101,6 @@ export class ThreadBackend implements KvBackend {
       waiting.reject(signal.reason);
     };
     shareSignal(signal).addEventListener('abort', cancel);
-    return answer.finally(() => signal.removeEventListener('abort', cancel));
+    return result.finally(() => signal.removeEventListener('abort', cancel));
   }
 }

@@ -86,7 +86,7 @@ test('an option with a wrong name is refused, because the job would run at anoth
   await jobs.close();
 });
 
-test('close ends although the store does not answer any more, after the functions have returned', async () => {
+test('close ends although the store does not respond any more, after the functions have returned', async () => {
   let isAway = false;
   const away = new Promise<never>(() => {});
   const store = new Proxy(kv, {

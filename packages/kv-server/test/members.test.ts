@@ -4,7 +4,7 @@ import { KvLog } from '../src/kv-log.ts';
 
 type Options = ConstructorParameters<typeof KvLog>[0];
 
-/** The log of server a, which b has just answered, and c never. */
+/** The log of server a, to which b has just responded, and c never. */
 function open(members?: readonly object[]) {
   const clock = new ManualClock();
   const servers = [
@@ -23,7 +23,7 @@ function open(members?: readonly object[]) {
   return { clock, log, alive: () => log.members().flatMap(({ name, alive }) => (alive ? name : [])) };
 }
 
-test('without swim, a server is alive for ten seconds after its last answer', async () => {
+test('without swim, a server is alive for ten seconds after its last response', async () => {
   const { clock, alive } = open();
   await clock.advance(9_999);
   expect(alive()).toEqual(['a', 'b']);

@@ -29,7 +29,7 @@ function probing() {
   return { role: probe({ channel: channel.name }), ask: (deed: Deed) => channel.postMessage(deed) };
 }
 
-test('while the program is blocked, its server answers, its log lines wait, and its lock ends', async () => {
+test('while the program is blocked, its server responds, its log lines wait, and its lock ends', async () => {
   const [{ role, ask }, [port]] = [probing(), await freePorts(1, 1)];
   const log = vi.fn<Logger['log']>();
   const http = `127.0.0.1:${port}`;

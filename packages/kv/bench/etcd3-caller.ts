@@ -1,6 +1,6 @@
 // A program that uses etcd through the npm package `etcd3`, one call at a time; forked by `kv-server/bench/embedding-group.ts`.
 import { Etcd3 } from 'etcd3';
-import { answerWith } from '@grp/testkit/bench/measuring';
+import { respondWith } from '@grp/testkit/bench/measuring';
 import { pacedCalls, timeCalls, type Pace } from '@grp/testkit/bench/timing';
 
 const { target, value } = JSON.parse(process.argv[2] ?? '{}') as { readonly target: string; readonly value: string };
@@ -12,7 +12,7 @@ const calls = {
   lock: async () => (await client.lock(`lock-${process.pid}`).acquire()).release(),
 };
 await calls.put();
-answerWith({
+respondWith({
   paced: (fields: Pace) => pacedCalls(calls.put, fields),
   calls: ({ call, forMs }: { readonly call: keyof typeof calls; readonly forMs: number }) =>
     timeCalls(calls[call], forMs),

@@ -18,12 +18,12 @@ export interface BatcherOptions {
 }
 
 /** Most commands of an entry whose responses may be long. */
-const longAnswersMax = 16;
+const longResultsMax = 16;
 
 interface Waiting {
   readonly command: Uint8Array;
-  readonly hasLongAnswer: boolean;
-  readonly resolve: (answer: Uint8Array) => void;
+  readonly hasLongResult: boolean;
+  readonly resolve: (result: Uint8Array) => void;
   readonly reject: (cause: unknown) => void;
 }
 
@@ -69,14 +69,14 @@ export class Batcher {
     this.#options = options;
   }
 
-  /** @param command has no request id, and `hasLongAnswer` if it asks for values @throws GrpError KV_OVERLOADED and what `propose` throws */
-  add(command: Uint8Array, hasLongAnswer = false): Promise<Uint8Array> {
+  /** @param command has no request id, and `hasLongResult` if it asks for values @throws GrpError KV_OVERLOADED and what `propose` throws */
+  add(command: Uint8Array, hasLongResult = false): Promise<Uint8Array> {
     const { waitingBytesMax } = this.#options;
     if (this.#waitingBytes + command.length > waitingBytesMax)
       return Promise.reject(kvError('KV_OVERLOADED', { context: { max: waitingBytesMax } }));
     this.#waitingBytes += command.length;
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ command, hasLongAnswer, resolve, reject });
+      this.#waiting.push({ command, hasLongResult, resolve, reject });
       if (this.#isScheduled) return;
       this.#isScheduled = true;
       // After all requests that were read from the socket together. Fake timers would discard a `queueMicrotask`.
@@ -105,7 +105,7 @@ export class Batcher {
       this.#entries++;
       const commands = batch.map(({ command }) => command);
       propose(codec.encodeBatch(commands, newRequestId())).then(
-        (answer) => this.#answered(batch, answer),
+        (result) => this.#settleBatch(batch, result),
         (cause: unknown) => {
           for (const { reject } of batch) reject(cause);
           this.#ended(batch.length);
@@ -124,10 +124,10 @@ export class Batcher {
     });
   }
 
-  #answered(batch: readonly Waiting[], answer: Uint8Array): void {
-    const answers = codec.answersOfBatch(answer);
-    invariant(answers?.length === batch.length, 'each command of a batch has a response');
-    for (const [index, { resolve }] of batch.entries()) resolve(answers[index] as Uint8Array);
+  #settleBatch(batch: readonly Waiting[], result: Uint8Array): void {
+    const results = codec.decodeBatchResults(result);
+    invariant(results?.length === batch.length, 'each command of a batch has a response');
+    for (const [index, { resolve }] of batch.entries()) resolve(results[index] as Uint8Array);
     this.#ended(batch.length);
   }
 
@@ -144,10 +144,10 @@ export class Batcher {
   #take(): readonly Waiting[] {
     let count = 0;
     let bytes = 0;
-    let longAnswers = 0;
-    for (const { command, hasLongAnswer } of this.#waiting) {
-      if (hasLongAnswer) longAnswers++;
-      if (count === batchMax || longAnswers > longAnswersMax) break;
+    let longResults = 0;
+    for (const { command, hasLongResult } of this.#waiting) {
+      if (hasLongResult) longResults++;
+      if (count === batchMax || longResults > longResultsMax) break;
       if (count > 0 && bytes + command.length + frameBytes > this.#options.entryBytesMax) break;
       bytes += command.length + frameBytes;
       this.#waitingBytes -= command.length;
@@ -160,7 +160,7 @@ export class Batcher {
 }
 
 /** Whether the response to a command may contain values. */
-export function hasLongAnswer(request: codec.CommandRequest): boolean {
+export function hasLongResult(request: codec.CommandRequest): boolean {
   if (request.case === 'txn') return operationsOf(request.value).some(({ request: one }) => asksForValues(one));
   return (request.case === 'put' || request.case === 'deleteRange') && request.value.prevKv;
 }
@@ -191,9 +191,9 @@ export function isReadOnly(txn: TxnRequest): boolean {
 
 /** The response to a command. @throws GrpError if the command was refused */
 export function carriedOf<Request extends codec.CommandRequest>(bytes: Uint8Array): Carried<Request> {
-  const ofPut = codec.readPutAnswer(bytes);
+  const ofPut = codec.readPutResult(bytes);
   if (ofPut !== undefined) return { revision: ofPut, value: {} } as Carried<Request>;
-  const { revision, answer } = codec.decodeAnswer(bytes);
+  const { revision, answer } = codec.decodeResult(bytes);
   if (answer.case === 'refusal') throw codec.errorOfRefusal(answer.value);
   return { revision: Number(revision), value: answer.value } as Carried<Request>;
 }

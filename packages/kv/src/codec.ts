@@ -4,7 +4,7 @@ import { borrowedBytes, contentAt, type Content } from './bytes.ts';
 import type { PlainPut, StoredVersion } from './store.ts';
 import { isKvErrorCode, kvError } from './errors.ts';
 import { Answer, Command } from './log-messages.ts';
-import type { AnswerBody } from './state.ts';
+import type { ResultBody } from './state.ts';
 import { bytesTag, isBytesTag, isVarintTag, varintTag } from './tags.ts';
 
 /** The kinds of commands and their responses. */
@@ -46,7 +46,7 @@ const commandTags = {
   leaseRelease: bytesTag(12),
   countsReturned: varintTag(13),
 } as const;
-const answerTags = {
+const resultTags = {
   revision: varintTag(1),
   put: bytesTag(3),
   deleteRange: bytesTag(4),
@@ -124,13 +124,13 @@ export function wantsPrevious(kind: EncodedKind, request: Uint8Array): boolean {
 }
 
 /** Returns the response to such a command without decoding it. @throws GrpError if the command was refused */
-export function encodedAnswerOf(kind: EncodedKind, bytes: Uint8Array): { revision: number; body: Uint8Array } {
+export function splitEncodedResult(kind: EncodedKind, bytes: Uint8Array): { revision: number; body: Uint8Array } {
   const reader = new ByteReader(bytes);
   let tag = reader.varint();
-  const revision = tag === answerTags.revision ? reader.varint() : 0;
-  if (tag === answerTags.revision) tag = reader.varint();
-  if (tag === answerTags[kind]) return { revision, body: reader.bytes() };
-  const { answer } = decodeAnswer(bytes);
+  const revision = tag === resultTags.revision ? reader.varint() : 0;
+  if (tag === resultTags.revision) tag = reader.varint();
+  if (tag === resultTags[kind]) return { revision, body: reader.bytes() };
+  const { answer } = decodeResult(bytes);
   invariant(answer.case === 'refusal', `a response to ${kind} or a refusal`);
   throw errorOfRefusal(answer.value);
 }
@@ -140,19 +140,19 @@ export function decodeCommand(bytes: Uint8Array): Command | undefined {
   return decodeShape(Command, bytes);
 }
 
-export function encodeAnswer(revision: number, answer: AnswerBody): Uint8Array {
+export function encodeResult(revision: number, answer: ResultBody): Uint8Array {
   return encodeShape(Answer, { revision: BigInt(revision), answer });
 }
 
-/** Decodes the output of `encodeAnswer`. */
-export function decodeAnswer(bytes: Uint8Array): Answer {
-  const answer = decodeShape(Answer, bytes);
-  invariant(answer !== undefined, 'a response of this cluster is valid');
-  return answer;
+/** Decodes the output of `encodeResult`. */
+export function decodeResult(bytes: Uint8Array): Answer {
+  const result = decodeShape(Answer, bytes);
+  invariant(result !== undefined, 'a response of this cluster is valid');
+  return result;
 }
 
 /** Converts a refusal to an error. */
-export function errorOfRefusal({ code, context }: Extract<AnswerBody, { case: 'refusal' }>['value']): GrpError {
+export function errorOfRefusal({ code, context }: Extract<ResultBody, { case: 'refusal' }>['value']): GrpError {
   const facts = Object.fromEntries(context.map(({ key = '', value = '' }) => [key, value]));
   if (code === 'KV_FULL' && facts['server'] !== undefined) {
     const more =
@@ -260,25 +260,25 @@ export function readVersion(record: Buffer): Omit<StoredVersion, 'previous' | 'v
 }
 
 /** The `Answer` to a plain put: it has only a revision. */
-export function encodePutAnswer(revision: number): Uint8Array {
+export function encodePutResult(revision: number): Uint8Array {
   const emptyBody = 0;
-  return partWriter(12).u8(answerTags.revision).varint(revision).u8(answerTags.put).u8(emptyBody).finish();
+  return partWriter(12).u8(resultTags.revision).varint(revision).u8(resultTags.put).u8(emptyBody).finish();
 }
 
 /** The revision in such a response. Undefined: it is the response to another command. */
-export function readPutAnswer(answer: Uint8Array): number | undefined {
-  const reader = new ByteReader(answer);
-  if (reader.varint() !== answerTags.revision) return undefined;
+export function readPutResult(result: Uint8Array): number | undefined {
+  const reader = new ByteReader(result);
+  if (reader.varint() !== resultTags.revision) return undefined;
   const revision = reader.varint();
-  return reader.varint() === answerTags.put && reader.varint() === 0 ? revision : undefined;
+  return reader.varint() === resultTags.put && reader.varint() === 0 ? revision : undefined;
 }
 
 /** A `ResponseOp` with an empty response: a tag and the length 0. */
 const emptyResponseBytes = 2;
 
 /** The `Answer` to a transaction of plain puts: it has succeeded, and the response of each put is empty. */
-export function encodePutsAnswer(revision: number, count: number): Uint8Array {
-  const writer = new ByteWriter(24 + 4 * count).u8(answerTags.revision).varint(revision).u8(answerTags.txn);
+export function encodePutsResult(revision: number, count: number): Uint8Array {
+  const writer = new ByteWriter(24 + 4 * count).u8(resultTags.revision).varint(revision).u8(resultTags.txn);
   return writer
     .nested(() => {
       writer.u8(txnResponseTags.succeeded).u8(1);
@@ -323,12 +323,12 @@ function hasRequestId(command: Uint8Array): boolean {
 }
 
 /** An `Answer` with these responses as its `BatchAnswer`. Each of them has a revision. */
-export function encodeBatchAnswer(answers: readonly Uint8Array[]): Uint8Array {
-  return writeParts(answers);
+export function encodeBatchResult(results: readonly Uint8Array[]): Uint8Array {
+  return writeParts(results);
 }
 
-export function answersOfBatch(answer: Uint8Array): readonly Buffer[] | undefined {
-  return readParts(answer, 0);
+export function decodeBatchResults(result: Uint8Array): readonly Buffer[] | undefined {
+  return readParts(result, 0);
 }
 
 function writeParts(parts: readonly Uint8Array[], requestId: Uint8Array = noRequestId): Uint8Array {

@@ -9,7 +9,7 @@ import { kvError } from './errors.ts';
 import { isAbandoned } from './leases.ts';
 import { type Command, SnapshotRecord } from './log-messages.ts';
 import { sizedStore } from './memory.ts';
-import { type AnswerBody, KvState } from './state.ts';
+import { type ResultBody, KvState } from './state.ts';
 import { StoredVersion, type Version } from './store.ts';
 
 /** The effects of an applied command. */
@@ -42,7 +42,7 @@ export class KvMachine {
 
   constructor(config: Partial<KvConfig> = {}) {
     this.#config = kvConfig.resolve(config);
-    this.#whole = { state: new KvState(this.#config), requests: new AnsweredRequests(this.#config) };
+    this.#whole = { state: new KvState(this.#config), requests: new CompletedRequests(this.#config) };
     this.#restorer = new SnapshotRestorer(this.#config);
   }
 
@@ -54,16 +54,16 @@ export class KvMachine {
   apply(command: Uint8Array): Uint8Array {
     if (!(command instanceof Uint8Array)) checkValue('KvMachine.apply', 'command', command, is.bytes);
     const { state, requests } = this.#whole;
-    if (applyClockCommand(state.store, command)) return codec.encodeAnswer(state.store.revision, { case: undefined });
+    if (applyClockCommand(state.store, command)) return codec.encodeResult(state.store.revision, { case: undefined });
     const released = codec.readRelease(command);
     if (released !== undefined) return this.#release(released);
     const batch = codec.commandsOfBatch(command);
     if (batch === undefined) {
       const decoded = codec.decodeCommand(command);
-      return answeredOnce(requests, decoded?.requestId, () => this.#carryOut(command, decoded));
+      return applyOnce(requests, decoded?.requestId, () => this.#carryOut(command, decoded));
     }
-    return answeredOnce(requests, codec.requestIdOf(command), () =>
-      codec.encodeBatchAnswer(batch.map((one) => this.#carryOutPart(one))),
+    return applyOnce(requests, codec.requestIdOf(command), () =>
+      codec.encodeBatchResult(batch.map((one) => this.#carryOutPart(one))),
     );
   }
 
@@ -118,7 +118,7 @@ export class KvMachine {
       leases.remove(lease);
       this.#applied.emit({ changes: [], lease });
     }
-    return codec.encodeAnswer(store.revision, { case: undefined });
+    return codec.encodeResult(store.revision, { case: undefined });
   }
 
   #carryOutPart(command: Buffer): Uint8Array {
@@ -129,36 +129,36 @@ export class KvMachine {
     this.#applied.emit({ changes, lease: undefined });
     const { revision } = state.store;
     return plain?.isTxn === true
-      ? codec.encodePutsAnswer(revision, plain.puts.length)
-      : codec.encodePutAnswer(revision);
+      ? codec.encodePutsResult(revision, plain.puts.length)
+      : codec.encodePutResult(revision);
   }
 
   #carryOut(encoded: Uint8Array, command: Command | undefined): Uint8Array {
     const { state } = this.#whole;
     const request = command?.request ?? { case: undefined };
     const { answer, changes } = state.apply(request, request.case === 'txn' && codec.countsReturned(encoded));
-    const bytes = codec.encodeAnswer(state.store.revision, answer);
+    const bytes = codec.encodeResult(state.store.revision, answer);
     this.#applied.emit({ changes, lease: leaseOf(request, answer) });
     return bytes;
   }
 }
 
 /** Ensures that a command that is in the log twice takes effect once. */
-function answeredOnce(
-  requests: AnsweredRequests,
+function applyOnce(
+  requests: CompletedRequests,
   requestId: Uint8Array | undefined,
   carryOut: () => Uint8Array,
 ): Uint8Array {
   const id = requestId === undefined ? '' : keyOf(requestId);
   const known = id === '' ? undefined : requests.get(id);
   if (known !== undefined) return known;
-  const answer = carryOut();
-  if (id !== '') requests.add(id, answer);
-  return answer;
+  const result = carryOut();
+  if (id !== '') requests.add(id, result);
+  return result;
 }
 
-function leaseOf(request: Command['request'], answer: AnswerBody): bigint | undefined {
-  if (answer.case === 'refusal') return undefined;
+function leaseOf(request: Command['request'], result: ResultBody): bigint | undefined {
+  if (result.case === 'refusal') return undefined;
   if (request.case === 'leaseGrant' || request.case === 'leaseRevoke') return request.value.ID;
   return request.case === 'leaseKeepAlive' || request.case === 'leaseExpiry' ? request.value.ID : undefined;
 }
@@ -168,7 +168,7 @@ type Content = SnapshotRecord['record'];
 /** The whole state of a server. */
 interface Whole {
   readonly state: KvState;
-  readonly requests: AnsweredRequests;
+  readonly requests: CompletedRequests;
 }
 
 const version = 1;
@@ -191,13 +191,13 @@ function recordsOf({ state, requests }: Whole, versions: Iterable<StoredVersion>
     value: { version, revision: BigInt(revision), compactedRevision: BigInt(compactedRevision) },
   };
   const leases = state.leases.all().map(({ id, ttl, renewals }) => ({ id, ttl, renewals }));
-  const answered = requests.all();
+  const completed = requests.all();
   return (function* (): Generator<Content | StoredVersion, void, void> {
     yield head;
     for (const { id, ttl, renewals } of leases)
       yield { case: 'lease', value: { ID: id, TTL: BigInt(ttl), renewals: BigInt(renewals) } };
     yield* versions;
-    for (const [id, answer] of answered) yield { case: 'request', value: { requestId: bytesOf(id), answer } };
+    for (const [id, answer] of completed) yield { case: 'request', value: { requestId: bytesOf(id), answer } };
   })();
 }
 
@@ -219,13 +219,13 @@ function* framed(records: Iterable<Content | StoredVersion>): Generator<Uint8Arr
 /** Restores a state from the output of `captureSnapshot`, in chunks of any size. */
 class SnapshotRestorer {
   readonly #state: KvState;
-  readonly #requests: AnsweredRequests;
+  readonly #requests: CompletedRequests;
   readonly #reader = new FrameReader(recordBytesMax);
   #hasHead = false;
 
   constructor(config: KvConfig) {
     this.#state = new KvState(config);
-    this.#requests = new AnsweredRequests(config);
+    this.#requests = new CompletedRequests(config);
   }
 
   /** @throws GrpError KV_SNAPSHOT_INVALID */
@@ -285,9 +285,9 @@ function invalid(problem: string) {
 }
 
 /** The responses to the last requests, so that a request that is sent again after a failover changes nothing. */
-class AnsweredRequests {
+class CompletedRequests {
   readonly #config: Pick<KvConfig, 'requestsMax' | 'requestBytesMax'>;
-  readonly #answers = new Map<string, Uint8Array>();
+  readonly #results = new Map<string, Uint8Array>();
   /**
    * The ids, oldest first. Those before `#start` are removed. An array is used, because finding the first entry of a
    * map is slow.
@@ -301,23 +301,23 @@ class AnsweredRequests {
   }
 
   get(id: string): Uint8Array | undefined {
-    return this.#answers.get(id);
+    return this.#results.get(id);
   }
 
-  add(id: string, answer: Uint8Array): void {
-    this.#answers.set(id, answer);
+  add(id: string, result: Uint8Array): void {
+    this.#results.set(id, result);
     this.#ids.push(id);
-    this.#bytes += answer.length;
+    this.#bytes += result.length;
     this.trim();
   }
 
   /** Drops the oldest responses above the limits. */
   trim(): void {
     const { requestsMax, requestBytesMax } = this.#config;
-    while (this.#answers.size > requestsMax || (this.#bytes > requestBytesMax && this.#answers.size > 1)) {
+    while (this.#results.size > requestsMax || (this.#bytes > requestBytesMax && this.#results.size > 1)) {
       const oldest = this.#ids[this.#start++] as string;
-      this.#bytes -= this.#answers.get(oldest)?.length ?? 0;
-      this.#answers.delete(oldest);
+      this.#bytes -= this.#results.get(oldest)?.length ?? 0;
+      this.#results.delete(oldest);
     }
     if (this.#start <= requestsMax) return;
     this.#ids = this.#ids.slice(this.#start);
@@ -325,6 +325,6 @@ class AnsweredRequests {
   }
 
   all(): readonly (readonly [string, Uint8Array])[] {
-    return [...this.#answers];
+    return [...this.#results];
   }
 }

@@ -22,13 +22,13 @@ const vitalBytesMax = 16_384;
 /** A command without a kind. Every release refuses it, and changes nothing. */
 const emptyCommand = new Uint8Array(0);
 
-/** @param hasAnswered whether the store remembers a request */
-export function sizedStore(state: () => KvState, hasAnswered: (requestId: Uint8Array) => boolean): SizedState {
+/** @param hasResult whether the store remembers a request */
+export function sizedStore(state: () => KvState, hasResult: (requestId: Uint8Array) => boolean): SizedState {
   const used = (kind: keyof MemorySize): number => state().store.memory.live[kind] + state().leases.size * leaseBytes;
   const isRepeated = (command: Uint8Array): boolean => {
     const isBatch = codec.commandsOfBatch(command) !== undefined;
     const requestId = isBatch ? codec.requestIdOf(command) : codec.decodeCommand(command)?.requestId;
-    return requestId !== undefined && hasAnswered(requestId);
+    return requestId !== undefined && hasResult(requestId);
   };
   return {
     usedBytes: () => used('memoryBytes'),
@@ -39,15 +39,15 @@ export function sizedStore(state: () => KvState, hasAnswered: (requestId: Uint8A
       const batch = codec.commandsOfBatch(command);
       // A repeated batch gets its first response, in which some commands may be empty ones.
       if (batch !== undefined && isRepeated(command))
-        return withEmpty(command, batch, () => fullAnswer(store, allowance));
+        return withEmpty(command, batch, () => storeFullResult(store, allowance));
       const fits = (batch ?? [command]).map((one) => {
         const growth = growthOf(store, one);
         return allowance.take(growth.memoryBytes, growth);
       });
       if (!fits.includes(false)) return undefined;
-      const full = (): Uint8Array => fullAnswer(state().store, allowance);
+      const full = (): Uint8Array => storeFullResult(state().store, allowance);
       if (batch === undefined) return { answer: full };
-      if (!fits.includes(true)) return { answer: () => codec.encodeBatchAnswer(batch.map(full)) };
+      if (!fits.includes(true)) return { answer: () => codec.encodeBatchResult(batch.map(full)) };
       const kept = batch.map((one, at) => (fits[at] === true ? one : emptyCommand));
       return withEmpty(codec.encodeBatch(kept, codec.requestIdOf(command)), batch, full);
     },
@@ -74,24 +74,24 @@ export function sizedStore(state: () => KvState, hasAnswered: (requestId: Uint8A
 
 /** A batch in which empty commands stand for refused ones, so that each response keeps its place. */
 function withEmpty(rest: Uint8Array, asked: readonly Uint8Array[], full: () => Uint8Array): Shortfall {
-  const wasEmptied = (answer: Uint8Array, at: number): boolean => {
-    const { answer: body } = codec.decodeAnswer(answer);
+  const wasEmptied = (result: Uint8Array, at: number): boolean => {
+    const { answer: body } = codec.decodeResult(result);
     const isUnknown = body.case === 'refusal' && body.value.context.some(({ value }) => value === unknownKind);
     return isUnknown && codec.decodeCommand(asked[at] ?? emptyCommand)?.request.case !== undefined;
   };
   return {
     rest,
     answer(ofRest) {
-      const answers = codec.answersOfBatch(ofRest);
-      return answers ? codec.encodeBatchAnswer(answers.map((one, at) => (wasEmptied(one, at) ? full() : one))) : ofRest;
+      const results = codec.decodeBatchResults(ofRest);
+      return results ? codec.encodeBatchResult(results.map((one, at) => (wasEmptied(one, at) ? full() : one))) : ofRest;
     },
   };
 }
 
-function fullAnswer({ revision }: Store, { limit, usedBytes, maxBytes, server }: Allowance): Uint8Array {
+function storeFullResult({ revision }: Store, { limit, usedBytes, maxBytes, server }: Allowance): Uint8Array {
   const facts = Object.entries({ bytes: usedBytes, max: maxBytes, server, ...(limit && { limit }) });
   const context = facts.map(([key, value]) => ({ key, value: String(value) }));
-  return codec.encodeAnswer(revision, { case: 'refusal', value: { code: 'KV_FULL', context } });
+  return codec.encodeResult(revision, { case: 'refusal', value: { code: 'KV_FULL', context } });
 }
 
 /** What a command adds. It is vital if all that grows belongs to leases, locks and jobs. */

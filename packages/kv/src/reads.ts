@@ -34,7 +34,7 @@ function select(versions: Iterable<StoredVersion>, request: RangeRequest, bytesM
   const order = needsSorting(request) ? orderOf(request) : undefined;
   let bytes = 0;
   const mustFit = (version: StoredVersion): void => {
-    bytes += answerBytesOf(version, request);
+    bytes += responseBytesOf(version, request);
     if (bytes > bytesMax) throw kvError('KV_ANSWER_TOO_LARGE', { context: { max: bytesMax } });
   };
 
@@ -55,7 +55,7 @@ function select(versions: Iterable<StoredVersion>, request: RangeRequest, bytesM
   return { shown, more: found.length > limit, seen };
 }
 
-function answerBytesOf(version: StoredVersion, { keysOnly }: RangeRequest): number {
+function responseBytesOf(version: StoredVersion, { keysOnly }: RangeRequest): number {
   return sizeOf(version) - (keysOnly ? version.content.length : 0);
 }
 
@@ -65,12 +65,12 @@ function answerBytesOf(version: StoredVersion, { keysOnly }: RangeRequest): numb
  * `a`, a read with the limit 1 returns `b`.
  * @throws GrpError KV_COMPACTED, KV_REVISION_FUTURE
  */
-export function bytesOfAnswer(store: Store, request: RangeRequest, isChanged: (key: string) => boolean): number {
+export function bytesOfResponse(store: Store, request: RangeRequest, isChanged: (key: string) => boolean): number {
   function* unchanged(): Generator<StoredVersion, void, void> {
     for (const version of versionsOf(store, request))
       if (request.revision > 0n || !isChanged(version.key)) yield version;
   }
-  return select(unchanged(), request, Infinity).shown.reduce((sum, one) => sum + answerBytesOf(one, request), 0);
+  return select(unchanged(), request, Infinity).shown.reduce((sum, one) => sum + responseBytesOf(one, request), 0);
 }
 
 /**

@@ -14,7 +14,7 @@ import type {
   WatchedRange,
   WatchOptions,
 } from './backend.ts';
-import { Batcher, carriedOf, hasLongAnswer, isReadOnly, operationsOf, readsPartly } from './batcher.ts';
+import { Batcher, carriedOf, hasLongResult, isReadOnly, operationsOf, readsPartly } from './batcher.ts';
 import { bytesOf, eventTypes } from './bytes.ts';
 import { clockCheck, randomCheck } from './client/options.ts';
 import { ClockStart, DroppedRevisions } from './clock-revisions.ts';
@@ -162,7 +162,7 @@ export class KvService implements KvBackend {
       command = await this.#withCountsReturned(command);
     const bytes = isAlone
       ? await this.#propose(command, signal, timeoutMs)
-      : await this.#batcher.add(command, hasLongAnswer(request));
+      : await this.#batcher.add(command, hasLongResult(request));
     return carriedOf(bytes);
   }
 
@@ -192,10 +192,10 @@ export class KvService implements KvBackend {
       const { revision, value } = await this.#readOnlyTxn(request, {});
       return { revision, body: encodeShape(TxnResponse, value) };
     }
-    const isLong = request !== undefined && hasLongAnswer({ case: 'txn', value: request });
+    const isLong = request !== undefined && hasLongResult({ case: 'txn', value: request });
     let command = codec.encodedCommand('txn', encoded);
     if (request !== undefined && this.#wantsCountsReturned(request)) command = await this.#withCountsReturned(command);
-    return codec.encodedAnswerOf('txn', await this.#batcher.add(command, isLong));
+    return codec.splitEncodedResult('txn', await this.#batcher.add(command, isLong));
   }
 
   /** The format level rules out a downgrade, so it rises only for a transaction that would otherwise be refused. */
@@ -213,7 +213,7 @@ export class KvService implements KvBackend {
   /** Like `execute`, for encoded requests. Neither the request nor the response is decoded here. */
   async executeEncoded(kind: EncodedKind, request: Uint8Array): Promise<{ revision: number; body: Uint8Array }> {
     const command = codec.encodedCommand(kind, request);
-    return codec.encodedAnswerOf(kind, await this.#batcher.add(command, codec.wantsPrevious(kind, request)));
+    return codec.splitEncodedResult(kind, await this.#batcher.add(command, codec.wantsPrevious(kind, request)));
   }
 
   /**

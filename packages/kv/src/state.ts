@@ -27,12 +27,12 @@ import type {
 } from './messages.ts';
 import type { Answer, Command, LeaseExpiry } from './log-messages.ts';
 import { Leases, type Lease } from './leases.ts';
-import { bytesOfAnswer, bytesOfRange, keyValueOf, readRange, compareBytes } from './reads.ts';
+import { bytesOfResponse, bytesOfRange, keyValueOf, readRange, compareBytes } from './reads.ts';
 import { type PlainPut, type RestoredVersion, sizeOf, Store, type Version } from './store.ts';
 
 type Request = Command['request'];
 /** The response to a command. */
-export type AnswerBody = Answer['answer'];
+export type ResultBody = Answer['answer'];
 
 /** Why every release refuses a command without a kind. */
 export const unknownKind = 'its kind is unknown';
@@ -58,7 +58,7 @@ export class KvState {
   apply(
     request: Request,
     countsReturned = false,
-  ): { readonly answer: AnswerBody; readonly changes: readonly Version[] } {
+  ): { readonly answer: ResultBody; readonly changes: readonly Version[] } {
     try {
       const answer = this.#execute(request, countsReturned);
       return { answer, changes: this.store.commit() };
@@ -96,7 +96,7 @@ export class KvState {
     try {
       checkTxn(txn, this.config);
       const { ops } = planTxn(this.store, txn);
-      return !this.#answerFits(ops, false) && this.#answerFits(ops, true);
+      return !this.#responseFits(ops, false) && this.#responseFits(ops, true);
     } catch (cause) {
       if (cause instanceof GrpError) return false;
       throw cause;
@@ -114,7 +114,7 @@ export class KvState {
     this.store.restore(version);
   }
 
-  #execute(request: Request, countsReturned: boolean): AnswerBody {
+  #execute(request: Request, countsReturned: boolean): ResultBody {
     switch (request.case) {
       case 'put':
         return { case: 'put', value: this.#putAlone(plannedPut(request.value)) };
@@ -172,14 +172,14 @@ export class KvState {
     }
 
     const { answerBytesMax, stateBytesMax } = this.config;
-    if (!(countsReturned && this.#answerFits(ops, true)) && !this.#answerFits(ops, false))
+    if (!(countsReturned && this.#responseFits(ops, true)) && !this.#responseFits(ops, false))
       throw kvError('KV_ANSWER_TOO_LARGE', { context: { max: answerBytesMax } });
     const { liveBytes } = this.store;
     if (added > 0 && liveBytes + added > stateBytesMax)
       throw kvError('KV_FULL', { context: { bytes: liveBytes, max: stateBytesMax } });
   }
 
-  #answerFits(ops: readonly PlannedOp[], countsReturned: boolean): boolean {
+  #responseFits(ops: readonly PlannedOp[], countsReturned: boolean): boolean {
     if (!countsReturned && this.#fitsWithAllKeys(ops)) return true;
 
     const { store, config } = this;
@@ -193,7 +193,7 @@ export class KvState {
         needs.reads++;
         if (op.request.countOnly) continue;
         needs.answer += countsReturned
-          ? bytesOfAnswer(store, op.request, isChanged)
+          ? bytesOfResponse(store, op.request, isChanged)
           : bytesOfRange(store, op.request, config.answerBytesMax);
         continue;
       }
@@ -268,7 +268,7 @@ export class KvState {
     this.store.delete(key);
   }
 
-  #compact(revision: number): AnswerBody {
+  #compact(revision: number): ResultBody {
     const { store } = this;
     if (revision > store.revision) store.checkRevision(revision);
     if (revision <= store.compactedRevision)
@@ -277,20 +277,20 @@ export class KvState {
     return { case: 'compact', value: {} };
   }
 
-  #grant({ ID: id, TTL: ttl }: LeaseGrantRequest): AnswerBody {
+  #grant({ ID: id, TTL: ttl }: LeaseGrantRequest): ResultBody {
     if (id <= 0n) throw invalid('a lease needs an id above 0');
     const lease = this.leases.grant(id, Number(ttl));
     return { case: 'leaseGrant', value: { ID: id, TTL: BigInt(lease.ttl) } };
   }
 
-  #renew(id: bigint): AnswerBody {
+  #renew(id: bigint): ResultBody {
     const lease = this.leases.get(id);
     if (lease !== undefined) lease.renewals++;
     const value = { ID: id, TTL: BigInt(lease?.ttl ?? 0) };
     return { case: 'leaseKeepAlive', value };
   }
 
-  #expire({ ID: id, renewals }: LeaseExpiry): AnswerBody {
+  #expire({ ID: id, renewals }: LeaseExpiry): ResultBody {
     const lease = this.leases.get(id);
     if (lease !== undefined && BigInt(lease.renewals) === renewals) this.#end(lease);
     return { case: 'leaseRevoke', value: {} };

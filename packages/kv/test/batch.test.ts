@@ -5,7 +5,7 @@ import { encodeShape } from '@grp/core/wire';
 import { expect, test } from 'vitest';
 import { kvCalls, type UnaryCall } from '../src/etcd/calls.ts';
 import type { Response } from '../src/etcd/responses.ts';
-import { answersOfBatch, commandsOfBatch, encodeBatch, encodeCommand, wantsPrevious } from '../src/codec.ts';
+import { decodeBatchResults, commandsOfBatch, encodeBatch, encodeCommand, wantsPrevious } from '../src/codec.ts';
 import { utf8 } from '../src/bytes.ts';
 import { Command } from '../src/log-messages.ts';
 import { PutRequestSchema, TxnRequestSchema } from './gen/grp/kv/v1/kv_pb.ts';
@@ -58,11 +58,11 @@ test('reads that come together ask the other servers once, and a later read asks
 
 test('commands that come together are one entry, and each has its own revision and its own error', async () => {
   const { entries, ask } = open();
-  const answers = Promise.allSettled(['a', '', 'b'].map((key) => ask(key)));
+  const results = Promise.allSettled(['a', '', 'b'].map((key) => ask(key)));
   await Promise.resolve();
   expect(entries).toHaveLength(1);
   entries[0]?.commit();
-  expect(await answers).toMatchObject([
+  expect(await results).toMatchObject([
     { value: { revision: 2 } },
     { reason: { code: 'KV_KEY_INVALID' } },
     { value: { revision: 3 } },
@@ -76,45 +76,45 @@ test('a request for the value before is recognized, also with the id of a lease 
 
 test('what comes while an entry is under way waits, and goes together into the next one', async () => {
   const { entries, ask, wait } = open();
-  const answers = [];
+  const results = [];
   for (const key of ['a', 'b', 'c']) {
-    answers.push(ask(key));
+    results.push(ask(key));
     await new Promise(setImmediate);
   }
   expect(entries).toHaveLength(1);
   entries[0]?.commit();
-  await answers[0];
+  await results[0];
   expect(entries).toHaveLength(2);
-  // Over a long distance, the next entry does not wait for the answer.
+  // Over a long distance, the next entry does not wait for the response.
   wait(5);
-  answers.push(ask('d'));
+  results.push(ask('d'));
   await Promise.resolve();
   expect(entries).toHaveLength(3);
   for (const { commit } of entries.slice(1)) commit();
-  expect((await Promise.all(answers)).map(({ revision }) => revision)).toEqual([2, 3, 4, 5]);
+  expect((await Promise.all(results)).map(({ revision }) => revision)).toEqual([2, 3, 4, 5]);
 });
 
-test('while the log does not answer, entries leave ever more rarely', async () => {
+test('while the log does not respond, entries leave ever more rarely', async () => {
   const { entries, ask, wait } = open();
-  const answers = [];
+  const results = [];
   const counts = [];
   for (let ms = 1; ms <= 5_000; ms++) {
-    answers.push(ask('a'));
+    results.push(ask('a'));
     await Promise.resolve();
     wait(1);
     if (ms === 100 || ms === 5_000) counts.push(entries.length);
   }
   expect(counts).toEqual([20, 237]);
   wait(100);
-  answers.push(ask('a'));
+  results.push(ask('a'));
   await Promise.resolve();
   for (const { commit } of entries) commit();
-  expect(await Promise.all(answers)).toHaveLength(5_001);
+  expect(await Promise.all(results)).toHaveLength(5_001);
 });
 
 test('an entry has at most its size, and more than may wait is refused', async () => {
   const { entries, ask, wait } = open({ commandBytesMax: 2_000, waitingBytesMax: 5_000 });
-  const answers = Promise.allSettled(Array.from({ length: 6 }, (_, index) => ask(`${index}`, 'x'.repeat(900))));
+  const results = Promise.allSettled(Array.from({ length: 6 }, (_, index) => ask(`${index}`, 'x'.repeat(900))));
   await Promise.resolve();
   for (let at = 0; at < 3; at++) {
     await expect.poll(() => entries[at]?.command.length).toBeLessThanOrEqual(2_000);
@@ -122,7 +122,7 @@ test('an entry has at most its size, and more than may wait is refused', async (
     await new Promise(setImmediate);
     wait(20); // the last entry is smaller than the one before, and waits for more
   }
-  expect((await answers).map((answer) => answer.status === 'rejected' && answer.reason.code)).toEqual([
+  expect((await results).map((result) => result.status === 'rejected' && result.reason.code)).toEqual([
     false,
     false,
     false,
@@ -138,21 +138,21 @@ test('an entry has no more commands than a server carries out quickly, and few t
     [true, 16],
   ] as const) {
     const { entries, ask } = open();
-    const answers = Promise.all(Array.from({ length: 3 * most }, (_, index) => ask(`${index}`, '', prevKv)));
+    const results = Promise.all(Array.from({ length: 3 * most }, (_, index) => ask(`${index}`, '', prevKv)));
     for (let at = 0; at < 3; at++) {
       await expect.poll(() => commandsOfBatch(entries[at]?.command ?? new Uint8Array(0))?.length).toBe(most);
       entries[at]?.commit();
     }
-    expect(await answers).toHaveLength(3 * most);
+    expect(await results).toHaveLength(3 * most);
   }
 });
 
 test('a batch that is in the log twice takes effect once', () => {
   const machine = new KvMachine();
   const batch = encodeBatch([encodeCommand(put('a', '1')), encodeCommand(put('b', '2'))], new Uint8Array(16).fill(7));
-  const answer = machine.apply(batch);
+  const result = machine.apply(batch);
   const state = snapshotBytes(machine);
-  expect(machine.apply(batch)).toEqual(answer);
+  expect(machine.apply(batch)).toEqual(result);
   expect(snapshotBytes(machine)).toEqual(state);
 });
 
@@ -175,11 +175,11 @@ test('a put of a batch does what it does alone', () => {
     putsOf(['x', 'y', 'z']),
   ];
   const commands = requests.map((request) => encodeCommand(request));
-  const answers = commands.map((command) => Buffer.from(alone.apply(command)));
-  const answer = together.apply(encodeBatch(commands, new Uint8Array(0)));
-  expect(answersOfBatch(answer)).toEqual(answers);
+  const results = commands.map((command) => Buffer.from(alone.apply(command)));
+  const result = together.apply(encodeBatch(commands, new Uint8Array(0)));
+  expect(decodeBatchResults(result)).toEqual(results);
   expect(snapshotBytes(together)).toEqual(snapshotBytes(alone));
-  expect(answers.filter((one) => one.includes('KV_FULL')).length).toBeGreaterThan(0);
+  expect(results.filter((one) => one.includes('KV_FULL')).length).toBeGreaterThan(0);
 });
 
 /** A transaction with a put of each key. */
@@ -190,7 +190,7 @@ function putsOf(keys: readonly string[]) {
   );
 }
 
-test('batches and their answers are as the schema has them', () => {
+test('batches and their responses are as the schema has them', () => {
   for (const count of [0, 1, 3, 200]) {
     const requests = Array.from({ length: count }, (_, index) => put(`key ${index}`, 'x'.repeat(index)));
     const requestId = new Uint8Array(16).fill(1);
@@ -213,8 +213,8 @@ test('batches and their answers are as the schema has them', () => {
   }
 });
 
-test('a transaction of plain puts has the same answer and the same errors as any other one', async () => {
-  const answer = async (keys: readonly string[], compare: { readonly key: Uint8Array<ArrayBuffer> }[]) => {
+test('a transaction of plain puts has the same response and the same errors as any other one', async () => {
+  const respond = async (keys: readonly string[], compare: { readonly key: Uint8Array<ArrayBuffer> }[]) => {
     const { service } = localService();
     const calls = kvCalls({ service, cluster: aloneInCluster, tokens: undefined as never, scheme: 'http' });
     const success = keys.map((key) => ({
@@ -232,8 +232,8 @@ test('a transaction of plain puts has the same answer and the same errors as any
   const many = Array.from({ length: 200 }, String);
   const found = [];
   for (const keys of [['a'], ['b', 'a', 'c'], ['a', 'b', 'a'], ['a', ''], many]) {
-    found.push(await answer(keys, []));
-    expect(found.at(-1)).toBe(await answer(keys, [isNew]));
+    found.push(await respond(keys, []));
+    expect(found.at(-1)).toBe(await respond(keys, [isNew]));
   }
   expect(found.map((one) => one.startsWith('2 '))).toEqual([true, true, false, false, false]);
 });

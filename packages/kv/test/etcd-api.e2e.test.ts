@@ -123,7 +123,7 @@ test.each([
   });
 });
 
-test('a call that is not served answers UNIMPLEMENTED', async () => {
+test('a call that is not served responds with UNIMPLEMENTED', async () => {
   const client = await open();
   const call = ask(client, '/etcdserverpb.Cluster/MemberAdd', [CompactionRequestSchema, {}]);
   await expect(call).rejects.toMatchObject({ code: status.UNIMPLEMENTED });
@@ -320,10 +320,10 @@ test('clients without gRPC send JSON to the same port', async () => {
   expect(await post(port, '/v3/nothing', {})).toMatchObject([404, { code: 5 }]);
 });
 
-test('every JSON answer has its header, and a new store has a size', async () => {
+test('every JSON response has its header, and a new store has a size', async () => {
   const { port } = await start();
-  const [, answer] = await post(port, '/v3/maintenance/status', {});
-  expect(answer).toMatchObject({ header: { member_id: answer['leader'] }, dbSize: '4096', dbSizeInUse: '4096' });
+  const [, result] = await post(port, '/v3/maintenance/status', {});
+  expect(result).toMatchObject({ header: { member_id: result['leader'] }, dbSize: '4096', dbSizeInUse: '4096' });
   const [, ended] = await post(port, '/v3/lease/timetolive', { ID: 5 });
   expect(ended).toMatchObject({ header: { revision: '1' }, TTL: '-1' });
 });
@@ -408,7 +408,7 @@ test('a web page cannot write, and a client without the token neither', async ()
   expect((await post(port, '/v3/kv/put', body, { authorization: 'Bearer other' }))[0]).not.toBe(200);
 });
 
-test('a lock whose request was cancelled before its answer is free', async () => {
+test('a lock whose request was cancelled before its response is free', async () => {
   const { client, service } = await start();
   const reach = service.reach.bind(service);
   let arrived = (): void => {};

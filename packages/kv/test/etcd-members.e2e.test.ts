@@ -1,4 +1,4 @@
-// A server that answers as etcd 3.6.0 does to a user without the role root.
+// A server that responds as etcd 3.6.0 does to a user without the role root.
 import { create, encodeShape, message, nested } from '@grp/core/wire';
 import { Server, ServerCredentials, status, type sendUnaryData } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
@@ -17,12 +17,12 @@ test('a user who may not read the status of etcd gets the members, without their
   ]);
   const server = new Server();
   onTestFinished(() => server.forceShutdown());
-  const answer = (method: string, ...given: Parameters<sendUnaryData<Buffer>>): void => {
+  const respond = (method: string, ...given: Parameters<sendUnaryData<Buffer>>): void => {
     const handler = (_: unknown, done: sendUnaryData<Buffer>): void => done(...given);
     server.register(`/etcdserverpb.${method}`, handler, same, same, 'unary');
   };
-  answer('Cluster/MemberList', null, list);
-  answer('Maintenance/Status', { code: status.PERMISSION_DENIED, details: 'etcdserver: permission denied' });
+  respond('Cluster/MemberList', null, list);
+  respond('Maintenance/Status', { code: status.PERMISSION_DENIED, details: 'etcdserver: permission denied' });
   const port = await new Promise<number>((resolve) =>
     server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (_, bound) => resolve(bound)),
   );

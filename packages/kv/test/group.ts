@@ -1,4 +1,4 @@
-// A replicated log as its port promises it, and no better: answers get lost after a command was taken, copies lag behind, leaders
+// A replicated log as its port promises it, and no better: responses get lost after a command was taken, copies lag behind, leaders
 // change, hosts are cut off, paused and restarted. Raft itself is proven elsewhere.
 import { below, chance, GrpError, type Millis, type Random } from '@grp/core';
 import { createWorld, type Host, type World } from '@grp/sim';
@@ -38,7 +38,7 @@ export class Group {
   readonly #random: Random;
   readonly #options: GroupOptions;
   #leader = 'a';
-  /** How likely a proposal or its answer gets lost. */
+  /** How likely a proposal or its response gets lost. */
   loss = 0;
 
   constructor(options: GroupOptions) {
@@ -79,7 +79,7 @@ export class Group {
   #start(host: Host): Process {
     const { config = {}, onStart } = this.#options;
     const machine = new KvMachine(config);
-    const waiting: { readonly index: number; readonly done: (answer: Uint8Array) => void }[] = [];
+    const waiting: { readonly index: number; readonly done: (result: Uint8Array) => void }[] = [];
     const log = this.#port(host, waiting);
     const service = new KvService({ machine, log, clock: host.clock, random: host.random });
     const process: Process = { kv: new Kv(service, { clock: host.clock }), service, machine, host, applied: 0 };
@@ -106,13 +106,13 @@ export class Group {
     return this.world.state(name) === 'running';
   }
 
-  #follow(process: Process, waiting: { readonly index: number; readonly done: (answer: Uint8Array) => void }[]): void {
+  #follow(process: Process, waiting: { readonly index: number; readonly done: (result: Uint8Array) => void }[]): void {
     const { host, machine } = process;
     const step = (): void => {
       while (!this.#cut.has(host.name) && process.applied < this.#log.length) {
-        const answer = machine.apply(this.#log[process.applied] as Uint8Array);
+        const result = machine.apply(this.#log[process.applied] as Uint8Array);
         process.applied++;
-        for (const one of waiting.filter(({ index }) => index === process.applied)) one.done(answer);
+        for (const one of waiting.filter(({ index }) => index === process.applied)) one.done(result);
       }
       for (let at = waiting.length - 1; at >= 0; at--)
         if ((waiting[at]?.index ?? 0) <= process.applied) waiting.splice(at, 1)[0]?.done(new Uint8Array());
@@ -121,12 +121,12 @@ export class Group {
     step();
   }
 
-  #port(host: Host, waiting: { readonly index: number; readonly done: (answer: Uint8Array) => void }[]): ReplicatedLog {
+  #port(host: Host, waiting: { readonly index: number; readonly done: (result: Uint8Array) => void }[]): ReplicatedLog {
     const { mistakes = {} } = this.#options;
     const isLeading = (): boolean => this.#leader === host.name;
     const later = (ms: Millis, act: () => void): void => void host.clock.wakeAt(host.clock.now() + ms, act);
     const fail = (reject: (cause: unknown) => void): void => later(troubleMs, () => reject(unreachable()));
-    const waitFor = (index: number, resolve: (answer: Uint8Array) => void): void =>
+    const waitFor = (index: number, resolve: (result: Uint8Array) => void): void =>
       void waiting.push({ index, done: resolve });
     return {
       propose: (command) =>

@@ -1,4 +1,4 @@
-// The client of nodes, on servers that refuse, fall silent and cut their answers.
+// The client of nodes, on servers that refuse, fall silent and cut their responses.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -35,9 +35,9 @@ test('a client asks the next server, and a request that reaches two takes effect
       if (server === 'dead:1') throw new Error('connection refused');
       const json = JSON.parse(JSON.stringify(body)) as Parameters<typeof watchLines>[1];
       if (path === '/v1/kv/watch') return watchLines(service, json, { clock, signal });
-      const answer = await answerKvRequest(service, { name: path.slice('/v1/kv/'.length), body: json }, { signal });
+      const result = await answerKvRequest(service, { name: path.slice('/v1/kv/'.length), body: json }, { signal });
       if (server === 'lossy:1') throw new Error('connection reset');
-      return one(JSON.stringify(answer));
+      return one(JSON.stringify(result));
     },
     get: async () => one('{}'),
   };
@@ -101,23 +101,23 @@ test('requests share connections, and what a server refuses keeps its code and i
   expect([...tokens]).toEqual(['Bearer secret']);
 });
 
-test('writes that come together are one request, which takes effect once, also if its answer is lost', async () => {
+test('writes that come together are one request, which takes effect once, also if its response is lost', async () => {
   const { service, machine } = oneServer();
   let asked = 0;
   const transport: KvTransport = {
     async post(_server, path, body, { signal }) {
       const json = JSON.parse(JSON.stringify(body)) as Parameters<typeof watchLines>[1];
-      const answer = await answerKvRequest(service, { name: path.slice('/v1/kv/'.length), body: json }, { signal });
+      const result = await answerKvRequest(service, { name: path.slice('/v1/kv/'.length), body: json }, { signal });
       if (++asked % 2 === 1) throw new Error('connection reset');
-      return one(JSON.stringify(answer));
+      return one(JSON.stringify(result));
     },
     get: async () => one('{}'),
   };
   await using kv = connectKv({ servers: ['one:1', 'two:1'], transport });
   const puts = Array.from({ length: 64 }, (_, at) => kv.put(at === 5 ? '' : `${at}`, 'x'));
-  const answers = await Promise.allSettled([...puts, kv.txn({ if: [{ key: '7', exists: true }], do: [{ get: '7' }] })]);
-  expect(answers[5]).toMatchObject({ reason: { code: 'KV_KEY_INVALID' } });
-  expect(answers.filter(({ status }) => status === 'fulfilled')).toHaveLength(64);
+  const results = await Promise.allSettled([...puts, kv.txn({ if: [{ key: '7', exists: true }], do: [{ get: '7' }] })]);
+  expect(results[5]).toMatchObject({ reason: { code: 'KV_KEY_INVALID' } });
+  expect(results.filter(({ status }) => status === 'fulfilled')).toHaveLength(64);
   expect(machine.state.store.revision).toBe(64);
   expect(asked).toBeLessThanOrEqual(4);
 });

@@ -198,7 +198,7 @@ test.each([
   expect(() => apply(machine, request as ReturnType<typeof put>)).toThrow(code(refusal));
 });
 
-test('a request that is sent again changes nothing and gets the same answer', () => {
+test('a request that is sent again changes nothing and gets the same response', () => {
   const machine = new KvMachine({ requestsMax: 16 });
   const id = new Uint8Array(16).fill(1);
   const first = apply(machine, put('a', '1'), id);

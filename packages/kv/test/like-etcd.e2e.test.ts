@@ -1,4 +1,4 @@
-// The same requests to grp and to a real etcd: both must give the same answers and the same errors.
+// The same requests to grp and to a real etcd: both must give the same responses and the same errors.
 import { spawn, spawnSync } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -96,7 +96,7 @@ const watches = [
   ['a watch of all keys', { key: '\0', rangeEnd: '\0', startRevision: 6 }],
 ] as const;
 
-describe.skipIf(!hasEtcd)(`grp answers like etcd${why}`, () => {
+describe.skipIf(!hasEtcd)(`grp responds like etcd${why}`, () => {
   const ends: (() => unknown)[] = [];
   let clients: readonly Client[] = [];
 
@@ -154,7 +154,7 @@ describe.skipIf(!hasEtcd)(`grp answers like etcd${why}`, () => {
   }, 60_000);
 });
 
-/** The answer without the ids of the cluster, or the error. */
+/** The response without the ids of the cluster, or the error. */
 function ask(client: Client, path: string, request: Uint8Array, response: Shape<object>): Promise<unknown> {
   return new Promise((resolve) => {
     client.makeUnaryRequest(

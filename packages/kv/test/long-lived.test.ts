@@ -34,8 +34,8 @@ function connected() {
         if (net.silentCount-- > 0) await sleep(clock, 3_600_000, signal).then(() => signal.throwIfAborted());
         const name = path.slice('/v1/kv/'.length);
         if (name !== 'watch') {
-          const answer = await answerKvRequest(net.service, { name, body: body as JsonObject }, {});
-          return lines(JSON.stringify(answer), []);
+          const result = await answerKvRequest(net.service, { name, body: body as JsonObject }, {});
+          return lines(JSON.stringify(result), []);
         }
         const all = watchLines(net.service, body as JsonObject, {
           clock,
@@ -86,7 +86,7 @@ test('observe and a lock notice a new store, also if it has the same revisions',
   expect([(await next).value, lock.isHeld]).toMatchObject([[{ value: 'new', revision: 2 }], false]);
 });
 
-test('a client with one server sends a renewal and the start of a watch again if they get no answer', async () => {
+test('a client with one server sends a renewal and the start of a watch again if they get no response', async () => {
   const { clock, kv, net } = connected();
   const lease = await kv.lease({ ttlMs: 10_000 });
   net.silentCount = 1;
@@ -118,27 +118,27 @@ function newStream() {
 
 const Rest = message({ header: nested(1, ResponseHeader), events: list(11, Event) });
 
-function etcdWatches(answersProgress: boolean) {
+function etcdWatches(supportsProgress: boolean) {
   const clock = new ManualClock();
   const stream = newStream();
   const watches = new Watches(stream as unknown as Stream, {
     clock,
     revision: async () => 50,
-    answersProgress: async () => answersProgress,
+    supportsProgress: async () => supportsProgress,
   });
   const open = () => {
     const position = { reported: 1, seen: 1, presumed: 0 };
     const changes = watches.watch({ key: utf8('a'), rangeEnd: utf8('') }, position, new AbortController().signal);
     return { position, changes, first: changes.next() };
   };
-  const answer = (head: { watchId: bigint; created?: boolean }, revision = 50n, value?: Uint8Array): void => {
+  const respond = (head: { watchId: bigint; created?: boolean }, revision = 50n, value?: Uint8Array): void => {
     const events =
       value === undefined ? [] : [create(Event, { kv: create(KeyValue, { modRevision: revision, value }) })];
     const rest = encodeShape(Rest, { header: create(ResponseHeader, { revision }), events });
     stream.emit('data', Buffer.concat([encodeShape(WatchResponse, create(WatchResponse, head)), rest]));
   };
   const requests = () => stream.written.map((bytes) => decodeShape(WatchRequest, bytes)?.requestUnion.case);
-  return { clock, stream, open, answer, requests };
+  return { clock, stream, open, answer: respond, requests };
 }
 
 test('a watch of etcd whose reader is 8 MiB behind leaves the stream without a gap, and the others stay', async () => {
@@ -153,7 +153,7 @@ test('a watch of etcd whose reader is 8 MiB behind leaves the stream without a g
   expect([requests(), stream.isCancelled]).toEqual([['createRequest', 'createRequest', 'cancelRequest'], false]);
 });
 
-test('the answer to a request for progress counts only for watches that are older than the request', async () => {
+test('the response to a request for progress counts only for watches that are older than the request', async () => {
   const { clock, open, answer, requests } = etcdWatches(true);
   const old = open();
   answer({ watchId: 0n, created: true });
@@ -170,12 +170,12 @@ test('a server that cannot be trusted is not asked for progress, and one that cr
   answer({ watchId: 0n, created: true });
   await clock.advance(7_600);
   expect([position, requests()]).toMatchObject([{ reported: 1, presumed: 50 }, ['createRequest']]);
-  const unanswered = open();
+  const pending = open();
   await clock.advance(13_000);
-  expect([(await unanswered.first).done, stream.isCancelled]).toEqual([true, true]);
+  expect([(await pending.first).done, stream.isCancelled]).toEqual([true, true]);
 });
 
-test('renewals at etcd share a stream, none gets the answer to an earlier one, and silence ends them', async () => {
+test('renewals at etcd share a stream, none gets the response to an earlier one, and silence ends them', async () => {
   const clock = new ManualClock();
   const streams: ReturnType<typeof newStream>[] = [];
   const renewals = new Renewals(clock, () => streams[streams.push(newStream()) - 1] as unknown as Stream);

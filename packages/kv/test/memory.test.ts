@@ -2,7 +2,7 @@
 import type { Allowance } from '@grp/core/edge';
 import { expect, test } from 'vitest';
 import { carriedOf } from '../src/batcher.ts';
-import { answersOfBatch, encodeBatch, encodeCommand, type CommandRequest } from '../src/codec.ts';
+import { decodeBatchResults, encodeBatch, encodeCommand, type CommandRequest } from '../src/codec.ts';
 import { KvMachine } from '../src/index.ts';
 import { apply, del, grant, keepAlive, op, put, revoke, txn } from './support.ts';
 
@@ -20,9 +20,9 @@ function store(): KvMachine {
   return machine;
 }
 
-function codeOf(answer: Uint8Array): string {
+function codeOf(result: Uint8Array): string {
   try {
-    carriedOf(answer);
+    carriedOf(result);
     return 'done';
   } catch (error) {
     return (error as { code: string }).code;
@@ -52,12 +52,12 @@ test.each([
   );
 });
 
-test('deletions and renewals pass in a batch with refused puts, and a repetition gets the same answers', () => {
+test('deletions and renewals pass in a batch with refused puts, and a repetition gets the same responses', () => {
   const machine = store();
   const batch = batchOf(put('c', ''), del('a'), keepAlive(1n), put('b', 'tiny'), revoke(7n));
   const propose = (take: (bytes: number) => boolean) => {
     const { rest = batch, answer } = machine.sized.admit(batch, { ...none, take }) ?? {};
-    return answersOfBatch(answer?.(machine.apply(rest)) as Uint8Array)?.map(codeOf);
+    return decodeBatchResults(answer?.(machine.apply(rest)) as Uint8Array)?.map(codeOf);
   };
   const codes = ['KV_FULL', 'done', 'done', 'done', 'KV_LEASE_NOT_FOUND'];
   expect([propose(none.take), propose(() => true)]).toEqual([codes, codes]);
@@ -96,7 +96,7 @@ test('long values lie outside the heap, and the history gives way only to the li
   expect([machine.state.store.memory.history.memoryBytes, sized.tidying?.(410_000)]).toEqual([300_000, undefined]);
 });
 
-test('new limits count at once, also for the answers that are kept', () => {
+test('new limits count at once, also for the responses that are kept', () => {
   const machine = new KvMachine();
   const commands = Array.from({ length: 20 }, (_, at) => encodeCommand(put('a', ''), new Uint8Array(16).fill(at)));
   for (const command of commands) machine.apply(command);

@@ -53,18 +53,18 @@ test('a holder that stood still longer than its lease knows at once, and what it
   expect((await settled(group, b.txn({ if: [next.condition], do: steps }))).succeeded).toBe(true);
 });
 
-test('a holder counts the time of its lease from the request for it, also if the answer comes late', async () => {
+test('a holder counts the time of its lease from the request for it, also if the response comes late', async () => {
   const { group } = start(4);
   const { kv, service, host } = group.world.node('a');
   const execute = service.execute.bind(service);
   service.execute = async (request, options) => {
-    const answer = await execute(request, options);
+    const result = await execute(request, options);
     if (request.case === 'leaseKeepAlive') await sleep(host.clock, 3_000);
-    return answer;
+    return result;
   };
   const openedAt = group.world.now;
   const lock = await settled(group, kv.lock('job', { ttl: 10 }));
-  await group.world.run(6_500); // the first renewal began after 3.3 s, and its answer came after 6.3 s
+  await group.world.run(6_500); // the first renewal began after 3.3 s, and its response came after 6.3 s
   group.cut('a');
   await group.world.runUntil(() => !lock.isHeld, { withinMs: 60_000 });
   expect(group.world.now - openedAt).toBeLessThan(3_333 + 10_000);

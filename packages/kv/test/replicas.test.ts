@@ -1,4 +1,4 @@
-// Replicas compare answers and live keys, so a difference would take a healthy server out.
+// Replicas compare responses and live keys, so a difference would take a healthy server out.
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { encodeCommand } from '../src/codec.ts';
@@ -18,7 +18,7 @@ function compared({ state: { store, leases } }: KvMachine): unknown {
   return [store.revision, new Set(leases.all().map(({ id, ttl }) => [id, ttl])), keys];
 }
 
-test('answers and live keys do not depend on restores, or on snapshots that are being read', () => {
+test('responses and live keys do not depend on restores, or on snapshots that are being read', () => {
   const config = { historyBytesMax: 1_024 };
   fc.assert(
     fc.property(fc.array(fc.tuple(command, fc.nat(7)), { maxLength: 80, size: 'max' }), (steps) => {

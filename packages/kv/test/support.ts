@@ -1,6 +1,6 @@
 import { create } from '@grp/core/wire';
 import { utf8 } from '../src/bytes.ts';
-import { decodeAnswer, encodeCommand, errorOfRefusal, type CommandRequest } from '../src/codec.ts';
+import { decodeResult, encodeCommand, errorOfRefusal, type CommandRequest } from '../src/codec.ts';
 import {
   CompactionRequest,
   Compare,
@@ -59,7 +59,7 @@ export function apply<Request extends CommandRequest>(
   request: Request,
   requestId?: Uint8Array<ArrayBuffer>,
 ): { readonly revision: number; readonly value: Extract<Answer['answer'], { case: Request['case'] }>['value'] } {
-  const { revision, answer } = decodeAnswer(machine.apply(encodeCommand(request, requestId)));
+  const { revision, answer } = decodeResult(machine.apply(encodeCommand(request, requestId)));
   if (answer.case === 'refusal') throw errorOfRefusal(answer.value);
   return { revision: Number(revision), value: answer.value as never };
 }

@@ -30,7 +30,7 @@ function operate(method: Method, { seed, nodeCount, replicas }: { seed: number; 
       else if (chance(random, 0.15)) run.suspected.clear();
     }
   };
-  /** Returns in the moment of the answer that allows it. */
+  /** Returns in the moment of the response that allows it. */
   const untilAllowed = (node: string, intent: Intent, allows: (departure: Departure) => boolean): void => {
     let isAllowed = false;
     until(() => {

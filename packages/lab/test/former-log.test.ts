@@ -9,9 +9,9 @@ test('the deprecated log of a run proposes to its raft group', async () => {
   const { leader = '', lastIndex } = log;
   const follower = run.servers.find((name) => name !== leader) ?? '';
   const told: unknown[] = [];
-  log.propose(follower, Uint8Array.of(0), (answer) => told.push(answer));
+  log.propose(follower, Uint8Array.of(0), (response) => told.push(response));
   await run.world.run(100);
-  log.propose(leader, Uint8Array.of(0), (answer) => told.push(answer));
+  log.propose(leader, Uint8Array.of(0), (response) => told.push(response));
   await run.world.run(100);
   log.barrier(follower, (failure) => told.push(failure));
   await run.world.run(100);

@@ -17,7 +17,7 @@ interface Process {
   readonly kv: Kv;
 }
 
-const answerMs = 400;
+const responseMs = 400;
 
 class KvRun extends Run<Process, RaftEvent | LeaseEvent> implements LeaseTarget {
   readonly world: World<Process>;
@@ -104,7 +104,7 @@ class KvRun extends Run<Process, RaftEvent | LeaseEvent> implements LeaseTarget 
     const ask = <Value>(begin: (done: (ended: Ended | ReadEnded) => void) => void, valueOf: (ended: Ended) => Value) =>
       new Promise<Value>((resolve, reject) => {
         const refuse = (): void => reject(new GrpError({ code: 'TEST_FAILED', kind: 'unreachable', message: 'no' }));
-        host.clock.wakeAt(host.clock.now() + answerMs, refuse);
+        host.clock.wakeAt(host.clock.now() + responseMs, refuse);
         begin((ended) => (ended.type === 'done' ? resolve(valueOf(ended as Ended)) : refuse()));
       });
     const leading = (): RaftServer<KvMachine> => {
@@ -121,7 +121,7 @@ class KvRun extends Run<Process, RaftEvent | LeaseEvent> implements LeaseTarget 
         ),
       readBarrier: () =>
         ask(
-          (done) => raft.replica.read('read-index', (answer) => answer(undefined), done),
+          (done) => raft.replica.read('read-index', (respond) => respond(undefined), done),
           () => undefined,
         ),
       get leading() {

@@ -35,10 +35,10 @@ class Bench {
     });
   }
 
-  /** Tells all who they are, and their answers' types. */
+  /** Tells all who they are, and their responses' types. */
   async begin(): Promise<readonly string[]> {
-    const answers = names.map((name) => this.ask(name, { type: 'init', node_id: name, node_ids: names }));
-    return (await Promise.all(answers)).map(({ type }) => type);
+    const responses = names.map((name) => this.ask(name, { type: 'init', node_id: name, node_ids: names }));
+    return (await Promise.all(responses)).map(({ type }) => type);
   }
 
   /** Maelstrom ends a node by closing its stdin. */
@@ -82,11 +82,11 @@ test('lin-kv by three processes is linearizable, also while one is cut off', asy
   const history = new OperationHistory(() => performance.now());
   const one = async (process: string, node: string, f: 'read' | 'write', value?: number): Promise<string> => {
     const operation = history.begin({ process, f, key: 'k', ...(value !== undefined && { value }) });
-    const answer = await bench.ask(node, { type: f, key: 'k', value });
-    if (answer.type === 'error' && answer['code'] === 0) operation.info();
-    else if (answer.type === 'error' && answer['code'] !== 20) operation.fail();
-    else operation.ok(f === 'read' ? (answer['value'] ?? null) : undefined);
-    return answer.type;
+    const response = await bench.ask(node, { type: f, key: 'k', value });
+    if (response.type === 'error' && response['code'] === 0) operation.info();
+    else if (response.type === 'error' && response['code'] !== 20) operation.fail();
+    else operation.ok(f === 'read' ? (response['value'] ?? null) : undefined);
+    return response.type;
   };
   const turns = async (process: string, nodes: readonly string[], first: number): Promise<void> => {
     for (let turn = 0; turn < 25; turn++) {

@@ -3,7 +3,7 @@ import { OperationHistory, type Operation } from '@grp/sim';
 import { checkLinearizability, registerModel, type SequentialModel } from '@grp/sim/checkers';
 import { describe, expect, test } from 'vitest';
 import { MaelstromNode, maelstromWorkloads } from '../src/index.ts';
-import { MaelstromNetwork, type Answer } from './support/maelstrom-network.ts';
+import { MaelstromNetwork, type Reply } from './support/maelstrom-network.ts';
 
 const seconds = (count: number): number => count * 1_000;
 
@@ -19,8 +19,8 @@ function clients(
   for (let number = 1; number <= count; number++) next(`c${number}`);
 }
 
-/** An answer as Jepsen reads it: 0 and 13 leave it open, all other errors say that nothing was done. */
-function isOpen({ type, code }: Answer): boolean {
+/** A response as Jepsen reads it: 0 and 13 leave it open, all other errors say that nothing was done. */
+function isOpen({ type, code }: Reply): boolean {
   return type === 'error' && (code === 0 || code === 13);
 }
 
@@ -40,7 +40,7 @@ describe('the protocol', () => {
     return said[0] === undefined ? undefined : JSON.parse(said[0]).body;
   };
 
-  test('a node is told who it is, and answers by the request', () => {
+  test('a node is told who it is, and responds by the request', () => {
     expect(ask({ type: 'echo', msg_id: 1, echo: 1 })).toMatchObject({ type: 'error', code: 11, in_reply_to: 1 });
     expect(ask({ type: 'init', msg_id: 2, node_id: 'n1', node_ids: ['n2'] })).toMatchObject({ code: 12 });
     expect(ask({ type: 'init', msg_id: 3, node_id: 'n1', node_ids: ['n1'] })).toEqual({
@@ -60,7 +60,7 @@ describe('the protocol', () => {
     expect(node.droppedCount).toBe(6);
   });
 
-  test.each(maelstromWorkloads)('%s: requests and messages of any shape are answered or dropped', (workload) => {
+  test.each(maelstromWorkloads)('%s: requests and messages of any shape get a response or are dropped', (workload) => {
     const network = new MaelstromNetwork({ workload, seed: 3, nodeCount: 3 });
     const shapes = [
       undefined,
@@ -140,11 +140,12 @@ describe('lin-kv', () => {
             : [Math.max(1, number - below(network.random, 4)), ++number];
       const [from, to] = Array.isArray(value) ? value : [];
       const operation = history.begin({ process, f, key, value });
-      network.ask(pick(network.random, network.names) as string, { type: f, key, value, from, to }, (answer) => {
-        if (isOpen(answer)) operation.info();
-        else if (answer.type !== 'error') operation.ok(f === 'read' ? answer['value'] : f === 'cas' ? true : undefined);
-        else if (answer['code'] === 20 && f === 'read') operation.ok(null);
-        else if (f === 'cas' && [20, 22].includes(Number(answer['code']))) operation.ok(false);
+      network.ask(pick(network.random, network.names) as string, { type: f, key, value, from, to }, (response) => {
+        if (isOpen(response)) operation.info();
+        else if (response.type !== 'error')
+          operation.ok(f === 'read' ? response['value'] : f === 'cas' ? true : undefined);
+        else if (response['code'] === 20 && f === 'read') operation.ok(null);
+        else if (f === 'cas' && [20, 22].includes(Number(response['code']))) operation.ok(false);
         else operation.fail();
         done();
       });
@@ -153,7 +154,7 @@ describe('lin-kv', () => {
     network.run(until + seconds(10));
     const all = history.all();
     expect(checkLinearizability(all, registerModel)).toMatchObject({ violations: [], undecided: [] });
-    // One stale answer would have been noticed.
+    // One stale response would have been noticed.
     const early = all.slice(0, 60);
     const reads = early.filter(({ f, type, out }) => f === 'read' && type === 'ok' && out !== null);
     const last = reads.at(-1);
@@ -162,8 +163,8 @@ describe('lin-kv', () => {
     expect(checkLinearizability(forged, registerModel).violations).toHaveLength(1);
     expect(all.filter(({ type }) => type === 'ok').length).toBeGreaterThan(300);
     // A message can be lost even now.
-    const answers = [1, 2, 3].map((value) => network.askNow('n1', { type: 'write', key: 'last', value }).type);
-    expect(answers).toContain('write_ok');
+    const responses = [1, 2, 3].map((value) => network.askNow('n1', { type: 'write', key: 'last', value }).type);
+    expect(responses).toContain('write_ok');
     network.stop();
   });
 });
@@ -219,9 +220,9 @@ describe('txn-list-append', () => {
     const begin = (process: string, done: () => void): void => {
       const txn = steps(network, () => ++number);
       const operation = history.begin({ process, f: 'txn', key: 'all', value: txn });
-      network.ask(pick(network.random, network.names) as string, { type: 'txn', txn }, (answer) => {
-        if (answer.type === 'txn_ok') operation.ok(answer['txn']);
-        else if (isOpen(answer)) operation.info();
+      network.ask(pick(network.random, network.names) as string, { type: 'txn', txn }, (response) => {
+        if (response.type === 'txn_ok') operation.ok(response['txn']);
+        else if (isOpen(response)) operation.info();
         else operation.fail();
         done();
       });
@@ -277,11 +278,11 @@ describe('gossip', () => {
     clients(network, { count: 5, until, begin });
     network.run(seconds(20));
     for (const name of network.names) {
-      const { type, in_reply_to: _, ...answer } = network.askNow(name, { type: 'read' });
+      const { type, in_reply_to: _, ...response } = network.askNow(name, { type: 'read' });
       expect(type).toBe('read_ok');
-      // Maelstrom checks answers by a schema that allows nothing else.
-      expect(Object.keys(answer)).toEqual([workload === 'broadcast' ? 'messages' : 'value']);
-      const [all = []] = Object.values(answer) as (readonly number[])[];
+      // Maelstrom checks responses by a schema that allows nothing else.
+      expect(Object.keys(response)).toEqual([workload === 'broadcast' ? 'messages' : 'value']);
+      const [all = []] = Object.values(response) as (readonly number[])[];
       expect(all.toSorted((a, b) => a - b)).toEqual(said.map((index) => index + 1));
     }
     expect(said.length).toBeGreaterThan(1_000);

@@ -56,7 +56,7 @@ test.each([
   [3, 3, 1, ['new', 'old', 'old']],
   [5, 3, 3, ['new', 'old', 'new']],
   [5, 1, 5, ['new', 'new', 'new']],
-])('%i copies, %i confirm, %i answer: who reads what', async (founders, w, r, wanted) => {
+])('%i copies, %i confirm, %i respond: who reads what', async (founders, w, r, wanted) => {
   const copies = study('quorum');
   const { facts } = await copies.run('w2r2', 1, { ...copies.plan, founders, quorum: { w, r } });
   expect(facts.filter(({ what }) => what.includes('reads')).map(({ value }) => value)).toEqual(wanted);

@@ -8,11 +8,11 @@ bob.on('message', ({ from, message }) => {
   if (number !== count++) throw new Error('out of order');
   if (count === 1_000) bob.send(from, new TextEncoder().encode('all 1000, in order'));
 });
-const answer = new Promise<string>((resolve) => {
+const response = new Promise<string>((resolve) => {
   ann.on('message', ({ message }) => resolve(new TextDecoder().decode(message)));
 });
 ann.on('reset', ({ peer }) => console.log(`${peer} restarted: earlier messages to it may be lost`));
 
 for (let number = 0; number < 1_000; number++) ann.send(bob.self, new TextEncoder().encode(`${number}`));
-console.log(`bob has ${await answer}`);
+console.log(`bob has ${await response}`);
 await Promise.all([ann.close(), bob.close()]);

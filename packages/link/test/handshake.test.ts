@@ -92,7 +92,7 @@ describe('a restart', () => {
     const pair = new Pair();
     pair.say('a', 'one', 'two');
     pair.carry();
-    pair.carry(); // a has its answer, and its messages are on the wire
+    pair.carry(); // a has its response, and its messages are on the wire
     pair.restart('b');
     pair.settle();
     pair.pass(1_000);

@@ -71,7 +71,7 @@ describe('closing', () => {
     expect(log.filter((line) => !line.endsWith('reset'))).toHaveLength(100);
   });
 
-  test('is over in time when nobody answers', async () => {
+  test('is over in time when nobody responds', async () => {
     const w = world();
     w.network.partition(['a'], ['b']);
     w.node('a').links.send(to(w, 'b'), bytesOf('x'));

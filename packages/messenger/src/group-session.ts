@@ -436,8 +436,8 @@ function onHistory(group: GroupState, from: NodeId, body: Uint8Array): void {
   const { asking, order, self, shared } = group;
   const { historyMax: countMax, textBytesMax } = shared.config;
   if (asking === undefined || !asking.isAsked || asking.donors[0] !== from) return; // it was not requested
-  const answer = decodeHistory(body, { group: group.group, order, self, countMax, textBytesMax });
-  if (answer?.view === asking.view) endAsking(group, answer.messages);
+  const response = decodeHistory(body, { group: group.group, order, self, countMax, textBytesMax });
+  if (response?.view === asking.view) endAsking(group, response.messages);
 }
 
 function onHistoryAsk(group: GroupState, from: NodeId, body: Uint8Array): void {

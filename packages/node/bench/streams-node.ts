@@ -1,5 +1,5 @@
 // A node with default settings that tells its memory; forked by `streams.ts`.
-import { answerWith } from '@grp/testkit/bench/measuring';
+import { respondWith } from '@grp/testkit/bench/measuring';
 import { createNode } from '../src/node.ts';
 
 const [dataDir] = process.argv.slice(2);
@@ -12,7 +12,7 @@ const node = await createNode({
 });
 await node.start();
 await node.ready();
-answerWith({
+respondWith({
   status: () => node.status(),
   memory() {
     globalThis.gc?.();

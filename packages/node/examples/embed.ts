@@ -11,8 +11,8 @@ const bob = await createNode({ roles: ['swim'], name: 'bob', bind: '127.0.0.1:0'
 await bob.start();
 await bob.ready(); // a seed has responded
 
-const answer = await fetch(`${bob.http}/v1/swim/members`);
-const { members } = (await answer.json()) as { members: { name: string; status: string }[] };
+const response = await fetch(`${bob.http}/v1/swim/members`);
+const { members } = (await response.json()) as { members: { name: string; status: string }[] };
 console.log(members.map(({ name, status }) => `${name} is ${status}`).join(', '));
 
 await bob.close(); // tells ann that it leaves

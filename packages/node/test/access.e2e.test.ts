@@ -128,10 +128,10 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-async function operate<Answer>(path: string, body: object): Promise<Answer> {
+async function operate<Result>(path: string, body: object): Promise<Result> {
   const { status, text } = await ask(ports.http, `POST /v1/${path}`, { token: secrets.stays, body });
   expect({ status, text }).toMatchObject({ status: 200 });
-  return JSON.parse(text) as Answer;
+  return JSON.parse(text) as Result;
 }
 
 const sourceOf = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
@@ -155,7 +155,7 @@ test('each port, route and method has a row', () => {
   expect(sorted(json)).toEqual(sorted(Object.keys(table.etcdRoutes)));
 });
 
-/** Whether a port keeps a connection until the client has done its part, or answers. */
+/** Whether a port keeps a connection until the client has done its part, or responds. */
 async function lets(port: number, tls: ConnectionOptions | undefined): Promise<boolean> {
   const socket = tls === undefined ? connect(port, '127.0.0.1') : connectTls({ port, host: 'localhost', ...tls });
   const outcome = new Promise<boolean>((resolve) => {

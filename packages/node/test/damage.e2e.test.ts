@@ -46,8 +46,8 @@ test('a check of a single file server counts all corrupt files, and names the fi
   const node = cluster.nodes[0] as Node;
   const body = Buffer.alloc(100_000, 'rotten');
   for (let item = 0; item < 21; item++) {
-    const answer = await fetch(`${node.http}/v1/dfs/files/rotten${item}?replicas=1`, { method: 'PUT', body });
-    expect(await answer.json()).toMatchObject({ bytes: body.length });
+    const response = await fetch(`${node.http}/v1/dfs/files/rotten${item}?replicas=1`, { method: 'PUT', body });
+    expect(await response.json()).toMatchObject({ bytes: body.length });
   }
 
   for (const file of await readdir(join(cluster.folder, 'dfs'), { recursive: true, withFileTypes: true })) {

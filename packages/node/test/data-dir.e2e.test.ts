@@ -69,8 +69,8 @@ async function holdElsewhere(folder: string, wrapper: readonly string[]): Promis
   const [command, ...args] = [...wrapper, ...node] as [string, ...string[]];
   const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   onTestFinished(() => void child.kill('SIGKILL'));
-  const [answer] = (await once(child.stdout, 'data')) as [Buffer];
-  if (answer.toString().trim() !== 'held') throw new Error(answer.toString());
+  const [response] = (await once(child.stdout, 'data')) as [Buffer];
+  if (response.toString().trim() !== 'held') throw new Error(response.toString());
   return child;
 }
 

@@ -83,7 +83,7 @@ test.runIf(isLong)(
   },
 );
 
-test('a node with seeds waits for the group, even if a seed without the role has answered', async () => {
+test('a node with seeds waits for the group, even if a seed without the role has responded', async () => {
   const [first = '', second = '', third = ''] = await basePorts();
   const ann = await open('ann', first, { roles: ['swim'] });
   const bob = await open('bob', second, { join: [first], config: { joinTimeoutMs: 100 } });

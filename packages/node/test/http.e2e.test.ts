@@ -75,7 +75,7 @@ test.each([
     `GET /livez HTTP/1.1\r\nHost: localhost\r\nX: ${'x'.repeat(70_000)}`,
     /^HTTP\/1\.1 431 .*NODE_REQUEST_INVALID/s,
   ],
-])('%s gets one answer in our form and the end of the connection', async (_, bytes, expected) => {
+])('%s gets one response in our form and the end of the connection', async (_, bytes, expected) => {
   const node = await openBareNode();
   const socket = connect(Number(new URL(node.http).port), '127.0.0.1');
   socket.write(bytes);
@@ -218,8 +218,8 @@ function askTls(
   client: { cert?: string; key?: string } = {},
 ) {
   return new Promise<{ status: number; text: string }>((resolve, reject) => {
-    const asked = request(node.http + path, { headers, ca: testCertificate, agent: false, ...client }, (answer) => {
-      readAll(answer).then((text) => resolve({ status: answer.statusCode ?? 0, text }), reject);
+    const asked = request(node.http + path, { headers, ca: testCertificate, agent: false, ...client }, (response) => {
+      readAll(response).then((text) => resolve({ status: response.statusCode ?? 0, text }), reject);
     });
     asked.on('error', reject);
     asked.end();

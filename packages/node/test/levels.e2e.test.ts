@@ -3,7 +3,7 @@ import { cpSync, globSync } from 'node:fs';
 import { join } from 'node:path';
 import { ChatClient } from '@grp/chat';
 import { silentLogger, systemClock, systemRandom } from '@grp/core';
-import { encodeAnswer } from '@grp/host/raft';
+import { encodeJson } from '@grp/host/raft';
 import { createRaft, MapStateMachine, RaftNetwork } from '@grp/raft';
 import { newestLevel, openLog } from '@grp/storage';
 import { levelMark, nodeDisk } from '@grp/storage/node';
@@ -17,12 +17,12 @@ import { post } from './support/http-client.ts';
 import { isReady, raftStatusOf, startNode, untilReady } from './support/raft-nodes.ts';
 import { seedOf } from './support/real-nodes.ts';
 
-/** A server of the chat with an empty log. It answers requests with these fields, as an earlier release does. */
+/** A server of the chat with an empty log. It responds to requests with these fields, as an earlier release does. */
 async function earlierServer(id: string, folder: string, fields: object) {
   const [clock, disk, sockets] = [systemClock(), nodeDisk(folder), await openNetwork({ bind: '127.0.0.1:0' })];
   const network = new RaftNetwork({ streams: sockets.streams, clock, logger: silentLogger });
   const facts = { node: id, id, peer: sockets.self, client: null, http: null, wantsIn: false, hasRemovedYou: false };
-  network.requests.answer = () => encodeAnswer({ ...facts, ...fields });
+  network.requests.answer = () => encodeJson({ ...facts, ...fields });
   const log = await openLog({ disk, clock });
   const raft = createRaft(
     { log, network, random: systemRandom() },

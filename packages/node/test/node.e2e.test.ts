@@ -46,7 +46,7 @@ test('a node whose HTTP port is taken closes the ports of its roles', async () =
   expect(servers.flatMap((server) => server.address() ?? [])).toEqual([]);
 });
 
-test('a node answers before it is started, and is ready only afterwards', async () => {
+test('a node responds before it is started, and is ready only afterwards', async () => {
   const node = await openNode({ name: 'ann' });
   expect((await get(node, '/readyz')).status).toBe(503);
   expect((await get(node, '/livez')).status).toBe(200);
@@ -86,8 +86,8 @@ test('a node whose seed is not there yet keeps trying, and joins once it is', as
 test('a node joins by hand over HTTP', async () => {
   const [ann, bob] = [await openNode({ name: 'ann' }), await openNode({ name: 'bob' })];
   await Promise.all([ann.start(), bob.start()]);
-  const answer = await post(bob, '/v1/swim/join', { seeds: [seedOf(ann)] });
-  expect(answer).toMatchObject({ status: 200, body: { schema: 'grp.swim.join/1', contacted: [seedOf(ann)] } });
+  const response = await post(bob, '/v1/swim/join', { seeds: [seedOf(ann)] });
+  expect(response).toMatchObject({ status: 200, body: { schema: 'grp.swim.join/1', contacted: [seedOf(ann)] } });
   await expect.poll(() => alive(ann), soon).toEqual(['ann', 'bob']);
 });
 
@@ -127,7 +127,7 @@ test('the later of two nodes with one name stops, and says why', async () => {
   expect(first.status()).toMatchObject({ state: 'running', ready: true });
 });
 
-test('stop over HTTP answers first; then ports and directory are free for the next life, which finds its peers again', async () => {
+test('stop over HTTP responds first; then ports and directory are free for the next life, which finds its peers again', async () => {
   const dataDir = await temporaryFolder();
   const options = { name: 'bob', bind: await freeAddress(), http: await freeAddress(), dataDir };
   const [ann, bob] = [await openNode({ name: 'ann' }), await openNode(options)];
@@ -214,8 +214,8 @@ test('events, queries and tags cross over; bandwidth is counted and reset', asyn
   });
   expect((await post(bob, '/v1/swim/event', { name: 'deploy', payload: 'v2' })).status).toBe(202);
   await expect.poll(() => heard, soon).toEqual(['v2']);
-  const answer = await post(bob, '/v1/swim/query', { name: 'load', names: ['ann'], timeoutMs: 500 });
-  expect(answer.body).toMatchObject({
+  const response = await post(bob, '/v1/swim/query', { name: 'load', names: ['ann'], timeoutMs: 500 });
+  expect(response.body).toMatchObject({
     acknowledgements: ['ann'],
     responses: [{ from: 'ann', payload: 'load is well' }],
   });

@@ -20,7 +20,7 @@ async function greetedNode(oldHandshake: 'refuse' | undefined) {
   await expect.poll(() => node.status().ready, { timeout: 50_000 }).toBe(true);
   const ports: Readonly<Record<string, number | undefined>> = node.status().ports;
   const sockets: Socket[] = [];
-  const isAnswered = (role: string): Promise<boolean> =>
+  const responds = (role: string): Promise<boolean> =>
     new Promise((resolve) => {
       const socket = connect(ports[role] as number, '127.0.0.1');
       sockets.push(socket);
@@ -30,13 +30,13 @@ async function greetedNode(oldHandshake: 'refuse' | undefined) {
       socket.on('error', () => {});
       socket.on('close', () => resolve(false));
     });
-  const answers = await Promise.all(['swim', 'gms', 'raft', 'dfs'].map(isAnswered));
+  const answers = await Promise.all(['swim', 'gms', 'raft', 'dfs'].map(responds));
   const metrics = await (await fetch(`${node.http}/metrics`)).text();
   for (const socket of sockets) socket.destroy();
   return { node, answers, metrics };
 }
 
-test('a node answers the old handshake on all ports, and counts such streams until they close', async () => {
+test('a node responds to the old handshake on all ports, and counts such streams until they close', async () => {
   const { node, answers, metrics } = await greetedNode(undefined);
   expect(answers).toEqual([true, true, true, true]);
   expect(metrics).toContain('grp_node_handshakes_total{handshake="old"} 4');
@@ -45,7 +45,7 @@ test('a node answers the old handshake on all ports, and counts such streams unt
     .toMatchObject({ oldHandshake: 'accept', old: 4, oldOpen: 0, oldRefused: 0 });
 });
 
-test('a node that refuses the old handshake answers it on no port', async () => {
+test('a node that refuses the old handshake responds to it on no port', async () => {
   const { node, answers, metrics } = await greetedNode('refuse');
   expect(answers).toEqual([false, false, false, false]);
   expect(metrics).toContain('grp_node_handshakes_total{handshake="old-refused"} 4');

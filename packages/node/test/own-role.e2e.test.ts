@@ -27,8 +27,8 @@ test('an own role has a replicated state, a route, a metric and a row in the con
 
   const send = async (node: Node, path: string, body: object) => {
     const headers = { 'content-type': 'application/json' };
-    const answer = await fetch(`${node.http}${path}`, { method: 'POST', headers, body: JSON.stringify(body) });
-    return { status: answer.status, body: await answer.json() };
+    const response = await fetch(`${node.http}${path}`, { method: 'POST', headers, body: JSON.stringify(body) });
+    return { status: response.status, body: await response.json() };
   };
   for (const [index, node] of nodes.entries())
     expect(await send(node, '/v1/counter/add', { by: 2 })).toEqual({ status: 200, body: { count: 2 * (index + 1) } });

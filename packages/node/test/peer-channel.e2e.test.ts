@@ -74,10 +74,10 @@ test.each(['swim', 'gms', 'raft'] as const)(
 
 test('a node of another cluster reads nothing, although name and key fit', async () => {
   const node = await started({ keyring: keyringOf(), label: 'staging' });
-  const answers = [];
+  const responses = [];
   for (const label of ['staging', 'other', ''])
-    answers.push(await (await asker(node, { keyring: keyringOf(), label })).ask(self));
-  expect(answers.map(({ reach }) => reach === 'ok')).toEqual([true, false, false]);
+    responses.push(await (await asker(node, { keyring: keyringOf(), label })).ask(self));
+  expect(responses.map(({ reach }) => reach === 'ok')).toEqual([true, false, false]);
 });
 
 test('another key or none reads nothing, and the key opens no other route', async () => {

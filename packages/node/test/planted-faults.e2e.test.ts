@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdtemp, open, readdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Answers, findingText, summarize, type ClusterOverview } from '@grp/console-server/api';
+import { LastResponses, findingText, summarize, type ClusterOverview } from '@grp/console-server/api';
 import { systemClock, systemRandom, type Clock } from '@grp/core';
 import { openJobs } from '@grp/jobs';
 import type { Kv } from '@grp/kv';
@@ -130,7 +130,7 @@ describe('three servers with files and jobs', () => {
       const version = node.name === 'b' ? '0.9.0' : '0.10.0';
       return { ...node, documents: { ...node.documents, 'job.ls': {}, 'node.status': { ...status, version } } };
     });
-    const { findings } = summarize(new Answers().take({ nodes: old }, Date.now()));
+    const { findings } = summarize(new LastResponses().take({ nodes: old }, Date.now()));
     expect(findings.map((one) => findingText(one, () => '03:04:07'))[0]).toBe(
       'b runs the old version 0.9.0 since 03:04:07: others run 0.10.0. Install 0.10.0 on b, and restart there:\n  start b',
     );

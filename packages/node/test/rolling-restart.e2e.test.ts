@@ -61,8 +61,8 @@ async function cluster(count: number) {
 }
 
 async function untilReady(node: Node): Promise<void> {
-  const answer = async () => (await fetch(`${node.http}/readyz?verbose`)).text();
-  await expect.poll(answer).toContain('"ready"');
+  const respond = async () => (await fetch(`${node.http}/readyz?verbose`)).text();
+  await expect.poll(respond).toContain('"ready"');
 }
 
 /** What a key holds. A busy machine may change the leader once more meanwhile: then it is asked again. */
@@ -106,10 +106,10 @@ class Writer {
 
   async #write(key: string): Promise<boolean> {
     for (const node of this.#servers.values()) {
-      const answer = await post(node, '/v1/raft/map', { type: 'put', key, value: `value of ${key}` }).catch(
+      const response = await post(node, '/v1/raft/map', { type: 'put', key, value: `value of ${key}` }).catch(
         () => undefined,
       );
-      if (answer?.status === 200) return true;
+      if (response?.status === 200) return true;
     }
     return false;
   }

@@ -55,15 +55,15 @@ interface Asking {
 }
 
 async function logIn(): Promise<{ readonly cookie: string; readonly attributes: string }> {
-  const answer = await ask('/api/session', { body: { name: 'ann', password } });
-  expect(await answer.json()).toEqual({
+  const response = await ask('/api/session', { body: { name: 'ann', password } });
+  expect(await response.json()).toEqual({
     name: 'Ann',
     files: true,
     roomFiles: true,
     others: [],
     proof: expect.stringMatching(/^[\w-]{43}$/),
   });
-  const [cookie = '', ...attributes] = (answer.headers.get('set-cookie') ?? '').split('; ');
+  const [cookie = '', ...attributes] = (response.headers.get('set-cookie') ?? '').split('; ');
   return { cookie, attributes: attributes.join('; ') };
 }
 
@@ -141,8 +141,8 @@ test('an invitation makes an account that is in the room, and the files of a roo
     from: 'Ann',
   });
   const register = async (name: string, link: string) => {
-    const answer = await ask('/api/account', { body: { name, password, invitation: link } });
-    return { status: answer.status, headers: { cookie: answer.headers.get('set-cookie')?.split(';', 1)[0] ?? '' } };
+    const response = await ask('/api/account', { body: { name, password, invitation: link } });
+    return { status: response.status, headers: { cookie: response.headers.get('set-cookie')?.split(';', 1)[0] ?? '' } };
   };
   expect(await register('Mallory', 'a'.repeat(43))).toMatchObject({ status: 404 });
   const bob = await register('Bob', invitation);
@@ -307,16 +307,16 @@ test('a new password needs the old one', async () => {
 test('whoever guesses has to wait, and the owner elsewhere does not', async () => {
   const wrong = { name: 'Ann', password: 'wrong' };
   for (let count = 0; count < 10; count++) expect((await ask('/api/session', { body: wrong })).status).toBe(403);
-  const answer = await ask('/api/session', { body: { name: 'Ann', password } });
-  expect(await answer.json()).toMatchObject({ error: { code: 'CHAT_TOO_MANY_GUESSES' } });
+  const response = await ask('/api/session', { body: { name: 'Ann', password } });
+  expect(await response.json()).toMatchObject({ error: { code: 'CHAT_TOO_MANY_GUESSES' } });
 });
 
 test('passwords do not cross a network in plain text', async () => {
   const options = { roles: ['swim'], bind: '127.0.0.1:0', console: '/nowhere' } as const;
   await expect(createNode({ ...options, web: '0.0.0.0:0' })).rejects.toMatchObject({ code: 'NODE_WEB_PLAIN' });
   const behind = await createNode({ ...options, web: '0.0.0.0:0', webBehindProxy: true });
-  const answer = await fetch(`${behind.status().web}/api/session`, { method: 'DELETE' });
-  expect(answer.headers.get('set-cookie')).toMatch(/; Secure$/);
+  const response = await fetch(`${behind.status().web}/api/session`, { method: 'DELETE' });
+  expect(response.headers.get('set-cookie')).toMatch(/; Secure$/);
   await behind.stop();
 });
 

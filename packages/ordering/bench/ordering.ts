@@ -50,12 +50,12 @@ async function runMember({ order, addresses, rank, bytes, outstanding }: Plan): 
   process.send?.({ type: 'ready' });
 }
 
-type Answers = Readonly<Record<'ready' | 'installed', object>> & { readonly figures: MemberFigures };
+type Responses = Readonly<Record<'ready' | 'installed', object>> & { readonly figures: MemberFigures };
 
 /** Multicasts that every member has delivered, in a second and in a second of CPU time of all. */
 async function measureGroup(plans: readonly Plan[], seconds: number): Promise<{ perSecond: number; perCpu: number }> {
-  const members = plans.map((plan) => new BenchProcess<Answers>(new URL(import.meta.url), plan));
-  await Promise.all(members.map((member) => member.answer('ready')));
+  const members = plans.map((plan) => new BenchProcess<Responses>(new URL(import.meta.url), plan));
+  await Promise.all(members.map((member) => member.response('ready')));
   await Promise.all(members.map((member) => member.ask('installed')));
   for (const member of members) member.tell('go');
   await pause(1_500); // the compiler and the windows of the links warm up

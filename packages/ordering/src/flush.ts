@@ -40,17 +40,17 @@ function othersOf({ members }: OrderingView): readonly Address[] {
 /** The members that have not responded yet. */
 export function waitingFor(state: MemberState): readonly NodeId[] {
   const { target } = state.flush;
-  return target === undefined ? [] : unanswered(state, target).map(({ id }) => id);
+  return target === undefined ? [] : silentMembers(state, target).map(({ id }) => id);
 }
 
-function unanswered(state: MemberState, target: OrderingView): readonly OrderingMember[] {
+function silentMembers(state: MemberState, target: OrderingView): readonly OrderingMember[] {
   const { cut, states, ready } = state.flush;
   const heard = cut === undefined ? states : ready;
   return target.members.filter((_, rank) => (leads(state, target) ? !heard.has(rank) : rank === 0));
 }
 
 function awaited(state: MemberState, target: OrderingView): readonly Address[] {
-  return unanswered(state, target).flatMap(({ id, address }) => (id === state.self.id ? [] : [address]));
+  return silentMembers(state, target).flatMap(({ id, address }) => (id === state.self.id ? [] : [address]));
 }
 
 /** The `flush` timer: repeats messages that have no response. */
@@ -93,24 +93,24 @@ export function onFlushMessage(state: MemberState, from: Address, message: Flush
   if (rank === undefined) return refuse(state, 'stranger');
   if (type === 'fetch') return onFetch(state, from, message);
   if (type === 'refill') return onRefill(state, target, rank, message);
-  if (type === 'able' || type === 'state' || type === 'ready') return onAnswer(state, target, rank, message);
+  if (type === 'able' || type === 'state' || type === 'ready') return onResponse(state, target, rank, message);
   if (rank !== 0) return refuse(state, 'not-coordinator');
   if (type === 'request') tellState(state, target);
   else if (type === 'prepare') onPrepare(state, target, message);
   else onInstall(state, target, message.position);
 }
 
-type Answer = MessageOf<'able' | 'state' | 'ready'>;
+type FlushResponse = MessageOf<'able' | 'state' | 'ready'>;
 
-function tellLeader(state: MemberState, answer: Answer): void {
+function tellLeader(state: MemberState, response: FlushResponse): void {
   const { target } = state.flush;
   if (target === undefined) return;
-  if (leads(state, target)) onAnswer(state, target, 0, answer);
+  if (leads(state, target)) onResponse(state, target, 0, response);
   else
     transmit(
       state,
       target.members.slice(0, 1).map(({ address }) => address),
-      answer,
+      response,
     );
 }
 
@@ -138,15 +138,15 @@ function tellState(state: MemberState, target: OrderingView): void {
 }
 
 /** The leader counts the responses. After the last state it sends the cut, and after the last `ready` all install the view. */
-function onAnswer(state: MemberState, target: OrderingView, rank: number, answer: Answer): void {
+function onResponse(state: MemberState, target: OrderingView, rank: number, response: FlushResponse): void {
   const { able, states, ready, cut } = state.flush;
   const { members, number: view } = target;
-  if (!leads(state, target)) return answer.type === 'able' ? undefined : refuse(state, 'not-coordinator');
-  if (answer.type === 'able') able.add(rank);
-  else if (answer.type === 'state') {
-    if (!isWellFormed(state, answer)) return refuse(state, 'state');
+  if (!leads(state, target)) return response.type === 'able' ? undefined : refuse(state, 'not-coordinator');
+  if (response.type === 'able') able.add(rank);
+  else if (response.type === 'state') {
+    if (!isWellFormed(state, response)) return refuse(state, 'state');
     if (cut !== undefined) return;
-    states.set(rank, answer);
+    states.set(rank, response);
     if (states.size < members.length) return;
     // By rank, and not by arrival: the same states give the same cut.
     const given = [...states].map(([of, told]) => ({ rank: of, state: told })).toSorted((a, b) => a.rank - b.rank);
@@ -158,7 +158,7 @@ function onAnswer(state: MemberState, target: OrderingView, rank: number, answer
     onPrepare(state, target, prepare);
   } else {
     if (cut === undefined) return refuse(state, 'ready-early');
-    ready.set(rank, answer.position);
+    ready.set(rank, response.position);
     if (ready.size < members.length || state.flush.isInstalled) return;
     state.flush.isInstalled = true;
     const position = Math.max(...ready.values());

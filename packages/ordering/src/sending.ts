@@ -176,8 +176,8 @@ export function onMarks(state: MemberState, epoch: Epoch, receiver: Receiver, ma
  * request.
  */
 export function onAsk(state: MemberState, epoch: Epoch, receiver: Receiver): void {
-  if (state.now - receiver.answeredAt < state.config.gapMs) return;
-  receiver.answeredAt = state.now;
+  if (state.now - receiver.respondedAt < state.config.gapMs) return;
+  receiver.respondedAt = state.now;
   resend(state, epoch, receiver);
 }
 

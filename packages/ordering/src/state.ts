@@ -190,7 +190,7 @@ export class Receiver {
   progressAt: Millis = 0;
   /** Resends since then. */
   attempts = 0;
-  answeredAt: Millis = -Infinity;
+  respondedAt: Millis = -Infinity;
 
   constructor(address: Address, rank: number) {
     this.address = address;

@@ -45,7 +45,7 @@ test('a view with a member that knows no sequencer agrees on the order as before
   expect(group.delivered).toMatchObject({ a: ['one', 'two'], c: ['one', 'two'] });
 });
 
-test('a member whose first answer to a view change was lost says again that it knows a sequencer', () => {
+test('a member whose first response to a view change was lost says again that it knows a sequencer', () => {
   const group = new Hand('total', 'ab', {}, 'ab');
   group.view(1, 'ab');
   group.lose();

@@ -45,7 +45,7 @@ const schema = {
 /** `POST /v1/raft/map`: changes on the leader, and linearizable reads on any server. */
 function mapRoutes(app: Router, group: HostedGroup, map: MapStateMachine, recorder?: Recorder): void {
   app.post<{ Body: MapBody }>('/v1/raft/map', { schema }, ({ body, id }) => {
-    const run = () => answer(body, group, map);
+    const run = () => respond(body, group, map);
     if (recorder === undefined) return run();
     // Each request counts as a separate client, because it is unknown which requests come from the same one.
     const request = { process: id, ...operationOf(body), key: body.key };
@@ -53,7 +53,7 @@ function mapRoutes(app: Router, group: HostedGroup, map: MapStateMachine, record
   });
 }
 
-async function answer(body: MapBody, group: HostedGroup, map: MapStateMachine) {
+async function respond(body: MapBody, group: HostedGroup, map: MapStateMachine) {
   const { type, key } = body;
   if (type === 'get') {
     const value = await group.server.read(() => map.get(key));

@@ -47,6 +47,6 @@ servers.get(first)?.stop();
 servers.delete(first);
 
 const read = await ask({ type: 'get', key: 'colour' });
-const answer = read.type === 'done' ? decodeMapAnswer(read.answer).value : read.type;
-console.log(`${(await leader()).status().id} leads now, and the colour is ${String(answer)}`);
+const response = read.type === 'done' ? decodeMapAnswer(read.answer).value : read.type;
+console.log(`${(await leader()).status().id} leads now, and the colour is ${String(response)}`);
 for (const server of servers.values()) server.stop();

@@ -12,7 +12,7 @@ export interface WaitOptions {
 }
 
 /** The default of `timeoutMs`. */
-export const answerTimeoutMs: Millis = 5_000;
+export const responseTimeoutMs: Millis = 5_000;
 /** Longest command. Longer ones would delay heartbeats. */
 export const commandBytesMax = 1_000_000;
 /** Longest query or response between a client and a server: a frame without its head. */

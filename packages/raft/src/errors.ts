@@ -282,7 +282,7 @@ export const raftError = defineErrors({
 const notKeptCode = 'ANSWER_NOT_KEPT';
 
 /** Stands for the outcome of a command that a state on disk has skipped. Older clients show its message. */
-export function answerNotKept(): Error {
+export function resultNotKept(): Error {
   return Object.assign(new Error('the server no longer has it, and apply may have refused the command'), {
     code: notKeptCode,
   });
@@ -303,7 +303,7 @@ export function answerLost(cause: unknown): GrpError {
 }
 
 /** The error for a read without a response. Released programs know it by this code. */
-export function readUnanswered(): GrpError {
+export function readTimedOut(): GrpError {
   return new GrpError({
     code: 'RAFT_OUTCOME_UNKNOWN',
     kind: 'unreachable',

@@ -54,7 +54,7 @@ test('a state above the budget can shrink and change its servers, and grows agai
   expect(await group.propose(note)).toBe(5);
 });
 
-test('a repeated command that has filled the state gets its answer, also while it is not committed', async () => {
+test('a repeated command that has filled the state gets its response, also while it is not committed', async () => {
   const { group, leader } = await open();
   for (let count = 0; count < 4; count++) await group.propose(note);
   const session = { id: (await group.outcome(leader.openSession())) as number, sequence: 1, acknowledged: 1 };

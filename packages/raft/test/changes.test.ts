@@ -46,6 +46,6 @@ test('after a transfer, the new leader is told to stay, because it may have won 
 
 test('a transfer has failed if the same server leads again', async () => {
   const raft = { status: () => ({ role: 'leader', id: 'a', leader: 'a' }), transfer: async () => true };
-  const answer = await transferHere({ raft } as unknown as ChangingServer, undefined);
-  expect(JSON.stringify(answer)).toContain('RAFT_TRANSFER_FAILED');
+  const response = await transferHere({ raft } as unknown as ChangingServer, undefined);
+  expect(JSON.stringify(response)).toContain('RAFT_TRANSFER_FAILED');
 });

@@ -7,7 +7,7 @@ import { raftError } from '../src/errors.ts';
 import type { Command } from '../src/protocol/types.ts';
 
 const patience = { deadline: Infinity };
-const answer = new Uint8Array(1);
+const result = new Uint8Array(1);
 
 /** The servers close the first session before its second command. */
 function forgetful(isUncertain: boolean) {
@@ -21,7 +21,7 @@ function forgetful(isUncertain: boolean) {
       sent.push(`${id}.${sequence} (${acknowledged})`);
       if (id === 1 && sequence > 1)
         throw raftError('RAFT_SESSION_REFUSED', { context: { reason: 'session-expired', isUncertain } });
-      return answer;
+      return result;
     },
   });
   return { sent, session };
@@ -29,21 +29,21 @@ function forgetful(isUncertain: boolean) {
 
 test('a command that was never sent before is sent in a new session when the servers closed the old one', async () => {
   const { sent, session } = forgetful(false);
-  for (let count = 0; count < 3; count++) expect(await session.propose(answer, patience)).toBe(answer);
+  for (let count = 0; count < 3; count++) expect(await session.propose(result, patience)).toBe(result);
   expect(sent).toEqual(['1.1 (1)', '1.2 (2)', '2.1 (1)', '2.2 (2)']);
 });
 
 test('a command that may have been carried out in a closed session is not sent again', async () => {
   const { sent, session } = forgetful(true);
-  await session.propose(answer, patience);
-  const failed = await session.propose(answer, patience).catch((cause: unknown) => cause);
+  await session.propose(result, patience);
+  const failed = await session.propose(result, patience).catch((cause: unknown) => cause);
   expect(failed).toBeInstanceOf(GrpError);
   expect(failed).toMatchObject({ code: 'RAFT_OUTCOME_UNKNOWN' });
-  await session.propose(answer, patience);
+  await session.propose(result, patience);
   expect(sent).toEqual(['1.1 (1)', '1.2 (2)', '2.1 (1)']);
 });
 
-test('a command that no server answers fails after its own time', async () => {
+test('a command that no server responds to fails after its own time', async () => {
   const world = createWorld({
     seed: 1,
     nodes: ['a'],
@@ -54,7 +54,7 @@ test('a command that no server answers fails after its own time', async () => {
   for (const options of [{ timeoutMs: 500 }, {}])
     world
       .node('a')
-      .propose(answer, { session: 'none', ...options })
+      .propose(result, { session: 'none', ...options })
       .catch(() => ended.push(world.now));
   await world.run(10_000);
   expect(ended.map((at) => Math.round(at / 100))).toEqual([5, 50]);

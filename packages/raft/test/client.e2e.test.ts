@@ -1,4 +1,4 @@
-// A client on real sockets: it finds the leader, follows it, and repeats in a session what was not answered.
+// A client on real sockets: it finds the leader, follows it, and repeats in a session what got no response.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -66,10 +66,10 @@ test('many commands at a time, and each once though the leader dies', async () =
   const client = new RaftClient({ streams, clock }, { servers: known, timeoutMs: 20_000 });
 
   const session = 'none';
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     Array.from({ length: 300 }, (_, at) => client.propose(put(`k${at}`, 'v'), { session })),
   );
-  expect(answers.every((answer) => decodeMapAnswer(answer).holds)).toBe(true);
+  expect(responses.every((response) => decodeMapAnswer(response).holds)).toBe(true);
 
   const id = await client.openSession();
   let sequence = 0;
@@ -77,8 +77,8 @@ test('many commands at a time, and each once though the leader dies', async () =
     sequence++;
     const expected = sequence === 1 ? undefined : String(sequence - 1);
     const command = encodeMapCommand({ type: 'compare-and-set', key: 'count', expected, value: String(sequence) });
-    const answer = await client.propose(command, { session: { id, sequence, acknowledged: sequence } });
-    expect(decodeMapAnswer(answer).holds, `step ${sequence} is done, and once`).toBe(true);
+    const response = await client.propose(command, { session: { id, sequence, acknowledged: sequence } });
+    expect(decodeMapAnswer(response).holds, `step ${sequence} is done, and once`).toBe(true);
   };
   for (let count = 0; count < 20; count++) await step();
   const dying = step();
@@ -122,7 +122,7 @@ test('one follower is enough to write, and to find the servers that come later',
   await own.close();
 });
 
-test('a server that accepts and never answers is left for another one', async () => {
+test('a server that accepts and never responds is left for another one', async () => {
   const [silent, network, own] = await Promise.all([0, 1, 2].map(() => openNetwork({ bind: '127.0.0.1:0' })));
   if (silent === undefined || network === undefined || own === undefined) throw new Error('there are three');
   silent.streams.onAccept(() => ({}));

@@ -20,7 +20,7 @@ async function read(seed: number, responses: readonly (ClientResponse | undefine
       ...ignored,
       group: 'raft',
       self: `n${at}`,
-      serveClient: (_, answer) => response && answer(response),
+      serveClient: (_, respond) => response && respond(response),
     });
     return world.address(`n${at}`, port);
   });

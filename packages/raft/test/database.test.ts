@@ -175,7 +175,7 @@ describe('the sessions of a state on disk', () => {
 
   test('stay open at the limit of bytes, on a server that has the responses and on one that has skipped them', async () => {
     const registers = [1, 2].map((index): Entry => ({ index, term: 1, payload: { type: 'register' } }));
-    const count = sessionLimits.answerBytesMax / mebibyte.length + 1;
+    const count = sessionLimits.resultBytesMax / mebibyte.length + 1;
     const log = [
       ...registers,
       commandAt(3, 1),
@@ -183,7 +183,7 @@ describe('the sessions of a state on disk', () => {
     ];
     const later = [commandAt(101, 1), commandAt(102, 1, 2), commandAt(103, 2, count)];
 
-    const answersOf = async (index: number): Promise<unknown[]> => {
+    const resultsOf = async (index: number): Promise<unknown[]> => {
       const applied: number[] = [];
       const { sessioned } = await started(machineAt(index, applied), log.length);
       for (const entry of log) sessioned.apply(entry);
@@ -197,20 +197,20 @@ describe('the sessions of a state on disk', () => {
         }
       });
     };
-    expect(await answersOf(0)).toEqual(['RAFT_ANSWER_LOST', '102', 'xxx']);
-    expect(await answersOf(log.length)).toEqual(['RAFT_ANSWER_LOST', '102', 'RAFT_ANSWER_LOST']);
+    expect(await resultsOf(0)).toEqual(['RAFT_ANSWER_LOST', '102', 'xxx']);
+    expect(await resultsOf(log.length)).toEqual(['RAFT_ANSWER_LOST', '102', 'RAFT_ANSWER_LOST']);
   });
 
   test('expire by the number of their responses, however long these are', () => {
-    const sizesWith = (answerBytes: number): number[] => {
-      const table = new SessionTable(sessionRules, { sessionsMax: 9, answerBytesMax: 1_024 }, new Uint8Array(100));
+    const sizesWith = (resultBytes: number): number[] => {
+      const table = new SessionTable(sessionRules, { sessionsMax: 9, resultBytesMax: 1_024 }, new Uint8Array(100));
       return [1, 2, 3, 4, 5, 6].map((session) => {
         table.register(session);
-        table.applied(commandAt(0, session).payload as never, new Uint8Array(answerBytes));
+        table.applied(commandAt(0, session).payload as never, new Uint8Array(resultBytes));
         return table.size;
       });
     };
-    for (const answerBytes of [1, 100, 900]) expect(sizesWith(answerBytes)).toEqual([1, 2, 3, 4, 4, 4]);
+    for (const resultBytes of [1, 100, 900]) expect(sizesWith(resultBytes)).toEqual([1, 2, 3, 4, 4, 4]);
   });
 });
 
@@ -356,8 +356,8 @@ describe('a fatal error', () => {
 
   test('is only an error of apply, so a command that cannot be decoded stops no server', () => {
     const machine = { isDatabase: true, isFatal: () => true, apply: () => 1, snapshot: () => null, restore() {} };
-    const answer = typedStateMachine(machine, jsonCodec).apply(Uint8Array.of(0x7b), 1);
-    expect(() => valueOf(answer, jsonCodec, 'command')).toThrow('refused');
+    const result = typedStateMachine(machine, jsonCodec).apply(Uint8Array.of(0x7b), 1);
+    expect(() => valueOf(result, jsonCodec, 'command')).toThrow('refused');
   });
 });
 

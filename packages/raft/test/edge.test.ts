@@ -113,19 +113,19 @@ describe('a command', () => {
   test.each([
     [() => 1n, 'VALUE_NOT_JSON'],
     [() => Promise.reject(new Error('later')), 'CALLBACK_ASYNC'],
-  ])('whose answer cannot be sent counts as applied (%#)', async (apply, code) => {
+  ])('whose response cannot be sent counts as applied (%#)', async (apply, code) => {
     const { client, errorOf } = await serverWith(typed({ apply }));
     expect(await errorOf(client.propose(1))).toMatchObject({ code: 'RAFT_ANSWER_LOST', cause: { code } });
   });
 
-  test('whose answer is a Map arrives as in 0.1.0, and onError is told once', async () => {
+  test('whose response is a Map arrives as in 0.1.0, and onError is told once', async () => {
     const map = new Map<unknown, number>();
     const { client, errors, settle } = await serverWith(typed({ apply: (key) => map.set(key, 1) }));
     expect(await settle(Promise.all([client.propose('a'), client.propose('b')]))).toEqual([{}, {}]);
     expect(errors).toMatchObject([{ code: 'RAFT_ANSWER_CHANGED', cause: { code: 'VALUE_NOT_JSON' } }]);
   });
 
-  test('whose answer is no bytes counts as applied', async () => {
+  test('whose response is no bytes counts as applied', async () => {
     const { raft, client, errors, errorOf } = await serverWith(plain({ apply: () => 'text' as never }), {}, null);
     for (const one of [raft, client])
       expect(await errorOf(one.propose(noBytes))).toMatchObject({ code: 'RAFT_ANSWER_LOST' });
@@ -143,10 +143,10 @@ describe('a command', () => {
     }
   });
 
-  test('and its answer are not changed by a buffer that is filled again', async () => {
-    const [command, answer] = [Buffer.alloc(1), Buffer.alloc(1)];
+  test('and its response are not changed by a buffer that is filled again', async () => {
+    const [command, response] = [Buffer.alloc(1), Buffer.alloc(1)];
     const passing = { encode: (value: unknown) => value as Uint8Array, decode: (bytes: Uint8Array) => bytes };
-    const echo = plain({ apply: (bytes) => answer.fill(bytes[0] ?? 0) });
+    const echo = plain({ apply: (bytes) => response.fill(bytes[0] ?? 0) });
     const own = await serverWith(echo, {}, null);
     const coded = await serverWith(typed({}, passing), {}, passing);
     for (const [{ settle }, one] of [
@@ -154,13 +154,13 @@ describe('a command', () => {
       [own, own.client],
       [coded, coded.client],
     ] as const) {
-      const answers = await settle(Promise.all([1, 2, 3].map((byte) => one.propose(command.fill(byte)))));
-      expect(answers.map((bytes) => (bytes as Uint8Array)[0])).toEqual([1, 2, 3]);
+      const responses = await settle(Promise.all([1, 2, 3].map((byte) => one.propose(command.fill(byte)))));
+      expect(responses.map((bytes) => (bytes as Uint8Array)[0])).toEqual([1, 2, 3]);
     }
   });
 });
 
-test('an answer that does not fit into a frame is not sent', () => {
+test('a response that does not fit into a frame is not sent', () => {
   const answer = new Uint8Array(messageBytesMax + 1);
   const replica = { propose: (_: unknown, done: (ended: object) => void) => done({ type: 'done', index: 1, answer }) };
   const server = {

@@ -69,8 +69,8 @@ function wantingNodes({ seed, count, expect: expected, rules = {} }: Setting, ch
           peers: () => peers,
           save: (memory) => save(host, memory),
           ask: async (to, request) => {
-            const answer = await requests.ask(to.address, encode(request), 1_000).catch(() => undefined);
-            return answer === undefined ? undefined : decode(answer);
+            const response = await requests.ask(to.address, encode(request), 1_000).catch(() => undefined);
+            return response === undefined ? undefined : decode(response);
           },
         },
         { self, expect: expected, random, memory, rules },
@@ -158,7 +158,7 @@ test('a node that comes later finds the group, and does not found another', asyn
   const world = wantingNodes({ seed: 1, count: 5, expect: 3 });
   world.crash('n1');
   world.crash('n2');
-  await world.run(12_000); // the others first wait for their answers
+  await world.run(12_000); // the others first wait for their responses
   world.restart('n1');
   world.restart('n2');
   await world.runUntil(() => world.everyNode(hasEnded), { withinMs: 5_000 });
@@ -253,7 +253,7 @@ test.each<[mistake: string, rules: Partial<FoundingRules>, how: Parameters<typeo
   expect((await tornApart(rules, how)).join(' ')).toMatch(/is in the group of n\d, and n\d in that of n\d/);
 });
 
-test('a node that answers slowly gets one request at a time', async () => {
+test('a node that responds slowly gets one request at a time', async () => {
   let [open, openMax, count] = [0, 0, 0];
   const world = createWorld({
     seed: 1,

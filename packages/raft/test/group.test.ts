@@ -121,8 +121,8 @@ test('a new server is not told that it was removed', async () => {
   const { view } = operator.platform.host('n2').keeper.answer({});
   const fresh = view && { ...view, phase: 'new' as const, groupId: undefined };
   const from = { node: 'n9', id: 'n9', peer: '10.0.0.9:7950', wantsIn: true, view: fresh };
-  const answer = operator.platform.host('n1').keeper.answer({ id: 'n9', configurationIndex: 0, from });
-  expect(answer.hasRemovedYou).toBe(false);
+  const response = operator.platform.host('n1').keeper.answer({ id: 'n9', configurationIndex: 0, from });
+  expect(response.hasRemovedYou).toBe(false);
 });
 
 describe('identity', () => {
@@ -174,7 +174,7 @@ describe('identity', () => {
     },
   );
 
-  test('a listed server with an empty disk gets a new id, also if the others answer only later', async () => {
+  test('a listed server with an empty disk gets a new id, also if the others respond only later', async () => {
     const operator = await cluster('file');
     operator.world.network.partition(['n1'], ['n2', 'n3']);
     operator.platform.start('n1', { cluster: 'main', listed: operator.nodes }, { disk: 'empty' });
@@ -185,7 +185,7 @@ describe('identity', () => {
     expect(await findingsOf(operator)).toEqual([]);
   });
 
-  test('new nodes that expect three do not found a group while a running node has not answered', async () => {
+  test('new nodes that expect three do not found a group while a running node has not responded', async () => {
     const operator = await cluster('expect');
     for (const name of operator.nodes) operator.world.pause(name);
     const added = [1, 2, 3].map(() => operator.add());
@@ -264,12 +264,15 @@ test('a listed server does not take the verdict of a starting server for that of
   const inputs: GroupInput[] = [
     { type: 'look', listedCount: 2 },
     { type: 'observed', status: undefined, surroundings: { contacts: ['b:1'], members: [], announced: [] } },
-    { type: 'answered', from: 'b:1', answer: { ...b('starting'), hasRemovedYou: false, hasYou: false } },
+    { type: 'answered', from: 'b:1', response: { ...b('starting'), hasRemovedYou: false, hasYou: false } },
     { type: 'asked', request: { from: b('member') } },
   ];
   for (const input of inputs) machine.step([input], 0);
   expect(listedBeginning(machine.state)).toBe('first-voter');
-  machine.step([{ type: 'answered', from: 'b:1', answer: { ...b('member'), hasRemovedYou: false, hasYou: false } }], 0);
+  machine.step(
+    [{ type: 'answered', from: 'b:1', response: { ...b('member'), hasRemovedYou: false, hasYou: false } }],
+    0,
+  );
   expect(listedBeginning(machine.state)).toBe('new-server');
 });
 

@@ -44,8 +44,8 @@ function machineOf({ groupId = final, voters = ['a', 'b', 'c'], learners = [], l
   machine.step([{ type: 'observed', status, surroundings }], 0);
   for (const [id, given] of Object.entries(peers)) {
     const view = { ...viewOf(machine.state), ...given };
-    const answer = { node: id, id, peer: `${id}:1`, wantsIn: false, view, hasRemovedYou: false, hasYou: true };
-    machine.step([{ type: 'answered', from: `${id}:1`, answer }], 0);
+    const response = { node: id, id, peer: `${id}:1`, wantsIn: false, view, hasRemovedYou: false, hasYou: true };
+    machine.step([{ type: 'answered', from: `${id}:1`, response }], 0);
   }
   // The machine may have asked to start over.
   machine.state.status = status;
@@ -67,7 +67,7 @@ describe('a server', () => {
     ['final', '?y', false],
     ['final', '=y', false],
     ['final', '?x', true],
-  ])('whose id x is %s answers the greeting %s with %s', (state, greeting, isAdmitted) => {
+  ])('whose id x is %s responds to the greeting %s with %s', (state, greeting, isAdmitted) => {
     expect(admits(stateOf({ groupId: { value: 'x', state } }), 'b', greeting)).toBe(isAdmitted);
   });
 
@@ -92,19 +92,19 @@ describe('a server', () => {
   test('whose id has become final takes another proposal for a stranger, unless that may be outdated', () => {
     const groupId: GroupId = { value: 'y', state: 'founded' };
     const machine = machineOf({ groupId: { value: 'x', state: 'founded' }, peers: { b: { groupId } } });
-    const { verdict: answer, facts } = machine.state.peers.get('b:1') as KnownPeer;
+    const { verdict: response, facts } = machine.state.peers.get('b:1') as KnownPeer;
     const strangersAfter = (input: GroupInput, now: number) => {
       machine.step([input], now);
       return strangersOf(machine.state).map(({ address }) => address);
     };
-    const answered = { type: 'answered', from: 'b:1', answer } as GroupInput;
+    const input = { type: 'answered', from: 'b:1', response } as GroupInput;
 
     expect(strangersAfter({ type: 'survey' }, 1)).toEqual([]);
     expect(strangersAfter({ type: 'saved', memory: { groupId: final } }, 2)).toEqual([]);
-    expect(strangersAfter(answered, 3)).toEqual([]); // to the request of the survey
+    expect(strangersAfter(input, 3)).toEqual([]); // to the request of the survey
     const request = { from: { ...facts, peer: 'new:1' }, isInvited: true };
     expect(strangersAfter({ type: 'asked', request }, 4)).toEqual(['new:1']);
-    expect(strangersAfter(answered, 5)).toEqual(['b:1', 'new:1']);
+    expect(strangersAfter(input, 5)).toEqual(['b:1', 'new:1']);
   });
 
   test('takes no id from a server of another lineage', () => {
@@ -172,7 +172,7 @@ describe('a server', () => {
     expect(doubts).toEqual([undefined, 'it has no leader']);
   });
 
-  test('judges another group by its servers that answer, not by the last facts of one that has stopped', () => {
+  test('judges another group by its servers that respond, not by the last facts of one that has stopped', () => {
     const groupId: GroupId = { value: 'y', state: 'final' };
     const state = stateOf({ peers: { b: {}, y1: { groupId, runningCount: 3 }, y2: { groupId, runningCount: 1 } } });
     expect(rivalOf(state, viewOf(state))?.facts.node).toBe('y1');

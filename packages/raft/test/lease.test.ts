@@ -37,14 +37,14 @@ test('a lease is a tenth shorter than the time for which the others wait, becaus
     const script = ledByN3();
     script.live(laterMs); // the last round began up to 30 ms ago
     const startedAt = script.now;
-    while (script.isLeased('n3') && script.now < startedAt + 1_000) script.pass(1, ['n3']); // no answer arrives any more
+    while (script.isLeased('n3') && script.now < startedAt + 1_000) script.pass(1, ['n3']); // no response arrives any more
     return script.now - startedAt;
   });
   expect(Math.max(...heldMs)).toBeLessThanOrEqual(162);
   expect(Math.max(...heldMs)).toBeGreaterThan(120);
 });
 
-test('a lease begins with the heartbeat, not with its answer', () => {
+test('a lease begins with the heartbeat, not with its response', () => {
   const script = ledByN3();
   script.pass(30);
   script.deliver(({ to }) => to !== 'n3');
@@ -76,9 +76,9 @@ test('a server grants a pre-vote only if it hears no leader, and its own log is 
   const grants = (index: number): boolean => {
     const request = { type: 'vote-request', isPreVote: true, isTransfer: false, priority: 0 } as const;
     script.receive('n1', 'n2', { ...request, term: term + 1, last: { index, term } });
-    const answer = script.flying.at(-1)?.message;
+    const response = script.flying.at(-1)?.message;
     script.lose();
-    return answer?.type === 'vote-response' && answer.isGranted;
+    return response?.type === 'vote-response' && response.isGranted;
   };
   expect(grants(1)).toBe(false);
   script.pass(200, []); // nobody hears anything
@@ -117,7 +117,7 @@ test('a new leader has no lease until it knows what the leader before it committ
   script.lose();
   script.elect('n2');
   script.deliver(({ message }) => message.type === 'vote-request' || message.type === 'vote-response');
-  for (const id of ['n1', 'n2']) script.stick(id); // heartbeats are answered, but entries are not stored yet
+  for (const id of ['n1', 'n2']) script.stick(id); // heartbeats get a response, but entries are not stored yet
   script.pass(30, ['n2']);
   script.among('n1', 'n2');
   expect(script.status('n2')).toMatchObject({ role: 'leader', commitIndex: commitIndex - 1 });
@@ -133,7 +133,7 @@ test('a server that may have lost its vote does not renew the lease', () => {
   expect(script.isLeased('n3')).toBe(false);
 });
 
-test('a server that may have lost its vote does not renew the lease by its answers to a snapshot either', () => {
+test('a server that may have lost its vote does not renew the lease by its responses to a snapshot either', () => {
   const config = { snapshotEntries: 5, trailingEntries: 0, chunkBytes: 1 };
   const script = new Script({ voters: three, config });
   script.elect('n3');
@@ -183,7 +183,7 @@ test('a request to take over counts only in the term of the leader that sent it'
   expect(script.status('n1')).toMatchObject({ role: 'follower', term });
 });
 
-test('a read is refused if its leader steps down or does not answer', () => {
+test('a read is refused if its leader steps down or does not respond', () => {
   const script = ledByN3();
   const read = (ticket: number) => ({ type: 'read', ticket, mode: 'read-index' }) as const;
   script.ask('n1', read);
@@ -194,7 +194,7 @@ test('a read is refused if its leader steps down or does not answer', () => {
   expect(script.take('n3', 'refused')).toMatchObject([{ reason: 'not-leader' }]);
 });
 
-test('a read on a follower is answered once, and not while a snapshot replaces the data', () => {
+test('a read on a follower is served once, and not while a snapshot replaces the data', () => {
   const script = ledByN3();
   const { term } = script.status('n3');
   const ticket = script.ask('n1', (number) => ({ type: 'read', ticket: number, mode: 'read-index' }));
@@ -202,12 +202,12 @@ test('a read on a follower is answered once, and not while a snapshot replaces t
   const snapshot = { id: 's', index: 9, term, configuration, sizeBytes: 4 };
   const bytes = new Uint8Array(4);
   script.receive('n1', 'n3', { type: 'snapshot-request', term, snapshot, offset: 0, bytes, round: 99 });
-  const answer = { type: 'read-index-response', term, ticket, index: 1 } as const;
-  script.receive('n1', 'n3', answer);
+  const response = { type: 'read-index-response', term, ticket, index: 1 } as const;
+  script.receive('n1', 'n3', response);
   expect(script.take('n1', 'read-ready')).toEqual([]);
   script.install('n1');
   expect(script.take('n1', 'read-ready')).toHaveLength(1);
-  script.receive('n1', 'n3', answer);
+  script.receive('n1', 'n3', response);
   expect(script.take('n1', 'read-ready')).toEqual([]);
 });
 

@@ -6,13 +6,13 @@ import { levelEntry, levelInEntry, levelReadBy, markFor, refusalToRise } from '.
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 
-/** What the servers of each release answer. */
+/** What the servers of each release report. */
 const releases = { b3ef1ef1: {}, '508310f0': { commandVersion: 1 }, today: { commandVersion: 1, formatLevel: 3 } };
 type Release = keyof typeof releases;
 type Joining = Parameters<RaftNetwork['join']>[0];
 
 describe('the rules', () => {
-  test('tell the releases apart by their answers', () => {
+  test('tell the releases apart by their responses', () => {
     expect(Object.values(releases).map((facts) => levelReadBy(facts))).toEqual([1, 2, 3]);
     expect(levelReadBy({ commandVersion: 2, formatLevel: 5 })).toBe(5);
   });
@@ -197,7 +197,7 @@ describe('a server', () => {
     expect(await after()).toEqual(['mark 2', 'tell b 2', ...Array<string>(heldMax).fill('send b')]);
   });
 
-  test('does not answer a peer of a higher level before its directory is marked', () => {
+  test('does not respond to a peer of a higher level before its directory is marked', () => {
     const { level, world } = serverWith({});
     world.isDiskFull = true;
     expect(level.follow(2)).toBe(false);

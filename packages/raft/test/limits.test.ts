@@ -17,7 +17,7 @@ function ledByA(config: Partial<RaftConfig> = {}): Script {
   return script;
 }
 
-test('a follower that does not answer gets at most `inflightMax` messages', () => {
+test('a follower that does not respond gets at most `inflightMax` messages', () => {
   const script = ledByA({ inflightMax: 4 });
   for (let count = 0; count < 9; count++) script.propose('a');
   expect(script.flying.filter(({ to }) => to === 'b')).toHaveLength(4);
@@ -128,8 +128,8 @@ test('a server that writes a snapshot rests as long as it has worked, unless som
 
 test('a leader ignores acknowledgements of entries that do not exist', () => {
   const script = ledByA();
-  const answer = { type: 'append-response', term: 1, match: 99, round: 1, isLowOnSpace: false, priority: 0 } as const;
-  script.receive('a', 'b', answer);
+  const response = { type: 'append-response', term: 1, match: 99, round: 1, isLowOnSpace: false, priority: 0 } as const;
+  script.receive('a', 'b', response);
   script.pass(150); // the next heartbeat begins where the follower's log ends
   script.deliver();
   expect(script.status('a')).toMatchObject({ role: 'leader', commitIndex: 1 });

@@ -126,7 +126,7 @@ test('one server after the other moves: each says where it is, and the log keeps
   expect(await moveOneByOne(movingServers({ isNoted: true }))).toEqual([5, 5, 5]);
 });
 
-/** The longest time between two writes while all servers move, and their old addresses do not answer any more. */
+/** The longest time between two writes while all servers move, and their old addresses do not respond any more. */
 async function longestPauseMs(seed: number, kind: 'process' | 'host'): Promise<number> {
   const world = movingServers({ isNoted: true, seed });
   let [count, longest] = [0, 0];

@@ -67,15 +67,15 @@ function connect(servers: Record<string, string>, key?: Uint8Array): RaftClient<
   return client;
 }
 
-test('every server takes commands and answers queries, and one may go', async () => {
+test('every server takes commands and responds to queries, and one may go', async () => {
   const addresses = await freeAddresses(['a', 'b', 'c']);
   const servers = await Promise.all(['a', 'b', 'c'].map((id) => open(id, addresses)));
   for (const server of servers) await server.propose({ name: 'visits', add: 1 });
   for (const server of servers) expect(await server.read({ name: 'visits' })).toBe(3);
   const client = connect(addresses);
   const leader = servers.find(({ raft }) => raft.status().role === 'leader');
-  const [, answer] = await Promise.all([leader?.close(), client.propose({ name: 'visits', add: 1 })]);
-  expect(answer).toBe(4);
+  const [, response] = await Promise.all([leader?.close(), client.propose({ name: 'visits', add: 1 })]);
+  expect(response).toBe(4);
   expect(await client.read({ name: 'visits' })).toBe(4);
 });
 
@@ -112,12 +112,12 @@ test('more commands at a time than a session takes are all carried out, each onc
   const addresses = await freeAddresses(['a']);
   await open('a', addresses);
   const client = connect(addresses);
-  const answers = await Promise.all(Array.from({ length: 3_000 }, () => client.propose({ name: 'n', add: 1 })));
-  expect(new Set(answers).size).toBe(3_000);
+  const responses = await Promise.all(Array.from({ length: 3_000 }, () => client.propose({ name: 'n', add: 1 })));
+  expect(new Set(responses).size).toBe(3_000);
   expect(await client.read({ name: 'n' })).toBe(3_000);
 });
 
-test('without a majority only stale reads are answered, and waiting can be ended', async () => {
+test('without a majority only stale reads are served, and waiting can be ended', async () => {
   const addresses = await freeAddresses(['a', 'b']);
   const server = await open('a', addresses);
   const client = connect({ a: addresses['a'] as string });

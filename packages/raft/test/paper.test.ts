@@ -104,7 +104,7 @@ test('§5.2: a candidate does not count votes of an earlier term', () => {
   expect(script.status('a')).toMatchObject({ role: 'candidate', term: 2 });
 });
 
-test('§5.2: a candidate does not count an answer to its pre-vote, which is no vote', () => {
+test('§5.2: a candidate does not count a response to its pre-vote, which is no vote', () => {
   const script = new Script({ voters: ['a', 'b', 'c'], config: bare });
   script.elect('a');
   script.receive('a', 'b', { type: 'vote-response', term: 1, isPreVote: true, isGranted: true });
@@ -153,7 +153,7 @@ test('figure 2: a server does not vote for a candidate of an earlier term', () =
   expect(script.status('a')).toMatchObject({ term: 3, vote: 'b' });
 });
 
-test('figure 2: a follower answers a new leader only when the new term is on disk', () => {
+test('figure 2: a follower responds to a new leader only when the new term is on disk', () => {
   const script = new Script({ voters: ['a', 'b', 'c'], config: bare });
   const previous = { index: 0, term: 0 };
   script.stick('b');
@@ -217,7 +217,7 @@ test('a server that has lost entries leads only if all others have said since th
   };
   expect(standsAfter('a', 2)).toBe(false);
   expect(standsAfter('c', 1)).toBe(false); // a has one entry more
-  expect(standsAfter('a', 1, life + 1)).toBe(false); // the answer to an earlier start
+  expect(standsAfter('a', 1, life + 1)).toBe(false); // the response to an earlier start
   expect(standsAfter('a', 1)).toBe(true);
 });
 
@@ -276,8 +276,8 @@ test('a follower that has lost entries counts for no commit until it has recover
   script.lose();
   const { term, lastIndex: match, commitIndex: before } = script.status('a');
   const commitAfter = (recovering: { readonly recoveringLife?: number }): number => {
-    const answer = { type: 'append-response', term, match, round: 0, priority: 0, isLowOnSpace: false } as const;
-    script.receive('a', 'b', { ...answer, ...recovering });
+    const response = { type: 'append-response', term, match, round: 0, priority: 0, isLowOnSpace: false } as const;
+    script.receive('a', 'b', { ...response, ...recovering });
     script.propose('a'); // the leader counts again when its disk has an entry
     return script.status('a').commitIndex;
   };

@@ -99,7 +99,7 @@ test('a follower that stood still reads what waited for it before it doubts, and
   expect(steps * 45).toBeLessThan(1_200);
 });
 
-test('a leader that stood still listens before it gives up, and gives up when nobody answers then', () => {
+test('a leader that stood still listens before it gives up, and gives up when nobody responds then', () => {
   const script = connected();
   script.lose();
   script.now += 450; // longer than it may be without a quorum

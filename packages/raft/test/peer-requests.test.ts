@@ -50,19 +50,19 @@ async function settled<Value>(world: World<PeerRequests>, promise: Promise<Value
   return promise;
 }
 
-test('a request gets the answer of the node that listens there', async () => {
+test('a request gets the response of the node that listens there', async () => {
   const world = pair();
   world.node('bob').answer = (request) => text(`${new TextDecoder().decode(request)}? yes`);
-  const answer = await settled(world, world.node('ann').ask(world.address('bob', port), text('is it raining')));
-  expect(new TextDecoder().decode(answer)).toBe('is it raining? yes');
+  const response = await settled(world, world.node('ann').ask(world.address('bob', port), text('is it raining')));
+  expect(new TextDecoder().decode(response)).toBe('is it raining? yes');
 });
 
 test('requests one after the other share a stream, until it was idle for ten seconds or the other node ends it', async () => {
   const world = pair();
   world.node('bob').answer = (request) => request;
   const ask = async (value: string) => {
-    const answer = await settled(world, world.node('ann').ask(world.address('bob', port), text(value)));
-    expect(answer).toEqual(text(value));
+    const response = await settled(world, world.node('ann').ask(world.address('bob', port), text(value)));
+    expect(response).toEqual(text(value));
     await world.run(10);
   };
   acceptedCount = 0;
@@ -79,7 +79,7 @@ test('requests one after the other share a stream, until it was idle for ten sec
   expect(acceptedCount).toBe(3);
 });
 
-test('after a power cut, a node answers on a new stream', async () => {
+test('after a power cut, a node responds on a new stream', async () => {
   const world = pair();
   const ask = () => settled(world, world.node('ann').ask(world.address('bob', port), text('x')));
   world.node('bob').answer = (request) => request;
@@ -94,7 +94,7 @@ test('after a power cut, a node answers on a new stream', async () => {
   expect(acceptedCount).toBe(1);
 });
 
-test('a node that answers no requests can be told from an address where nobody listens', async () => {
+test('a node that responds to no requests can be told from an address where nobody listens', async () => {
   const world = pair();
   const ask = async (to: string) => {
     const failure = await settled(world, world.node('ann').ask(to, text('x'))).catch((cause: unknown) => cause);
@@ -105,7 +105,7 @@ test('a node that answers no requests can be told from an address where nobody l
   expect(await ask(world.address('bob', port + 1))).toBe(false);
 });
 
-test('an answer that does not come in time, throws or is too long is a failure', async () => {
+test('a response that does not come in time, throws or is too long is a failure', async () => {
   const world = pair();
   const ask = () => settled(world, world.node('ann').ask(world.address('bob', port), text('x'), 300));
   world.node('bob').answer = () => new Promise(() => {});

@@ -6,7 +6,7 @@ import { differenceText } from '../src/managed/check/rules.ts';
 import { Deployment, names, type Code } from './support/deployment.ts';
 import { guests } from './support/guests.ts';
 
-/** A sum. The command `odd` shows a mistake in its answer, and `hidden` only in the state. */
+/** A sum. The command `odd` shows a mistake in its response, and `hidden` only in the state. */
 function sum(errorOf: (name: string, chance: number) => number, declared: { version?: 1 } = { version: 1 }): Code {
   return ({ name, random }) => {
     let total = 0;
@@ -49,7 +49,7 @@ test('an odd leader is named with the first command, stops reading and leading, 
   expect([odd()?.status().role, world.node('c').overseer.check.isAside]).toEqual(['follower', true]);
 });
 
-test('a difference that no answer shows is found in the state, on request and by itself', async () => {
+test('a difference that no response shows is found in the state, on request and by itself', async () => {
   for (const isAsked of [true, false]) {
     const group = new Deployment(2, sum(onC));
     const { check } = group.world.node('a').overseer;

@@ -174,15 +174,15 @@ test('a leader is told to stop: it hands over first; a failing disk ends a serve
   const faults: string[] = [];
   second.raft.on((event) => event.type === 'fault' && faults.push(event.error.code));
   world.disk(leaderOf(world) as string).setFaults({ syncError: 1 });
-  const answer = settle(world, second.raft.propose(put('a', '1')));
-  await expect(answer).rejects.toMatchObject({ code: 'RAFT_OUTCOME_UNKNOWN' });
+  const response = settle(world, second.raft.propose(put('a', '1')));
+  await expect(response).rejects.toMatchObject({ code: 'RAFT_OUTCOME_UNKNOWN' });
   expect(faults).toEqual(['RAFT_STOPPED']);
 });
 
-test('answers of the map come through as they are', async () => {
+test('results of the map come through as they are', async () => {
   const world = cluster(1);
   const { raft } = await led(world);
   const wanted = { type: 'compare-and-set', key: 'k', expected: 'x', value: 'y' } as const;
-  const answer = decodeMapAnswer(await settle(world, raft.propose(encodeMapCommand(wanted))));
-  expect(answer).toEqual({ holds: false, value: undefined });
+  const response = decodeMapAnswer(await settle(world, raft.propose(encodeMapCommand(wanted))));
+  expect(response).toEqual({ holds: false, value: undefined });
 });

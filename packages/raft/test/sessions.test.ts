@@ -84,8 +84,8 @@ test('what is refused: no session, acknowledged, too far ahead', () => {
   expect(refused(table.judge(command(5, 8, 9)))).toBe('acknowledged');
 });
 
-test('limits: the session used longest ago is closed, by count and by bytes of answers', () => {
-  const table = new SessionTable(sessionRules, { sessionsMax: 2, answerBytesMax: 10 });
+test('limits: the session used longest ago is closed, by count and by bytes of responses', () => {
+  const table = new SessionTable(sessionRules, { sessionsMax: 2, resultBytesMax: 10 });
   for (const index of [1, 2]) table.register(index);
   table.judge(command(1, 1)); // used
   table.register(3);
@@ -96,7 +96,7 @@ test('limits: the session used longest ago is closed, by count and by bytes of a
   expect(table.size).toBe(1);
 });
 
-test('mutants: a greatest sequence instead of a set locks out, or answers twice', () => {
+test('mutants: a greatest sequence instead of a set locks out, or responds twice', () => {
   let last = 0;
   const greatest: SessionRules = {
     judge: (session, { sequence }) => {

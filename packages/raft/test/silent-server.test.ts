@@ -19,7 +19,7 @@ async function connected(knowsLeader = false) {
       receive() {},
       connected() {},
       disconnected() {},
-      serveClient: (_, answer) => holding.has(at) || answer({ type: 'done', index: 0, answer: Uint8Array.of(at) }),
+      serveClient: (_, respond) => holding.has(at) || respond({ type: 'done', index: 0, answer: Uint8Array.of(at) }),
     });
     return world.address(`n${at}`, port);
   });

@@ -1,4 +1,4 @@
-// Snapshots between servers on a table: chunks, answers, failures, and how often one is taken.
+// Snapshots between servers on a table: chunks, responses, failures, and how often one is taken.
 import { expect, test } from 'vitest';
 import { bare, Script } from './support/script.ts';
 
@@ -60,7 +60,7 @@ test.each([
   expect(script.status('n1').commitIndex).toBe(script.status('n3').commitIndex);
 });
 
-test('a chunk is answered when it is on disk, and the snapshot begins anew when it could not be kept', () => {
+test('a chunk gets a response when it is on disk, and the snapshot begins anew when it could not be kept', () => {
   const script = new Script({ voters: three, config: bare });
   const { term } = script.status('n1');
   const configuration = { voters: three, outgoing: [], learners: [], addresses: {} };

@@ -118,7 +118,7 @@ test.each(['versionOf', 'migrate'])('%s without a version is refused', async (na
   await expect(checkStateMachine({ machine, commands: [1] })).rejects.toMatchObject(refusal);
 });
 
-test('a read without an answer does not speak of a command', async () => {
+test('a read without a response does not speak of a command', async () => {
   const group = new Deployment(6, counters(1));
   await group.propose({ add: 'tea' });
   await group.world.run(5_000);

@@ -78,9 +78,9 @@ async function measure(of: string, server: Server, { size, bytes, count, atOnce 
       for (let number = next++; number < total; number = next++) {
         const path = `/bench/${bytes}-${turn}-${number % count}`;
         const node = nodes[(number + turn) % nodes.length] as Connection;
-        const answer = await node.send(method, path, method === 'PUT' ? bodies[number] : undefined);
-        if (answer.status !== 200 || (method === 'GET' && answer.bytes !== bytes))
-          throw new Error(`${of}: ${method} ${path}: status ${answer.status}, ${answer.bytes} bytes`);
+        const response = await node.send(method, path, method === 'PUT' ? bodies[number] : undefined);
+        if (response.status !== 200 || (method === 'GET' && response.bytes !== bytes))
+          throw new Error(`${of}: ${method} ${path}: status ${response.status}, ${response.bytes} bytes`);
       }
     };
     await Promise.all(clients.map(worker));
@@ -138,9 +138,9 @@ async function untilReady(name: string, server: Server): Promise<void> {
     over.signal.throwIfAborted();
     const nodes = connectTo(server);
     await nodes[0]?.send('PUT', '/bench').catch(() => {});
-    const answers = await Promise.all(nodes.map((node) => node.send('PUT', '/bench/ready').catch(() => undefined)));
+    const responses = await Promise.all(nodes.map((node) => node.send('PUT', '/bench/ready').catch(() => undefined)));
     for (const node of nodes) node.close();
-    if (answers.every((answer) => answer?.status === 200)) return;
+    if (responses.every((response) => response?.status === 200)) return;
   }
   throw new Error(`${name} stores no objects after two minutes`);
 }

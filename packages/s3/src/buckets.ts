@@ -2,7 +2,7 @@ import { defined } from '@grp/core';
 import { bucketNameRule, isBucketName, hasRight, orConflict, type Bucket } from './access.ts';
 import { infoOf, type CannedAcl } from './attributes.ts';
 import { aclIn, bucketFor } from './authorization.ts';
-import { header, numberIn, type Answer, type Call, type S3 } from './calls.ts';
+import { header, numberIn, type S3Response, type Call, type S3 } from './calls.ts';
 import { browse, encodingIn, lastOf, listedTime } from './paging.ts';
 import { S3Error } from './errors.ts';
 import { expireUploads } from './multipart.ts';
@@ -21,7 +21,7 @@ function person(user: string): XmlFields {
 }
 
 /** The buckets that somebody may read. */
-export async function listBuckets({ access }: S3, { user, query }: Call): Promise<Answer> {
+export async function listBuckets({ access }: S3, { user, query }: Call): Promise<S3Response> {
   const limit = numberIn(query.get('max-buckets'), 'max-buckets', bucketsMax, [1, bucketsMax]);
   const Prefix = query.get('prefix');
   const prefix = query.get('prefix') ?? '';
@@ -43,7 +43,7 @@ const bucketsAre = {
 };
 
 /** To create an own bucket again only sets the ACL that the request names, because many clients do it before each upload. */
-export async function createBucket(s3: S3, call: Call): Promise<Answer> {
+export async function createBucket(s3: S3, call: Call): Promise<S3Response> {
   const { bucket: name, user } = call;
   if (user === '') throw new S3Error('AccessDenied', 'Sign the request to create a bucket.');
   if (!isBucketName(name))
@@ -91,7 +91,7 @@ function withAcl(bucket: Bucket, user: string, acl: CannedAcl): Partial<Bucket> 
   return acl === (bucket.acl ?? 'private') ? {} : { acl };
 }
 
-export async function deleteBucket(s3: S3, call: Call): Promise<Answer> {
+export async function deleteBucket(s3: S3, call: Call): Promise<S3Response> {
   const { name, versioning } = await bucketFor(s3, call, 'owner');
   if (!(await s3.access.isEmpty(name, versioning !== undefined)))
     throw new S3Error('BucketNotEmpty', 'The bucket still has objects or old versions.');
@@ -103,17 +103,17 @@ export async function deleteBucket(s3: S3, call: Call): Promise<Answer> {
   return { status: 204 };
 }
 
-export async function headBucket(s3: S3, call: Call): Promise<Answer> {
+export async function headBucket(s3: S3, call: Call): Promise<S3Response> {
   await bucketFor(s3, call, 'list');
   return { status: 200, headers: { 'x-amz-bucket-region': region } };
 }
 
-export async function bucketLocation(s3: S3, call: Call): Promise<Answer> {
+export async function bucketLocation(s3: S3, call: Call): Promise<S3Response> {
   const { location } = await bucketFor(s3, call, 'list');
   return { body: xmlDocument('LocationConstraint', location) };
 }
 
-export async function bucketVersioning(s3: S3, call: Call): Promise<Answer> {
+export async function bucketVersioning(s3: S3, call: Call): Promise<S3Response> {
   if (call.method === 'GET') {
     const { versioning } = await bucketFor(s3, call, 'list');
     return { body: xmlDocument('VersioningConfiguration', { Status: versioning }) };
@@ -129,7 +129,7 @@ export async function bucketVersioning(s3: S3, call: Call): Promise<Answer> {
   return { status: 200 };
 }
 
-export async function bucketAcl(s3: S3, call: Call): Promise<Answer> {
+export async function bucketAcl(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, 'owner');
   if (call.method === 'GET') return { body: aclDocument(bucket, bucket.acl) };
   const acl = await aclAsked(call, bucket);
@@ -175,7 +175,7 @@ function entryOf(version: StoredVersion, key: string, owner: string | undefined)
 }
 
 /** Versions 1 and 2 of the list of objects. */
-export async function listObjects(s3: S3, call: Call): Promise<Answer> {
+export async function listObjects(s3: S3, call: Call): Promise<S3Response> {
   const { owner } = await bucketFor(s3, call, 'list');
   const { query, bucket } = call;
   const isSecond = query.has('list-type');
@@ -206,7 +206,7 @@ export async function listObjects(s3: S3, call: Call): Promise<Answer> {
 }
 
 /** All versions and deletion markers. A bucket without versions has one of each object, with the id `null`. */
-export async function listVersions(s3: S3, call: Call): Promise<Answer> {
+export async function listVersions(s3: S3, call: Call): Promise<S3Response> {
   const record = await bucketFor(s3, call, 'list');
   const { owner, versioning } = record;
   const { query, bucket } = call;

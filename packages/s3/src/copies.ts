@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { defined, sleep } from '@grp/core';
 import { infoOf, type ObjectInfo } from './attributes.ts';
 import { aclIn, bucketFor, bucketOf, checkListable, checkReadable } from './authorization.ts';
-import { choiceIn, header, nameOf, type Answer, type Call, type S3 } from './calls.ts';
+import { choiceIn, header, nameOf, type S3Response, type Call, type S3 } from './calls.ts';
 import { changeIf, checkRead } from './conditions.ts';
 import { listedTime } from './paging.ts';
 import { algorithmNamed } from './checksums.ts';
@@ -43,7 +43,7 @@ function infoOfCopy(call: Call, source: StoredVersion, isReplaced: boolean): Obj
   return { contentType, headers, metadata, tags, acl: aclIn(call) };
 }
 
-export async function copyObject(s3: S3, call: Call): Promise<Answer> {
+export async function copyObject(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, 'write');
   const { version: source, headers } = await sourceFor(s3, call);
   const name = nameOf(call);
@@ -70,30 +70,30 @@ export async function copyObject(s3: S3, call: Call): Promise<Answer> {
     const payload = copied(content, source.bytes, algorithm ?? infoOf(source).checksum?.algorithm);
     return store(s3, { bucket, name, payload, info }, { ...condition, keepsAll, signal: call.signal });
   };
-  const copy = async (): Promise<CopyAnswer> => {
+  const copy = async (): Promise<CopyResponse> => {
     const stored = await changeIf(s3, call, false, put);
     await afterChange(s3, bucket, name, stored.version);
     const body = await copyResult(s3, 'CopyObjectResult', name, stored);
     return { headers: { ...headers, ...versionHeader(bucket, stored.version) }, body };
   };
-  return answerInTime(s3, copy(), earlyHeaders);
+  return respondInTime(s3, copy(), earlyHeaders);
 }
 
-export interface CopyAnswer extends Answer {
+export interface CopyResponse extends S3Response {
   readonly body: string;
 }
 
 /**
  * The response to a copy. If the copy takes long, the response begins before its end, so that the client keeps waiting.
  */
-export async function answerInTime(
+export async function respondInTime(
   { clock, silenceMsMax }: S3,
-  copy: Promise<CopyAnswer>,
+  copy: Promise<CopyResponse>,
   earlyHeaders: () => Record<string, string>,
-): Promise<Answer> {
+): Promise<S3Response> {
   const over = new AbortController();
-  const answer = await Promise.race([copy, sleep(clock, silenceMsMax, over.signal)]).finally(() => over.abort());
-  return answer ?? { headers: earlyHeaders(), lateBody: copy.then(({ body }) => body) };
+  const response = await Promise.race([copy, sleep(clock, silenceMsMax, over.signal)]).finally(() => over.abort());
+  return response ?? { headers: earlyHeaders(), lateBody: copy.then(({ body }) => body) };
 }
 
 export async function copyResult(s3: S3, element: string, name: string, { version, digests }: Stored): Promise<string> {

@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { defined } from '@grp/core';
 import type { Bucket, CorsRule } from './access.ts';
 import { bucketFor } from './authorization.ts';
-import type { Answer, Call, S3 } from './calls.ts';
+import type { S3Response, Call, S3 } from './calls.ts';
 import { S3Error } from './errors.ts';
 import { documentOf } from './objects.ts';
 import { texts, xmlDocument, type XmlElement } from './xml.ts';
@@ -14,7 +14,7 @@ const shape = {
 };
 
 /** `?cors` of a bucket. */
-export async function bucketCors(s3: S3, call: Call): Promise<Answer> {
+export async function bucketCors(s3: S3, call: Call): Promise<S3Response> {
   const { name, cors } = await bucketFor(s3, call, 'owner');
   if (call.method === 'GET') {
     if (cors === undefined) throw new S3Error('NoSuchCORSConfiguration', 'The bucket has no rules for browsers.');

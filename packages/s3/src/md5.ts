@@ -61,15 +61,15 @@ export class Md5Thread {
     }
     const id = ++this.#count;
     const ask = (block?: Buffer): Promise<Buffer> => {
-      const answer = withResolvers<Buffer>();
-      answer.promise.catch(() => {}); // it may fail before it is awaited
+      const result = withResolvers<Buffer>();
+      result.promise.catch(() => {}); // it may fail before it is awaited
       // A new thread would not know the blocks before this one.
-      if (running !== this.#running) answer.reject(ended());
+      if (running !== this.#running) result.reject(ended());
       else {
         running.worker.postMessage({ id, block }, block === undefined ? [] : [block.buffer as ArrayBuffer]);
-        running.waiting.push(answer);
+        running.waiting.push(result);
       }
-      return answer.promise;
+      return result.promise;
     };
     return { update: ask, digest: () => ask() };
   }

@@ -11,11 +11,11 @@ import {
   type ObjectInfo,
 } from './attributes.ts';
 import { aclIn, bucketFor } from './authorization.ts';
-import { choiceIn, header, nameOf, numberIn, type Answer, type Call, type S3 } from './calls.ts';
+import { choiceIn, header, nameOf, numberIn, type S3Response, type Call, type S3 } from './calls.ts';
 import { changeIf, rangeIn } from './conditions.ts';
 import { browse, encodingIn, lastOf, listedTime } from './paging.ts';
 import { algorithmNamed, checksumAlgorithms, combinedCrc, createChecksum, isCombinable } from './checksums.ts';
-import { answerInTime, copyResult, sourceFor, type CopyAnswer } from './copies.ts';
+import { respondInTime, copyResult, sourceFor, type CopyResponse } from './copies.ts';
 import { S3Error } from './errors.ts';
 import { checksumElement, checksumHeaders, checksumXml, infoIn } from './object-info.ts';
 import { afterChange, documentOf, keeping, store, versionHeader, type Stored } from './objects.ts';
@@ -49,7 +49,7 @@ function numberOf({ name }: StoredVersion): number {
   return Number(name.slice(-5));
 }
 
-export async function createUpload(s3: S3, call: Call): Promise<Answer> {
+export async function createUpload(s3: S3, call: Call): Promise<S3Response> {
   await bucketFor(s3, call, 'write');
   const algorithm = algorithmNamed(header(call, 'x-amz-checksum-algorithm'));
   const asked = choiceIn(call, 'x-amz-checksum-type', checksumTypes);
@@ -117,13 +117,13 @@ async function storePart(
   });
 }
 
-export async function uploadPart(s3: S3, call: Call): Promise<Answer> {
+export async function uploadPart(s3: S3, call: Call): Promise<S3Response> {
   const { digests } = await storePart(s3, call, await targetOfPart(s3, call), call.payload);
   return { status: 200, headers: { etag: `"${digests.etag}"`, ...checksumHeaders(digests.checksum) } };
 }
 
 /** Stores a part from another object. */
-export async function copyPart(s3: S3, call: Call): Promise<Answer> {
+export async function copyPart(s3: S3, call: Call): Promise<S3Response> {
   const target = await targetOfPart(s3, call);
   const { version, headers } = await sourceFor(s3, call);
   const text = header(call, 'x-amz-copy-source-range');
@@ -133,12 +133,12 @@ export async function copyPart(s3: S3, call: Call): Promise<Answer> {
   const end = Number(text?.split('-')[1]);
   if (text !== undefined && (range === undefined || end >= version.bytes))
     throw new S3Error('InvalidRange', `The range is not in the source, which has ${version.bytes} bytes.`);
-  const copy = async (): Promise<CopyAnswer> => {
+  const copy = async (): Promise<CopyResponse> => {
     const content = await s3.store.read(version, range, call.signal);
     const stored = await storePart(s3, call, target, copied(content, range?.length ?? version.bytes, undefined));
     return { headers, body: await copyResult(s3, 'CopyPartResult', target.name, stored) };
   };
-  return answerInTime(s3, copy(), () => headers);
+  return respondInTime(s3, copy(), () => headers);
 }
 
 function isConflict(cause: unknown): boolean {
@@ -215,7 +215,7 @@ function checkWhole(call: Call, checksum: ObjectChecksum | undefined): void {
 }
 
 /** Makes an object of the parts. A client that missed the response gets it again. */
-export async function completeUpload(s3: S3, call: Call): Promise<Answer> {
+export async function completeUpload(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, 'write');
   const document = await documentOf(call, 'CompleteMultipartUpload', partsShape, false);
   const upload = await findUpload(s3, call);
@@ -272,7 +272,7 @@ export async function completeUpload(s3: S3, call: Call): Promise<Answer> {
   }
 }
 
-function completed(call: Call, bucket: Bucket, version: number, { etag, checksum }: ObjectInfo): Answer {
+function completed(call: Call, bucket: Bucket, version: number, { etag, checksum }: ObjectInfo): S3Response {
   const sum = { ...checksumXml(checksum), ChecksumType: checksum?.type };
   const result = { Location: call.url, Bucket: call.bucket, Key: call.key };
   return {
@@ -281,7 +281,7 @@ function completed(call: Call, bucket: Bucket, version: number, { etag, checksum
   };
 }
 
-export async function abortUpload(s3: S3, call: Call): Promise<Answer> {
+export async function abortUpload(s3: S3, call: Call): Promise<S3Response> {
   await bucketFor(s3, call, 'write');
   const { file } = await uploadOf(s3, call);
   const initiated = header(call, 'x-amz-if-match-initiated-time');
@@ -291,7 +291,7 @@ export async function abortUpload(s3: S3, call: Call): Promise<Answer> {
   return { status: 204 };
 }
 
-export async function listParts(s3: S3, call: Call): Promise<Answer> {
+export async function listParts(s3: S3, call: Call): Promise<S3Response> {
   await bucketFor(s3, call, 'write');
   const { prefix, info } = await uploadOf(s3, call);
   const marker = numberIn(call.query.get('part-number-marker'), 'part-number-marker', 0);
@@ -326,7 +326,7 @@ export async function listParts(s3: S3, call: Call): Promise<Answer> {
 }
 
 /** `GET ?uploads` */
-export async function listUploads(s3: S3, call: Call): Promise<Answer> {
+export async function listUploads(s3: S3, call: Call): Promise<S3Response> {
   await bucketFor(s3, call, 'list');
   const { query } = call;
   const text = encodingIn(call);

@@ -3,7 +3,7 @@ import { defined, GrpError } from '@grp/core';
 import type { Bucket } from './access.ts';
 import { attributesOf, infoOf, type CannedAcl, type ObjectChecksum, type ObjectInfo } from './attributes.ts';
 import { aclIn, bucketFor, bucketOf, checkListable, checkReadable, onlyCanned } from './authorization.ts';
-import { choiceIn, header, nameOf, numberIn, type Answer, type Call, type S3 } from './calls.ts';
+import { choiceIn, header, nameOf, numberIn, type S3Response, type Call, type S3 } from './calls.ts';
 import { changeIf, checkRead, checkRemoval, rangeFor } from './conditions.ts';
 import { S3Error } from './errors.ts';
 import {
@@ -127,7 +127,7 @@ function foundHeader(bucket: Bucket, version: StoredVersion): Record<string, str
   return bucket.versioning === undefined ? {} : { 'x-amz-version-id': versionIdOf(version, bucket) };
 }
 
-export async function putObject(s3: S3, call: Call): Promise<Answer> {
+export async function putObject(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, 'write');
   const name = nameOf(call);
   const { keepsAll, isVersioned } = keeping(bucket);
@@ -236,7 +236,7 @@ export const replacedHeaders = [
 ];
 
 /** Responds to GET and HEAD. Between the look-up and the first byte, a newer version may have replaced the object. */
-export async function getObject(s3: S3, call: Call): Promise<Answer> {
+export async function getObject(s3: S3, call: Call): Promise<S3Response> {
   for (let tries = 1; ; tries++) {
     try {
       return await getVersion(s3, call);
@@ -247,7 +247,7 @@ export async function getObject(s3: S3, call: Call): Promise<Answer> {
   }
 }
 
-async function getVersion(s3: S3, call: Call): Promise<Answer> {
+async function getVersion(s3: S3, call: Call): Promise<S3Response> {
   const { query, user, method, signal } = call;
   const bucket = await bucketOf(s3, call);
   const isRead = method === 'GET';
@@ -317,7 +317,7 @@ async function remove(s3: S3, call: Call, bucket: Bucket, versionId: string | un
   return { version: isVersioned ? idOfNumber(removed.version, bucket) : 'null', isMarker: true };
 }
 
-export async function deleteObject(s3: S3, call: Call): Promise<Answer> {
+export async function deleteObject(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, 'write');
   const { version, isMarker } = await remove(s3, call, bucket, call.query.get('versionId'));
   const headers = defined({ 'x-amz-version-id': version, 'x-amz-delete-marker': isMarker ? 'true' : undefined });
@@ -325,7 +325,7 @@ export async function deleteObject(s3: S3, call: Call): Promise<Answer> {
 }
 
 /** Deletes up to 1,000 objects. */
-export async function deleteObjects(s3: S3, call: Call): Promise<Answer> {
+export async function deleteObjects(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, 'write');
   const document = await documentOf(call, 'Delete', {
     Quiet: {},
@@ -363,7 +363,7 @@ export async function deleteObjects(s3: S3, call: Call): Promise<Answer> {
 }
 
 /** `GET ?attributes` */
-export async function getAttributes(s3: S3, call: Call): Promise<Answer> {
+export async function getAttributes(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, 'read');
   const version = await versionFor(s3, bucket, wantedBy(call));
   const wanted = (header(call, 'x-amz-object-attributes') ?? '').split(',').map((name) => name.trim());
@@ -410,7 +410,7 @@ async function partsOf(s3: S3, call: Call, version: StoredVersion) {
 }
 
 /** `?acl` of an object: who else may read it. */
-export async function objectAcl(s3: S3, call: Call): Promise<Answer> {
+export async function objectAcl(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, call.method === 'GET' ? 'read' : 'write');
   const version = await versionFor(s3, bucket, wantedBy(call));
   if (call.method === 'GET')
@@ -420,7 +420,7 @@ export async function objectAcl(s3: S3, call: Call): Promise<Answer> {
 }
 
 /** `?tagging` of an object. */
-export async function objectTags(s3: S3, call: Call): Promise<Answer> {
+export async function objectTags(s3: S3, call: Call): Promise<S3Response> {
   const { method } = call;
   const bucket = await bucketFor(s3, call, method === 'GET' ? 'read' : 'write');
   const version = await versionFor(s3, bucket, wantedBy(call));

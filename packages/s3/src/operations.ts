@@ -1,5 +1,5 @@
 import * as buckets from './buckets.ts';
-import type { Answer, Call, S3 } from './calls.ts';
+import type { S3Response, Call, S3 } from './calls.ts';
 import { checksumAlgorithms } from './checksums.ts';
 import { copyObject } from './copies.ts';
 import { bucketCors } from './cors.ts';
@@ -26,7 +26,7 @@ export interface Operation {
   readonly parameters?: readonly string[];
   /** The headers that it obeys. */
   readonly headers?: readonly string[];
-  readonly run: (s3: S3, call: Call) => Promise<Answer>;
+  readonly run: (s3: S3, call: Call) => Promise<S3Response>;
 }
 
 /** Accepted in every request. docs/s3.md lists them. */

@@ -38,7 +38,7 @@ import {
   type Report,
 } from '@grp/core/edge';
 import { Access, type AccessKey } from './access.ts';
-import type { Answer, Call, S3 } from './calls.ts';
+import type { S3Response, Call, S3 } from './calls.ts';
 import { isClock, isStore } from './checks.ts';
 import { corsHeaders } from './cors.ts';
 import { S3Error, s3ErrorOf } from './errors.ts';
@@ -206,9 +206,9 @@ export class S3Server implements Closable, Listenable<S3Event> {
         : process.getBuiltinModule('node:https').createServer({ ...options, ...tls });
     this.#server.maxConnections = this.#config.connectionsMax;
     this.#server.setTimeout(this.#config.stallMs);
-    this.#server.on('request', (request, response) => void this.#answer(request, response, () => {}));
+    this.#server.on('request', (request, response) => void this.#respond(request, response, () => {}));
     this.#server.on('checkContinue', (request: IncomingMessage, response: ServerResponse) => {
-      void this.#answer(request, response, () => response.writeContinue());
+      void this.#respond(request, response, () => response.writeContinue());
     });
   }
 
@@ -304,7 +304,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
     }
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse, onRead: () => void): Promise<void> {
+  async #respond(request: IncomingMessage, response: ServerResponse, onRead: () => void): Promise<void> {
     const id = randomUUID();
     const gone = new AbortController();
     response.once('close', () => {
@@ -323,11 +323,11 @@ export class S3Server implements Closable, Listenable<S3Event> {
     this.#running++;
     try {
       if (this.#running > this.#config.requestsMax) throw new S3Error('SlowDown', 'The server has too many requests.');
-      const answer = await this.#call(request, response, onRead, gone.signal);
-      await this.#send(response, answer);
-      if (answer.lateBody !== undefined) {
+      const reply = await this.#call(request, response, onRead, gone.signal);
+      await this.#send(response, reply);
+      if (reply.lateBody !== undefined) {
         const refusal = (cause: unknown): string => this.#refusal(request, cause, id, gone.signal).body;
-        await this.#sendLate(response, answer.lateBody.catch(refusal));
+        await this.#sendLate(response, reply.lateBody.catch(refusal));
       }
     } catch (cause) {
       // A write can fail before the connection is closed.
@@ -351,7 +351,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
     response: ServerResponse,
     onRead: () => void,
     signal: AbortSignal,
-  ): Promise<Answer> {
+  ): Promise<S3Response> {
     const { method = '', rawHeaders } = request;
     const url = headerText(request.url ?? '/');
     const [path = ''] = url.split('?', 1);
@@ -398,12 +398,12 @@ export class S3Server implements Closable, Listenable<S3Event> {
     if (accessKey?.readOnly === true && !isRead(call))
       throw new S3Error('AccessDenied', `The key ${accessKey.id} can only read.`);
     if (operation.hasContent !== true && !isRead(call)) await payload.expectNothing();
-    const answer = await operation.run(this.#s3, call);
+    const reply = await operation.run(this.#s3, call);
     payload.free();
-    return answer;
+    return reply;
   }
 
-  async #send(response: ServerResponse, { status, headers = {}, body, lateBody }: Answer): Promise<void> {
+  async #send(response: ServerResponse, { status, headers = {}, body, lateBody }: S3Response): Promise<void> {
     response.statusCode = status ?? 200;
     // The client then sends its next request to another server.
     if (this.#closed.signal.aborted) response.setHeader('connection', 'close');

@@ -137,7 +137,7 @@ describe('a bucket', () => {
     expect(await create(await newBucket({ rights: { '*': 'read' } }), 'private')).toBe('409 BucketAlreadyOwnedByYou');
   });
 
-  test('is not created with a mistyped ACL, and the answer names the right ones', async () => {
+  test('is not created with a mistyped ACL, and the response names the right ones', async () => {
     const { status, text } = await ann.send('PUT', '/mistyped', { headers: { 'x-amz-acl': 'public_read' } });
     expect([status, text]).toEqual([400, expect.stringContaining('public_read is none of private, public-read')]);
     expect(await create('/mistyped', 'log-delivery-write')).toBe('501 NotImplemented');
@@ -146,7 +146,7 @@ describe('a bucket', () => {
   test.each([
     ['https://app.example.org', 'true'],
     ['*', null],
-  ])('with the CORS origin %s answers Access-Control-Allow-Credentials: %s', async (allowed, expected) => {
+  ])('with the CORS origin %s responds with Access-Control-Allow-Credentials: %s', async (allowed, expected) => {
     const url = `http://127.0.0.1:${port}${await newBucket({ cors: [{ origins: [allowed], methods: ['GET'] }] })}/a`;
     const headers = { origin: 'https://app.example.org', 'access-control-request-method': 'GET' };
     for (const method of ['OPTIONS', 'GET'])
@@ -276,7 +276,7 @@ describe('a copy', () => {
     expect([found.status, found.headers.get('x-amz-version-id')]).toEqual([200, versionId]);
   });
 
-  test('that fails after its answer has begun ends with the error', async () => {
+  test('that fails after its response has begun ends with the error', async () => {
     const { client } = await slowServer(() => pause(700).then(() => Promise.reject(new S3Error('SlowDown', 'Later.'))));
     expect(await codeOf(client.send('PUT', '/docs/b', { headers: { 'x-amz-copy-source': 'docs/a' } }))).toBe(
       '200 SlowDown',
@@ -284,7 +284,7 @@ describe('a copy', () => {
   });
 });
 
-describe('an answer', () => {
+describe('a response', () => {
   test('has a range only of the content that If-Range names', async () => {
     const path = `${await newBucket()}/a`;
     const old = (await ann.send('PUT', path, { body: 'old old' })).headers.get('etag') ?? '';

@@ -398,10 +398,10 @@ test('tags keep the order in which they were set', async () => {
 test('a key that cannot be decoded is refused', async () => {
   const bucket = await newBucket();
   const codes = ['%E4', '%zz', '%'].map(async (key) => {
-    const [answer] = (await once(get({ host: '127.0.0.1', port, path: `${bucket}/${key}` }), 'response')) as [
+    const [response] = (await once(get({ host: '127.0.0.1', port, path: `${bucket}/${key}` }), 'response')) as [
       IncomingMessage,
     ];
-    return `${answer.statusCode} ${/<Code>(\w+)/.exec(await text(answer))?.[1]}`;
+    return `${response.statusCode} ${/<Code>(\w+)/.exec(await text(response))?.[1]}`;
   });
   expect(await Promise.all(codes)).toEqual(['400 InvalidURI', '400 InvalidURI', '400 InvalidURI']);
   const headers = { 'x-amz-copy-source': `${bucket}/%E4` };
@@ -418,7 +418,7 @@ test('what is not supported is refused, and never ignored', async () => {
   expect(await codeOf(ann.send('PATCH', bucket))).toBe('405 MethodNotAllowed');
 });
 
-test('a client that is refused can send all of its content, and reads the answer', async () => {
+test('a client that is refused can send all of its content, and reads the response', async () => {
   const upload = request({
     host: '127.0.0.1',
     port,
@@ -427,8 +427,8 @@ test('a client that is refused can send all of its content, and reads the answer
     headers: { 'content-length': 3_000 },
   });
   upload.write(Buffer.alloc(1_000));
-  const [answer] = (await once(upload, 'response')) as [IncomingMessage];
-  expect(answer.statusCode).toBe(404);
+  const [response] = (await once(upload, 'response')) as [IncomingMessage];
+  expect(response.statusCode).toBe(404);
   for (let piece = 0; piece < 2; piece++) {
     await new Promise((resolve) => setTimeout(resolve, 50));
     await new Promise<void>((resolve, reject) =>
@@ -436,7 +436,7 @@ test('a client that is refused can send all of its content, and reads the answer
     );
   }
   upload.end();
-  expect(await text(answer)).toContain('NoSuchBucket');
+  expect(await text(response)).toContain('NoSuchBucket');
 });
 
 test('a client that breaks off is no error of the server', async () => {
@@ -449,9 +449,9 @@ test('a client that breaks off is no error of the server', async () => {
   own.read = async () => Readable.from([Buffer.from('first'), next.promise]);
   const asked = get({ host: '127.0.0.1', port: await other.listen('127.0.0.1', 0), path: '/open/a' });
   asked.on('error', () => {});
-  const [answer] = (await once(asked, 'response')) as [IncomingMessage];
+  const [response] = (await once(asked, 'response')) as [IncomingMessage];
   await once(
-    answer.on('error', () => {}),
+    response.on('error', () => {}),
     'data',
   );
   asked.socket?.resetAndDestroy();
@@ -478,8 +478,8 @@ test('removing a key ends its running upload, and no other', async () => {
   await expect.poll(() => server.status().running).toBe(2);
   await server.access.removeKey(key.id);
   expect(await failed).toMatchObject([{ code: 'ECONNRESET' }]);
-  const [answer] = (await once(kept.end('ef'), 'response')) as [IncomingMessage];
-  expect([answer.resume().statusCode, (await ann.send('GET', `${bucket}/ended`)).status]).toEqual([200, 404]);
+  const [response] = (await once(kept.end('ef'), 'response')) as [IncomingMessage];
+  expect([response.resume().statusCode, (await ann.send('GET', `${bucket}/ended`)).status]).toEqual([200, 404]);
 });
 
 test('a server that stops finishes what was begun, and sends clients to other servers', async () => {
@@ -498,8 +498,8 @@ test('a server that stops finishes what was begun, and sends clients to other se
   );
   expect(refused.code).toBe('ECONNREFUSED');
   upload.end('ef');
-  const [answer] = (await once(upload, 'response')) as [IncomingMessage];
-  expect([answer.resume().statusCode, answer.headers.connection]).toEqual([200, 'close']);
+  const [response] = (await once(upload, 'response')) as [IncomingMessage];
+  expect([response.resume().statusCode, response.headers.connection]).toEqual([200, 'close']);
   await closed;
   expect((await ann.send('GET', `${bucket}/a`)).text).toBe('beef');
 });

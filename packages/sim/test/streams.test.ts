@@ -34,7 +34,7 @@ describe('dialling', () => {
 
   test('times out where a host is dead or behind a partition', () => {
     const world = two();
-    world.network.cut({ from: 'b', to: 'a' }); // the answer is lost, too
+    world.network.cut({ from: 'b', to: 'a' }); // the response is lost, too
     const cut = dialling(world, 'a', toB, 700);
     world.runFor(1_000);
     expect(cut.closed).toEqual({ reason: 'timeout', at: 700 });

@@ -36,12 +36,12 @@ interface Locker {
 function start(version: Version, folder: string): Locker {
   const child = spawn(nodes[version], [program, folder], { stdio: ['pipe', 'pipe', 'inherit'] });
   onTestFinished(() => void child.kill('SIGKILL'));
-  const answers = createInterface(child.stdout)[Symbol.asyncIterator]();
+  const responses = createInterface(child.stdout)[Symbol.asyncIterator]();
   return {
     child,
     async tell(command) {
       child.stdin.write(`${command}\n`);
-      return (await answers.next()).value;
+      return (await responses.next()).value;
     },
   };
 }
@@ -139,7 +139,7 @@ describe.skipIf(process.platform !== 'linux')('the lock of a directory', () => {
     await kill(await holder(first, folder));
     const rivals = (['old', 'new', 'old', 'new', 'old'] as const).map((version) => start(version, folder));
     await Promise.all(rivals.map((rival) => rival.tell('release'))); // all have started
-    const answers = await Promise.all(rivals.map((rival) => rival.tell('lock')));
-    expect(answers.filter((answer) => answer !== 'DISK_LOCKED')).toEqual(['done']);
+    const responses = await Promise.all(rivals.map((rival) => rival.tell('lock')));
+    expect(responses.filter((response) => response !== 'DISK_LOCKED')).toEqual(['done']);
   });
 });

@@ -29,17 +29,17 @@ for await (const line of createInterface(process.stdin)) {
   console.log(locks.at(-1)?.state ?? 'released');
 }`;
 
-/** Starts a process that locks and releases the file when it is told to, and answers with the result. */
+/** Starts a process that locks and releases the file when it is told to, and responds with the result. */
 function otherProcess(file: string, flag: string): (command: 'lock' | 'release') => Promise<unknown> {
   const sources = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];
   const child = spawn(process.execPath, [...sources, flag, '--input-type=module', '-e', program, file], {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
   onTestFinished(() => void child.kill('SIGKILL'));
-  const answers = createInterface(child.stdout)[Symbol.asyncIterator]();
+  const responses = createInterface(child.stdout)[Symbol.asyncIterator]();
   return async (command) => {
     child.stdin.write(`${command}\n`);
-    return (await answers.next()).value;
+    return (await responses.next()).value;
   };
 }
 

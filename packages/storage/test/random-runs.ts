@@ -108,7 +108,7 @@ export class RandomRuns {
     while ((this.pending[0]?.ticket ?? Infinity) <= ticket) this.pending.shift()?.apply(this.durable);
   }
 
-  // Full, busy and failed are answers, not faults of the log.
+  // Full, busy and failed are results, not faults of the log.
   accept(cause: unknown): void {
     const code = (cause as { code?: string }).code ?? '';
     if (!/^(STORAGE_(FULL|BUSY|FAILED)|DISK_)/.test(code)) throw cause;

@@ -85,8 +85,8 @@ export class SwimRequests {
 
   async query(name: string, options: QueryOptions) {
     const { acknowledgements, responses } = await this.swim.query(name, { ...options, acknowledge: true });
-    const answers = responses.map(({ from, payload }) => ({ from, ...payloadFields(payload) }));
-    return asDocument('swim.query', { acknowledgements, responses: answers });
+    const replies = responses.map(({ from, payload }) => ({ from, ...payloadFields(payload) }));
+    return asDocument('swim.query', { acknowledgements, responses: replies });
   }
 }
 

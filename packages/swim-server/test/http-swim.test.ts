@@ -39,7 +39,7 @@ test('a member that claims to have started beyond the calendar does not break th
   expect((await api.get('/v1/swim/members')).json().members[1].startedAt).toBeNull();
 });
 
-test('bandwidth names the peers that are members; reset zeroes and answers the new report', async () => {
+test('bandwidth names the peers that are members; reset zeroes and returns the new report', async () => {
   const api = testApi();
   const total = { bytesIn: 10, bytesOut: 20, packetsIn: 1, packetsOut: 2 };
   api.swim.others = [member('bob', { address: '10.0.0.2:7946' as Address })];
@@ -90,10 +90,10 @@ test('rtt and health', async () => {
   });
 });
 
-test('join answers whom it reached, and makes a node ready that was not', async () => {
+test('join returns whom it reached, and makes a node ready that was not', async () => {
   const api = testApi();
-  const answer = await api.post('/v1/swim/join', { seeds: ['10.0.0.9:7946'], timeoutMs: 900 });
-  expect([answer.statusCode, answer.json()]).toEqual([
+  const response = await api.post('/v1/swim/join', { seeds: ['10.0.0.9:7946'], timeoutMs: 900 });
+  expect([response.statusCode, response.json()]).toEqual([
     200,
     { schema: 'grp.swim.join/1', contacted: ['10.0.0.9:7946'], failed: [] },
   ]);
@@ -105,8 +105,8 @@ test('a join that reaches nobody is 504 with the code of swim', async () => {
   const api = testApi();
   api.swim.onJoin = () =>
     Promise.reject(new GrpError({ code: 'SWIM_JOIN_FAILED', kind: 'unreachable', message: 'Nobody.', hint: 'Check.' }));
-  const answer = await api.post('/v1/swim/join', { seeds: ['10.0.0.9:7946'] });
-  expect([answer.statusCode, answer.json()]).toEqual([
+  const response = await api.post('/v1/swim/join', { seeds: ['10.0.0.9:7946'] });
+  expect([response.statusCode, response.json()]).toEqual([
     504,
     { error: { code: 'SWIM_JOIN_FAILED', message: 'Nobody.', hint: 'Check.' } },
   ]);
@@ -116,8 +116,8 @@ test('a join that reaches nobody is 504 with the code of swim', async () => {
 test('tags are set and deleted one by one; set wins over delete', async () => {
   const api = testApi();
   api.swim.self = member('ann', { tags: { dc: 'a', rack: '1', old: 'x' } });
-  const answer = await api.post('/v1/swim/tags', { set: { dc: 'b', rack: '2' }, delete: ['old', 'rack', 'none'] });
-  expect(answer.json()).toEqual({ schema: 'grp.swim.tags/1', tags: { dc: 'b', rack: '2' } });
+  const response = await api.post('/v1/swim/tags', { set: { dc: 'b', rack: '2' }, delete: ['old', 'rack', 'none'] });
+  expect(response.json()).toEqual({ schema: 'grp.swim.tags/1', tags: { dc: 'b', rack: '2' } });
   expect((await api.get('/v1/swim/tags')).json().tags).toEqual({ dc: 'b', rack: '2' });
 });
 
@@ -145,15 +145,15 @@ test.each([
   { action: 'use' },
 ])('keys %j is refused before it reaches swim', async (body) => {
   const api = testApi();
-  const answer = await api.post('/v1/swim/keys', body);
-  expect([answer.statusCode, answer.json().error.code]).toEqual([400, 'NODE_BODY_INVALID']);
+  const response = await api.post('/v1/swim/keys', body);
+  expect([response.statusCode, response.json().error.code]).toEqual([400, 'NODE_BODY_INVALID']);
   expect(api.swim.calls).toEqual([]);
 });
 
 test('an event goes out as text or as base64', async () => {
   const api = testApi();
-  const answer = await api.post('/v1/swim/event', { name: 'deploy', payload: 'v2 ☃', coalesce: true });
-  expect([answer.statusCode, answer.json()]).toEqual([202, { schema: 'grp.swim.event/1', name: 'deploy' }]);
+  const response = await api.post('/v1/swim/event', { name: 'deploy', payload: 'v2 ☃', coalesce: true });
+  expect([response.statusCode, response.json()]).toEqual([202, { schema: 'grp.swim.event/1', name: 'deploy' }]);
   await api.post('/v1/swim/event', { name: 'raw', payloadBase64: '/wA=' });
   await api.post('/v1/swim/event', { name: 'none' });
   expect(api.swim.calls).toEqual([
@@ -163,7 +163,7 @@ test('an event goes out as text or as base64', async () => {
   ]);
 });
 
-test('a query carries its filters and answers text, or base64 where it is no text', async () => {
+test('a query carries its filters and returns text, or base64 where it is no text', async () => {
   const api = testApi();
   api.swim.queryResult = {
     acknowledgements: ['bob'],
@@ -199,7 +199,7 @@ test.each([
   ['/v1/swim/reset', { everything: true }],
 ])('%s refuses %j', async (path, body) => {
   const api = testApi();
-  const answer = await api.post(path, body);
-  expect([answer.statusCode, answer.json().error.code]).toEqual([400, 'NODE_BODY_INVALID']);
+  const response = await api.post(path, body);
+  expect([response.statusCode, response.json().error.code]).toEqual([400, 'NODE_BODY_INVALID']);
   expect(api.swim.calls).toEqual([]);
 });

@@ -376,7 +376,7 @@ export class SwimNode implements OpenedSwim {
       return this.#ports.transport.send(effect.to, sealDatagram(effect.parts, { ...this.#wrapping, crc: effect.crc }));
     }
     if (effect.type === 'exchange') return this.#streams.exchange(effect);
-    if (effect.type === 'answer') return this.#streams.answer(effect.ticket, effect.message);
+    if (effect.type === 'answer') return this.#streams.respond(effect.ticket, effect.message);
     if (effect.type === 'hang-up') return this.#streams.hangUp(effect.ticket);
     if (effect.type === 'member') return this.#onMember(effect);
     if (effect.type === 'output') return this.#onOutput(effect.output);
@@ -410,11 +410,11 @@ export class SwimNode implements OpenedSwim {
     if (output.type === 'user-event') return this.#events.emit(output);
     if (output.type === 'query') {
       const { queryKey, name, payload, from } = output;
-      const respond = (answer: Uint8Array = noBytes): void => {
-        checkValue('respond', 'the payload', answer, is.bytes);
-        const context = { name, bytes: responseBytes(this.self.name, answer), max: responseBytesMax };
+      const respond = (response: Uint8Array = noBytes): void => {
+        checkValue('respond', 'the payload', response, is.bytes);
+        const context = { name, bytes: responseBytes(this.self.name, response), max: responseBytesMax };
         if (context.bytes > context.max) this.#report(swimError('SWIM_RESPONSE_TOO_LONG', { context }));
-        this.#push({ type: 'respond', queryKey, payload: new Uint8Array(answer) });
+        this.#push({ type: 'respond', queryKey, payload: new Uint8Array(response) });
       };
       return this.#events.emit({ type: 'query', name, payload, from, respond });
     }

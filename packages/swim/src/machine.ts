@@ -266,7 +266,7 @@ function onDeadline(swim: SwimState, key: DeadlineKey): void {
 function onStall(swim: SwimState, lostMs: Millis): void {
   const { health, deadlines, now, config } = swim;
   health.worsen();
-  swim.reachability.answers = 0; // missing probes of the others prove nothing
+  swim.reachability.acksSinceProbed = 0; // missing probes of the others prove nothing
   abandonProbes(swim);
   postponeSuspicions(swim, lostMs);
   // Reads the datagrams that arrived during the pause before it judges any member.

@@ -34,7 +34,7 @@ export interface MemberRecord {
   /** The next ping names this node, because the member may not know its source address. */
   needsName: boolean;
   /** Probes since its last direct ack that succeeded only over TCP. */
-  streamAnswers: number;
+  streamAcks: number;
   roundTrip: RoundTrip | undefined;
   /**
    * Whether the member's host has refused a connection since its start (`seen`). Usually, the process has ended then.
@@ -217,7 +217,7 @@ export class MemberList {
       isUnconfirmed: false,
       doesNotKnowUs: false,
       needsName: false,
-      streamAnswers: 0,
+      streamAcks: 0,
       roundTrip: undefined,
       refusal: 'none',
       probedCycle: 0,

@@ -14,7 +14,7 @@ import { sendDatagram } from './gossip.ts';
 import { isLive, memberId, type MemberRecord } from './members.ts';
 import { readAge } from './name-guard.ts';
 import { encodePing, openStream, startProbe } from './ping.ts';
-import { noteAnswer } from './reachability.ts';
+import { noteResponse } from './reachability.ts';
 import { onRelayedAck } from './relay.ts';
 import { memberHash, observed } from './rules.ts';
 import { emit, canSweep, drop, type Probe, isOverloaded, type SwimState } from './state.ts';
@@ -189,7 +189,7 @@ export function onNack(swim: SwimState, sequence: number, from: Address): void {
  * After this many probes in a row that succeed only over TCP, UDP counts as blocked. Loss does not explain that, even
  * if a third of all datagrams is lost.
  */
-const streamAnswersMax = 10;
+const streamAcksMax = 10;
 
 /** The end of an exchange. False: it does not belong to a probe. */
 export function onProbeReply(swim: SwimState, ticket: number, outcome: StreamMessage | StreamFailure): boolean {
@@ -197,7 +197,7 @@ export function onProbeReply(swim: SwimState, ticket: number, outcome: StreamMes
   if (probe === undefined) return false;
   if (typeof outcome === 'object') {
     if (outcome.type === 'ack' && outcome.sequence === probe.sequence) {
-      if (probe.isWide && ++probe.target.streamAnswers === streamAnswersMax)
+      if (probe.isWide && ++probe.target.streamAcks === streamAcksMax)
         emit(swim, { type: 'stream-only', member: probe.target });
       succeed(swim, probe, outcome.payload, undefined);
       return true;
@@ -340,18 +340,18 @@ function succeed(swim: SwimState, probe: Probe, payload: Uint8Array, roundTripMs
   const { target } = probe;
   target.heardAt = swim.now;
   if (roundTripMs !== undefined) {
-    target.streamAnswers = 0;
+    target.streamAcks = 0;
     target.roundTrip = observed(target.roundTrip, roundTripMs);
     swim.probing.roundTrip = observed(swim.probing.roundTrip, roundTripMs);
   }
-  onAnswer(swim, target, payload, roundTripMs);
+  onResponse(swim, target, payload, roundTripMs);
 }
 
 /** Uses the payload of an ack: the member's coordinate, the digest of its list, or its age. */
-function onAnswer(swim: SwimState, target: MemberRecord, payload: Uint8Array, roundTripMs: Millis | undefined): void {
+function onResponse(swim: SwimState, target: MemberRecord, payload: Uint8Array, roundTripMs: Millis | undefined): void {
   dismissClaimant(swim, target);
   // A member that was down responds again, so both exchange their lists. It may also know why nobody probes this node.
-  const exchanges = noteAnswer(swim, target) || target.status === 'down';
+  const exchanges = noteResponse(swim, target) || target.status === 'down';
   if (exchanges) exchangeLists(swim, target.address);
   if (target.startedAt === undefined) {
     const coordinate = decodeCoordinatePayload(payload);

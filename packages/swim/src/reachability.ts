@@ -9,21 +9,21 @@ import { emit, type SwimState } from './state.ts';
  * After this many responses without a probe from another member, this node asks for a list and checks its own status in
  * it. Normally, each member is probed about once per interval.
  */
-const answersUntilDoubt = 8;
+const acksUntilDoubt = 8;
 
 /** Another member has reached this node at its advertised address. */
 export function noteReached(swim: SwimState): void {
-  swim.reachability.answers = 0;
+  swim.reachability.acksSinceProbed = 0;
   if (!swim.reachability.isUnreached) return;
   swim.reachability.isUnreached = false;
   emit(swim, { type: 'reached' });
 }
 
 /** This member has responded to a probe. True: ask it for its list. */
-export function noteAnswer(swim: SwimState, target: MemberRecord): boolean {
+export function noteResponse(swim: SwimState, target: MemberRecord): boolean {
   swim.reachability.joinedFrom.delete(target.name);
-  swim.reachability.answers++;
-  return swim.reachability.answers % answersUntilDoubt === 0;
+  swim.reachability.acksSinceProbed++;
+  return swim.reachability.acksSinceProbed % acksUntilDoubt === 0;
 }
 
 /**
@@ -31,7 +31,7 @@ export function noteAnswer(swim: SwimState, target: MemberRecord): boolean {
  * reach this node. Refuting would add it to all lists for some seconds, again and again.
  */
 export function isRightlyAccused(swim: SwimState): boolean {
-  if (swim.reachability.answers < answersUntilDoubt) return swim.reachability.isUnreached;
+  if (swim.reachability.acksSinceProbed < acksUntilDoubt) return swim.reachability.isUnreached;
   if (!swim.reachability.isUnreached) {
     swim.reachability.isUnreached = true;
     emit(swim, { type: 'unreached', member: swim.self, from: undefined });

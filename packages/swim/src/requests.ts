@@ -175,14 +175,14 @@ export class Requests {
   async #ask<Result>(send: (ticket: number) => void, signal?: AbortSignal): Promise<Result> {
     if (this.#waiting.size >= requestsMax) throw swimError('SWIM_BUSY', { context: { what: 'requests' } });
     const ticket = ++this.#ticket;
-    const answer = withResolvers<unknown>();
+    const result = withResolvers<unknown>();
     const onAbort = (): void =>
       this.fail(ticket, typeof signal?.reason?.message === 'string' ? signal.reason : new Error('aborted'));
-    this.#waiting.set(ticket, answer);
+    this.#waiting.set(ticket, result);
     signal?.addEventListener('abort', onAbort, { once: true });
     if (signal?.aborted === true) onAbort();
     else send(ticket);
-    return answer.promise.finally(() => signal?.removeEventListener('abort', onAbort)) as Promise<Result>;
+    return result.promise.finally(() => signal?.removeEventListener('abort', onAbort)) as Promise<Result>;
   }
 
   #push(input: Extract<Input, { type: 'join' | 'end-join' | 'ask' | 'manage-keys' }>): void {

@@ -234,7 +234,7 @@ export interface Rival {
 /** Whether members can be reached at their advertised addresses: `reachability.ts`. */
 class ReachabilityState {
   /** Probes of this node that others have responded to since one of them last probed it. */
-  answers = 0;
+  acksSinceProbed = 0;
   /** Whether the others respond to this node but list it as down, because they cannot reach it. */
   isUnreached = false;
   /** Members that joined through this node from another host than they advertise, and have not responded yet. */

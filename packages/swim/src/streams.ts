@@ -90,7 +90,7 @@ export class StreamEdge {
     this.#write(stream, message);
   }
 
-  answer(ticket: number, message: StreamMessage): void {
+  respond(ticket: number, message: StreamMessage): void {
     const stream = this.#waiting.get(ticket);
     if (stream === undefined) return;
     this.#waiting.delete(ticket);

@@ -88,8 +88,8 @@ export function onPushPull(swim: SwimState, ticket: number, from: Address, messa
   if (message.join && sender !== undefined && swim.list.get(sender.name)?.address === sender.address)
     noteJoiner(swim, sender.name, sender.address, from);
   const { known, join } = message;
-  const answer = known === undefined ? localList(swim, join) : differences(swim.list.missingIn(known));
-  emit(swim, { type: 'answer', ticket, message: answer });
+  const response = known === undefined ? localList(swim, join) : differences(swim.list.missingIn(known));
+  emit(swim, { type: 'answer', ticket, message: response });
 }
 
 /**

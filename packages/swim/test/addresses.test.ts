@@ -33,7 +33,7 @@ describe('a host with two addresses', () => {
     return { transport };
   }
 
-  test.each([2, 5])('is alive among %i members, by its own answers, and its news are heard', (count) => {
+  test.each([2, 5])('is alive among %i members, by its own responses, and its news are heard', (count) => {
     const cluster = new Cluster({ count, ports: seenFromElsewhere, config: { pushPullIntervalMs: 0 } });
     cluster.form();
     cluster.world.runFor(60_000);
@@ -186,7 +186,7 @@ describe('a member that comes back on another host, whose clock is wrong', () =>
     wakeAt: (at, callback) => clock.wakeAt(at, callback),
   });
 
-  /** Another host starts a member with the name n5; nothing answers at the old address if that host is cut off. */
+  /** Another host starts a member with the name n5; nothing responds at the old address if that host is cut off. */
   function second(cluster: Cluster, wrongMs: number): Swim {
     cluster.world.addNode('other', (host) => {
       const ports = { transport: host.transport(port), streams: host.streams(port), random: host.random };
@@ -263,7 +263,7 @@ test.each([
   }
 });
 
-test('a member that answers only over TCP stays alive, and the log says so once', () => {
+test('a member that responds only over TCP stays alive, and the log says so once', () => {
   const lines: Lines = [];
   const ports = (host: Host, inner: Transport) => ({ ...logging(lines)(host), transport: { ...inner, send() {} } });
   const cluster = new Cluster({ count: 2, ports }).form();

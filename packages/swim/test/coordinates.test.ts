@@ -56,7 +56,7 @@ describe('network coordinates', () => {
     expect(nodes.every((node) => node.coordinate().error < 0.3)).toBe(true);
   });
 
-  test('a single slow answer is filtered out', () => {
+  test('a single slow response is filtered out', () => {
     const [a, b] = clients(2) as [CoordinateClient, CoordinateClient];
     for (let round = 0; round < 200; round++) a.observe('b', b.coordinate(), 20);
     const before = a.estimateMs('b') as number;

@@ -77,7 +77,7 @@ function quietCluster(options: ClusterOptions = {}): Cluster {
 }
 
 /** Bytes that n1 sends to the sender because of this datagram; fails when anything goes to the victim. */
-function answerBytes(cluster: Cluster, datagram: Uint8Array): number {
+function responseBytes(cluster: Cluster, datagram: Uint8Array): number {
   cluster.sent.length = 0;
   cluster.inject('n1', stranger, datagram);
   const atOnce = cluster.sent.filter(({ from }) => from === 'n1');
@@ -95,23 +95,23 @@ describe('nobody can be flooded by way of a member', () => {
       const cluster = quietCluster(label === undefined ? {} : { label });
       const wrapping = label === undefined ? {} : { label };
       const datagram = sealDatagram([encodeMessage(message)], wrapping);
-      const bytes = answerBytes(cluster, datagram);
+      const bytes = responseBytes(cluster, datagram);
       expect(bytes).toBeLessThanOrEqual(message.type === 'ping' ? datagram.length : 0);
       expect(cluster.eventsOf('join', 'down', 'leave').slice(6)).toEqual([]);
     }
   });
 
-  test('a ping of our own size is answered, so that whoever has not joined yet can be probed', () => {
+  test('a ping of our own size gets a response, so that whoever has not joined yet can be probed', () => {
     const ping = encodeMessage({
       type: 'ping',
       sequence: 1,
       node: 'n1',
       source: { address: stranger, name: 'someone' },
     });
-    expect(answerBytes(quietCluster(), ping)).toBeGreaterThan(10);
+    expect(responseBytes(quietCluster(), ping)).toBeGreaterThan(10);
   });
 
-  test('many pings in one datagram get one answer, and a shorter one than they were', () => {
+  test('many pings in one datagram get one response, and a shorter one than they were', () => {
     const ping = encodeMessage({ type: 'ping', sequence: 1, node: '', source: undefined });
     for (const compress of [false, true]) {
       const datagram = sealDatagram(
@@ -119,7 +119,7 @@ describe('nobody can be flooded by way of a member', () => {
         { compress },
       );
       const cluster = quietCluster();
-      expect(answerBytes(cluster, datagram)).toBeLessThan(40);
+      expect(responseBytes(cluster, datagram)).toBeLessThan(40);
       expect(cluster.drops('n1')['unproven-address']).toBe(199);
     }
   });
@@ -129,7 +129,7 @@ describe('nobody can be flooded by way of a member', () => {
     cluster.world.runFor(5_000);
     const recorded = cluster.sent.filter(({ to }) => to === cluster.address('n1')).map(({ payload }) => payload);
     expect(recorded.length).toBeGreaterThan(15);
-    for (const datagram of recorded) expect(answerBytes(cluster, datagram)).toBeLessThanOrEqual(datagram.length);
+    for (const datagram of recorded) expect(responseBytes(cluster, datagram)).toBeLessThanOrEqual(datagram.length);
   });
 });
 
@@ -158,7 +158,7 @@ describe('without a key', () => {
 
   test('an ack for a probe under way counts only from the address that was probed', () => {
     const cluster = quietCluster({ config: { relayCount: 0, streamProbe: false } });
-    cluster.world.network.cut({ from: 'n2', to: 'n1' }); // n2 hears, and its answers are lost
+    cluster.world.network.cut({ from: 'n2', to: 'n1' }); // n2 hears, and its responses are lost
     cluster.node('n1').hint(cluster.node('n2').self.id);
     const [ping] = cluster.sent.filter(({ from, to }) => from === 'n1' && to === n2).map(({ payload }) => payload);
     const at = 1 + (ping as Uint8Array).indexOf(0xce, 8); // SeqNo, a u32

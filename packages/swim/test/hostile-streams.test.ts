@@ -177,7 +177,7 @@ test('a flood of joins fills the list to its limit and no further; who was there
   expect(cluster.eventsOf('down').filter((line) => / n\d$/.test(line))).toEqual([]);
 });
 
-test('a stream answers a ping for this member, and nothing but a hang-up for anything else', () => {
+test('a stream responds to a ping for this member, and nothing but a hang-up for anything else', () => {
   const cluster = new Cluster({ count: 1 });
   const intruder = new Intruder(cluster);
   const ask = (bytes: Uint8Array): number => {
@@ -198,13 +198,13 @@ test('a stream answers a ping for this member, and nothing but a hang-up for any
 test.each([
   ['junk', Uint8Array.of(99, 1, 2, 3), 'stream: unknown-type'],
   ['nothing', new Uint8Array(0), undefined],
-])('a seed that answers with %s and keeps the stream open is cut off', async (_, answer, reason) => {
+])('a seed that responds with %s and keeps the stream open is cut off', async (_, response, reason) => {
   const cluster = new Cluster({ count: 1, config: { streamTimeoutMs: 1_000 } });
   let open = 0;
   cluster.world.addNode('seed', (host): Swim => {
     host.streams(port).onAccept((stream) => {
       open++;
-      return { onData: () => void (answer.length > 0 && stream.write(answer)), onClose: () => void open-- };
+      return { onData: () => void (response.length > 0 && stream.write(response)), onClose: () => void open-- };
     });
     return undefined as never;
   });

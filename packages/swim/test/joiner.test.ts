@@ -37,7 +37,7 @@ test('without seeds it is ready at once and asks nobody', async () => {
   expect([joiner.ready, heard.joined, attempts()]).toEqual([true, 1, 0]);
 });
 
-test('a seed that answers makes it ready', async () => {
+test('a seed that responds makes it ready', async () => {
   const { joiner, swim, heard, logger } = setUp(['a:1', 'b:2']);
   await joiner.start();
   expect([joiner.ready, heard.joined]).toEqual([true, 1]);
@@ -45,7 +45,7 @@ test('a seed that answers makes it ready', async () => {
   expect(logger.events()).toEqual(['node.joined']);
 });
 
-test('it tries again with growing pauses until a seed answers', async () => {
+test('it tries again with growing pauses until a seed responds', async () => {
   const { joiner, swim, clock, heard, attempts } = setUp(['a:1']);
   swim.onJoin = () => Promise.reject(unreachable);
   await joiner.start(); // resolves although the attempt failed

@@ -59,7 +59,7 @@ describe('a suspicion', () => {
       'f',
     );
     solo.datagram('c', accuse('suspect', 'b', 10, 'c'));
-    answerPing(solo, 'b');
+    ackPing(solo, 'b');
     for (const accuser of ['d', 'e', 'f', 'g'].slice(0, confirmations))
       solo.datagram('d', accuse('suspect', 'b', 10, accuser));
     expect(untilEvent(solo, 'down', 20_000)).toBe(afterMs);
@@ -68,7 +68,7 @@ describe('a suspicion', () => {
   test('said twice by one member confirms nothing', () => {
     const solo = five();
     solo.datagram('c', accuse('suspect', 'b', 10, 'c'));
-    answerPing(solo, 'b');
+    ackPing(solo, 'b');
     for (let times = 0; times < 5; times++) solo.datagram('d', accuse('suspect', 'b', 10, 'c'));
     expect(untilEvent(solo, 'down', 20_000)).toBe(6_000);
   });
@@ -114,11 +114,11 @@ describe('a suspicion', () => {
   test('of a greater incarnation starts anew, with the accusers forgotten', () => {
     const solo = five();
     for (const accuser of ['c', 'd']) solo.datagram(accuser, accuse('suspect', 'b', 10, accuser));
-    answerPing(solo, 'b');
+    ackPing(solo, 'b');
     solo.run(1_000);
     solo.take();
     solo.datagram('e', accuse('suspect', 'b', 11, 'e'));
-    answerPing(solo, 'b');
+    ackPing(solo, 'b');
     expect(untilEvent(solo, 'down', 20_000)).toBe(6_000);
     expect(solo.status('b')).toBe('down@11');
   });
@@ -161,7 +161,7 @@ function pingsTo(solo: Solo, name: string): number[] {
 }
 
 /** The suspect acks, and refutes nothing: so this node's own probe is no accuser besides. */
-function answerPing(solo: Solo, name: string): void {
+function ackPing(solo: Solo, name: string): void {
   for (const sequence of pingsTo(solo, name))
     solo.datagram(name, { type: 'ack', sequence, payload: new Uint8Array(0) });
 }
@@ -244,7 +244,7 @@ describe('messages of an earlier run', () => {
     expect(solo.events()).toEqual(['down b@10', 'join b@70']);
   });
 
-  test('a member that answers keeps its name, whoever claimed it before', () => {
+  test('a member that responds keeps its name, whoever claimed it before', () => {
     const solo = five({ config: { relayCount: 0, streamProbe: false } });
     solo.datagram('c', alive('b', { ...later, address: addressOf('x') }));
     const [ping] = solo.sent().flatMap(({ to, messages }) => (to === 'b' ? messages : []));

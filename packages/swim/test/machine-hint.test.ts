@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { Message } from '@grp/memberlist-wire';
 import { accuse, alive, epochMs, Solo, type SoloOptions } from './support/solo.ts';
 
-/** a knows b, c, d and e; b answers in 2 ms; refusals count after 24 ms, and the refused have 400 ms to refute. */
+/** a knows b, c, d and e; b responds in 2 ms; refusals count after 24 ms, and the refused have 400 ms to refute. */
 function five(options: SoloOptions = {}): Solo {
   const solo = new Solo(options).know('b', 'c', 'd', 'e');
   for (let probe = 0; probe < 8; probe++) {
@@ -59,7 +59,7 @@ describe('a hint', () => {
     expect(dialsFor('e', 'd')).toBe(1);
   });
 
-  test('about a member that answers is over with that', () => {
+  test('about a member that responds is over with that', () => {
     const solo = five();
     solo.hint('b');
     solo.now += 2;
@@ -77,14 +77,14 @@ describe('a hint', () => {
     solo.give({ type: 'no-reply', ticket: solo.dialled()[0]?.ticket ?? 0, reason: 'timeout' });
     solo.run(99);
     expect(solo.events()).toEqual([]);
-    solo.run(1); // 100 ms are the least that an answer gets
+    solo.run(1); // 100 ms are the least that a response gets
     expect(solo.events()).toEqual(['suspect b@10']);
     solo.run(999);
     expect(solo.status('b')).toBe('suspect@10');
   });
 
-  test('about a member whose host refuses leads to a suspicion 24 ms later; whatever answers until then clears it', () => {
-    for (const answerer of ['nobody', 'b', 'd']) {
+  test('about a member whose host refuses leads to a suspicion 24 ms later; whatever responds until then clears it', () => {
+    for (const responder of ['nobody', 'b', 'd']) {
       const solo = five();
       solo.hint('b');
       const sequence = pinged(solo);
@@ -92,10 +92,10 @@ describe('a hint', () => {
       refuse(solo);
       solo.run(22);
       expect(solo.events()).toEqual([]);
-      if (answerer !== 'nobody') solo.datagram(answerer, ack(sequence));
+      if (responder !== 'nobody') solo.datagram(responder, ack(sequence));
       solo.run(1);
-      expect([answerer, ...solo.events()]).toEqual(answerer === 'nobody' ? ['nobody', 'suspect b@10'] : [answerer]);
-      expect(solo.machine.healthScore).toBe(0); // three relays that had no time to answer are no sign of bad health
+      expect([responder, ...solo.events()]).toEqual(responder === 'nobody' ? ['nobody', 'suspect b@10'] : [responder]);
+      expect(solo.machine.healthScore).toBe(0); // three relays that had no time to respond are no sign of bad health
     }
   });
 

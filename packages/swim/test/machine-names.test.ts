@@ -23,7 +23,7 @@ describe('one name, one living node', () => {
     return solo;
   }
 
-  test('an older node with this name at another address is asked, and the join waits for its answer', () => {
+  test('an older node with this name at another address is asked, and the join waits for its response', () => {
     const solo = joining();
     expect(solo.takeStory()).toEqual([
       '0 dial b: push-pull [a alive@10] within 10000',
@@ -32,7 +32,7 @@ describe('one name, one living node', () => {
     ]);
   });
 
-  test('if the older node answers, this node yields', () => {
+  test('if the older node responds, this node yields', () => {
     const solo = joining();
     const asked = solo.dialled().at(-1);
     solo.give(reply(asked?.ticket ?? 0, { type: 'ack', sequence: asked?.ticket ?? 0, payload: new Uint8Array(0) }));
@@ -84,8 +84,8 @@ describe('one name, one living node', () => {
     expect(solo.status('a')).toBe('alive@501');
   });
 
-  /** What comes of it when the rival answers, with or without the time for which it has been running. */
-  function answered(solo: Solo, ageMs?: number): string[] {
+  /** What comes of it when the rival responds, with or without the time for which it has been running. */
+  function responses(solo: Solo, ageMs?: number): string[] {
     const asked = solo.dialled().at(-1);
     const payload = new Uint8Array(ageMs === undefined ? 0 : 9);
     if (ageMs !== undefined) {
@@ -99,27 +99,27 @@ describe('one name, one living node', () => {
 
   test('of two that started in the same instant the smaller address stays', () => {
     const yields = joining({ ...rival(epochMs), address: '10.0.0.0:7946' as Address });
-    expect(answered(yields, 10)).toHaveLength(1);
+    expect(responses(yields, 10)).toHaveLength(1);
     const stays = joining({ ...rival(epochMs), address: '10.0.0.9:7946' as Address });
-    expect(answered(stays, 10)).toEqual([]);
+    expect(responses(stays, 10)).toEqual([]);
   });
 
   test('the one that has been running for longer stays, whatever the clocks of the two say', () => {
-    expect(answered(joining(rival(epochMs + 86_400_000)), 3_600_000)).toEqual(['0 conflict r']);
+    expect(responses(joining(rival(epochMs + 86_400_000)), 3_600_000)).toEqual(['0 conflict r']);
     const stays = joining(undefined, { startedAt: epochMs + 86_400_000 });
     stays.run(900);
     stays.now = 60_000;
-    expect(answered(stays, 10)).toEqual([]);
+    expect(responses(stays, 10)).toEqual([]);
   });
 
   test('a member that does not say for how long it has been running is judged by the clocks', () => {
-    expect(answered(joining(rival(epochMs + 60_000)))).toEqual([]);
-    expect(answered(joining(rival(epochMs - 60_000)))).toEqual(['0 conflict r']);
+    expect(responses(joining(rival(epochMs + 60_000)))).toEqual([]);
+    expect(responses(joining(rival(epochMs - 60_000)))).toEqual(['0 conflict r']);
   });
 
-  test('a younger node that answers is refuted, and asked again only after a second', () => {
+  test('a younger node that responds is refuted, and asked again only after a second', () => {
     const solo = joining(rival(epochMs + 60_000, 500));
-    expect(answered(solo, 0)).toEqual([]);
+    expect(responses(solo, 0)).toEqual([]);
     expect(solo.status('a')).toBe('alive@501');
     const claim = () => solo.datagram('b', alive('a', { ...rival(epochMs + 60_000, 600) }));
     claim();
@@ -135,7 +135,7 @@ describe('one name, one living node', () => {
     expect(solo.takeStory()).toContain('0 dial r: ping a #1 within 1000');
   });
 
-  test('asked over a stream, a member answers, under its own name only', () => {
+  test('asked over a stream, a member responds, under its own name only', () => {
     const solo = new Solo();
     solo.give({
       type: 'request',

@@ -31,7 +31,7 @@ function streamOf(effects: readonly Effect[]): number {
 }
 
 describe('a probe', () => {
-  test('that is answered at once asks nobody else', () => {
+  test('that gets a response at once asks nobody else', () => {
     const solo = five();
     const digest = ownDigest(five());
     solo.probe('b');
@@ -57,7 +57,7 @@ describe('a probe', () => {
     ]);
   });
 
-  test('waits 100 ms, the least, for a member that answers in three', () => {
+  test('waits 100 ms, the least, for a member that responds in three', () => {
     const solo = five();
     for (let probe = 0; probe < 12; probe++) {
       solo.probe('b');
@@ -86,22 +86,22 @@ describe('a probe', () => {
     solo.now += 1;
     solo.datagram('e', nack(sequence));
     expect(solo.take().find((line) => line.includes('event'))).toBe('10451 event suspect b@10');
-    expect(solo.machine.healthScore).toBe(0); // everyone answered: this node's own path is fine
+    expect(solo.machine.healthScore).toBe(0); // everyone responded: this node's own path is fine
   });
 
   test('succeeds by the ack that a relay brings, by the stream, and by a late ack of the target itself', () => {
-    const answers: ((solo: Solo, sequence: number, ticket: number) => void)[] = [
+    const responses: ((solo: Solo, sequence: number, ticket: number) => void)[] = [
       (solo, sequence) => void solo.datagram('d', ack(sequence)),
       (solo, sequence, ticket) =>
         void solo.give({ type: 'reply', ticket, message: { type: 'ack', sequence, payload: new Uint8Array(0) } }),
       (solo, sequence) => void solo.datagram('b', ack(sequence)),
     ];
-    for (const answer of answers) {
+    for (const respond of responses) {
       const solo = five();
       solo.probe('b');
       const sequence = sequenceOf(solo);
       const ticket = streamOf(solo.run(400));
-      answer(solo, sequence, ticket);
+      respond(solo, sequence, ticket);
       solo.run(20_000);
       expect(solo.events()).toEqual([]);
       expect(solo.status('b')).toBe('alive@10');
@@ -109,7 +109,7 @@ describe('a probe', () => {
     }
   });
 
-  test('a stream that answers with another sequence, another message or an error proves nothing', () => {
+  test('a stream that responds with another sequence, another message or an error proves nothing', () => {
     for (const message of [
       { type: 'ack', sequence: 1, payload: new Uint8Array(0) },
       { type: 'error', message: 'no' },

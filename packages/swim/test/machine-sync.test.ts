@@ -17,7 +17,7 @@ const noReply = (ticket: number, reason: 'refused' | 'timeout' | 'malformed') =>
 });
 
 describe('a join', () => {
-  test('exchanges lists with all seeds at once, and ends when the last has answered or failed', () => {
+  test('exchanges lists with all seeds at once, and ends when the last has responded or failed', () => {
     const solo = new Solo();
     solo.give(join('b', 'c', 'd', 'b', 'a')); // once each, and never with oneself
     const [b, c, d] = solo.dialled().map(({ ticket }) => ticket) as [number, number, number];
@@ -36,7 +36,7 @@ describe('a join', () => {
     ]);
   });
 
-  test('that nobody answers ends too, and one with no seeds at once', () => {
+  test('that nobody responds to ends too, and one with no seeds at once', () => {
     const solo = new Solo();
     solo.give(join('b'));
     solo.give(noReply(solo.dialled()[0]?.ticket ?? 0, 'timeout'), join());
@@ -155,9 +155,11 @@ describe('an exchange', () => {
 
   test('carries what Serf agents look for in it', () => {
     const solo = five();
-    const [answer] = solo.give({ type: 'request', ticket: 9, from: addressOf('b'), message: pushPull([]) });
+    const [response] = solo.give({ type: 'request', ticket: 9, from: addressOf('b'), message: pushPull([]) });
     const state =
-      answer?.type === 'answer' && answer.message.type === 'push-pull' ? answer.message.userState : new Uint8Array(0);
+      response?.type === 'answer' && response.message.type === 'push-pull'
+        ? response.message.userState
+        : new Uint8Array(0);
     const said = decodeSerf(state);
     expect(isMalformed(said) ? undefined : said.type).toBe('push-pull');
   });
@@ -211,20 +213,20 @@ describe('after a rush of joins', () => {
     expect(asked(solo)).toHaveLength(2);
   });
 
-  test('it answers only with members that the other one does not know', () => {
+  test('it responds only with members that the other one does not know', () => {
     const solo = hundred();
     solo.run(400);
     const known = asked(solo)[0]?.known ?? new Uint8Array(0);
-    const answerTo = (hashes: Uint8Array): readonly string[] => {
+    const responseTo = (hashes: Uint8Array): readonly string[] => {
       const message: StreamMessage = { ...pushPull([node('b')]), known: hashes } as StreamMessage;
-      const answer = solo.give({ type: 'request', ticket: 9, from: addressOf('b'), message }).at(-1);
-      return answer?.type === 'answer' && answer.message.type === 'push-pull'
-        ? answer.message.nodes.map(({ name }) => name)
+      const response = solo.give({ type: 'request', ticket: 9, from: addressOf('b'), message }).at(-1);
+      return response?.type === 'answer' && response.message.type === 'push-pull'
+        ? response.message.nodes.map(({ name }) => name)
         : ['no list'];
     };
-    expect(answerTo(known)).toEqual([]);
-    expect(answerTo(known.subarray(8))).toEqual(['b', 'm0']);
-    expect(answerTo(known.subarray(0, 7))).toHaveLength(100);
+    expect(responseTo(known)).toEqual([]);
+    expect(responseTo(known.subarray(8))).toEqual(['b', 'm0']);
+    expect(responseTo(known.subarray(0, 7))).toHaveLength(100);
   });
 
   test('it sends single messages while a Serf agent is in the cluster, which does not understand hashes', () => {

@@ -203,7 +203,7 @@ describe('join', () => {
     await expect(all.node('n1').join([])).resolves.toEqual({ contacted: [], failed: [] });
   });
 
-  test('of nobody who answers is rejected, with every seed and its reason', async () => {
+  test('of nobody who responds is rejected, with every seed and its reason', async () => {
     const all = new Cluster({ count: 2 });
     const joined = watch(all.node('n1').join(['10.0.0.2:1', 'no where']));
     await all.world.run(5_000);
@@ -231,7 +231,7 @@ describe('join', () => {
     expect(codeOf(usual)).toBe('SWIM_JOIN_FAILED');
   });
 
-  test('that times out names each seed and why, and counts those that have answered', async () => {
+  test('that times out names each seed and why, and counts those that have responded', async () => {
     const all = new Cluster({ count: 3 });
     all.world.crash('n3', 'host');
     const n2 = all.address('n2');
@@ -262,7 +262,7 @@ describe('join', () => {
     controller.abort();
     await all.world.run(0);
     expect(joined.error).toMatchObject({ name: 'AbortError' });
-    await all.world.run(30_000); // the answer, or the lack of one, finds nobody waiting
+    await all.world.run(30_000); // the response, or the lack of one, finds nobody waiting
     expect(all.faults).toEqual([]);
   });
 

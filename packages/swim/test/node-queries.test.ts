@@ -11,8 +11,8 @@ function cluster(options: ClusterOptions = {}): Cluster {
 }
 
 describe('queries', () => {
-  /** Everyone answers with its own name. */
-  function answering(options: ClusterOptions = {}): Cluster {
+  /** Everyone responds with its own name. */
+  function respondingCluster(options: ClusterOptions = {}): Cluster {
     const all = cluster(options);
     for (const name of all.names) {
       all.node(name).on((event) => event.type === 'query' && event.respond(bytes(`${name} ${text(event.payload)}`)));
@@ -20,26 +20,26 @@ describe('queries', () => {
     return all;
   }
 
-  async function answers(all: Cluster, promise: Promise<QueryResult>): Promise<string[]> {
+  async function responses(all: Cluster, promise: Promise<QueryResult>): Promise<string[]> {
     let result: QueryResult | undefined;
     void promise.then((value) => (result = value));
     await all.world.run(20_000);
     return (result?.responses ?? []).map(({ from, payload }) => `${from}: ${text(payload)}`).toSorted();
   }
 
-  test('collect an answer of everyone, or of those that are meant', async () => {
-    const all = answering();
+  test('collect a response of everyone, or of those that are meant', async () => {
+    const all = respondingCluster();
     all.node('n3').setTags({ role: 'db' });
     await all.world.run(2_000);
     const swim = all.node('n1');
-    expect(await answers(all, swim.query('who', { payload: bytes('?') }))).toEqual([
+    expect(await responses(all, swim.query('who', { payload: bytes('?') }))).toEqual([
       'n1: n1 ?',
       'n2: n2 ?',
       'n3: n3 ?',
     ]);
-    expect(await answers(all, swim.query('who', { names: ['n2'] }))).toEqual(['n2: n2 ']);
-    expect(await answers(all, swim.query('who', { tags: { role: '^d' } }))).toEqual(['n3: n3 ']);
-    expect(await answers(all, swim.query('who', { names: ['nobody'] }))).toEqual([]);
+    expect(await responses(all, swim.query('who', { names: ['n2'] }))).toEqual(['n2: n2 ']);
+    expect(await responses(all, swim.query('who', { tags: { role: '^d' } }))).toEqual(['n3: n3 ']);
+    expect(await responses(all, swim.query('who', { names: ['nobody'] }))).toEqual([]);
   });
 
   test('say who saw them, and end at their deadline when somebody keeps still', async () => {
@@ -110,7 +110,7 @@ describe('queries', () => {
     expect(all.isWhole()).toBe(true);
   });
 
-  test('an answer given twice, too long or too late is no answer', async () => {
+  test('a response given twice, too long or too late is no response', async () => {
     const all = cluster();
     const responders: ((payload: Uint8Array) => void)[] = [];
     all.node('n2').on((event) => {
@@ -120,7 +120,7 @@ describe('queries', () => {
       event.respond(bytes('second'));
       responders.push((payload) => event.respond(payload));
     });
-    expect(await answers(all, all.node('n1').query('q', { names: ['n2'] }))).toEqual(['n2: first']);
+    expect(await responses(all, all.node('n1').query('q', { names: ['n2'] }))).toEqual(['n2: first']);
     responders[0]?.(bytes('late'));
     all.node('n2').stop();
     responders[0]?.(bytes('stopped'));

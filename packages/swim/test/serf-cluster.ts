@@ -200,8 +200,8 @@ export function dropsOf(node: TestNode): Record<string, number> {
   return node.drops;
 }
 
-/** Every application answers each query with its name and what it was asked. */
-export function answerAll(cluster: SerfCluster): void {
+/** Every application responds to each query with its name and what it was asked. */
+export function respondToAll(cluster: SerfCluster): void {
   for (const { swim, outputs, name } of cluster.nodes) {
     const push = outputs.push.bind(outputs);
     outputs.push = (...added) => {

@@ -39,7 +39,7 @@ describe('user events', () => {
     expect(new Set(node.gossiped.map(({ key }) => key)).size).toBe(3); // none pushes another out of the queue
   });
 
-  test('the clock moves past what was seen, so that an answer comes after its cause', () => {
+  test('the clock moves past what was seen, so that a response comes after its cause', () => {
     const node = new SerfCluster({ count: 1 }).node(0);
     receiveSerf(node.swim, event(41, 'cause'), node.address);
     sendEvent(node.swim, 'effect', bytes(''), false);

@@ -25,7 +25,7 @@ const filter = fc.oneof(
 );
 const u32 = fc.oneof(fc.integer({ min: 0, max: 3 }), fc.integer({ min: 0, max: 0xffff_ffff }));
 
-const answer = fc.record({
+const response = fc.record({
   type: fc.constant('query-response' as const),
   time,
   id: u32,
@@ -50,7 +50,7 @@ const message: fc.Arbitrary<SerfMessage> = fc.oneof(
     name,
     payload,
   }),
-  answer,
+  response,
   fc.record({
     type: fc.constant('push-pull' as const),
     time,
@@ -61,7 +61,7 @@ const message: fc.Arbitrary<SerfMessage> = fc.oneof(
     queryTime: time,
   }),
   fc
-    .tuple(address, name, fc.oneof(answer.map(encodeSerf), payload))
+    .tuple(address, name, fc.oneof(response.map(encodeSerf), payload))
     .map(([to, toName, body]) => ({ type: 'relay' as const, to, toName, body })),
 );
 

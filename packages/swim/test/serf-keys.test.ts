@@ -51,7 +51,7 @@ describe('key management over queries', () => {
     for (const node of cluster.nodes) expect(outputsOf(node, 'query')).toEqual([]); // no application sees any of it
   });
 
-  test('ends as soon as everyone has answered', () => {
+  test('ends as soon as everyone has responded', () => {
     const cluster = sealedCluster({ count: 3 });
     manageKeys(cluster.node(0).swim, 1, 'list');
     cluster.run(150);
@@ -72,7 +72,7 @@ describe('key management over queries', () => {
     expect(manage(cluster, 'list').errors).toEqual({ n3: expect.stringContaining('no keyring') as string });
   });
 
-  test('does not wait for ever for a member that does not answer', () => {
+  test('does not wait for ever for a member that does not respond', () => {
     const cluster = sealedCluster({ count: 3, loss: 1 });
     const report = manage(cluster, 'list');
     expect(report).toEqual({ answered: 1, members: 3, keys: { [base64(oldKey)]: 1 }, errors: {} });
@@ -107,16 +107,17 @@ describe('other internal queries', () => {
   test('a ping is acknowledged', () => {
     const node = new SerfCluster({ count: 2 }).node(1);
     ask(node, '_serf_ping', new Uint8Array(), 1);
-    const answer = decodeSerf(node.sent[0]!.body);
-    expect(answer).toMatchObject({ type: 'query-response', from: 'n1', flags: 1 });
+    const response = decodeSerf(node.sent[0]!.body);
+    expect(response).toMatchObject({ type: 'query-response', from: 'n1', flags: 1 });
     expect(node.sent).toHaveLength(1);
   });
 
   test('a name conflict is answered with the record held here, unless it is the own name or unknown', () => {
     const node = new SerfCluster({ count: 3, tags: () => ({ role: 'db' }) }).node(1);
     ask(node, '_serf_conflict', bytes('n2'));
-    const answer = decodeSerf(node.sent[0]!.body);
-    const inner = isMalformed(answer) || answer.type !== 'query-response' ? undefined : decodeSerf(answer.payload);
+    const response = decodeSerf(node.sent[0]!.body);
+    const inner =
+      isMalformed(response) || response.type !== 'query-response' ? undefined : decodeSerf(response.payload);
     const member = { name: 'n2', address: '10.0.0.3:7946', tags: { role: 'db' }, status: 'alive' };
     expect(inner).toMatchObject({
       type: 'conflict',
@@ -136,12 +137,13 @@ describe('other internal queries', () => {
   test('a key request that cannot be read is answered with a reason', () => {
     const node = sealedCluster({ count: 2 }).node(1);
     ask(node, '_serf_install-key', new Uint8Array([1, 2, 3]));
-    const answer = decodeSerf(node.sent[0]!.body);
-    const inner = isMalformed(answer) || answer.type !== 'query-response' ? undefined : decodeSerf(answer.payload);
+    const response = decodeSerf(node.sent[0]!.body);
+    const inner =
+      isMalformed(response) || response.type !== 'query-response' ? undefined : decodeSerf(response.payload);
     expect(inner).toMatchObject({ type: 'key-response', result: false });
   });
 
-  test('an answer that is no key answer is reported as an error of its sender', () => {
+  test('a response that is no key response is reported as an error of its sender', () => {
     const cluster = sealedCluster({ count: 2, loss: 1 });
     const node = cluster.node(0);
     manageKeys(node.swim, 1, 'list');

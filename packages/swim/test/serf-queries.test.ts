@@ -5,7 +5,7 @@ import { responseBytes } from '../src/serf/limits.ts';
 import { sendEvent } from '../src/serf/events.ts';
 import { receiveSerf } from '../src/serf/layer.ts';
 import { askQuery, queryTimeoutMs, respond } from '../src/serf/queries.ts';
-import { answerAll, bytes, dropsOf, outputsOf, SerfCluster, text, type TestNode } from './serf-cluster.ts';
+import { respondToAll, bytes, dropsOf, outputsOf, SerfCluster, text, type TestNode } from './serf-cluster.ts';
 
 type Query = Extract<SerfMessage, { type: 'query' }>;
 
@@ -48,9 +48,9 @@ function askedBy(node: TestNode): Query {
 }
 
 describe('a query', () => {
-  test('is answered by every member, the asker included, and ends when all have answered', () => {
+  test('is answered by every member, the asker included, and ends when all have responded', () => {
     const cluster = new SerfCluster({ count: 5 });
-    answerAll(cluster);
+    respondToAll(cluster);
     const asker = cluster.node(0);
     askQuery(asker.swim, 1, 'load', { payload: bytes('now') });
     cluster.run(150);
@@ -88,7 +88,7 @@ describe('a query', () => {
 
   test('with acknowledgements waits for those too', () => {
     const cluster = new SerfCluster({ count: 4 });
-    answerAll(cluster);
+    respondToAll(cluster);
     const asker = cluster.node(2);
     askQuery(asker.swim, 1, 'load', { acknowledge: true });
     cluster.run(200);
@@ -111,7 +111,7 @@ describe('a query', () => {
       zone: `z${name.slice(1)}`,
     });
     const cluster = new SerfCluster({ count: 6, tags });
-    answerAll(cluster);
+    respondToAll(cluster);
     const asker = cluster.node(5);
     askQuery(asker.swim, 1, 'q', { tags: { role: '^web$' } });
     askQuery(asker.swim, 2, 'q', { tags: { role: '^web$', zone: '[02]' } });
@@ -126,7 +126,7 @@ describe('a query', () => {
 
   test('with a pattern that cannot be read is answered by nobody, counted, and still passed on', () => {
     const cluster = new SerfCluster({ count: 3 });
-    answerAll(cluster);
+    respondToAll(cluster);
     askQuery(cluster.node(0).swim, 1, 'q', { tags: { role: '(?=x)' }, timeoutMs: 400 });
     cluster.run(400);
     expect(resultOf(cluster.node(0))?.answers).toEqual([]);
@@ -159,7 +159,7 @@ describe('a query', () => {
   });
 });
 
-describe('an answer', () => {
+describe('a response', () => {
   test('is given once, and not after the deadline', () => {
     const cluster = new SerfCluster({ count: 2 });
     const [asker, node] = cluster.nodes as [TestNode, TestNode];
@@ -215,9 +215,9 @@ describe('an answer', () => {
 describe('relays', () => {
   const lossy = { count: 6, directLoss: (from: string, to: string): boolean => to === 'n0' && from === 'n1' };
 
-  test('bring answers and acknowledgements that the direct way loses', () => {
+  test('bring responses and acknowledgements that the direct way loses', () => {
     const cluster = new SerfCluster(lossy);
-    answerAll(cluster);
+    respondToAll(cluster);
     const asker = cluster.node(0);
     askQuery(asker.swim, 1, 'q', { acknowledge: true, relayCount: 2 });
     askQuery(asker.swim, 2, 'q', { acknowledge: true, timeoutMs: 1_000 });
@@ -240,7 +240,7 @@ describe('relays', () => {
     expect(node.sent).toHaveLength(5);
   });
 
-  test('are left out when the wrapped answer is too long', () => {
+  test('are left out when the wrapped response is too long', () => {
     const node = new SerfCluster({ count: 5 }).node(1);
     receiveSerf(node.swim, query({ relayCount: 3 }), node.address);
     respond(node.swim, '1.77', new Uint8Array(1_024 - responseBytes('n1', new Uint8Array(900)) + 900));
@@ -248,7 +248,7 @@ describe('relays', () => {
     expect(dropsOf(node)).toEqual({ 'relay-too-long': 1 });
   });
 
-  test('carry answers to members and nothing else', () => {
+  test('carry responses to members and nothing else', () => {
     const cluster = new SerfCluster({ count: 3, loss: 1 });
     const node = cluster.node(1);
     const relay = (to: string, body: Uint8Array): void =>
@@ -268,7 +268,7 @@ describe('relays', () => {
 test('the same seed gives the same run, to the byte', () => {
   const run = (seed: number): string => {
     const cluster = new SerfCluster({ count: 6, loss: 0.3, seed });
-    answerAll(cluster);
+    respondToAll(cluster);
     for (const [ticket, { swim }] of cluster.nodes.entries()) {
       askQuery(swim, ticket, 'q', { acknowledge: true, relayCount: 2, payload: bytes(String(ticket)) });
       sendEvent(swim, 'e', bytes(String(ticket)), false);
@@ -315,7 +315,7 @@ describe('limits of queries', () => {
     expect(dropsOf(node)).toEqual({ 'queries-limit': 1, 'query-old': 1, 'time-limit': 1 });
   });
 
-  test('1,024 queries wait for an answer of this node; the oldest gives way, those past their deadline first', () => {
+  test('1,024 queries wait for a response of this node; the oldest gives way, those past their deadline first', () => {
     const cluster = new SerfCluster({ count: 2, loss: 1 });
     const node = cluster.node(1);
     for (let time = 1; time <= 1_024; time++)
@@ -330,7 +330,7 @@ describe('limits of queries', () => {
     expect(node.sent).toHaveLength(1);
   });
 
-  test('answers to one query are bounded in number and in bytes', () => {
+  test('responses to one query are bounded in number and in bytes', () => {
     const node = new SerfCluster({ count: 2, loss: 1 }).node(0);
     askQuery(node.swim, 1, 'q', { timeoutMs: 100 });
     const { time, id } = askedBy(node);

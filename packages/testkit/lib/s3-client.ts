@@ -11,7 +11,7 @@ export interface Key {
   readonly secret: string;
 }
 
-/** An answer whose body was read. */
+/** A response whose body was read. */
 export interface Reply {
   readonly status: number;
   readonly headers: Headers;

@@ -8,7 +8,7 @@ export interface Sent {
   readonly digest: string;
 }
 
-interface Answer {
+interface S3Response {
   readonly status: number;
   /** The length of the content. */
   readonly bytes: number;
@@ -33,8 +33,8 @@ export class Connection {
   readonly #host: string;
   readonly #key: Key;
   readonly #keptBytesMax: number;
-  #waiting: PromiseWithResolvers<Answer> | undefined;
-  /** Of the present answer. `length` is undefined until its head is complete. */
+  #waiting: PromiseWithResolvers<S3Response> | undefined;
+  /** Of the present response. `length` is undefined until its head is complete. */
   #head = '';
   #length: number | undefined;
   #bytes = 0;
@@ -53,7 +53,7 @@ export class Connection {
     this.#socket.on('close', () => this.#waiting?.reject(new Error(`${this.#host} has closed the connection`)));
   }
 
-  async send(method: string, url: string, { content, digest } = nothing): Promise<Answer> {
+  async send(method: string, url: string, { content, digest } = nothing): Promise<S3Response> {
     if (this.#socket.closed) throw new Error(`${this.#host} has closed the connection`);
     const headers = { host: this.#host, 'content-length': String(content.length) };
     const lines = Object.entries(signedHeaders(this.#key, { method, url, headers, payload: digest }));
@@ -84,13 +84,13 @@ export class Connection {
       this.#kept.push(Buffer.from(content.subarray(0, this.#keptBytesMax - this.#bytes)));
     this.#bytes += content.length;
     if (this.#bytes < this.#length) return;
-    const answer = {
+    const response = {
       status: Number(this.#head.slice(9, 12)),
       bytes: this.#bytes,
       body: Buffer.concat(this.#kept).toString(),
     };
     [this.#head, this.#length, this.#bytes, this.#kept] = ['', undefined, 0, []];
-    this.#waiting?.resolve(answer);
+    this.#waiting?.resolve(response);
   }
 }
 

@@ -5,7 +5,7 @@ import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatAddress, type Address } from '@grp/core';
 
-/** A process that listened and was stopped: its host completes a few handshakes and then answers no more. */
+/** A process that listened and was stopped: its host completes a few handshakes and then responds no more. */
 export interface SilentPeer {
   readonly address: Address;
   close(): Promise<void>;

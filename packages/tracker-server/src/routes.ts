@@ -51,15 +51,15 @@ export const trackerApi = {
     },
     args: { group },
     answer: (tracker: TrackerRequests, input) => tracker.members(input.group),
-    text: (answer, { table }) => {
-      if (answer.members.length === 0) return `Nobody is in ${answer.group}.`;
-      const rows = table(answer.members, [
+    text: (response, { table }) => {
+      if (response.members.length === 0) return `Nobody is in ${response.group}.`;
+      const rows = table(response.members, [
         { title: 'NICK', text: (one) => one.nick },
         { title: 'ROLE', text: ({ role }) => role },
         { title: 'ADDRESS', text: ({ address }) => address ?? '' },
         { title: 'AWAY', text: ({ away }) => away ?? '' },
       ]);
-      return `${rows}\nview ${answer.number}`;
+      return `${rows}\nview ${response.number}`;
     },
   }),
   metrics: get('/v1/tracker/metrics', {
@@ -121,7 +121,7 @@ export const trackerApi = {
     args: { group, nick },
     flags: { reason },
     answer: (tracker: TrackerRequests, input) => tracker.execute('kick', input),
-    text: (answer) => `${answer.nick} is out.`,
+    text: (response) => `${response.nick} is out.`,
   }),
   ban: post('/v1/tracker/ban', {
     summary: 'Ban somebody from a channel',
@@ -152,7 +152,7 @@ export const trackerApi = {
     },
     args: { group, nick },
     answer: (tracker: TrackerRequests, input) => tracker.execute('unban', input),
-    text: (answer) => `${answer.nick} is no longer banned.`,
+    text: (response) => `${response.nick} is no longer banned.`,
   }),
   invite: post('/v1/tracker/invite', {
     summary: 'Invite somebody to a channel',
@@ -165,7 +165,8 @@ export const trackerApi = {
     },
     args: { group, nick },
     answer: (tracker: TrackerRequests, input) => tracker.execute<{ readonly isHere?: boolean }>('invite', input),
-    text: (answer) => (answer.isHere ? `${answer.nick} has been told.` : `${answer.nick} may join when it comes.`),
+    text: (response) =>
+      response.isHere ? `${response.nick} has been told.` : `${response.nick} may join when it comes.`,
   }),
   uninvite: post('/v1/tracker/uninvite', {
     summary: 'Take back an invitation',
@@ -177,7 +178,7 @@ export const trackerApi = {
     },
     args: { group, nick },
     answer: (tracker: TrackerRequests, input) => tracker.execute('uninvite', input),
-    text: (answer) => `${answer.nick} is no longer invited.`,
+    text: (response) => `${response.nick} is no longer invited.`,
   }),
   role: post('/v1/tracker/role', {
     summary: 'Give a member of a channel a role',
@@ -189,7 +190,7 @@ export const trackerApi = {
     },
     args: { group, nick, role: choice('owner, moderator, voice or member', ['owner', 'moderator', 'voice', 'member']) },
     answer: (tracker: TrackerRequests, input) => tracker.execute('role', input),
-    text: (answer) => `${answer.nick} has the new role.`,
+    text: (response) => `${response.nick} has the new role.`,
   }),
   drop: post('/v1/tracker/drop', {
     summary: 'Delete a channel of a tracker',
@@ -201,7 +202,7 @@ export const trackerApi = {
     },
     args: { group },
     answer: (tracker: TrackerRequests, input) => tracker.execute('drop', input),
-    text: (answer) => `${answer.group} is deleted.`,
+    text: (response) => `${response.group} is deleted.`,
   }),
   motd: post('/v1/tracker/motd', {
     summary: 'Set the message that everybody gets who connects',

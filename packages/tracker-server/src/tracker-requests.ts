@@ -23,10 +23,10 @@ export class TrackerRequests {
    * The response also contains the values of the command, so that it is complete. The schemas accept only fields of the
    * command, and the tracker checks them again.
    */
-  async execute<Answer extends object = object>(name: CommandName, input: object) {
+  async execute<Result extends object = object>(name: CommandName, input: object) {
     const { group, nick } = input as { readonly group?: string; readonly nick?: string };
-    const answer = (await this.tracker.execute({ ...input, do: name } as Command)) as Answer;
-    return asDocument(`tracker.${name}`, { ...defined({ group, nick }), ...answer });
+    const response = (await this.tracker.execute({ ...input, do: name } as Command)) as Result;
+    return asDocument(`tracker.${name}`, { ...defined({ group, nick }), ...response });
   }
 
   /** All pages of a list. */

@@ -20,8 +20,8 @@ async function openNode(options: Partial<HostOptions> = {}): Promise<Host> {
 }
 
 async function get(node: Host, path: string, request: RequestInit = {}) {
-  const answer = await fetch(`${node.status().http}${path}`, request);
-  return { status: answer.status, body: (await answer.json()) as Record<string, unknown> };
+  const response = await fetch(`${node.status().http}${path}`, request);
+  return { status: response.status, body: (await response.json()) as Record<string, unknown> };
 }
 
 function post(node: Host, path: string, body: object) {

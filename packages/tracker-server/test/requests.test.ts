@@ -2,9 +2,9 @@ import type { Command, Tracker } from '@grp/tracker';
 import { expect, test } from 'vitest';
 import { TrackerRequests } from '../src/tracker-requests.ts';
 
-function open(answer: (command: Command & { readonly after?: number }) => object) {
+function open(respond: (command: Command & { readonly after?: number }) => object) {
   const commands: Command[] = [];
-  const execute = async (command: Command) => (commands.push(command), answer(command as never));
+  const execute = async (command: Command) => (commands.push(command), respond(command as never));
   return { commands, requests: new TrackerRequests({ execute } as unknown as Tracker) };
 }
 
@@ -25,7 +25,7 @@ test('the members of all pages come in one document, in their order', async () =
   expect(commands).toHaveLength(3);
 });
 
-test('an answer names the group and the member, but not the key that was set', async () => {
+test('a response names the group and the member, but not the key that was set', async () => {
   const { requests } = open(() => ({ isHere: true }));
   expect(await requests.execute('invite', { group: 'tea', nick: 'eve' })).toEqual({
     schema: 'grp.tracker.invite/1',

@@ -21,6 +21,6 @@ export type Body = Readonly<Record<string, unknown>>;
 
 /** Who waits for a response. A machine only remembers it, and its host calls it. */
 export interface Caller {
-  readonly resolve: (answer: Body) => void;
+  readonly resolve: (response: Body) => void;
   readonly reject: (cause: Error) => void;
 }

@@ -179,8 +179,8 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
    * The first running member starts at once. Each later one waits one round longer, so that two rarely start together.
    */
   #waitMs(): Millis {
-    const answering = this.#view.members.filter(({ id }) => !this.#suspects.has(id));
-    const rank = answering.findIndex(({ id }) => id === this.#options.self);
+    const responding = this.#view.members.filter(({ id }) => !this.#suspects.has(id));
+    const rank = responding.findIndex(({ id }) => id === this.#options.self);
     const jitter = (rank + this.#attempt) * this.#roundMs * fraction(this.#options.random);
     return (rank + Math.min(this.#attempt, backoffRoundsMax)) * this.#roundMs + jitter;
   }
@@ -204,9 +204,9 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
     if (lead === undefined) return;
     const { round, proposal, promises, signatures } = lead;
     const { number: base, members } = this.#view;
-    const answered: ReadonlyMap<NodeId, unknown> = proposal === undefined ? promises : signatures;
+    const responded: ReadonlyMap<NodeId, unknown> = proposal === undefined ? promises : signatures;
     for (const { id } of members) {
-      if (answered.has(id) || this.#suspects.has(id)) continue;
+      if (responded.has(id) || this.#suspects.has(id)) continue;
       if (proposal === undefined) this.#send(id, { type: 'prepare', base, round });
       else this.#send(id, { type: 'accept', base, round, removed: proposal.removed });
     }

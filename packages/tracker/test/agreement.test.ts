@@ -265,7 +265,7 @@ test('a member that has accepted removals tells later proposers, and refuses ear
   expect(tell('eve', { type: 'prepare', base, round: 7 })).toMatchObject([{ message: { type: 'promise', accepted } }]);
 });
 
-test('a member answers only members, and signs only removals that all understand in the same way', () => {
+test('a member responds only to members, and signs only removals that all understand in the same way', () => {
   const { tell } = annOfThree();
   expect(tell('mallory', { type: 'prepare', base, round: 7 })).toEqual([]);
   for (const removed of [[], ['mallory'], ['eve', 'bob'], ['eve', 'eve']])

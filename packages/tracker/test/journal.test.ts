@@ -213,23 +213,23 @@ describe('the journal', () => {
   });
 });
 
-test('no answer outruns its record: what a tracker said yes to is there after a power cut', async () => {
+test('no response outruns its record: what a tracker said yes to is there after a power cut', async () => {
   for (let seed = 0; seed < 25; seed++) {
     const party = await trackerWorld({ seed });
     const { world, settle, tracker } = party;
     const ann = await party.add('ann');
-    let answered = 0;
+    let responded = 0;
     for (let index = 0; index < 8; index++) {
-      void ann.client.request('create', { group: `group${index}` }, { timeoutMs: 60_000 }).then(() => answered++);
+      void ann.client.request('create', { group: `group${index}` }, { timeoutMs: 60_000 }).then(() => responded++);
     }
     await world.run((world.random.nextU32() % 60) / 10);
-    const promised = answered;
+    const promised = responded;
     world.crash('tracker', 'host');
     world.restart('tracker');
     await world.runUntil(() => world.everyNode((app) => app !== undefined), { withinMs: 10_000 });
     expect([seed, tracker().groups().length >= promised]).toEqual([seed, true]);
-    // And what was not answered is done in the end, once.
-    await world.runUntil(() => answered === 8, { withinMs: 60_000 });
+    // And what got no response is done in the end, once.
+    await world.runUntil(() => responded === 8, { withinMs: 60_000 });
     expect((await settle(ann.client.request('groups', {}))).groups).toHaveLength(8);
   }
 });

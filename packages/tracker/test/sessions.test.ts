@@ -247,7 +247,7 @@ test('a reserved nick is its owner’s: by key, by token, for nobody else, and a
   expect(other.client.state).toBe('ready');
 });
 
-test('a join that close interrupts fails, also if the answer of the tracker is on its way', async () => {
+test('a join that close interrupts fails, also if the response of the tracker is on its way', async () => {
   const outcomes = new Set<unknown>();
   for (let delayMs = 0; !outcomes.has('joined before close'); delayMs += 1) {
     const { world, chatter, settle } = await teaParty('ann');

@@ -14,9 +14,9 @@ server.streams.onAccept((stream) => ({
 
 const plain = await openNetwork({ bind: '127.0.0.1:0' });
 const client = injectFaults(plain, { clock: systemClock(), random: systemRandom(), loss: 0.1, delayMs: 5 });
-const answered = new Promise<string>((resolve) => client.transport.onReceive((_, payload) => resolve(text(payload))));
+const responded = new Promise<string>((resolve) => client.transport.onReceive((_, payload) => resolve(text(payload))));
 const again = setInterval(() => client.transport.send(server.self, bytes('hello')), 20); // datagrams may be lost
-console.log(`datagram: ${await answered}`);
+console.log(`datagram: ${await responded}`);
 clearInterval(again);
 
 let heard = '';

@@ -10,8 +10,8 @@ server.streams.onAccept((stream) => ({
 console.log(`listening, UDP and TCP: ${server.self.startsWith('127.0.0.1:')}`);
 
 const client = await openNetwork({ bind: '127.0.0.1:0' });
-const answer = new Promise<Uint8Array>((resolve) => client.transport.onReceive((_, payload) => resolve(payload)));
+const response = new Promise<Uint8Array>((resolve) => client.transport.onReceive((_, payload) => resolve(payload)));
 const ask = setInterval(() => client.transport.send(server.self, new TextEncoder().encode('hello')), 20);
-console.log(`answer: ${new TextDecoder().decode(await answer)}`);
+console.log(`answer: ${new TextDecoder().decode(await response)}`);
 clearInterval(ask);
 await Promise.all([client.close(), server.close()]);

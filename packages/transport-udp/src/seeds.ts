@@ -139,8 +139,8 @@ async function targetsOf(
 async function addressesOf(host: string, resolver: SeedResolver): Promise<readonly string[]> {
   const own = canonicalHost(host);
   if (own !== undefined) return [own];
-  const answers = await resolver.host(host);
-  return answers.flatMap(({ address }) => canonicalHost(address) ?? []);
+  const records = await resolver.host(host);
+  return records.flatMap(({ address }) => canonicalHost(address) ?? []);
 }
 
 const seedError = defineErrors({

@@ -57,6 +57,6 @@ export const address = (text: string): Address => text as Address;
 /** Why the IPv6 tests are skipped, for the report. */
 export const noIpv6 = hasIpv6 ? '' : ' (skipped: this host has no IPv6 loopback)';
 
-/** Linux answers on all of 127.0.0.0/8; elsewhere one host cannot play several. */
+/** Linux responds on all of 127.0.0.0/8; elsewhere one host cannot play several. */
 export const hasLoopbackRange = process.platform === 'linux';
 export const noLoopbackRange = hasLoopbackRange ? '' : ' (skipped: only 127.0.0.1 is local here)';

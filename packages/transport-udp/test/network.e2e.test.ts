@@ -173,7 +173,7 @@ describe('datagrams', () => {
 });
 
 describe('closing', () => {
-  test('leaves no handle behind: the process ends by itself, with streams open and a peer that does not answer', () => {
+  test('leaves no handle behind: the process ends by itself, with streams open and a peer that does not respond', () => {
     const child = fileURLToPath(new URL('close-child.ts', import.meta.url));
     const startedAt = systemClock().now();
     const args = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning', child];

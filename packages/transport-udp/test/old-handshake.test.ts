@@ -7,11 +7,11 @@ import { far, Heard, keyA, keyB, Pair, ring } from './support/pair.ts';
 
 /** Accepts as the releases do: resets every stream that does not begin with an old hello, and else sends "old". */
 function oldAcceptor(stream: ByteStream): StreamHandlers {
-  let hasAnswered = false;
+  let hasResponded = false;
   return {
     onData(bytes) {
-      if (hasAnswered) return;
-      hasAnswered = true;
+      if (hasResponded) return;
+      hasResponded = true;
       if (!proves(bytes.subarray(0, 53), keyA, 'dialer', new Uint8Array(0))) return stream.abort();
       const theirs = bytes.slice(5, 21);
       const salt = randomBytes(16);
@@ -37,7 +37,7 @@ function port(pair: Pair, options: Partial<SealStreamsOptions> = {}) {
 }
 
 describe('the old handshake', () => {
-  test('reaches an acceptor that closes TLS without an answer, and such streams end without a last record', async () => {
+  test('reaches an acceptor that closes TLS without a response, and such streams end without a last record', async () => {
     const pair = new Pair();
     pair.onAccept(oldAcceptor);
     const { streams, meter, lines } = port(pair);
@@ -58,9 +58,9 @@ describe('the old handshake', () => {
     streams.onAccept((stream) => (stream.write(Buffer.from('secret')), {}));
     await dialAsRelease(pair).heard.until(53 + 26);
     expect(meter.report()).toMatchObject({ tls: 0, old: 1, oldOpen: 1 });
-    const [sent, answered] = [Buffer.concat(pair.sent), Buffer.concat(pair.answered)];
-    const { opens } = keysOf(keyA, 'dialer', [sent.subarray(5, 21), answered.subarray(5, 21)]);
-    expect(String(new OpeningRecords(opens).open(answered.subarray(53))?.[0])).toBe('secret');
+    const [sent, responded] = [Buffer.concat(pair.sent), Buffer.concat(pair.received)];
+    const { opens } = keysOf(keyA, 'dialer', [sent.subarray(5, 21), responded.subarray(5, 21)]);
+    expect(String(new OpeningRecords(opens).open(responded.subarray(53))?.[0])).toBe('secret');
   });
 
   test('is never used between two programs that know TLS, even if somebody cuts the first connection', async () => {
@@ -74,7 +74,7 @@ describe('the old handshake', () => {
     acceptor.streams.onAccept(() => ({}));
     const heard = new Heard();
     port(pair).streams.dial(far, heard.handlers).write(Buffer.from('secret'));
-    expect([await heard.closed, pair.dials, pair.answered]).toEqual(['reset', 2, []]);
+    expect([await heard.closed, pair.dials, pair.received]).toEqual(['reset', 2, []]);
     expect(acceptor.lines).toMatchObject([{ event: 'network.unsealed', why: 'downgrade' }]);
     expect(acceptor.meter.report()).toMatchObject({ old: 0, oldRefused: 0 });
   });
@@ -95,13 +95,13 @@ describe('the old handshake', () => {
     expect([await heard.closed, pair.dials]).toEqual(['reset', 1]);
   });
 
-  test('gets no answer from an acceptor that refuses it, which counts only dialers with a key', async () => {
+  test('gets no response from an acceptor that refuses it, which counts only dialers with a key', async () => {
     const pair = new Pair();
     const { streams, meter, lines } = port(pair, { oldHandshake: 'refuse' });
     streams.onAccept(() => ({}));
     expect(await dialAsRelease(pair).heard.closed).toBe('reset');
     expect(await dialAsRelease(pair, keyB).heard.closed).toBe('reset');
-    expect(pair.answered).toEqual([]);
+    expect(pair.received).toEqual([]);
     expect(meter.report()).toEqual({ tls: 0, old: 0, oldOpen: 0, oldRefused: 1, lastOldPeer: far });
     expect(lines).toEqual([{ event: 'network.unsealed', peer: far, why: 'old-handshake', count: 1 }]);
   });

@@ -114,7 +114,7 @@ describe('sealed streams', () => {
     // Two records with the start of a ClientHello of 60,000 bytes.
     raw.write(Buffer.concat([Buffer.from('47525053021603012ee00100ea60', 'hex'), Buffer.alloc(11_996)]));
     raw.write(Buffer.concat([Buffer.from('1603012ee0', 'hex'), Buffer.alloc(12_000)]));
-    expect([await intruder.closed, pair.answered]).toEqual(['reset', []]);
+    expect([await intruder.closed, pair.received]).toEqual(['reset', []]);
   });
 
   test.each([

@@ -97,7 +97,7 @@ test('addresses do not repeat, and neither do seeds', async () => {
   expect([addresses, failures.length]).toEqual([['10.0.0.1:7946', '10.0.0.2:7946'], 1]);
 });
 
-test('a name service that does not answer is waited for until the timeout', async () => {
+test('a name service that does not respond is waited for until the timeout', async () => {
   const clock = new FakeClock();
   const asked = resolveSeeds(['slow.example', 'a.example'], { ...options, clock, timeoutMs: 300 });
   await clock.run(300);

@@ -184,7 +184,7 @@ describe('peers that misbehave', () => {
     expect(heard.closed).toBeUndefined();
   });
 
-  test('a foreign server that half-closes first gets our answer', async () => {
+  test('a foreign server that half-closes first gets our response', async () => {
     await using networks = new Networks();
     const got: string[] = [];
     const server = createServer({ allowHalfOpen: true }, (socket) => {
@@ -205,7 +205,7 @@ describe('peers that misbehave', () => {
 });
 
 describe('closing', () => {
-  test('takes less than a second with a peer that does not answer', async () => {
+  test('takes less than a second with a peer that does not respond', async () => {
     await using networks = new Networks();
     const silent = networks.add(await silentPeer('127.0.0.1', { fill: false }));
     const { streams } = await networks.open();

@@ -12,7 +12,7 @@ function recordedPort() {
   const pair = new Pair();
   const streams = sealStreams({ streams: pair, keyring: ring(keyA) });
   streams.onAccept((stream) => (stream.write(Buffer.from('secret')), {}));
-  const recording = () => ({ sent: Buffer.concat(pair.sent), answered: Buffer.concat(pair.answered) });
+  const recording = () => ({ sent: Buffer.concat(pair.sent), received: Buffer.concat(pair.received) });
   return { pair, streams, recording };
 }
 
@@ -23,14 +23,14 @@ describe('the handshake of TLS has forward secrecy:', () => {
     const heard = new Heard();
     const stream = pair.dial(far, heard.handlers);
     stream.write(firstBytes(keyA, publicKey.export({ type: 'spki', format: 'der' }).subarray(-32)));
-    const answer = await heard.until(1);
-    const theirs = { kty: 'OKP', crv: 'X25519', x: publicKeyIn(answer).toString('base64url') };
+    const response = await heard.until(1);
+    const theirs = { kty: 'OKP', crv: 'X25519', x: publicKeyIn(response).toString('base64url') };
     const exchanged = diffieHellman({ privateKey, publicKey: createPublicKey({ key: theirs, format: 'jwk' }) });
 
     expect(() => finish(recording(), keyA, noExchange)).toThrow('unable to authenticate data');
     const { finished, decrypt } = finish(recording(), keyA, exchanged);
     stream.write(finished);
-    await expect.poll(() => decrypt(recording().answered.subarray(answer.length))).toEqual(['secret']);
+    await expect.poll(() => decrypt(recording().received.subarray(response.length))).toEqual(['secret']);
   });
 
   test('both sides use a new private key for each stream', async () => {
@@ -38,14 +38,14 @@ describe('the handshake of TLS has forward secrecy:', () => {
     const publicKeys = new Set<string>();
     for (let count = 0; count < 3; count++) {
       pair.sent.length = 0;
-      pair.answered.length = 0;
+      pair.received.length = 0;
       const heard = new Heard();
       streams.dial(far, heard.handlers);
       await heard.until(6);
-      const { sent, answered } = recording();
-      for (const bytes of [sent.subarray(5), answered])
+      const { sent, received } = recording();
+      for (const bytes of [sent.subarray(5), received])
         publicKeys.add(publicKeyIn(tlsRecords(bytes)[0] as Buffer).toString('hex'));
-      expect(() => finish({ sent, answered }, keyA, noExchange)).toThrow('unable to authenticate data');
+      expect(() => finish({ sent, received }, keyA, noExchange)).toThrow('unable to authenticate data');
     }
     expect([...publicKeys].map((key) => key.length)).toEqual([64, 64, 64, 64, 64, 64]);
   });
@@ -56,7 +56,7 @@ describe('the handshake of TLS has forward secrecy:', () => {
     pair.dial(far, heard.handlers).write(firstBytes(keyA, undefined));
     expect(await heard.closed).toBe('reset');
     const alert = 21;
-    expect(tlsRecords(recording().answered).map(([type]) => type)).toEqual([alert]);
+    expect(tlsRecords(recording().received).map(([type]) => type)).toEqual([alert]);
   });
 });
 
@@ -79,6 +79,6 @@ test('a dialer sends nothing to a host with a certificate, even if the process t
   const onOpen = vi.fn<() => void>();
   sealStreams({ streams: pair, keyring: ring(keyA) }).dial(far, { ...heard.handlers, onOpen });
   expect(await heard.closed).toBe('reset');
-  expect(tlsRecords(Buffer.concat(pair.answered)).length).toBeGreaterThan(3); // it has shown its certificate
+  expect(tlsRecords(Buffer.concat(pair.received)).length).toBeGreaterThan(3); // it has shown its certificate
   expect(onOpen).not.toHaveBeenCalled();
 });

@@ -59,19 +59,19 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
     const [registered = user] = await client.users(user, { signal });
     const session = { token, name: registered };
     setSession(reply, session, isSecure);
-    return { client, answer: describe(session) };
+    return { client, response: describe(session) };
   };
   app.post<{ Body: BodyOf<typeof login> }>('/api/session', withBody(login), async (request, reply) => {
-    return (await logIn(request, reply)).answer;
+    return (await logIn(request, reply)).response;
   });
 
   app.post<{ Body: BodyOf<typeof invited> }>('/api/account', withBody(invited), async (request, reply) => {
     const { body } = request;
     await chat.as(undefined).findInvitation(body.invitation);
     await chat.as(undefined, request.ip).register(body.name.trim(), body.password, { invitation: body.invitation });
-    const { client, answer } = await logIn(request, reply);
+    const { client, response } = await logIn(request, reply);
     await client.join('', { invitation: body.invitation });
-    return answer;
+    return response;
   });
   // The token is in no URL, because URLs are logged.
   app.post<{ Body: BodyOf<typeof findable> }>('/api/invitations/find', withBody(findable), ({ body }) =>

@@ -7,11 +7,11 @@ test('the page has no routes for operators, and says when it knows no chat serve
   const url = `http://127.0.0.1:${host.status().ports['web']}`;
   expect((await fetch(`${url}/v1/node/status`)).status).toBe(404);
   const request = { method: 'POST', headers: { 'content-type': 'application/json' } };
-  const answer = await fetch(`${url}/api/session`, {
+  const response = await fetch(`${url}/api/session`, {
     ...request,
     body: JSON.stringify({ name: 'ann', password: 'x' }),
   });
-  expect(await answer.json()).toMatchObject({ error: { code: 'NODE_WEB_NO_CHAT' } });
+  expect(await response.json()).toMatchObject({ error: { code: 'NODE_WEB_NO_CHAT' } });
 });
 
 test('other hosts do not get a page without TLS', async () => {

@@ -126,7 +126,7 @@ export function shownIn(file: string, options: Options, word?: string): Effect<u
   };
 }
 
-/** Sends a datagram and a stream to a port of this test. Resolves with whether the stream gets an answer. */
+/** Sends a datagram and a stream to a port of this test. Resolves with whether the stream gets a response. */
 export function poke(address: string, bytes: Uint8Array = new Uint8Array(64).fill(1)): Promise<boolean> {
   const { host, port } = parseAddress(address);
   const udp = createSocket('udp4');

@@ -72,11 +72,11 @@ export const hostWithInsider = subject<Host, Host>({
   start: ready,
 });
 
-function answerOf(url: string, options: RequestOptions = {}): Promise<string> {
+function fetchText(url: string, options: RequestOptions = {}): Promise<string> {
   return new Promise((resolve, reject) => {
     const get = url.startsWith('https:') ? getSecure : getPlain;
-    get(url, { agent: false, ...options }, (answer) =>
-      resolve(text(answer).then((body) => `${answer.statusCode} ${body}`)),
+    get(url, { agent: false, ...options }, (response) =>
+      resolve(text(response).then((body) => `${response.statusCode} ${body}`)),
     ).on('error', reject);
   });
 }
@@ -97,12 +97,12 @@ const withTls = (scene: Scene): Options => ({
 });
 
 const servesTls: Effect<Host> = async ({ open, scene }) =>
-  expect(await answerOf(`${urlOf(await open(withTls(scene)))}/livez`, { ca: cert })).toMatch(/^200/);
+  expect(await fetchText(`${urlOf(await open(withTls(scene)))}/livez`, { ca: cert })).toMatch(/^200/);
 
 const asksForCertificate: Effect<Host> = async ({ name, open, scene }) => {
   const url = `${urlOf(await open({ ...withTls(scene), [name]: fileWith(scene, cert) }))}/v1/node/status`;
-  expect(await answerOf(url, { ca: cert, cert, key })).toMatch(/^200/);
-  expect(await answerOf(url, { ca: cert }).catch(String)).not.toMatch(/^200/);
+  expect(await fetchText(url, { ca: cert, cert, key })).toMatch(/^200/);
+  expect(await fetchText(url, { ca: cert }).catch(String)).not.toMatch(/^200/);
 };
 
 /** By default, a node without seeds founds its group alone. */
@@ -185,8 +185,8 @@ export const hostEffects: Effects<Host> = {
   },
   async tokenFile({ open, scene }) {
     const url = `${urlOf(await open({ tokenFile: fileWith(scene, token), roles: [httpApi()] }))}/v1/node/status`;
-    expect(await answerOf(url)).toMatch(/^401/);
-    expect(await answerOf(url, { headers: { authorization: `Bearer ${token}` } })).toMatch(/^200/);
+    expect(await fetchText(url)).toMatch(/^401/);
+    expect(await fetchText(url, { headers: { authorization: `Bearer ${token}` } })).toMatch(/^200/);
   },
   async allow({ open }) {
     const { self, meter } = contextOf(await open({ allow: ['127.0.0.9/32'] })).network();
@@ -211,7 +211,7 @@ export const hostEffects: Effects<Host> = {
 const viewShows =
   (value: string): Effect<Host> =>
   async ({ name, work }) =>
-    expect(await answerOf(`${urlOf(await work({ [name]: value }))}/v1/gms/view`)).toContain(`"${value}"`);
+    expect(await fetchText(`${urlOf(await work({ [name]: value }))}/v1/gms/view`)).toContain(`"${value}"`);
 
 export function pageFolder(scene: Scene): string {
   const folder = scene.folder();
@@ -222,7 +222,7 @@ export function pageFolder(scene: Scene): string {
 const servesPage: Effect<Host> = async ({ work, scene }) => {
   const address = await freeAddress();
   await work({ address, page: pageFolder(scene) });
-  expect(await answerOf(`http://${address}/`)).toContain('the page');
+  expect(await fetchText(`http://${address}/`)).toContain('the page');
 };
 
 const ofWebPage =
@@ -288,12 +288,12 @@ export const roleEffects: readonly (readonly [typeof swim, Effects<Host>])[] = A
       async s3({ work }) {
         const s3 = await freeAddress();
         await work({ s3 });
-        expect(await answerOf(`http://${s3}/photos/a`)).toContain('NoSuchBucket');
+        expect(await fetchText(`http://${s3}/photos/a`)).toContain('NoSuchBucket');
       },
       async s3Domains({ work }) {
         const s3 = await freeAddress();
         await work({ s3, s3Domains: ['s3.test'] });
-        expect(await answerOf(`http://${s3}/`, { headers: { host: 'photos.s3.test' } })).toContain('NoSuchBucket');
+        expect(await fetchText(`http://${s3}/`, { headers: { host: 'photos.s3.test' } })).toContain('NoSuchBucket');
       },
     },
   ],
@@ -305,9 +305,9 @@ export const roleEffects: readonly (readonly [typeof swim, Effects<Host>])[] = A
     webConsole,
     {
       page: async ({ work, scene }) =>
-        expect(await answerOf(`${urlOf(await work({ page: pageFolder(scene) }))}/`)).toContain('the page'),
+        expect(await fetchText(`${urlOf(await work({ page: pageFolder(scene) }))}/`)).toContain('the page'),
       dfsReplicas: async ({ work }) =>
-        expect(await answerOf(`${urlOf(await work({ dfsReplicas: 7 }))}/v1/cluster/nodes`)).toContain(
+        expect(await fetchText(`${urlOf(await work({ dfsReplicas: 7 }))}/v1/cluster/nodes`)).toContain(
           '"dfsReplicas":7',
         ),
     },

@@ -85,7 +85,7 @@ export function sealedBy<Handle>(addressOf: (handle: Handle) => string): Effect<
   };
 }
 
-/** The hello of a release without TLS is answered only by default. */
+/** The hello of a release without TLS gets a response only by default. */
 export function oldHandshake<Handle>(addressOf: (handle: Handle) => string, more = {}): Effect<Handle> {
   return async ({ open }) => {
     const hello = helloOf(keys[0] as Uint8Array, 'dialer', new Uint8Array(16));

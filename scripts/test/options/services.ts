@@ -43,7 +43,7 @@ import {
 } from './effect.ts';
 import { ofNetwork, oldHandshake, reportingOf } from './members.ts';
 
-/** The address of a server that never answers. */
+/** The address of a server that never responds. */
 async function silentServer(scene: Scene): Promise<string> {
   const server = scene.own(createServer((socket) => socket.on('error', nothing).resume().unref()));
   await once(server.listen(0, '127.0.0.1'), 'listening');

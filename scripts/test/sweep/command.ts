@@ -10,7 +10,7 @@ import { httpTransport, type KvTransport } from '../../../packages/kv/src/index.
 import { drained } from './groups.ts';
 import { bytes, opaque, subject, type Args, type Scene, type Subject } from './subject.ts';
 
-/** The address of a server that answers every request with `{}`. */
+/** The address of a server that responds to every request with `{}`. */
 function agreeing(scene: Scene): Promise<string> {
   return scene.shared('http', async (own) => {
     const server = createServer((request, response) => request.resume().on('end', () => response.end('{}')));

@@ -48,9 +48,9 @@ export const udpSubject = subject<Opened<typeof udp.openUdp>, Opened<typeof udp.
   args: () => [{ bind, codec }],
   start: async (_, scene) => scene.own(await udp.openUdp({ bind })),
   async works(socket, peer) {
-    const answer = next(peer, 'message');
+    const response = next(peer, 'message');
     await socket.send(peer.self, 'ping');
-    await answer;
+    await response;
     // A codec that fails drops the datagram.
     const again = setInterval(() => void peer.send(socket.self, 'pong'), 5);
     await next(socket, 'message').finally(() => clearInterval(again));

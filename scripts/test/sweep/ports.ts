@@ -24,8 +24,8 @@ function asTransport(open: Open<Transport>): Partial<Subject<Transport, Transpor
   };
 }
 
-/** It answers each stream with some bytes, and ends it. */
-async function answering(open: Open<Streams>, scene: Scene): Promise<Streams> {
+/** It responds to each stream with some bytes, and ends it. */
+async function responding(open: Open<Streams>, scene: Scene): Promise<Streams> {
   const peer = await open(scene);
   peer.onAccept((stream) => {
     stream.write(bytes);
@@ -35,7 +35,7 @@ async function answering(open: Open<Streams>, scene: Scene): Promise<Streams> {
   return peer;
 }
 
-function answerFrom(own: Streams, to: Streams['self']): Promise<void> {
+function respondFrom(own: Streams, to: Streams['self']): Promise<void> {
   return new Promise((resolve, reject) => {
     const stream = own.dial(to, {
       onData() {
@@ -49,11 +49,11 @@ function answerFrom(own: Streams, to: Streams['self']): Promise<void> {
 
 function asStreams(open: Open<Streams>, more = {}): Partial<Subject<Streams, Streams>> {
   return {
-    start: (_, scene) => answering(open, scene),
+    start: (_, scene) => responding(open, scene),
     async works(own, peer) {
       // For the listener of `onAccept`. Streams that only dial have the port 0.
       const incoming = own.self.endsWith(':0') ? undefined : peer.dial(own.self, {});
-      await answerFrom(own, peer.self).finally(() => incoming?.abort());
+      await respondFrom(own, peer.self).finally(() => incoming?.abort());
     },
     methods: {
       dial: (_, peer) => [peer.self, { onOpen: nothing, onData: nothing, onEnd: nothing }, {}],

@@ -40,9 +40,9 @@ const perRequest = 'grp calls it for each request, with values that it has check
 const startedOnce = 'The sweep starts it, and it has no arguments.';
 
 async function statusAt(port: number, path: string, init?: RequestInit): Promise<number> {
-  const answer = await fetch(`http://127.0.0.1:${port}${path}`, init);
-  await answer.arrayBuffer();
-  return answer.status;
+  const response = await fetch(`http://127.0.0.1:${port}${path}`, init);
+  await response.arrayBuffer();
+  return response.status;
 }
 
 const freshBucket = (): string => `bucket-${fresh()}`;
@@ -95,7 +95,7 @@ const kvSubjects: readonly Subject[] = [
     entry: EtcdServer,
     args: (scene) => [{ bind, service: service(scene), cluster: opaque(aloneInCluster), clock }],
     start: async (server) => (await server.start()).port,
-    // With a token, the request is refused. It is enough that the server answers.
+    // With a token, the request is refused. It is enough that the server responds.
     works: (_, port) => statusAt(port, '/v3/kv/range', { method: 'POST', body: '{"key":"YQ=="}' }),
     methods: { start: startedOnce, setTls: [tls], close: [0] },
   }),
@@ -321,8 +321,8 @@ const dfsSubjects: readonly Subject[] = [
     entry: createFileServer,
     async args(scene) {
       const [store, { streams }] = [await blobStore(scene), await network(scene)];
-      const answer = async () => ({ kind: 'failed', code: 'DFS_META_UNREACHABLE', message: 'alone' });
-      return [{ node: 'a', store, streams, incarnation: () => 1, answer }];
+      const respond = async () => ({ kind: 'failed', code: 'DFS_META_UNREACHABLE', message: 'alone' });
+      return [{ node: 'a', store, streams, incarnation: () => 1, answer: respond }];
     },
     event: 'damaged',
     methods: { answer: [status], ...without('status', 'close') },

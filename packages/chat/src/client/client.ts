@@ -581,10 +581,10 @@ export class ChatClient {
     return callServers<ResponseOf<Name>>(
       async (server, over) => {
         const call = { server, method, request, token, visitor: this.#visitor };
-        const answer = await this.#shared.channels.unary(call, { timeoutMs: attemptMs, signal: over });
-        if (!isSetback(answer) || answer.outcome === 'refused') this.#shared.directory.reached(server);
-        if (isSetback(answer) && answer.isCause === true) lackOfUpgrade = answer.problem;
-        return answer;
+        const response = await this.#shared.channels.unary(call, { timeoutMs: attemptMs, signal: over });
+        if (!isSetback(response) || response.outcome === 'refused') this.#shared.directory.reached(server);
+        if (isSetback(response) && response.isCause === true) lackOfUpgrade = response.problem;
+        return response;
       },
       // Each request has an id, so that the servers carry it out once.
       { ...parts, ...parts.timings, hedgeMs, timeoutMs, signal, isRepeatable: true, errorOf },

@@ -63,10 +63,10 @@ export class Directory {
     if (signal.aborted) return true;
     this.#refreshedAt = clock.now();
     const call = { server, method: 'listServers', request: {}, token: undefined } as const;
-    const answer = await channels.unary(call, { timeoutMs: attemptMs, signal }).catch(() => undefined);
+    const response = await channels.unary(call, { timeoutMs: attemptMs, signal }).catch(() => undefined);
     // Servers of older versions refuse the request.
-    if (isSetback(answer)) return answer.outcome === 'refused';
-    if (answer !== undefined) this.servers.learn(answer.servers);
+    if (isSetback(response)) return response.outcome === 'refused';
+    if (response !== undefined) this.servers.learn(response.servers);
     return true;
   }
 }

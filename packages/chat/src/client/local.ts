@@ -32,14 +32,14 @@ async function ask<Name extends MethodName>(
   { method, request, token, visitor }: UnaryRequest<Name>,
   { signal }: { readonly signal: AbortSignal },
 ): Promise<ResponseOf<Name> | Setback> {
-  const [, asked, answered] = methods[method] as unknown as readonly [
+  const [, asked, responseShape] = methods[method] as unknown as readonly [
     string,
     Shape<RequestOf<Name>>,
     Shape<ResponseOf<Name>>,
   ];
   try {
     const response = await local.unary(method, encodeShape(asked, create(asked, request)), token, signal, visitor);
-    return decodeShape(answered, response) as ResponseOf<Name>;
+    return decodeShape(responseShape, response) as ResponseOf<Name>;
   } catch (cause) {
     if (signal.aborted) return { type: 'setback', outcome: 'unknown', problem: 'not asked any more' };
     const outcome = judge(local, cause);

@@ -124,7 +124,7 @@ export class Conversation {
         return this.#send(new AskedSend(new ByteRange(requestId), utf8(room), utf8(text)), incarnation);
       }
       case 'markRead':
-        return this.#answer(request.value.requestId, async () => {
+        return this.#respond(request.value.requestId, async () => {
           const { requestId, ...value } = request.value;
           await this.#options.operations.change(requestId, { case: 'markRead', value }, this.#options.caller);
           return encodeResponse({ case: 'sent', value: { requestId } });
@@ -180,7 +180,7 @@ export class Conversation {
     this.#pump();
   }
 
-  async #answer(requestId: Uint8Array, work: () => Promise<Uint8Array>): Promise<void> {
+  async #respond(requestId: Uint8Array, work: () => Promise<Uint8Array>): Promise<void> {
     if (this.#sending >= sendsAtOnceMax) return this.#tooMuch(requestId);
     this.#sending++;
     try {

@@ -88,8 +88,8 @@ export class Proposer {
 
     const refused = (refusal: Refusal): Promise<Result> => this.#afterRefusal(refusal, proposal).then(take);
     return proposed.then(
-      (answer) => {
-        const outcome = decodeOutcome(answer);
+      (result) => {
+        const outcome = decodeOutcome(result);
         return outcome.ok ? take(outcome) : refused(outcome);
       },
       (cause: unknown) => refused(lackOfMemory(cause)),

@@ -158,8 +158,8 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
   const logins = loginLimits(config, clock);
   const parts = { machine, clock, hasher, config: { ...config, invitedOnly }, streams, logins };
   // Clients on the network go to the leader themselves.
-  const { operations, unary, converse } = answersOn(log, upkeep, parts);
-  const own = answersOn(forwardingLog ?? log, upkeep.through(forwardingLog ?? log), parts);
+  const { operations, unary, converse } = createService(log, upkeep, parts);
+  const own = createService(forwardingLog ?? log, upkeep.through(forwardingLog ?? log), parts);
   const health = new Health([serviceName]);
   const server = new GrpcServer({
     clock,
@@ -220,7 +220,7 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
 
 type HandlerConfig = ServerConfig & { readonly invitedOnly: boolean };
 
-interface AnswerParts extends Required<Pick<ChatServerOptions, 'machine' | 'clock' | 'hasher'>> {
+interface ServiceParts extends Required<Pick<ChatServerOptions, 'machine' | 'clock' | 'hasher'>> {
   readonly config: HandlerConfig;
   readonly streams: Set<StreamCall>;
   readonly logins: LoginLimits;
@@ -232,16 +232,16 @@ function loginLimits(config: ServerConfig, clock: Clock): LoginLimits {
 }
 
 /** The service that responds to requests, and writes their changes to this log. */
-function answersOn(
+function createService(
   log: ReplicatedLog,
   upkeep: Upkeep,
-  { machine, clock, hasher, config, streams, logins }: AnswerParts,
+  { machine, clock, hasher, config, streams, logins }: ServiceParts,
 ) {
   const view = () => machine.view;
   const operations = new ChatOperations({ log, hasher, config, view, upkeep, nowMs: () => clock.wallMs() });
   const handlers = unaryHandlers(operations, logins, config, () => clock.now());
   const converse = streamMethod(operations, config, { machine, log, clock }, streams);
-  return { operations, unary: unaryAnswers(log, handlers), converse };
+  return { operations, unary: unaryResponder(log, handlers), converse };
 }
 
 /** What a client gets for an error. Errors that are no refusals go to the log. */
@@ -304,9 +304,9 @@ function operatorCalls(
 }
 
 /** Responds to a request that has one response. @param peer the client's address, for limits */
-type UnaryAnswer = (method: MethodName, request: Uint8Array, caller: Caller, peer: string) => Promise<Uint8Array>;
+type UnaryResponder = (method: MethodName, request: Uint8Array, caller: Caller, peer: string) => Promise<Uint8Array>;
 
-function unaryAnswers(log: ReplicatedLog, unary: UnaryHandlers): UnaryAnswer {
+function unaryResponder(log: ReplicatedLog, unary: UnaryHandlers): UnaryResponder {
   const handlers: Readonly<Record<MethodName, (call: never) => Promise<unknown>>> = {
     ...unary,
     listServers: async () => ({ servers: log.servers?.() ?? [], storeId: log.storeName?.() ?? '' }),
@@ -321,7 +321,7 @@ function unaryAnswers(log: ReplicatedLog, unary: UnaryHandlers): UnaryAnswer {
 }
 
 /** The methods with one request and one response, by path. */
-function unaryMethods(answer: UnaryAnswer, trusts: ChatServerOptions['trustsVisitor']): GrpcMethods {
+function unaryMethods(respond: UnaryResponder, trusts: ChatServerOptions['trustsVisitor']): GrpcMethods {
   const addressOf = ({ metadata, peer }: GrpcCall): string => {
     const [address, proof] = metadata.get(visitorHeader)?.slice(0, 513).split(' ') ?? [];
     const isTrusted = address !== undefined && callNow('trustsVisitor', () => trusts?.({ address, proof }, peer));
@@ -333,7 +333,7 @@ function unaryMethods(answer: UnaryAnswer, trusts: ChatServerOptions['trustsVisi
       `/${serviceName}/${methods[key][0]}`,
       (call) =>
         serveUnary(call, async (bytes, gone) => [
-          await answer(key, bytes, { token: tokenOf(call), signal: gone() }, addressOf(call)),
+          await respond(key, bytes, { token: tokenOf(call), signal: gone() }, addressOf(call)),
         ]),
     ]),
   );

@@ -60,7 +60,7 @@ interface Attempt {
 
 /**
  * The reason for a failure: nothing listens, another protocol, TLS, or too slow. Undefined: the server seems to work.
- * Refusals, such as for a token, a role or a quorum, come from the node: see `errorFromAnswer`.
+ * Refusals, such as for a token, a role or a quorum, come from the node: see `errorFromResponse`.
  */
 export async function explainFailure(attempt: Attempt, cause: Error): Promise<GrpError | undefined> {
   const { url, protocol, tls, timeoutMs } = attempt;

@@ -6,7 +6,7 @@ import { isRecord, failoverDefaults, GrpError, parseRecord } from '@grp/core';
 import { checkOptions, checkValue, is, required, secret, type OptionChecks, type TokenFile } from '@grp/core/edge';
 import { createParser } from 'eventsource-parser';
 import { httpModule, readWhole, type Fields, type Given, type Route } from '@grp/node/api';
-import { cliError, errorFromAnswer } from '../frame/errors.ts';
+import { cliError, errorFromResponse } from '../frame/errors.ts';
 import { tokenFileOf } from '../frame/input.ts';
 import { explainFailure, unreachable } from './failure.ts';
 import { readTls, secured, tlsTrouble, type TlsFiles, type TlsMaterial } from './tls.ts';
@@ -32,7 +32,7 @@ export interface NodeEvent {
 const lineBytesMax = 1_048_576;
 
 /** The events of an open stream, until `signal` or its end. Invalid lines are ignored. */
-async function* readEvents(answer: IncomingMessage, signal: AbortSignal): AsyncGenerator<NodeEvent, void, void> {
+async function* readEvents(response: IncomingMessage, signal: AbortSignal): AsyncGenerator<NodeEvent, void, void> {
   const ready: NodeEvent[] = [];
   const parser = createParser({
     maxBufferSize: lineBytesMax,
@@ -41,9 +41,9 @@ async function* readEvents(answer: IncomingMessage, signal: AbortSignal): AsyncG
       if (event !== undefined) ready.push(event);
     },
   });
-  answer.setEncoding('utf8');
+  response.setEncoding('utf8');
   try {
-    for await (const chunk of answer) {
+    for await (const chunk of response) {
       parser.feed(chunk as string);
       yield* ready.splice(0);
     }
@@ -59,9 +59,9 @@ function readEvent(text: string): NodeEvent | undefined {
 }
 
 /** Additional time for the response after the node's time limit. */
-const answerMs = 2_000;
+const responseTimeoutMs = 2_000;
 /** A larger response is refused: 10,000 members take about 4 MB. */
-const answerBytesMax = 64 * 1_024 * 1_024;
+const responseBytesMax = 64 * 1_024 * 1_024;
 
 /** The options of `NodeClient.open`. */
 export interface NodeClientOptions {
@@ -199,10 +199,10 @@ export class NodeClient {
     options: { readonly headers?: Readonly<Record<string, string>>; readonly signal?: AbortSignal } = {},
   ): Promise<IncomingMessage> {
     const { headers, signal } = checkOptions('NodeClient.download', options, transferChecks);
-    const answer = await this.#send({ method: 'GET', path, headers, signal });
-    const status = answer.statusCode ?? 0;
-    if (status < 200 || status > 299) throw await this.#refusal(answer);
-    return answer;
+    const response = await this.#send({ method: 'GET', path, headers, signal });
+    const status = response.statusCode ?? 0;
+    if (status < 200 || status > 299) throw await this.#refusal(response);
+    return response;
   }
 
   /**
@@ -210,16 +210,16 @@ export class NodeClient {
    * node can report the reason of a timeout.
    * @throws GrpError as `get`
    */
-  async ask<Args extends Fields, Flags extends Fields, Answer extends object>(
-    { method, path, flags, waitMs }: Route<never, Args, Flags, Answer>,
+  async ask<Args extends Fields, Flags extends Fields, Result extends object>(
+    { method, path, flags, waitMs }: Route<never, Args, Flags, Result>,
     input: Given<Args, Flags>,
     { timeoutMs = waitMs, signal }: { readonly timeoutMs?: number | undefined; readonly signal?: AbortSignal } = {},
-  ): Promise<Answer> {
-    if (method === 'GET') return this.get<Answer>(withQuery(path, input), signal);
+  ): Promise<Result> {
+    if (method === 'GET') return this.get<Result>(withQuery(path, input), signal);
     const field = flags?.['timeoutMs'];
-    if (field === undefined || timeoutMs === undefined) return this.post<Answer>(path, input, timeoutMs);
+    if (field === undefined || timeoutMs === undefined) return this.post<Result>(path, input, timeoutMs);
     const nodeMs = Math.min(timeoutMs, field.schema.maximum ?? timeoutMs);
-    return this.post<Answer>(path, { ...input, timeoutMs: nodeMs }, timeoutMs + answerMs);
+    return this.post<Result>(path, { ...input, timeoutMs: nodeMs }, timeoutMs + responseTimeoutMs);
   }
 
   /** Whether the node is ready. Also false if it does not respond. */
@@ -240,34 +240,34 @@ export class NodeClient {
     const checks = { kinds: is.listOf(is.string), path: is.string, signal: is.signal };
     const { kinds = [], path = '/v1/events', signal } = checkOptions('NodeClient.events', options, checks);
     const query = kinds.length === 0 ? '' : `?kinds=${kinds.map(encodeURIComponent).join(',')}`;
-    const answer = await this.#send({ method: 'GET', path: `${path}${query}`, signal });
-    if (answer.statusCode !== 200) throw await this.#refusal(answer);
+    const response = await this.#send({ method: 'GET', path: `${path}${query}`, signal });
+    if (response.statusCode !== 200) throw await this.#refusal(response);
     // The time limit is only for the start of the stream.
-    answer.socket.setTimeout(0);
-    return readEvents(answer, signal);
+    response.socket.setTimeout(0);
+    return readEvents(response, signal);
   }
 
   async #call(options: CallOptions): Promise<object> {
-    const answer = await this.#send(options);
-    const status = answer.statusCode ?? 0;
-    if (status < 200 || status > 299) throw await this.#refusal(answer);
-    const body = await this.#json(answer);
-    if (!isRecord(body)) throw this.#badAnswer('no JSON object');
+    const response = await this.#send(options);
+    const status = response.statusCode ?? 0;
+    if (status < 200 || status > 299) throw await this.#refusal(response);
+    const body = await this.#json(response);
+    if (!isRecord(body)) throw this.#badResponse('no JSON object');
     return body;
   }
 
-  async #refusal(answer: IncomingMessage): Promise<Error> {
-    const body = await this.#json(answer).catch(() => undefined);
-    return errorFromAnswer(answer.statusCode ?? 0, body, this.url);
+  async #refusal(response: IncomingMessage): Promise<Error> {
+    const body = await this.#json(response).catch(() => undefined);
+    return errorFromResponse(response.statusCode ?? 0, body, this.url);
   }
 
   /** After a rotation, the token file has another token. The bytes of a stream cannot be sent twice. */
   async #send(call: CallOptions): Promise<IncomingMessage> {
     const { tokenFile, authorization } = this.#connection;
     const token = tokenFile?.token;
-    const answer = await this.#sendOnce(call, token === undefined ? authorization : `Bearer ${token}`);
-    if (answer.statusCode !== 401 || tokenFile?.renew(token) !== true || call.source !== undefined) return answer;
-    answer.resume();
+    const response = await this.#sendOnce(call, token === undefined ? authorization : `Bearer ${token}`);
+    if (response.statusCode !== 401 || tokenFile?.renew(token) !== true || call.source !== undefined) return response;
+    response.resume();
     return this.#send(call);
   }
 
@@ -298,9 +298,9 @@ export class NodeClient {
     const agent = source === undefined ? false : new Agent(keepAlive);
     return new Promise((resolve, reject) => {
       const options = { method, headers, agent, signal, ...(isSecure && tls) } as const;
-      const sent = request(new URL(path, url), options, (answer) => {
-        if (agent !== false) answer.once('end', () => agent.destroy());
-        resolve(answer);
+      const sent = request(new URL(path, url), options, (response) => {
+        if (agent !== false) response.once('end', () => agent.destroy());
+        resolve(response);
       });
       let isConnected = false;
       const late = cliError('CLI_NODE_TIMEOUT', { context: { url, timeoutMs } });
@@ -326,19 +326,19 @@ export class NodeClient {
     });
   }
 
-  async #json(answer: IncomingMessage): Promise<unknown> {
-    const bytes = await readWhole(answer, answerBytesMax).catch((cause: NodeJS.ErrnoException) => {
+  async #json(response: IncomingMessage): Promise<unknown> {
+    const bytes = await readWhole(response, responseBytesMax).catch((cause: NodeJS.ErrnoException) => {
       throw cause instanceof GrpError ? cause : unreachable(this.url, cause, true);
     });
-    if (bytes === undefined) throw this.#badAnswer('too long a response');
+    if (bytes === undefined) throw this.#badResponse('too long a response');
     try {
       return JSON.parse(bytes.toString('utf8'));
     } catch {
-      throw this.#badAnswer('no JSON');
+      throw this.#badResponse('no JSON');
     }
   }
 
-  #badAnswer(reason: string): Error {
+  #badResponse(reason: string): Error {
     return cliError('CLI_NODE_ANSWER', { context: { url: this.url, reason } });
   }
 

@@ -70,10 +70,13 @@ export async function serviceAddress(
   const { host, port: httpPort } = placeOf(client.url);
   const over = new AbortController();
   const asking = client.get<NodeStatusDocument>('/v1/node/status', over.signal);
-  const hasAnswered = await Promise.race([asking.then(Boolean, () => false), sleep(patienceMs, false, { ref: false })]);
+  const hasResponded = await Promise.race([
+    asking.then(Boolean, () => false),
+    sleep(patienceMs, false, { ref: false }),
+  ]);
   const given = tryParseAddress(node ?? '')?.port;
   const bases = [httpPort - portOffsets.http, ...(given === undefined ? [] : [given, given - portOffsets[role]])];
-  const guessed = hasAnswered ? undefined : await servicePort(role, host, bases);
+  const guessed = hasResponded ? undefined : await servicePort(role, host, bases);
   if (guessed !== undefined) over.abort();
   const port = guessed ?? (await asking).ports[role];
   if (port !== undefined) return formatAddress(host, port);

@@ -238,7 +238,7 @@ export abstract class GrpCommand extends Command {
       if (node?.includes(':')) this.#located.set(node, located);
       const { url, isInstead } = await located;
       const client = await NodeClient.open(url, flags.timeout ?? timeoutMsDefault, flags);
-      if (isInstead && !this.jsonEnabled()) await this.#sayWhoAnswers(client, dir);
+      if (isInstead && !this.jsonEnabled()) await this.#reportRespondingNode(client, dir);
       return client;
     };
     this.#tokenFile = flags['token-file'];
@@ -274,7 +274,7 @@ export abstract class GrpCommand extends Command {
   }
 
   /** The user may have meant the stopped cluster in the directory, so this says which node responds instead. */
-  async #sayWhoAnswers(client: NodeClient, dir: string): Promise<void> {
+  async #reportRespondingNode(client: NodeClient, dir: string): Promise<void> {
     if (this.#hasSaid) return;
     this.#hasSaid = true;
     const status = await client
@@ -285,11 +285,11 @@ export abstract class GrpCommand extends Command {
   }
 
   /** Sends a request of the API's table to the node that the flags name. */
-  async request<Args extends Fields, Flags extends Fields, Answer extends object>(
-    route: Route<never, Args, Flags, Answer>,
+  async request<Args extends Fields, Flags extends Fields, Result extends object>(
+    route: Route<never, Args, Flags, Result>,
     input: Given<Args, Flags>,
     flags: GlobalFlags,
-  ): Promise<Answer> {
+  ): Promise<Result> {
     const client = await this.client(flags, route.waitMs);
     return client.ask(route, input, { timeoutMs: flags.timeout });
   }

@@ -434,7 +434,7 @@ const tokenHint =
   'Give --token-file FILE. If you did, the node does not have the first token of this file, or no longer.';
 
 /** Creates an error from the response of a node. */
-export function errorFromAnswer(status: number, body: unknown, url: string): GrpError {
+export function errorFromResponse(status: number, body: unknown, url: string): GrpError {
   const error = isRecord(body) && isRecord(body['error']) ? body['error'] : undefined;
   if (typeof error?.['code'] !== 'string' || typeof error['message'] !== 'string')
     return cliError('CLI_NODE_ANSWER', { context: { url, reason: `status ${status}` } });

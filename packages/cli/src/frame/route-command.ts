@@ -17,7 +17,7 @@ type AnyRoute = Route<never, any, any, any>;
 export function commandOf(
   route: AnyRoute,
   Base: typeof GrpCommand = GrpCommand,
-  exitCodeOf?: (answer: never) => number | undefined,
+  exitCodeOf?: (response: never) => number | undefined,
 ): Command.Class {
   const { summary, description = '', examples = {}, args = {}, flags = {}, text = () => '' } = route;
   return command(Base, {
@@ -29,10 +29,10 @@ export function commandOf(
     async run(given) {
       const values: Readonly<Record<string, unknown>> = { ...given.args, ...given.flags };
       const input = typed({ ...args, ...flags }).map(([name, field, key]) => [key, valueOf(field, values[name])]);
-      const answer: object = await this.request(route, Object.fromEntries(input), given.flags);
-      const exitCode = exitCodeOf?.(answer as never);
+      const response: object = await this.request(route, Object.fromEntries(input), given.flags);
+      const exitCode = exitCodeOf?.(response as never);
       if (exitCode !== undefined) process.exitCode = exitCode;
-      return this.show(answer, () => text(answer, this.terminal));
+      return this.show(response, () => text(response, this.terminal));
     },
   });
 }

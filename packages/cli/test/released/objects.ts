@@ -51,9 +51,9 @@ export async function writeObjects(ports: {
   const requests: S3Request[] = [];
   const later = (s3: string, input: object, key = ann): void => void requests.push({ s3, input, key });
   const send = async (s3: string, input: object): Promise<Record<string, unknown>> => {
-    const answer = await askS3(endpoint, { s3, input, key: ann });
-    if ('refused' in answer) throw new Error(`${s3}: ${String(answer['refused'])}`);
-    return answer;
+    const response = await askS3(endpoint, { s3, input, key: ann });
+    if ('refused' in response) throw new Error(`${s3}: ${String(response['refused'])}`);
+    return response;
   };
   for (const Bucket of ['in-snapshot', 'in-log']) {
     await send('CreateBucket', { Bucket });

@@ -91,9 +91,9 @@ describe.each(releases)('the data folders of three nodes of release %s', (releas
       const isKnown = 'argv' in read && account !== undefined && loggedIn.has(account);
       const asIs = isKnown ? { ...read, argv: [...read.argv, '--as', account], account: undefined } : read;
       loggedIn.add(account);
-      const answer = await ask(asked, asIs, accounts).catch((cause: unknown) => ({ failed: String(cause) }));
+      const response = await ask(asked, asIs, accounts).catch((cause: unknown) => ({ failed: String(cause) }));
       const what = JSON.stringify({ ...read, answer: undefined, key: undefined });
-      for (const difference of differences(expectedResponse(read, recorded, release), answer))
+      for (const difference of differences(expectedResponse(read, recorded, release), response))
         found.push(`${what}: ${difference}`);
     }
     expect(found).toEqual([]);

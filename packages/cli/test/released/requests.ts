@@ -7,14 +7,14 @@ export type Document = Readonly<Record<string, unknown>>;
 
 /**
  * What is asked of a cluster: by a command line, for `chat` as an account; a key of the map that the role raft keeps; or
- * by an S3 client. `mustFail`: the answer is the code of the command's error.
+ * by an S3 client. `mustFail`: the response is the code of the command's error.
  */
 export type ReadRequest =
   | { readonly argv: readonly string[]; readonly account?: string | undefined; readonly mustFail?: boolean }
   | { readonly mapKey: string }
   | S3Request;
 
-/** A request with the answer that the release gave which wrote the data. */
+/** A request with the response that the release gave which wrote the data. */
 export type Recorded = ReadRequest & { readonly answer: Document };
 
 /** A cluster that can be asked, whichever release runs it. */
@@ -43,7 +43,7 @@ export async function ask(cluster: Asked, read: ReadRequest, accounts: readonly 
   if (account !== undefined) await logIn(cluster, account, accounts);
   if (mustFail === true)
     return cluster.grp(argv).catch((cause: unknown) => ({ refused: /"code":"(\w+)"/.exec(String(cause))?.[1] }));
-  // Its answer has the digest of the bytes that arrived.
+  // Its response has the digest of the bytes that arrived.
   const isCopy = argv[0] === 'dfs' && argv[1] === 'get';
   return stable(await cluster.grp(isCopy ? [...argv, cluster.scratch] : argv)) as Document;
 }
@@ -66,10 +66,10 @@ async function readMap(http: string, key: string, triesLeft = 100): Promise<unkn
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify({ type: 'get', key }),
   });
-  const answer = await response.text();
-  if (response.ok) return JSON.parse(answer);
-  if (triesLeft === 0 || !/RAFT_NOT?_LEADER|RAFT_TRANSFERRING/.test(answer))
-    throw new Error(`${response.status}: ${answer}`);
+  const reply = await response.text();
+  if (response.ok) return JSON.parse(reply);
+  if (triesLeft === 0 || !/RAFT_NOT?_LEADER|RAFT_TRANSFERRING/.test(reply))
+    throw new Error(`${response.status}: ${reply}`);
   await sleep(200);
   return readMap(http, key, triesLeft - 1);
 }

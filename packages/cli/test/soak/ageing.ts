@@ -72,11 +72,11 @@ const held = await slowly(
 );
 
 const looks: Look[] = [];
-let unanswered = 0;
+let pending = 0;
 for (let at = 0; at < lookCount; at++) {
   for (let turn = 0; turn < turns / lookCount; turn += turnsPerUse) {
-    unanswered++;
-    void Promise.all(held.map(async ({ use }) => use?.())).then(() => unanswered--);
+    pending++;
+    void Promise.all(held.map(async ({ use }) => use?.())).then(() => pending--);
     await advance(turnsPerUse * turnMs);
   }
 
@@ -96,7 +96,7 @@ const figures = Object.keys(growth) as (keyof typeof growth)[];
 const problems = [
   ...figures.filter((one) => !(growth[one] <= growthMax[one])).map((one) => `${one} is above ${growthMax[one]}`),
   ...[...reports].filter(([handle, count]) => count === before.get(handle)).map(([handle]) => `${handle} is silent`),
-  ...(unanswered > 0 ? [`${unanswered} calls have not ended`] : []),
+  ...(pending > 0 ? [`${pending} calls have not ended`] : []),
   ...((reports.get('job') ?? 0) * jobMs < turns * turnMs ? ['the job has missed runs'] : []),
 ];
 const { user, system } = process.cpuUsage();

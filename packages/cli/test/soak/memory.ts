@@ -142,7 +142,7 @@ async function loadOf(
   const urls = nodes.map(({ http }) => http);
   const urlOf = (turn: number): string => urls[turn % urls.length] ?? '';
   const post = (turn: number, path: string, body: object): Promise<void> =>
-    answered(
+    responded(
       fetch(`${urlOf(turn)}${path}`, {
         method: 'POST',
         headers: { 'content-type': 'application/json' },
@@ -167,9 +167,9 @@ async function loadOf(
     case 'dfs':
       return async (turn) => {
         const url = `${urlOf(turn)}/v1/dfs/files/file${turn % 40}`;
-        if (turn % 7 === 0) return answered(fetch(url, { method: 'DELETE' }), 404);
-        if (turn % 3 > 0) return answered(fetch(url), 404);
-        return answered(fetch(url, { method: 'PUT', body: randomBytes(turn % 10 === 0 ? megabyte : 4_096) }));
+        if (turn % 7 === 0) return responded(fetch(url, { method: 'DELETE' }), 404);
+        if (turn % 3 > 0) return responded(fetch(url), 404);
+        return responded(fetch(url, { method: 'PUT', body: randomBytes(turn % 10 === 0 ? megabyte : 4_096) }));
       };
     case 'chat': {
       const client = await chatClient(dir);
@@ -189,15 +189,16 @@ async function loadOf(
       };
     }
     default: // membership needs no requests
-      return (turn) => answered(fetch(`${urlOf(turn)}/v1/swim/members`));
+      return (turn) => responded(fetch(`${urlOf(turn)}/v1/swim/members`));
   }
 }
 
-/** Reads the whole answer. @throws Error a refusal with another status than `expected` */
-async function answered(asked: Promise<Response>, expected?: number): Promise<void> {
-  const answer = await asked;
-  const body = await answer.arrayBuffer();
-  if (!answer.ok && answer.status !== expected) throw new Error(`${answer.status} ${Buffer.from(body).toString()}`);
+/** Reads the whole response. @throws Error a refusal with another status than `expected` */
+async function responded(asked: Promise<Response>, expected?: number): Promise<void> {
+  const response = await asked;
+  const body = await response.arrayBuffer();
+  if (!response.ok && response.status !== expected)
+    throw new Error(`${response.status} ${Buffer.from(body).toString()}`);
 }
 
 /** Puts, gets, transactions, a watch, leases and locks. */

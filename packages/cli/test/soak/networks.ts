@@ -59,8 +59,8 @@ function start(servers: Servers, host: number, flags: string, checkout?: string)
 }
 
 async function statusOf(servers: Servers, host: number): Promise<HostStatus | undefined> {
-  const answer = await servers.ask(host, 'GET', '/v1/node/status').catch(() => undefined);
-  return answer?.code === 200 ? (JSON.parse(answer.body) as HostStatus) : undefined;
+  const response = await servers.ask(host, 'GET', '/v1/node/status').catch(() => undefined);
+  return response?.code === 200 ? (JSON.parse(response.body) as HostStatus) : undefined;
 }
 
 /** What `grp node status` says is wrong. */

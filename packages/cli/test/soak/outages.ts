@@ -81,11 +81,11 @@ const faults: Readonly<Record<string, Fault>> = {
 };
 
 async function overviewOf(host: number): Promise<ClusterOverview | undefined> {
-  const answer = await servers.ask(host, 'GET', '/v1/cluster/overview').catch(() => undefined);
-  return answer?.code === 200 ? (JSON.parse(answer.body) as ClusterOverview) : undefined;
+  const response = await servers.ask(host, 'GET', '/v1/cluster/overview').catch(() => undefined);
+  return response?.code === 200 ? (JSON.parse(response.body) as ClusterOverview) : undefined;
 }
 
-/** Does not wait for answers, so that a write that hangs does not hide the end of an outage. */
+/** Does not wait for responses, so that a write that hangs does not hide the end of an outage. */
 async function write(host: number): Promise<void> {
   while (!over.signal.aborted) {
     void servers.ask(host, 'POST', '/v1/kv/put', { key: btoa(`h${host}`), value: btoa('x') }).then(

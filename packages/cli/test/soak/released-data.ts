@@ -4,7 +4,7 @@
 //   npm run soak -- released-data --from CHECKOUT --name NAME [--objects] [--base-port N]
 //
 // CHECKOUT is a clone at the released commit in which `npm run grp -- --version` has run. The result is
-// packages/cli/test/released/NAME.tar.br, and NAME.json with what that release answers about it. With --objects,
+// packages/cli/test/released/NAME.tar.br, and NAME.json with what that release reports about it. With --objects,
 // it is NAME-objects, with the data of S3 clients: a local cluster with a tracker has no port for them.
 import { spawn, type ChildProcess, type ChildProcessByStdio } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -262,8 +262,8 @@ async function writeAll(): Promise<void> {
     const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(change) };
     // Only the leader takes a change; the others refuse, and do nothing.
     const give = async (): Promise<boolean> => {
-      const answers = await Promise.all(urls.map((url) => fetch(`${url}/v1/raft/map`, request)));
-      return answers.some(({ ok }) => ok);
+      const responses = await Promise.all(urls.map((url) => fetch(`${url}/v1/raft/map`, request)));
+      return responses.some(({ ok }) => ok);
     };
     if (!(await waitFor(give, { timeoutMs: 30_000 }))) throw new Error(`no node took ${request.body}`);
   });

@@ -65,9 +65,9 @@ async function open(store: Store, settings: object, heapOf: (name: string) => nu
 }
 
 async function usageOf({ child }: Host): Promise<Usage> {
-  const answer = once(child as NonNullable<typeof child>, 'message', { signal: AbortSignal.timeout(patienceMs) });
+  const response = once(child as NonNullable<typeof child>, 'message', { signal: AbortSignal.timeout(patienceMs) });
   child?.send('usage');
-  return ((await answer) as [Usage])[0];
+  return ((await response) as [Usage])[0];
 }
 
 /** The use of a limit by the metrics of a node, and whether the node warns of it. */

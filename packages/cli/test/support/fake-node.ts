@@ -9,30 +9,30 @@ export interface Seen {
   readonly body: unknown;
 }
 
-type Answer = { readonly status: number; readonly body: unknown } | ((response: ServerResponse) => void);
+type FakeResponse = { readonly status: number; readonly body: unknown } | ((response: ServerResponse) => void);
 
 export interface FakeNode {
   readonly url: string;
   readonly seen: readonly Seen[];
-  /** `GET /v1/swim/members` → its answer; anything else is a 404 in the API's form. */
-  answer(route: string, answer: Answer): void;
+  /** `GET /v1/swim/members` → its response; anything else is a 404 in the API's form. */
+  respond(route: string, response: FakeResponse): void;
   close(): Promise<void>;
 }
 
 /** An HTTP server that speaks a node's documents, for what the real one cannot be made to do. */
 export async function fakeNode(): Promise<FakeNode> {
   const seen: Seen[] = [];
-  const answers = new Map<string, Answer>();
+  const responses = new Map<string, FakeResponse>();
   const server = createServer((request, response) => {
     void readBody(request).then((body) => {
       const { method = '', url = '', headers } = request;
       seen.push({ method, url, authorization: headers.authorization, body });
-      const answer = answers.get(`${method} ${url.split('?')[0]}`);
-      if (typeof answer === 'function') answer(response);
+      const handle = responses.get(`${method} ${url.split('?')[0]}`);
+      if (typeof handle === 'function') handle(response);
       else
         respond(
           response,
-          answer ?? { status: 404, body: { error: { code: 'NODE_ROUTE_UNKNOWN', message: 'There is nothing here.' } } },
+          handle ?? { status: 404, body: { error: { code: 'NODE_ROUTE_UNKNOWN', message: 'There is nothing here.' } } },
         );
     });
   });
@@ -41,7 +41,7 @@ export async function fakeNode(): Promise<FakeNode> {
   return {
     url: `http://127.0.0.1:${port}`,
     seen,
-    answer: (route, answer) => void answers.set(route, answer),
+    respond: (route, response) => void responses.set(route, response),
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());

@@ -107,7 +107,7 @@ export interface RotRound {
   readonly draw: Draw;
 }
 
-/** Kills, damages one file of each victim, and starts again. Answers what was corrupt, and what did not start. */
+/** Kills, damages one file of each victim, and starts again. Returns what was corrupt, and what did not start. */
 export async function rotRound({ dir, ids, victims, all, draw }: RotRound): Promise<{
   readonly rotten: readonly string[];
   readonly problems: readonly string[];

@@ -6,7 +6,7 @@ import { CreateBucketCommand, GetObjectCommand, PutObjectCommand, S3Client } fro
 const [, , endpoint = '', Bucket = '', from = '', to = ''] = process.argv;
 const s3 = new S3Client({ endpoint, region: 'us-east-1', forcePathStyle: true });
 
-/** The SDK repeats requests, but not the reading of an answer that has begun. */
+/** The SDK repeats requests, but not the reading of a response that has begun. */
 async function read(Key: string): Promise<Uint8Array> {
   for (let tries = 1; ; tries++) {
     const { Body } = await s3.send(new GetObjectCommand({ Bucket, Key }));

@@ -13,7 +13,7 @@ import type { PageCommand } from './operations-page.ts';
 const door = fileURLToPath(new URL('./door.ts', import.meta.url));
 const httpPort = '7953';
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly code: number;
   readonly body: string;
 }
@@ -81,12 +81,12 @@ export class Servers {
   }
 
   /** Asks the HTTP API of a node. */
-  ask(host: number, method: string, path: string, body?: object | string): Promise<HttpAnswer> {
+  ask(host: number, method: string, path: string, body?: object | string): Promise<HttpResponse> {
     return new Promise((resolve, reject) => {
       const isText = typeof body === 'string';
       const headers = { host: '127.0.0.1', 'content-type': isText ? 'application/octet-stream' : 'application/json' };
       const asked = request({ socketPath: this.#doorOf(host), method, path, headers, timeout: 3_000 }, (response) => {
-        text(response).then((answer) => resolve({ code: response.statusCode ?? 0, body: answer }), reject);
+        text(response).then((reply) => resolve({ code: response.statusCode ?? 0, body: reply }), reject);
       });
       asked.on('timeout', () => asked.destroy(new Error('no answer')));
       asked.on('error', reject);
@@ -94,7 +94,7 @@ export class Servers {
     });
   }
 
-  /** The lines of an endless answer, from now on. */
+  /** The lines of an endless response, from now on. */
   follow(host: number, path: string, heed: (line: string) => void): void {
     const asked = request({ socketPath: this.#doorOf(host), path, headers: { host: '127.0.0.1' } }, (response) => {
       let rest = '';

@@ -22,7 +22,7 @@ export function whyNoSickDisk(): string | undefined {
   }
 }
 
-/** Builds the shim; nodes started by this process have it from now on, until the answer is called. */
+/** Builds the shim; nodes started by this process have it from now on, until the returned function is called. */
 export function preloadSickDisk(folder: string): () => void {
   const shim = join(folder, 'sick-disk.so');
   execFileSync('gcc', ['-O2', '-shared', '-fPIC', '-o', shim, source, '-ldl']);

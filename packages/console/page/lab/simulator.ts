@@ -1,4 +1,4 @@
-import type { WorkerAnswers, WorkerRequest, WorkerReply } from '../../src/lab/simulation.ts';
+import type { WorkerResults, WorkerRequest, WorkerReply } from '../../src/lab/simulation.ts';
 
 /**
  * Sends a request to the simulator, which runs in a worker.
@@ -6,7 +6,7 @@ import type { WorkerAnswers, WorkerRequest, WorkerReply } from '../../src/lab/si
  */
 export type Simulator = <Type extends WorkerRequest['type']>(
   request: Extract<WorkerRequest, { readonly type: Type }>,
-) => Promise<WorkerAnswers[Type]>;
+) => Promise<WorkerResults[Type]>;
 
 /** Starts the worker. */
 export function createSimulator(): Simulator {
@@ -25,6 +25,6 @@ export function createSimulator(): Simulator {
     waiting.set(id, asked);
     // oxlint-disable-next-line unicorn/require-post-message-target-origin -- that is for windows
     worker.postMessage({ id, request });
-    return asked.promise as Promise<WorkerAnswers[Type]>;
+    return asked.promise as Promise<WorkerResults[Type]>;
   };
 }

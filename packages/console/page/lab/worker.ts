@@ -4,14 +4,14 @@ import {
   readRecordings,
   shrink,
   simulate,
-  type WorkerAnswers,
+  type WorkerResults,
   type WorkerRequest,
   type WorkerReply,
 } from '../../src/lab/simulation.ts';
 
 const catalogue = makeCatalogue();
 
-async function answer(request: WorkerRequest): Promise<WorkerAnswers[keyof WorkerAnswers]> {
+async function handle(request: WorkerRequest): Promise<WorkerResults[keyof WorkerResults]> {
   switch (request.type) {
     case 'catalogue':
       return catalogue;
@@ -27,7 +27,7 @@ async function answer(request: WorkerRequest): Promise<WorkerAnswers[keyof Worke
 // The simulator runs beside the page, so that a long run does not stop it.
 addEventListener('message', (event: MessageEvent<{ readonly id: number; readonly request: WorkerRequest }>) => {
   const { id, request } = event.data;
-  answer(request)
+  handle(request)
     .then(
       (given): WorkerReply => ({ id, answer: given }),
       (cause: unknown): WorkerReply => ({ id, problem: causeText(cause) }),

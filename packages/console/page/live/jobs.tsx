@@ -123,10 +123,10 @@ const doneWords: Readonly<Record<JobAction, string>> = {
 };
 
 function JobHead({ job, store }: { readonly job: Job; readonly store: LiveStore }): JSX.Element {
-  const [isBusy, answer] = [useSignal(false), useSignal('')];
+  const [isBusy, response] = [useSignal(false), useSignal('')];
   const change = async (action: JobAction): Promise<void> => {
     isBusy.value = true;
-    answer.value = (await store.changeJob(job.name, action)) ?? doneWords[action];
+    response.value = (await store.changeJob(job.name, action)) ?? doneWords[action];
     isBusy.value = false;
   };
   const toggle = job.isPaused ? 'resume' : 'pause';
@@ -162,7 +162,7 @@ function JobHead({ job, store }: { readonly job: Job; readonly store: LiveStore 
           </div>
         ))}
       </dl>
-      <p role="status">{isBusy.value ? 'Asking the store.' : answer.value}</p>
+      <p role="status">{isBusy.value ? 'Asking the store.' : response.value}</p>
       {!store.hasToken.value && (
         <p class="faint">
           The buttons need a node with <code>--token-file</code>. Without it, use the commands:{' '}

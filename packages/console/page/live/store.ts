@@ -112,8 +112,8 @@ export class LiveStore {
 
   /** Whether a node may be stopped. Undefined: the node of this page cannot tell. */
   async stopCheckOf(node: string): Promise<StopCheckDocument | undefined> {
-    const answer = await this.#fetch(`/v1/node/check-stop?name=${encodeURIComponent(node)}`).catch(() => undefined);
-    return answer?.ok === true ? ((await answer.json()) as StopCheckDocument) : undefined;
+    const response = await this.#fetch(`/v1/node/check-stop?name=${encodeURIComponent(node)}`).catch(() => undefined);
+    return response?.ok === true ? ((await response.json()) as StopCheckDocument) : undefined;
   }
 
   /** The histograms of all nodes since a time. */
@@ -123,16 +123,16 @@ export class LiveStore {
 
   /** The last runs of a job, the newest first. Undefined: the node does not tell them. */
   async runsOf(job: string): Promise<readonly Run[] | undefined> {
-    const answer = await this.#fetch(`/v1/jobs/${job}`).catch(() => undefined);
-    return answer?.ok === true ? ((await answer.json()) as { readonly runs: readonly Run[] }).runs : undefined;
+    const response = await this.#fetch(`/v1/jobs/${job}`).catch(() => undefined);
+    return response?.ok === true ? ((await response.json()) as { readonly runs: readonly Run[] }).runs : undefined;
   }
 
   /** Resolves with the reason if the change has failed. */
   async changeJob(job: string, action: JobAction): Promise<string | undefined> {
     try {
       const signal = AbortSignal.timeout(changeMs);
-      const answer = await this.#fetch(`/v1/jobs/${job}/${action}`, { method: 'POST', signal });
-      return answer.ok ? undefined : ((await answer.json()) as { readonly error: Error }).error.message;
+      const response = await this.#fetch(`/v1/jobs/${job}/${action}`, { method: 'POST', signal });
+      return response.ok ? undefined : ((await response.json()) as { readonly error: Error }).error.message;
     } catch {
       return 'The node has not responded, so the change may or may not be stored.';
     }
@@ -162,11 +162,11 @@ export class LiveStore {
   }
 
   async #get<Document>(path: string, signal?: AbortSignal): Promise<Document> {
-    const answer = await this.#fetch(path, signal && { signal });
-    if (answer.status === 401 || answer.status === 403) this.connection.value = 'denied';
-    else if (answer.status === 404) this.connection.value = 'none';
-    if (!answer.ok) throw new Refused(`The node responded with status ${answer.status}.`);
-    return (await answer.json()) as Document;
+    const response = await this.#fetch(path, signal && { signal });
+    if (response.status === 401 || response.status === 403) this.connection.value = 'denied';
+    else if (response.status === 404) this.connection.value = 'none';
+    if (!response.ok) throw new Refused(`The node responded with status ${response.status}.`);
+    return (await response.json()) as Document;
   }
 
   async #poll(): Promise<void> {

@@ -200,13 +200,13 @@ export class ChatStore {
   }
 
   /** Changes the people in the open room. Resolves with the response. Undefined: refused, and the page says why. */
-  async change<Answer extends object>(path: string, body: object): Promise<Answer | undefined> {
-    let answer: Answer | undefined;
+  async change<Result extends object>(path: string, body: object): Promise<Result | undefined> {
+    let response: Result | undefined;
     await this.#attempt(async () => {
-      answer = await this.#post<Answer>(path, body);
+      response = await this.#post<Result>(path, body);
       await Promise.all([this.lookAtPeople(), this.#lookAtRooms()]);
     }, true);
-    return answer;
+    return response;
   }
 
   /** Leaves a room. False: it was refused, and the page says why. */
@@ -324,24 +324,24 @@ export class ChatStore {
     const { ask, stalledSince } = this.#sessions;
     const askedAt = Date.now();
     const number = ++this.#looks.asked;
-    const answer = await ask<{ readonly rooms: readonly Room[] }>('/api/rooms').catch((cause: ApiError) => {
+    const response = await ask<{ readonly rooms: readonly Room[] }>('/api/rooms').catch((cause: ApiError) => {
       this.#looks.failed++;
       if (cause.isPassing && cause.code !== away) stalledSince.value ??= askedAt;
     });
-    if (answer === undefined || number < this.#looks.taken) return;
+    if (response === undefined || number < this.#looks.taken) return;
     this.#looks.taken = number;
     stalledSince.value = undefined;
     const before = this.hasRooms.value ? this.rooms.value : undefined;
     batch(() => {
       const wasListed = this.listed !== undefined;
-      this.rooms.value = answer.rooms;
+      this.rooms.value = response.rooms;
       this.#noteGone(wasListed);
       this.hasRooms.value = true;
       this.#noteMentions([]);
     });
     await this.#join();
-    await this.#followChanges(answer.rooms);
-    await (before === undefined ? this.#findMentions() : this.#notify(before, answer.rooms));
+    await this.#followChanges(response.rooms);
+    await (before === undefined ? this.#findMentions() : this.#notify(before, response.rooms));
   }
 
   /** Looks for the mentions from the time before this page was opened. */
@@ -555,8 +555,8 @@ export class ChatStore {
     return this.#sessions.ask<MessagePage>(`/api/messages?${new URLSearchParams(query)}`);
   }
 
-  #post<Answer>(path: string, body: object): Promise<Answer> {
-    return this.#sessions.ask<Answer>(path, { method: 'POST', body });
+  #post<Result>(path: string, body: object): Promise<Result> {
+    return this.#sessions.ask<Result>(path, { method: 'POST', body });
   }
 }
 

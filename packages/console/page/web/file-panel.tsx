@@ -186,7 +186,7 @@ export function Progress({ upload, label: name }: { readonly upload: Upload; rea
 /** Two people may have different files with the same name. */
 function ConflictPrompt({
   name,
-  taken: { author, answer },
+  taken: { author, choose },
 }: {
   readonly name: string;
   readonly taken: Taken;
@@ -197,8 +197,8 @@ function ConflictPrompt({
       <p role="alert">
         There is already a file <strong dir="auto">{name}</strong>. Replace {whose} or keep both?
       </p>
-      <button onClick={() => answer('replace')}>Replace {whose}</button>
-      <button class="primary" onClick={() => answer('keep both')}>
+      <button onClick={() => choose('replace')}>Replace {whose}</button>
+      <button class="primary" onClick={() => choose('keep both')}>
         Keep both
       </button>
     </>

@@ -43,7 +43,7 @@ interface Uploaded {
 
 export interface Taken {
   readonly author: string | undefined;
-  readonly answer: (answer: 'replace' | 'keep both') => void;
+  readonly choose: (reply: 'replace' | 'keep both') => void;
 }
 
 /** As many as the node gives at once. */
@@ -191,7 +191,7 @@ export class FileStore {
       }
       const isOwn = newest?.author !== undefined && newest.author === this.#session.value?.name && !isAttached;
       const isDecided = isAttached || name !== upload.name;
-      if (newest !== undefined && !isOwn && (isDecided || (await this.#answer(id, newest)) === 'keep both')) {
+      if (newest !== undefined && !isOwn && (isDecided || (await this.#askAboutConflict(id, newest)) === 'keep both')) {
         name = copyName(upload.name, copy++);
         continue;
       }
@@ -249,12 +249,12 @@ export class FileStore {
     return newest !== 'closed' && newest?.deleted === true ? undefined : newest;
   }
 
-  async #answer(id: string, { author }: FileVersion): Promise<'replace' | 'keep both'> {
-    const answer = await new Promise<'replace' | 'keep both'>((resolve) => {
-      this.#change(id, { taken: { author, answer: resolve } });
+  async #askAboutConflict(id: string, { author }: FileVersion): Promise<'replace' | 'keep both'> {
+    const reply = await new Promise<'replace' | 'keep both'>((resolve) => {
+      this.#change(id, { taken: { author, choose: resolve } });
     });
     this.#change(id, { taken: undefined });
-    return answer;
+    return reply;
   }
 
   #change(id: string, news: Partial<Upload>): void {
@@ -273,12 +273,12 @@ export class FileStore {
         prefix,
         ...(next !== undefined && { after: next }),
       });
-      const answer = await this.#ask<{ readonly files: readonly StoredFile[]; readonly next?: string }>(
+      const reply = await this.#ask<{ readonly files: readonly StoredFile[]; readonly next?: string }>(
         `/v1/dfs/files?${query}`,
       );
       if (turn !== this.#lists || prefix !== this.folder.value) return; // a later response is on its way
-      found.push(...answer.files);
-      ({ next } = answer);
+      found.push(...reply.files);
+      ({ next } = reply);
       // The node leaves out files of rooms and buckets, so a page can be short. Further pages that are shown are read again.
     } while (next !== undefined && found.length < Math.max(1, this.files.value.length + (after === undefined ? 0 : 1)));
     this.files.value = found;

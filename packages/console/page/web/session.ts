@@ -42,12 +42,12 @@ export function createSession(page: SessionPage) {
   let hasEnded = false;
 
   /** Asks, and notes whether the node responds and whether the session still holds. @throws ApiError */
-  async function watched<Answer>(path: string, options: RequestOptions = {}): Promise<Answer> {
+  async function watched<Result>(path: string, options: RequestOptions = {}): Promise<Result> {
     const asking = session.peek();
     try {
-      const answer = await ask<Answer>(path, options, asking?.proof);
+      const response = await ask<Result>(path, options, asking?.proof);
       awaySince.value = undefined;
-      return answer;
+      return response;
     } catch (cause) {
       const { code } = cause as ApiError;
       // A request can take long although the node is there, for instance while the chat has no majority.
@@ -188,11 +188,11 @@ interface RequestOptions {
  * @param proof of the session for which the page asks. All tabs share the cookie, and another one may have replaced it
  * @throws ApiError
  */
-async function ask<Answer>(
+async function ask<Result>(
   path: string,
   { method = 'GET', body, incarnation }: RequestOptions,
   proof?: string,
-): Promise<Answer> {
+): Promise<Result> {
   const headers = {
     ...(body && { 'content-type': 'application/json' }),
     ...(proof && { 'grp-session': proof }),
@@ -206,7 +206,7 @@ async function ask<Answer>(
     throw new ApiError(away, 'The node behind this page does not respond.', true);
   }
   const text = await response.text().catch(() => '');
-  if (response.ok) return JSON.parse(text) as Answer;
+  if (response.ok) return JSON.parse(text) as Result;
   throw errorIn(response.status, text);
 }
 

@@ -181,7 +181,7 @@ export type WorkerRequest =
   | { readonly type: 'recordings'; readonly files: readonly { readonly name: string; readonly text: string }[] };
 
 /** The answer to each question. */
-export interface WorkerAnswers {
+export interface WorkerResults {
   readonly catalogue: Catalogue;
   readonly run: LabResult;
   readonly shrink: Plan;
@@ -190,6 +190,6 @@ export interface WorkerAnswers {
 
 export interface WorkerReply {
   readonly id: number;
-  readonly answer?: WorkerAnswers[keyof WorkerAnswers];
+  readonly answer?: WorkerResults[keyof WorkerResults];
   readonly problem?: string;
 }

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { fileURLToPath } from 'node:url';
-import { Answers, summarize, type ClusterOverview } from '@grp/node/api';
+import { LastResponses, summarize, type ClusterOverview } from '@grp/node/api';
 
 const dist = fileURLToPath(new URL('../../dist/', import.meta.url));
 
@@ -14,11 +14,11 @@ export async function fakeNode(
   nodes: readonly object[],
   past: Partial<Pick<ClusterOverview, 'incidents' | 'events'>> = {},
 ): Promise<{ url: string; close: () => void }> {
-  const answers = new Answers();
+  const responses = new LastResponses();
   const server: Server = createServer((request, response) => {
     const path = (request.url ?? '/').split('?', 1)[0] as string;
     if (path === '/v1/cluster/overview') {
-      const state = { ...summarize(answers.take({ nodes }, Date.now())), incidents: [], events: [], ...past };
+      const state = { ...summarize(responses.take({ nodes }, Date.now())), incidents: [], events: [], ...past };
       response.setHeader('content-type', 'application/json');
       response.end(JSON.stringify(state));
     } else if (path === '/v1/cluster/history') {

@@ -16,7 +16,7 @@ export const bucketPrefix = `${ownPrefix}bucket/`;
 export const partPrefix = `${ownPrefix}part/`;
 
 /** A file server that is slower does not delay the backup. */
-const answerMs = 3_000;
+const responseTimeoutMs = 3_000;
 /** A file can have 100,000 versions. To read them all at once would block the node. */
 const versionsAtOnce = 1_000;
 
@@ -48,7 +48,7 @@ export async function holdInstant(part: DfsPart, clock: Clock, over: AbortSignal
     const asked = runningServers(meta).map(async ({ id, address }) =>
       replies.set(id, await part.askAt(address, { kind: 'keep-all', reader, epoch })),
     );
-    await settlesWithin(clock, Promise.allSettled(asked), { ms: answerMs });
+    await settlesWithin(clock, Promise.allSettled(asked), { ms: responseTimeoutMs });
     return replies;
   };
   const renew = async (epoch: number | undefined): Promise<void> => {

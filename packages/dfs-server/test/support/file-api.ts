@@ -18,7 +18,7 @@ export interface Put {
   readonly bytes: Buffer;
 }
 
-/** The HTTP API of the file store, over a store that answers as `state` says; asked without sockets. */
+/** The HTTP API of the file store, over a store that responds as `state` says; asked without sockets. */
 export function fileApi() {
   const clock = new ManualClock();
   const logger = recordingLogger();
@@ -72,7 +72,7 @@ function gone(): never {
   throw dfsError('DFS_NOT_FOUND');
 }
 
-/** Never answers: fails when it is given up. */
+/** Never responds: fails when it is given up. */
 function aborted(signal: AbortSignal | undefined): Promise<never> {
   return new Promise((_resolve, reject) => {
     signal?.addEventListener('abort', () => reject(dfsError('DFS_ABORTED')), { once: true });

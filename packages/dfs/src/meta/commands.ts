@@ -162,11 +162,11 @@ const namesMax = 8;
 /**
  * Describes an entry of the metadata log, with one sentence for each command. Invalid bytes give an empty list. Never
  * throws.
- * @param answer what `DfsMeta.apply` returned for the entry
+ * @param result what `DfsMeta.apply` returned for the entry
  * @returns such as `put report.txt: version 3 on n1, n2, n4`, `replica of 5f3a91c0 on n5` or `n2 joined`
  */
-export function describeEntry(entry: Uint8Array, answer: Uint8Array): readonly string[] {
-  const results = decodeResults(answer) ?? [];
+export function describeEntry(entry: Uint8Array, result: Uint8Array): readonly string[] {
+  const results = decodeResults(result) ?? [];
   return (decodeCommands(entry) ?? []).map((command, index) => sentence(command, results[index]));
 }
 

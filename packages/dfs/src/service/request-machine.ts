@@ -274,9 +274,9 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     this.#effects.push({ type: 'barrier', barrier });
   }
 
-  #onProposed(entry: number, answer: Uint8Array): void {
+  #onProposed(entry: number, result: Uint8Array): void {
     const waiters = this.#takeEntry(entry);
-    const results = decodeResults(answer);
+    const results = decodeResults(result);
     for (const [index, waiter] of waiters.entries()) this.#finish(waiter, results?.[index], 'unknown');
   }
 

@@ -38,7 +38,7 @@ import type {
 import type { DfsMeta } from '../meta/meta.ts';
 import { failed, type MetaReply, type MetaRequest } from '../messages.ts';
 import type { Ack, RepairStatus, ServerId } from '../model.ts';
-import { answering, isClock, isMeta, isMissing, isRandom, isSettings, resolving } from '../port-checks.ts';
+import { guardSync, isClock, isMeta, isMissing, isRandom, isSettings, resolving } from '../port-checks.ts';
 import type { Membership, ReplicatedLog } from '../ports.ts';
 import { refusalOf } from '../request-types.ts';
 import { levelOf } from './levels.ts';
@@ -114,15 +114,15 @@ function guardedPorts({ log, membership, orders, retiring }: MetaServiceOptions,
   const ids = is.listOf(is.string);
   const isOutcome = is.such('an acknowledgement or a problem', (value) => typeof value === 'string' || isRecord(value));
   let lastUp: readonly ServerId[] = [];
-  const up = answering<readonly ServerId[] | undefined>(giving('membership.up', ids, undefined), () => membership.up());
+  const up = guardSync<readonly ServerId[] | undefined>(giving('membership.up', ids, undefined), () => membership.up());
   return {
-    leader: answering(
+    leader: guardSync(
       giving('log.leader', is.either(is.string, isMissing), undefined),
       () => log.leader() ?? undefined,
     ),
-    isCurrent: answering(giving('log.isCurrent', is.anything, false), () => log.isCurrent?.()),
+    isCurrent: guardSync(giving('log.isCurrent', is.anything, false), () => log.isCurrent?.()),
     up: () => (lastUp = up() ?? lastUp),
-    retiring: retiring && answering(giving('retiring', ids, []), retiring),
+    retiring: retiring && guardSync(giving('retiring', ids, []), retiring),
     copy: resolving(giving('orders.copy', isOutcome, 'target-unreachable'), (order: CopyOrder) => orders.copy(order)),
     verify: resolving(giving('orders.verify', is.string, 'unknown'), (order: VerifyOrder) => orders.verify(order)),
     remove: resolving(giving('orders.remove', is.boolean, false), (order: DeletionOrder) => orders.remove(order)),
@@ -162,16 +162,16 @@ export function createMetaService(given: MetaServiceOptions): MetaService {
   }
   tellUp();
   leadershipChanged();
-  const answer = (request: MetaRequest): Promise<MetaReply> =>
+  const respond = (request: MetaRequest): Promise<MetaReply> =>
     new Promise((resolve) => machines.answer(request, ports.isCurrent() === true, resolve));
-  const answerAt = async (level: number, request: MetaRequest): Promise<MetaReply> => {
+  const handleAtLevel = async (level: number, request: MetaRequest): Promise<MetaReply> => {
     try {
       const refusal = await log.levels?.raise(level);
       if (refusal !== undefined) return failed(refusal.isFinal ? 'DFS_REQUEST_INVALID' : 'DFS_BUSY', refusal.problem);
     } catch (cause) {
       return failureReply(failureOf(cause), ports.leader());
     }
-    return answer(request);
+    return respond(request);
   };
   return {
     answer(request) {
@@ -179,7 +179,7 @@ export function createMetaService(given: MetaServiceOptions): MetaService {
       if (refusal !== undefined) return Promise.resolve(refusal);
       const level = levelOf(request);
       const isRaised = level > (log.levels?.current ?? Infinity) && requestProblem(request) === undefined;
-      return isRaised ? answerAt(level, request) : answer(request);
+      return isRaised ? handleAtLevel(level, request) : respond(request);
     },
     leadershipChanged,
     standingChanged: leadershipChanged,
@@ -197,26 +197,26 @@ interface PortParts extends FileServerOrders {
 
 /** The log and the file servers, with callbacks instead of promises. */
 function machinePorts(log: ReplicatedLog, parts: PortParts): MetaPorts {
-  const fromLog = async <Answer>(ask: () => Promise<Answer>, done: (answer: Answer | LogFailure) => void) => {
-    let answer: Answer | LogFailure;
+  const fromLog = async <Result>(ask: () => Promise<Result>, done: (result: Result | LogFailure) => void) => {
+    let outcome: Result | LogFailure;
     try {
-      answer = await ask();
+      outcome = await ask();
     } catch (cause) {
       done(parts.failureOf(cause));
       return parts.onFailed();
     }
-    return done(answer);
+    return done(outcome);
   };
-  const proposed = (answer: Uint8Array | LogFailure): Uint8Array | LogFailure =>
-    typeof answer === 'string' || is.bytes.holds(answer)
-      ? answer
+  const proposed = (result: Uint8Array | LogFailure): Uint8Array | LogFailure =>
+    typeof result === 'string' || is.bytes.holds(result)
+      ? result
       : parts.failureOf(new TypeError('propose must resolve with the result of DfsMeta.apply'));
   return {
     hasLevels: log.levels !== undefined,
     propose: (entry, done) =>
       void fromLog(
         () => log.propose(entry, {}),
-        (answer) => done(proposed(answer)),
+        (result) => done(proposed(result)),
       ),
     barrier: (done) =>
       void fromLog(
@@ -236,7 +236,7 @@ export interface MetaPorts {
   /** The log keeps out servers that cannot read its entries, so the machines need not look for them (default false). */
   readonly hasLevels?: boolean;
   /** Responds with the result of `DfsMeta.apply`. */
-  propose(entry: Uint8Array, done: (answer: Uint8Array | LogFailure) => void): void;
+  propose(entry: Uint8Array, done: (result: Uint8Array | LogFailure) => void): void;
   barrier(done: (failure: LogFailure | undefined) => void): void;
   copy(order: CopyOrder, done: (outcome: Ack | CopyProblem) => void): void;
   verify(order: VerifyOrder, done: (finding: CopyFinding) => void): void;

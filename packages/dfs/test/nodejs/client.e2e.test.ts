@@ -419,8 +419,8 @@ test('a get says which version it reads when the one that it found first was rep
   const now = await cluster.client().stat('a');
   // The first lookup finds a version whose copies are already deleted.
   const old = { ...now.manifest, version: 0, bytes: 7, blob: '0'.repeat(now.manifest.blob?.length ?? 0) };
-  const answers: MetaReply[] = [{ ...now, manifest: old }];
-  const client = cluster.client({ local: async () => answers.shift() ?? now });
+  const responses: MetaReply[] = [{ ...now, manifest: old }];
+  const client = cluster.client({ local: async () => responses.shift() ?? now });
   const { stream, found } = client.get('a');
   expect((await found).manifest).toMatchObject({ version, bytes: 50_000 });
   expect((await bytesOf(stream)).equals(content)).toBe(true);

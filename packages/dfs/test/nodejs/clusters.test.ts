@@ -30,7 +30,7 @@ async function serversOf(
         });
   for (const [node, name] of Object.entries(names))
     world.addNode(node, async (host) => {
-      const answer = async () => (asked.push(node), { kind: 'not-leader' } as const);
+      const respond = async () => (asked.push(node), { kind: 'not-leader' } as const);
       const streams = named(node, host.streams(port), name);
       createFileServer({
         node,
@@ -38,7 +38,7 @@ async function serversOf(
         streams,
         clock: host.clock,
         incarnation: () => 1,
-        answer,
+        answer: respond,
       });
     });
   let own!: { readonly streams: Streams; readonly clock: Parameters<typeof openSimulated>[0]['clock'] };

@@ -74,16 +74,16 @@ async function served(stream: ContentStream): Promise<IncomingMessage> {
   onTestFinished(() => server.close().closeAllConnections());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const request = get({ host: '127.0.0.1', port: (server.address() as AddressInfo).port });
-  const [answer] = (await once(request, 'response')) as [IncomingMessage];
+  const [result] = (await once(request, 'response')) as [IncomingMessage];
   await expect.poll(() => stream.isPaused() && stream.readableLength > 0).toBe(true);
-  return answer;
+  return result;
 }
 
 test('a slow HTTP client gets the right bytes, and pieces are freed only when the system has them', async () => {
   const { whole, stream, freed } = contentOf(48);
-  const answer = await served(stream);
+  const result = await served(stream);
   expect(freed()).toBeLessThan(47);
-  expect(whole.equals(Buffer.concat(await answer.toArray()))).toBe(true);
+  expect(whole.equals(Buffer.concat(await result.toArray()))).toBe(true);
   await expect.poll(freed).toBeGreaterThanOrEqual(canFree ? 47 : 0);
 });
 

@@ -20,8 +20,8 @@ const thrower = (): never => {
   throw new Error('mine');
 };
 
-/** A client whose only server never answers. */
-const unanswered = ({ open }: Scene): DfsClient => open({ servers: [], local: () => new Promise(() => {}) });
+/** A client whose only server never responds. */
+const silentClient = ({ open }: Scene): DfsClient => open({ servers: [], local: () => new Promise(() => {}) });
 
 function reporting({ open }: Scene, options: Parameters<Scene['open']>[0] = {}) {
   const errors: GrpError[] = [];
@@ -86,7 +86,7 @@ describe('each option takes effect:', () => {
   test.each(Object.entries(calls))('signal and timeoutMs of %s', (_name, call) =>
     inStore(async (scene) => {
       const { clock } = scene;
-      const client = unanswered(scene);
+      const client = silentClient(scene);
       const begun = clock.now();
       expect(await codeOf(() => call(client, { timeoutMs: 700 }))).toBe('DFS_TIMEOUT');
       const controller = new AbortController();
@@ -178,7 +178,7 @@ describe('a function of the program', () => {
     }),
   );
 
-  test('that stands for a server in this process is reported, and the other servers answer', () =>
+  test('that stands for a server in this process is reported, and the other servers respond', () =>
     inStore(async (scene) => {
       const { client, errors } = reporting(scene, { local: async (): Promise<MetaReply> => thrower() });
       expect(await client.list()).toEqual({ files: [], more: false });

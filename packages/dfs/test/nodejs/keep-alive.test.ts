@@ -30,7 +30,7 @@ test('a silent server is asked, and given up after three seconds', () => {
   expect(session.why).toBe('silent');
 });
 
-test('a server that answers is kept for ever', () => {
+test('a server that responds is kept for ever', () => {
   const { session, pass } = connection();
   let asked = 0;
   pass(10_000, () => {

@@ -94,7 +94,7 @@ test('long attributes are spread over several log entries', () =>
     expect([meta.state.files.size, Math.max(...sizes) < 400_000]).toEqual([40, true]);
   }));
 
-test('a file server reports a failing answer, and its events end with it', () =>
+test('a file server reports a failing response, and its events end with it', () =>
   onHost(async (host, errors, onError) => {
     const store = await openSimulated(host);
     const parts = { node: 'n1', store, streams: host.streams(1), clock: host.clock };

@@ -6,7 +6,7 @@ import { DfsClient } from '../../src/nodejs/index.ts';
 import type { BlobStore } from '../../src/nodejs/store/blob-store.ts';
 import { blobId, sha256 } from '../support.ts';
 
-/** A client beside the file server n1, which answers after `pauseMs`. The servers n2 and n3 close all connections. */
+/** A client beside the file server n1, which responds after `pauseMs`. The servers n2 and n3 close all connections. */
 async function client() {
   const world = createWorld({ seed: 1 });
   const asked: string[] = [];

@@ -17,7 +17,7 @@ const faults: readonly DiskFaults[] = [
   { syncError: 0.05 },
 ];
 
-/** What the user of a store knows of one blob. `unsure`: the store has not answered, so it may be there or not. */
+/** What the user of a store knows of one blob. `unsure`: the store has not responded, so it may be there or not. */
 interface Known {
   readonly bytes: number;
   state: 'stored' | 'removed' | 'unsure';

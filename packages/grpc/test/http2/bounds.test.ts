@@ -35,7 +35,7 @@ function callOf(stream: Http2Stream, connection: Http2Connection, begin: GrpcMet
   return call;
 }
 
-test('any frames, valid or not, end with an answer or a goodbye, and leave no memory in use', () => {
+test('any frames, valid or not, end with a response or a goodbye, and leave no memory in use', () => {
   const id = constantFrom(0, 1, 2, 3, 5, 7, 2 ** 31 - 1);
   const flags = constantFrom(0, 1, 4, 5, 8, 13, 32, 37, 255);
   const settings = array(record({ name: integer({ min: 0, max: 7 }), value: constantFrom(0, 1, 16_384, 2 ** 31) }), {
@@ -165,12 +165,12 @@ test('responses that a client does not take are not even made when there is no m
     pool,
     streamsMax: 1_000,
     serve: (stream) => {
-      const answer = async () => (mustFit: (bytes: number) => void) => {
+      const respond = async () => (mustFit: (bytes: number) => void) => {
         mustFit(400_000);
         made++;
         return [Buffer.alloc(400_000)];
       };
-      return callOf(stream, connection, (call) => serveUnary(call, answer));
+      return callOf(stream, connection, (call) => serveUnary(call, respond));
     },
   });
   receive(frame(types.settings, 0, 0, setting(4, 0)));

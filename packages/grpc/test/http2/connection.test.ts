@@ -205,7 +205,7 @@ describe('floods end the connection', () => {
     expect(goodbye()).toEqual([11, 'a header block is too long']);
   });
 
-  test('pings that answer data are none', () => {
+  test('pings that respond to data are none', () => {
     const { connection, streams, receive, sent } = open();
     receive(opened, frame(types.window, 0, 0, number(1_000_000)), frame(types.window, 0, 1, number(1_000_000)));
     for (let count = 0; count < 50_000; count++) {
@@ -219,10 +219,10 @@ describe('floods end the connection', () => {
   test('responses that the client does not take', () => {
     const { streams, receive, heard } = open();
     receive(opened, frame(types.headers, 4, 3, block));
-    const answer = Buffer.alloc(70_000_000);
-    for (let count = 0; count < 3; count++) streams[0]?.write([answer]);
+    const response = Buffer.alloc(70_000_000);
+    for (let count = 0; count < 3; count++) streams[0]?.write([response]);
     expect(heard).toEqual(['1 is cancelled']);
-    streams[1]?.write([answer]);
+    streams[1]?.write([response]);
     expect(heard).toEqual(['1 is cancelled']);
   });
 });

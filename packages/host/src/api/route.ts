@@ -15,7 +15,7 @@ type Path = `/v1/${string}/${string}`;
  * One request of the HTTP API, and the command that sends it: `/v1/raft/promote` is `grp raft promote`. Both follow
  * from this entry. `Role` is the part of the node that responds.
  */
-export interface Route<Role, Args extends Fields, Flags extends Fields, Answer> {
+export interface Route<Role, Args extends Fields, Flags extends Fields, Result> {
   readonly method: 'GET' | 'POST';
   readonly path: Path;
   /** Other paths with the same response, for programs of earlier versions. */
@@ -46,12 +46,12 @@ export interface Route<Role, Args extends Fields, Flags extends Fields, Answer> 
    */
   readonly ignoresUnknown?: boolean;
   /** Runs in the node, and returns the response. @throws GrpError */
-  readonly answer: (role: Role, input: Input<Args, Flags>, request: RequestFacts) => Answer | Promise<Answer>;
+  readonly answer: (role: Role, input: Input<Args, Flags>, request: RequestFacts) => Result | Promise<Result>;
   /**
    * Runs in the command line, and returns the response as text. Without it, the command has its own class or does not
    * exist.
    */
-  readonly text?: (answer: Answer, terminal: Terminal) => string;
+  readonly text?: (result: Result, terminal: Terminal) => string;
 }
 
 /** Further data about a request. */
@@ -82,8 +82,8 @@ export interface Column<Row> {
 }
 
 /** An entry of the table without the parts that `get` and `post` add. */
-type Entry<Role, Args extends Fields, Flags extends Fields, Answer> = Omit<
-  Route<Role, Args, Flags, Answer>,
+type Entry<Role, Args extends Fields, Flags extends Fields, Result> = Omit<
+  Route<Role, Args, Flags, Result>,
   'method' | 'path'
 >;
 
@@ -113,19 +113,19 @@ function checkEntry(call: string, path: string, entry: object): void {
 }
 
 /** A request that reads. Its input is in the query. */
-export function get<Role, Answer extends object, Args extends Fields = {}, Flags extends Fields = {}>(
+export function get<Role, Result extends object, Args extends Fields = {}, Flags extends Fields = {}>(
   path: Path,
-  entry: Entry<Role, Args, Flags, Answer>,
-): Route<Role, Args, Flags, Answer> {
+  entry: Entry<Role, Args, Flags, Result>,
+): Route<Role, Args, Flags, Result> {
   checkEntry('get', path, entry);
   return { method: 'GET', path, ...entry };
 }
 
 /** A request that changes something. Its input is a JSON object. */
-export function post<Role, Answer extends object, Args extends Fields = {}, Flags extends Fields = {}>(
+export function post<Role, Result extends object, Args extends Fields = {}, Flags extends Fields = {}>(
   path: Path,
-  entry: Entry<Role, Args, Flags, Answer>,
-): Route<Role, Args, Flags, Answer> {
+  entry: Entry<Role, Args, Flags, Result>,
+): Route<Role, Args, Flags, Result> {
   checkEntry('post', path, entry);
   return { method: 'POST', path, ...entry };
 }

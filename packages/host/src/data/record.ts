@@ -263,14 +263,14 @@ export function tapStateMachine(
   group: string,
   machine: StateMachine,
   recorder: Recorder,
-  describe: (command: Uint8Array, answer: Uint8Array) => readonly string[] = () => [],
+  describe: (command: Uint8Array, result: Uint8Array) => readonly string[] = () => [],
 ): StateMachine {
   return {
     apply(command, index) {
-      const answer = machine.apply(command, index);
-      const what = describe(command, answer).join('; ');
+      const result = machine.apply(command, index);
+      const what = describe(command, result).join('; ');
       recorder.mark('raft', 'deliver', `${group} ${index}${what === '' ? '' : `: ${what}`}`);
-      return answer;
+      return result;
     },
     snapshot() {
       recorder.mark('raft', 'state', `${group} snapshot`);

@@ -401,8 +401,8 @@ export class OpenHost {
   #hasJoined(): boolean {
     if (this.#all().some((role) => role.lacksGroup?.()) || this.#groups().some(({ lacksGroup }) => lacksGroup))
       return false;
-    const answers = this.#all().flatMap((role) => role.joined?.() ?? []);
-    return this.#resources.options.seeds.length === 0 || answers.length === 0 || answers.includes(true);
+    const results = this.#all().flatMap((role) => role.joined?.() ?? []);
+    return this.#resources.options.seeds.length === 0 || results.length === 0 || results.includes(true);
   }
 
   /** Like `#hasJoined`, but it also counts for raft groups, which wait for other servers without a limit. */

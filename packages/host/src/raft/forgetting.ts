@@ -16,7 +16,7 @@ export interface ForgettingParts extends Witnesses {
 }
 
 /** The other node asks all nodes, changes the servers of its group, and then the state of its role. */
-const answerMs = 20_000;
+const responseTimeoutMs = 20_000;
 
 /** Whether the membership or a group has signs of life of this node. */
 export function isRunning({ name, membership }: Witnesses, seen: Survey, node: string): boolean {
@@ -77,7 +77,7 @@ async function forgetElsewhere(parts: ForgettingParts, group: JudgedGroup, node:
     if (address === undefined || streams === undefined) continue;
     const requests = new PeerRequests({ dial: (to, ...rest) => streams().dial(to as Address, ...rest), clock });
     try {
-      return await askNode(requests, address, { ask: 'forget', group: name, node }, answerMs);
+      return await askNode(requests, address, { ask: 'forget', group: name, node }, responseTimeoutMs);
     } catch (cause) {
       obstacle = wasConnected(cause)
         ? `${server} has an older release; run there: grp raft remove ${node} --group ${name}`

@@ -22,7 +22,7 @@ import { askNode } from './rpc.ts';
 
 const schema = 'grp.raft.founding/1';
 const fileBytesMax = 262_144;
-const answerTimeoutMs = 1_000;
+const responseTimeoutMs = 1_000;
 
 /**
  * Decides the identity of a server with an empty directory. It can wait until the first voters are known. Undefined: the
@@ -93,7 +93,7 @@ export async function openFounder(
     /** Returns the identity of this node in the group: one of the first voters, or a new server that waits to be added. */
     async found(self: FoundingPeer): Promise<Identity> {
       const ask = (to: FoundingPeer, question: FoundingQuestion): Promise<FoundingAnswer | undefined> =>
-        askNode(requests, to.address, { ask: 'founding', group, question }, answerTimeoutMs).catch(() => undefined);
+        askNode(requests, to.address, { ask: 'founding', group, question }, responseTimeoutMs).catch(() => undefined);
       const chance = random.fork(`founding-${group}`);
       founding = new Founding({ clock, peers, save, ask }, { self, expect: expect ?? 1, random: chance, memory });
       founding.start();
@@ -110,7 +110,7 @@ export async function openFounder(
       return { id: name, bootstrap: { voters, addresses } };
     },
     /** Responds to another node that looks for the group. Undefined: this node cannot respond. */
-    async answer(request: FoundingQuestion, status: RaftStatus | undefined): Promise<FoundingAnswer | undefined> {
+    async respond(request: FoundingQuestion, status: RaftStatus | undefined): Promise<FoundingAnswer | undefined> {
       if (status === undefined) return founding?.answer(request);
       // A new server that has chosen its group is evidence that the group exists.
       const knowsGroup = status.configuration.voters.length > 0 || manager.finalId !== undefined;

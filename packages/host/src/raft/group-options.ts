@@ -16,7 +16,7 @@ export interface OpenOptions extends ConsistentState {
   /** Decides the server's identity if its directory is empty (default: from the cluster file and the seeds). */
   readonly begin?: Beginning | undefined;
   /** Describes an applied entry for recordings. */
-  readonly describe?: ((command: Uint8Array, answer: Uint8Array) => readonly string[]) | undefined;
+  readonly describe?: ((command: Uint8Array, result: Uint8Array) => readonly string[]) | undefined;
   /** Memory for the newest entries, for followers that are slightly behind (default: that of storage and raft). */
   readonly cacheBytesMax?: number | undefined;
   /** The role whose port the clients of this group use (default: there are no clients). */

@@ -255,7 +255,7 @@ export class HostedGroup extends ServerShortcuts {
 
   /** Responds to nodes that look for this group. */
   founding(request: FoundingQuestion) {
-    return this.#state.founder?.answer(request, this.server.status());
+    return this.#state.founder?.respond(request, this.server.status());
   }
 
   #newServer(stateMachine: StateMachine): ManagedServer {
@@ -269,9 +269,9 @@ export class HostedGroup extends ServerShortcuts {
         network: this.#network,
         folder: this.#folder,
         ask: async (to, request, timeoutMs) => {
-          const answer = await this.ask(to, request, timeoutMs);
-          if ('from' in request) this.firstLimits?.heard((answer as ServerFacts).firstLimits);
-          return answer;
+          const response = await this.ask(to, request, timeoutMs);
+          if ('from' in request) this.firstLimits?.heard((response as ServerFacts).firstLimits);
+          return response;
         },
         surroundings: () => ({
           contacts: contacts.addresses(),

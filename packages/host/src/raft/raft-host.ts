@@ -3,7 +3,7 @@ import { invariant, type Address } from '@grp/core';
 import { settlesWithin, type MemorySize } from '@grp/core/edge';
 import type { Registry } from '@grp/core/metrics';
 import { RaftNetwork, type Message, type StateMachine } from '@grp/raft';
-import { addRaftMetrics, encodeAnswer, groupOfWire } from '@grp/raft/internal';
+import { addRaftMetrics, encodeJson, groupOfWire } from '@grp/raft/internal';
 import { budgetOf, type GroupLevel } from '@grp/raft/protocol';
 import { newestLevel } from '@grp/storage';
 import { raftBackup } from '@grp/storage/internal';
@@ -54,7 +54,7 @@ export class RaftHost {
     };
     const ports = { ...raftStreams({ ...sealing, streams: network.streams }), clock, logger, resolve };
     this.#network = recorder === undefined ? new RaftNetwork(ports) : new RecordedNetwork(ports, recorder);
-    this.#network.requests.answer = (request) => this.#answer(request);
+    this.#network.requests.answer = (request) => this.#respond(request);
     this.#contacts = followContacts(parts);
   }
 
@@ -134,21 +134,21 @@ export class RaftHost {
   }
 
   /** Responds to a request of another node. @throws Error if it is not a request; then there is no response */
-  async #answer(bytes: Uint8Array): Promise<Uint8Array> {
+  async #respond(bytes: Uint8Array): Promise<Uint8Array> {
     const request = decodeRequest(bytes);
     if (request === undefined) throw new Error('that is no question of this version');
-    if (request.ask === 'forget') return encodeAnswer((await this.#parts.forget?.(request.group, request.node)) ?? {});
+    if (request.ask === 'forget') return encodeJson((await this.#parts.forget?.(request.group, request.node)) ?? {});
     // A node that looks for its group does not know its lineage yet. One that sends its facts compares lineages itself.
     const isForAny = request.ask === 'founding' || (request.ask === 'server' && request.from !== undefined);
     const named = this.#groups.get(groupOfWire(request.group));
     // A server without a log can join a group with any lineage.
     const group = isForAny || named?.wireName === request.group || named?.isEmpty === true ? named : undefined;
     if (request.ask === 'server') {
-      if (group !== undefined) return encodeAnswer(group.factsFor(request));
+      if (group !== undefined) return encodeJson(group.factsFor(request));
       // A server that sends its facts stores the verdict permanently, so only the manager, which compares them, gives it.
       const isSuperseded = named?.formerServers.includes(request.id ?? '') === true;
       const nobody = { id: null, client: null, http: null, wantsIn: false, hasRemovedYou: false, isSuperseded };
-      return encodeAnswer({
+      return encodeJson({
         node: this.#parts.name,
         peer: this.#parts.network.self,
         ...nobody,
@@ -156,8 +156,8 @@ export class RaftHost {
       });
     }
     if (group === undefined) throw new Error('this node is not in that group');
-    if (request.ask !== 'founding') return encodeAnswer(await group.server.answer(request));
-    return encodeAnswer((await group.founding(request.question)) ?? { kind: 'none' });
+    if (request.ask !== 'founding') return encodeJson(await group.server.answer(request));
+    return encodeJson((await group.founding(request.question)) ?? { kind: 'none' });
   }
 }
 

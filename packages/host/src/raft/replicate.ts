@@ -88,7 +88,7 @@ const answers: AnswerFormat = {
 };
 
 /** @throws GrpError NODE_COMMAND_REFUSED, RAFT_ANSWER_LOST */
-function answerIn<Answer>(role: string, outcome: Outcome<Answer>): Answer {
+function unwrapOutcome<Answer>(role: string, outcome: Outcome<Answer>): Answer {
   if (!('problem' in outcome)) return outcome.answer;
   const { problem, thrown = { message: problem }, isApplied } = outcome;
   const cause = errorOfThrown(thrown);
@@ -165,7 +165,7 @@ export function replicate<State, Command, Answer>(
         if (versions.isBehind && consistent.versioned.neededBy(encoded) > versions.current)
           await versions.prepare(encoded, options);
         const bytes = await client().propose(encoded, options);
-        return answerIn(role, jsonCodec.decode(bytes) as Outcome<Answer>);
+        return unwrapOutcome(role, jsonCodec.decode(bytes) as Outcome<Answer>);
       },
       async read(read, options) {
         checkValue('read', 'the function', read, is.function);

@@ -12,7 +12,7 @@ const handoverPollMs = 10;
 const overloadedRetryMs = 100;
 
 /** Then the outcome is unknown, and services that can repeat a command do so. */
-const answerMsMax = 5_000;
+const responseTimeoutMsMax = 5_000;
 
 interface Asking {
   readonly signal?: AbortSignal;
@@ -44,10 +44,10 @@ export function replicatedLog<Leader extends string>(
     (hasWaited ? recheck?.(command) : undefined)?.then((refusal) => {
       if (refusal !== undefined) throw refusal;
       return propose(command, timeoutMs, true);
-    }) ?? group.raft.propose(command, { timeoutMs: Math.max(0, Math.min(timeoutMs, answerMsMax)) });
+    }) ?? group.raft.propose(command, { timeoutMs: Math.max(0, Math.min(timeoutMs, responseTimeoutMsMax)) });
 
   return {
-    propose: (command: Uint8Array, { signal, timeoutMs = answerMsMax }: Asking): Promise<Uint8Array> =>
+    propose: (command: Uint8Array, { signal, timeoutMs = responseTimeoutMsMax }: Asking): Promise<Uint8Array> =>
       acrossHandover(clock, signal, (waitedMs) => propose(command, timeoutMs, waitedMs > 0)),
     readBarrier: ({ signal }: Asking): Promise<void> =>
       acrossHandover(clock, signal, () => group.server.read(() => undefined)),

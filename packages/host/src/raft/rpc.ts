@@ -1,12 +1,12 @@
 import { isRecord, parseRecord } from '@grp/core';
 import {
-  encodeAnswer,
-  isGroupAnswer,
+  encodeJson,
+  isGroupResponse,
   isGroupRequest,
   isListOf,
   isOptional,
   isText,
-  type GroupAnswers,
+  type GroupResponses,
   type GroupRequest,
 } from '@grp/raft/internal';
 import {
@@ -46,7 +46,7 @@ export interface ServerFacts extends PeerFacts, Verdict, LevelFacts {
 }
 
 /** The responses, by request. */
-export interface Answers extends GroupAnswers {
+export interface Responses extends GroupResponses {
   readonly server: ServerFacts;
   readonly forget: Forgetting;
   readonly founding: FoundingAnswer;
@@ -58,12 +58,12 @@ export async function askNode<Request extends NodeRequest>(
   to: string,
   request: Request,
   timeoutMs: number,
-): Promise<Answers[Request['ask']]> {
+): Promise<Responses[Request['ask']]> {
   const isPoll = request.ask === 'server' && 'from' in request;
-  const answer = parseRecord(await requests.ask(to, encodeAnswer(request), timeoutMs, isPoll));
-  if (answer === undefined || !isAnswer[request.ask](answer))
+  const response = parseRecord(await requests.ask(to, encodeJson(request), timeoutMs, isPoll));
+  if (response === undefined || !isResponse[request.ask](response))
     throw raftError('RAFT_ANSWER_INVALID', { context: { address: to, question: request.ask } });
-  return answer as unknown as Answers[Request['ask']];
+  return response as unknown as Responses[Request['ask']];
 }
 
 /** Undefined: this is not a request of this version. */
@@ -71,7 +71,7 @@ export function decodeRequest(bytes: Uint8Array): NodeRequest | undefined {
   const value = parseRecord(bytes);
   if (!isText(value?.['group'])) return undefined;
   const { ask } = value;
-  const hasValidSender = isOptional(value['from'], (from) => isRecord(from) && isAnswer.server(from));
+  const hasValidSender = isOptional(value['from'], (from) => isRecord(from) && isResponse.server(from));
   if (isGroupRequest(value)) return hasValidSender ? value : undefined;
   if (ask === 'forget' && isText(value['node'])) return value as unknown as NodeRequest;
   if (ask === 'founding' && isFoundingRequest(value['question'])) return value as unknown as NodeRequest;
@@ -80,12 +80,12 @@ export function decodeRequest(bytes: Uint8Array): NodeRequest | undefined {
 
 const foundersMax = 64;
 
-const isAnswer: Readonly<Record<NodeRequest['ask'], (answer: Record<string, unknown>) => boolean>> = {
+const isResponse: Readonly<Record<NodeRequest['ask'], (response: Record<string, unknown>) => boolean>> = {
   server: (facts) =>
     [facts['client'], facts['http']].every((value) => value === null || isText(value)) &&
-    isGroupAnswer('server', facts),
-  change: (answer) => isGroupAnswer('change', answer),
-  transfer: (answer) => isGroupAnswer('transfer', answer),
+    isGroupResponse('server', facts),
+  change: (response) => isGroupResponse('change', response),
+  transfer: (response) => isGroupResponse('transfer', response),
   forget: ({ isRemoved, obstacle }) =>
     typeof isRemoved === 'boolean' && isOptional(obstacle, (text) => typeof text === 'string'),
   founding: ({ kind }) => typeof kind === 'string',

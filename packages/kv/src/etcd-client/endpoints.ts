@@ -223,7 +223,7 @@ export class Endpoints {
         const response = await ask(revisionCall(key), signal);
         return response && Number(headerOf(response).revision);
       },
-      answersProgress: async (signal) => {
+      supportsProgress: async (signal) => {
         const local = { request: new Uint8Array(0), isRepeatable: true };
         const isExact = await this.#send(endpoint, { ...local, method: 'Maintenance/Status' }, signal).then(
           (told) => Buffer.isBuffer(told) && hasExactProgress(decodeResponse(StatusResponse, told).version),
@@ -248,14 +248,14 @@ export class Endpoints {
     return watches;
   }
 
-  async #failOver<Answer>(
-    attempt: (server: string, signal: AbortSignal) => Promise<Answer | Setback>,
+  async #failOver<Result>(
+    attempt: (server: string, signal: AbortSignal) => Promise<Result | Setback>,
     isRepeatable: boolean,
     { signal, timeoutMs = this.#options.timeoutMs ?? timeoutMsDefault }: ReadOptions,
-  ): Promise<Answer> {
+  ): Promise<Result> {
     const { clock, random } = this.#options;
     // The connection, its login and its streams outlive the call that opens them.
-    return callServers<Answer>((server, over) => detached(() => attempt(server, over)), {
+    return callServers<Result>((server, over) => detached(() => attempt(server, over)), {
       ...failoverDefaults,
       hedgeMs,
       servers: this.#servers,

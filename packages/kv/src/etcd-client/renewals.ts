@@ -36,18 +36,18 @@ export class Renewals {
   /** Returns the response. @throws the error of the stream */
   async renew(request: Uint8Array, metadata: Metadata, signal: AbortSignal): Promise<Buffer> {
     const stream = this.#stream ?? this.#begin(metadata);
-    const answer = withResolvers<Buffer>();
+    const response = withResolvers<Buffer>();
     const id = decodeShape(LeaseKeepAliveRequest, request)?.ID;
-    const leave = (): void => answer.reject(new Error('the renewal was given up'));
-    this.#sent.set(id, [...(this.#sent.get(id) ?? []), answer]);
-    this.#awaited.add(answer);
+    const leave = (): void => response.reject(new Error('the renewal was given up'));
+    this.#sent.set(id, [...(this.#sent.get(id) ?? []), response]);
+    this.#awaited.add(response);
     signal.addEventListener('abort', leave, { once: true });
     stream.write(request);
     try {
-      return await answer.promise;
+      return await response.promise;
     } finally {
       signal.removeEventListener('abort', leave);
-      this.#awaited.delete(answer);
+      this.#awaited.delete(response);
       if (this.#awaited.size === 0) this.#end(stream, undefined);
     }
   }
@@ -84,7 +84,7 @@ export class Renewals {
     this.#stream = undefined;
     this.#cancelTimer();
     this.#sent.clear();
-    for (const answer of this.#awaited) answer.reject(cause);
+    for (const response of this.#awaited) response.reject(cause);
     this.#awaited.clear();
     stream.cancel();
   }

@@ -22,7 +22,7 @@ interface WatchServer {
   /** The revision of a linearizable read of this key. Undefined: the read has failed. */
   revision(key: Uint8Array, signal: AbortSignal): Promise<number | undefined>;
   /** Whether the response to a request for progress can be trusted. */
-  answersProgress(signal: AbortSignal): Promise<boolean>;
+  supportsProgress(signal: AbortSignal): Promise<boolean>;
 }
 
 interface Watch {
@@ -204,7 +204,7 @@ export class Watches {
   /** Lets quiet watches learn how far the store has come, and all of them that it has gone back behind a proxy. */
   async #follow(): Promise<void> {
     const { ended } = this;
-    let answersProgress: boolean | undefined;
+    let supportsProgress: boolean | undefined;
     for (let waitedFor: Watch | undefined, looks = 0; ; waitedFor = this.#uncreated[0]) {
       await sleep(this.#server.clock, lookMs, ended);
       looks = waitedFor !== undefined && waitedFor === this.#uncreated[0] ? looks + 1 : 0;
@@ -220,8 +220,8 @@ export class Watches {
         watch.looks++;
         if (watch.passed.push(revision) > 2) watch.position.presumed = watch.passed.shift() as number;
       }
-      answersProgress ??= await this.#server.answersProgress(ended);
-      if (answersProgress) this.#write({ case: 'progressRequest', value: {} });
+      supportsProgress ??= await this.#server.supportsProgress(ended);
+      if (supportsProgress) this.#write({ case: 'progressRequest', value: {} });
     }
   }
 }

@@ -30,9 +30,9 @@ export interface CallParts {
 }
 
 /** Responds to one request. `gone` returns a signal that aborts when the client no longer waits. */
-export type UnaryCall = (request: Uint8Array, gone: () => AbortSignal) => Promise<Response | LateAnswer>;
+export type UnaryCall = (request: Uint8Array, gone: () => AbortSignal) => Promise<Response | LateResponse>;
 /** Makes the response when the server has time for it. `mustFit` throws an error if there is no memory for so many bytes. */
-export type LateAnswer = (mustFit: (bytes: number) => void) => Response;
+export type LateResponse = (mustFit: (bytes: number) => void) => Response;
 
 /** Responds to one request with a stream of responses. */
 export type StreamedCall = (request: Uint8Array, gone: AbortSignal) => AsyncIterable<Response>;
@@ -46,10 +46,10 @@ export function decode<Request>(shape: Shape<Request>, bytes: Uint8Array): Reque
 function unary<Request, Value extends object>(
   request: Shape<Request>,
   response: Shape<Value>,
-  answer: (request: Request, gone: () => AbortSignal) => Promise<AtRevision<Partial<Value>>>,
+  respond: (request: Request, gone: () => AbortSignal) => Promise<AtRevision<Partial<Value>>>,
 ): UnaryCall {
   return async (bytes, gone) => {
-    const { revision, value } = await answer(decode(request, bytes), gone);
+    const { revision, value } = await respond(decode(request, bytes), gone);
     return responseOf(revision, response, value);
   };
 }

@@ -87,7 +87,7 @@ const httpStatuses: Readonly<Record<number, number>> = {
 
 export function gateway(parts: GatewayParts): RequestListener {
   return (request, response) => {
-    answer(parts, request, response).catch((cause: unknown) => {
+    respond(parts, request, response).catch((cause: unknown) => {
       parts.onFailed(cause, request.socket.remoteAddress ?? '');
       if (response.headersSent) return void response.destroy();
       const { code, details } = cause instanceof StatusError ? cause.status : parts.errorOf(cause, request.url ?? '');
@@ -96,7 +96,7 @@ export function gateway(parts: GatewayParts): RequestListener {
   };
 }
 
-async function answer(parts: GatewayParts, request: IncomingMessage, response: ServerResponse): Promise<void> {
+async function respond(parts: GatewayParts, request: IncomingMessage, response: ServerResponse): Promise<void> {
   const { method, url = '', headers } = request;
   const [pathname = ''] = url.split('?', 1);
   const query = new URLSearchParams(url.slice(pathname.length));
@@ -120,8 +120,8 @@ async function answer(parts: GatewayParts, request: IncomingMessage, response: S
   const call = parts.calls.get(`/${path}`) as UnaryCall;
   const made = await call(bytes, () => gone.signal);
   const encoded = parts.encode(typeof made === 'function' ? made(() => {}) : made);
-  const answered = documentOf(responseShape, Buffer.concat(encoded));
-  return send(response, 200, path === keepAlivePath ? { result: answered } : answered);
+  const document = documentOf(responseShape, Buffer.concat(encoded));
+  return send(response, 200, path === keepAlivePath ? { result: document } : document);
 }
 
 /**

@@ -33,7 +33,7 @@ import { leaderlessMs } from '../http/documents.ts';
 import type { KvService } from '../service.ts';
 import { gateOf, isOpen, refusalOf, type Asking, type Gate } from './admission.ts';
 import * as calls from './calls.ts';
-import type { CallParts, LateAnswer, StreamedCall, UnaryCall } from './calls.ts';
+import type { CallParts, LateResponse, StreamedCall, UnaryCall } from './calls.ts';
 import { gateway } from './gateway.ts';
 import { etcdErrors, etcdStatusOf } from './errors.ts';
 import { EventCodec, idOf, Responses, type Response } from './responses.ts';
@@ -213,12 +213,12 @@ export class EtcdServer {
   }
 
   #serve(service: string, calls: Readonly<Record<string, UnaryCall>>): void {
-    for (const [name, answer] of Object.entries(calls)) {
+    for (const [name, handler] of Object.entries(calls)) {
       const path = `/${service}/${name}`;
-      this.#unary.set(path, answer);
-      const encode = (response: Response | LateAnswer): Awaited<ReturnType<UnaryResponse>> =>
+      this.#unary.set(path, handler);
+      const encode = (response: Response | LateResponse): Awaited<ReturnType<UnaryResponse>> =>
         typeof response === 'function' ? (mustFit) => this.#encode(response(mustFit)) : this.#encode(response);
-      const respond: UnaryResponse = (request, gone) => answer(request, gone).then(encode);
+      const respond: UnaryResponse = (request, gone) => handler(request, gone).then(encode);
       this.#methods.set(path, (call) => {
         if (!isOpen(path)) this.#admit(call);
         return serveUnary(call, respond);
@@ -226,12 +226,12 @@ export class EtcdServer {
     }
   }
 
-  #streamed(call: GrpcCall, answer: StreamedCall): CallHandlers {
+  #streamed(call: GrpcCall, handler: StreamedCall): CallHandlers {
     this.#admitStream(call);
     const gone = new AbortController();
     let resume = (): void => {};
     const respond = async (request: Buffer): Promise<void> => {
-      for await (const response of answer(request, gone.signal)) {
+      for await (const response of handler(request, gone.signal)) {
         if (call.isOver) return;
         if (call.send(...this.#encode(response))) continue;
         await new Promise<void>((resolve) => (resume = resolve));

@@ -33,7 +33,7 @@ import type {
   WatchedRange,
   WatchOptions,
 } from '../backend.ts';
-import { Batcher, carriedOf as answerOf, hasLongAnswer, isReadOnly, readsPartly } from '../batcher.ts';
+import { Batcher, carriedOf as unwrapResult, hasLongResult, isReadOnly, readsPartly } from '../batcher.ts';
 import { codeOf } from '../client/following.ts';
 import { lateError } from '../client/options.ts';
 import { encodeCommand, type CommandRequest } from '../codec.ts';
@@ -216,12 +216,12 @@ export class KvHttpClient implements KvBackend {
     if ((isCrowded || (!isAlone && isShared(request))) && this.#clock.now() >= this.#aloneUntil) {
       try {
         const command = encodeCommand(request);
-        const answer = isCrowded
+        const response = isCrowded
           ? within({ signal, timeoutMs }, { clock: this.#clock, timedOut: lateError }, () =>
               this.#renewals.add(command),
             )
-          : this.#batcher.add(command, hasLongAnswer(request));
-        return this.#noted(answerOf<Request>(await answer));
+          : this.#batcher.add(command, hasLongResult(request));
+        return this.#noted(unwrapResult<Request>(await response));
       } catch (cause) {
         if (!(cause instanceof GrpError && cause.code === unknownRoute)) throw cause;
         this.#aloneUntil = this.#clock.now() + aloneMs;
@@ -281,9 +281,9 @@ export class KvHttpClient implements KvBackend {
     this.#over.abort(kvError('KV_CLOSED'));
   }
 
-  #noted<Answer extends { readonly revision: number }>(answer: Answer): Answer {
-    this.#newest = Math.max(this.#newest, answer.revision);
-    return answer;
+  #noted<Result extends { readonly revision: number }>(response: Result): Result {
+    this.#newest = Math.max(this.#newest, response.revision);
+    return response;
   }
 
   /** The response of the first server that has one: a request may reach several, and takes effect once. */
@@ -292,9 +292,9 @@ export class KvHttpClient implements KvBackend {
     const send = (leftMs: Millis): Promise<object> => {
       const ask = async (server: string, over: AbortSignal): Promise<object> => {
         const lines = await this.#post(server, name, body, { signal: over, timeoutMs: leftMs });
-        const answer = await jsonFrom(lines);
+        const response = await jsonFrom(lines);
         this.#learn(server);
-        return answer;
+        return response;
       };
       return this.#call(signal, leftMs, lane === 'renewal' ? this.#impatient(ask) : ask);
     };
@@ -368,7 +368,7 @@ export class KvHttpClient implements KvBackend {
   }
 
   /** Gives up an attempt that gets no response, so that even a client with one server tries a new connection. */
-  #impatient<Answer>(ask: (server: string, signal: AbortSignal) => Promise<Answer>): typeof ask {
+  #impatient<Result>(ask: (server: string, signal: AbortSignal) => Promise<Result>): typeof ask {
     const limits = new Map<string, Millis>();
     return async (server, signal) => {
       const limitMs = limits.get(server) ?? silentMs;
@@ -387,11 +387,11 @@ export class KvHttpClient implements KvBackend {
     };
   }
 
-  #call<Answer extends object>(
+  #call<Result extends object>(
     signal: AbortSignal | undefined,
     timeoutMs: number,
-    ask: (server: string, signal: AbortSignal) => Promise<Answer>,
-  ): Promise<Answer> {
+    ask: (server: string, signal: AbortSignal) => Promise<Result>,
+  ): Promise<Result> {
     if (this.#over.signal.aborted) throw kvError('KV_CLOSED');
     let hint: string | undefined;
     let asked = 0;
@@ -399,12 +399,12 @@ export class KvHttpClient implements KvBackend {
     let failed: Setback | undefined;
     /** It says more than the failures of other servers. */
     let otherStore: string | undefined;
-    const attempt = async (server: string, over: AbortSignal): Promise<Answer | Setback> => {
+    const attempt = async (server: string, over: AbortSignal): Promise<Result | Setback> => {
       asked++;
       try {
-        const answer = await ask(server, over);
+        const response = await ask(server, over);
         if (!over.aborted) this.#failovers.succeeded(server);
-        return answer;
+        return response;
       } catch (cause) {
         const code = cause instanceof GrpError ? cause.code : undefined;
         hint = code === 'NODE_ROLE_ABSENT' || code === 'KV_UNAVAILABLE' ? (cause as GrpError).hint : undefined;
@@ -426,7 +426,7 @@ export class KvHttpClient implements KvBackend {
       what: 'A request to the key-value store',
       waitsFor: `a response from ${this.#servers.all.join(', ')}${failed === undefined ? '' : `: ${failed.problem}`}`,
     });
-    const call = callServers<Answer>(attempt, {
+    const call = callServers<Result>(attempt, {
       ...failoverDefaults,
       hedgeMs: timeoutMs === Infinity ? beginMs : hedgeMs,
       servers: this.#servers,

@@ -17,7 +17,7 @@ export class RequestQueue {
   readonly #clock: Clock;
   readonly #waiting = new Set<() => void>();
   #freeCount: number;
-  #answeredAt: Millis = -Infinity;
+  #respondedAt: Millis = -Infinity;
 
   constructor(clock: Clock, runningMax: number) {
     this.#clock = clock;
@@ -33,15 +33,15 @@ export class RequestQueue {
    * Sends a request when it is its turn.
    * @throws GrpError KV_UNAVAILABLE; the reason of the signal; what `send` throws
    */
-  async run<Answer>(wait: Wait, send: (leftMs: Millis) => Promise<Answer>): Promise<Answer> {
+  async run<Result>(wait: Wait, send: (leftMs: Millis) => Promise<Result>): Promise<Result> {
     let leftMs = wait.timeoutMs;
     if (this.isBusy) leftMs = await this.#turn(wait);
     else this.#freeCount--;
 
     try {
-      const answer = await send(leftMs);
-      this.#answeredAt = this.#clock.now();
-      return answer;
+      const response = await send(leftMs);
+      this.#respondedAt = this.#clock.now();
+      return response;
     } finally {
       const [next] = this.#waiting;
       if (next === undefined) this.#freeCount++;
@@ -55,7 +55,7 @@ export class RequestQueue {
     const clock = this.#clock;
     const { promise, resolve, reject } = withResolvers<Millis>();
     const queuedAt = clock.now();
-    const deadline = (): Millis => (isStrict ? queuedAt : Math.max(queuedAt, this.#answeredAt)) + timeoutMs;
+    const deadline = (): Millis => (isStrict ? queuedAt : Math.max(queuedAt, this.#respondedAt)) + timeoutMs;
 
     const leave = (): void => {
       this.#waiting.delete(begin);

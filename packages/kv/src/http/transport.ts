@@ -90,14 +90,14 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
         ...(timeoutMs < Infinity && { 'grp-timeout-ms': `${Math.max(1, Math.ceil(timeoutMs))}` }),
       };
       const options = { method: body === undefined ? 'GET' : 'POST', headers, signal, ...(tls !== true && tls) };
-      const sent = httpModule(url).request(url, options, (answer) => {
-        const { statusCode = 0 } = answer;
-        if (statusCode === 200) resolve(responseLines(answer));
+      const sent = httpModule(url).request(url, options, (response) => {
+        const { statusCode = 0 } = response;
+        if (statusCode === 200) resolve(responseLines(response));
         else if (statusCode === 401 && file?.renew(token) === true) {
-          answer.resume();
+          response.resume();
           resolve(send(server, path, wait, body));
         } else
-          jsonFrom(linesOf(answer))
+          jsonFrom(linesOf(response))
             .catch(() => undefined)
             .then((refusal) => reject(errorOf(statusCode, refusal, url)))
             .catch(reject);

@@ -38,8 +38,8 @@ const requests: readonly CommandRequest[] = [
 function written(): Golden {
   const machine = new KvMachine();
   const log = requests.map((request, at) => encodeCommand(request, new Uint8Array(16).fill(at + 1)));
-  const answers = log.map((command) => machine.apply(command));
-  return { log: log.map(base64), answers: answers.map(base64), snapshot: base64(snapshotBytes(machine)) };
+  const results = log.map((command) => machine.apply(command));
+  return { log: log.map(base64), answers: results.map(base64), snapshot: base64(snapshotBytes(machine)) };
 }
 
 function base64(bytes: Uint8Array): string {
@@ -53,7 +53,7 @@ test('version 1 is written as it always was', () => {
   expect(written()).toEqual(golden);
 });
 
-test('a log of version 1 gives the same answers and the same state', () => {
+test('a log of version 1 gives the same responses and the same state', () => {
   const machine = new KvMachine();
   expect(golden.log.map((command) => base64(machine.apply(Buffer.from(command, 'base64'))))).toEqual(golden.answers);
   expect(base64(snapshotBytes(machine))).toBe(golden.snapshot);

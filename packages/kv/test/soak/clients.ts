@@ -187,7 +187,7 @@ async function startClients(): Promise<void> {
   );
 }
 
-/** Resolves when each server answers, so that only one is missing at a time. */
+/** Resolves when each server responds, so that only one is missing at a time. */
 async function allServe(): Promise<void> {
   const argv = [...etcdctlAt(0), 'endpoint', 'health'];
   while ((await once(run('etcdctl', clientHost, argv), 'exit'))[0] !== 0) await sleep(500);

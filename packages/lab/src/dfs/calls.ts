@@ -41,7 +41,7 @@ export interface Talk {
 }
 
 /** Responds to requests of each kind, some of them with several messages. */
-export type Answers = {
+export type Handlers = {
   readonly [Kind in keyof Talk]?: (asked: Talk[Kind]['asked'], tell: (told: Talk[Kind]['told']) => void) => void;
 };
 
@@ -99,7 +99,7 @@ export interface Store {
   readonly count: (what: string) => void;
   readonly observe: (observation: DfsObservation) => void;
   /** Called for each entry that a replica of the metadata applies. */
-  readonly onApplied: (name: string, index: number, entry: Uint8Array, answer: Uint8Array) => void;
+  readonly onApplied: (name: string, index: number, entry: Uint8Array, result: Uint8Array) => void;
   /** The zone of a server (default: none). */
   readonly zoneOf?: (name: string) => string;
   /** Called when a server has read or copied a replica, and it is intact. */
@@ -130,7 +130,7 @@ export class Calls {
   /** The node that is asked for metadata. */
   #target: string | undefined;
 
-  constructor(host: Host, store: Store, answers: () => Answers = () => ({})) {
+  constructor(host: Host, store: Store, handlers: () => Handlers = () => ({})) {
     this.#host = host;
     this.#store = store;
     this.#transport = store.transport(host);
@@ -139,7 +139,7 @@ export class Calls {
     this.#number = host.incarnation * 1_000_000;
     this.#transport.onReceive((from, { number, kind, value }) => {
       if (kind === undefined) this.#waiting.get(number)?.(value as never);
-      else answers()[kind]?.(value as never, (told) => this.#transport.send(from, { number, value: told }));
+      else handlers()[kind]?.(value as never, (told) => this.#transport.send(from, { number, value: told }));
     });
   }
 

@@ -12,7 +12,7 @@ export interface FormerLog {
   /** `delayMs` has no effect, because the delays are those of the simulated network and disks. */
   trouble: LogTrouble & { readonly delayMs?: number };
   elect(name: string | undefined): void;
-  propose(name: string, entry: Uint8Array, done: (answer: Uint8Array | LogFailure) => void): void;
+  propose(name: string, entry: Uint8Array, done: (result: Uint8Array | LogFailure) => void): void;
   barrier(name: string, done: (failure: LogFailure | undefined) => void): void;
   /** Whether this server may serve reads without asking the others. */
   isCurrent(name: string): boolean;

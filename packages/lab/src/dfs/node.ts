@@ -16,7 +16,7 @@ import type { Ended, ReadEnded } from '@grp/raft/protocol';
 import type { Host } from '@grp/sim';
 import type { RaftServer } from '../raft/server.ts';
 import { digestOf, type StoredBlob } from './blob-disk.ts';
-import { Calls, type Answers, type Call, type Store, type Talk } from './calls.ts';
+import { Calls, type Handlers, type Call, type Store, type Talk } from './calls.ts';
 
 const detectMs = 100;
 
@@ -49,9 +49,9 @@ export class DfsNode {
       },
       this.ports,
     );
-    this.#calls = new Calls(host, store, () => answers);
+    this.#calls = new Calls(host, store, () => handlers);
     const files = serveFiles(host, store, this.meta, this.#calls);
-    const answers: Answers = { ...files, meta: (asked, tell) => this.#onRequest(asked, tell) };
+    const handlers: Handlers = { ...files, meta: (asked, tell) => this.#onRequest(asked, tell) };
     this.raft = store.startRaft(host, this.#stateMachine(), (effect) => {
       if (effect.type !== 'role') return;
       this.#machines.lead({ leading: effect.role === 'leader', serving: true, leader: effect.leader });
@@ -72,9 +72,9 @@ export class DfsNode {
     const { meta } = this;
     return {
       apply: (entry, index) => {
-        const answer = meta.apply(entry, index);
-        this.#store.onApplied(this.#host.name, index, entry, answer);
-        return answer;
+        const result = meta.apply(entry, index);
+        this.#store.onApplied(this.#host.name, index, entry, result);
+        return result;
       },
       snapshot: () => meta.snapshotPieces(),
       restore: (piece, position) => meta.restorePiece(piece, position),
@@ -98,7 +98,7 @@ export class DfsNode {
       barrier: (done) =>
         this.raft.replica.read(
           'read-index',
-          (answer) => answer(undefined),
+          (respond) => respond(undefined),
           (ended) => this.#fromLog(ended, done),
         ),
       copy: (order, done) => {
@@ -250,7 +250,7 @@ function joinStore(host: Host, store: Store, calls: Calls): { readonly incarnati
  * The file server of one process. It stores, sends, replicates and deletes blobs, and reports its inventory. Returns
  * how it responds to others.
  */
-function serveFiles(host: Host, store: Store, meta: DfsMeta, calls: Calls): Answers {
+function serveFiles(host: Host, store: Store, meta: DfsMeta, calls: Calls): Handlers {
   const disk = store.disk(host.name);
   /** Whether orders of an earlier epoch are refused, and acknowledgements contain the incarnation. */
   const fences = store.settings.rules.fencesDrops !== false;

@@ -77,7 +77,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
   readonly #disks = new Map<string, BlobDisk>();
   readonly #raft: RaftGroup;
   /** The responses to the log's entries, by index. */
-  readonly #answers = new Map<number, Uint8Array>();
+  readonly #results = new Map<number, Uint8Array>();
   readonly #history: OperationHistory;
   protected readonly checkers = [
     oneDigestPerVersion(),
@@ -286,17 +286,17 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
   }
 
   /** The first server that applies an entry decides its response. */
-  #onApplied(name: string, index: number, entry: Uint8Array, answer: Uint8Array): void {
+  #onApplied(name: string, index: number, entry: Uint8Array, result: Uint8Array): void {
     const { position } = this.truth.state;
-    const known = this.#answers.get(index) ?? this.truth.apply(entry, index);
-    if (!this.#answers.has(index)) {
+    const known = this.#results.get(index) ?? this.truth.apply(entry, index);
+    if (!this.#results.has(index)) {
       this.count('entries');
       for (const problem of this.losses.judgeDrops(position, this.world.now))
         this.violate('acknowledged is kept', problem);
     }
-    this.#answers.set(index, known);
+    this.#results.set(index, known);
     this.#lastIndex = Math.max(this.#lastIndex, index);
-    if (!equalBytes(answer, known))
+    if (!equalBytes(result, known))
       this.violate('state machine safety', `${name} responded to entry ${index} differently.`);
   }
 

@@ -101,7 +101,7 @@ function startGossip<Value>(
  * `broadcast`: every node receives all values. `g-set`: a set that only grows. The two differ in the name of the response's
  * field. Maelstrom refuses responses with unknown fields.
  */
-export function setWorkload(context: WorkloadContext, answer: 'messages' | 'value'): Workload {
+export function setWorkload(context: WorkloadContext, responseField: 'messages' | 'value'): Workload {
   const gossip = startGossip<Json>(
     context,
     (ours, theirs) => (ours === undefined ? theirs : undefined),
@@ -119,7 +119,7 @@ export function setWorkload(context: WorkloadContext, answer: 'messages' | 'valu
     },
     broadcast: ({ message }, reply) => add(message, reply),
     add: ({ element }, reply) => add(element, reply),
-    read: (_, reply) => reply.ok({ [answer]: [...gossip.entries.values()] }),
+    read: (_, reply) => reply.ok({ [responseField]: [...gossip.entries.values()] }),
   };
   return { requests, receive: gossip.receive, stop: gossip.stop };
 }

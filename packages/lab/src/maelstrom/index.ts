@@ -83,7 +83,7 @@ export class MaelstromNode {
     }
     const { src, dest, body } = message;
     if (body.msg_id === undefined) this.#running?.workload.receive?.(src, body);
-    else this.#answer(message, this.#replyTo(dest, src, body));
+    else this.#respond(message, this.#replyTo(dest, src, body));
   }
 
   stop(): void {
@@ -91,7 +91,7 @@ export class MaelstromNode {
     this.#running = undefined;
   }
 
-  #answer({ body }: MaelstromMessage, reply: Reply): void {
+  #respond({ body }: MaelstromMessage, reply: Reply): void {
     if (body.type === 'init') return this.#init(body, reply);
     if (this.#running === undefined)
       return reply.error(maelstromErrors.temporarilyUnavailable, 'this node waits for its init message');
@@ -114,15 +114,15 @@ export class MaelstromNode {
   }
 
   #replyTo(self: string, client: string, { type, msg_id: id }: MaelstromBody): Reply {
-    let isAnswered = false;
-    const answer = (body: MaelstromBody): void => {
-      if (isAnswered) return;
-      isAnswered = true;
+    let hasResponded = false;
+    const respond = (body: MaelstromBody): void => {
+      if (hasResponded) return;
+      hasResponded = true;
       this.#send({ src: self, dest: client, body: { ...body, ...defined({ in_reply_to: id }) } });
     };
     return {
-      ok: (fields) => answer({ ...fields, type: `${type}_ok` }),
-      error: (code, text) => answer({ type: 'error', code, text }),
+      ok: (fields) => respond({ ...fields, type: `${type}_ok` }),
+      error: (code, text) => respond({ type: 'error', code, text }),
     };
   }
 

@@ -26,7 +26,7 @@ const retryMs = 40;
 /** … for this long. After that, the client gets an error. */
 const patienceMs = 1_500;
 /** How long to wait if it is unknown whether a request was carried out. */
-const answerMs = 4_000;
+const outcomeTimeoutMs = 4_000;
 /** How many requests may wait here. More are refused. */
 const requestsMax = 10_000;
 
@@ -99,7 +99,7 @@ class ReplicatedStore {
       if (message !== undefined) this.#replica.receive(from, message);
     } else if (type === 'forward' && typeof bytes === 'string') {
       const command = fromBase64(bytes);
-      if (command !== undefined) this.#propose(command, (ended) => this.#answerForwarded(from, id, ended));
+      if (command !== undefined) this.#propose(command, (ended) => this.#respondToForwarded(from, id, ended));
     } else if (type === 'forwarded' && typeof id === 'number') this.#forwarded.get(id)?.(body);
   }
 
@@ -111,7 +111,7 @@ class ReplicatedStore {
   #begin(request: StoreRequest, reply: Reply): void {
     const { clock } = this.#context;
     const since = clock.now();
-    const cancelEnd = clock.wakeAt(since + answerMs, () => this.#end(waiting, undefined));
+    const cancelEnd = clock.wakeAt(since + outcomeTimeoutMs, () => this.#end(waiting, undefined));
     const waiting: Waiting = { request, reply, since, cancelEnd, cancelForward: () => {}, isOver: false };
     this.#requests++;
     this.#try(waiting);
@@ -131,15 +131,15 @@ class ReplicatedStore {
 
   #read(waiting: Waiting): void {
     const { request } = waiting;
-    const look = (): StoreAnswer => {
+    const look = (): StoreResult => {
       if (request.type === 'txn') return { ok: { txn: this.#store.run(request.txn) } };
       const value = this.#store.get(request.key);
       return value === undefined ? missing(request.key) : { ok: { value } };
     };
     this.#replica.read(
       'read-index',
-      (answer) => answer(look()),
-      (ended) => (ended.type === 'done' ? this.#end(waiting, ended.value as StoreAnswer) : this.#again(waiting)),
+      (respond) => respond(look()),
+      (ended) => (ended.type === 'done' ? this.#end(waiting, ended.value as StoreResult) : this.#again(waiting)),
     );
   }
 
@@ -154,12 +154,12 @@ class ReplicatedStore {
     this.#forwarded.set(id, ({ state, answer }) => {
       waiting.cancelForward();
       if (state === 'not-done') this.#again(waiting);
-      else if (state === 'done' && typeof answer === 'object') this.#end(waiting, answer as StoreAnswer);
+      else if (state === 'done' && typeof answer === 'object') this.#end(waiting, answer as StoreResult);
     });
     this.#context.send(leader, { type: 'forward', id, bytes: toBase64(command) });
   }
 
-  #answerForwarded(to: string, id: unknown, ended: Ended): void {
+  #respondToForwarded(to: string, id: unknown, ended: Ended): void {
     const { send } = this.#context;
     if (ended.type === 'done')
       send(to, { type: 'forwarded', id, state: 'done', answer: jsonCodec.decode(ended.answer) });
@@ -167,7 +167,7 @@ class ReplicatedStore {
   }
 
   #onEnded(waiting: Waiting, ended: Ended): void {
-    if (ended.type === 'done') this.#end(waiting, jsonCodec.decode(ended.answer) as StoreAnswer);
+    if (ended.type === 'done') this.#end(waiting, jsonCodec.decode(ended.answer) as StoreResult);
     else if (ended.type === 'not-done') this.#again(waiting);
   }
 
@@ -180,16 +180,17 @@ class ReplicatedStore {
       this.#end(waiting, { error: maelstromErrors.temporarilyUnavailable, text: 'no majority of the nodes responds' });
   }
 
-  #end(waiting: Waiting, answer: StoreAnswer | undefined): void {
+  #end(waiting: Waiting, response: StoreResult | undefined): void {
     if (waiting.isOver) return;
     waiting.isOver = true;
     waiting.cancelEnd();
     waiting.cancelForward();
     this.#requests--;
     const { reply } = waiting;
-    if (answer === undefined) reply.error(maelstromErrors.timeout, 'no response in time: done, or not, or done later');
-    else if ('ok' in answer) reply.ok(answer.ok);
-    else reply.error(answer.error, answer.text);
+    if (response === undefined)
+      reply.error(maelstromErrors.timeout, 'no response in time: done, or not, or done later');
+    else if ('ok' in response) reply.ok(response.ok);
+    else reply.error(response.error, response.text);
   }
 }
 
@@ -233,7 +234,7 @@ type StoreCommand =
   | { readonly type: 'txn'; readonly txn: readonly TransactionStep[] };
 
 /** The response to the client. */
-type StoreAnswer =
+type StoreResult =
   | { readonly ok: Readonly<Record<string, Json | readonly TransactionStep[]>> }
   | { readonly error: number; readonly text: string };
 
@@ -269,7 +270,7 @@ class Store implements StateMachine {
     this.#values = new Map(jsonCodec.decode(snapshot) as [string, Json][]);
   }
 
-  #apply(command: StoreCommand): StoreAnswer {
+  #apply(command: StoreCommand): StoreResult {
     if (command.type === 'txn') return { ok: { txn: this.run(command.txn) } };
     const { key } = command;
     if (command.type === 'cas') {
@@ -286,6 +287,6 @@ class Store implements StateMachine {
 }
 
 /** There is nothing under this key. */
-function missing(key: Json): StoreAnswer {
+function missing(key: Json): StoreResult {
   return { error: maelstromErrors.keyDoesNotExist, text: `there is no key ${canonicalText(key)}` };
 }

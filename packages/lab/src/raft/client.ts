@@ -149,11 +149,11 @@ export class SimulatedClient {
       return this.#finish(current, server.state.get(key) ?? null);
     return server.replica.read(
       reads,
-      (answer) => {
+      (respond) => {
         // Simulates a slow state machine. The server may be paused, lose the leadership or crash before it responds.
         const value = server.state.get(key) ?? null;
         const { clock } = server;
-        clock.wakeAt(clock.now() + (chance(random, 0.2) ? below(random, 20) : 0), () => answer(value));
+        clock.wakeAt(clock.now() + (chance(random, 0.2) ? below(random, 20) : 0), () => respond(value));
       },
       (ended) => {
         if (this.#current !== current || attempt !== this.#attempt) return;

@@ -24,7 +24,7 @@ const strains: readonly Strain[] = [
     network.cut({ from: others, to: leader });
   },
   /** The leader's requests get lost, but it still receives late responses to earlier ones. */
-  function* answerLate({ world, random }, leader, others) {
+  function* respondLate({ world, random }, leader, others) {
     world.network.set({ delay: 60 + below(random, 100) }, { from: others, to: leader });
     yield 300;
     world.network.cut({ from: leader, to: others });

@@ -30,8 +30,8 @@ interface Versioned {
 }
 
 type QuorumRequest = { readonly type: 'get' } | { readonly type: 'put'; readonly held: Versioned };
-type Answer = { readonly type: 'put-ack' } | { readonly type: 'get-ack'; readonly held: Versioned };
-type Message = (QuorumRequest | Answer) & { readonly id: number };
+type QuorumResponse = { readonly type: 'put-ack' } | { readonly type: 'get-ack'; readonly held: Versioned };
+type Message = (QuorumRequest | QuorumResponse) & { readonly id: number };
 
 /** Three replicas; the variant says how many must respond. */
 const copiesPlan: Plan = { ...storyPlan, founders: 3 };
@@ -130,7 +130,7 @@ class Copies {
   /** @param sinceMs how long ago the last write began */
   read(reader: string, sinceMs: number): void {
     const operation = this.history.begin({ process: reader, f: 'read', key: 'x' });
-    const answers: Versioned[] = [];
+    const responses: Versioned[] = [];
     this.tap.mark(reader, 'send', 'read');
     const end = ({ value }: Versioned): void => {
       operation.ok(value);
@@ -138,9 +138,9 @@ class Copies {
       this.facts.push({ what: `${reader} reads, ${sinceMs} ms after the write began`, value });
     };
     this.#ask(reader, { type: 'get' }, (message) => {
-      if (message.type === 'get-ack') answers.push(message.held);
-      if (message.type !== 'get-ack' || answers.length !== this.#rules.r) return;
-      const latest = answers.toSorted((a, b) => b.version - a.version)[0] as Versioned;
+      if (message.type === 'get-ack') responses.push(message.held);
+      if (message.type !== 'get-ack' || responses.length !== this.#rules.r) return;
+      const latest = responses.toSorted((a, b) => b.version - a.version)[0] as Versioned;
       if (this.#rules.writesBack) this.#put(reader, latest, () => end(latest));
       else end(latest);
     });

@@ -117,13 +117,13 @@ class ClassicClient {
     for (const server of servers) transport.send(address(server), { type: 'read', id, name });
   }
 
-  /** `done` after as many answers as make a quorum. */
+  /** `done` after as many responses as make a quorum. */
   #count(done: () => void, take: (message: ClassicMessage) => void = () => {}): number {
-    let answers = 0;
+    let responses = 0;
     return this.#expect((message) => {
-      if (answers >= quorum) return;
+      if (responses >= quorum) return;
       take(message);
-      if (++answers === quorum) done();
+      if (++responses === quorum) done();
     });
   }
 

@@ -12,7 +12,7 @@ export interface NetworkOptions {
   readonly loss?: number;
 }
 
-export interface Answer {
+export interface Reply {
   readonly type: string;
   readonly [field: string]: unknown;
 }
@@ -29,7 +29,7 @@ export class MaelstromNetwork {
   readonly random: Random;
   readonly #options: NetworkOptions;
   readonly #nodes = new Map<string, MaelstromNode>();
-  readonly #calls = new Map<number, (answer: Answer) => void>();
+  readonly #calls = new Map<number, (response: Reply) => void>();
   #events: Event[] = [];
   #now = 0;
   #number = 0;
@@ -85,19 +85,19 @@ export class MaelstromNetwork {
   }
 
   /** A client's request; clients reach every node, and nothing of theirs is lost. */
-  ask(node: string, body: object, done: (answer: Answer) => void): void {
+  ask(node: string, body: object, done: (response: Reply) => void): void {
     const id = ++this.#number;
     this.#calls.set(id, done);
     const line = JSON.stringify({ src: 'c1', dest: node, body: { ...body, msg_id: id } });
     this.at(this.#now + this.#latency(), () => this.#nodes.get(node)?.receive(line));
   }
 
-  /** The answer, after running until it is there. */
-  askNow(node: string, body: object): Answer {
-    const answers: Answer[] = [];
-    this.ask(node, body, (answer) => answers.push(answer));
-    for (let turns = 0; answers.length === 0 && turns < 10_000; turns++) this.run(1);
-    return answers[0] ?? { type: 'none' };
+  /** The response, after running until it is there. */
+  askNow(node: string, body: object): Reply {
+    const responses: Reply[] = [];
+    this.ask(node, body, (response) => responses.push(response));
+    for (let turns = 0; responses.length === 0 && turns < 10_000; turns++) this.run(1);
+    return responses[0] ?? { type: 'none' };
   }
 
   partition(...sides: readonly (readonly string[])[]): void {
@@ -138,7 +138,7 @@ export class MaelstromNetwork {
   }
 
   #carry(line: string): void {
-    const { src, dest, body } = JSON.parse(line) as { src: string; dest: string; body: Answer };
+    const { src, dest, body } = JSON.parse(line) as { src: string; dest: string; body: Reply };
     if (dest.startsWith('c')) {
       const id = Number(body['in_reply_to']);
       const done = this.#calls.get(id);

@@ -30,7 +30,7 @@ function formed(options: ClusterOptions): { readonly world: World<Swim>; readonl
   return { world, verdicts };
 }
 
-/** `host`: nothing answers. `process`: the host refuses connections. `frozen`: it accepts them. */
+/** `host`: nothing responds. `process`: the host refuses connections. `frozen`: it accepts them. */
 export const failureKinds = ['host', 'process', 'frozen', 'mixed'] as const;
 
 interface OutageOptions extends ClusterOptions {

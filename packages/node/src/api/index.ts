@@ -2,7 +2,7 @@
 export type { ChatInvitation, ChatMessage, ChatRoom, ChatRoomDetails } from '@grp/chat';
 export {
   alerts,
-  Answers,
+  LastResponses,
   charts,
   documentsOneByOne,
   findingText,

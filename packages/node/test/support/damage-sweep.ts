@@ -83,7 +83,7 @@ export class DamagedCluster {
     }
     await Promise.all(this.nodes.map((node) => node.start()));
     const ended = this.nodes.map(async (node) => Promise.reject(await node.closed));
-    // A lone file server waits for its lost copies, but answers meanwhile.
+    // A lone file server waits for its lost copies, but responds meanwhile.
     const serves = async (node: Node): Promise<boolean> =>
       node.status().ready ||
       (role === 'dfs' && this.#isAlone && (await ask(node, '/v1/dfs/store'))['incarnation'] !== 0);

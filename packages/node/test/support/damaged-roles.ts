@@ -20,9 +20,9 @@ export interface StoredData {
 
 export async function ask(node: Node, path: string, body?: object): Promise<Record<string, unknown>> {
   const sent = body && { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
-  const answer = await fetch(node.http + path, sent);
-  const document = (await answer.json()) as Record<string, unknown>;
-  if (!answer.ok) throw new Error(`${path}: ${JSON.stringify(document)}`);
+  const response = await fetch(node.http + path, sent);
+  const document = (await response.json()) as Record<string, unknown>;
+  if (!response.ok) throw new Error(`${path}: ${JSON.stringify(document)}`);
   return document;
 }
 
@@ -63,8 +63,8 @@ function chat(): StoredData {
       }),
     async read(node, item) {
       const headers = { 'grp-chat-token': token ?? '' };
-      const answer = await fetch(`${node.http}/v1/chat/history?room=general&from=1&local=true`, { headers });
-      return verdict((await answer.text()).includes(textOf(item)));
+      const response = await fetch(`${node.http}/v1/chat/history?room=general&from=1&local=true`, { headers });
+      return verdict((await response.text()).includes(textOf(item)));
     },
   };
 }
@@ -84,9 +84,9 @@ function dfs(): StoredData {
   return {
     async write(nodes, item) {
       const url = `${nodes[0]?.http}/v1/dfs/files/${nameOf(item)}?replicas=${nodes.length}`;
-      const answer = await fetch(url, { method: 'PUT', body: Buffer.from(contentOf(item)) });
-      if (!answer.ok) throw new Error(await answer.text());
-      await answer.body?.cancel();
+      const response = await fetch(url, { method: 'PUT', body: Buffer.from(contentOf(item)) });
+      if (!response.ok) throw new Error(await response.text());
+      await response.body?.cancel();
     },
     async read(node, item, isAlone) {
       if (!isAlone) {
@@ -94,9 +94,9 @@ function dfs(): StoredData {
         const live = (replicas as { state: string }[]).filter(({ state }) => state === 'live');
         if (live.length < 3) return 'missing';
       }
-      const answer = await fetch(`${node.http}/v1/dfs/files/${nameOf(item)}`);
-      const text = await answer.text();
-      if (answer.status >= 500 && text.includes(nameOf(item))) return 'refused';
+      const response = await fetch(`${node.http}/v1/dfs/files/${nameOf(item)}`);
+      const text = await response.text();
+      if (response.status >= 500 && text.includes(nameOf(item))) return 'refused';
       return verdict(text === contentOf(item));
     },
   };

@@ -2,20 +2,20 @@ import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { onTestFinished } from 'vitest';
 import type { Node } from '../../src/node.ts';
 
-export interface Answer {
+export interface HttpResult {
   readonly status: number;
   readonly body: Record<string, unknown>;
 }
 
-export async function get(node: Node, path: string): Promise<Answer> {
-  const answer = await fetch(node.http + path);
-  return { status: answer.status, body: (await answer.json()) as Answer['body'] };
+export async function get(node: Node, path: string): Promise<HttpResult> {
+  const response = await fetch(node.http + path);
+  return { status: response.status, body: (await response.json()) as HttpResult['body'] };
 }
 
-export async function post(node: Node, path: string, body: object = {}): Promise<Answer> {
+export async function post(node: Node, path: string, body: object = {}): Promise<HttpResult> {
   const headers = { 'content-type': 'application/json' };
-  const answer = await fetch(node.http + path, { method: 'POST', headers, body: JSON.stringify(body) });
-  return { status: answer.status, body: (await answer.json()) as Answer['body'] };
+  const response = await fetch(node.http + path, { method: 'POST', headers, body: JSON.stringify(body) });
+  return { status: response.status, body: (await response.json()) as HttpResult['body'] };
 }
 
 /** Opens an event stream; resolves once the node has accepted it. */

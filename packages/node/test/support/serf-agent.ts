@@ -55,7 +55,7 @@ export class SerfAgent {
     return this.#child?.pid === undefined ? 0 : processWaitedMs(this.#child.pid);
   }
 
-  /** Starts the process, which joins through this address; resolves when it answers. @throws Error with its last lines */
+  /** Starts the process, which joins through this address; resolves when it responds. @throws Error with its last lines */
   async start({
     join: seed,
     key = this.#options.key,
@@ -88,7 +88,7 @@ export class SerfAgent {
     return serf([command, `-rpc-addr=127.0.0.1:${this.#options.rpcPort}`, ...args]);
   }
 
-  /** @throws Error when the agent does not answer */
+  /** @throws Error when the agent does not respond */
   async members(): Promise<readonly AgentMember[]> {
     const { code, stdout, stderr } = await this.run('members', '-format=json');
     if (code !== 0) throw new Error(`serf members at ${this.name}: ${stderr}${stdout}`);

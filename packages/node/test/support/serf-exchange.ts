@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { until } from '@grp/testkit/until';
 import type { SerfAgent } from './serf-agent.ts';
 import type { MixedCluster, Peer } from './serf-cluster.ts';
-import { answerTo } from './serf-handler.ts';
+import { responseTo } from './serf-handler.ts';
 import { GrpNode } from './serf-node.ts';
 
-interface QueryAnswer {
+interface QueryResponse {
   readonly acknowledgements: readonly string[];
   readonly responses: readonly { readonly from: string; readonly payload: string }[];
 }
@@ -72,7 +72,7 @@ export async function exchangeCoalesced({ agents, nodes }: MixedCluster, round: 
   return agents.length;
 }
 
-/** How many answers there were, and how many queries had to be asked again because somebody had not heard them. */
+/** How many responses there were, and how many queries had to be asked again because somebody had not heard them. */
 export interface QueryCounts {
   readonly asked: number;
   readonly answers: number;
@@ -88,7 +88,7 @@ interface Query {
   readonly flags?: readonly string[];
 }
 
-/** Agents and nodes ask, with and without filters; exactly those who are meant answer. */
+/** Agents and nodes ask, with and without filters; exactly those who are meant respond. */
 export async function exchangeQueries({ agents, nodes, peers }: MixedCluster, round: string): Promise<QueryCounts> {
   const all = peers.map(({ name }) => name);
   const cases: readonly (Omit<Query, 'name' | 'payload'> & { readonly meant: readonly string[] })[] = [
@@ -114,22 +114,22 @@ export async function exchangeQueries({ agents, nodes, peers }: MixedCluster, ro
       askAll(askNode.bind(undefined, node), { ...what, name: `grp-asks-${round}-${index}`, payload }, meant),
     ];
   });
-  const answers = await Promise.all(asks);
+  const responses = await Promise.all(asks);
   return {
-    asked: answers.length,
-    answers: answers.reduce((sum, one) => sum + one.responses, 0),
-    repeated: answers.reduce((sum, one) => sum + one.repeated, 0),
+    asked: responses.length,
+    answers: responses.reduce((sum, one) => sum + one.responses, 0),
+    repeated: responses.reduce((sum, one) => sum + one.repeated, 0),
   };
 }
 
 const triesMax = 4;
 
 /**
- * Asks until all who are meant have answered; anything else that is wrong is wrong at once. Queries go by gossip alone,
- * answers in one datagram: in a cluster of six agents one in a hundred does not hear a query.
+ * Asks until all who are meant have responded; anything else that is wrong is wrong at once. Queries go by gossip alone,
+ * responses in one datagram: in a cluster of six agents one in a hundred does not hear a query.
  */
 async function askAll(
-  ask: (query: Query) => Promise<QueryAnswer>,
+  ask: (query: Query) => Promise<QueryResponse>,
   query: Query,
   meant: readonly string[],
 ): Promise<{ responses: number; repeated: number }> {
@@ -140,7 +140,7 @@ async function askAll(
     const missing = meant.filter((one) => !responses.some(({ from }) => from === one));
     const unheard = receipts.filter((one) => !acknowledgements.includes(one));
     const heardBy = meant.filter((one) => !missing.includes(one));
-    const wanted = heardBy.map((from) => ({ from, payload: answerTo(from, name, query.payload) }));
+    const wanted = heardBy.map((from) => ({ from, payload: responseTo(from, name, query.payload) }));
     assert.deepEqual(byFrom(responses), byFrom(wanted), `answers to ${name}`);
     assert.deepEqual(
       acknowledgements.filter((one) => !receipts.includes(one)),
@@ -169,7 +169,7 @@ export async function measureDistances({ agents, nodes }: MixedCluster): Promise
     );
     assert.ok(ms < 1_000, `serf rtt ${pair.join(' ')} gives ${ms} ms on one host`);
   }
-  // Of the other grp nodes too, but those give their coordinates in one answer of sixteen only.
+  // Of the other grp nodes too, but those give their coordinates in one response of sixteen only.
   const names = agents.map(({ name }) => name);
   const estimated = async (): Promise<readonly { name: string; estimatedMs: number | null }[]> => {
     const { members } = (await node.get('/v1/swim/rtt')) as { members: { name: string; estimatedMs: number | null }[] };
@@ -189,11 +189,11 @@ export async function measureDistances({ agents, nodes }: MixedCluster): Promise
   }
 }
 
-async function askNode(node: GrpNode, query: Query): Promise<QueryAnswer> {
-  return (await node.post('/v1/swim/query', { ...query, timeoutMs: 3_000 })) as QueryAnswer;
+async function askNode(node: GrpNode, query: Query): Promise<QueryResponse> {
+  return (await node.post('/v1/swim/query', { ...query, timeoutMs: 3_000 })) as QueryResponse;
 }
 
-async function askAgent(agent: SerfAgent, query: Query): Promise<QueryAnswer> {
+async function askAgent(agent: SerfAgent, query: Query): Promise<QueryResponse> {
   const { name, payload, names = [], tags = {}, flags = [] } = query;
   const filters = [
     ...names.map((one) => `-node=${one}`),
@@ -235,6 +235,6 @@ function sorted(tags: Readonly<Record<string, string>>): Record<string, string> 
   return Object.fromEntries(Object.entries(tags).toSorted(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-function byFrom<Answer extends { readonly from: string }>(answers: readonly Answer[]): Answer[] {
-  return answers.toSorted((a, b) => (a.from < b.from ? -1 : 1)).map((answer) => ({ ...answer }));
+function byFrom<Result extends { readonly from: string }>(responses: readonly Result[]): Result[] {
+  return responses.toSorted((a, b) => (a.from < b.from ? -1 : 1)).map((response) => ({ ...response }));
 }

@@ -8,7 +8,7 @@ export interface Handled {
   readonly payload: string;
 }
 
-/** Notes user events and queries, one line each, and answers queries; an agent runs it once per event. */
+/** Notes user events and queries, one line each, and responds to queries; an agent runs it once per event. */
 const script = `#!/bin/sh
 case "$SERF_EVENT" in
 user)
@@ -22,8 +22,8 @@ query)
 esac
 `;
 
-/** What every member of these tests, agent or grp, answers to a query. */
-export function answerTo(self: string, name: string, payload: string): string {
+/** What every member of these tests, agent or grp, responds to a query. */
+export function responseTo(self: string, name: string, payload: string): string {
   return `${self} heard ${name} ${payload}`;
 }
 

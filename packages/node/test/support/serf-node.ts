@@ -102,15 +102,15 @@ export class GrpNode {
     return members;
   }
 
-  /** @throws Error with the document when the answer is not a success */
+  /** @throws Error with the document when the response is not a success */
   async get(path: string): Promise<unknown> {
-    return answered(path, await fetch(this.http + path));
+    return readResponse(path, await fetch(this.http + path));
   }
 
-  /** @throws Error with the document when the answer is not a success */
+  /** @throws Error with the document when the response is not a success */
   async post(path: string, body: object = {}): Promise<unknown> {
     const headers = { 'content-type': 'application/json' };
-    return answered(path, await fetch(this.http + path, { method: 'POST', headers, body: JSON.stringify(body) }));
+    return readResponse(path, await fetch(this.http + path, { method: 'POST', headers, body: JSON.stringify(body) }));
   }
 
   async kill(): Promise<void> {
@@ -161,7 +161,7 @@ export class GrpNode {
   }
 }
 
-async function answered(path: string, response: Response): Promise<unknown> {
+async function readResponse(path: string, response: Response): Promise<unknown> {
   const text = await response.text();
   if (!response.ok) throw new Error(`${path}: ${response.status} ${text}`);
   return JSON.parse(text);

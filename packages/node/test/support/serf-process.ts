@@ -3,7 +3,7 @@
 import { createLogger } from '../../src/logging.ts';
 import { createNode } from '../../src/node.ts';
 import type { NodeOptions } from '../../src/options.ts';
-import { answerTo } from './serf-handler.ts';
+import { responseTo } from './serf-handler.ts';
 import { watchStarvation } from './serf-starvation.ts';
 
 watchStarvation((ms) => process.stderr.write(`starved ${ms}\n`));
@@ -13,8 +13,8 @@ node.onStopped(() => process.exit(0));
 process.stdin.on('end', () => process.exit(1)).resume();
 node.swim?.on((event) => {
   if (event.type !== 'query') return;
-  const answer = answerTo(node.name, event.name, new TextDecoder().decode(event.payload));
-  event.respond(new TextEncoder().encode(answer));
+  const response = responseTo(node.name, event.name, new TextDecoder().decode(event.payload));
+  event.respond(new TextEncoder().encode(response));
 });
 await node.start();
 await node.ready();

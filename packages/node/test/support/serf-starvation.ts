@@ -1,4 +1,4 @@
-// A Serf agent waits one second for the answer to a ping. A grp node answers on its only thread, which now and then works
+// A Serf agent waits one second for the response to a ping. A grp node responds on its only thread, which now and then works
 // for 50 ms, to compile a schema or to collect garbage. If twenty other threads want the same core, that takes longer
 // than the second. So the members get priority, and a node tells when the machine has kept it waiting all the same.
 import { globSync, readFileSync } from 'node:fs';

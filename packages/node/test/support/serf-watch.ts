@@ -36,14 +36,14 @@ export interface WatchReport {
   readonly warnings: Readonly<Record<string, number>>;
 }
 
-/** An agent has waited in vain for a member's answer to a ping. */
-interface LateAnswer {
+/** An agent has waited in vain for a member's response to a ping. */
+interface LateResponse {
   readonly member: Watched;
   readonly at: number;
   readonly text: string;
 }
 
-const lateAnswer = /^memberlist: (Failed fallback ping: .*i\/o timeout$|Was able to connect to)/;
+const lateResponse = /^memberlist: (Failed fallback ping: .*i\/o timeout$|Was able to connect to)/;
 /** A probe of an agent takes at most this long, if the agent itself is well. */
 const probeMs = 2_000;
 const lingerMs = 15_000;
@@ -66,7 +66,7 @@ export class Watch {
   readonly #violations: Violation[] = [];
   readonly #warnings = new Map<string, number>();
   /** They are judged at the end, because a node tells only afterwards that it was starved. */
-  readonly #late: LateAnswer[] = [];
+  readonly #late: LateResponse[] = [];
   #lossUntil = 0;
   #imposterUntil = 0;
   readonly #suspicions = { serf: 0, grp: 0 };
@@ -196,7 +196,7 @@ export class Watch {
       ({ name, address }) => text.includes(`>${address}:`) || text.includes(` ${name} `),
     );
     if (allowed !== undefined) this.#allow(allowed.reason);
-    else if (member !== undefined && lateAnswer.test(text)) this.#late.push({ member, at: now, text: said });
+    else if (member !== undefined && lateResponse.test(text)) this.#late.push({ member, at: now, text: said });
     else this.violate('log', said);
   }
 

@@ -41,7 +41,7 @@ import {
 import { FailoverLog, isExpectedStore, otherStoreProblem, StoreIdentity } from '@grp/core/internal';
 import { errorOfText } from '../state/callbacks.ts';
 import {
-  answerTimeoutMs,
+  responseTimeoutMs,
   checkLength,
   clientProposeChecks,
   clientReadChecks,
@@ -55,7 +55,7 @@ import {
 } from '../checks.ts';
 import { ClientSession, waitingMax, type Patience } from './client-session.ts';
 import { ClientConnection, isQuery, tickMs, type Asked, type DoneResponse } from './connection.ts';
-import { answerLost, raftError, readUnanswered, sessionRefused } from '../errors.ts';
+import { answerLost, raftError, readTimedOut, sessionRefused } from '../errors.ts';
 import { dialer, type Dial, type ResolveAddress } from '../network/dial.ts';
 import type { LogIndex } from '../protocol/types.ts';
 import { bytesOf, valueOf } from '../state/value-machine.ts';
@@ -199,7 +199,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   constructor(givenPorts: RaftClientPorts, options: RaftClientOptions) {
     const ports = checkOptions('new RaftClient', givenPorts, portChecks);
     const checked = checkOptions('new RaftClient', options, clientChecks);
-    const { servers, group = 'raft', timeoutMs = answerTimeoutMs, codec, onError } = checked;
+    const { servers, group = 'raft', timeoutMs = responseTimeoutMs, codec, onError } = checked;
     const { random = systemRandom() } = ports;
     if (servers.length === 0) throw raftError('RAFT_SERVERS_MISSING', { context: { group } });
     for (const server of servers) parseAddress(server);
@@ -306,7 +306,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       this.#stalls.stop();
       for (const connection of [this.#current, ...this.#old]) connection?.close();
       this.#old.clear();
-      for (const asked of this.#waiting.splice(0)) asked.fail(unanswered(asked));
+      for (const asked of this.#waiting.splice(0)) asked.fail(timeoutError(asked));
       this.#events.close();
       return this.#ports.ownsStreams === true ? this.#ports.streams.close() : undefined;
     }) as Closing;
@@ -371,7 +371,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
    */
   #failIfObsolete(asked: Asked): boolean {
     const { generation = this.#store.generation } = asked;
-    if (this.#isClosed) asked.fail(unanswered(asked));
+    if (this.#isClosed) asked.fail(timeoutError(asked));
     else if (generation !== this.#store.generation) asked.fail(sessionError('session-expired', asked));
     else return false;
     return true;
@@ -463,7 +463,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     if (response.type === 'session-refused') return asked.fail(sessionError(response.reason, asked));
     if (response.type === 'unknown') {
       asked.isUncertain = true;
-      return isRepeatable(asked) ? this.#again(asked) : asked.fail(unanswered(asked));
+      return isRepeatable(asked) ? this.#again(asked) : asked.fail(timeoutError(asked));
     }
     const { leader, reason } = response;
     if (reason === 'query-failed') {
@@ -558,8 +558,8 @@ const finalRefusals: Partial<Record<ClientRefusal, Parameters<typeof raftError>[
   'no-queries': 'RAFT_QUERIES_REFUSED',
 };
 
-function unanswered({ payload }: Asked): GrpError {
-  return payload.type === 'query' ? readUnanswered() : raftError('RAFT_OUTCOME_UNKNOWN');
+function timeoutError({ payload }: Asked): GrpError {
+  return payload.type === 'query' ? readTimedOut() : raftError('RAFT_OUTCOME_UNKNOWN');
 }
 
 /**

@@ -206,21 +206,21 @@ export class ClientConnection {
       }
       return true;
     }
-    const answer = frames.decodeClientResponse(frame);
-    if (answer === undefined) return false;
-    const storeName = frames.storeNameIn(answer.ticket, answer.response);
+    const response = frames.decodeClientResponse(frame);
+    if (response === undefined) return false;
+    const storeName = frames.storeNameIn(response.ticket, response.response);
     if (storeName !== undefined) {
       this.storeName = storeName;
       this.#listener.named(this);
       return true;
     }
 
-    const asked = this.#asked.get(answer.ticket);
-    this.#asked.delete(answer.ticket);
-    if (answer.ticket !== 0) this.#hasDropped = false;
-    if (answer.response.type === 'done' && answer.ticket !== 0) this.#ticksFruitless = 0;
-    if (asked !== undefined) this.#listener.settle(asked, answer.response);
-    else if (answer.ticket === 0) this.#sendsKeepalives = true;
+    const asked = this.#asked.get(response.ticket);
+    this.#asked.delete(response.ticket);
+    if (response.ticket !== 0) this.#hasDropped = false;
+    if (response.response.type === 'done' && response.ticket !== 0) this.#ticksFruitless = 0;
+    if (asked !== undefined) this.#listener.settle(asked, response.response);
+    else if (response.ticket === 0) this.#sendsKeepalives = true;
     return true;
   }
 

@@ -8,7 +8,7 @@ import type { Raft } from '../server/api.ts';
 import type { GroupManager } from './group/manager.ts';
 import { wireGroup } from './lineage.ts';
 import { abilitiesOf } from './older-releases.ts';
-import { errorAnswer, statusIn, type AskServer, type ChangeAnswer, type GroupRequest } from './rpc.ts';
+import { errorResponse, statusIn, type AskServer, type ChangeResponse, type GroupRequest } from './rpc.ts';
 
 /** The part of a `ManagedServer` that a change needs. */
 export interface ChangingServer {
@@ -66,7 +66,7 @@ export function changeServers(
 
 /** Hands over the leadership. @param to undefined: to the best of the other servers */
 export async function transferLeadership(server: ChangingServer, to: string | undefined): Promise<Handover> {
-  const once = (): Promise<ChangeAnswer> => {
+  const once = (): Promise<ChangeResponse> => {
     const leader = leaderElsewhere(server);
     if (leader === undefined) return transferHere(server, to);
     return askLeader(server, leader, { ask: 'transfer', group: leader.wireName, to }, transferTimeoutMs);
@@ -105,7 +105,7 @@ async function askLeader(
   { leader, address }: Leader,
   request: Extract<GroupRequest, { ask: 'change' | 'transfer' }>,
   timeoutMs: Millis,
-): Promise<ChangeAnswer> {
+): Promise<ChangeResponse> {
   const { id } = server.raft.status();
   try {
     return await server.ask(address, request, timeoutMs);
@@ -120,7 +120,7 @@ async function askLeader(
   }
 }
 
-async function changeOnce(server: ChangingServer, change: Change): Promise<ChangeAnswer> {
+async function changeOnce(server: ChangingServer, change: Change): Promise<ChangeResponse> {
   const found = leaderElsewhere(server);
   if (found === undefined) return changeHere(server, change);
   const facts = server.manager.peer(found.leader)?.facts;
@@ -134,7 +134,7 @@ async function changeOnce(server: ChangingServer, change: Change): Promise<Chang
 }
 
 /** Changes the servers on the leader itself. */
-export async function changeHere(server: ChangingServer, { steps, timeoutMs }: Change): Promise<ChangeAnswer> {
+export async function changeHere(server: ChangingServer, { steps, timeoutMs }: Change): Promise<ChangeResponse> {
   try {
     requireServers(server, steps);
     const found = Promise.all(steps.map(async (step) => successorOf(server, step) ?? silenceOf(server, step)));
@@ -146,12 +146,12 @@ export async function changeHere(server: ChangingServer, { steps, timeoutMs }: C
   } catch (cause) {
     const isUnknown = cause instanceof GrpError && cause.code === 'RAFT_OUTCOME_UNKNOWN';
     const hint = 'No majority has confirmed the change in time. The status of the group lists its servers.';
-    return errorAnswer(isUnknown ? raftError('RAFT_OUTCOME_UNKNOWN', { hint }) : cause);
+    return errorResponse(isUnknown ? raftError('RAFT_OUTCOME_UNKNOWN', { hint }) : cause);
   }
 }
 
 /** Hands over the leadership on the leader itself. */
-export async function transferHere(server: ChangingServer, to: string | undefined): Promise<ChangeAnswer> {
+export async function transferHere(server: ChangingServer, to: string | undefined): Promise<ChangeResponse> {
   try {
     const { role, id, leader } = server.raft.status();
     if (leader === undefined) throw raftError('RAFT_NO_LEADER', { context: { id } });
@@ -166,7 +166,7 @@ export async function transferHere(server: ChangingServer, to: string | undefine
     await confirmChoice(server);
     return { status: { from: id, leader: next ?? null } satisfies Handover };
   } catch (cause) {
-    return errorAnswer(cause);
+    return errorResponse(cause);
   }
 }
 

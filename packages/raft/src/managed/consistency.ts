@@ -3,7 +3,7 @@ import { reporterOf } from '@grp/core/edge';
 import { ReplicaCheck } from './check/replica-check.ts';
 import {
   differenceText,
-  isCheckAnswer,
+  isCheckResponse,
   isCheckRequest,
   type Alarm,
   type CheckedState,
@@ -43,7 +43,7 @@ type Join = RaftNetwork['join'];
 /** The fields of a request or response between servers that belong to the comparison of replicas. */
 type WithCheck = { readonly check?: unknown };
 
-const answerTimeoutMs: Millis = 1_000;
+const responseTimeoutMs: Millis = 1_000;
 const programHint =
   'Find out which replica is right, and correct the state machine. Then replace the other servers, or call server.clearAlarm().';
 const unversioned: VersionedState = { known: 1, current: () => 1, neededBy: () => 1 };
@@ -90,7 +90,7 @@ export class ReplicaConsistency implements ReplicaGuard {
       raft,
       ask: async (id, check) => {
         const facts = await this.#ask(id, { check });
-        return facts && (isCheckAnswer(facts.check) ? facts.check : 'unable');
+        return facts && (isCheckResponse(facts.check) ? facts.check : 'unable');
       },
       onChange: () => this.#changed(),
       save: ports.saveAlarm,
@@ -145,7 +145,7 @@ export class ReplicaConsistency implements ReplicaGuard {
   async #ask(id: ServerId, request: LevelQuestion & WithCheck): Promise<(LevelFacts & WithCheck) | undefined> {
     const { ask, group } = this.#ports;
     try {
-      const facts = await ask(id, { ask: 'server', group: group().wireName, ...request }, answerTimeoutMs);
+      const facts = await ask(id, { ask: 'server', group: group().wireName, ...request }, responseTimeoutMs);
       return facts?.id === id ? facts : undefined;
     } catch (cause) {
       // The oldest release closes the stream without a response; so does a starting server.

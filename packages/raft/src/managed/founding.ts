@@ -41,7 +41,7 @@ export class Founding {
   readonly #ports: FoundingPorts;
   readonly #machine: FoundingMachine;
   readonly #driver: Driver<FoundingInput>;
-  readonly #answers = new Map<number, (answer: FoundingAnswer) => void>();
+  readonly #responses = new Map<number, (response: FoundingAnswer) => void>();
   /** The peer and the kind of each request without a response. */
   readonly #asking = new Set<string>();
   #saves: Promise<void> = Promise.resolve();
@@ -59,8 +59,8 @@ export class Founding {
       perform: (effect) => {
         if (effect.type === 'ask') void this.#ask(effect.to, effect.question);
         else if (effect.type === 'answer') {
-          this.#answers.get(effect.ticket)?.(effect.answer);
-          this.#answers.delete(effect.ticket);
+          this.#responses.get(effect.ticket)?.(effect.answer);
+          this.#responses.delete(effect.ticket);
         } else if (effect.type === 'save') {
           const { memory, number } = effect;
           this.#saves = this.#saves
@@ -94,7 +94,7 @@ export class Founding {
   answer(question: FoundingQuestion): Promise<FoundingAnswer> {
     return new Promise((resolve) => {
       const ticket = ++this.#ticket;
-      this.#answers.set(ticket, resolve);
+      this.#responses.set(ticket, resolve);
       this.#driver.push({ type: 'asked', ticket, question });
     });
   }
@@ -300,7 +300,7 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
         this.#peers = input.peers.filter(({ name }) => name !== this.#options.self.name);
         break;
       case 'asked':
-        this.#answer(input.ticket, input.question);
+        this.#respond(input.ticket, input.question);
         break;
       case 'answered':
         if (input.answer !== undefined) this.#hear(input.from, input.question, input.answer);
@@ -398,31 +398,31 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
     this.#remember(undefined, () => {});
   }
 
-  #hear(from: string, request: FoundingQuestion, answer: FoundingAnswer): void {
+  #hear(from: string, request: FoundingQuestion, response: FoundingAnswer): void {
     const memory = this.#memory;
     if (request.kind === 'look') {
       this.#silentSince.set(from, null);
       if (memory !== undefined) return;
-      if (answer.kind === 'member') return this.#finish({ type: 'found-group', through: from });
+      if (response.kind === 'member') return this.#finish({ type: 'found-group', through: from });
       const peer = this.#peers.find(({ name }) => name === from);
       const since = this.#seen.get(from)?.since ?? this.#now;
-      if (peer !== undefined && answer.kind === 'candidate')
+      if (peer !== undefined && response.kind === 'candidate')
         this.#seen.set(from, { name: from, address: peer.address, since, heardAt: this.#now });
       return;
     }
     const id = request.kind === 'pledge' ? request.round.id : request.round;
     if (memory === undefined || memory.round.id !== id || memory.state === 'founded') return;
     if (request.kind === 'pledge') {
-      if (answer.kind === 'granted') this.#grantedBy(memory.round, from);
-      else if (answer.kind === 'denied' || answer.kind === 'member') this.#giveUp();
+      if (response.kind === 'granted') this.#grantedBy(memory.round, from);
+      else if (response.kind === 'denied' || response.kind === 'member') this.#giveUp();
     } else if (request.kind === 'outcome') {
-      if (answer.kind === 'founded') this.#found(memory.round);
+      if (response.kind === 'founded') this.#found(memory.round);
       // Only the founder decides, and it has not stored that the group exists.
-      else if (answer.kind === 'void' && from === memory.round.founder) this.#remember(undefined, () => {});
+      else if (response.kind === 'void' && from === memory.round.founder) this.#remember(undefined, () => {});
     }
   }
 
-  #answer(ticket: number, request: FoundingQuestion): void {
+  #respond(ticket: number, request: FoundingQuestion): void {
     const memory = this.#memory;
     const say = (kind: FoundingAnswer['kind']): void =>
       void this.#effects.push({ type: 'answer', ticket, answer: { kind } });

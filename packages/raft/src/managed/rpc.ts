@@ -20,17 +20,17 @@ export type GroupRequest =
   | { readonly ask: 'transfer'; readonly group: string; readonly to?: string | undefined };
 
 /** The leader's response to a change or a transfer: the document for the operator, or an error. */
-export type ChangeAnswer =
+export type ChangeResponse =
   | { readonly status: object }
   | {
       readonly error: Pick<GrpError, 'code' | 'kind' | 'message'> & { readonly hint: string; readonly context: object };
     };
 
 /** The responses, by request. */
-export interface GroupAnswers {
+export interface GroupResponses {
   readonly server: PeerAnswer & LevelFacts;
-  readonly change: ChangeAnswer;
-  readonly transfer: ChangeAnswer;
+  readonly change: ChangeResponse;
+  readonly transfer: ChangeResponse;
 }
 
 /** Sends a request to the server at an address. @throws GrpError RAFT_PEER_SILENT, RAFT_ANSWER_INVALID */
@@ -38,7 +38,7 @@ export type AskServer = <Request extends GroupRequest>(
   to: string,
   request: Request,
   timeoutMs: number,
-) => Promise<GroupAnswers[Request['ask']]>;
+) => Promise<GroupResponses[Request['ask']]>;
 
 const stepTypes: readonly unknown[] = ['add-learner', 'add-voter', 'promote', 'demote', 'remove'];
 const stepsMax = 64;
@@ -54,9 +54,9 @@ export function isGroupRequest(value: unknown): value is GroupRequest {
 }
 
 /** Whether a value from the network is a response to such a request. */
-export function isGroupAnswer(ask: GroupRequest['ask'], answer: Record<string, unknown>): boolean {
-  if (ask === 'server') return hasValidLevels(answer) && isPeerFacts(answer);
-  const { status, error } = answer;
+export function isGroupResponse(ask: GroupRequest['ask'], response: Record<string, unknown>): boolean {
+  if (ask === 'server') return hasValidLevels(response) && isPeerFacts(response);
+  const { status, error } = response;
   return isRecord(status) || (isRecord(error) && typeof error['code'] === 'string');
 }
 
@@ -66,22 +66,22 @@ function isStep(value: unknown): boolean {
 }
 
 /** The response that reports an error to another server. Rethrows anything but a `GrpError`. */
-export function errorAnswer(cause: unknown): ChangeAnswer {
+export function errorResponse(cause: unknown): ChangeResponse {
   if (!(cause instanceof GrpError)) throw cause;
   const { code, kind, message, hint = '', context } = cause;
   return { error: { code, kind, message, hint, context } };
 }
 
 /** The document in the leader's response. @throws GrpError the leader's error */
-export function statusIn(answer: ChangeAnswer): object {
-  if ('status' in answer) return answer.status;
-  const { code, kind, message, hint, context } = answer.error;
+export function statusIn(response: ChangeResponse): object {
+  if ('status' in response) return response.status;
+  const { code, kind, message, hint, context } = response.error;
   throw new GrpError({ code, kind, message, hint, context: { ...context } });
 }
 
 const encoder = new TextEncoder();
 
 /** Encodes a request or a response. */
-export function encodeAnswer(answer: object): Uint8Array {
-  return encoder.encode(JSON.stringify(answer));
+export function encodeJson(response: object): Uint8Array {
+  return encoder.encode(JSON.stringify(response));
 }

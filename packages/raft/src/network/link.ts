@@ -42,7 +42,7 @@ interface Connection {
   readonly stream: ByteStream;
   readonly frames: FrameSender;
   /** The peer has responded with a keep-alive. */
-  hasAnswered: boolean;
+  hasResponded: boolean;
   /** This side has sent a keep-alive, so the peer closes the stream if it falls silent. */
   isWatched: boolean;
   /** Since the last tick. */
@@ -74,7 +74,7 @@ export class Link {
   #redialMs = redialMinMs;
   #cancelRedial: Cancel = () => {};
   /** Whether the peer responds with keep-alives. Earlier versions do not. */
-  #answers = false;
+  #sendsKeepAlives = false;
   /** Ticks since the last message. */
   #idleTicks = restTicks;
 
@@ -114,12 +114,13 @@ export class Link {
     const connection = this.#connection;
     this.#idleTicks++;
     if (!this.isOpen || connection === undefined) return;
-    if (++connection.openTicks === provenTicks && !this.#answers) this.#proven();
-    connection.silentTicks = connection.isHeard || !this.#answers || this.#isResting ? 0 : connection.silentTicks + 1;
+    if (++connection.openTicks === provenTicks && !this.#sendsKeepAlives) this.#proven();
+    connection.silentTicks =
+      connection.isHeard || !this.#sendsKeepAlives || this.#isResting ? 0 : connection.silentTicks + 1;
     connection.isHeard = false;
     if (connection.silentTicks >= silentTicksMax) return this.#giveUp(connection);
     // Other messages get a response, too, so a keep-alive is needed only if there were none.
-    if (connection.hasAnswered && !(connection.hasSent && connection.isWatched)) this.#keepAlive(connection);
+    if (connection.hasResponded && !(connection.hasSent && connection.isWatched)) this.#keepAlive(connection);
     connection.hasSent = false;
   }
 
@@ -146,10 +147,10 @@ export class Link {
     connection.frames.frame((writer) => writer.raw(keepalive));
   }
 
-  #giveUp({ hasAnswered, stream }: Connection): void {
+  #giveUp({ hasResponded, stream }: Connection): void {
     const { group, peer, logger } = this.#options;
     // The peer may have been replaced by a server of an earlier version, which does not respond.
-    if (!hasAnswered) this.#answers = false;
+    if (!hasResponded) this.#sendsKeepAlives = false;
     else logger.log('info', 'raft.peer-silent', { group, peer, address: this.#address });
     stream.abort();
   }
@@ -187,7 +188,7 @@ export class Link {
     const connection: Connection = {
       stream,
       frames,
-      hasAnswered: false,
+      hasResponded: false,
       isWatched: false,
       hasSent: false,
       isHeard: false,
@@ -201,9 +202,9 @@ export class Link {
   /** Every byte on this stream shows that the peer reads it. */
   #heard(connection: Connection): void {
     connection.isHeard = true;
-    if (connection.hasAnswered) return;
-    connection.hasAnswered = true;
-    this.#answers = true;
+    if (connection.hasResponded) return;
+    connection.hasResponded = true;
+    this.#sendsKeepAlives = true;
     this.#proven();
     this.#keepAlive(connection);
   }
@@ -214,14 +215,14 @@ export class Link {
     this.#options.addresses.worked(this.#address);
   }
 
-  #closed({ hasAnswered, openTicks }: Connection, reason: StreamEnd): void {
+  #closed({ hasResponded, openTicks }: Connection, reason: StreamEnd): void {
     const { clock, onBroken, plainDial } = this.#options;
     const wasOpen = this.isOpen;
     this.#isPlain = !wasOpen && !this.#isPlain && reason === 'reset' && plainDial() !== undefined;
     this.#connection = undefined;
     this.isOpen = false;
     if (this.#isClosed) return;
-    if (!hasAnswered && openTicks < provenTicks && !this.#isPlain) this.#attempt++;
+    if (!hasResponded && openTicks < provenTicks && !this.#isPlain) this.#attempt++;
     this.#cancelRedial = clock.wakeAt(clock.now() + this.#redialMs, () => this.#dial());
     this.#redialMs = Math.min(this.#redialMs * 2, redialMaxMs);
     if (wasOpen) onBroken();

@@ -544,8 +544,8 @@ class Group {
   }
 }
 
-/** Carries out a request of a client. It calls `answer` once, at once or later. */
-type ServeClient = (payload: ClientRequest['payload'], answer: (response: ClientResponse) => void) => void;
+/** Carries out a request of a client. It calls `respond` once, at once or later. */
+type ServeClient = (payload: ClientRequest['payload'], respond: (response: ClientResponse) => void) => void;
 
 /** Pending requests of one client. More are refused with `overloaded`. */
 const openMax = 65_536;
@@ -557,7 +557,7 @@ function serveStream(
   serve: ServeClient,
   storeName: (() => string) | undefined,
 ) {
-  const answers = new frames.FrameSender((bytes) => {
+  const responses = new frames.FrameSender((bytes) => {
     const hasRoom = stream.write(bytes);
     // If a client does not read its responses, the server stops reading its requests. This limits the memory for
     // waiting responses.
@@ -571,13 +571,13 @@ function serveStream(
   let sentStore: string | undefined;
   const announceStore = (): void => {
     const name = storeName?.();
-    if (name !== undefined && name !== sentStore) answers.frame((writer) => frames.writeStoreName(writer, name));
+    if (name !== undefined && name !== sentStore) responses.frame((writer) => frames.writeStoreName(writer, name));
     sentStore = name;
   };
   const say = (ticket: number, response: ClientResponse): void => {
     // The client of a new group may leave this server before the next tick.
     if (sentStore !== undefined && !isFinalName(sentStore)) announceStore();
-    answers.frame((writer) => frames.writeClientResponse(writer, ticket, response));
+    responses.frame((writer) => frames.writeClientResponse(writer, ticket, response));
   };
   return {
     keepalive: frames.serverKeepalive,
@@ -598,7 +598,7 @@ function serveStream(
     },
     drained(): void {
       stream.resume();
-      answers.drained();
+      responses.drained();
     },
     /** Sends the name of the store and then the addresses of the servers to the client, unless it has them. */
     tellServers(servers: readonly string[]): void {
@@ -606,7 +606,7 @@ function serveStream(
       const told = servers.join(' ');
       if (told === toldServers) return;
       toldServers = told;
-      answers.frame((writer) => frames.writeServers(writer, servers));
+      responses.frame((writer) => frames.writeServers(writer, servers));
     },
   };
 }

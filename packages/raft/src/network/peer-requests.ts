@@ -11,7 +11,7 @@ const version = 1;
 export const requestBytesMax = 262_144;
 /** Requests that are handled at the same time. More are refused. */
 const openMax = 256;
-const answerTimeoutMs = 5_000;
+const responseTimeoutMs = 5_000;
 /** A stream without requests is closed after this time. The accepting side waits twice as long. */
 const idleMs = 10_000;
 /** Most idle streams to one address, and most late ones. The groups of a node ask at once, each on its own stream. */
@@ -68,12 +68,12 @@ export class PeerRequests {
       if (state === 'busy') this.#openCount--;
       state = next;
     };
-    const reply = (answer: Uint8Array | undefined): void => {
+    const reply = (response: Uint8Array | undefined): void => {
       if (state === 'closed') return;
       leave('idle');
-      if (answer === undefined || answer.length > requestBytesMax) return stream.abort();
+      if (response === undefined || response.length > requestBytesMax) return stream.abort();
       // The empty frame tells the other node that another request may follow.
-      stream.write(new ByteWriter(answer.length + 8).u32(answer.length).raw(answer).u32(0).finish());
+      stream.write(new ByteWriter(response.length + 8).u32(response.length).raw(response).u32(0).finish());
       cancel = this.#clock.wakeAt(this.#clock.now() + 2 * idleMs, () => stream.abort());
     };
     const take = (frame: Uint8Array): boolean => {
@@ -98,7 +98,12 @@ export class PeerRequests {
    * @param isPoll the request does no harm if it arrives after its timeout, and after the next one
    * @throws GrpError RAFT_PEER_SILENT
    */
-  async ask(to: string, request: Uint8Array, timeoutMs: Millis = answerTimeoutMs, isPoll = false): Promise<Uint8Array> {
+  async ask(
+    to: string,
+    request: Uint8Array,
+    timeoutMs: Millis = responseTimeoutMs,
+    isPoll = false,
+  ): Promise<Uint8Array> {
     const known = this.#idle.get(to)?.pop();
     try {
       if (known !== undefined) return await known(request, timeoutMs, isPoll);

@@ -15,7 +15,7 @@ import type { PeerFacts } from '../managed/group/facts.ts';
 import { GroupManager, type Origin } from '../managed/group/manager.ts';
 import type { GroupOptions, Surroundings } from '../managed/group/state.ts';
 import { lineageToAdopt, wireGroup } from '../managed/lineage.ts';
-import type { AskServer, GroupAnswers, GroupRequest } from '../managed/rpc.ts';
+import type { AskServer, GroupResponses, GroupRequest } from '../managed/rpc.ts';
 import { notReadyBy, notReadyByConflict, roleNews, type NotReady } from '../managed/readiness.ts';
 import type { RaftNetwork } from '../network/network.ts';
 import { allVoters } from '../protocol/configurations.ts';
@@ -80,7 +80,7 @@ interface OpenServer {
   readonly disk: NodeDisk;
 }
 
-const answerTimeoutMs: Millis = 1_000;
+const responseTimeoutMs: Millis = 1_000;
 const pollMs: Millis = 20;
 /** A backup waits this long for a leader. */
 const electionMs: Millis = 2_000;
@@ -282,7 +282,7 @@ export class ManagedServer {
   }
 
   /** The facts of this server, and what it knows about the one that asks. */
-  factsFor(request: Omit<Extract<GroupRequest, { ask: 'server' }>, 'ask' | 'group'>): GroupAnswers['server'] {
+  factsFor(request: Omit<Extract<GroupRequest, { ask: 'server' }>, 'ask' | 'group'>): GroupResponses['server'] {
     const { name: node, address: peer } = this.#options;
     const levels = this.consistency.answer(request);
     if (levels !== undefined) return { ...this.#described(this.manager.answer(request)), ...levels };
@@ -410,7 +410,7 @@ export class ManagedServer {
         },
         ask: (to, { from, ...rest }) => {
           const request = { ...rest, from: from && this.#described(from) };
-          return ask(to, { ask: 'server', group: this.wireName, ...request }, answerTimeoutMs);
+          return ask(to, { ask: 'server', group: this.wireName, ...request }, responseTimeoutMs);
         },
         save: (memory) => folder.saveMemory(memory),
         learn,

@@ -25,7 +25,7 @@ import { randomDigits, type Identity, type ServerFolder } from './server-folder.
 
 /** The log that a restore is writing. */
 export const draftName = 'log.restoring';
-const answerTimeoutMs: Millis = 2_000;
+const responseTimeoutMs: Millis = 2_000;
 /** Most addresses that a recovery asks. */
 const addressesMax = 256;
 /** A draft gets no entries, and must fit on the disk beside the old log. */
@@ -228,9 +228,9 @@ export async function pollOldGroup(
   const follow = async (address: string): Promise<void> => {
     if (asked.has(address) || asked.size >= addressesMax) return;
     asked.add(address);
-    const answer = await ask(address, request, answerTimeoutMs).catch(() => undefined);
-    if (answer === undefined) return void silent.push(address);
-    const { id, view } = answer;
+    const response = await ask(address, request, responseTimeoutMs).catch(() => undefined);
+    if (response === undefined) return void silent.push(address);
+    const { id, view } = response;
     // Another group may have this address now.
     if (view === undefined || (groupId?.state === 'final' && view.groupId?.value !== groupId.value)) return;
     if (id !== null && view.leader === id) leader = { id, address };

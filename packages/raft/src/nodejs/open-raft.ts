@@ -40,7 +40,7 @@ import { Registry } from '@grp/core/metrics';
 import { raftBackup, replaceFile } from '@grp/storage/internal';
 import { memoryLimits } from '@grp/storage/node';
 import { openNetwork } from '@grp/transport-udp';
-import { answerTimeoutMs, stepsCheck, type WaitOptions } from '../checks.ts';
+import { responseTimeoutMs, stepsCheck, type WaitOptions } from '../checks.ts';
 import { RaftClient, withoutTracing, type ClientReadOptions } from '../client/client.ts';
 import { needsOtherCode, raftError, stopped } from '../errors.ts';
 import { budgetOf, sizedValues } from '../managed/budget.ts';
@@ -49,7 +49,7 @@ import type { Verification } from '../managed/check/rules.ts';
 import { votersMax, votersMin } from '../managed/group/votes.ts';
 import type { Versions } from '../managed/level/group-version.ts';
 import { addRaftMetrics } from '../managed/metrics.ts';
-import { encodeAnswer } from '../managed/rpc.ts';
+import { encodeJson } from '../managed/rpc.ts';
 import type { NotReady } from '../managed/readiness.ts';
 import { RaftNetwork } from '../network/network.ts';
 import type { MembershipStep } from '../protocol/effects.ts';
@@ -325,7 +325,7 @@ async function openParts<Command, Answer, Query, Result>(
   network.requests.answer = async (bytes) => {
     const request = parseProgramRequest(bytes, group, server.wireName);
     if (request === undefined) throw new Error('that is no question for this server');
-    return encodeAnswer(await server.answer(request));
+    return encodeJson(await server.answer(request));
   };
   await startServer(server, folder, options);
   if (autopilot) ends.push(() => giveUpVote(server));
@@ -490,7 +490,7 @@ function operationsOf<Command, Answer, Query, Result>(
     metrics: () => detached(() => registry.metrics()),
     async change(steps, given) {
       checkValue('raft.change', 'steps', steps, stepsCheck);
-      const { signal, timeoutMs = options.timeoutMs ?? answerTimeoutMs } = checkOptions(
+      const { signal, timeoutMs = options.timeoutMs ?? responseTimeoutMs } = checkOptions(
         'raft.change',
         given,
         waitChecks,
@@ -508,7 +508,7 @@ function operationsOf<Command, Answer, Query, Result>(
     async backup(file, given) {
       checkValue('raft.backup', 'file', file, is.name);
       const { signal, timeoutMs = backupMs } = checkOptions('raft.backup', given, waitChecks);
-      await ready({ ...defined({ signal }), timeoutMs: Math.min(timeoutMs, options.timeoutMs ?? answerTimeoutMs) });
+      await ready({ ...defined({ signal }), timeoutMs: Math.min(timeoutMs, options.timeoutMs ?? responseTimeoutMs) });
       const snapshot = await server.openBackup(timeoutMs, signal).catch((cause: unknown) => {
         throw stoppedError() ?? cause;
       });

@@ -4,11 +4,11 @@ import { firstNodeOf } from '@grp/core/judgement';
 import { crc32 } from '@grp/core/wire';
 import { raftError } from '../errors.ts';
 import {
-  encodeAnswer,
-  isGroupAnswer,
+  encodeJson,
+  isGroupResponse,
   isGroupRequest,
   type AskServer,
-  type GroupAnswers,
+  type GroupResponses,
   type GroupRequest,
 } from '../managed/rpc.ts';
 import { isText } from '../managed/shapes.ts';
@@ -30,7 +30,7 @@ interface OwnerRecord extends Omit<Identity, 'bootstrap'> {
 }
 
 function checksumOf(value: object): number {
-  const bytes = encodeAnswer(value);
+  const bytes = encodeJson(value);
   return crc32(bytes, 0, bytes.length);
 }
 
@@ -110,11 +110,11 @@ export function fileFailure(file: string): (cause: unknown) => never {
 export function programAsk(requests: PeerRequests, group: string): AskServer {
   return async (to, asked, timeoutMs) => {
     const { ask, group: _wireName, ...question } = asked;
-    const request = encodeAnswer(ask === 'server' ? { group, question } : asked);
-    const answer = parseRecord(await requests.ask(to, request, timeoutMs, ask === 'server' && 'from' in asked));
-    if (answer === undefined || !isGroupAnswer(ask, answer))
+    const request = encodeJson(ask === 'server' ? { group, question } : asked);
+    const response = parseRecord(await requests.ask(to, request, timeoutMs, ask === 'server' && 'from' in asked));
+    if (response === undefined || !isGroupResponse(ask, response))
       throw raftError('RAFT_ANSWER_INVALID', { context: { address: to } });
-    return answer as unknown as GroupAnswers[(typeof asked)['ask']];
+    return response as unknown as GroupResponses[(typeof asked)['ask']];
   };
 }
 

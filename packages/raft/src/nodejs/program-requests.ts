@@ -2,7 +2,7 @@
 import { causeText, jsonCodec, type Clock, type Events, type GrpError, type Logger, type Millis } from '@grp/core';
 import { checkOptions, mayRetry, retryUntil, within } from '@grp/core/edge';
 import {
-  answerTimeoutMs,
+  responseTimeoutMs,
   checkLength,
   clientProposeChecks,
   clientReadChecks,
@@ -10,7 +10,7 @@ import {
   type WaitOptions,
 } from '../checks.ts';
 import type { ClientReadOptions, RaftClient } from '../client/client.ts';
-import { raftError, readUnanswered } from '../errors.ts';
+import { raftError, readTimedOut } from '../errors.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { Raft, RaftEvent } from '../server/api.ts';
 import { copyOfResult, describeThrown, errorOfThrown, resultWithin } from '../state/callbacks.ts';
@@ -43,7 +43,7 @@ function lacksState(server: ManagedServer, waitedMs: Millis): boolean {
 }
 
 /** The query and its result pass through the codec, as those of a client do. @throws GrpError RAFT_QUERY_FAILED */
-function answerTo(
+function runQuery(
   query: Uint8Array,
   { id, group, servers }: Owner,
   { values, logger }: { readonly values: Pick<ValueMachine, 'stateMachine'>; readonly logger: Logger },
@@ -75,7 +75,7 @@ export function requestsOf<Command, Answer, Query, Result>(
   parts: RequestParts<Command, Answer, Query, Result>,
 ) {
   const { server, client, values, clock, refusal } = parts;
-  const { id, group, stateMachine, codec = jsonCodec, timeoutMs = answerTimeoutMs } = options;
+  const { id, group, stateMachine, codec = jsonCodec, timeoutMs = responseTimeoutMs } = options;
   const { consistency } = server;
   const { versions } = consistency;
 
@@ -91,7 +91,7 @@ export function requestsOf<Command, Answer, Query, Result>(
     let isForwarded = false; // the client has then made its own attempts
     const retriesAfter = (error: GrpError): boolean => {
       if (isForwarded || !mayRetry(error, { isRepeatable: true, canFailOver: true })) return false;
-      if (refusal()?.code === 'RAFT_STOPPED') throw readUnanswered();
+      if (refusal()?.code === 'RAFT_STOPPED') throw readTimedOut();
       requireOpen();
       return true;
     };
@@ -104,8 +104,8 @@ export function requestsOf<Command, Answer, Query, Result>(
       const wait = (ms: Millis): WaitOptions => ({ timeoutMs: ms, ...(signal && { signal }) });
       isForwarded = lacksState(server, waitedMs);
       if (isForwarded) return client.read(codec.decode(bytes) as Query, wait(leftMs));
-      const answer = await server.read(() => answerTo(bytes, options, parts), wait(Math.min(leftMs, behindMs)));
-      return valueOf(answer, codec, 'query') as Result;
+      const result = await server.read(() => runQuery(bytes, options, parts), wait(Math.min(leftMs, behindMs)));
+      return valueOf(result, codec, 'query') as Result;
     });
   }
 

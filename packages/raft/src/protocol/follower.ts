@@ -40,7 +40,7 @@ function follow(state: RaftState, from: ServerId, term: Term): boolean {
     following.round = 0;
     following.acknowledged = 0;
     following.mismatch = undefined;
-    following.mustAnswer = false;
+    following.mustRespond = false;
   }
   return true;
 }
@@ -54,16 +54,16 @@ function takeEntries(state: RaftState, { previous, entries, commit }: AppendRequ
   if (log.term(before.index) !== before.term) {
     const hint = log.lastPlace({ index: Math.min(previous.index, log.lastIndex), term: previous.term });
     following.mismatch = { previous: previous.index, hint };
-    following.mustAnswer = true;
+    following.mustRespond = true;
     return;
   }
   let verified = before.index;
   if (news.length > 0) {
-    if (state.isLowOnSpace) following.mustAnswer = true;
+    if (state.isLowOnSpace) following.mustRespond = true;
     else verified = storeEntries(state, news);
   }
   following.verified = Math.max(following.verified, verified);
-  if (verified <= log.durable && entries.length > 0) following.mustAnswer = true; // the first response was lost
+  if (verified <= log.durable && entries.length > 0) following.mustRespond = true; // the first response was lost
   const through = Math.min(rules.followerCommit(commit, following.verified), log.lastIndex);
   if (through > state.commit) setCommit(state, through);
 }
@@ -144,11 +144,11 @@ export function acknowledge(state: RaftState): void {
   // Leaders up to 0.4.0 commit only when a match rises. So it must rise with the response that ends a recovery.
   const match = recovery.isNeeded && recovery.goal?.term !== term ? 0 : stored;
   checkGoal(state, match);
-  if (!following.mustAnswer && match <= following.acknowledged) return;
+  if (!following.mustRespond && match <= following.acknowledged) return;
   // A response contains the term, so the term must be on disk first.
   if (rules.appendsWaitForDisk && !disk.isHardStateDurable) return;
   const { mismatch, round } = following;
-  following.mustAnswer = false;
+  following.mustRespond = false;
   following.acknowledged = match;
   following.mismatch = undefined;
   send(state, leader, {
@@ -166,13 +166,13 @@ export function acknowledge(state: RaftState): void {
 
 function verifyThrough({ following }: RaftState, through: LogIndex): void {
   following.verified = Math.max(following.verified, through);
-  following.mustAnswer = true;
+  following.mustRespond = true;
 }
 
 function hearRound({ following }: RaftState, round: number): void {
   if (round <= following.round) return;
   following.round = round;
-  following.mustAnswer = true;
+  following.mustRespond = true;
 }
 
 function tellTerm(state: RaftState, to: ServerId): void {

@@ -222,7 +222,7 @@ class FollowingState {
   verifiedTerm: Term = 0;
   round = 0;
   acknowledged: LogIndex = 0;
-  mustAnswer = false;
+  mustRespond = false;
   mismatch: AppendResponse['mismatch'];
   /** A snapshot that is being received: how many bytes are stored, and how many will be after the current chunk. */
   staging: { readonly snapshot: SnapshotInfo; readonly offset: number; readonly saving?: number } | undefined;

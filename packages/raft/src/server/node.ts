@@ -26,9 +26,9 @@ import {
   type Report,
 } from '@grp/core/edge';
 import type { Proposed } from '../managed/budget.ts';
-import { checkedMachine, checkMachine, copyOfBytes, failureOf, lostAnswer, resultWithin } from '../state/callbacks.ts';
+import { checkedMachine, checkMachine, copyOfBytes, failureOf, lostResult, resultWithin } from '../state/callbacks.ts';
 import {
-  answerTimeoutMs,
+  responseTimeoutMs,
   checkLength,
   clockCheck,
   commandBytesMax,
@@ -49,7 +49,7 @@ import {
   changeRefused,
   needsOtherCode,
   raftError,
-  readUnanswered,
+  readTimedOut,
   sessionRefused,
   stopped,
 } from '../errors.ts';
@@ -229,7 +229,7 @@ class RaftNode implements Raft {
       disconnected: (peer) => replica.disconnected(peer),
       heard: (peer, heard) => this.#events.emit({ type: 'heard', peer, address: heard }),
       onStranger: (called) => this.#events.emit({ type: 'called', group: called }),
-      serveClient: (payload, answer) => serveClient(serving, payload, answer),
+      serveClient: (payload, respond) => serveClient(serving, payload, respond),
     });
     const replica = new Replica({
       machine,
@@ -335,7 +335,7 @@ class RaftNode implements Raft {
         ),
       ),
     );
-    if (answer === lostAnswer) throw answerLost(new TypeError('apply has returned no Uint8Array'));
+    if (answer === lostResult) throw answerLost(new TypeError('apply has returned no Uint8Array'));
     return answer;
   }
 
@@ -362,12 +362,12 @@ class RaftNode implements Raft {
     if (this.#asideFor !== undefined) throw this.#asideFor;
     const ended = await this.#ended<ReadEnded>(
       wait,
-      (replica, done) => replica.read(mode, (answer) => answer(attempt(query)), done),
-      readUnanswered,
+      (replica, done) => replica.read(mode, (respond) => respond(attempt(query)), done),
+      readTimedOut,
     );
     const result = ended.value as Attempt<Value>;
     if ('error' in result) throw result.error;
-    return resultWithin(result.value, { ...wait, timeoutMs: wait.timeoutMs ?? answerTimeoutMs }, this.#ports.clock);
+    return resultWithin(result.value, { ...wait, timeoutMs: wait.timeoutMs ?? responseTimeoutMs }, this.#ports.clock);
   }
 
   isLeased(): boolean {
@@ -498,7 +498,7 @@ class RaftNode implements Raft {
 
   /** Waits until a request is carried out. @throws the error of a failure, a timeout or the signal */
   async #ended<Result extends Proposed | ReadEnded = Proposed>(
-    { timeoutMs = answerTimeoutMs, signal }: WaitOptions,
+    { timeoutMs = responseTimeoutMs, signal }: WaitOptions,
     ask: (replica: Replica, done: (ended: Result) => void) => void,
     unknown: () => GrpError = outcomeUnknown,
   ): Promise<Extract<Result, { type: 'done' }>> {

@@ -45,8 +45,8 @@ export interface ReplicaOptions extends ReplicaListeners {
   readonly defer?: (callback: () => void) => void;
 }
 
-/** Reads the state machine and passes the result to `answer`, at once or later. */
-export type Query = (answer: (value: unknown) => void) => void;
+/** Reads the state machine and passes the result to `respond`, at once or later. */
+export type Query = (respond: (value: unknown) => void) => void;
 
 /** How a read ended. */
 export type ReadEnded = { readonly type: 'done'; readonly value: unknown } | Extract<Ended, { type: 'not-done' }>;
@@ -218,7 +218,7 @@ export class Replica {
       },
       refused: ({ ticket, reason, leader }) => this.#refused(ticket, reason, leader),
       'read-ready': ({ ticket, mustConfirm }) => this.#read(ticket, mustConfirm),
-      'read-confirmed': ({ ticket }) => this.#answerRead(ticket),
+      'read-confirmed': ({ ticket }) => this.#completeRead(ticket),
       transferred: ({ ticket, isDone }) => {
         if (isDone) this.#take(ticket)?.done({ type: 'done', value: true });
         else this.#refused(ticket, 'not-leader', undefined);
@@ -333,11 +333,11 @@ export class Replica {
     caller?.query?.((value) => {
       caller.value = value;
       if (mustConfirm) this.#push({ type: 'read-done', ticket });
-      else this.#answerRead(ticket);
+      else this.#completeRead(ticket);
     });
   }
 
-  #answerRead(ticket: Ticket): void {
+  #completeRead(ticket: Ticket): void {
     const read = this.#take(ticket);
     read?.done({ type: 'done', value: read.value });
   }

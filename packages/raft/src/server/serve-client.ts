@@ -1,7 +1,7 @@
 // The server's side of a client's request. The client may have any release, so its sizes are checked again.
 import { causeText, type Logger } from '@grp/core';
 import type { Proposed } from '../managed/budget.ts';
-import { lostAnswer, textOfThrown } from '../state/callbacks.ts';
+import { lostResult, textOfThrown } from '../state/callbacks.ts';
 import { messageBytesMax } from '../checks.ts';
 import type { ClientPayload } from '../protocol/effects.ts';
 import { finalReasons, isClientRefusal, type ClientRequest, type ClientResponse } from '../network/frames.ts';
@@ -27,43 +27,43 @@ export interface Serving {
   readonly logger: Logger;
 }
 
-/** Carries out a request, and calls `answer` once. */
+/** Carries out a request, and calls `respond` once. */
 export function serveClient(
   server: Serving,
   payload: ClientRequest['payload'],
-  answer: (response: ClientResponse) => void,
+  respond: (response: ClientResponse) => void,
 ): void {
   const { replica, stateMachine, commandBytesMax } = server;
-  if (!server.mayServe()) return answer(refusal(server, 'stopped'));
+  if (!server.mayServe()) return respond(refusal(server, 'stopped'));
   if (!server.clients) {
     const { role, leader } = replica.status();
     // The leader decides whether clients are served.
-    return answer(refusal(server, role === 'leader' || leader === undefined ? 'no-clients' : 'not-leader', leader));
+    return respond(refusal(server, role === 'leader' || leader === undefined ? 'no-clients' : 'not-leader', leader));
   }
   if (payload.type === 'command' && payload.command.length > commandBytesMax)
-    return answer({ type: 'session-refused', reason: `${finalReasons.tooLong}:${commandBytesMax}` });
-  if (payload.type !== 'query') return proposeAdmitted(server, payload, answer);
-  if (server.mayRead?.() === false) return answer(refusal(server, 'not-leader', replica.status().leader));
-  if (stateMachine.query === undefined) return answer(refusal(server, 'no-queries'));
-  if (payload.isStale) return answer(queried(server, payload.query));
+    return respond({ type: 'session-refused', reason: `${finalReasons.tooLong}:${commandBytesMax}` });
+  if (payload.type !== 'query') return proposeAdmitted(server, payload, respond);
+  if (server.mayRead?.() === false) return respond(refusal(server, 'not-leader', replica.status().leader));
+  if (stateMachine.query === undefined) return respond(refusal(server, 'no-queries'));
+  if (payload.isStale) return respond(queried(server, payload.query));
   return replica.read(
     'read-index',
     (give) => give(queried(server, payload.query)),
-    (ended) => answer(ended.type === 'done' ? (ended.value as ClientResponse) : responseTo(server, ended)),
+    (ended) => respond(ended.type === 'done' ? (ended.value as ClientResponse) : responseTo(server, ended)),
   );
 }
 
-function proposeAdmitted(server: Serving, payload: ClientPayload, answer: (response: ClientResponse) => void): void {
+function proposeAdmitted(server: Serving, payload: ClientPayload, respond: (response: ClientResponse) => void): void {
   const { replica, proposer } = server;
-  const done = (ended: Proposed): void => answer(responseTo(server, ended));
+  const done = (ended: Proposed): void => respond(responseTo(server, ended));
   const admission = payload.type === 'command' ? server.admit?.(payload.command) : undefined;
   if (admission === undefined) return proposer.propose(payload, done);
   admission.then(
     (problem) =>
       problem === undefined
         ? proposer.propose(payload, done)
-        : answer({ type: 'session-refused', reason: `${finalReasons.version}:${problem}` }),
-    () => answer(refusal(server, 'not-leader', replica.status().leader)),
+        : respond({ type: 'session-refused', reason: `${finalReasons.version}:${problem}` }),
+    () => respond(refusal(server, 'not-leader', replica.status().leader)),
   );
 }
 
@@ -90,10 +90,10 @@ function queried({ id, stateMachine, logger }: Serving, query: Uint8Array): Clie
 }
 
 /** Why a response cannot be sent. */
-function problemOf(answer: Uint8Array): string | undefined {
-  if (answer === lostAnswer) return 'apply has returned no Uint8Array';
-  return answer.length > messageBytesMax
-    ? `the response has ${answer.length} bytes, more than ${messageBytesMax}`
+function problemOf(result: Uint8Array): string | undefined {
+  if (result === lostResult) return 'apply has returned no Uint8Array';
+  return result.length > messageBytesMax
+    ? `the response has ${result.length} bytes, more than ${messageBytesMax}`
     : undefined;
 }
 

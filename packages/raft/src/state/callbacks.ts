@@ -101,8 +101,8 @@ export function checkApply(call: string, name: string, apply: unknown): void {
 }
 
 /** Stands for the response of a command that was applied, if `apply` has returned no bytes. */
-export const lostAnswer: Uint8Array = new Uint8Array(0);
-const noAnswer = new Uint8Array(0);
+export const lostResult: Uint8Array = new Uint8Array(0);
+const noResult = new Uint8Array(0);
 
 const snapshotCheck = is.such(
   'a Uint8Array, or an iterable of them',
@@ -120,16 +120,16 @@ export function checkedMachine(machine: StateMachine, report: Report): StateMach
   return {
     inPieces: machine.inPieces === true,
     apply(command, index) {
-      const answer: unknown = machine.apply(command, index);
-      if (answer === undefined) return noAnswer;
+      const result: unknown = machine.apply(command, index);
+      if (result === undefined) return noResult;
       try {
-        return bytesFrom('apply', answer);
+        return bytesFrom('apply', result);
       } catch (error) {
         report(error as GrpError);
-        return lostAnswer;
+        return lostResult;
       }
     },
-    ...(machine.query && { query: (query: Uint8Array) => bytesFrom('query', machine.query?.(query) ?? noAnswer) }),
+    ...(machine.query && { query: (query: Uint8Array) => bytesFrom('query', machine.query?.(query) ?? noResult) }),
     snapshot() {
       if (lack !== undefined) throw lack;
       const state = callNow('snapshot', () => machine.snapshot());

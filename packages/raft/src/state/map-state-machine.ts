@@ -128,23 +128,23 @@ export class MapStateMachine implements StateMachine {
   apply(bytes: Uint8Array): Uint8Array {
     if (this.#changes.size > 0 && !this.#isDrawn) this.#settle(settledAtOnce);
     const command = decodeMapCommand(bytes);
-    if (command === undefined) return answer({ holds: false, value: undefined });
+    if (command === undefined) return encodeResult({ holds: false, value: undefined });
     const { type, key } = command;
-    if (type === 'get') return answer({ holds: true, value: this.get(key) });
+    if (type === 'get') return encodeResult({ holds: true, value: this.get(key) });
     if (type === 'compare-and-set' && this.get(key) !== command.expected)
-      return answer({ holds: false, value: undefined });
+      return encodeResult({ holds: false, value: undefined });
     const value = type === 'delete' ? undefined : command.value;
     this.#bytes += sizeOf(key, value) - sizeOf(key, this.get(key));
     if (this.#isDrawn) this.#changes.set(key, value);
     else this.#set(key, value);
-    return doneAnswer;
+    return doneResult;
   }
 
   /** Responds to a `get`, as `apply` would. */
   query(bytes: Uint8Array): Uint8Array {
     const command = decodeMapCommand(bytes);
-    if (command?.type !== 'get') return answer({ holds: false, value: undefined });
-    return answer({ holds: true, value: this.get(command.key) });
+    if (command?.type !== 'get') return encodeResult({ holds: false, value: undefined });
+    return encodeResult({ holds: true, value: this.get(command.key) });
   }
 
   snapshot(): Iterable<Uint8Array> {
@@ -241,7 +241,7 @@ export function* digestsOfMap(pieces: Iterable<Uint8Array>): Generator<number> {
   }
 }
 
-function answer({ holds, value }: MapAnswer): Uint8Array {
+function encodeResult({ holds, value }: MapAnswer): Uint8Array {
   return new ByteWriter(16)
     .varint(holds ? 1 : 0)
     .varint(value === undefined ? 0 : 1)
@@ -249,4 +249,4 @@ function answer({ holds, value }: MapAnswer): Uint8Array {
     .finish();
 }
 
-const doneAnswer = answer({ holds: true, value: undefined });
+const doneResult = encodeResult({ holds: true, value: undefined });

@@ -16,7 +16,7 @@ export const sessionLimits = {
   /** Commands of one session without a response or an acknowledgement of the response. */
   windowMax: 1_024,
   /** Bytes of kept responses, of all sessions together. */
-  answerBytesMax: 67_108_864,
+  resultBytesMax: 67_108_864,
 } as const;
 
 /** Why a command of a session is not applied. */
@@ -85,21 +85,21 @@ export const sessionRules: SessionRules = {
  */
 export class SessionTable {
   readonly #rules: SessionRules;
-  readonly #limits: { readonly sessionsMax: number; readonly answerBytesMax: number };
+  readonly #limits: { readonly sessionsMax: number; readonly resultBytesMax: number };
   // In the order of last use.
   #sessions = new Map<LogIndex, Session>();
-  #answerBytes = 0;
-  #answerCount = 0;
+  #resultBytes = 0;
+  #resultCount = 0;
   #captures = 0;
-  readonly #lostAnswer: Uint8Array | undefined;
+  readonly #lostResult: Uint8Array | undefined;
 
-  /** @param lostAnswer only for a state on disk */
+  /** @param lostResult only for a state on disk */
   constructor(
     rules: SessionRules = sessionRules,
-    limits: { readonly sessionsMax: number; readonly answerBytesMax: number } = sessionLimits,
-    lostAnswer?: Uint8Array,
+    limits: { readonly sessionsMax: number; readonly resultBytesMax: number } = sessionLimits,
+    lostResult?: Uint8Array,
   ) {
-    this.#lostAnswer = lostAnswer;
+    this.#lostResult = lostResult;
     this.#rules = rules;
     this.#limits = limits;
   }
@@ -123,11 +123,11 @@ export class SessionTable {
     this.#sessions.set(command.session, session);
     if (command.acknowledged <= session.acknowledged) return verdict;
     session.acknowledged = command.acknowledged;
-    for (const [sequence, answer] of session.answers) {
+    for (const [sequence, result] of session.answers) {
       if (sequence >= command.acknowledged) continue;
       session.answers.delete(sequence);
-      this.#answerCount--;
-      this.#answerBytes -= answer.length;
+      this.#resultCount--;
+      this.#resultBytes -= result.length;
     }
     return verdict;
   }
@@ -138,16 +138,16 @@ export class SessionTable {
   }
 
   /** Stores the response of an applied command, for the case that the command arrives again. */
-  applied({ session: id, sequence }: Command, answer: Uint8Array): void {
+  applied({ session: id, sequence }: Command, result: Uint8Array): void {
     // `judge` has found the session, and has copied it if a snapshot may still read it.
     const session = this.#sessions.get(id);
     if (session === undefined) return;
-    session.answers.set(sequence, answer);
-    this.#answerCount++;
-    this.#answerBytes += answer.length;
+    session.answers.set(sequence, result);
+    this.#resultCount++;
+    this.#resultBytes += result.length;
     this.#evict();
-    if (this.#lostAnswer !== undefined && this.#answerBytes > this.#limits.answerBytesMax)
-      this.#forgetLong(this.#lostAnswer);
+    if (this.#lostResult !== undefined && this.#resultBytes > this.#limits.resultBytesMax)
+      this.#forgetLong(this.#lostResult);
   }
 
   /** Writes all current sessions after the content of `writer`. The pieces can be read later. */
@@ -157,10 +157,10 @@ export class SessionTable {
   }
 
   /** Replaces the sessions by those of a snapshot. */
-  adopt({ sessions, answerBytes }: SessionContent): void {
+  adopt({ sessions, resultBytes }: SessionContent): void {
     this.#sessions = sessions;
-    this.#answerBytes = answerBytes;
-    this.#answerCount = [...sessions.values()].reduce((count, { answers }) => count + answers.size, 0);
+    this.#resultBytes = resultBytes;
+    this.#resultCount = [...sessions.values()].reduce((count, { answers }) => count + answers.size, 0);
     this.#captures = 0;
   }
 
@@ -172,24 +172,24 @@ export class SessionTable {
 
   #evict(): void {
     for (const [id, { answers }] of this.#sessions) {
-      const bytes = this.#lostAnswer === undefined ? this.#answerBytes : this.#answerCount * nominalBytes;
-      if (this.#sessions.size <= this.#limits.sessionsMax && bytes <= this.#limits.answerBytesMax) return;
+      const bytes = this.#lostResult === undefined ? this.#resultBytes : this.#resultCount * nominalBytes;
+      if (this.#sessions.size <= this.#limits.sessionsMax && bytes <= this.#limits.resultBytesMax) return;
       this.#sessions.delete(id);
-      this.#answerCount -= answers.size;
-      for (const answer of answers.values()) this.#answerBytes -= answer.length;
+      this.#resultCount -= answers.size;
+      for (const result of answers.values()) this.#resultBytes -= result.length;
     }
   }
 
   /** Frees a quarter of the limit, the oldest sessions first, so that the next command need not search again. */
-  #forgetLong(lostAnswer: Uint8Array): void {
+  #forgetLong(lostResult: Uint8Array): void {
     for (const [id, known] of this.#sessions) {
       const session = this.#own(known);
       this.#sessions.set(id, session);
       for (const [sequence, { length }] of session.answers) {
-        if (this.#answerBytes <= this.#limits.answerBytesMax * keptShare) return;
-        if (length <= lostAnswer.length) continue;
-        session.answers.set(sequence, lostAnswer);
-        this.#answerBytes -= length - lostAnswer.length;
+        if (this.#resultBytes <= this.#limits.resultBytesMax * keptShare) return;
+        if (length <= lostResult.length) continue;
+        session.answers.set(sequence, lostResult);
+        this.#resultBytes -= length - lostResult.length;
       }
     }
   }
@@ -199,8 +199,8 @@ function* writeSessions(head: ByteWriter, sessions: readonly (readonly [LogIndex
   let writer = head.varint(sessions.length);
   for (const [id, { acknowledged, answers }] of sessions) {
     writer.varint(id).varint(acknowledged).varint(answers.size);
-    for (const [sequence, answer] of answers) {
-      writer.varint(sequence).bytes(answer);
+    for (const [sequence, result] of answers) {
+      writer.varint(sequence).bytes(result);
       if (writer.length < pieceBytes) continue;
       yield writer.finish();
       writer = new ByteWriter(4_096);
@@ -214,7 +214,7 @@ function* writeSessions(head: ByteWriter, sessions: readonly (readonly [LogIndex
 
 export interface SessionContent {
   readonly sessions: Map<LogIndex, Session>;
-  readonly answerBytes: number;
+  readonly resultBytes: number;
 }
 
 /** Reads the version and the output of `capture`. Yields when it needs another piece. Later bytes stay in the reader. */
@@ -228,20 +228,20 @@ export function* readSessions(records: RecordReader): Generator<undefined, Sessi
   };
   invariant((yield* take((reader) => reader.varint())) === formatVersion, 'the snapshot is of a known version');
   const sessions = new Map<LogIndex, Session>();
-  let answerBytes = 0;
+  let resultBytes = 0;
   for (let left = yield* take((reader) => reader.varint()); left > 0; left--) {
     const [id, acknowledged, count] = yield* take(
       (reader) => [reader.varint(), reader.varint(), reader.varint()] as const,
     );
     const answers = new Map<number, Uint8Array>();
-    for (let answersLeft = count; answersLeft > 0; answersLeft--) {
-      const [sequence, answer] = yield* take((reader) => [reader.varint(), reader.bytes().slice()] as const);
-      answers.set(sequence, answer);
-      answerBytes += answer.length;
+    for (let resultsLeft = count; resultsLeft > 0; resultsLeft--) {
+      const [sequence, result] = yield* take((reader) => [reader.varint(), reader.bytes().slice()] as const);
+      answers.set(sequence, result);
+      resultBytes += result.length;
     }
     sessions.set(id, { acknowledged, answers, captures: 0 });
   }
-  return { sessions, answerBytes };
+  return { sessions, resultBytes };
 }
 
 /** Reads records from pieces of any size. A record that is not complete waits for the next piece. */

@@ -18,7 +18,7 @@ import { databaseMembers } from './database-members.ts';
 import { DiskState, midMigration } from './disk-state.ts';
 import type { CheckedState } from '../managed/check/rules.ts';
 import { codecCheck, commandBytes } from '../checks.ts';
-import { answerLost, answerNotKept, raftError } from '../errors.ts';
+import { answerLost, resultNotKept, raftError } from '../errors.ts';
 import type { VersionedState } from '../managed/level/group-version.ts';
 import {
   levelInEntry,
@@ -104,7 +104,7 @@ export function valueMachine<Command, Answer, Query, Result>(
   machine: VersionedStateMachine<Command, Answer, Query, Result>,
   options: ValueMachineOptions,
 ): ValueMachine<Result, Query> {
-  const { codec, report, answers = markedAnswers, levels } = options;
+  const { codec, report, answers = markedResults, levels } = options;
   const isJson = codec === jsonCodec;
   const encode = isJson ? lenientJson(report) : (value: unknown) => encoded(value, codec);
   const lack = lackOf(machine);
@@ -197,8 +197,8 @@ function guardedCalls<Command, Answer, Query, Result>(
   return { calls, onDisk, isFatal: (error: unknown) => guard.error !== undefined || isFatal?.(error) === true };
 }
 
-function diskStateOf(appliedIndex: () => unknown, answers: AnswerFormat, numbers: Numbers): DiskState {
-  const lostAnswer = answers.lost(answerNotKept());
+function diskStateOf(appliedIndex: () => unknown, format: AnswerFormat, numbers: Numbers): DiskState {
+  const lostAnswer = format.lost(resultNotKept());
   return new DiskState({ appliedIndex, lostAnswer, isNewestVersion: () => numbers.version === numbers.known });
 }
 
@@ -215,16 +215,16 @@ function commandsOf<Command>(
   applyCommand: (command: Command, index: number) => unknown,
   { codec, answers, encode, neededBy, numbers, isFatal }: CommandPorts<Command>,
 ) {
-  /** Undefined: the last command has the response `lastAnswer`. */
+  /** Undefined: the last command has the response `lastResult`. */
   let lastOutcome: number | undefined = outcomes.none;
-  let lastAnswer: unknown;
-  const note = (outcome: number | undefined, answer?: unknown): void => {
+  let lastResult: unknown;
+  const note = (outcome: number | undefined, result?: unknown): void => {
     lastOutcome = outcome;
-    lastAnswer = answer;
+    lastResult = result;
   };
 
   function apply(bytes: Uint8Array, index: number): Uint8Array {
-    let answer: unknown;
+    let result: unknown;
     let isCalled = false;
     try {
       const command = decoded(bytes, codec) as Command;
@@ -232,7 +232,7 @@ function commandsOf<Command>(
       if (neededBy(command) > numbers.version)
         throw new Error(`it needs version ${neededBy(command)}, but the group has version ${numbers.version}`);
       isCalled = true;
-      answer = applyCommand(command, index);
+      result = applyCommand(command, index);
     } catch (thrown) {
       // The command stays in the log. If it stopped this server, it would stop all, and again after each restart.
       if (isOutOfMemory(thrown) || (isCalled && isFatal?.(thrown))) throw thrown;
@@ -241,10 +241,10 @@ function commandsOf<Command>(
     }
     try {
       const done = answers.done(
-        callNow('apply', () => answer),
+        callNow('apply', () => result),
         encode,
       );
-      note(undefined, answer);
+      note(undefined, result);
       return done;
     } catch (thrown) {
       note(outcomes.lost);
@@ -258,7 +258,7 @@ function commandsOf<Command>(
     /** Call it right after the command, because the response may be a part of the state. */
     outcome: (): number => {
       try {
-        return lastOutcome ?? digestIn(codec, lastAnswer, false);
+        return lastOutcome ?? digestIn(codec, lastResult, false);
       } catch {
         return outcomes.unknown;
       }
@@ -384,7 +384,7 @@ function lenientJson(report: Report): (value: unknown) => Uint8Array {
   };
 }
 
-const markedAnswers: AnswerFormat = {
+const markedResults: AnswerFormat = {
   done: (value, encode) => marked(marks.done, encode(value)),
   refused(thrown) {
     if (thrown instanceof InvariantError) throw thrown;

@@ -49,7 +49,7 @@ export class Deployment {
   /** For `StoreCode`. */
   readonly bytesClient: RaftClient;
   readonly errors: GrpError[] = [];
-  /** Servers that answer as release 0.1.0 does. */
+  /** Servers that respond as release 0.1.0 does. */
   readonly old = new Set<string>();
   /** The memory of servers, for code that tells its size. */
   readonly budgets = new Map<string, number>();

@@ -30,7 +30,7 @@ export interface Flags {
   listed?: readonly string[];
   /** A release without ids and requests. */
   isOld?: boolean;
-  /** Preview 3: it answers requests without a view, and only an operator changes its group. */
+  /** Preview 3: it responds to requests without a view, and only an operator changes its group. */
   isPreview?: boolean;
   neverVotes?: boolean;
   label?: string;
@@ -407,7 +407,7 @@ export class Platform {
           save: (memory) => save(host, 'founding.json', memory).then(() => void (pledge = memory)),
           ask: (to, request) =>
             ask(to.address, { founding: request }).then(
-              (answer) => answer ?? undefined,
+              (response) => response ?? undefined,
               () => undefined,
             ),
         },

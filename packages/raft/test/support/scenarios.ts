@@ -55,7 +55,7 @@ function involves({ from, to }: Flying, a: string, b: string): boolean {
   return (from === a && to === b) || (from === b && to === a);
 }
 
-/** A voter answers, loses power, and votes again in the same term. */
+/** A voter responds, loses power, and votes again in the same term. */
 export const forgottenVote: Scenario = (rules = {}) =>
   told(() => {
     const script = new Script({ voters: ['a', 'b', 'c'], rules, config: bare });
@@ -203,7 +203,7 @@ export const oldSnapshot: Scenario = (rules = {}) =>
     return script;
   });
 
-/** A leader that was deposed answers a read by a round that was over before it was asked. */
+/** A leader that was deposed serves a read by a round that was over before it was asked. */
 export const roundReused: Scenario = (rules = {}) =>
   told((problems) => {
     const script = new Script({ voters: ['a', 'b', 'c'], rules, config: bare });
@@ -221,7 +221,7 @@ export const roundReused: Scenario = (rules = {}) =>
     return script;
   });
 
-/** A new leader answers a read before it knows what its predecessor committed. */
+/** A new leader serves a read before it knows what its predecessor committed. */
 export const readBeforeOwnCommit: Scenario = (rules = {}) =>
   told((problems) => {
     const script = new Script({ voters: ['a', 'b', 'c'], rules, config: bare });
@@ -235,7 +235,7 @@ export const readBeforeOwnCommit: Scenario = (rules = {}) =>
     const committed = script.status('a').commitIndex;
     script.crash('a');
     script.elect('b');
-    // Its vote is the only answer that comes back: heartbeats are answered, entries are not stored yet.
+    // Its vote is the only response that comes back: heartbeats get a response, entries are not stored yet.
     script.stick('c');
     script.deliver(({ message }) => message.type === 'vote-request');
     script.unstick('c');
@@ -246,12 +246,12 @@ export const readBeforeOwnCommit: Scenario = (rules = {}) =>
     script.among('b', 'c');
     script.pass(150, ['b']);
     script.among('b', 'c');
-    const answered = script.take('b', 'read-ready').length > 0;
-    if (answered && script.status('b').appliedIndex < committed) problems.push('a read missed a committed write');
+    const responded = script.take('b', 'read-ready').length > 0;
+    if (responded && script.status('b').appliedIndex < committed) problems.push('a read missed a committed write');
     return script;
   });
 
-/** A process stands still between reading under its lease and answering; meanwhile others elect and write. */
+/** A process stands still between reading under its lease and responding; meanwhile others elect and write. */
 export const pauseDuringLeaseRead: Scenario = (rules = {}) =>
   told((problems) => {
     const script = new Script({ voters: ['a', 'b', 'c'], rules, config: {} });

@@ -85,7 +85,7 @@ class Search<Value, State> {
   readonly #sentinel: Node<Value>;
   readonly #chosen: Uint32Array;
   readonly #seen = new Set<string>();
-  #answersLeft: number;
+  #responsesLeft: number;
   /** The operation whose return could be passed the fewest times. */
   stuckAt: Operation<Value> | undefined;
 
@@ -93,7 +93,7 @@ class Search<Value, State> {
     this.#model = model;
     this.#statesMax = statesMax;
     this.#chosen = new Uint32Array((operations.length + 31) >> 5);
-    this.#answersLeft = operations.filter(({ type }) => type === 'ok').length;
+    this.#responsesLeft = operations.filter(({ type }) => type === 'ok').length;
     const nodes = timeline(operations);
     this.#head = nodes[0];
     this.#sentinel = { operation: {} as Operation<Value>, number: -1, isCall: false } as unknown as Node<Value>;
@@ -108,7 +108,7 @@ class Search<Value, State> {
     const stack: { readonly node: Node<Value>; readonly state: State }[] = [];
     let state = this.#model.initial;
     let node = this.#sentinel.next;
-    while (this.#answersLeft > 0) {
+    while (this.#responsesLeft > 0) {
       if (this.#seen.size > this.#statesMax) return 'undecided';
       const next = node?.isCall === true ? this.#model.step(state, node.operation) : undefined;
       if (node !== undefined && next !== undefined && this.#choose(node, next)) {
@@ -150,7 +150,7 @@ class Search<Value, State> {
     unlink(node);
     if (node.match === undefined) return;
     unlink(node.match);
-    this.#answersLeft--;
+    this.#responsesLeft--;
   }
 
   #putBack(node: Node<Value>): void {
@@ -158,7 +158,7 @@ class Search<Value, State> {
     this.#chosen[word] = (this.#chosen[word] ?? 0) & ~(1 << (node.number & 31));
     if (node.match !== undefined) {
       relink(node.match);
-      this.#answersLeft++;
+      this.#responsesLeft++;
     }
     relink(node);
   }

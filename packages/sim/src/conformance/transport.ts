@@ -62,9 +62,9 @@ const deliveryCases: Cases<OpenTransports> = {
     checkBytes(arrived, payload, 'the payload is unaltered');
   },
   async 'delivers both ways, and a listener may respond at once'(opened) {
-    const answers = listen(opened.a);
+    const responses = listen(opened.a);
     opened.b.onReceive((from, payload) => opened.b.send(from, payload));
-    const { from, payload } = await deliver(opened, pattern(20, 2), answers);
+    const { from, payload } = await deliver(opened, pattern(20, 2), responses);
     checkEqual(from, opened.b.self, 'the response comes from the other side');
     checkBytes(payload, pattern(20, 2), 'the response is unaltered');
   },

@@ -10,7 +10,7 @@ export type KeyAction = keyof typeof keyQueries;
 /** The internal query that carries each action, without its prefix. */
 export const keyQueries = { list: 'list-keys', install: 'install-key', use: 'use-key', remove: 'remove-key' } as const;
 
-type KeyAnswer = Omit<Extract<SerfMessage, { type: 'key-response' }>, 'type'>;
+type KeyResponseFields = Omit<Extract<SerfMessage, { type: 'key-response' }>, 'type'>;
 
 /** Carries out a key request of another member. Always responds, also after a failure. */
 function changeKeyring(keyring: Keyring, action: Exclude<KeyAction, 'list'>, request: Uint8Array): Uint8Array {
@@ -23,7 +23,7 @@ function changeKeyring(keyring: Keyring, action: Exclude<KeyAction, 'list'>, req
     // As at Serf's agents: a removal that is repeated, because one member missed it, succeeds at all the others.
     if (action !== 'remove' || cause.code !== 'KEY_UNKNOWN') return failed(cause.message);
   }
-  return encodeAnswer({ result: true, message: '', keys: [] });
+  return encodeResponse({ result: true, message: '', keys: [] });
 }
 
 /** This member's keys, the primary first: as many as fit into one response. */
@@ -32,14 +32,14 @@ function listKeys(keyring: Keyring, self: string): Uint8Array {
   const primaryKey = all[0] ?? '';
   for (let count = all.length; count > 0; count--) {
     const message = count === all.length ? '' : `too long: only the first ${count} of ${all.length} keys`;
-    const answer = encodeAnswer({ result: true, message, keys: all.slice(0, count), primaryKey });
-    if (responseBytes(self, answer) <= responseBytesMax) return answer;
+    const response = encodeResponse({ result: true, message, keys: all.slice(0, count), primaryKey });
+    if (responseBytes(self, response) <= responseBytesMax) return response;
   }
   return failed('no key fits into a response');
 }
 
 function failed(message: string): Uint8Array {
-  return encodeAnswer({ result: false, message, keys: [] });
+  return encodeResponse({ result: false, message, keys: [] });
 }
 
 /** What the members responded to a key request, added up. */
@@ -47,26 +47,26 @@ export function reportKeys(responses: QueryResult['responses'], members: number)
   const keys = new Map<string, number>();
   const errors = new Map<string, string>();
   for (const { from, payload } of responses) {
-    const answer = decodeSerf(payload);
-    if (isMalformed(answer) || answer.type !== 'key-response') {
+    const response = decodeSerf(payload);
+    if (isMalformed(response) || response.type !== 'key-response') {
       errors.set(from, 'the response cannot be read');
       continue;
     }
-    if (!answer.result) errors.set(from, answer.message);
-    for (const key of new Set(answer.keys)) keys.set(key, (keys.get(key) ?? 0) + 1);
+    if (!response.result) errors.set(from, response.message);
+    for (const key of new Set(response.keys)) keys.set(key, (keys.get(key) ?? 0) + 1);
   }
   return { answered: responses.length, members, keys: Object.fromEntries(keys), errors: Object.fromEntries(errors) };
 }
 
-function encodeAnswer(answer: KeyAnswer): Uint8Array {
-  return encodeSerf({ type: 'key-response', ...answer });
+function encodeResponse(response: KeyResponseFields): Uint8Array {
+  return encodeSerf({ type: 'key-response', ...response });
 }
 
 /**
  * The response to a query that agents ask of each other and no application sees (`_serf_…`). Undefined: there is none.
  * @param name without its prefix
  */
-export function answerInternal(swim: SwimState, name: string, payload: Uint8Array): Uint8Array | undefined {
+export function respondToInternal(swim: SwimState, name: string, payload: Uint8Array): Uint8Array | undefined {
   const { keyring } = swim;
   if (name === 'ping') return undefined; // its acknowledgement is the response
   if (name === 'conflict') return whoIs(swim, new TextDecoder().decode(payload));

@@ -31,7 +31,7 @@ export const eventMemoryBytesMax = 1_048_576;
 /** Different queries at one Lamport time. */
 export const queriesPerTimeMax = 256;
 /** Queries of others that may still get a response; the oldest is evicted. */
-export const answerableMax = 1_024;
+export const openQueriesMax = 1_024;
 /** Own queries that are open at once. */
 export const askedMax = 256;
 /** Members through which a response to an own query is sent besides. */

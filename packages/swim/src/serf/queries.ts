@@ -4,10 +4,10 @@ import type { QueryOptions } from '../api.ts';
 import { listedMembers } from '../departure.ts';
 import type { SwimState } from '../state.ts';
 import { encodeFilters, readFilters } from './filters.ts';
-import { answerInternal, reportKeys } from './keys.ts';
+import { respondToInternal, reportKeys } from './keys.ts';
 import { isLamportTime } from './lamport.ts';
 import {
-  answerableMax,
+  openQueriesMax,
   askedMax,
   passOnBytesMax,
   queriesPerTimeMax,
@@ -19,7 +19,7 @@ import {
   responseBytesMax,
 } from './limits.ts';
 import { broadcast, output, refuse, sendTo } from './send.ts';
-import type { Answerable, Asked, Purpose, QueryMessage } from './state.ts';
+import type { OpenQuery, Asked, Purpose, QueryMessage } from './state.ts';
 
 // Serf's queries. One of this node is open until its deadline, or until all members that could respond have done so.
 // One of another member is handled once and gossiped on. It gets a response if its filters select this node.
@@ -57,7 +57,7 @@ export function askQuery(
   }
   swim.queries.clock.take();
   const key = queryKeyOf(message);
-  swim.queries.open.set(key, { ticket, purpose, ...expectedAnswers(swim, options, message) });
+  swim.queries.open.set(key, { ticket, purpose, ...expectedResponses(swim, options, message) });
   swim.queries.deadlines.set(key, swim.now + message.timeoutMs);
   broadcast(swim, body, broadcastKey(message));
   if (isNew(swim, message) && selectsThisNode(swim, message)) takeQuery(swim, message); // this node is asked like everyone else
@@ -72,7 +72,7 @@ export function takeResponse(swim: SwimState, response: ResponseMessage): void {
   }
   const news =
     (response.flags & queryFlags.acknowledge) === 0
-      ? takeAnswer(swim, asked, response)
+      ? storeResponse(swim, asked, response)
       : takeAck(swim, asked, response);
   if (news && asked.endsEarly && asked.awaited.size === 0 && asked.unacknowledged.size === 0) finishQuery(swim, key);
 }
@@ -99,13 +99,13 @@ export function receiveQuery(swim: SwimState, message: QueryMessage, body: Uint8
 
 /** Responds to a query once, and only before its deadline. A response that is too long is dropped and counted. */
 export function respond(swim: SwimState, queryKey: string, payload: Uint8Array): void {
-  const query = swim.queries.answerable.get(queryKey);
+  const query = swim.queries.openQueries.get(queryKey);
   if (query === undefined) return;
   if (responseBytes(swim.self.name, payload) > responseBytesMax) {
     refuse(swim, 'response-too-long');
     return;
   }
-  swim.queries.answerable.delete(queryKey);
+  swim.queries.openQueries.delete(queryKey);
   if (swim.now <= query.deadline) sendResponse(swim, query, 0, payload);
 }
 
@@ -127,7 +127,7 @@ function queryMessage(swim: SwimState, name: string, options: QueryOptions): Que
   };
 }
 
-function expectedAnswers(
+function expectedResponses(
   swim: SwimState,
   options: QueryOptions,
   { filters }: QueryMessage,
@@ -149,7 +149,7 @@ function expectedAnswers(
     unacknowledged: new Set(options.acknowledge === true ? awaited : []),
     endsEarly: known && awaited.size > 0,
     awaited,
-    answersMax: Math.max(64, 2 * memberCount), // members may join while it is open
+    responsesMax: Math.max(64, 2 * memberCount), // members may join while it is open
     responseBytes: 0,
   };
 }
@@ -157,15 +157,15 @@ function expectedAnswers(
 /** Records an acknowledgement. True if the query was waiting for it, so false for a relayed duplicate. */
 function takeAck(swim: SwimState, asked: Asked, { from }: ResponseMessage): boolean {
   if (asked.acknowledgements.has(from)) return false;
-  if (asked.acknowledgements.size >= asked.answersMax) return refuse(swim, 'responses-limit');
+  if (asked.acknowledgements.size >= asked.responsesMax) return refuse(swim, 'responses-limit');
   asked.acknowledgements.add(from);
   return asked.unacknowledged.delete(from);
 }
 
-function takeAnswer(swim: SwimState, asked: Asked, { from, payload }: ResponseMessage): boolean {
+function storeResponse(swim: SwimState, asked: Asked, { from, payload }: ResponseMessage): boolean {
   if (asked.responses.has(from)) return false;
   const bytes = asked.responseBytes + payload.length;
-  if (asked.responses.size >= asked.answersMax || bytes > asked.answersMax * responseBytesMax)
+  if (asked.responses.size >= asked.responsesMax || bytes > asked.responsesMax * responseBytesMax)
     return refuse(swim, 'responses-limit');
   asked.responses.set(from, payload.slice());
   asked.responseBytes = bytes;
@@ -208,26 +208,26 @@ function takeQuery(swim: SwimState, query: QueryMessage): void {
   const { time, id, source, relayCount, name, flags } = query;
   const payload = query.payload.slice();
   const timeoutMs = Math.min(Math.max(query.timeoutMs, 0), queryTimeoutMsMax);
-  const answerable: Answerable = { time, id, source, relayCount, deadline: swim.now + timeoutMs };
-  if ((flags & queryFlags.acknowledge) !== 0) sendResponse(swim, answerable, queryFlags.acknowledge, new Uint8Array());
+  const openQuery: OpenQuery = { time, id, source, relayCount, deadline: swim.now + timeoutMs };
+  if ((flags & queryFlags.acknowledge) !== 0) sendResponse(swim, openQuery, queryFlags.acknowledge, new Uint8Array());
   if (name.startsWith(internalPrefix)) {
     const what = name.slice(internalPrefix.length);
-    const answer = answerInternal(swim, what, payload);
-    if (answer !== undefined) sendResponse(swim, answerable, 0, answer);
+    const response = respondToInternal(swim, what, payload);
+    if (response !== undefined) sendResponse(swim, openQuery, 0, response);
     return;
   }
   const queryKey = queryKeyOf(query);
-  if (swim.queries.answerable.size >= answerableMax) makeRoom(swim);
-  swim.queries.answerable.set(queryKey, answerable);
+  if (swim.queries.openQueries.size >= openQueriesMax) makeRoom(swim);
+  swim.queries.openQueries.set(queryKey, openQuery);
   output(swim, { type: 'query', queryKey, name, payload, from: source.name });
 }
 
 function makeRoom(swim: SwimState): void {
   const { now } = swim;
-  for (const [key, { deadline }] of swim.queries.answerable) if (deadline < now) swim.queries.answerable.delete(key);
-  if (swim.queries.answerable.size < answerableMax) return;
-  for (const oldest of swim.queries.answerable.keys()) {
-    swim.queries.answerable.delete(oldest);
+  for (const [key, { deadline }] of swim.queries.openQueries) if (deadline < now) swim.queries.openQueries.delete(key);
+  if (swim.queries.openQueries.size < openQueriesMax) return;
+  for (const oldest of swim.queries.openQueries.keys()) {
+    swim.queries.openQueries.delete(oldest);
     refuse(swim, 'answers-limit');
     return;
   }
@@ -235,7 +235,7 @@ function makeRoom(swim: SwimState): void {
 
 function sendResponse(
   swim: SwimState,
-  { time, id, source, relayCount }: Answerable,
+  { time, id, source, relayCount }: OpenQuery,
   flags: number,
   payload: Uint8Array,
 ): void {

@@ -49,7 +49,7 @@ export class QueryState {
   readonly deadlines = new Deadlines<string>();
   /** The ids of the queries that this node has seen. */
   readonly recent = new RecentTimes<Set<number>>(this.clock);
-  readonly answerable = new Map<string, Answerable>();
+  readonly openQueries = new Map<string, OpenQuery>();
 
   constructor(random: Random) {
     this.relayRandom = random.fork('serf-relay');
@@ -72,11 +72,11 @@ export interface Asked {
   readonly unacknowledged: Set<string>;
   /** False when it cannot be known here who is meant. */
   readonly endsEarly: boolean;
-  readonly answersMax: number;
+  readonly responsesMax: number;
   responseBytes: number;
 }
 
 /** A query that this node has seen and may still respond to. */
-export interface Answerable extends Pick<QueryMessage, 'time' | 'id' | 'source' | 'relayCount'> {
+export interface OpenQuery extends Pick<QueryMessage, 'time' | 'id' | 'source' | 'relayCount'> {
   readonly deadline: Millis;
 }

@@ -1,5 +1,5 @@
 // gRPC over one TCP connection with as little work per call as possible, so that what is measured is the server and not this
-// process: headers are one constant block, answers are counted and not decoded. The same client drives grp's streams and
+// process: headers are one constant block, responses are counted and not decoded. The same client drives grp's streams and
 // etcd's unary calls. grpc-js needs 120 µs of CPU time per unary call, which on two cores would halve any server.
 import { connect, type Socket } from 'node:net';
 import { parseAddress } from '@grp/core';
@@ -84,18 +84,18 @@ export class Http2Client {
     return Buffer.concat(Object.entries(all).map(([name, value]) => literalHeader(name, value)));
   }
 
-  /** One request, one answer. */
+  /** One request, one response. */
   unary(headers: Buffer, message: Uint8Array, handlers: CallHandlers): void {
     this.#send(this.#open(headers, handlers), message, flags.endStream);
   }
 
-  /** The answer of one call. Undefined: it failed. */
+  /** The response of one call. Undefined: it failed. */
   ask(path: string, request: Uint8Array): Promise<Buffer | undefined> {
     return new Promise((resolve) => {
-      let answer: Buffer | undefined;
+      let response: Buffer | undefined;
       this.unary(this.headers(path), request, {
-        onMessage: (message) => (answer = Buffer.from(message)),
-        onEnd: () => resolve(answer),
+        onMessage: (message) => (response = Buffer.from(message)),
+        onEnd: () => resolve(response),
       });
     });
   }
@@ -112,11 +112,11 @@ export class Http2Client {
     return (message) => this.#send(stream, message, 0);
   }
 
-  /** Requests on one stream, each after the answer to the one before. */
-  inTurn(headers: Buffer, isOk: (answer: Buffer) => boolean, next: () => Uint8Array): LoadWrite {
+  /** Requests on one stream, each after the response to the one before. */
+  inTurn(headers: Buffer, isOk: (response: Buffer) => boolean, next: () => Uint8Array): LoadWrite {
     let waiting: ((isOk: boolean) => void) | undefined;
     const send = this.stream(headers, {
-      onMessage: (answer) => waiting?.(isOk(answer)),
+      onMessage: (response) => waiting?.(isOk(response)),
       onEnd: () => waiting?.(false),
     });
     return (done) => {
@@ -173,7 +173,7 @@ export class Http2Client {
 
   #take({ type, flags: given, stream, content }: Frame): void {
     const call = this.#calls.get(stream);
-    const isAnswer = (given & flags.ack) !== 0;
+    const isAck = (given & flags.ack) !== 0;
     if (type === frameTypes.data) {
       this.#received += content.length;
       if (this.#received > grantAtBytes) {
@@ -182,8 +182,8 @@ export class Http2Client {
       }
       if (call !== undefined) takeMessages(call, content);
     } else if (type === frameTypes.windowUpdate) this.#widen(call, stream, content.readUInt32BE(0));
-    else if (type === frameTypes.settings && !isAnswer) this.#configure(content);
-    else if (type === frameTypes.ping && !isAnswer) this.#write(frame(frameTypes.ping, flags.ack, 0, content));
+    else if (type === frameTypes.settings && !isAck) this.#configure(content);
+    else if (type === frameTypes.ping && !isAck) this.#write(frame(frameTypes.ping, flags.ack, 0, content));
     else if (type === frameTypes.goAway) this.#socket.end();
     const mayEnd = type === frameTypes.data || type === frameTypes.headers;
     if (call === undefined || !(type === frameTypes.reset || (mayEnd && (given & flags.endStream) !== 0))) return;

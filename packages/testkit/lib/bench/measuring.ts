@@ -13,10 +13,10 @@ import { figureOf, inTurns, medianTurn, tableText, turnOptions, type Figure, typ
 
 export { cpuSecondsOf, freePorts, load, machineOf, percentile, round };
 
-const answerTimeoutMs = 60_000;
+const responseTimeoutMs = 60_000;
 
 /** A process that runs a script of a benchmark with a plan. Both sides send messages that have a `type`. */
-export class BenchProcess<Answers extends object> {
+export class BenchProcess<Responses extends object> {
   readonly #child: ChildProcess;
 
   constructor(script: URL, plan: object) {
@@ -35,18 +35,18 @@ export class BenchProcess<Answers extends object> {
     if (this.#child.connected) this.#child.send({ type, ...fields });
   }
 
-  ask<Type extends keyof Answers & string>(type: Type, fields?: object): Promise<Answers[Type]> {
-    const answer = this.answer(type);
+  ask<Type extends keyof Responses & string>(type: Type, fields?: object): Promise<Responses[Type]> {
+    const response = this.response(type);
     this.tell(type, fields);
-    return answer;
+    return response;
   }
 
   /** The next message of this type. */
-  async answer<Type extends keyof Answers & string>(type: Type): Promise<Answers[Type]> {
+  async response<Type extends keyof Responses & string>(type: Type): Promise<Responses[Type]> {
     if (!this.#child.connected) throw new Error(`a process ended before it was asked for "${type}"`);
-    const signal = AbortSignal.timeout(answerTimeoutMs);
+    const signal = AbortSignal.timeout(responseTimeoutMs);
     for await (const [message] of on(this.#child, 'message', { signal, close: ['exit'] }))
-      if ((message as { readonly type: string }).type === type) return message as Answers[Type];
+      if ((message as { readonly type: string }).type === type) return message as Responses[Type];
     throw new Error(`a process did not answer "${type}"`);
   }
 
@@ -61,16 +61,16 @@ export class BenchProcess<Answers extends object> {
   }
 }
 
-/** The other side of a `BenchProcess`: says that it is ready, and answers each message with the function of its type. */
-export function answerWith(answers: Readonly<Record<string, (fields: never) => object | Promise<object>>>): void {
-  const answer = async ({ type, ...fields }: { readonly type: string }): Promise<void> => {
+/** The other side of a `BenchProcess`: says that it is ready, and responds to each message with the function of its type. */
+export function respondWith(responses: Readonly<Record<string, (fields: never) => object | Promise<object>>>): void {
+  const respond = async ({ type, ...fields }: { readonly type: string }): Promise<void> => {
     if (type === 'end') process.exit(0); // a profiler writes its file then
-    const of = answers[type];
+    const of = responses[type];
     if (of === undefined) throw new Error(`this process cannot answer "${type}"`);
     const result = await of(fields as never);
     process.send?.({ ...result, type });
   };
-  process.on('message', (message: { readonly type: string }) => void answer(message));
+  process.on('message', (message: { readonly type: string }) => void respond(message));
   process.on('disconnect', () => process.exit(0));
   process.send?.({ type: 'ready' });
 }
@@ -144,7 +144,7 @@ export async function runLoad(writes: readonly LoadWrite[]): Promise<void> {
   }
 }
 
-/** Each client writes again when it has an answer. The turn ends with the last answer, so it leaves no work behind. */
+/** Each client writes again when it has a response. The turn ends with the last response, so it leaves no work behind. */
 async function runTurn(writes: readonly LoadWrite[], forMs: number): Promise<LoadFigures> {
   let [count, failures, isOver] = [0, 0, false];
   const latencies: number[] = [];
@@ -153,9 +153,9 @@ async function runTurn(writes: readonly LoadWrite[], forMs: number): Promise<Loa
     let from = 0;
     const next = (): void => {
       if (isTimed) from = performance.now();
-      write(answered);
+      write(settle);
     };
-    const answered = (isOk: boolean): void => {
+    const settle = (isOk: boolean): void => {
       if (isOk) count++;
       else failures++;
       if (isTimed && isOk) latencies.push((performance.now() - from) * 1_000);
@@ -194,7 +194,7 @@ export async function openLoad({ script, plan, pids }: Load) {
     { length: count },
     () => new BenchProcess<{ ready: object; turn: LoadFigures }>(new URL(script, 'file:'), share),
   );
-  await Promise.all(processes.map((one) => one.answer('ready')));
+  await Promise.all(processes.map((one) => one.response('ready')));
   return {
     async turn(forMs: number): Promise<CellFigures> {
       const before = cpuSecondsOf(pids);

@@ -1,4 +1,4 @@
-// Asks NATS JetStream as fast as its share of the clients can; forked by `nats.ts`. As with the gRPC clients, an answer is
+// Asks NATS JetStream as fast as its share of the clients can; forked by `nats.ts`. As with the gRPC clients, a response is
 // checked but not decoded, so that the servers are what is measured.
 import { Kvm } from '@nats-io/kv';
 import type { Msg, NatsConnection } from '@nats-io/transport-node';
@@ -9,11 +9,11 @@ const { what, target, clients, connections, valueBytes } = JSON.parse(process.ar
 const value = new Uint8Array(valueBytes).fill(118);
 const noBytes = new Uint8Array();
 
-/** The same request again and again, with a subject of its own for the answers. */
-function repeated(on: NatsConnection, subject: string, bytes: Uint8Array, isOk: (answer: Msg) => boolean): LoadWrite {
+/** The same request again and again, with a subject of its own for the responses. */
+function repeated(on: NatsConnection, subject: string, bytes: Uint8Array, isOk: (response: Msg) => boolean): LoadWrite {
   const reply = `reply.${crypto.randomUUID().slice(0, 13)}`;
   let waiting = (_isOk: boolean): void => {};
-  on.subscribe(reply, { callback: (error, answer) => waiting(error === null && isOk(answer)) });
+  on.subscribe(reply, { callback: (error, response) => waiting(error === null && isOk(response)) });
   return (done) => {
     waiting = done;
     on.publish(subject, bytes, { reply });

@@ -20,7 +20,7 @@ export const natsStreams = { log: 'log', bucket: 'KV_bench', group: 'group' } as
 
 type StreamKind = keyof typeof natsStreams;
 
-/** Versions before 2.10 cannot wait for the disk before they answer. */
+/** Versions before 2.10 cannot wait for the disk before they respond. */
 export function hasNats(): boolean {
   const { stdout, status } = spawnSync('nats-server', ['--version'], { encoding: 'utf8' });
   if (status !== 0) return false;
@@ -30,7 +30,7 @@ export function hasNats(): boolean {
   return !isOld;
 }
 
-/** @param options.hasFsync false: as by default, it answers first, and syncs its files every two minutes */
+/** @param options.hasFsync false: as by default, it responds first, and syncs its files every two minutes */
 export async function startNats(size: number, parent: string, { hasFsync = true } = {}) {
   const addresses = (await freePorts(size * 2)).map((port) => `127.0.0.1:${port}`);
   const [endpoints, routes] = [addresses.slice(0, size), addresses.slice(size)];

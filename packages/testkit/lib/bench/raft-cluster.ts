@@ -11,7 +11,7 @@ export interface RaftMemberPlan {
   readonly hasKey: boolean;
 }
 
-interface Answers {
+interface Responses {
   readonly ready: object;
   readonly left: object;
   readonly status: { readonly leads: boolean };
@@ -28,7 +28,7 @@ export async function startRaft(size: number, folder: string, { hasKey = false }
   const endpoints = ports.slice(0, size).map((port) => `127.0.0.1:${port}`);
   const grpcEndpoints = ports.slice(size).map((port) => `127.0.0.1:${port}`);
   const addresses = Object.fromEntries(endpoints.map((address, index) => [`n${index + 1}`, address]));
-  const servers: (BenchProcess<Answers> | undefined)[] = [];
+  const servers: (BenchProcess<Responses> | undefined)[] = [];
   const restart = async (index: number): Promise<void> => {
     const plan = {
       id: `n${index + 1}`,
@@ -37,9 +37,9 @@ export async function startRaft(size: number, folder: string, { hasKey = false }
       grpcAddress: grpcEndpoints[index],
       hasKey,
     } as RaftMemberPlan;
-    const server = new BenchProcess<Answers>(new URL('./raft-member.ts', import.meta.url), plan);
+    const server = new BenchProcess<Responses>(new URL('./raft-member.ts', import.meta.url), plan);
     servers[index] = server;
-    await server.answer('ready');
+    await server.response('ready');
   };
   await Promise.all(endpoints.map((_, index) => restart(index)));
   const leader = (from = 0): Promise<number> =>
@@ -50,7 +50,7 @@ export async function startRaft(size: number, folder: string, { hasKey = false }
     }, 'a leader');
   // The greatest id takes over once all have been in good order for a while; leaders do not change after that.
   await leader(size - 1);
-  const take = (index: number): BenchProcess<Answers> | undefined => {
+  const take = (index: number): BenchProcess<Responses> | undefined => {
     const server = servers[index];
     servers[index] = undefined;
     return server;

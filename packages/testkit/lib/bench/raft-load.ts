@@ -36,7 +36,7 @@ function overHttp2(): LoadWrite[] {
     const headers = client.headers('/grp.bench.Bench/Propose');
     return client.inTurn(
       headers,
-      (answer) => answer[0] === 1,
+      (response) => response[0] === 1,
       () => command,
     );
   });

@@ -38,7 +38,7 @@ const server = new GrpcServer({
       (call) => ({
         onMessage: (command) =>
           void raft.propose(new Uint8Array(command)).then(
-            (answer) => call.send(answer),
+            (response) => call.send(response),
             () => call.send(failed),
           ),
       }),

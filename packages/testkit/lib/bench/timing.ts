@@ -86,12 +86,12 @@ export function watchEventLoop(): () => Durations {
 }
 
 /**
- * Sends requests at a fixed rate, whether or not the earlier ones have an answer, until the returned function is called. That
- * waits for all answers, and rejects if a request has failed. Each latency counts from when the request was due.
+ * Sends requests at a fixed rate, whether or not the earlier ones have a response, until the returned function is called. That
+ * waits for all responses, and rejects if a request has failed. Each latency counts from when the request was due.
  */
 export function sendAtRate(perSecond: number, send: (number: number) => Promise<unknown>): () => Promise<Durations> {
   const [all, from] = [durations(), performance.now()];
-  const { promise: answered, resolve } = Promise.withResolvers<void>();
+  const { promise: responded, resolve } = Promise.withResolvers<void>();
   const failures: unknown[] = [];
   let [sent, ended, isOver] = [0, 0, false];
   const dueAt = (number: number): number => from + (number * 1_000) / perSecond;
@@ -116,7 +116,7 @@ export function sendAtRate(perSecond: number, send: (number: number) => Promise<
     clearInterval(timer);
     sendDue();
     isOver = true;
-    if (ended < sent) await answered;
+    if (ended < sent) await responded;
     if (failures.length > 0) throw new Error(`${failures.length} of ${sent} requests failed`, { cause: failures[0] });
     return all.result();
   };

@@ -296,10 +296,10 @@ class Client implements TrackerClient {
     const { timeoutMs = this.#config.requestTimeoutMs, signal } = checkOptions(call, options, waitChecks);
     signal?.throwIfAborted();
     const command = make();
-    const answer = this.#ask((caller) => ({ type: 'request', caller, command, timeoutMs }), signal);
-    if (command.do !== 'join') return answer;
+    const response = this.#ask((caller) => ({ type: 'request', caller, command, timeoutMs }), signal);
+    if (command.do !== 'join') return response;
     // A join that ends after `close` always fails: even if the tracker has admitted this client, it has left again.
-    return answer.then(
+    return response.then(
       (joined) => (this.state === 'stopped' ? Promise.reject(trackerError('TRACKER_CLIENT_STOPPED')) : joined),
       (cause: Partial<GrpError>) => {
         const isEnded = this.state === 'stopped' && cause.code === 'TRACKER_NOT_MEMBER';

@@ -207,7 +207,7 @@ function take(state: ClientMachine, input: ClientInput | Wake): void {
     state.deadlines.delete('beat');
     request(state, { do: 'bye', reason: input.reason }, input.caller, undefined);
   } else if (input.type === 'bye') {
-    answer(state, input.caller, {});
+    respond(state, input.caller, {});
     stop(state);
   }
 }
@@ -220,7 +220,7 @@ function event({ effects }: ClientMachine, of: groups.TrackerEvent): void {
   effects.push({ type: 'event', event: of });
 }
 
-function answer({ effects }: ClientMachine, caller: Caller | undefined, given: Body | GrpError): void {
+function respond({ effects }: ClientMachine, caller: Caller | undefined, given: Body | GrpError): void {
   if (caller !== undefined) effects.push({ type: 'answer', caller, answer: given });
 }
 
@@ -267,11 +267,11 @@ const sessionless: ReadonlySet<CommandName> = new Set(['groups', 'members', 'joi
 function request(state: ClientMachine, command: Command, caller?: Caller, timeoutMs?: Millis): void {
   const isRegistration = command.do === 'hello' || command.do === 'resume';
   if (state.requests.size >= state.config.requestsMax && command.do !== 'bye' && !isRegistration)
-    return answer(state, caller, trackerError('TRACKER_CLIENT_BUSY'));
+    return respond(state, caller, trackerError('TRACKER_CLIENT_BUSY'));
   const id = ++state.lastId;
   const line = JSON.stringify({ v: protocolVersion, id, ...command });
   if (utf8(line).length > lineBytesMax)
-    return answer(state, caller, trackerError('TRACKER_LINE_TOO_LONG', { max: lineBytesMax }));
+    return respond(state, caller, trackerError('TRACKER_LINE_TOO_LONG', { max: lineBytesMax }));
   const pending = { id, caller, command, line, timeoutMs, createdAt: state.now, isSent: false, wasSent: false };
   state.requests.set(id, pending);
   if (timeoutMs !== undefined) state.deadlines.set(id, state.now + timeoutMs);
@@ -297,7 +297,7 @@ function remove(state: ClientMachine, pending: PendingRequest): PendingRequest {
 function lose(state: ClientMachine, pending: PendingRequest): void {
   const { command, caller } = remove(state, pending);
   // After `bye`, the client has left in any case.
-  answer(state, caller, command.do === 'bye' ? {} : trackerError('TRACKER_LOST', { address: state.options.tracker }));
+  respond(state, caller, command.do === 'bye' ? {} : trackerError('TRACKER_LOST', { address: state.options.tracker }));
 }
 
 function expire(state: ClientMachine, id: number): void {
@@ -305,7 +305,7 @@ function expire(state: ClientMachine, id: number): void {
   if (pending === undefined) return;
   const { command, caller, isSent, timeoutMs = 0 } = remove(state, pending);
   const context = { address: state.options.tracker, command: command.do, timeoutMs };
-  answer(state, caller, trackerError(isSent ? 'TRACKER_TIMEOUT' : 'TRACKER_LOST', context));
+  respond(state, caller, trackerError(isSent ? 'TRACKER_TIMEOUT' : 'TRACKER_LOST', context));
   onAbandoned(state, pending);
 }
 
@@ -349,14 +349,14 @@ function useLine(state: ClientMachine, decoded: DecodedReply): void {
   const pending = state.requests.get(decoded.re ?? 0);
   if (pending !== undefined) remove(state, pending);
   if (decoded.type === 'error') onError(state, pending, fromWire(decoded.error));
-  else if (pending !== undefined) onAnswer(state, pending, decoded.body);
+  else if (pending !== undefined) onResponse(state, pending, decoded.body);
 }
 
-function onAnswer(state: ClientMachine, { command, caller }: PendingRequest, body: Body): void {
+function onResponse(state: ClientMachine, { command, caller }: PendingRequest, body: Body): void {
   const isRegistration = command.do === 'hello' || command.do === 'resume';
   const result = readResult(command.do, body);
   if (result === undefined) {
-    answer(state, caller, trackerError('TRACKER_ANSWER_INVALID', { command: command.do }));
+    respond(state, caller, trackerError('TRACKER_ANSWER_INVALID', { command: command.do }));
     if (isRegistration) hangUp(state, 'a welcome that makes no sense');
     return;
   }
@@ -375,7 +375,7 @@ function onAnswer(state: ClientMachine, { command, caller }: PendingRequest, bod
     group.isJoined = true;
     if (known === undefined) ask(state, { do: 'view', group: command.group });
   }
-  answer(state, caller, result);
+  respond(state, caller, result);
 }
 
 function onError(state: ClientMachine, pending: PendingRequest | undefined, error: GrpError): void {
@@ -388,7 +388,7 @@ function onError(state: ClientMachine, pending: PendingRequest | undefined, erro
   }
   if (command.do === 'hello' || command.do === 'resume') return refused(state, error);
   onGivenUp(state, pending);
-  answer(state, caller, error);
+  respond(state, caller, error);
   if (caller !== undefined || command.do !== 'join') return;
   // A group that could not be joined again under a new session.
   state.groups.delete(foldName(command.group));
@@ -496,7 +496,7 @@ function onWelcome(state: ClientMachine, welcome: Welcome, isResumed: boolean): 
   state.attempts = 0;
   state.deadlines.delete('greet');
   state.deadlines.set('beat', state.now + state.beatMs);
-  if (isFirst) answer(state, state.starter, session);
+  if (isFirst) respond(state, state.starter, session);
   else event(state, { type: 'back', session, isResumed });
   if (!isResumed) joinAgain(state);
   else
@@ -528,7 +528,7 @@ function refused(state: ClientMachine, error: GrpError): void {
   }
   if (isConnected(state)) state.effects.push({ type: 'hang-up' });
   stop(state);
-  answer(state, state.starter, error);
+  respond(state, state.starter, error);
 }
 
 function stop(state: ClientMachine): void {

@@ -85,9 +85,14 @@ function take(tracker: TrackerState, input: Input | Wake): void {
   if (input.type === 'durable') return tracker.onDurable(input.record);
   if (input.type === 'local') {
     const { caller, command } = input;
-    const answer = (given: Extract<Effect, { type: 'answer' }>['answer']): void =>
+    const respond = (given: Extract<Effect, { type: 'answer' }>['answer']): void =>
       void tracker.effects.push({ type: 'answer', caller, answer: given });
-    return handle(tracker, { connection: undefined, session: undefined, isAdmin: true, answer }, command, answer);
+    return handle(
+      tracker,
+      { connection: undefined, session: undefined, isAdmin: true, answer: respond },
+      command,
+      respond,
+    );
   }
   if (input.type === 'stop') {
     for (const connection of tracker.connections.values()) {
@@ -190,7 +195,7 @@ const commandRules: { readonly [Name in CommandName]: CommandRule<Name> } = {
 };
 
 /** Responses that are kept for repeated commands. */
-const answersMax = 16;
+const responsesMax = 16;
 
 function onCommand(tracker: TrackerState, connection: Connection, id: number, command: Command): void {
   const { session } = connection;
@@ -205,18 +210,18 @@ function onCommand(tracker: TrackerState, connection: Connection, id: number, co
     if (given !== undefined || once.pending.has(id)) return;
     once.pending.add(id);
   }
-  const answer: Actor['answer'] = (body) => {
+  const respond: Actor['answer'] = (body) => {
     const line = lineOf(id, body);
     once?.pending.delete(id);
     once?.answers.set(id, line);
     const [oldest = id] = once?.answers.keys() ?? [];
-    if (once !== undefined && once.answers.size > answersMax) once.answers.delete(oldest);
+    if (once !== undefined && once.answers.size > responsesMax) once.answers.delete(oldest);
     const target = session?.connection ?? tracker.connections.get(connection.number);
     if (target !== undefined) tracker.send(target, line);
   };
-  handle(tracker, { connection, session, isAdmin: session?.isAdmin === true, answer }, command, (refusal) => {
+  handle(tracker, { connection, session, isAdmin: session?.isAdmin === true, answer: respond }, command, (refusal) => {
     tracker.countRefusal(refusal);
-    answer({ error: toWire(refusal) });
+    respond({ error: toWire(refusal) });
   });
 }
 

@@ -38,15 +38,15 @@ export class Raw {
   }
 
   /** What was answered to a command; undefined: nothing yet. */
-  answer(id: number): Line | undefined {
+  response(id: number): Line | undefined {
     return this.lines.find((line) => line['re'] === id);
   }
 
   errorCode(id: number): unknown {
-    return (this.answer(id)?.['error'] as Line | undefined)?.['code'];
+    return (this.response(id)?.['error'] as Line | undefined)?.['code'];
   }
 
-  /** Codes of errors that answer nothing in particular: farewells. */
+  /** Codes of errors that respond to nothing in particular: farewells. */
   get farewells(): readonly unknown[] {
     return this.lines
       .filter((line) => line['re'] === undefined && 'error' in line)

@@ -18,7 +18,7 @@ export class Pair implements Streams {
   /** Everything that the dialer has sent. */
   readonly sent: Uint8Array[] = [];
   /** Everything that the acceptor has sent. */
-  readonly answered: Uint8Array[] = [];
+  readonly received: Uint8Array[] = [];
   /** How many connections were opened. */
   dials = 0;
   alter: (bytes: Uint8Array) => Uint8Array = (bytes) => bytes;
@@ -36,7 +36,7 @@ export class Pair implements Streams {
       return this.alter(bytes);
     };
     other.passes = (bytes) => {
-      this.answered.push(Uint8Array.from(bytes));
+      this.received.push(Uint8Array.from(bytes));
       return bytes;
     };
     near.handlers = handlers;

@@ -75,16 +75,16 @@ function open(secret: Uint8Array, record: Buffer, number: number): Buffer {
 
 interface Recording {
   readonly sent: Buffer;
-  readonly answered: Buffer;
+  readonly received: Buffer;
 }
 
 /**
  * Calculates the dialer's Finished record and the acceptor's keys from the recorded bytes of both sides.
  * @throws Error if the secrets do not decrypt the acceptor's handshake
  */
-export function finish({ sent, answered }: Recording, clusterKey: Uint8Array, exchanged: Uint8Array) {
+export function finish({ sent, received }: Recording, clusterKey: Uint8Array, exchanged: Uint8Array) {
   const [clientHello = none] = tlsRecords(sent.subarray(5));
-  const [serverHello = none, ...encrypted] = tlsRecords(answered);
+  const [serverHello = none, ...encrypted] = tlsRecords(received);
   const hellos = [clientHello.subarray(5), serverHello.subarray(5)];
   const handshakeSecret = hmac(expand(earlySecret(clusterKey), 'derived', hash()), exchanged);
   const acceptorSecret = expand(handshakeSecret, 's hs traffic', hash(...hellos));

@@ -31,15 +31,15 @@ export async function openTrialRegistry(): Promise<TrialRegistry> {
     for (const manifest of Object.values(versions)) published.push({ ...manifest, tarball });
   };
   const server = createServer((request, response) => {
-    const answer = (status: number): unknown =>
+    const respond = (status: number): unknown =>
       response.writeHead(status, { 'content-type': 'application/json' }).end('{}');
-    if (request.method !== 'PUT') answer(404);
+    if (request.method !== 'PUT') respond(404);
     else
       void text(request)
         .then(receive)
         .then(
-          () => answer(201),
-          () => answer(400),
+          () => respond(201),
+          () => respond(400),
         );
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');

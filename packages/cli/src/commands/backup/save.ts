@@ -44,9 +44,9 @@ export async function saveGroup(grp: GrpCommand, { client, group, file, timeoutM
     { label: group ?? file, open: () => openBackupTarget(file), leftover },
     async ({ signal, progress, write }) => {
       const query = { timeoutMs: Math.max(1, Math.floor(timeoutMs * serverShare)), group };
-      const answer = await client.download(withQuery('/v1/raft/backup', query), { signal });
+      const response = await client.download(withQuery('/v1/raft/backup', query), { signal });
       let found: ReturnType<typeof raftFactsOf> | undefined;
-      const checked = checkedBackup(bodyOf(client, answer), file, (part) => {
+      const checked = checkedBackup(bodyOf(client, response), file, (part) => {
         found ??= raftFactsOf(file, part);
         progress.total = found.bytes;
       });

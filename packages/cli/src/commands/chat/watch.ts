@@ -124,10 +124,10 @@ function talkTyped(talk: Omit<Talk, 'onRefused'>, output: NodeJS.WriteStream, on
     },
     onEnd,
   });
-  const nameUnanswered = (): void => {
+  const reportSilentServers = (): void => {
     if (sending !== '') editor.print(`Possibly not sent: ${shownLine(sending)}`);
   };
-  talk.signal.addEventListener('abort', nameUnanswered, { once: true });
+  talk.signal.addEventListener('abort', reportSilentServers, { once: true });
   return editor;
 }
 

@@ -22,7 +22,7 @@ interface RelayOptions {
 }
 
 /** A node asks the others for 0.8 s; one that takes longer counts as unreachable. */
-const answerMs = 3_000;
+const responseTimeoutMs = 3_000;
 const bodyBytesMax = 1_048_576;
 
 /**
@@ -42,17 +42,17 @@ export async function openRelay({ urls, tls, page, onMoved }: RelayOptions): Pro
     const first = current;
     for (let count = 0; count < urls.length; count++) {
       const index = (first + count) % urls.length;
-      const answer = await ask(urls[index] as string, asked, body, tls);
-      if (answer === undefined) continue;
+      const response = await ask(urls[index] as string, asked, body, tls);
+      if (response === undefined) continue;
       if (current !== index) {
         onMoved(urls[current] as string, urls[index] as string);
         current = index;
       }
-      reply.writeHead(answer.statusCode ?? 502, answer.headers);
-      answer.pipe(reply);
+      reply.writeHead(response.statusCode ?? 502, response.headers);
+      response.pipe(reply);
       // An event stream ends with its node; the page then opens the next one.
-      answer.on('error', () => reply.destroy());
-      reply.on('close', () => answer.destroy());
+      response.on('error', () => reply.destroy());
+      reply.on('close', () => response.destroy());
       return;
     }
     refuse(reply, 502, `None of the nodes responds: ${urls.join(', ')}.`);
@@ -77,12 +77,12 @@ function ask(
     const sent = httpModule(target.href).request(
       target,
       { method: asked.method, headers, agent: false, ...tls },
-      (answer) => {
+      (response) => {
         clearTimeout(timer);
-        resolve(answer);
+        resolve(response);
       },
     );
-    const timer = setTimeout(() => sent.destroy(), answerMs);
+    const timer = setTimeout(() => sent.destroy(), responseTimeoutMs);
     sent.on('error', () => {
       clearTimeout(timer);
       resolve(undefined);

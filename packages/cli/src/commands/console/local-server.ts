@@ -39,10 +39,10 @@ const headers = {
 /** Responds to requests for the files of a built page. */
 export function pageOf(folder: string): RequestListener {
   const files = new PageFiles(folder);
-  return (request, response) => void answer(files, request, response);
+  return (request, response) => void respond(files, request, response);
 }
 
-async function answer(
+async function respond(
   files: PageFiles,
   { method, url = '/', headers: given }: IncomingMessage,
   response: ServerResponse,

@@ -183,18 +183,18 @@ async function copy(
 async function* inventoryOf(clients: readonly NodeClient[], signal: AbortSignal): AsyncGenerator<object> {
   let problem: unknown;
   for (const client of clients) {
-    let answer;
+    let response;
     try {
-      answer = await client.download('/v1/dfs/inventory', { headers: objectHeaders, signal });
+      response = await client.download('/v1/dfs/inventory', { headers: objectHeaders, signal });
     } catch (cause) {
       problem = cause;
       if (cause instanceof GrpError && cause.kind === 'unreachable') continue;
       throw cause;
     }
     // The rest of the list waits while the files are copied, so it has no time limit.
-    answer.socket.setTimeout(0);
+    response.socket.setTimeout(0);
     try {
-      for await (const line of linesOf(answer)) yield JSON.parse(line) as object;
+      for await (const line of linesOf(response)) yield JSON.parse(line) as object;
     } catch (cause) {
       throw unreachable(client.url, cause as Error, true);
     }

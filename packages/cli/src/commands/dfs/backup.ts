@@ -68,15 +68,15 @@ export async function backUpStore(options: StoreBackupOptions) {
   let problem: unknown;
   let isOlder = false;
   for (const client of clients) {
-    const answer = await client.download('/v1/dfs/backup', { signal }).catch((cause: unknown) => {
+    const response = await client.download('/v1/dfs/backup', { signal }).catch((cause: unknown) => {
       const { code } = cause as Partial<GrpError>;
       if (code === 'NODE_ROUTE_UNKNOWN' || code === 'DFS_REQUEST_INVALID') isOlder = true;
       else if (isNodeLost(cause)) problem = cause;
       else throw cause;
     });
-    if (answer === undefined) continue;
+    if (response === undefined) continue;
     return {
-      ...(await copyInstant(received(client, answer), options)),
+      ...(await copyInstant(received(client, response), options)),
       replaced: 0,
       isInstant: true,
       notes: [] as string[],
@@ -103,13 +103,13 @@ const writtenBytes = 1_048_576;
  * The body of a response in long pieces, which all use the same memory. The time in which the caller writes them does not count
  * as silence of the node.
  */
-async function* received({ url }: NodeClient, answer: IncomingMessage): AsyncGenerator<Uint8Array> {
-  const { socket } = answer;
+async function* received({ url }: NodeClient, response: IncomingMessage): AsyncGenerator<Uint8Array> {
+  const { socket } = response;
   const { timeout = 0 } = socket;
   const memory = Buffer.allocUnsafe(writtenBytes);
   let bytes = 0;
   try {
-    for await (const piece of answer as AsyncIterable<Buffer>) {
+    for await (const piece of response as AsyncIterable<Buffer>) {
       for (let from = 0; from < piece.length;) {
         const count = piece.copy(memory, bytes, from);
         from += count;

@@ -28,19 +28,19 @@ export abstract class DfsCommand extends GrpCommand {
   }
 
   /** Sends a read request to the nodes until one responds. Names are replaced as in `storedName`. */
-  override async request<Args extends Fields, Flags extends Fields, Answer extends object>(
-    route: Route<never, Args, Flags, Answer>,
+  override async request<Args extends Fields, Flags extends Fields, Result extends object>(
+    route: Route<never, Args, Flags, Result>,
     input: Given<Args, Flags>,
     flags: GlobalFlags,
-  ): Promise<Answer> {
+  ): Promise<Result> {
     const { name, prefix = '', local }: { name?: string; prefix?: string; local?: boolean } = input;
     this.sayIfLocal(local);
     const stored = name === undefined ? input : { ...input, name: await this.storedName(flags, name, local) };
     const ask = (given: Given<Args, Flags>) => this.ask(flags, (client) => client.ask(route, given));
-    let answer = await allPages(route, stored, ask);
+    let response = await allPages(route, stored, ask);
     for (const form of lookAlikes(prefix))
-      if (hasNoFiles(answer)) answer = await allPages(route, { ...stored, prefix: form }, ask);
-    return answer;
+      if (hasNoFiles(response)) response = await allPages(route, { ...stored, prefix: form }, ask);
+    return response;
   }
 
   /** Tells people that a response comes from a single node. With --json, it has `local`. */
@@ -117,6 +117,6 @@ export abstract class DfsCommand extends GrpCommand {
   }
 }
 
-function hasNoFiles(answer: { readonly files?: readonly unknown[] }): boolean {
-  return answer.files?.length === 0;
+function hasNoFiles(response: { readonly files?: readonly unknown[] }): boolean {
+  return response.files?.length === 0;
 }

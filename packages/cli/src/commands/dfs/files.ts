@@ -250,7 +250,7 @@ export async function fetchFile(options: FetchOptions): Promise<Found> {
   for (const [index, client] of clients.entries()) {
     try {
       const query = { version: begun?.version ?? options.version, local: options.local || undefined };
-      const answer = await client.download(filePath(options.name, query), {
+      const response = await client.download(filePath(options.name, query), {
         // The node need not compute the SHA-256, because it is compared here.
         headers: {
           'grp-verify': 'frames',
@@ -261,11 +261,11 @@ export async function fetchFile(options: FetchOptions): Promise<Found> {
         ...(options.signal && { signal: options.signal }),
       });
       if (begun === undefined) {
-        begun = begunOf(answer, options.range === undefined);
-        const facts = answer.headers['grp-facts'];
+        begun = begunOf(response, options.range === undefined);
+        const facts = response.headers['grp-facts'];
         await onFound(begun, typeof facts === 'string' ? (JSON.parse(decodeURIComponent(facts)) as object) : undefined);
       }
-      for await (const bytes of answer as AsyncIterable<Buffer>) {
+      for await (const bytes of response as AsyncIterable<Buffer>) {
         received += bytes.length;
         if (begun.isWhole) hash.update(bytes);
         await options.write(bytes).catch((cause: unknown) => {
@@ -321,7 +321,7 @@ function checked({ version, sha256, bytes, isWhole }: Begun, found: string): Fou
 
 // Files in memory, for the demo and for tests.
 
-const answerTimeoutMs = 10_000;
+const responseTimeoutMs = 10_000;
 
 /** Stores bytes as a file. @throws GrpError as `sendFile` */
 export async function putBytes(
@@ -349,11 +349,11 @@ export async function getBytes(
 
 /** A file and its replicas, from the first node that responds. */
 export async function statOf(clients: readonly NodeClient[], name: string): Promise<StatDocument> {
-  return anyAnswer(clients, (client) => client.ask(dfsApi.stat, { name }));
+  return anyResponse(clients, (client) => client.ask(dfsApi.stat, { name }));
 }
 
 export async function repairOf(clients: readonly NodeClient[]): Promise<RepairDocument> {
-  return anyAnswer(clients, (client) => client.ask(dfsApi.repair, {}));
+  return anyResponse(clients, (client) => client.ask(dfsApi.repair, {}));
 }
 
 /**
@@ -374,10 +374,10 @@ export async function untilRepaired(
   throw cliError('CLUSTER_WAIT_TIMEOUT', { context: { goal: 'repaired', timeoutMs: options.timeoutMs, reason } });
 }
 
-function anyAnswer<Document extends object>(
+function anyResponse<Document extends object>(
   clients: readonly NodeClient[],
   send: (client: NodeClient) => Promise<Document>,
 ): Promise<Document> {
   const group = new GroupClient(clients as readonly [NodeClient, ...NodeClient[]]);
-  return group.ask(send, { isRepeatable: true, timeoutMs: answerTimeoutMs });
+  return group.ask(send, { isRepeatable: true, timeoutMs: responseTimeoutMs });
 }

@@ -207,8 +207,8 @@ If the store keeps fewer than N versions, the command saves all of them. It keep
         `${sanitizeText(path, { lengthMax: 4_096 })}: ${ordinal(order)} version (number ${version}), ${bytesText(bytes)}`,
     );
     if (saved.length < count) lines.push(`The store keeps only ${plural(saved.length, 'version')} of this file.`);
-    const answer = document('grp.dfs.get-versions/1', { name, folder, versions: saved, ...(local && { local }) });
-    return this.show(answer, () => lines.join('\n'));
+    const response = document('grp.dfs.get-versions/1', { name, folder, versions: saved, ...(local && { local }) });
+    return this.show(response, () => lines.join('\n'));
   },
 });
 

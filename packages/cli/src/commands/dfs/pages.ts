@@ -8,11 +8,11 @@ const pagings = new Map<object, readonly [list: string, place: string]>([
 ]);
 
 /** Sends a request. If it asks for a list without a `limit`, the response has the items of all pages. */
-export async function allPages<Input extends object, Answer extends object>(
+export async function allPages<Input extends object, Result extends object>(
   route: object,
   input: Input,
-  ask: (input: Input) => Promise<Answer>,
-): Promise<Answer> {
+  ask: (input: Input) => Promise<Result>,
+): Promise<Result> {
   let page = await ask(input);
   const paging = pagings.get(route);
   if (paging === undefined || Reflect.get(input, 'limit') !== undefined) return page;

@@ -148,7 +148,7 @@ Exit code 1: replicas are still missing, and the store makes no progress or has 
     const isShort = running < replicas && found > 0;
     const underReplicated = isShort ? found : end?.underReplicated;
     if (underReplicated) process.exitCode = 1;
-    const answer = document('grp.dfs.setrep/1', {
+    const response = document('grp.dfs.setrep/1', {
       replicas,
       prefix,
       ...counts,
@@ -158,7 +158,7 @@ Exit code 1: replicas are still missing, and the store makes no progress or has 
     const why = isShort
       ? `The store has only ${plural(running, 'running file server')}, and makes them when more run.`
       : `See why: ${status}`;
-    return this.show(answer, () =>
+    return this.show(response, () =>
       [
         changed === 0
           ? `No version needs a change.`

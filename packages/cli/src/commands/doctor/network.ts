@@ -68,7 +68,7 @@ export async function checkMtu(
   );
 }
 
-const answerWithinMs = 2_000;
+const responseTimeoutMs = 2_000;
 /** Several, because a single one may be lost on a busy machine. */
 const datagrams = 3;
 const bufferBytesWanted = 1_048_576;
@@ -78,13 +78,13 @@ export async function checkDatagrams(host: string, check: string): Promise<Findi
   const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
   try {
     const port = await bound(socket, host);
-    const arrived = hears(socket, answerWithinMs);
+    const arrived = hears(socket, responseTimeoutMs);
     const target = isWildcard(host) ? (isIPv6(host) ? '::1' : '127.0.0.1') : host;
     for (let count = 0; count < datagrams; count++) await sent(socket, Buffer.from('grp'), port, target);
     if (await arrived) return ok(check, `Datagrams reach ${host}.`);
     return problem(
       check,
-      `${datagrams} datagrams sent to ${target} on this machine did not arrive within ${answerWithinMs / 1_000} s.`,
+      `${datagrams} datagrams sent to ${target} on this machine did not arrive within ${responseTimeoutMs / 1_000} s.`,
       'If there is a firewall on this machine, allow UDP in it (iptables -L, nft list ruleset).',
     );
   } catch (cause) {

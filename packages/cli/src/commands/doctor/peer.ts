@@ -92,12 +92,12 @@ async function listedPorts(base: HostPort, { timeoutMs, ...wrapping }: Probing):
     // A list without members changes nothing.
     socket.write(encodeStream({ type: 'push-pull', join: true, nodes: [], userState: new Uint8Array(0) }, wrapping));
     for await (const bytes of socket) {
-      const answer = reader.push(bytes as Buffer);
-      if (answer === undefined) continue;
-      if (isMalformed(answer) || answer.type !== 'push-pull') return undefined;
+      const response = reader.push(bytes as Buffer);
+      if (response === undefined) continue;
+      if (isMalformed(response) || response.type !== 'push-pull') return undefined;
       // A node of grp is the first in its own list.
       const self =
-        answer.nodes.find(({ address }) => address === formatAddress(base.host, base.port)) ?? answer.nodes[0];
+        response.nodes.find(({ address }) => address === formatAddress(base.host, base.port)) ?? response.nodes[0];
       const advertised = tryParseAddress(self?.address ?? '');
       if (self === undefined || advertised === undefined) return undefined;
       const tag = (decodeTags(self.meta) as Readonly<Record<string, string>>)['ports'];
@@ -139,11 +139,11 @@ const shortBytes = 100;
 const datagrams = 3;
 
 async function tryUdp(port: Port, probing: Probing): Promise<Outcome['udp']> {
-  const [short, long] = await Promise.all([shortBytes, pathBytes].map((bytes) => isAnswered(port, bytes, probing)));
+  const [short, long] = await Promise.all([shortBytes, pathBytes].map((bytes) => responds(port, bytes, probing)));
   return long === true ? 'all' : short === true ? 'short' : 'none';
 }
 
-async function isAnswered(
+async function responds(
   { role, host, port }: Port,
   bytes: number,
   { timeoutMs, ...wrapping }: Probing,
@@ -221,12 +221,12 @@ const skewMsMax = 2_000;
 /** Compares a peer's clock with the local one, by the `Date` header of the peer's HTTP API, if it can be reached. */
 export async function checkSkew(host: string, swimPort: number, timeoutMs: number): Promise<Finding> {
   const where = formatAddress(host, swimPort + httpOffset);
-  const answer = (await dateOf(`http://${where}`, timeoutMs)) ?? (await dateOf(`https://${where}`, timeoutMs));
-  if (answer === undefined)
+  const response = (await dateOf(`http://${where}`, timeoutMs)) ?? (await dateOf(`https://${where}`, timeoutMs));
+  if (response === undefined)
     return ok('clock-skew', `The HTTP API at ${where} is not reachable, so its clock is not compared.`);
   // The header was created during the request, and was rounded down to a second.
-  const early = answer.sentAt - (answer.theirMs + 1_000);
-  const late = answer.theirMs - answer.heardAt;
+  const early = response.sentAt - (response.theirMs + 1_000);
+  const late = response.theirMs - response.heardAt;
   const skewMs = Math.max(0, early, late);
   if (skewMs <= skewMsMax) return ok('clock-skew', `The clock of ${where} agrees with ours within two seconds.`);
   return warning(

@@ -99,14 +99,14 @@ async function callUrl(hook: string, news: JobNews): Promise<string | undefined>
       const authorization = url.origin === first.origin ? basicAuthorization(first) : undefined;
       const headers = { ...postHeaders, ...(authorization !== undefined && { authorization }) };
       const target = url.origin + url.pathname + url.search;
-      const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+      const response = await new Promise<IncomingMessage>((resolve, reject) => {
         httpModule(target).request(target, { method: 'POST', headers, signal }, resolve).on('error', reject).end(body);
       });
-      answer.destroy();
+      response.destroy();
       const {
         statusCode: status = 0,
         headers: { location },
-      } = answer;
+      } = response;
       if (status >= 200 && status < 300) return undefined;
       const isMoved = [301, 302, 307, 308].includes(status) && location !== undefined && redirects < redirectsMax;
       // 303 means that the request was carried out, and its result is elsewhere.

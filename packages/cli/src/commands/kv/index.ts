@@ -4,7 +4,7 @@ import { hostname } from 'node:os';
 import { GrpError, isRecord, sanitizeText, type Millis } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import type { KvTransaction, Kv, KvEntry, KvLock } from '@grp/kv';
-import { cliError, errorFromAnswer, valueError } from '../../frame/errors.ts';
+import { cliError, errorFromResponse, valueError } from '../../frame/errors.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { reworded } from '../../client/failure.ts';
 import { NodeClient } from '../../client/http-client.ts';
@@ -100,7 +100,7 @@ interface KvFlagValues extends GlobalFlags {
 
 const timeoutMsDefault = 10_000;
 /** A running server responds to a status request within a few milliseconds. */
-const answerMs = 2_000;
+const responseTimeoutMs = 2_000;
 
 /** The base of the kv commands. It finds the servers. */
 export abstract class KvCommand extends GrpCommand {
@@ -115,7 +115,7 @@ export abstract class KvCommand extends GrpCommand {
     const login = tokenFile !== undefined && (await isPlainFile(tokenFile)) ? { tokenFile } : { token };
     const servers = urls.map((url) => new URL(url).host);
     const timeoutMs = flags.timeout ?? timeoutMsDefault;
-    const http = httpTransport({ ...login, tls: isSecure && tls, errorOf: errorFromAnswer });
+    const http = httpTransport({ ...login, tls: isSecure && tls, errorOf: errorFromResponse });
     const transport = watchTransport(http, servers, (what) => this.say(waitingText(what, timeoutMs)));
     const kv = connectKv({ servers, transport, timeoutMs });
     try {
@@ -133,9 +133,9 @@ export abstract class KvCommand extends GrpCommand {
   /** Asks the servers one after another until one responds. */
   async askNode<Document extends object>(flags: KvFlagValues, path: string): Promise<Document> {
     const [first, ...others] = await this.#clients(flags);
-    let answer = first.get<Document>(path);
-    for (const client of others) answer = answer.catch(() => client.get(path));
-    return answer;
+    let response = first.get<Document>(path);
+    for (const client of others) response = response.catch(() => client.get(path));
+    return response;
   }
 
   /** For the nodes that flags name, or all living nodes of the local cluster with the role, or the default port. */
@@ -147,7 +147,7 @@ export abstract class KvCommand extends GrpCommand {
   /** Whether the server at this address responds now; undefined: its address is not known. */
   async answers(flags: KvFlagValues, http: string | null): Promise<boolean | undefined> {
     if (http === null) return undefined;
-    const client = await this.client({ ...flags, node: http, timeout: answerMs });
+    const client = await this.client({ ...flags, node: http, timeout: responseTimeoutMs });
     return client.get('/v1/node/status').then(
       () => true,
       () => false,
@@ -163,7 +163,7 @@ async function failureOf(
 ): Promise<GrpError | undefined> {
   const { timeout: timeoutMs = timeoutMsDefault } = flags;
   const ask = async (url: string): Promise<StatusDocument> =>
-    (await NodeClient.open(url, answerMs, flags)).get('/v1/kv/status');
+    (await NodeClient.open(url, responseTimeoutMs, flags)).get('/v1/kv/status');
   const asked = await Promise.allSettled(urls.map(ask));
   const failures = asked.flatMap((one) => (one.status === 'rejected' ? [one.reason as GrpError] : []));
   const [problem] = asked.flatMap((one) => (one.status === 'fulfilled' && one.value.notReady) || []);
@@ -603,13 +603,13 @@ export const kvCommands = {
     async run({ flags }) {
       const { servers, revision, keys, notReady } = await this.askNode<StatusDocument>(flags, '/v1/kv/status');
       // The leader notices a stopped follower only when it is needed, so each server is asked.
-      const answers = await Promise.all(servers.map(({ http }) => this.answers(flags, http)));
+      const responses = await Promise.all(servers.map(({ http }) => this.answers(flags, http)));
       const lines = servers.map(({ id, voter, leader, http, alive }, index) => {
         const role = leader ? 'leader' : voter ? 'follower' : 'learner';
-        const state = (answers[index] ?? alive) === false ? 'no response' : role;
+        const state = (responses[index] ?? alive) === false ? 'no response' : role;
         return [id, state, http ?? '(HTTP on that host only)'].join('  ');
       });
-      const shown = servers.map((server, index) => ({ ...server, answers: answers[index] ?? null }));
+      const shown = servers.map((server, index) => ({ ...server, answers: responses[index] ?? null }));
       return this.show(document('grp.kv.members/1', { revision, keys, servers: shown }), () =>
         lines.length === 0
           ? `No server is known yet, because ${notReady ?? 'the node is starting'}.`

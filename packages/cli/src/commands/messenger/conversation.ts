@@ -229,9 +229,13 @@ export class Conversation {
         const members = [];
         let after: NodeId | undefined;
         for (let page = 0; page === 0 || (after !== undefined && page < membersPagesMax); page++) {
-          const answer = await this.#tracker.request('members', { group, ...(after !== undefined && { after }) }, wait);
-          members.push(...answer.members);
-          after = answer.next;
+          const response = await this.#tracker.request(
+            'members',
+            { group, ...(after !== undefined && { after }) },
+            wait,
+          );
+          members.push(...response.members);
+          after = response.next;
         }
         return members;
       };
@@ -368,11 +372,11 @@ export class Conversation {
   }
 
   /** Asks the tracker. If it does not respond, takes what this member knows, and says so. */
-  async #orKnown<Answer>(
-    ask: (wait: WaitOptions) => Promise<Answer>,
-    known: Answer | undefined,
+  async #orKnown<Result>(
+    ask: (wait: WaitOptions) => Promise<Result>,
+    known: Result | undefined,
     what: string,
-  ): Promise<Answer> {
+  ): Promise<Result> {
     if (known === undefined) return ask({});
     try {
       if (this.#tracker.state === 'ready') return await ask({ timeoutMs: patienceMs });

@@ -308,8 +308,8 @@ export function askName(signal: AbortSignal): Promise<string | undefined> {
   const editor = createInterface({ input: process.stdin, output: process.stdout, signal });
   return new Promise((resolve) => {
     editor.once('close', () => resolve(undefined));
-    editor.question(usual === '' ? 'Your name: ' : `Your name [${safe(usual)}]: `, (answer) => {
-      resolve(answer.trim() || usual);
+    editor.question(usual === '' ? 'Your name: ' : `Your name [${safe(usual)}]: `, (response) => {
+      resolve(response.trim() || usual);
       editor.close();
     });
   });

@@ -15,11 +15,11 @@ type RetireInput = { readonly name: string | undefined; readonly cancel: boolean
 
 const pollMs = 500;
 /** The least time for one request. `--timeout` limits the whole command, and a slow response must not end it early. */
-const answerMsMin = 15_000;
-const answerMsOf = ({ timeout }: GlobalFlags): number => Math.max(answerMsMin, timeout ?? 0);
+const responseTimeoutMsMin = 15_000;
+const responseTimeoutMsOf = ({ timeout }: GlobalFlags): number => Math.max(responseTimeoutMsMin, timeout ?? 0);
 /** The request for a retirement has its own limit, which would replace that of the client. */
 const askToRetire = (client: NodeClient, input: RetireInput, leftMs: number): Promise<RetireDocument> =>
-  client.ask(nodeApi.retire, input, { timeoutMs: Math.max(answerMsMin, Math.ceil(leftMs)) });
+  client.ask(nodeApi.retire, input, { timeoutMs: Math.max(responseTimeoutMsMin, Math.ceil(leftMs)) });
 /** Without `--timeout`, a retirement is watched for this long while the result is unknown. Elections take less. */
 const unknownMs = 15_000;
 const nameArgument = Args.string({
@@ -41,13 +41,13 @@ function verdictText({ name, obstacles }: StopCheckDocument): string {
 }
 
 /** The response without the obstacles of these groups and roles. */
-function ignoring(answer: StopCheckDocument, names: readonly string[] = []): StopCheckDocument {
-  if (names.length === 0) return answer;
-  const obstacles = answer.obstacles.filter(({ of }) => !names.includes(of));
+function ignoring(response: StopCheckDocument, names: readonly string[] = []): StopCheckDocument {
+  if (names.length === 0) return response;
+  const obstacles = response.obstacles.filter(({ of }) => !names.includes(of));
   const [stop, discardDisk] = [stopVerdict(obstacles, 'stop'), stopVerdict(obstacles, 'discard-disk')];
-  const checked = answer.checked?.filter((group) => !names.includes(group)) ?? [];
+  const checked = response.checked?.filter((group) => !names.includes(group)) ?? [];
   return {
-    ...answer,
+    ...response,
     mayStop: stop === 'yes',
     mayDiscardDisk: discardDisk === 'yes',
     stop,
@@ -62,15 +62,16 @@ function asideLines({ setAside = [] }: Pick<StopCheckDocument, 'setAside'>): rea
   return setAside.map((folder) => safe(`  The data that was set aside in ${folder} goes with the disk.`));
 }
 
-function checkText(answer: StopCheckDocument): string {
-  const { mayStop, obstacles } = answer;
+function checkText(response: StopCheckDocument): string {
+  const { mayStop, obstacles } = response;
   const shown = obstacles.filter(({ against }) => mayStop || against === 'stop');
   const reasons = shown.map(
     ({ of, reason, waitMs }) => `  ${of}: ${reason}${waitMs === null ? '' : ` (about ${timeText(waitMs)})`}`,
   );
-  return [...[verdictText(answer), ...reasons].map(safe), ...(answer.mayDiscardDisk ? asideLines(answer) : [])].join(
-    '\n',
-  );
+  return [
+    ...[verdictText(response), ...reasons].map(safe),
+    ...(response.mayDiscardDisk ? asideLines(response) : []),
+  ].join('\n');
 }
 
 const NodeCheckStop = command(GrpCommand, {
@@ -88,14 +89,14 @@ The answer holds for one node at a time. In a rolling upgrade, ask again before 
     ignore: list('groups and roles that you are removing, named as in the output', 'NAME'),
   },
   async run({ args, flags }) {
-    const client = await this.client({ ...flags, timeout: undefined }, answerMsOf(flags));
+    const client = await this.client({ ...flags, timeout: undefined }, responseTimeoutMsOf(flags));
     const deadline = flags.wait ? performance.now() + (flags.timeout || Infinity) : 0;
     for (;;) {
-      const answer = ignoring(await client.ask(nodeApi.checkStop, { name: args.name }), flags.ignore);
-      const isAllowed = flags.disk ? answer.mayDiscardDisk : answer.mayStop;
+      const response = ignoring(await client.ask(nodeApi.checkStop, { name: args.name }), flags.ignore);
+      const isAllowed = flags.disk ? response.mayDiscardDisk : response.mayStop;
       if (isAllowed || performance.now() >= deadline) {
         if (!isAllowed) process.exitCode = exitCodes['no-quorum'];
-        return this.show(answer, () => checkText(answer));
+        return this.show(response, () => checkText(response));
       }
       await sleep(pollMs);
     }
@@ -104,15 +105,15 @@ The answer holds for one node at a time. In a rolling upgrade, ask again before 
 
 /** The client of the node that is to retire, and its first response. Only that node accepts the request. */
 async function askRetiring(grp: GrpCommand, flags: GlobalFlags, input: RetireInput) {
-  const client = await grp.client({ ...flags, timeout: undefined }, answerMsOf(flags));
+  const client = await grp.client({ ...flags, timeout: undefined }, responseTimeoutMsOf(flags));
   try {
-    return { client, answer: await askToRetire(client, input, answerMsOf(flags)) };
+    return { client, response: await askToRetire(client, input, responseTimeoutMsOf(flags)) };
   } catch (cause) {
     if (!(cause instanceof GrpError) || cause.code !== 'NODE_NOT_THIS_ONE') throw cause;
     const { http } = await client.ask(nodeApi.checkStop, { name: input.name });
     if (http === null) throw cause;
-    const other = await NodeClient.open(`${new URL(client.url).protocol}//${http}`, answerMsOf(flags), flags);
-    return { client: other, answer: await askToRetire(other, input, answerMsOf(flags)) };
+    const other = await NodeClient.open(`${new URL(client.url).protocol}//${http}`, responseTimeoutMsOf(flags), flags);
+    return { client: other, response: await askToRetire(other, input, responseTimeoutMsOf(flags)) };
   }
 }
 
@@ -138,38 +139,42 @@ Exit code 7: --timeout has passed. Without that flag: it has been unknown for 15
     let knownAt = performance.now();
     const input = { name: args.name, cancel: flags.cancel };
     const first = await askRetiring(this, flags, input);
-    let { answer } = first;
-    const name = safe(answer.name);
+    let { response } = first;
+    const name = safe(response.name);
     const drawn = await openProgress(!this.jsonEnabled());
-    const bar = new TransferProgress({ name, progress: { ...drawn, show: () => {} }, total: answer.bytesLeft });
+    const bar = new TransferProgress({ name, progress: { ...drawn, show: () => {} }, total: response.bytesLeft });
     let movedBytes = 0;
     let said = '';
     try {
-      while (answer.state === 'retiring' && performance.now() < deadline) {
-        if (answer.isUnknown !== true || flags.timeout !== undefined) knownAt = performance.now();
+      while (response.state === 'retiring' && performance.now() < deadline) {
+        if (response.isUnknown !== true || flags.timeout !== undefined) knownAt = performance.now();
         else if (performance.now() - knownAt >= unknownMs) break;
-        drawn.show([bar.total === 0 ? name : bar.text(), leftText(answer)].join('\n'));
-        const waitsFor = safe(answer.waitsFor.join('; '));
+        drawn.show([bar.total === 0 ? name : bar.text(), leftText(response)].join('\n'));
+        const waitsFor = safe(response.waitsFor.join('; '));
         if (waitsFor !== said && waitsFor !== '') drawn.note(`Waiting: ${waitsFor}`);
         said = waitsFor;
         await sleep(pollMs);
-        const before = answer.bytesLeft;
-        answer = await askToRetire(first.client, input, Math.min(deadline - performance.now(), answerMsOf(flags)));
-        const bytes = Math.max(0, before - answer.bytesLeft);
+        const before = response.bytesLeft;
+        response = await askToRetire(
+          first.client,
+          input,
+          Math.min(deadline - performance.now(), responseTimeoutMsOf(flags)),
+        );
+        const bytes = Math.max(0, before - response.bytesLeft);
         movedBytes += bytes;
-        bar.total = movedBytes + answer.bytesLeft;
+        bar.total = movedBytes + response.bytesLeft;
         bar.add(bytes);
       }
     } finally {
       drawn.close();
     }
-    if (answer.state === 'retiring') process.exitCode = exitCodes['no-quorum'];
+    if (response.state === 'retiring') process.exitCode = exitCodes['no-quorum'];
     const texts = {
-      retired: [`${name} has retired. You can stop it, and give up its disk.`, ...asideLines(answer)].join('\n'),
-      retiring: `${name} has not retired yet: ${leftText(answer)}.`,
+      retired: [`${name} has retired. You can stop it, and give up its disk.`, ...asideLines(response)].join('\n'),
+      retiring: `${name} has not retired yet: ${leftText(response)}.`,
       cancelled: `${name} takes votes and files again.`,
     };
-    return this.show(answer, () => texts[answer.state]);
+    return this.show(response, () => texts[response.state]);
   },
 });
 
@@ -183,8 +188,8 @@ Exit code 6: the node still runs. Exit code 7: a Raft group may still have it; t
   },
   args: { name: argument('name of the node') },
   async run({ args, flags }) {
-    const answer = await this.request(nodeApi.forget, { name: args.name }, flags);
-    const { name, removed, left } = answer;
+    const response = await this.request(nodeApi.forget, { name: args.name }, flags);
+    const { name, removed, left } = response;
     if (left.length > 0) process.exitCode = exitCodes['no-quorum'];
     const lines = [
       ...(removed.length === 0 ? [] : [`${name} is removed from ${removed.join(', ')}.`]),
@@ -193,7 +198,7 @@ Exit code 6: the node still runs. Exit code 7: a Raft group may still have it; t
         : `${name} is not forgotten yet.`,
       ...left.map(({ group, reason }) => `  ${group}: ${reason}`),
     ];
-    return this.show(answer, () => lines.map(safe).join('\n'));
+    return this.show(response, () => lines.map(safe).join('\n'));
   },
 });
 

@@ -330,9 +330,9 @@ export const nodeCommands = {
       const client = await this.client(flags);
       const change = { ...(clear && noFaults), ...(loss !== undefined && { loss }) };
       const isRead = Object.keys(change).length === 0;
-      const answer = await (isRead ? client.ask(nodeApi.faults, {}) : client.ask(nodeApi.changeFaults, change));
-      const { schema: _schema, ...faults } = answer;
-      return this.show(answer, () => `faults: ${faultsText(faults)}`);
+      const response = await (isRead ? client.ask(nodeApi.faults, {}) : client.ask(nodeApi.changeFaults, change));
+      const { schema: _schema, ...faults } = response;
+      return this.show(response, () => `faults: ${faultsText(faults)}`);
     },
   }),
   'node:events': command(GrpCommand, {

@@ -21,26 +21,26 @@ export interface RaftFlagValues extends GlobalFlags {
 /** The base of the commands that send a request of `raftApi`. */
 export abstract class RaftCommand extends GrpCommand {
   /** The response also names the groups that were left out. */
-  override async request<Args extends Fields, Flags extends Fields, Answer extends object>(
-    route: Route<never, Args, Flags, Answer>,
+  override async request<Args extends Fields, Flags extends Fields, Result extends object>(
+    route: Route<never, Args, Flags, Result>,
     input: Given<Args, Flags>,
     flags: RaftFlagValues,
-  ): Promise<Answer> {
-    const answer = await (route.asks === 'leader'
+  ): Promise<Result> {
+    const response = await (route.asks === 'leader'
       ? this.#change(route, input, flags)
       : super.request(route, input, flags));
-    return { ...answer, ...(await groupsLeftOut(this, flags)) };
+    return { ...response, ...(await groupsLeftOut(this, flags)) };
   }
 
-  async #change<Args extends Fields, Flags extends Fields, Answer extends object>(
-    route: Route<never, Args, Flags, Answer>,
+  async #change<Args extends Fields, Flags extends Fields, Result extends object>(
+    route: Route<never, Args, Flags, Result>,
     input: Given<Args, Flags>,
     flags: RaftFlagValues,
-  ): Promise<Answer> {
+  ): Promise<Result> {
     const { timeout = route.waitMs ?? changeTimeoutMs, group } = flags;
     let deadline: number | undefined;
-    let underWay: Promise<Answer> | undefined;
-    const send = (client: NodeClient): Promise<Answer> => {
+    let underWay: Promise<Result> | undefined;
+    const send = (client: NodeClient): Promise<Result> => {
       deadline ??= performance.now() + timeout;
       const leftMs = Math.max(1, Math.ceil(deadline - performance.now()));
       underWay = client.ask(route, input, { timeoutMs: route.waitMs === undefined ? flags.timeout : leftMs });

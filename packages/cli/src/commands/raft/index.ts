@@ -314,16 +314,17 @@ const RaftMap = command(GrpCommand, {
     const { expected, timeout: timeoutMs = mapTimeoutMs } = flags;
     if (expected !== undefined && type !== 'compare-and-set')
       throw usageError('Only compare-and-set takes --expected.');
-    const answer = await this.askLeader<{ readonly holds: boolean; readonly value: string | null }>(
+    const response = await this.askLeader<{ readonly holds: boolean; readonly value: string | null }>(
       flags,
       (client) => client.post('/v1/raft/map', { type, key, value, expected }, timeoutMs),
       { isRepeatable: type === 'get', timeoutMs, group: 'raft' },
     );
-    const isMissing = type === 'get' && answer.value === null;
-    const isRefused = type === 'compare-and-set' && !answer.holds;
+    const isMissing = type === 'get' && response.value === null;
+    const isRefused = type === 'compare-and-set' && !response.holds;
     if (isMissing || isRefused) process.exitCode = exitCodes[isMissing ? 'not-found' : 'conflict'];
-    const found = answer.value === null ? 'The key has no value.' : sanitizeText(answer.value, { lengthMax: 60_000 });
-    return this.show(answer, () => (type === 'get' ? found : isRefused ? 'The key has another value.' : 'Done.'));
+    const found =
+      response.value === null ? 'The key has no value.' : sanitizeText(response.value, { lengthMax: 60_000 });
+    return this.show(response, () => (type === 'get' ? found : isRefused ? 'The key has another value.' : 'Done.'));
   },
 });
 

@@ -37,13 +37,13 @@ Keys are shown as the first 16 digits of: base64 -d KEY_FILE | sha256sum`,
   flags: { 'key-file': verbatim('file with the key in base64 (mode 600)', 'FILE') },
   async run({ args, flags }) {
     const action = args.action as 'list' | 'install' | 'use' | 'remove';
-    const answer =
+    const response =
       action === 'list'
         ? await this.request(swimApi.keys, {}, flags)
         : await this.request(swimApi.changeKeys, { action, key: await keyFrom(flags['key-file']) }, flags);
-    const missed = Object.keys(answer.errors).length > 0 || answer.answered < answer.members;
+    const missed = Object.keys(response.errors).length > 0 || response.answered < response.members;
     if (missed && args.action !== 'list') process.exitCode = 1;
-    const shown = await withoutKeys(answer);
+    const shown = await withoutKeys(response);
     const lockedOut = action === 'remove' ? await stoppedVoters(this, flags) : [];
     const warnings = lockedOut.map(
       (name) => `${sanitizeText(name)} has a vote but does not run. Replace its key file before you start it.`,
@@ -78,15 +78,15 @@ function keysText(grp: GrpCommand, { answered, members, keys, errors }: KeysDocu
 }
 
 /** Older versions respond with the keys themselves instead of fingerprints. This replaces them. */
-async function withoutKeys(answer: KeysDocument): Promise<KeysDocument> {
+async function withoutKeys(response: KeysDocument): Promise<KeysDocument> {
   const isFingerprint = (key: string): boolean => /^[0-9a-f]{16}$/.test(key);
-  if (Object.keys(answer.keys).every(isFingerprint)) return answer;
+  if (Object.keys(response.keys).every(isFingerprint)) return response;
   const { keyFingerprint } = await import('@grp/node');
-  const counts = Object.entries(answer.keys).map(([key, count]) => [
+  const counts = Object.entries(response.keys).map(([key, count]) => [
     isFingerprint(key) ? key : keyFingerprint(key),
     count,
   ]);
-  return { ...answer, keys: Object.fromEntries(counts) as KeysDocument['keys'] };
+  return { ...response, keys: Object.fromEntries(counts) as KeysDocument['keys'] };
 }
 
 async function keyFrom(file: string | undefined): Promise<string> {
@@ -200,8 +200,8 @@ With --watch, the list is updated. Without a terminal or with --json, each chang
       const client = await this.client(flags);
       const change = { set: parseTags(flags.set ?? []), delete: flags.delete ?? [] };
       const unchanged = flags.set === undefined && flags.delete === undefined;
-      const answer = unchanged ? await client.ask(swimApi.tags, {}) : await client.ask(swimApi.changeTags, change);
-      return this.show(answer, () => sanitizeText(tagsText(answer.tags)) || 'no tags');
+      const response = unchanged ? await client.ask(swimApi.tags, {}) : await client.ask(swimApi.changeTags, change);
+      return this.show(response, () => sanitizeText(tagsText(response.tags)) || 'no tags');
     },
   }),
   'swim:event': command(GrpCommand, {

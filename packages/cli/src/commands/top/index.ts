@@ -4,7 +4,7 @@ import { anySignal, groupBy } from '@grp/core/compat';
 import { isLoopback } from '@grp/core/edge';
 import { builtInGroups } from '@grp/core/judgement';
 import {
-  Answers,
+  LastResponses,
   bytesText,
   documentsOneByOne,
   findingText,
@@ -60,7 +60,7 @@ export interface TopSample {
 }
 
 /** The nodes of a local cluster share the CPU. If the next one were asked too early, it would ask all others once more. */
-const localAnswerMs = (nodeCount: number): number => Math.max(1_000, 200 * nodeCount);
+const localTimeoutMs = (nodeCount: number): number => Math.max(1_000, 200 * nodeCount);
 
 /** Adds what this machine knows about the processes of a local cluster. */
 async function sampleCluster(dir: string, ask: () => Promise<TopSample>): Promise<TopSample> {
@@ -76,7 +76,7 @@ async function sampleCluster(dir: string, ask: () => Promise<TopSample>): Promis
     const told = sample.nodes.find((one) => one.name === name);
     if (found !== 'running' && found !== 'stopping') return silent({ name, http, roles, state: found });
     if (told?.uptimeMs != null) return told;
-    const documents = await documentsAt(NodeClient.local(http, localAnswerMs(lateCount)));
+    const documents = await documentsAt(NodeClient.local(http, localTimeoutMs(lateCount)));
     const status = documents?.['node.status'];
     return documents && status
       ? topNodeOf(documents, status, http)
@@ -253,7 +253,7 @@ export function clusterSource(clients: readonly [NodeClient, ...NodeClient[]], t
   const given = clients.map((client): Endpoint => ({ url: client.url, ask: () => nodesAt(client) }));
   /** Nodes from earlier responses, by name. They are kept even if they are silent for a while. */
   const learned = new Map<string, Endpoint>();
-  const answers = new Answers();
+  const lastResponses = new LastResponses();
   let current = given[0] as Endpoint;
 
   /** Never sends the token to an address from a member, unless a certificate proves the node's identity. */
@@ -283,7 +283,7 @@ export function clusterSource(clients: readonly [NodeClient, ...NodeClient[]], t
       const { nodes } = await endpoint.ask();
       current = endpoint;
       learn(nodes);
-      return sampleOf(nodes, endpoint.url, summarize(answers.take({ nodes }, Date.now())).findings);
+      return sampleOf(nodes, endpoint.url, summarize(lastResponses.take({ nodes }, Date.now())).findings);
     });
 }
 
@@ -516,7 +516,7 @@ export function shortTime(ms: number): string {
 
 const logLinesMax = 8;
 /** A node asks the others for 0.8 s; after this the next node is asked instead. */
-const answerMs = 2_500;
+const responseTimeoutMs = 2_500;
 
 export const Top = command(GrpCommand, {
   summary: 'Watch a cluster in the terminal',
@@ -547,11 +547,14 @@ async function sampleSource(grp: GrpCommand, flags: GlobalFlags): Promise<() => 
   const dir = dirOf(flags);
   const local = flags.node === undefined ? await readRunningState(dir) : undefined;
   if (local !== undefined) {
-    const [one, ...more] = local.nodes.map(({ http }) => NodeClient.local(http, localAnswerMs(local.nodes.length)));
+    const [one, ...more] = local.nodes.map(({ http }) => NodeClient.local(http, localTimeoutMs(local.nodes.length)));
     const ask = clusterSource([one as NodeClient, ...more], undefined);
     return () => sampleCluster(dir, ask);
   }
-  return clusterSource(await grp.namedClients(flags, answerMs), (await tokenFileOf(flags['token-file']))?.token);
+  return clusterSource(
+    await grp.namedClients(flags, responseTimeoutMs),
+    (await tokenFileOf(flags['token-file']))?.token,
+  );
 }
 
 async function watchSamples(grp: GrpCommand, fetch: () => Promise<TopSample>, intervalMs: number): Promise<void> {

@@ -43,9 +43,9 @@ interface Register {
 async function post(url: string, path: string, body: object, timeoutMs: number): Promise<Record<string, unknown>> {
   const headers = { ...authorization, 'content-type': 'application/json' };
   const signal = AbortSignal.timeout(timeoutMs);
-  const answer = await fetch(`${url}${path}`, { method: 'POST', headers, body: JSON.stringify(body), signal });
-  if (!answer.ok) throw new Error(`${answer.status} ${await answer.text()}`);
-  return (await answer.json()) as Record<string, unknown>;
+  const response = await fetch(`${url}${path}`, { method: 'POST', headers, body: JSON.stringify(body), signal });
+  if (!response.ok) throw new Error(`${response.status} ${await response.text()}`);
+  return (await response.json()) as Record<string, unknown>;
 }
 
 function base64(text: string): string {
@@ -65,17 +65,17 @@ const registers = {
   file: (url: string): Register => ({
     async read(key) {
       const signal = AbortSignal.timeout(readMs);
-      const answer = await fetch(`${url}/v1/dfs/files/${key}`, { headers: authorization, signal });
-      const body = await answer.text();
-      if (answer.status === 404 && body.includes('DFS_NOT_FOUND')) return null;
-      if (!answer.ok) throw new Error(body);
+      const response = await fetch(`${url}/v1/dfs/files/${key}`, { headers: authorization, signal });
+      const body = await response.text();
+      if (response.status === 404 && body.includes('DFS_NOT_FOUND')) return null;
+      if (!response.ok) throw new Error(body);
       return body;
     },
     async write(key, value) {
       const signal = AbortSignal.timeout(writeMs);
       const request = { method: 'PUT', headers: authorization, body: value, signal };
-      const answer = await fetch(`${url}/v1/dfs/files/${key}`, request);
-      if (!answer.ok) throw new Error(await answer.text());
+      const response = await fetch(`${url}/v1/dfs/files/${key}`, request);
+      if (!response.ok) throw new Error(await response.text());
     },
   }),
 };
@@ -150,9 +150,9 @@ async function send(url: string, client: string): Promise<never> {
 async function follow(url: string): Promise<never> {
   for (;;) {
     try {
-      const answer = await fetch(`${url}/v1/gms/tail`, { headers: authorization });
+      const response = await fetch(`${url}/v1/gms/tail`, { headers: authorization });
       let rest = '';
-      for await (const chunk of (answer.body ?? []) as AsyncIterable<Uint8Array>) {
+      for await (const chunk of (response.body ?? []) as AsyncIterable<Uint8Array>) {
         const lines = `${rest}${Buffer.from(chunk).toString()}`.split('\n');
         rest = lines.pop() ?? '';
         for (const line of lines) {

@@ -1,7 +1,7 @@
 import type { Operation } from '@grp/sim';
 // Judges what clients saw of real nodes. Times are in ms, of one clock for all processes of the machine.
 
-/** The place of a message: in the answer to `grp gms mcast`, and in each line of `grp gms tail`. */
+/** The place of a message: in the response to `grp gms mcast`, and in each line of `grp gms tail`. */
 export interface Place {
   readonly payload: string;
   readonly sequence: number;

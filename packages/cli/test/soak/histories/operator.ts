@@ -2,7 +2,7 @@
 // JSON document as its last line.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ChatClient } from '@grp/chat';
-import { Answers, findingText, summarize } from '@grp/node/api';
+import { LastResponses, findingText, summarize } from '@grp/node/api';
 import { progressMs, type Pause, type Progress, type Said } from './judge.ts';
 
 export type OperatorTask =
@@ -112,14 +112,14 @@ function textOf(finding: Parameters<typeof findingText>[0]): string {
 
 /** The `grp top` of one node. */
 function topOf(url: string) {
-  const answers = new Answers();
+  const responses = new LastResponses();
   const top = {
     said: '',
     troubles: [] as readonly Said[],
     wellSince: Infinity,
     async look(): Promise<void> {
       const nodes = await ask(url, '/v1/cluster/nodes', undefined, 3_000).catch(() => '{}');
-      const { findings } = summarize(answers.take(JSON.parse(nodes), Date.now()));
+      const { findings } = summarize(responses.take(JSON.parse(nodes), Date.now()));
       top.said = findings.map(textOf).join('\n');
       top.troubles = findings
         .filter(({ level }) => level !== 'well')

@@ -41,10 +41,10 @@ async function putObjects(cluster: Cluster, key: Key, count: number, pathOf: (in
   const content = sentOf(small);
   await forEach([0, count], idle.length, async (index) => {
     const connection = idle.shift() as Connection;
-    let answer = await connection.send('PUT', pathOf(index), content);
-    for (let tries = 1; answer.status >= 500 && tries < 3; tries++)
-      answer = await connection.send('PUT', pathOf(index), content);
-    assert.equal(answer.status, 200, `object ${index}: ${answer.body}`);
+    let response = await connection.send('PUT', pathOf(index), content);
+    for (let tries = 1; response.status >= 500 && tries < 3; tries++)
+      response = await connection.send('PUT', pathOf(index), content);
+    assert.equal(response.status, 200, `object ${index}: ${response.body}`);
     idle.push(connection);
   }).finally(() => idle.forEach((connection) => connection.close()));
 }
@@ -60,10 +60,10 @@ async function putLarge(cluster: Cluster, key: Key, url: string, bytes: number):
   };
   asked.once('continue', () => void pipeline(blocks, asked).catch(() => {}));
 
-  const [answer] = (await once(asked, 'response')) as [IncomingMessage];
-  const body = await text(answer).finally(() => asked.destroy());
-  if (answer.statusCode !== 200) throw new Error(`${answer.statusCode} ${body}`);
-  return answer.headers.etag ?? '';
+  const [response] = (await once(asked, 'response')) as [IncomingMessage];
+  const body = await text(response).finally(() => asked.destroy());
+  if (response.statusCode !== 200) throw new Error(`${response.statusCode} ${body}`);
+  return response.headers.etag ?? '';
 }
 
 /** Asserts that a content is `block`, again and again, up to `bytes`. */
@@ -125,9 +125,9 @@ async function beginBackup(rig: Rig, cluster: Cluster, index: number): Promise<I
   const addresses = cluster.addresses('http');
   const asked = get(`http://${addresses[index % addresses.length]}/v1/dfs/backup`, { agent: false });
   rig.defer(() => asked.on('error', () => {}).destroy());
-  const [answer] = (await once(asked, 'response')) as [IncomingMessage];
-  if (answer.statusCode !== 200) throw new Error(await text(answer));
-  return answer;
+  const [response] = (await once(asked, 'response')) as [IncomingMessage];
+  if (response.statusCode !== 200) throw new Error(await text(response));
+  return response;
 }
 
 /** The first file of a backup is so large that the backup waits for its reader. */

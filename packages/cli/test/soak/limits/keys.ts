@@ -99,8 +99,8 @@ async function depth(rig: Rig, levelsMax: number): Promise<void> {
   });
   const send = async (levels: number): Promise<void> => {
     const body = JSON.stringify(nested(levels));
-    const answer = await fetch(`http://${cluster.addresses('http')[0]}/v1/kv/txn`, { ...postJson, body });
-    assert.ok(answer.ok, await answer.text());
+    const reply = await fetch(`http://${cluster.addresses('http')[0]}/v1/kv/txn`, { ...postJson, body });
+    assert.ok(reply.ok, await reply.text());
   };
   await send(levelsMax);
   assert.equal((await kv.get('deep'))?.value, 'found');
@@ -224,8 +224,8 @@ async function watches(rig: Rig, countMax: number): Promise<void> {
   // A client goes on to another server by itself, so the refusal shows only in a request of its own.
   const further = async (): Promise<void> => {
     const body = JSON.stringify({ key: btoa('further') });
-    const answer = await fetch(`http://${cluster.addresses('http')[0]}/v1/kv/watch`, { ...postJson, body });
-    for await (const piece of answer.body ?? []) throw new Error(Buffer.from(piece).toString());
+    const reply = await fetch(`http://${cluster.addresses('http')[0]}/v1/kv/watch`, { ...postJson, body });
+    for await (const piece of reply.body ?? []) throw new Error(Buffer.from(piece).toString());
   };
   await rig.refuses(further, /KV_WATCHERS_FULL/, /watchersMax/);
 }

@@ -39,11 +39,11 @@ async function browsers(rig: Rig, countMax: number): Promise<void> {
   const agent = new Agent({ keepAlive: true });
   rig.defer(() => agent.destroy());
   const ask = async (path: string, through: Agent): Promise<IncomingMessage> => {
-    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
       get(page + path, { headers, agent: through }, resolve).on('error', reject);
     });
-    if (answer.statusCode !== 200) throw new Error(`${answer.statusCode} ${await text(answer)}`);
-    return answer.on('error', () => {});
+    if (response.statusCode !== 200) throw new Error(`${response.statusCode} ${await text(response)}`);
+    return response.on('error', () => {});
   };
   const reached = new Set<number>();
   const openPage = async (index: number): Promise<void> => {

@@ -83,10 +83,10 @@ async function sessions(rig: Rig, countMax: number, bytesMax: number): Promise<v
   await rig.refuses(() => inSession(second, 1), /RAFT_SESSION_REFUSED/);
 
   // One session fills the room, and then another one stores a response. A stored response has one byte more.
-  const answerBytes = bytesMax / 64 - 1;
+  const responseBytes = bytesMax / 64 - 1;
   const [holder, other] = [await raft.openSession(), await raft.openSession()];
-  await forEach([1, 65], 1, (sequence) => inSession(holder, sequence, echoRequest(4, answerBytes)));
-  assert.equal((await inSession(holder, 1)).length, answerBytes);
+  await forEach([1, 65], 1, (sequence) => inSession(holder, sequence, echoRequest(4, responseBytes)));
+  assert.equal((await inSession(holder, 1)).length, responseBytes);
   await serves();
 
   await inSession(other, 1);

@@ -18,7 +18,7 @@ export const clientHost = 5;
 const patienceMs = 10_000;
 const long = 'x'.repeat(2_000);
 
-/** @throws Error with the node's answer */
+/** @throws Error with the node's response */
 async function ask(
   servers: Servers,
   host: number,
@@ -26,9 +26,9 @@ async function ask(
   path: string,
   body?: object | string,
 ): Promise<string> {
-  const answer = await servers.ask(host, method, path, body);
-  if (answer.code >= 300) throw new Error(answer.body);
-  return answer.body;
+  const response = await servers.ask(host, method, path, body);
+  if (response.code >= 300) throw new Error(response.body);
+  return response.body;
 }
 
 /** Repeats a check, because leaders and votes still move after a start. @throws Error its last one */

@@ -150,8 +150,8 @@ export class ControlPlane {
     const headers = { authorization: `Bearer ${this.#token}`, 'content-type': type };
     const ca = readFileSync(this.#file('apiserver.crt'));
     const sent = request({ host: '127.0.0.1', port: this.#port, method, path, headers, ca });
-    const [answer] = (await once(sent.end(body && JSON.stringify(body)), 'response')) as [IncomingMessage];
-    const [said, status = 0] = [await text(answer), answer.statusCode];
+    const [response] = (await once(sent.end(body && JSON.stringify(body)), 'response')) as [IncomingMessage];
+    const [said, status = 0] = [await text(response), response.statusCode];
     if (status >= 300 && !(status === 404 && path.includes('/pods/'))) throw new Error(`${method} ${path}: ${said}`);
     return said;
   }

@@ -27,7 +27,7 @@ export function addressOf(name: Name, port: keyof typeof offsets): string {
   return `127.0.0.1:${Number(values['base-port']) + 20 * nodes.indexOf(name) + offsets[port]}`;
 }
 
-/** @throws Error with the text of the answer, unless it has succeeded */
+/** @throws Error with the text of the response, unless it has succeeded */
 export async function http(name: Name, path: string, init: RequestInit = {}): Promise<Response> {
   const response = await fetch(`http://${addressOf(name, 'http')}${path}`, {
     ...init,

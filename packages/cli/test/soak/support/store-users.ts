@@ -49,15 +49,15 @@ export async function forEach(from: number, to: number, act: (number: number) =>
   if (failures.length > 0) throw failures[0];
 }
 
-/** Repeats the request while the group has no leader, as the other clients do. @throws the error in the answer */
+/** Repeats the request while the group has no leader, as the other clients do. @throws the error in the response */
 export async function request(host: Host, method: string, path: string, body?: object): Promise<unknown> {
   const content = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
   for (const deadline = performance.now() + timeoutMs; ; await sleep(100)) {
     const response = await fetch(`${httpOf(host)}${path}`, { method, ...content });
-    const answer = (await response.json()) as { readonly error?: { readonly message: string } };
-    if (response.ok) return answer;
+    const reply = (await response.json()) as { readonly error?: { readonly message: string } };
+    if (response.ok) return reply;
     if (response.status < 502 || performance.now() > deadline)
-      throw Object.assign(new Error(answer.error?.message), answer.error);
+      throw Object.assign(new Error(reply.error?.message), reply.error);
   }
 }
 

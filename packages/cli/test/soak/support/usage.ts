@@ -1,4 +1,4 @@
-// A node that imports this answers each message of its parent process with what it needs. Start it with --expose-gc.
+// A node that imports this responds to each message of its parent process with what it needs. Start it with --expose-gc.
 
 /** What a process needs. */
 export interface Usage {

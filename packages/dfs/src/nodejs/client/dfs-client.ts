@@ -53,7 +53,7 @@ import {
   type ServerView,
 } from '../../model.ts';
 import { assertName, assertStoredName } from '../../names.ts';
-import { answering, isReply, resolving } from '../../port-checks.ts';
+import { guardSync, isReply, resolving } from '../../port-checks.ts';
 import { refusalOf } from '../../request-types.ts';
 import { stayingInFork } from '../net/cluster.ts';
 import { transferConfig } from '../net/config.ts';
@@ -517,8 +517,8 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     wait: WaitOptions,
   ): Promise<Extract<MetaReply, { kind: Kind }>> {
     this.#views.keepCurrent();
-    const answer = this.#within(request.kind, wait, (signal) => this.#meta.expect(kind, request, signal));
-    return this.#context.waits.during(answer, `A request (${request.kind})`, 'the leader of the file store');
+    const response = this.#within(request.kind, wait, (signal) => this.#meta.expect(kind, request, signal));
+    return this.#context.waits.during(response, `A request (${request.kind})`, 'the leader of the file store');
   }
 
   /** Reports replicas that were stored after the commit, several at a time. */
@@ -553,7 +553,7 @@ function guardedHere({ local, incarnation }: DfsClientOptions, report: Report) {
   return {
     local: local && resolving({ what: 'local', gives: isReply, otherwise, report }, local),
     incarnation:
-      incarnation && answering({ what: 'incarnation', gives: is.whole(), otherwise: 0, report }, incarnation),
+      incarnation && guardSync({ what: 'incarnation', gives: is.whole(), otherwise: 0, report }, incarnation),
   };
 }
 

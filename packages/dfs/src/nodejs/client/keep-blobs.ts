@@ -36,8 +36,8 @@ export async function keepBlobs(
     // A closed client opens no more connections. The servers then forget it after `keptMs`.
     if (!peers.isClosed) await tell(false);
   };
-  const answered = new AbortController();
-  void tell(true).then(() => answered.abort());
+  const settled = new AbortController();
+  void tell(true).then(() => settled.abort());
   void renew();
-  await sleep(clock, patienceMs, answered.signal);
+  await sleep(clock, patienceMs, settled.signal);
 }

@@ -54,7 +54,7 @@ export interface ClientContext {
 const localAddress = '';
 /** Metadata comes from memory, and elections are short, so a client does not wait long for one node. */
 const timings = { hedgeMs: 100, backoffMinMs: failoverDefaults.backoffMinMs, backoffMaxMs: 250 };
-const noAnswer = new Error('no node responded');
+const noResponse = new Error('no node responded');
 
 /**
  * Sends requests to the metadata service, like all clients of grp with failover. Requests can be repeated safely,
@@ -91,11 +91,11 @@ export class MetaClient {
         ...settings,
         signal: over,
         isRepeatable: true,
-        errorOf: () => noAnswer,
+        errorOf: () => noResponse,
       });
     } catch (cause) {
       if (this.#servers.leader === undefined) this.#leader = undefined; // it was silent for too long
-      if (cause === noAnswer || over.aborted) return undefined;
+      if (cause === noResponse || over.aborted) return undefined;
       throw cause;
     }
   }
@@ -156,7 +156,7 @@ export class MetaClient {
     const isRefused = reply === undefined || reply.kind === 'not-leader';
     if (this.#leader === leader && isRefused === (address === leader)) this.#leader = undefined;
     if (reply !== undefined && reply.kind !== 'not-leader') {
-      waits.noteAnswer();
+      waits.noteResponse();
       this.#failovers.succeeded(server);
       return reply;
     }

@@ -34,7 +34,7 @@ export class Waits {
     if (this.#setbacks.size < namedMax) this.#setbacks.set(address, problem);
   }
 
-  noteAnswer(): void {
+  noteResponse(): void {
     this.#setbacks.clear();
   }
 

@@ -25,7 +25,7 @@ import {
 } from '@grp/core/edge';
 import { decodeRequest } from '../../codec.ts';
 import { failed, type MetaReply, type MetaRequest } from '../../messages.ts';
-import { answering, isClock, isReply, isSettings, isStore, resolving } from '../../port-checks.ts';
+import { guardSync, isClock, isReply, isSettings, isStore, resolving } from '../../port-checks.ts';
 import { refusalOf } from '../../request-types.ts';
 import type { BlobStore } from '../store/blob-store.ts';
 import { FrameBuffers } from '../store/frame-buffers.ts';
@@ -116,7 +116,8 @@ export function createFileServer(given: FileServerOptions): FileServer {
     events.emit({ type: 'damaged', blob });
   };
   const readers = new Readers(store, clock, config.keptBlobsMax);
-  const answer = (request: MetaRequest): Promise<MetaReply> => answerHere({ store, onDamaged, readers }, request, ask);
+  const handle = (request: MetaRequest): Promise<MetaReply> =>
+    handleLocally({ store, onDamaged, readers }, request, ask);
   const parts: TransferParts = {
     node,
     store,
@@ -132,9 +133,9 @@ export function createFileServer(given: FileServerOptions): FileServer {
     puts: new Map(),
     retaining: new Set(),
     namedGets: new NamedGets(),
-    answer(bytes) {
+    respond(bytes) {
       const request = decodeRequest(bytes);
-      return request === undefined ? Promise.resolve(notUnderstood) : answer(request);
+      return request === undefined ? Promise.resolve(notUnderstood) : handle(request);
     },
   };
   const stopAccepting = acceptPeers(streams, parts, connections, logger);
@@ -152,7 +153,7 @@ export function createFileServer(given: FileServerOptions): FileServer {
   };
   return {
     address: streams.self,
-    answer,
+    answer: handle,
     status: () => ({
       connections: connections.size,
       transfers: [...connections].reduce((sum, { transfers }) => sum + transfers.size, 0),
@@ -171,8 +172,8 @@ export function createFileServer(given: FileServerOptions): FileServer {
 function guardedParts(options: FileServerOptions) {
   const logger = guardedLogger(options.logger);
   const report = reporterOf({ onError: options.onError, logger });
-  const incarnation = answering({ what: 'incarnation', gives: is.whole(), otherwise: 0, report }, options.incarnation);
-  const ask = resolving({ what: 'answer', gives: isReply, otherwise: unanswered, report }, options.answer);
+  const incarnation = guardSync({ what: 'incarnation', gives: is.whole(), otherwise: 0, report }, options.incarnation);
+  const ask = resolving({ what: 'answer', gives: isReply, otherwise: serviceFailed, report }, options.answer);
   const tellDamaged = options.onDamaged && guarded(report, 'onDamaged', options.onDamaged);
   const events = new Events<FileServerEvent>((cause) => report(callbackError('A listener', cause)), ['damaged']);
   return { logger, incarnation, ask, tellDamaged, events };
@@ -215,17 +216,17 @@ function watchStalls(connections: ReadonlySet<ServerConnection>, clock: Clock, s
 }
 
 const notUnderstood = failed('DFS_REQUEST_INVALID', 'The request is invalid.');
-const unanswered = failed('DFS_META_UNREACHABLE', 'the metadata service of this server has failed', true);
+const serviceFailed = failed('DFS_META_UNREACHABLE', 'the metadata service of this server has failed', true);
 const altered = failed('DFS_CORRUPT', 'the content does not fit its SHA-256');
 
 /**
  * Handles metadata requests. Also refuses small files that were changed on their way, and adds the content of a small
  * file to the response to a lookup if this server has a replica.
  */
-async function answerHere(
+async function handleLocally(
   { store, onDamaged, readers }: Pick<TransferParts, 'store' | 'onDamaged'> & { readonly readers: Readers },
   request: MetaRequest,
-  answer: (request: MetaRequest) => Promise<MetaReply>,
+  handle: (request: MetaRequest) => Promise<MetaReply>,
 ): Promise<MetaReply> {
   const refusal = refusalOf(request);
   if (refusal !== undefined) return refusal;
@@ -233,9 +234,9 @@ async function answerHere(
   if (request.kind === 'keep-all') return readers.keepAll(request);
   if (request.kind === 'commit-put' && request.content !== undefined) {
     const isGood = hash('sha256', request.content, 'hex') === request.sha256;
-    return isGood ? answer(request) : altered;
+    return isGood ? handle(request) : altered;
   }
-  const reply = await answer(request);
+  const reply = await handle(request);
   if (request.kind !== 'lookup' || reply.kind !== 'found' || reply.content !== undefined) return reply;
   const { blob, bytes, parts } = reply.manifest;
   // The blob of a file in parts is not its content.

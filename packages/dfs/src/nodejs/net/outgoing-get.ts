@@ -71,7 +71,13 @@ export class NamedGets {
   #until: Millis = -Infinity;
 
   /** @param reply to the client's lookup */
-  async answer(parts: ServerParts, session: Session, request: number, client: number, reply: MetaReply): Promise<void> {
+  async respond(
+    parts: ServerParts,
+    session: Session,
+    request: number,
+    client: number,
+    reply: MetaReply,
+  ): Promise<void> {
     const frame = await this.#frameOf(parts, session, client, reply);
     session.send(frame === undefined ? kinds.metaReply : kinds.found, request, [encodeReply(reply)]);
     if (frame === undefined) return;

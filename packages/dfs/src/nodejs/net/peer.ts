@@ -269,15 +269,15 @@ export class Peer {
     for (const connection of this.#all) connection.session.close();
   }
 
-  #ask<Answer>(
+  #ask<Result>(
     kind: Kind,
     body: Uint8Array,
     how: {
       readonly expected: Kind;
-      readonly decode: (bytes: Buffer) => Answer | undefined;
+      readonly decode: (bytes: Buffer) => Result | undefined;
       readonly milliseconds?: number | undefined;
     },
-  ): Promise<Answer> {
+  ): Promise<Result> {
     const connection = this.shared();
     const { expected, decode, milliseconds = this.#options.config.requestMs } = how;
     return new Promise((resolve, reject) => {
@@ -293,8 +293,8 @@ export class Peer {
       const request = connection.begin({
         onFrame: (frame) => {
           over();
-          const answer = frame.kind === expected ? decode(joined(frame)) : undefined;
-          if (answer !== undefined) resolve(answer);
+          const response = frame.kind === expected ? decode(joined(frame)) : undefined;
+          if (response !== undefined) resolve(response);
           else reject(errorOf(frame) ?? this.#unreachable('an invalid response'));
         },
         onGone: fail,

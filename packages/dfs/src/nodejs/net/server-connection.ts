@@ -90,7 +90,7 @@ export class ServerConnection implements TransferLine {
     if (transfer !== undefined) transfer.heard(frame);
     else if (kind === kinds.put || kind === kinds.get || kind === kinds.relay) this.#begin(frame);
     else if (kind !== kinds.data && kind !== kinds.finish && kind !== kinds.credit && kind !== kinds.cancel)
-      void this.#answer(frame);
+      void this.#respond(frame);
     // Other frames belong to a transfer that has ended, which their sender does not know yet.
   }
 
@@ -107,12 +107,12 @@ export class ServerConnection implements TransferLine {
     else this.session.cut('malformed');
   }
 
-  async #answer(frame: WireFrame): Promise<void> {
+  async #respond(frame: WireFrame): Promise<void> {
     const { request } = frame;
     if (this.#requests >= 16 * this.parts.config.transfersMax) return this.tell(request, busy);
     this.#requests++;
     try {
-      await this.#answerNow(frame, joined(frame));
+      await this.#respondNow(frame, joined(frame));
     } catch (cause) {
       if (!(cause instanceof GrpError)) throw cause;
       this.tell(request, cause);
@@ -121,9 +121,9 @@ export class ServerConnection implements TransferLine {
     }
   }
 
-  async #answerNow({ kind, request }: WireFrame, body: Buffer): Promise<void> {
+  async #respondNow({ kind, request }: WireFrame, body: Buffer): Promise<void> {
     const { session, parts } = this;
-    if (kind === kinds.metaRequest) session.send(kinds.metaReply, request, [encodeReply(await parts.answer(body))]);
+    if (kind === kinds.metaRequest) session.send(kinds.metaReply, request, [encodeReply(await parts.respond(body))]);
     else if (kind === kinds.namedGet) await this.#namedGet(request, body);
     else if (kind === kinds.digest) await this.#digest(request, body);
     else if (kind === kinds.copy) await this.#copy(request, body);
@@ -140,7 +140,7 @@ export class ServerConnection implements TransferLine {
     const { session, parts } = this;
     const client = bodies.client.decode(body.subarray(0, clientBytes));
     if (client === undefined) return session.cut('malformed');
-    await parts.namedGets.answer(parts, session, request, client, await parts.answer(body.subarray(clientBytes)));
+    await parts.namedGets.respond(parts, session, request, client, await parts.respond(body.subarray(clientBytes)));
   }
 
   async #digest(request: number, body: Buffer): Promise<void> {

@@ -25,7 +25,7 @@ export interface ServerParts {
   /** The present incarnation of the server. 0: it has not joined. */
   readonly incarnation: () => number;
   /** Responds to a request for the metadata. */
-  readonly answer: (request: Uint8Array) => Promise<MetaReply>;
+  readonly respond: (request: Uint8Array) => Promise<MetaReply>;
   /** Called for each corrupt blob. */
   readonly onDamaged: (blob: string) => void;
 }

@@ -13,7 +13,7 @@ import type { MetaReply, MetaRequest } from '../../messages.ts';
 import type { DfsMeta } from '../../meta/meta.ts';
 import { inlineFor, type InlineBlob } from '../../meta/reads.ts';
 import type { Ack, ServerId } from '../../model.ts';
-import { answering, isClock, isMeta, isStore, resolving } from '../../port-checks.ts';
+import { guardSync, isClock, isMeta, isStore, resolving } from '../../port-checks.ts';
 import type { BlobStore } from './blob-store.ts';
 import { frameCrc } from './frame-buffers.ts';
 
@@ -70,7 +70,7 @@ export class InlineWriter implements Closable {
     this.#options = {
       ...options,
       logger,
-      incarnation: answering({ what: 'incarnation', gives: is.whole(), otherwise: 0, report }, options.incarnation),
+      incarnation: guardSync({ what: 'incarnation', gives: is.whole(), otherwise: 0, report }, options.incarnation),
       ask: resolving({ what: 'ask', gives: is.anything, otherwise: undefined, report }, options.ask),
     };
     this.#unsubscribe = options.meta.onApplied(() => this.#schedule());

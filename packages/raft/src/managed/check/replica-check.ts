@@ -17,7 +17,7 @@ import {
   judge,
   sparesOf,
   type Alarm,
-  type CheckAnswer,
+  type CheckResponse,
   type CheckedState,
   type CheckRequest,
   type ReplicaDifference,
@@ -34,7 +34,7 @@ interface CheckPorts {
   /** @throws GrpError while the server does not run */
   readonly raft: () => Raft;
   /** `unable`: the server has an older release. Undefined: no response. Never rejects. */
-  readonly ask: (id: ServerId, request: CheckRequest) => Promise<CheckAnswer | 'unable' | undefined>;
+  readonly ask: (id: ServerId, request: CheckRequest) => Promise<CheckResponse | 'unable' | undefined>;
   /** `difference` or `isAside` has changed. */
   readonly onChange: () => void;
   /** Stores the alert for `resume`. Never rejects. */
@@ -95,11 +95,11 @@ export class ReplicaCheck {
     return {
       ...machine,
       apply: (command, index) => {
-        const answer = machine.apply(command, index);
-        if (index <= (skippedThrough?.() ?? 0)) return answer;
-        this.#outcomes.add(index, outcome?.() ?? (ArrayBuffer.isView(answer) ? digestOfBytes(answer) : 0));
+        const response = machine.apply(command, index);
+        if (index <= (skippedThrough?.() ?? 0)) return response;
+        this.#outcomes.add(index, outcome?.() ?? (ArrayBuffer.isView(response) ? digestOfBytes(response) : 0));
         if (levelInEntry(command) === markLevel) this.#marked(index);
-        return answer;
+        return response;
       },
       restore: (piece, position) => {
         this.#outcomes.forget();
@@ -140,7 +140,7 @@ export class ReplicaCheck {
     this.#compared.clear();
   }
 
-  answer({ term, leader, outcomes, state, begin, cleared }: CheckRequest): CheckAnswer {
+  answer({ term, leader, outcomes, state, begin, cleared }: CheckRequest): CheckResponse {
     const status = this.#status();
     if (status?.leader === undefined || status.leader !== leader || status.term !== term)
       return { isAside: this.#isAside };
@@ -265,19 +265,19 @@ export class ReplicaCheck {
     const after = this.#compared.get(id);
     const { through } = this.#outcomes.span;
     if (after !== undefined && after >= through) return Infinity;
-    const answer = await this.#ask(id, {
+    const response = await this.#ask(id, {
       outcomes: { after: Math.max(after ?? 0, this.#cleared, this.#outcomes.span.after), through },
     });
-    if (answer === 'unable') this.#compared.set(id, through);
-    if (answer === 'unable' || answer?.applied === undefined) return Infinity;
-    this.#adopt(answer.difference, self);
+    if (response === 'unable') this.#compared.set(id, through);
+    if (response === 'unable' || response?.applied === undefined) return Infinity;
+    this.#adopt(response.difference, self);
     const isKnown = this.#difference?.odd.some((odd) => odd === id || odd === self) === true;
-    const first = !isKnown && this.#differs(answer) ? await this.#bisect(id, answer.outcomes as Span) : Infinity;
-    if (first !== undefined) this.#compared.set(id, Math.min(through, answer.applied));
+    const first = !isKnown && this.#differs(response) ? await this.#bisect(id, response.outcomes as Span) : Infinity;
+    if (first !== undefined) this.#compared.set(id, Math.min(through, response.applied));
     return first ?? Infinity;
   }
 
-  #differs({ outcomes }: CheckAnswer): boolean {
+  #differs({ outcomes }: CheckResponse): boolean {
     const own = outcomes && this.#outcomes.within(outcomes);
     return (
       own !== undefined &&
@@ -291,9 +291,9 @@ export class ReplicaCheck {
   async #bisect(id: ServerId, { after, through }: Span): Promise<LogIndex | undefined> {
     while (through - after > 1) {
       const middle = Math.floor((after + through) / 2);
-      const answer = await this.#askAble(id, { outcomes: { after, through: middle } });
-      if (answer?.applied === undefined) return undefined;
-      if (this.#differs(answer)) through = middle;
+      const response = await this.#askAble(id, { outcomes: { after, through: middle } });
+      if (response?.applied === undefined) return undefined;
+      if (this.#differs(response)) through = middle;
       else after = middle;
     }
     return through;
@@ -323,7 +323,7 @@ export class ReplicaCheck {
     return digests;
   }
 
-  #stateAt(index: LogIndex, { appliedIndex, isCaughtUp }: RaftStatus): CheckAnswer['state'] {
+  #stateAt(index: LogIndex, { appliedIndex, isCaughtUp }: RaftStatus): CheckResponse['state'] {
     if (this.#digest?.index === index) return this.#digest.value;
     return appliedIndex < index && isCaughtUp ? 'pending' : undefined;
   }
@@ -374,10 +374,10 @@ export class ReplicaCheck {
   async #decideAside({ id: self, configuration }: RaftStatus): Promise<void> {
     const known = this.#difference;
     if (known === undefined || !this.#isOdd(known, self) || !configuration.voters.includes(self)) return;
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       configuration.voters.filter((id) => id < self).map((id) => this.#askAble(id, {})),
     );
-    const asideCount = answers.filter((answer) => answer?.isAside === true).length;
+    const asideCount = responses.filter((response) => response?.isAside === true).length;
     if (this.#difference === known) this.#set(known, asideCount < sparesOf(configuration));
   }
 
@@ -412,17 +412,17 @@ export class ReplicaCheck {
     this.#mark = { index, at: clock.now(), isJudged: false };
   }
 
-  async #ask(id: ServerId, asked: Asked): Promise<CheckAnswer | 'unable' | undefined> {
+  async #ask(id: ServerId, asked: Asked): Promise<CheckResponse | 'unable' | undefined> {
     const { term, leader = null } = this.#ports.raft().status();
     const cleared = defined({ cleared: this.#cleared || undefined });
-    const answer = await this.#ports.ask(id, { scheme: checkScheme, term, leader, ...cleared, ...asked });
-    if (answer !== 'unable') this.#clearThrough(answer?.cleared);
-    return answer;
+    const response = await this.#ports.ask(id, { scheme: checkScheme, term, leader, ...cleared, ...asked });
+    if (response !== 'unable') this.#clearThrough(response?.cleared);
+    return response;
   }
 
-  async #askAble(id: ServerId, asked: Asked): Promise<CheckAnswer | undefined> {
-    const answer = await this.#ask(id, asked);
-    return answer === 'unable' ? undefined : answer;
+  async #askAble(id: ServerId, asked: Asked): Promise<CheckResponse | undefined> {
+    const response = await this.#ask(id, asked);
+    return response === 'unable' ? undefined : response;
   }
 
   #status(): RaftStatus | undefined {

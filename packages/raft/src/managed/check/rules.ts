@@ -79,7 +79,7 @@ export interface CheckRequest {
 }
 
 /** The response. Servers of older releases, or with another scheme, give none. */
-export interface CheckAnswer {
+export interface CheckResponse {
   readonly isAside: boolean;
   /** Absent, with all that follows: it does not follow the same leader. */
   readonly applied?: LogIndex;
@@ -148,7 +148,7 @@ export function isCheckRequest(value: unknown): value is CheckRequest {
 }
 
 /** Whether a value from the network is a response. */
-export function isCheckAnswer(value: unknown): value is CheckAnswer {
+export function isCheckResponse(value: unknown): value is CheckResponse {
   if (!isRecord(value)) return false;
   const { applied, cleared, difference, outcomes, state } = value;
   return (

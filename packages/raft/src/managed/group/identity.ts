@@ -229,10 +229,10 @@ function strongest(state: GroupState, peers: readonly KnownPeer[]): KnownPeer | 
 export function rivalOf(state: GroupState, own: GroupFacts): KnownPeer | undefined {
   const strangers = strangersOf(state);
   const groupOf = ({ facts }: KnownPeer): string | undefined => facts.view?.groupId?.value;
-  const answering = new Set(strangers.filter(({ reach }) => reach === 'answers').map(groupOf));
+  const responding = new Set(strangers.filter(({ reach }) => reach === 'answers').map(groupOf));
   const stronger = strangers.filter((peer) => {
     // The last facts of a silent server may show its group stronger than its other servers do now.
-    if (peer.reach !== 'answers' && answering.has(groupOf(peer))) return false;
+    if (peer.reach !== 'answers' && responding.has(groupOf(peer))) return false;
     const view = viewNow(state, peer);
     return !isEstablished(own, view) && compareGroups(view, own) < 0;
   });

@@ -60,7 +60,7 @@ export type GroupInput =
   | { readonly type: 'glanced'; readonly status: RaftStatus | undefined }
   | { readonly type: 'asked'; readonly request: PeerQuestion }
   /** `refused`: the server closes the stream: see `hasMutePeer`. */
-  | { readonly type: 'answered'; readonly from: string; readonly answer: PeerAnswer | 'silent' | 'refused' }
+  | { readonly type: 'answered'; readonly from: string; readonly response: PeerAnswer | 'silent' | 'refused' }
   | { readonly type: 'saved'; readonly memory: GroupMemory }
   | { readonly type: 'changed' }
   /** This server wants to give up its vote, or no longer does. */
@@ -175,7 +175,7 @@ function take(state: GroupState, input: GroupInput | Wake): void {
       onRequest(state, input.request);
       break;
     case 'answered':
-      onAnswer(state, input.from, input.answer);
+      onResponse(state, input.from, input.response);
       break;
     case 'saved':
       if (input.memory.groupId?.state === 'final' && state.memory.groupId?.state !== 'final')
@@ -286,33 +286,33 @@ function onRequest(state: GroupState, { from, isInvited }: PeerQuestion): void {
   peer.isInvited ||= isInvited === true;
 }
 
-function onAnswer(state: GroupState, from: string, answer: PeerAnswer | 'silent' | 'refused'): void {
+function onResponse(state: GroupState, from: string, response: PeerAnswer | 'silent' | 'refused'): void {
   const peer = state.peers.get(from);
   if (peer === undefined) return;
   peer.isAsked = false;
   peer.checkedAt = peer.askedAt;
   peer.tookMs = state.now - peer.askedAt;
-  if (answer === 'silent' || answer === 'refused') {
+  if (response === 'silent' || response === 'refused') {
     peer.reach = 'silent';
-    if (answer === 'refused' && peer.facts === undefined) peer.refusals++;
+    if (response === 'refused' && peer.facts === undefined) peer.refusals++;
     return;
   }
-  if (!isRelevant(state, answer)) {
+  if (!isRelevant(state, response)) {
     peer.reach = 'answers';
     peer.facts = undefined;
-    if (isOriginWithOtherLabel(state, from, answer)) state.original ??= { node: answer.node, hasOtherLabel: true };
+    if (isOriginWithOtherLabel(state, from, response)) state.original ??= { node: response.node, hasOtherLabel: true };
     return;
   }
-  hear(state, peer, answer);
-  peer.verdict = answer;
+  hear(state, peer, response);
+  peer.verdict = response;
   if (peer.askedAt >= (peer.unconfirmedSince ?? Infinity)) peer.unconfirmedSince = undefined;
   if (phaseOf(state) !== 'member') return;
   // A first voter that has stored nothing joins as a new server instead.
-  if (answer.isSuperseded === true && !mustStartOver(state))
-    state.gaveWay ??= { cause: 'superseded', node: answer.node, lineage: state.identity?.lineage };
+  if (response.isSuperseded === true && !mustStartOver(state))
+    state.gaveWay ??= { cause: 'superseded', node: response.node, lineage: state.identity?.lineage };
   const isFellow =
-    answer.id !== null && peerOf(state, answer.id) === peer && (peer.isInvited || hasServer(state, answer.id));
-  state.isRemoved ||= answer.hasRemovedYou && isFellow;
+    response.id !== null && peerOf(state, response.id) === peer && (peer.isInvited || hasServer(state, response.id));
+  state.isRemoved ||= response.hasRemovedYou && isFellow;
 }
 
 function decide(state: GroupState, isPoll: boolean): void {

@@ -465,7 +465,7 @@ export class GroupManager {
       case 'ask':
         return void ask(effect.to, effect.request)
           .catch((cause: unknown) => (wasConnected(cause) ? ('refused' as const) : ('silent' as const)))
-          .then((answer) => this.#report({ type: 'answered', from: effect.to, answer }));
+          .then((response) => this.#report({ type: 'answered', from: effect.to, response }));
       case 'save':
         return void this.#save(effect.memory).then(() => {
           this.#report({ type: 'saved', memory: effect.memory });

@@ -108,7 +108,7 @@ export interface Peer {
   /** Its last response to a request of this server. */
   verdict: PeerAnswer | undefined;
   /**
-   * The time at which this server's id became final. The peer's proposal may be outdated until it answers a later request.
+   * The time at which this server's id became final. The peer's proposal may be outdated until it responds to a later request.
    * Example: b proposes y, then takes x, and stops. Only a hears of that. c takes the final x from a, and still sees b with y.
    */
   unconfirmedSince?: Millis | undefined;

@@ -30,8 +30,8 @@ function hasLostQuorum(state: GroupState, view: GroupFacts): boolean {
     ({ facts }) =>
       facts.view?.phase === 'member' && facts.view.runningCount > 0 && groupKey(facts.view) === groupKey(view),
   );
-  const answering = servers.filter(({ reach }) => reach === 'answers');
-  const sources = answering.length > 0 ? answering : servers.toSorted((a, b) => b.heardAt - a.heardAt).slice(0, 1);
+  const responding = servers.filter(({ reach }) => reach === 'answers');
+  const sources = responding.length > 0 ? responding : servers.toSorted((a, b) => b.heardAt - a.heardAt).slice(0, 1);
   const hasNone = ({ facts }: KnownPeer): boolean => !hasQuorum(facts.view as GroupFacts);
   return view.voters.every(isAsked) && sources.length > 0 && sources.every(hasNone);
 }

@@ -26,7 +26,7 @@ interface GatePorts {
 
 /** An open connection to a peer. */
 interface Connection {
-  answer: { readonly reads: number; readonly told: number } | undefined;
+  response: { readonly reads: number; readonly told: number } | undefined;
   /** A request is on its way, or waits to be repeated. */
   isAsking: boolean;
   refusals: number;
@@ -48,7 +48,13 @@ export class LevelGate {
 
   connected(peer: ServerId): void {
     this.disconnected(peer);
-    const connection: Connection = { answer: undefined, isAsking: false, refusals: 0, cancelRetry: () => {}, held: [] };
+    const connection: Connection = {
+      response: undefined,
+      isAsking: false,
+      refusals: 0,
+      cancelRetry: () => {},
+      held: [],
+    };
     this.#connections.set(peer, connection);
     if (this.#ports.level() > 1) void this.#ask(peer, connection, timeoutMinMs);
   }
@@ -66,7 +72,7 @@ export class LevelGate {
 
   send(to: ServerId, message: Message): void {
     const connection = this.#connections.get(to);
-    const verdict = passage(this.#ports.level(), connection?.answer);
+    const verdict = passage(this.#ports.level(), connection?.response);
     if (verdict === 'send') return this.#ports.send(to, message);
     if (verdict === 'refuse' || connection === undefined) return;
     if (connection.held.length < heldMax) connection.held.push(message);
@@ -75,7 +81,7 @@ export class LevelGate {
 
   /** Whether the peer is known to have a release that cannot read the level. Its messages must be dropped. */
   isRefused(peer: ServerId): boolean {
-    return passage(this.#ports.level(), this.#connections.get(peer)?.answer) === 'refuse';
+    return passage(this.#ports.level(), this.#connections.get(peer)?.response) === 'refuse';
   }
 
   close(): void {
@@ -89,7 +95,7 @@ export class LevelGate {
     const reads = await ask(peer, told, timeoutMs);
     if (this.#connections.get(peer) !== connection) return;
     const held = connection.held.splice(0);
-    if (reads !== undefined) connection.answer = { reads, told };
+    if (reads !== undefined) connection.response = { reads, told };
     if (reads !== undefined && reads >= told) {
       connection.isAsking = false;
       for (const message of held) this.send(peer, message);

@@ -13,7 +13,7 @@ import {
   levelReadBy,
   markFor,
   refusalToRise,
-  type LevelAnswer,
+  type LevelResponse,
   type LeveledState,
   type LevelFacts,
   type LevelQuestion,
@@ -49,7 +49,7 @@ export interface GroupLevelPorts {
 
 type Join = RaftNetwork['join'];
 
-const answerTimeoutMs: Millis = 1_000;
+const responseTimeoutMs: Millis = 1_000;
 /** How often a directory is looked at whose mark is missing, or waits for a snapshot. */
 const lookMs: Millis = 200;
 /** A snapshot that has not ended by now may have failed, so another one is requested. */
@@ -142,7 +142,7 @@ export class GroupLevel {
         const refusal = await (role === 'leader' ? this.raise(level) : this.#refusalOfPeers(level));
         if (refusal !== undefined) return refusal;
         if (role !== 'leader' && leader !== undefined)
-          await this.#requestLevel(leader, { wantedLevel: level }, answerTimeoutMs);
+          await this.#requestLevel(leader, { wantedLevel: level }, responseTimeoutMs);
       } catch (cause) {
         problem = causeText(cause); // the server is starting, or the leader has changed
       }
@@ -196,10 +196,10 @@ export class GroupLevel {
           state?.raise(level);
           this.#apply(level);
         }
-        const answer = machine.apply(command, index);
+        const response = machine.apply(command, index);
         // The last release before 0.1.0 uses features without raising the level.
         if (state !== undefined && state.level() > this.#state.level) this.#noteState(state.level(), index);
-        return answer;
+        return response;
       },
       snapshot: () => machine.snapshot(),
       restore: (piece, position) => {
@@ -301,16 +301,16 @@ export class GroupLevel {
 
     const ids = new Set([...configuration.voters, ...configuration.outgoing, ...configuration.learners]);
     ids.delete(self);
-    const all = await Promise.all([...ids].map((id) => this.#requestLevel(id, {}, answerTimeoutMs)));
+    const all = await Promise.all([...ids].map((id) => this.#requestLevel(id, {}, responseTimeoutMs)));
 
     // The founders are known to read the first level. Any other silent server may be a plain one, which has no database.
     const known = (hasAgreed && (this.#ports.isDatabase === true ? [...ids] : this.#ports.founders?.())) || [];
-    const answers = all.filter(({ id, reads }) => reads !== undefined || !known.includes(id));
-    return refusalToRise(group, level, answers);
+    const responses = all.filter(({ id, reads }) => reads !== undefined || !known.includes(id));
+    return refusalToRise(group, level, responses);
   }
 
   /** Asks a server for the newest level that it accepts. */
-  async #requestLevel(id: ServerId, told: LevelQuestion, timeoutMs: Millis): Promise<LevelAnswer> {
+  async #requestLevel(id: ServerId, told: LevelQuestion, timeoutMs: Millis): Promise<LevelResponse> {
     const { ask, group } = this.#ports;
     try {
       const facts = await ask(id, { ask: 'server', group: group().wireName, ...told }, timeoutMs);

@@ -1,7 +1,7 @@
 import { causeText, sleep, type Clock, type GrpError, type Millis } from '@grp/core';
 import { checkOptions, checkValue, is, waitChecks, within } from '@grp/core/edge';
 import { extendedLevel } from '@grp/core/wire';
-import { answerTimeoutMs, type WaitOptions } from '../../checks.ts';
+import { responseTimeoutMs, type WaitOptions } from '../../checks.ts';
 import { raftError } from '../../errors.ts';
 import type { Raft } from '../../server/api.ts';
 import type { ServerId } from '../../protocol/types.ts';
@@ -120,7 +120,7 @@ export class GroupVersion implements Versions {
     return checkOptions(call, options, waitChecks);
   }
 
-  async #obtain(version: number, { signal, timeoutMs = answerTimeoutMs }: WaitOptions): Promise<void> {
+  async #obtain(version: number, { signal, timeoutMs = responseTimeoutMs }: WaitOptions): Promise<void> {
     const { clock, raft, ask } = this.#ports;
     const deadline = clock.now() + timeoutMs;
     let cause: unknown;
@@ -166,11 +166,11 @@ export class GroupVersion implements Versions {
     const { id: self, configuration } = raft().status();
     const ids = new Set([...configuration.voters, ...configuration.outgoing, ...configuration.learners]);
     if (ids.size === 0) return `${self} is in no group yet`;
-    const answerOf = async (id: ServerId) => {
+    const responseOf = async (id: ServerId) => {
       const facts = id === self ? { machineVersion: state.known } : await ask(id, {});
       return { id, reads: facts && (facts.machineVersion ?? 1) };
     };
-    return refusalToRise(group(), version, await Promise.all([...ids].map(answerOf)), 'version')?.problem;
+    return refusalToRise(group(), version, await Promise.all([...ids].map(responseOf)), 'version')?.problem;
   }
 }
 

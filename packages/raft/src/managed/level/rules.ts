@@ -43,7 +43,7 @@ export function levelReadBy({ formatLevel, commandVersion }: LevelFacts): number
 }
 
 /** The latest response of one server of the group. */
-export interface LevelAnswer {
+export interface LevelResponse {
   readonly id: string;
   /** The newest level that it reads; undefined: it has not responded. */
   readonly reads: number | undefined;
@@ -73,12 +73,12 @@ const scales = {
 export function refusalToRise(
   group: string | undefined,
   level: number,
-  answers: readonly LevelAnswer[],
+  responses: readonly LevelResponse[],
   scale: keyof typeof scales = 'format',
 ): LevelRefusal | undefined {
   const words = scales[scale];
-  const older = answers.filter(({ reads }) => reads !== undefined && reads < level);
-  const silent = answers.filter(({ reads }) => reads === undefined).map(({ id }) => id);
+  const older = responses.filter(({ reads }) => reads !== undefined && reads < level);
+  const silent = responses.filter(({ reads }) => reads === undefined).map(({ id }) => id);
   if (older.length + silent.length === 0) return undefined;
   const removal = (id: string): string =>
     group === undefined ? 'raft.change' : `"grp raft remove ${id} --group ${group}"`;

@@ -71,9 +71,9 @@ export async function replay(server: Server, { pieces, index, entries }: Backup)
     {
       ...server.values.stateMachine,
       apply(command, at) {
-        const answer = server.applyEntry(command, at);
-        server.replayed.push(server.outcome(`the outcome of entry ${at} of the backup`, answer));
-        return answer;
+        const result = server.applyEntry(command, at);
+        server.replayed.push(server.outcome(`the outcome of entry ${at} of the backup`, result));
+        return result;
       },
     },
     sessionRules,

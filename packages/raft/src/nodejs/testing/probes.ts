@@ -215,10 +215,10 @@ const ownDigest: Probe = async (bench, steps) => {
 
   for (const step of steps) {
     server.prepare(step);
-    const [answers, before, begun] = [play(server, [], bench), await server.state(), server.state()];
+    const [results, before, begun] = [play(server, [], bench), await server.state(), server.state()];
     server.apply(step);
     if ((await begun).digest !== before.digest) return `digest shows ${show(step)}, which was applied after it began.`;
-    const isChanged = difference(answers, play(server, [], bench), '') !== undefined;
+    const isChanged = difference(results, play(server, [], bench), '') !== undefined;
     if (isChanged && (await server.state()).digest === before.digest)
       return `digest misses a part of the state: ${show(step)} changes the response to a query, but not the digest.`;
   }
@@ -281,9 +281,9 @@ export async function allRefused(bench: Bench, steps: Steps): Promise<Finding | 
 /** The finding for a test whose queries all fail, as they do after each of these steps. Undefined: one succeeds. */
 export async function allQueriesFail(bench: Bench, steps: Steps): Promise<Finding | undefined> {
   const server = await bench.start();
-  const answers = steps.flatMap((step) => (server.apply(step), bench.queries.map((query) => server.query(query))));
-  const [first] = answers;
-  if (first === undefined || answers.some(({ hasFailed }) => !hasFailed)) return undefined;
+  const results = steps.flatMap((step) => (server.apply(step), bench.queries.map((query) => server.query(query))));
+  const [first] = results;
+  if (first === undefined || results.some(({ hasFailed }) => !hasFailed)) return undefined;
   return { mistake: 'fails', problem: `query fails for every query, so none was tested. ${first.shown()}`, steps: [] };
 }
 

@@ -144,10 +144,10 @@ export class Server {
   apply(step: unknown): Seen & { readonly isRefused: boolean } {
     this.prepare(step);
     if (step === raise) return { what: show(step), digest: 0, shown: () => '', isRefused: false };
-    const answer = this.applyEntry(bytesOf(step, this.#codec), ++this.index);
+    const result = this.applyEntry(bytesOf(step, this.#codec), ++this.index);
     // All servers lose this response alike, but that is no agreement.
-    if (answer[0] === 2) valueOf(answer, this.#codec, 'command');
-    return { ...this.outcome(`the outcome of ${show(step)}`, answer), isRefused: answer[0] === 1 };
+    if (result[0] === 2) valueOf(result, this.#codec, 'command');
+    return { ...this.outcome(`the outcome of ${show(step)}`, result), isRefused: result[0] === 1 };
   }
 
   applyEntry(command: Uint8Array, index: number): Uint8Array {
@@ -174,8 +174,8 @@ export class Server {
   }
 
   /** Call it right after the command. */
-  outcome(what: string, answer: Uint8Array): Seen {
-    const shown = (): string => attempt(() => show(valueOf(answer, this.#codec, 'command')));
+  outcome(what: string, result: Uint8Array): Seen {
+    const shown = (): string => attempt(() => show(valueOf(result, this.#codec, 'command')));
     return { what, digest: this.values.checked.outcome?.() ?? 0, shown };
   }
 
@@ -183,8 +183,8 @@ export class Server {
     const what = `the response to the query ${show(query)}`;
     try {
       const bytes = this.values.stateMachine.query?.(bytesOf(query, this.#codec));
-      const answer = bytes && valueOf(bytes, this.#codec, 'query');
-      return { what, digest: digestOf(answer, true), shown: () => show(answer), hasFailed: false };
+      const result = bytes && valueOf(bytes, this.#codec, 'query');
+      return { what, digest: digestOf(result, true), shown: () => show(result), hasFailed: false };
     } catch (cause) {
       return { what, digest: 0, shown: () => causeText(cause), hasFailed: true };
     }

@@ -49,7 +49,7 @@ export function askingEach(wall: Wall, nodes: readonly WallNode[], dir: string |
  * does not respond is asked again until `signal`. Returns the last error if it has never responded.
  */
 async function feedFromNode(wall: Wall, { id, client }: WallNode, signal: AbortSignal): Promise<Error | undefined> {
-  let hasAnswered = false;
+  let hasResponded = false;
   let problem: Error | undefined;
   const followMessages = async (): Promise<void> => {
     for await (const event of await client.events({ kinds: ['message'], signal })) showMessage(wall, id, event);
@@ -57,7 +57,7 @@ async function feedFromNode(wall: Wall, { id, client }: WallNode, signal: AbortS
   const followStatus = async (): Promise<void> => {
     try {
       const worker = await client.ask(gmsApi.workers, {}, { signal });
-      hasAnswered = true;
+      hasResponded = true;
       if (worker.name !== id) wall.update(id, { name: worker.name });
       showWorker(wall, id, worker);
     } catch (cause) {
@@ -68,7 +68,7 @@ async function feedFromNode(wall: Wall, { id, client }: WallNode, signal: AbortS
     }
   };
   await Promise.all([repeat(followMessages, lookEveryMs, signal), repeat(followStatus, lookEveryMs, signal)]);
-  return hasAnswered ? undefined : problem;
+  return hasResponded ? undefined : problem;
 }
 
 /**

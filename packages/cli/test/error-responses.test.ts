@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { errorFromAnswer } from '../src/frame/errors.ts';
+import { errorFromResponse } from '../src/frame/errors.ts';
 
 test('the hint for a refused token fits both a missing and a withdrawn one', () => {
   const error = { code: 'NODE_TOKEN_REFUSED', message: 'A valid bearer token is needed.', hint: 'Send the header.' };
-  expect(errorFromAnswer(401, { error }, 'http://a').hint).toMatch(/--token-file FILE.*no longer/);
+  expect(errorFromResponse(401, { error }, 'http://a').hint).toMatch(/--token-file FILE.*no longer/);
 });
