@@ -78,7 +78,7 @@ describe.each(readmes)('the $kind of $name', ({ name, kind, file, programs }) =>
     { timeout: 600_000 },
     async ({ line, code }) => {
       const { node } = await installed(); // also builds the packages
-      writeFileSync(fileOf(name, kind, line), await withFreePorts(withPatience(code)));
+      writeFileSync(fileOf(name, kind, line), await withFreePorts(withLongTimeouts(code)));
 
       const [, output] = /^```text\n(.*?)^```$/ms.exec(readFileSync(file, 'utf8')) ?? [];
       expect(await run(fileOf(name, kind, line), [node])).toEqual({ code: 0, output, errors: '' });
@@ -91,7 +91,7 @@ describe.each(readmes)('the $kind of $name', ({ name, kind, file, programs }) =>
     async ({ line }) => {
       const code = readFileSync(fileOf(name, kind, line), 'utf8');
       if (examples.some((text) => text.includes(code.trim()))) return;
-      writeFileSync(fileOf(name, kind, line), await withFreePorts(withPatience(code)));
+      writeFileSync(fileOf(name, kind, line), await withFreePorts(withLongTimeouts(code)));
       const ended = await run(fileOf(name, kind, line), [process.execPath, ...flags]);
       expect(ended.errors).toBe('');
       expect(ended.code).toBe(0);
@@ -103,7 +103,7 @@ describe.each(readmes)('the $kind of $name', ({ name, kind, file, programs }) =>
  * Three servers of Raft in one process, which gets a tenth of a core, need longer than the default of 5 s for their first
  * election. `npm run soak -- release` runs the programs with the default.
  */
-function withPatience(code: string): string {
+function withLongTimeouts(code: string): string {
   return code.replaceAll(/\b(?:open|connect)Raft(?:<[^>]*>)?\(\{/g, '$& timeoutMs: 60_000,');
 }
 

@@ -53,10 +53,10 @@ export default class Watchdog implements Reporter {
   #restart(): void {
     clearTimeout(this.#timer);
     if (this.#limitsMs.size === 0) return;
-    const patienceMs = Math.max(...this.#limitsMs.values()) + this.#graceMs;
+    const timeoutMs = Math.max(...this.#limitsMs.values()) + this.#graceMs;
     this.#timer = setTimeout(() => {
-      process.stderr.write(`\nNo test has ended for ${patienceMs / 1_000} s. The processes of tests are killed.\n`);
+      process.stderr.write(`\nNo test has ended for ${timeoutMs / 1_000} s. The processes of tests are killed.\n`);
       for (const worker of this.#workers) worker.kill('SIGKILL');
-    }, patienceMs);
+    }, timeoutMs);
   }
 }

@@ -19,7 +19,7 @@ import { grp } from './support/run.ts';
 const python = ['/usr/bin/python3', 'python3'].find(
   (name) => spawnSync(name, ['-c', 'import pty, termios, os; os.waitstatus_to_exitcode']).status === 0,
 );
-const patience = { timeout: 60_000 };
+const longWait = { timeout: 60_000 };
 
 /** Runs a command in a terminal of 80 columns. */
 function inTerminal(argv: readonly string[]) {
@@ -36,7 +36,7 @@ function inTerminal(argv: readonly string[]) {
   let shown = '';
   child.stdout.setEncoding('utf8').on('data', (chunk: string) => (shown += chunk));
   const screen = (): string => stripVTControlCharacters(shown).replaceAll('\r', '');
-  return { screen, ended, type, sees: (text: string | RegExp) => expect.poll(screen, patience).toMatch(text) };
+  return { screen, ended, type, sees: (text: string | RegExp) => expect.poll(screen, longWait).toMatch(text) };
 }
 
 /** The words of the commands on a screen, without `grp`. */

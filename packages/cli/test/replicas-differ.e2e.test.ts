@@ -10,7 +10,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { grp } from './support/run.ts';
 
 const groups = ['chat', 'dfs-meta', 'kv'];
-const patient = { timeoutMs: 60_000 };
+const longWait = { timeoutMs: 60_000 };
 
 /** From now on, this machine reads `right` in a command as `wrong`. Its responses do not show it. */
 function plant(found: unknown): void {
@@ -67,7 +67,7 @@ test('a node whose copies differ stands aside, is reported, and is refilled by a
   await chat.register('ann', 'correct horse battery');
   await chat.login('ann', 'correct horse battery');
   const write = async (text: string): Promise<void> => {
-    await Promise.all([kv.put(text, text, patient), chat.send('general', text, patient)]);
+    await Promise.all([kv.put(text, text, longWait), chat.send('general', text, longWait)]);
     await expect
       .poll(async () => (await fetch(`${a.http}/v1/dfs/files/${text}`, { method: 'PUT', body: 'x' })).ok)
       .toBe(true);

@@ -13,7 +13,7 @@ import { hostCountOf, stepsOf, type Step } from './support/page-steps.ts';
 const root = new URL('../../../', import.meta.url);
 const tools = ['ip', 'nft', 'unshare'];
 const hasHosts = process.getuid?.() === 0 && tools.every((tool) => spawnSync(tool, ['-V']).error === undefined);
-const patience = { timeout: 90_000, interval: 500 };
+const longWait = { timeout: 90_000, interval: 500 };
 
 const read = (file: string): string => readFileSync(new URL(file, root), 'utf8');
 const systems = readdirSync(new URL('docs/systems', root)).map((file) => [file, read(`docs/systems/${file}`)] as const);
@@ -37,7 +37,7 @@ function start(machines: Machines, host: number, line: string, hasInput: boolean
 }
 
 async function untilStarted(nodes: readonly Running[]): Promise<void> {
-  for (const node of nodes) await expect.poll(() => node.said, patience).toMatch(/ is (?:ready|running): /);
+  for (const node of nodes) await expect.poll(() => node.said, longWait).toMatch(/ is (?:ready|running): /);
 }
 
 /** A reader repeats a command while the nodes elect a leader or notice a crash. */
@@ -53,7 +53,7 @@ async function runUntilRight(machines: Machines, host: number, { line, exitCode,
   };
   const message = `on ${machines.nameOf(host)}: ${line}`;
   await expect
-    .poll(attempt, { ...patience, message })
+    .poll(attempt, { ...longWait, message })
     .toEqual({ code: exitCode, said: expect.stringContaining(prints) });
   expect(said.join('\n')).not.toMatch(foreignOutput);
 }

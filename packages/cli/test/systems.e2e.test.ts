@@ -16,7 +16,7 @@ import { membersOf, startTalker, TrackerNode } from './support/talker.ts';
 const dir = mkdtempSync(join(tmpdir(), 'grp-systems-'));
 const names = ['n1', 'n2', 'n3'];
 const password = 'correct horse battery';
-const patient = { timeoutMs: 60_000 };
+const longWait = { timeoutMs: 60_000 };
 const content = randomBytes(400_000);
 
 /** Runs a command of the cluster. A leader may change at any time, so it repeats the command until it succeeds. */
@@ -48,9 +48,9 @@ interface Path {
 
 const paths: Readonly<Record<string, Path>> = {
   'chat on raft': {
-    write: (_, value) => chat.send('general', value, patient),
+    write: (_, value) => chat.send('general', value, longWait),
     read: async (_, value) =>
-      (await chat.history('general', patient)).flatMap(({ text }) => (text === value ? text : [])).join(),
+      (await chat.history('general', longWait)).flatMap(({ text }) => (text === value ? text : [])).join(),
   },
   dfs: {
     write: (node, value) => grp(`dfs put DIR/sent ${value}`, node),
@@ -106,8 +106,8 @@ describe('three nodes with all roles, of which the leader of the chat crashes', 
     writeFileSync(join(dir, 'sent'), content);
     await grp('cluster up -n 3 --role swim,gms,raft,chat,dfs,kv --base-port 0 --detach --timeout 2m');
     chat = new ChatClient({ servers: names.map((node) => `127.0.0.1:${portOf(node, 'swim') + 5}`) });
-    await chat.register('ann', password, patient);
-    await chat.login('ann', password, patient);
+    await chat.register('ann', password, longWait);
+    await chat.login('ann', password, longWait);
     s3Key = (await grp('dfs key ann')) as Key;
     await grp('dfs bucket photos --owner ann');
   }, 300_000);

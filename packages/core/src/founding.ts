@@ -52,10 +52,15 @@ export function decideFounding(situation: FoundingSituation): FoundingDecision {
   if (others.length === 0 && unanswered === 0) return { action: 'found' };
   const newestAt = Math.max(searchingSince, ...others.map(({ since }) => since));
   // With `expect`, the missing nodes are too few for a running group, so there is no need to wait for them.
-  const isPatient = unanswered > 0 && expect === 1;
-  const until = Math.max(newestAt + foundingQuietMs, isPatient ? searchingSince + foundingPatienceMs : -Infinity);
+  const waitsForSilentNodes = unanswered > 0 && expect === 1;
+  const until = Math.max(
+    newestAt + foundingQuietMs,
+    waitsForSilentNodes ? searchingSince + foundingPatienceMs : -Infinity,
+  );
   if (now < until) {
-    const reason = isPatient ? `${unanswered} known nodes have not responded yet` : 'more nodes may be starting';
+    const reason = waitsForSilentNodes
+      ? `${unanswered} known nodes have not responded yet`
+      : 'more nodes may be starting';
     return { action: 'wait', reason, until };
   }
   const lowest = others.reduce((least, { name }) => (name < least ? name : least), self);

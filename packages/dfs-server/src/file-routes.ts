@@ -12,9 +12,9 @@ import { asDocument, bytesText, type Input } from '@grp/host/api';
 import {
   headerOf,
   inQuery,
-  patienceOf,
+  readClientTimeout,
   refuseSlow,
-  type Patience,
+  type ClientTimeout,
   type Query,
   type RecordedRequest,
   type Recorder,
@@ -139,7 +139,7 @@ interface Ask<Method extends keyof typeof fileQuery> extends FileParts {
   readonly name: string;
   /** Whether the client can handle all that S3 clients store. */
   readonly takesObjects: boolean;
-  readonly patience: Patience;
+  readonly timeout: ClientTimeout;
 }
 
 /**
@@ -171,7 +171,14 @@ export function fileRoutes(app: FastifyInstance, parts: FileParts): void {
   ): Ask<Method> => {
     const isObject = takesObjects(request, parts.userOf);
     const name = nameInUrl(request.url, isObject);
-    return { ...parts, request, reply, name, takesObjects: isObject, patience: patienceOf(request, reply, clock) };
+    return {
+      ...parts,
+      request,
+      reply,
+      name,
+      takesObjects: isObject,
+      timeout: readClientTimeout(request, reply, clock),
+    };
   };
   app.register(async (scope) => {
     // All content types are passed on as a stream of bytes of any length.
@@ -201,7 +208,7 @@ export function fileRoutes(app: FastifyInstance, parts: FileParts): void {
 }
 
 async function putFile(ask: Ask<'put'>): Promise<object> {
-  const { part, request, reply, name, patience, userOf } = ask;
+  const { part, request, reply, name, timeout, userOf } = ask;
   const unsupported = unsupportedIn(request.headers);
   if (unsupported !== undefined) {
     request.raw.resume();
@@ -227,7 +234,7 @@ async function putFile(ask: Ask<'put'>): Promise<object> {
     const isRepeatable = (bytesHint ?? Infinity) <= gatheredBytesMax;
     const content = isRepeatable ? await gathered(source) : source;
     const details = { author: userOf?.(request), ...detailsOf(ask) };
-    const options = { replicas, keep, requestId, bytesHint, signal: patience.signal, ...details };
+    const options = { replicas, keep, requestId, bytesHint, signal: timeout.signal, ...details };
     const { client } = ask.takesObjects ? part.objects : part;
     const run = (when: LogCondition) =>
       client.put(name, content, { ...options, ...when, ifAbsent: ifAbsent || when.ifAbsent === true });
@@ -266,7 +273,7 @@ function detailsOf({ request, name, takesObjects }: Ask<'put'> | Ask<'delete'>):
 }
 
 async function removeFile(ask: Ask<'delete'>): Promise<object> {
-  const { part, request, name, patience } = ask;
+  const { part, request, name, timeout } = ask;
   // The marker of an object stays for ever. That of another file gets the present time: with an old one, a master of 0.1.0 would
   // delete the file before its later versions are restored.
   const { attributes, at } = detailsOf(ask);
@@ -277,7 +284,7 @@ async function removeFile(ask: Ask<'delete'>): Promise<object> {
     throw dfsError('DFS_REQUEST_INVALID', {
       context: { problem: 'only an operator can erase the versions of a file' },
     });
-  const options = defined({ signal: patience.signal, requestId, ...(erase ? { erase: 0 } : marker) });
+  const options = defined({ signal: timeout.signal, requestId, ...(erase ? { erase: 0 } : marker) });
   // If the file does not exist, the log reports this, unless the file was created meanwhile.
   const { client } = ask.takesObjects ? part.objects : part;
   const run = (when: LogCondition) => client.remove(name, { ...options, ...(when.ifAbsent ? { ifVersion: 0 } : when) });
@@ -329,8 +336,8 @@ function gathered(source: Readable): Promise<Buffer> {
 }
 
 async function getFile(ask: Ask<'get'>): Promise<unknown> {
-  const { part, request, reply, name, logger, patience, clock } = ask;
-  const { signal } = patience;
+  const { part, request, reply, name, logger, timeout, clock } = ask;
+  const { signal } = timeout;
   const source = sourceOf(ask);
   const isChecked = headerOf(request, 'grp-verify') === 'frames';
   const until = clock.now() + replacedMsMax;
@@ -357,9 +364,9 @@ async function getFile(ask: Ask<'get'>): Promise<unknown> {
       if (isReplaced && clock.now() < until) continue;
       const problem = isReplaced ? 'newer versions replaced it' : 'none of its holders gave anything in time';
       const late = dfsError('DFS_UNREADABLE', { cause, context: { name, version: manifest.version, problem } });
-      throw noQuorumOr(part, isReplaced || isLate(cause, patience) ? late : cause);
+      throw noQuorumOr(part, isReplaced || isLate(cause, timeout) ? late : cause);
     }
-    patience.end();
+    timeout.end();
     if (ask.takesObjects && headerOf(request, 'grp-facts') === 'true') await addFacts(ask, manifest);
     describe(reply, manifest, range);
     if (source !== part) reply.header('grp-local', 'true');
@@ -391,9 +398,9 @@ async function addFacts({ part, name, reply }: Ask<'get'>, manifest: Manifest): 
 }
 
 /** Returns the newest version; undefined: the file does not exist. */
-async function newestOf({ part, name, clock, patience }: Ask<keyof typeof fileQuery>): Promise<Manifest | undefined> {
+async function newestOf({ part, name, clock, timeout }: Ask<keyof typeof fileQuery>): Promise<Manifest | undefined> {
   const request = { kind: 'lookup', name, readsParts: true } as const;
-  return (await orUndefined(asked(part, { request, kind: 'found', clock, signal: patience.signal })))?.manifest;
+  return (await orUndefined(asked(part, { request, kind: 'found', clock, signal: timeout.signal })))?.manifest;
 }
 
 function problemIn(cause: Error): string {
@@ -402,10 +409,10 @@ function problemIn(cause: Error): string {
 
 /** @param inlineMax the response may contain the content of a file up to this size */
 async function lookUp(ask: Ask<'get'>, inlineMax?: number): Promise<FoundReply> {
-  const { clock, request, name, patience } = ask;
+  const { clock, request, name, timeout } = ask;
   const { version } = request.query;
   const lookup = { kind: 'lookup', name, version, inlineMax, readsParts: true } as const;
-  const look = () => asked(sourceOf(ask), { request: lookup, kind: 'found', clock, signal: patience.signal });
+  const look = () => asked(sourceOf(ask), { request: lookup, kind: 'found', clock, signal: timeout.signal });
   // Only the number of the newest version can be outdated. The content of a version is checked by its digest.
   if (version === undefined) return noted(ask, { f: 'get', value: null }, look);
   const found = await orUndefined(look());
@@ -417,10 +424,10 @@ const versionsNamedMax = 10;
 
 /** The error says whether the file is missing, or only this version. */
 async function missingVersion(ask: Ask<'get'>, version: number): Promise<GrpError> {
-  const { clock, name, patience } = ask;
+  const { clock, name, timeout } = ask;
   const request = { kind: 'versions', name, limit: versionsNamedMax } as const;
   const reply = await orUndefined(
-    asked(sourceOf(ask), { request, kind: 'versions-listed', clock, signal: patience.signal }),
+    asked(sourceOf(ask), { request, kind: 'versions-listed', clock, signal: timeout.signal }),
   );
   const numbers = (reply?.versions ?? []).filter(({ blob }) => blob !== undefined).map((one) => one.version);
   if (numbers.length === 0) return dfsError('DFS_NOT_FOUND', { context: { name } });
@@ -441,23 +448,23 @@ function sourceOf({ part, request, takesObjects }: Ask<'get'>): DfsSource {
   return takesObjects ? part.objects : part;
 }
 
-async function told<Value>({ part, patience }: Ask<keyof typeof fileQuery>, run: () => Promise<Value>): Promise<Value> {
+async function told<Value>({ part, timeout }: Ask<keyof typeof fileQuery>, run: () => Promise<Value>): Promise<Value> {
   // The store also has a timeout, but it may be in a pause between two attempts.
   const givenUp = withResolvers<never>();
   const giveUp = (): void => givenUp.reject(dfsError('DFS_ABORTED'));
-  patience.signal.addEventListener('abort', giveUp);
+  timeout.signal.addEventListener('abort', giveUp);
   try {
     return await Promise.race([run(), givenUp.promise]);
   } catch (cause) {
-    const context = { timeoutMs: patience.ms, problem: 'the client waits no longer' };
-    throw noQuorumOr(part, isLate(cause, patience) ? dfsError('DFS_META_UNREACHABLE', { cause, context }) : cause);
+    const context = { timeoutMs: timeout.ms, problem: 'the client waits no longer' };
+    throw noQuorumOr(part, isLate(cause, timeout) ? dfsError('DFS_META_UNREACHABLE', { cause, context }) : cause);
   } finally {
-    patience.signal.removeEventListener('abort', giveUp);
+    timeout.signal.removeEventListener('abort', giveUp);
   }
 }
 
 /** Whether the request was cancelled because its time was over. */
-function isLate(cause: unknown, { ranOut }: Patience): boolean {
+function isLate(cause: unknown, { ranOut }: ClientTimeout): boolean {
   return cause instanceof GrpError && cause.code === 'DFS_ABORTED' && ranOut();
 }
 

@@ -12,7 +12,7 @@ const pollMs: Millis = 2_000;
  * Versions without any replica are waited for until their number has not changed for this time. Their servers may still
  * be reporting them. After that, a new disk cannot help them.
  */
-const lostPatienceMs: Millis = 30_000;
+const lostTimeoutMs: Millis = 30_000;
 
 /** Call it before an empty store joins. The file stays until the disk has its replicas, also after a restart. */
 export function markNewDisk(file: string): Promise<void> {
@@ -89,7 +89,7 @@ export class NewDisk {
     const missing = this.#withCorruptAsLost(find());
     if (missing?.lost !== this.#missing?.lost) this.#lostChangedAt = clock.now();
     this.#missing = missing;
-    const waitsForLost = missing?.lost !== 0 && clock.now() - this.#lostChangedAt < lostPatienceMs;
+    const waitsForLost = missing?.lost !== 0 && clock.now() - this.#lostChangedAt < lostTimeoutMs;
     if (missing === undefined || missing.versions > 0 || waitsForLost) {
       this.#cancel = clock.wakeAt(clock.now() + lookMs, () => this.#look());
       return;

@@ -17,7 +17,7 @@ import { gmsOffset } from './options.ts';
 
 const lookMs = 2_000;
 /** Joining has practically no timeout, because nodes may wait for each other for days. */
-const patienceMs = 2_000_000_000;
+const joinTimeoutMs = 2_000_000_000;
 
 /**
  * Joins a node to its group. If there is none, a node without seeds, with `expect` or among its own seeds may create it,
@@ -104,7 +104,7 @@ export class GroupJoiner {
       this.#given = found.given;
       return this.#planOf(found);
     };
-    return joinAfterLookup(this.#group, lookUp, { timeoutMs: patienceMs, signal });
+    return joinAfterLookup(this.#group, lookUp, { timeoutMs: joinTimeoutMs, signal });
   }
 
   #planOf({ addresses, given, nodes }: GroupSeeds): JoinPlan {

@@ -18,7 +18,7 @@ interface ComparisonPorts extends TransferPorts {
   readonly self: NodeId;
   readonly clock: Clock;
   /** How long a member may be silent, and how long the readers may take to reach a mark. */
-  readonly patienceMs: Millis;
+  readonly timeoutMs: Millis;
 }
 
 /** One request to the members of a view. */
@@ -81,7 +81,7 @@ export class Comparisons {
 
   /** Called between two deliveries. The application has the state at this position when its readers get there. */
   digest(mark: Mark): void {
-    const { state, listeners, clock, patienceMs, push, report, self } = this.#ports;
+    const { state, listeners, clock, timeoutMs, push, report, self } = this.#ports;
     if (state === undefined) return push({ type: 'digested', mark, digest: undefined });
     const calculation = new AbortController();
     const { signal } = calculation;
@@ -99,7 +99,7 @@ export class Comparisons {
       else report(error);
       end(undefined);
     };
-    const cancelTimer = clock.wakeAt(clock.now() + patienceMs, () => fail(gmsError('GMS_READER_BUSY')));
+    const cancelTimer = clock.wakeAt(clock.now() + timeoutMs, () => fail(gmsError('GMS_READER_BUSY')));
     const cancelWait = listeners.whenRead((isInStep) => {
       cancelTimer();
       if (isInStep) digestOfState(state, clock, signal).then(end, (cause: unknown) => fail(captureError(cause)));
@@ -114,9 +114,9 @@ export class Comparisons {
   }
 
   #ask(view: View): void {
-    const { clock, patienceMs, push } = this.#ports;
+    const { clock, timeoutMs, push } = this.#ports;
     this.#endRound();
-    const cancel = clock.wakeAt(clock.now() + patienceMs, () => {
+    const cancel = clock.wakeAt(clock.now() + timeoutMs, () => {
       round.isLate = true;
       this.#review(round);
     });

@@ -22,11 +22,11 @@ const candidatesMax = 1_024;
 /** Hashes in `listedBy` of a request. */
 const listedByMax = 64;
 /** A candidate counts as gone after it has been silent for this many join retries. */
-const patience = 5;
+const silentRetriesMax = 5;
 /** A group counts as gone after it has been silent for this long. */
 const groupSilenceMs = 3_000;
 /** A member that was in the group until now waits longer, because the group probably still exists. */
-const returnPatienceMs = 10_000;
+const returnTimeoutMs = 10_000;
 
 const contactsMax = 1_024;
 const sendsMax = 32;
@@ -59,7 +59,7 @@ export function learnSeeds(group: GroupState, seeds: readonly Address[]): void {
 /** After an exclusion: asks the members of the last view first, then the seeds. */
 export function searchAgain(group: GroupState, former: readonly Address[], first?: Address): void {
   group.search.former = first === undefined ? former : [first, ...former.filter((address) => address !== first)];
-  startSearch(group, group.now + returnPatienceMs);
+  startSearch(group, group.now + returnTimeoutMs);
 }
 
 /** Asks for the group. Returns whether this member should create it. */
@@ -180,7 +180,7 @@ function listersOf({ self, search }: GroupState): number[] {
 
 function forgetSilentCandidates({ now, config, search }: GroupState): void {
   for (const [address, { heardAt }] of search.candidates)
-    if (now - heardAt > patience * config.joinRetryMs) search.candidates.delete(address);
+    if (now - heardAt > silentRetriesMax * config.joinRetryMs) search.candidates.delete(address);
 }
 
 function startSearch(group: GroupState, since: Millis): void {

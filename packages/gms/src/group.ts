@@ -223,7 +223,7 @@ class GroupNode implements OpenedGroup<unknown> {
     const transfer = { state, push, report, listeners: this.#listeners };
     this.#captures = new Captures(transfer);
     this.#restores = new Restores(transfer);
-    this.#comparisons = new Comparisons({ ...transfer, self: id, clock, patienceMs: config.stateTimeoutMs });
+    this.#comparisons = new Comparisons({ ...transfer, self: id, clock, timeoutMs: config.stateTimeoutMs });
     const delay = (): JoinDelay => machine.joinDelay;
     this.#joining = new Joining({ clock, config, push, ports, machine, view: () => this.#view, delay });
     const describe = (): Stall | undefined => machine.stall;

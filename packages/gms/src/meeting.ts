@@ -20,7 +20,7 @@ const offerMs = 1_500;
  */
 const commitmentMs = 2 * offerMs;
 /** A group without a majority waits this long for its members before it is fenced. */
-const minorityPatienceMs = 5_000;
+const minorityTimeoutMs = 5_000;
 
 // Finds other groups of the same name, for example after a partition, so that only one of them continues. Members tell
 // nodes outside their view about the group. The leader of the weaker group (`compareGroups`) offers to be fenced. The
@@ -93,9 +93,9 @@ function compareWith(group: GroupState, table: ViewTable, from: Address, message
     if (message.leader !== from) tellOutsider(group, message.leader);
     return;
   }
-  const isPatient = own.state === 'minority' && now - (noteMinority(group) ?? now) < minorityPatienceMs;
+  const isInGracePeriod = own.state === 'minority' && now - (noteMinority(group) ?? now) < minorityTimeoutMs;
   const isBusy = now < meeting.committedUntil || (meeting.offer !== undefined && now - meeting.offer.at < offerMs);
-  if (isPatient || isBusy || !mayTakeOver(message, own)) return;
+  if (isInGracePeriod || isBusy || !mayTakeOver(message, own)) return;
   meeting.offer = { lineage: message.lineage, at: now };
   // The other group may offer as well. Without a pause after this offer, each would refuse the other's for ever.
   if (isTieLost) meeting.tiedSince = now + offerMs;

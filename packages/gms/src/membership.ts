@@ -11,7 +11,7 @@ type JoinMessage = Extract<ControlMessage, { kind: 'join' }>;
 const suspectsMax = 4_096;
 const applicantsMax = 4_096;
 /** An applicant is forgotten after it has been silent for this many join retries. */
-const patience = 8;
+const silentRetriesMax = 8;
 /** An applicant that has been silent for this many join retries is not added until it asks again. */
 const freshness = 1.2;
 /**
@@ -102,7 +102,7 @@ export function noteLater(group: GroupState, table: ViewTable, { id, name, addre
 function probeNamesake(group: GroupState, table: ViewTable, member: GroupMember, id: NodeId): void {
   const { now, config, membership } = group;
   const known = membership.namesakes.get(member.id);
-  const isOngoing = known !== undefined && now - known.probedAt <= patience * config.joinRetryMs;
+  const isOngoing = known !== undefined && now - known.probedAt <= silentRetriesMax * config.joinRetryMs;
   const namesake = isOngoing ? known : { id, since: now, memberHeardAt: now, probedAt: now };
   namesake.probedAt = now;
   membership.namesakes.set(member.id, namesake);
@@ -286,13 +286,13 @@ function askIfOutside(group: GroupState, table: ViewTable, rank: number, to: Add
 /** The applicants that can be in the next view. */
 export function admissible(group: GroupState): Applicant[] {
   const { now, config, table, membership, options } = group;
-  const patient = [...membership.applicants.values()].filter(({ member, at }) => {
-    if (now - at > patience * config.joinRetryMs) membership.applicants.delete(member.id);
+  const waiting = [...membership.applicants.values()].filter(({ member, at }) => {
+    if (now - at > silentRetriesMax * config.joinRetryMs) membership.applicants.delete(member.id);
     const isFresh = now - at <= freshness * config.joinRetryMs; // a running applicant asks again
     return isFresh && membership.applicants.has(member.id) && !membership.suspects.has(member.id);
   });
-  return patient.filter(({ member }, index) => {
-    const isSecond = options.hasUniqueNames && patient.findIndex((other) => other.member.name === member.name) < index;
+  return waiting.filter(({ member }, index) => {
+    const isSecond = options.hasUniqueNames && waiting.findIndex((other) => other.member.name === member.name) < index;
     if (isSecond || holderOfName(group, member) !== undefined) return false;
     const rank = table?.rankAt(member.address);
     const holder = rank === undefined ? undefined : table?.view.members[rank];

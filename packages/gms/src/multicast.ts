@@ -328,14 +328,14 @@ export function watchQueue(group: GroupState): void {
 // ask again for messages that were dropped.
 
 /** How long early messages wait before this member requests their view. */
-const patienceMs = 50;
+const earlyTimeoutMs = 50;
 /** The estimated size of a control message in the buffer. */
 const controlBytes = 200;
 
 export function holdEarly(group: GroupState, from: Address, message: GroupMessage): void {
   const { config, deadlines, now, early } = group;
   const size = 'frame' in message ? message.frame.length : controlBytes;
-  if (deadlines.get('early') === undefined) deadlines.set('early', now + patienceMs);
+  if (deadlines.get('early') === undefined) deadlines.set('early', now + earlyTimeoutMs);
   if (early.bytes + size > config.holdBackBytesMax) return drop(group, 'hold-back buffer full');
   early.epoch = message.epoch;
   early.held.push({ from, message });
@@ -366,5 +366,5 @@ export function onEarlyDeadline(group: GroupState): void {
   const { deadlines, now } = group;
   if (group.early.held.length === 0) return;
   for (const from of new Set(group.early.held.map((early) => early.from))) need(group, from);
-  deadlines.set('early', now + 2 * patienceMs);
+  deadlines.set('early', now + 2 * earlyTimeoutMs);
 }

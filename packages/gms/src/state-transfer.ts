@@ -104,9 +104,9 @@ export function checkDonor(group: GroupState): boolean {
   // The log reaches a restored state soon, unless the donor has crashed with the messages before it.
   const awaitsLog = intake.isRestored && !isOut(group, intake.donor);
   if (isOwnDelay || awaitsLog) noteDonor(group);
-  const patientUntil = intake.heardAt + config.stateTimeoutMs;
-  if (now < patientUntil) {
-    deadlines.set('donor', patientUntil);
+  const deadline = intake.heardAt + config.stateTimeoutMs;
+  if (now < deadline) {
+    deadlines.set('donor', deadline);
     return true;
   }
   emit(group, { type: 'hint', member: intake.donor });

@@ -25,7 +25,7 @@ test('a member that stops for less than the bound stays', async () => {
 });
 
 /** Two members with a timeout of 30 s. Returns the world, in which `b` is paused. */
-async function patientPair() {
+async function slowToSuspectPair() {
   const world = createWorld({
     seed: 1,
     nodes: ['a', 'b'],
@@ -52,7 +52,7 @@ async function patientPair() {
 }
 
 test('silence alone does not shorten suspectMs', async () => {
-  const world = await patientPair();
+  const world = await slowToSuspectPair();
   await world.run(29_000);
   expect(world.node('a').suspects).toEqual([]);
   await world.run(1_000);
@@ -60,7 +60,7 @@ test('silence alone does not shorten suspectMs', async () => {
 });
 
 test.each(['a closed port', 'a hint of the program'])('%s shortens the wait to hintMs', async (cause) => {
-  const world = await patientPair();
+  const world = await slowToSuspectPair();
   const { troubles, detector, suspects } = world.node('a');
   if (cause === 'a closed port') for (const tell of troubles) tell(world.address('b', 1), 'refused');
   else detector.hint('b' as NodeId);
@@ -69,7 +69,7 @@ test.each(['a closed port', 'a hint of the program'])('%s shortens the wait to h
 });
 
 test('a member does not blame others for its own pause, but notices a crash even if it is always late', async () => {
-  const world = await patientPair();
+  const world = await slowToSuspectPair();
   world.crash('a', 'host');
   const { suspects } = world.node('b');
   const wakeAfter = async (ms: number): Promise<void> => {

@@ -18,10 +18,10 @@ export {
   headerOf,
   inQuery,
   invalid,
-  patienceOf,
+  readClientTimeout,
   switchOf,
   wholeOf,
-  type Patience,
+  type ClientTimeout,
   type Query,
 } from './http/serve.ts';
 export { isLoopback, listenError, refuseSlow, refuseUnreadable } from './http/sockets.ts';

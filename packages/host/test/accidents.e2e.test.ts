@@ -12,8 +12,8 @@ import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { createHost, defineRole } from '../src/index.ts';
 
-const patient = { timeout: 30_000, interval: 10 };
-const wait = { timeoutMs: patient.timeout };
+const longWait = { timeout: 30_000, interval: 10 };
+const wait = { timeoutMs: longWait.timeout };
 
 /** A running server that counts commands. */
 interface Counter {
@@ -235,7 +235,7 @@ describe.concurrent.each<[Kind, number]>([
     running.delete(name);
   };
   const isReady = (name: string): Promise<unknown> =>
-    vi.waitUntil(() => server(name).notReady() === undefined, patient);
+    vi.waitUntil(() => server(name).notReady() === undefined, longWait);
   const add = async (name: string): Promise<string> => {
     const command = `command ${acknowledged + 1}.`;
     await isReady(name);
@@ -253,7 +253,7 @@ describe.concurrent.each<[Kind, number]>([
     servers = Object.fromEntries(names.map((name, at) => [name, `127.0.0.1:${ports[at]}`]));
     await Promise.all(names.map(start));
     await add('a');
-    await vi.waitUntil(() => names.every(isFinal) && server('a').count === 1, patient);
+    await vi.waitUntil(() => names.every(isFinal) && server('a').count === 1, longWait);
     for (const [at, name] of names.slice(0, 2).entries()) {
       await stop(name);
       replace(folderOf(name), join(root, at === 0 ? 'old' : 'other'));
@@ -272,7 +272,7 @@ describe.concurrent.each<[Kind, number]>([
     expect(error).toBeUndefined();
     const a = server('a');
     const waitsForOperator = (): boolean => kind === 'program' && a.notReady() === 'not-added';
-    await vi.waitUntil(() => [undefined, 'other-group'].includes(a.notReady()) || waitsForOperator(), patient);
+    await vi.waitUntil(() => [undefined, 'other-group'].includes(a.notReady()) || waitsForOperator(), longWait);
     if (a.notReady() === 'other-group') return 'refuses';
     const { id, isCaughtUp, configuration } = a.status();
     expect(kind !== 'autopilot' || configuration.voters.includes(id)).toBe(true);
@@ -286,10 +286,10 @@ describe.concurrent.each<[Kind, number]>([
     }
     const hasAllVoters = ({ voters, outgoing }: RaftStatus['configuration']): boolean =>
       voters.includes(id) && voters.length === size && outgoing.length === 0;
-    await vi.waitUntil(() => hasAllVoters(a.status().configuration), patient);
+    await vi.waitUntil(() => hasAllVoters(a.status().configuration), longWait);
     const count = await a.add('a command after the accident');
     if (count !== acknowledged + 1) return 'loses data';
-    await vi.waitUntil(() => a.count === count, patient);
+    await vi.waitUntil(() => a.count === count, longWait);
     acknowledged = count;
     return id === formerId ? 'continues' : 'new server';
   }
@@ -308,16 +308,16 @@ describe.concurrent.each<[Kind, number]>([
     if (what.includes('snapshot')) {
       const before = server('a').status().snapshotIndex;
       await add('a');
-      await vi.waitUntil(() => server('a').count === acknowledged, patient);
+      await vi.waitUntil(() => server('a').count === acknowledged, longWait);
       server('a').snapshot();
-      await vi.waitUntil(() => server('a').status().snapshotIndex > before, patient);
+      await vi.waitUntil(() => server('a').status().snapshotIndex > before, longWait);
     }
     const command = await add('a');
     await add('a');
-    await vi.waitUntil(() => server('a').count === acknowledged && isFinal('a'), patient);
+    await vi.waitUntil(() => server('a').count === acknowledged && isFinal('a'), longWait);
     const { id } = server('a').status();
     await stop('a');
-    if (size > 1) await add('b').then(() => vi.waitUntil(() => server('b').count === acknowledged, patient));
+    if (size > 1) await add('b').then(() => vi.waitUntil(() => server('b').count === acknowledged, longWait));
     const [folder, whole] = [folderOf('a'), join(root, 'whole')];
     replace(folder, whole);
     accident({ folder, old: join(root, 'old'), other: join(root, 'other'), newer: folderOf('b'), command });

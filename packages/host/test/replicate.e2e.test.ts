@@ -3,7 +3,7 @@ import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { createHost, defineRole, type ReplicatedMachine } from '../src/index.ts';
 
-const patient = { timeout: 60_000 };
+const longWait = { timeout: 60_000 };
 
 async function open<State, Command, Answer>(machine: ReplicatedMachine<State, Command, Answer>, dataDir: string) {
   const role = defineRole({
@@ -15,7 +15,7 @@ async function open<State, Command, Answer>(machine: ReplicatedMachine<State, Co
   const host = await createHost({ name: 'a', bind: '127.0.0.1:0', dataDir, roles: [role()] });
   onTestFinished(() => host.stop({ leave: false }));
   await host.start();
-  await expect.poll(() => host.status().ready, patient).toBe(true);
+  await expect.poll(() => host.status().ready, longWait).toBe(true);
   const service = host.service(role);
   if (service === undefined) throw new Error('the role has a service');
   return { host, state: service.state, group: service.groups[0] };

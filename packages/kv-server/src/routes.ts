@@ -1,7 +1,7 @@
 import { GrpError, type Clock } from '@grp/core';
 import { isExpectedStore } from '@grp/core/internal';
 import { asDocument, streamsOf, type HttpRequest, type Router } from '@grp/host/api';
-import { patienceOf } from '@grp/host/internal';
+import { readClientTimeout } from '@grp/host/internal';
 import type { HostedGroup } from '@grp/host/raft';
 import {
   answerKvRequest,
@@ -24,7 +24,7 @@ interface KvRouteOptions {
   readonly clock: Clock;
 }
 
-/** The share of the client's timeout after which the store gives up. `patienceOf` ends the request a little later. */
+/** The share of the client's timeout after which the store gives up. `readClientTimeout` ends the request a little later. */
 const share = 0.8;
 const timeoutMsMax = 60_000;
 const removedHint = 'Ask a server that belongs to the store. An unanswered write may still take effect.';
@@ -69,7 +69,7 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
     const config = { right: readRequests.includes(name) ? 'read' : 'all' } as const;
     app.post<{ Body: JsonObject | null }>(`/v1/kv/${name}`, { bodyLimit, config }, async (request, reply) => {
       checkStore(group, request);
-      const { signal, ranOut, ms } = patienceOf(request, reply, clock);
+      const { signal, ranOut, ms } = readClientTimeout(request, reply, clock);
       const disk = watchDisk(group, clock, signal);
       const options = { signal: disk.signal, timeoutMs: Math.min(ms * share, timeoutMsMax) };
       try {

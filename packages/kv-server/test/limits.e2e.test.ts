@@ -13,7 +13,7 @@ import { expect, test } from 'vitest';
 import { kv, openKv } from '../src/index.ts';
 
 const long = 'x'.repeat(100);
-const patient = { timeout: 30_000 };
+const longWait = { timeout: 30_000 };
 
 async function place() {
   const [port] = await freePorts(1, 9);
@@ -44,7 +44,7 @@ test('a server with other limits uses those of the log, and says so', async () =
   await using host = await createHost({ ...second, join: [first.bind], roles, neverVote: true });
   await host.start();
   await expect
-    .poll(() => host.status().warnings?.find(({ code }) => code === 'limits')?.reason, patient)
+    .poll(() => host.status().warnings?.find(({ code }) => code === 'limits')?.reason, longWait)
     .toContain('valueBytesMax is 10 here and 786432 in the log');
   expect((await host.service(kv)?.get('long', { local: true }))?.value).toBe(long);
 });
@@ -70,7 +70,7 @@ test('a store of release 0.1.0 keeps its limits and its format level, also with 
   await using old = await openKv({ ...first, limits });
   await old.put('short', 'x');
   await using added = await openKv({ ...second, join: [first.bind] });
-  await expect.poll(async () => (await added.get('short', { local: true }))?.value, patient).toBe('x');
+  await expect.poll(async () => (await added.get('short', { local: true }))?.value, longWait).toBe('x');
   expect([await old.get('refused'), await added.get('refused', { local: true })]).toEqual([undefined, undefined]);
   expect([levelOf(first), levelOf(second)]).toEqual([1, 1]);
 });
@@ -82,16 +82,16 @@ test('the limits enter the log if a server has applied entries with other ones, 
     await using store = await openKv(first);
     await store.put('refused', long);
     await using other = await openKv(second);
-    await expect.poll(() => other.get('refused', { local: true }), patient).toBeDefined();
+    await expect.poll(() => other.get('refused', { local: true }), longWait).toBeDefined();
   }
   await rm(firstFile(first));
   await using old = await openKv({ ...first, limits });
   await old.put('short', 'x');
   await using diverged = await openKv(second);
-  await expect.poll(() => readFile(firstFile(at), 'utf8'), patient).toContain('"valueBytesMax":10,');
+  await expect.poll(() => readFile(firstFile(at), 'utf8'), longWait).toContain('"valueBytesMax":10,');
   await diverged.close();
   await using again = await openKv(second);
-  await expect.poll(async () => (await again.get('short', { local: true }))?.value, patient).toBe('x');
+  await expect.poll(async () => (await again.get('short', { local: true }))?.value, longWait).toBe('x');
   expect([await again.get('refused', { local: true }), levelOf(first)]).toEqual([undefined, 6]);
 });
 
@@ -118,7 +118,7 @@ test('a restore writes limits to the log that were not in it, and the backup lea
   await restoreGroup({ file, dataDir: first.dataDir, name: 'restored' }, [kv]);
   await using restored = await openKv({ ...first, name: 'restored' });
   await using added = await openKv({ ...second, join: [first.bind], neverVote: true });
-  await expect.poll(async () => (await added.get('short', { local: true }))?.value, patient).toBe('x');
+  await expect.poll(async () => (await added.get('short', { local: true }))?.value, longWait).toBe('x');
   for (const store of [restored, added]) await expect(store.put('long', long)).rejects.toMatchObject({ kind: 'usage' });
   expect([levelOf(old), levelOf(first)]).toEqual([1, 6]);
 });

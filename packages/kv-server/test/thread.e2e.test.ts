@@ -18,7 +18,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { openKv, serveKvThread, type OpenKvOptions } from '../src/index.ts';
 import { probe, type Deed } from './support/probe-role.ts';
 
-const patient = { timeout: 30_000 };
+const longWait = { timeout: 30_000 };
 const place = async () => ({ bind: '127.0.0.1:0', dataDir: await temporaryFolder(), thread: true });
 const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 
@@ -36,13 +36,13 @@ test('while the program is blocked, its server responds, its log lines wait, and
   await using kv = await openKv({ ...(await place()), http, roles: [httpApi(), role], logger: { log } });
   const lock = await kv.lock('report', { ttlMs: 3_000 });
   const poll = `while ((await (await fetch('http://${http}/v1/kv/status')).json()).leases > 0) await new Promise((next) => setTimeout(next, 200));`;
-  execFileSync(process.execPath, ['--input-type=module', '-e', poll], patient);
+  execFileSync(process.execPath, ['--input-type=module', '-e', poll], longWait);
   expect([lock.isHeld, await kv.get(lock.key)]).toEqual([false, undefined]);
 
   const lines = (count: number): void => {
     const done = new Int32Array(new SharedArrayBuffer(4 * count));
     ask({ act: 'log', done });
-    Atomics.wait(done, 0, 0, patient.timeout);
+    Atomics.wait(done, 0, 0, longWait.timeout);
   };
   const logged = (event: string) => log.mock.calls.filter(([, one]) => one === event);
   lines(10_100);
@@ -100,7 +100,7 @@ test('a thread takes a shared server over', async () => {
   const changes = second.watch('a', { fromRevision: await second.put('a', '1') });
   await changes.next();
   await first.close();
-  await second.put('a', '2', { timeoutMs: patient.timeout });
+  await second.put('a', '2', { timeoutMs: longWait.timeout });
   expect((await changes.next()).value).toMatchObject({ changes: [{ entry: { value: '2' } }] });
 });
 

@@ -305,7 +305,7 @@ const quickAckMs = 5;
 const earlyMin = 16;
 
 /** With each ack. Packets may have been repeated only because a computer was busy for a while. */
-const patienceGrowth = 1.01;
+const ackDelayGrowth = 1.01;
 
 /** Whether a data packet was accepted, or why not. `broken`: it contradicts earlier packets of the peer. */
 export type Receipt = 'taken' | 'duplicate' | 'beyond-window' | 'malformed' | 'no-room' | 'broken';
@@ -330,7 +330,7 @@ export class ReceiveWindow {
   #highest = 0; // of the early ones
   #unacknowledged = 0;
   /** The share of the ack delay that is used for this peer: less if it has sent packets again. */
-  #patience = 1;
+  #ackDelayShare = 1;
   /** The ack should be sent at the end of this turn. */
   ackDue = false;
   /** When a delayed ack is sent. Infinity: none is due. */
@@ -382,7 +382,7 @@ export class ReceiveWindow {
 
   /** An ack has been sent, or is being sent. */
   acknowledged(): void {
-    this.#patience = Math.min(1, this.#patience * patienceGrowth);
+    this.#ackDelayShare = Math.min(1, this.#ackDelayShare * ackDelayGrowth);
     this.#unacknowledged = 0;
     this.ackDue = false;
     this.ackAt = Infinity;
@@ -412,12 +412,12 @@ export class ReceiveWindow {
 
   #ackDelayMs(): Millis {
     const { ackDelayMs } = this.#settings;
-    return Math.max(ackDelayMs * this.#patience, Math.min(ackDelayMs, quickAckMs));
+    return Math.max(ackDelayMs * this.#ackDelayShare, Math.min(ackDelayMs, quickAckMs));
   }
 
   #again(): Receipt {
     this.ackDue = true; // our ack was lost or came too late for this peer, or the network doubles
-    this.#patience /= 2;
+    this.#ackDelayShare /= 2;
     return 'duplicate';
   }
 

@@ -279,7 +279,7 @@ export class SendWindow {
   #send(packet: Packet, now: Millis, stamp: Stamp): void {
     const { bytes } = packet;
     const { length } = bytes;
-    if (this.inFlightBytes === 0) this.retransmitAt = now + this.#patienceMs();
+    if (this.inFlightBytes === 0) this.retransmitAt = now + this.#timeoutMs();
     this.inFlightBytes += length;
     this.#unaskedBytes += length;
     // Four acks per window, or per queue if that is shorter, are enough to keep sending.
@@ -300,7 +300,7 @@ export class SendWindow {
     packet.tries++;
   }
 
-  #patienceMs(): Millis {
+  #timeoutMs(): Millis {
     const { timeoutMs } = this.roundTrips;
     return this.#probed ? timeoutMs : Math.min(timeoutMs, this.roundTrips.probeAfterMs());
   }
@@ -325,7 +325,7 @@ export class SendWindow {
     this.#fruitlessCount = 0;
     this.roundTrips.progress();
     this.#probed = false;
-    this.retransmitAt = this.#first === this.#next ? Infinity : now + this.#patienceMs();
+    this.retransmitAt = this.#first === this.#next ? Infinity : now + this.#timeoutMs();
   }
 
   /**

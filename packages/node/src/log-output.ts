@@ -19,7 +19,7 @@ const waitMsMax: Millis = 250;
 /** Callers wait longer for a device that takes at least this much. */
 const quickBytesPerMs = 1_000;
 /** The wait for the start of the thread or a new file. The exit waits as long for each next write. */
-const patienceMs: Millis = 2_000;
+const writerTimeoutMs: Millis = 2_000;
 const retryMs: Millis = 100;
 
 /** The numbers that a thread shares with its caller. */
@@ -143,7 +143,7 @@ class Writer {
   /** Waits for room if the device is quick, so a burst loses no line. The first call waits for the start of the thread. */
   hasRoom(): boolean {
     if (this.#worker === undefined) return true;
-    if (!this.#isAwaited) Atomics.wait(this.#cells, threadCell.state, threadState.starting, patienceMs);
+    if (!this.#isAwaited) Atomics.wait(this.#cells, threadCell.state, threadState.starting, writerTimeoutMs);
     this.#isAwaited = true;
     return this.hasThread && this.#waitWhileQuick(() => this.#queuedBytes < queuedBytesMax);
   }
@@ -170,12 +170,12 @@ class Writer {
     }
   }
 
-  /** False: the device has taken nothing for `patienceMs`. */
+  /** False: the device has taken nothing for `writerTimeoutMs`. */
   #drain(): boolean {
     for (;;) {
       const steps = Atomics.load(this.#cells, threadCell.steps);
       if (this.isIdle) return true;
-      if (Atomics.wait(this.#cells, threadCell.steps, steps, patienceMs) === 'timed-out') return false;
+      if (Atomics.wait(this.#cells, threadCell.steps, steps, writerTimeoutMs) === 'timed-out') return false;
     }
   }
 
@@ -324,7 +324,7 @@ export class LogOutput {
       Atomics.store(cells, outputCell.isReopened, 0);
       const wasIdle = this.#writer.isIdle;
       this.#writer.send({ cells, bytes: new Uint8Array(1), file: file instanceof URL ? fileURLToPath(file) : file });
-      if (!this.#writer.waitUntilIdle(wasIdle ? patienceMs : waitMsMax)) return;
+      if (!this.#writer.waitUntilIdle(wasIdle ? writerTimeoutMs : waitMsMax)) return;
       if (Atomics.load(cells, outputCell.isReopened) === 1) return;
     }
     // After a failure in the thread, this gives the reason.

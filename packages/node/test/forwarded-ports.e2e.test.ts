@@ -10,7 +10,7 @@ import type { Node } from '../src/node.ts';
 import { raftStatusOf, startNode } from './support/raft-nodes.ts';
 
 const [raft, chat] = [4, 5];
-const patient = { timeout: 30_000 };
+const longWait = { timeout: 30_000 };
 
 /** @param isLazy it connects only when bytes come, so the node cannot test it, as with a NAT without hairpinning */
 async function forward(outer: number, inner: number, isLazy = false): Promise<{ readonly endedCount: number }> {
@@ -44,7 +44,7 @@ describe.runIf(process.platform === 'linux')('clients are sent to the port that 
     await forward(inner + chat, inner + chat);
     const [bind, advertise] = [`127.0.0.2:${inner}`, `127.0.0.3:${outer}`];
     const a = await startNode({ name: 'a', roles: ['chat'], bind, advertise, dataDir: await temporaryFolder() });
-    await expect.poll(() => toRaft.endedCount, patient).toBeGreaterThan(0); // its own test
+    await expect.poll(() => toRaft.endedCount, longWait).toBeGreaterThan(0); // its own test
     const b = await startNode({
       name: 'b',
       roles: ['chat'],
@@ -54,12 +54,12 @@ describe.runIf(process.platform === 'linux')('clients are sent to the port that 
       dataDir: await temporaryFolder(),
     });
 
-    await expect.poll(() => leaderAddressAt(b), patient).toBe(`127.0.0.3:${inner + chat}`);
-    await expect.poll(() => leaderAddressAt(a), patient).toBe(`127.0.0.3:${(isLazy ? outer : inner) + chat}`);
+    await expect.poll(() => leaderAddressAt(b), longWait).toBe(`127.0.0.3:${inner + chat}`);
+    await expect.poll(() => leaderAddressAt(a), longWait).toBe(`127.0.0.3:${(isLazy ? outer : inner) + chat}`);
 
     await forward(outer + chat, inner + chat);
     for (const node of [a, b])
-      await expect.poll(() => leaderAddressAt(node), patient).toBe(`127.0.0.3:${outer + chat}`);
+      await expect.poll(() => leaderAddressAt(node), longWait).toBe(`127.0.0.3:${outer + chat}`);
   });
 
   test('and not to the same port of another node, while clients connect to this one', async () => {
@@ -90,6 +90,6 @@ describe.runIf(process.platform === 'linux')('clients are sent to the port that 
     const a = await startNode({ name: 'a', roles: ['kv'], bind, advertise, http, dataDir: await temporaryFolder() });
     const etcd = `127.0.0.2:${a.status().ports['kv']}`;
     const members = async () => (await fetch(`http://${etcd}/v3/cluster/member/list`, { method: 'POST' })).text();
-    await expect.poll(members, patient).toContain(etcd);
+    await expect.poll(members, longWait).toContain(etcd);
   });
 });

@@ -70,9 +70,9 @@ test('the version rises when all nodes have the code, a state in parts is sent, 
   };
   const untilReady = () =>
     expect.poll(() => [...running.values()].flatMap(({ node }) => node.status().notReady)).toEqual([]);
-  const patient = { timeoutMs: 60_000 };
+  const longWait = { timeoutMs: 60_000 };
   const add = (count: number) =>
-    Promise.all(Array.from({ length: count }, () => at('a').state.propose({ add: 'x'.repeat(9_000) }, patient)));
+    Promise.all(Array.from({ length: count }, () => at('a').state.propose({ add: 'x'.repeat(9_000) }, longWait)));
   const snapshot = async (name: string) => expect((await post(at(name).node, '/v1/raft/snapshot')).status).toBe(200);
 
   for (const name of ['a', 'b', 'c']) await deploy(name, 1);
@@ -83,7 +83,7 @@ test('the version rises when all nodes have the code, a state in parts is sent, 
     await deploy(name, 2);
     await untilReady();
   }
-  await expect(at('a').state.propose({ star: 3 }, patient)).rejects.toMatchObject({
+  await expect(at('a').state.propose({ star: 3 }, longWait)).rejects.toMatchObject({
     code: 'RAFT_VERSION_UNAVAILABLE',
     message: expect.stringContaining('c has older code') as string,
   });
@@ -92,7 +92,7 @@ test('the version rises when all nodes have the code, a state in parts is sent, 
   await possible;
   await untilReady();
   expect(at('b').state.versions.current).toBe(1);
-  expect(await at('a').state.propose({ star: 3 }, patient)).toBe(1);
+  expect(await at('a').state.propose({ star: 3 }, longWait)).toBe(1);
 
   // The others no longer have the entries that c misses. A leader keeps them until c has been silent for `quorumTimeoutMs`.
   await stop('c');
@@ -102,7 +102,7 @@ test('the version rises when all nodes have the code, a state in parts is sent, 
   await deploy('c', 2);
   await untilReady();
   const read = (state: Notes) => [state.size, state.get(3)?.stars];
-  expect([await at('c').state.read(read, patient), at('c').state.versions.current]).toEqual([[40, 1], 2]);
+  expect([await at('c').state.read(read, longWait), at('c').state.versions.current]).toEqual([[40, 1], 2]);
   expect((await get(at('c').node, '/v1/raft/status')).body['snapshotIndex']).toBeGreaterThan(40);
   expect((await post(at('c').node, '/v1/raft/verify')).body).toMatchObject({ isEqual: true });
   expect(errors).toEqual([]);

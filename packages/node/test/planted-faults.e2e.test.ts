@@ -18,7 +18,7 @@ import { assembleNode } from './support/assemble.ts';
 import { get, post } from './support/http-client.ts';
 import { seedOf } from './support/real-nodes.ts';
 
-const patience = { timeout: 60_000, interval: 200 };
+const longWait = { timeout: 60_000, interval: 200 };
 const time = String.raw`since \d\d:\d\d:\d\d`;
 
 /** The clock of a host that can be set wrong, or be too busy to run timers in time. */
@@ -78,7 +78,7 @@ describe('three servers with files and jobs', () => {
     const line = 'All 3 nodes work. The cluster tolerates 1 failure.';
     await vi.waitFor(async () => {
       if ((await firstLine(a)) !== line) throw new Error(await firstLine(a));
-    }, patience);
+    }, longWait);
   }, 120_000);
   afterAll(async () => {
     await stopAll();

@@ -51,7 +51,7 @@ test.each(isLong ? [3, 5] : [3])(
     const folder = await temporaryFolder();
     const nodes: Node[] = [];
     const begin = (name: string) =>
-      // Patient timing: all servers share one process, and perhaps a busy machine, which must not look like a dead leader.
+      // Long timeouts: all servers share one process, and perhaps a busy machine, which must not look like a dead leader.
       startNode({
         roles: ['raft'],
         expect: count,

@@ -31,7 +31,7 @@ interface Store {
 
 const local = (port: number): string => `127.0.0.1:${port}`;
 const password = 'a long password';
-const patient = { timeout: 60_000 };
+const longWait = { timeout: 60_000 };
 const succeeds = (call: Promise<unknown>): Promise<boolean> => call.then(() => true).catch(() => false);
 
 /** A new group stores its id a moment after its start. Until then, clients cannot demand it. */
@@ -150,7 +150,7 @@ async function writeSome(client: Client, prefix: string): Promise<void> {
 
 test.each(Object.entries<Store>(stores))(
   'the client of %s uses a learnt address only for the store at its given address',
-  patient,
+  longWait,
   async (name, store) => {
     const [base = 0, given = 0] = await freePorts(2, 10);
     const learnt = base + store.offset;
@@ -184,7 +184,7 @@ test.each(Object.entries<Store>(stores))(
   },
 );
 
-test('the watches and the lease thread of kv do not use another store', patient, async () => {
+test('the watches and the lease thread of kv do not use another store', longWait, async () => {
   const [base = 0, given = 0] = await freePorts(2, 10);
   const logger = recordingLogger();
   const stop = await stores.kv.start(base);
@@ -216,7 +216,7 @@ test('the watches and the lease thread of kv do not use another store', patient,
   await watching.catch(() => {});
 });
 
-test('a raft client does not use its session in a group that has replaced its own', patient, async () => {
+test('a raft client does not use its session in a group that has replaced its own', longWait, async () => {
   const [port = 0] = await freePorts(1);
   const stop = await stores.raft.start(port);
   const [early, late] = [clientAt(stores.raft, port), clientAt(stores.raft, port)];

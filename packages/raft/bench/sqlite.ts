@@ -31,7 +31,7 @@ const hasDqlite = !values.alone && spawnSync('dqlite-benchmark', ['--help']).sta
 const clientCount = 64;
 /** As in dqlite-benchmark. */
 const rowBytes = 1_024;
-const patienceSeconds = 1_800;
+const timeoutSeconds = 1_800;
 const example = new URL('../../../examples/sqlite/database.js', import.meta.url).href;
 /** As `npm start` of the example. */
 const execArgv = ['--max-semi-space-size=8'];
@@ -186,11 +186,7 @@ async function measureLarge(folder: string) {
 
   let joinSeconds = 0;
   const joining = await electionsDuring(group, async () => (joinSeconds = await group.start('d')));
-  await until(
-    async () => (await group.call('c', 'verify')).isEqual,
-    'the new server is equal',
-    patienceSeconds * 1_000,
-  );
+  await until(async () => (await group.call('c', 'verify')).isEqual, 'the new server is equal', timeoutSeconds * 1_000);
   const digests = [before, restarted, rebuilt].flatMap((found) => Object.values(found.digests));
   const peakMegabytes = Math.max(...group.peaks, ...(await group.facts()).map((facts) => facts.peakMegabytes));
   const seconds = { restart: restartSeconds, rebuild: rebuildSeconds, join: joinSeconds };

@@ -6,7 +6,7 @@ import { RaftClient } from '../src/client/client.ts';
 import { raftError } from '../src/errors.ts';
 import type { Command } from '../src/protocol/types.ts';
 
-const patience = { deadline: Infinity };
+const noTimeout = { deadline: Infinity };
 const result = new Uint8Array(1);
 
 /** The servers close the first session before its second command. */
@@ -29,17 +29,17 @@ function forgetful(isUncertain: boolean) {
 
 test('a command that was never sent before is sent in a new session when the servers closed the old one', async () => {
   const { sent, session } = forgetful(false);
-  for (let count = 0; count < 3; count++) expect(await session.propose(result, patience)).toBe(result);
+  for (let count = 0; count < 3; count++) expect(await session.propose(result, noTimeout)).toBe(result);
   expect(sent).toEqual(['1.1 (1)', '1.2 (2)', '2.1 (1)', '2.2 (2)']);
 });
 
 test('a command that may have been carried out in a closed session is not sent again', async () => {
   const { sent, session } = forgetful(true);
-  await session.propose(result, patience);
-  const failed = await session.propose(result, patience).catch((cause: unknown) => cause);
+  await session.propose(result, noTimeout);
+  const failed = await session.propose(result, noTimeout).catch((cause: unknown) => cause);
   expect(failed).toBeInstanceOf(GrpError);
   expect(failed).toMatchObject({ code: 'RAFT_OUTCOME_UNKNOWN' });
-  await session.propose(result, patience);
+  await session.propose(result, noTimeout);
   expect(sent).toEqual(['1.1 (1)', '1.2 (2)', '2.1 (1)']);
 });
 

@@ -8,7 +8,7 @@ import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { openRaft, restoreRaft } from '../src/nodejs/index.ts';
 
-const patient = { timeout: 30_000 };
+const longWait = { timeout: 30_000 };
 
 async function group(ids: string) {
   const [folder, ports] = await Promise.all([temporaryFolder(), freePorts(ids.length)]);
@@ -38,7 +38,7 @@ test('a group begins at format level 6 when its last founder has run, and so doe
   expect(levels('ab')).toEqual([1, 1]);
 
   const c = await open('c');
-  await expect.poll(() => levels('abc'), patient).toEqual([6, 6, 6]);
+  await expect.poll(() => levels('abc'), longWait).toEqual([6, 6, 6]);
 
   const file = join(folder, 'backup');
   await a.backup(file);
@@ -47,7 +47,7 @@ test('a group begins at format level 6 when its last founder has run, and so doe
     rmSync(join(folder, 'a'), { recursive: true });
     await restoreRaft(optionsOf('a'), { file });
     const restored = await open('a', 'abc', { config: { formatLevelMax } });
-    await expect.poll(() => levels('a'), patient).toEqual([formatLevelMax || 6]);
+    await expect.poll(() => levels('a'), longWait).toEqual([formatLevelMax || 6]);
     await restored.close();
   }
 });
@@ -63,11 +63,11 @@ test('one server holds the level of its group, and without the hold it rises onl
     open('b', 'ab', { ...common, config: { formatLevelMax: 5 } }),
   ]);
   await a.propose(1);
-  await expect.poll(() => levels('ab'), patient).toEqual([5, 5]);
+  await expect.poll(() => levels('ab'), longWait).toEqual([5, 5]);
 
   for (const server of [a, held]) server.raft.snapshot();
   await expect
-    .poll(() => errors.filter((text) => /b holds level 5.*formatLevelMax/.test(text)), patient)
+    .poll(() => errors.filter((text) => /b holds level 5.*formatLevelMax/.test(text)), longWait)
     .toHaveLength(2);
   await Promise.all([a.close(), held.close()]);
 
@@ -75,7 +75,7 @@ test('one server holds the level of its group, and without the hold it rises onl
   await again.propose(1);
   expect([levels('ab'), warnings()]).toEqual([[5, 5], []]);
   again.raft.snapshot();
-  await expect.poll(() => levels('ab'), patient).toEqual([6, 6]);
+  await expect.poll(() => levels('ab'), longWait).toEqual([6, 6]);
   expect(warnings()).toHaveLength(2);
 });
 
@@ -88,13 +88,13 @@ test('a rise gets its warning after the founder that has held the level was remo
     open('a', 'ab', { ...common, logger }),
     open('b', 'ab', { ...common, config: { formatLevelMax: 5 } }),
   ]);
-  await expect.poll(() => levels('ab'), patient).toEqual([5, 5]);
+  await expect.poll(() => levels('ab'), longWait).toEqual([5, 5]);
   await a.change([{ type: 'remove', id: 'b' }]);
   await a.propose(1);
   await held.close();
 
   a.raft.snapshot();
-  await expect.poll(() => levels('a'), patient).toEqual([6]);
+  await expect.poll(() => levels('a'), longWait).toEqual([6]);
   expect(logger.lines.findLast(({ event }) => event === 'raft.format-level')?.level).toBe('warn');
 });
 
@@ -109,7 +109,7 @@ test('five servers without lasting disks become three, but not by a restart alon
   expect(a.raft.status().configuration.voters).toHaveLength(5);
 
   await a.change(['d', 'e'].map((id) => ({ type: 'remove', id })));
-  await expect.poll(() => a.raft.status().committedConfiguration.configuration.outgoing, patient).toEqual([]);
+  await expect.poll(() => a.raft.status().committedConfiguration.configuration.outgoing, longWait).toEqual([]);
   await c.close();
   rmSync(join(folder, 'c'), { recursive: true });
   await (await open('c', 'abc')).ready({ timeoutMs: 30_000 });

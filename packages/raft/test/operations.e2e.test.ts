@@ -7,8 +7,8 @@ import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, expectTypeOf, onTestFinished, test } from 'vitest';
 import { connectRaft, openRaft, recoverRaft, restoreRaft } from '../src/nodejs/index.ts';
 
-const patient = { timeout: 30_000, interval: 10 };
-const wait = { timeoutMs: patient.timeout };
+const longWait = { timeout: 30_000, interval: 10 };
+const wait = { timeoutMs: longWait.timeout };
 
 /** A list of names. Each server signs the result of its query. */
 async function group(ids: readonly string[]) {
@@ -47,7 +47,7 @@ test('a server says when it is ready, reads with its own code, and is added from
   expectTypeOf(await a.propose('ann')).toBeNumber();
   expect([(await a.read(null)).by, (await b.read(null)).by]).toEqual(['a', 'b']);
   expect(await a.metrics()).toContain('grp_raft_ready{group="raft"} 1');
-  await expect.poll(() => listed.every(isFinal), patient).toBe(true);
+  await expect.poll(() => listed.every(isFinal), longWait).toBe(true);
 
   const c = await open('c');
   expect(c.notReady()).toMatchObject({ code: 'not-added', reason: expect.stringContaining("id: 'c'") });
@@ -88,7 +88,7 @@ test('a backup becomes a new group, which grows by itself and serves the clients
   const a = await open('a', { autopilot: true });
   const [b] = await Promise.all([open('b', { autopilot: true }), open('c', { autopilot: true })]);
   const { raft } = b; // it stays the same while the server takes the lineage
-  await expect.poll(() => raft.status().configuration.voters.length, patient).toBe(3);
+  await expect.poll(() => raft.status().configuration.voters.length, longWait).toBe(3);
   expect(await client.propose('bob')).toBe(2);
   await a.close();
   expect(await b.read(null)).toEqual({ by: 'b', names: ['ann', 'bob'] });
@@ -99,7 +99,7 @@ test('a recovery refuses beside a leader, continues from one server, and fences 
   const [a, b, c] = await Promise.all([open('a'), open('b'), open('c')]);
   await a.propose('ann');
   await a.read(null);
-  await expect.poll(() => ['a', 'b', 'c'].every(isFinal), patient).toBe(true);
+  await expect.poll(() => ['a', 'b', 'c'].every(isFinal), longWait).toBe(true);
   await a.close();
   await b.propose('lost');
   await expect(recoverRaft(optionsOf('a'), { acceptDataLoss: true })).rejects.toMatchObject({
@@ -119,7 +119,7 @@ test('a recovery refuses beside a leader, continues from one server, and fences 
   expect(await survivor.propose('bob')).toBe(2);
 
   const returned = await open('b');
-  await expect.poll(() => returned.notReady()?.code, patient).toBe('superseded');
+  await expect.poll(() => returned.notReady()?.code, longWait).toBe('superseded');
   await expect(returned.propose('cy')).rejects.toMatchObject({ code: 'RAFT_OTHER_GROUP' });
   await returned.close();
   rmSync(join(root, 'b'), { recursive: true });

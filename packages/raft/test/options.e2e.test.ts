@@ -11,7 +11,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { connectRaft, openRaft, type ConnectRaftOptions, type RaftServerOptions } from '../src/nodejs/index.ts';
 
 type Options = RaftServerOptions<unknown, unknown, unknown>;
-const patient = { timeout: 60_000 };
+const longWait = { timeout: 60_000 };
 
 function machine(): Options['stateMachine'] {
   let state = new Map<unknown, bigint>();
@@ -66,7 +66,7 @@ test('keys, group, codec, config, logger and onError take effect', async () => {
     onTestFinished(stop);
   await client.propose(new Date(0));
   expect(await client.read('state')).toEqual(new Map([[new Date(0), 0n]]));
-  await expect.poll(() => server.raft.status().snapshotIndex, patient).toBeGreaterThan(0);
+  await expect.poll(() => server.raft.status().snapshotIndex, longWait).toBeGreaterThan(0);
   expect(new Set(errors.map(({ message }) => message.split(' failed')[0])).size).toBe(2);
   expect(logger.events()).toEqual(expect.arrayContaining(['raft.client-connected', 'raft.error']));
   const strangers = [connect({ ...common, timeoutMs: 100 }), connect({ keys: [first], timeoutMs: 100 })];
@@ -135,15 +135,15 @@ test('a Map waits for a founder that has never run, and then survives a snapshot
     open('b', { config: { trailingEntries: 0, takeoverStableMs: 0 }, onError: (error) => errors.push(error) }),
   ]);
   await b.propose('ann');
-  await expect.poll(() => a.raft.status().role, patient).toBe('leader');
-  await expect.poll(() => b.read('size', { isStale: true }), patient).toBe(1);
+  await expect.poll(() => a.raft.status().role, longWait).toBe('leader');
+  await expect.poll(() => b.read('size', { isStale: true }), longWait).toBe(1);
   b.raft.snapshot();
-  await expect.poll(() => errors[0]?.message, patient).toMatch(/has a Map.*c does not respond.*raft\.change/);
+  await expect.poll(() => errors[0]?.message, longWait).toMatch(/has a Map.*c does not respond.*raft\.change/);
   expect([b.raft.status().snapshotIndex, levelMark(join(folder, 'b')).read()]).toEqual([0, 1]);
   await (await open('c')).ready({ timeoutMs: 60_000 });
   b.raft.snapshot();
-  await expect.poll(() => b.raft.status().snapshotIndex, patient).toBeGreaterThan(0);
-  await expect.poll(() => ['a', 'b'].map((id) => levelMark(join(folder, id)).read()), patient).toEqual([6, 6]);
+  await expect.poll(() => b.raft.status().snapshotIndex, longWait).toBeGreaterThan(0);
+  await expect.poll(() => ['a', 'b'].map((id) => levelMark(join(folder, id)).read()), longWait).toEqual([6, 6]);
   await b.close();
   const again = await open('b');
   ((await again.read('state', { isStale: true })) as Map<unknown, bigint>).clear();

@@ -19,7 +19,7 @@ import type { LogImage } from './log-image.ts';
 import { LogReader } from './log-reader.ts';
 import { LogWriter, openingBytesOf } from './log-writer.ts';
 import { isLost } from './lost-files.ts';
-import type { PatientDisk } from './patient-disk.ts';
+import type { RetryingDisk } from './retrying-disk.ts';
 import type { SegmentFile } from './segment.ts';
 import { SegmentPool, type LogGround, type LogOwner } from './segment-pool.ts';
 import type { Snapshots, SnapshotStore } from './snapshots.ts';
@@ -136,7 +136,7 @@ export class OpenLog implements Log, LogOwner {
   /** After a failure of the disk, this resolves at once. `close` still has to release the directory. */
   readonly closed = this.#ended.promise;
   readonly #ground: LogGround;
-  readonly #patience: PatientDisk;
+  readonly #retrying: RetryingDisk;
   readonly #image: LogImage;
   readonly #cache: TailCache;
   readonly #reader: LogReader;
@@ -163,13 +163,13 @@ export class OpenLog implements Log, LogOwner {
 
   constructor(
     ground: LogGround,
-    { found, snapshots, state, patience }: Finding & { readonly patience: PatientDisk },
+    { found, snapshots, state, retrying }: Finding & { readonly retrying: RetryingDisk },
     unlock: () => Promise<void>,
     report: Report,
   ) {
     const { image, idMax, tail } = found;
     this.#ground = ground;
-    this.#patience = patience;
+    this.#retrying = retrying;
     this.damageSites = found.sites;
     this.lostLast = image.lostLast;
     this.#unlock = unlock;
@@ -204,7 +204,7 @@ export class OpenLog implements Log, LogOwner {
     this.#planDrop(0); // segments that a snapshot has replaced
     for (const { type, index, term, payload } of copies)
       if (type === frameTypes.entry) this.#cache.push({ index, term, payload });
-    this.#patience.begin();
+    this.#retrying.begin();
     pool.prepare();
   }
 
@@ -395,7 +395,7 @@ export class OpenLog implements Log, LogOwner {
   }
 
   #end(): void {
-    this.#patience.end();
+    this.#retrying.end();
     this.#events.close();
     this.#ended.resolve(this.#failure);
   }
@@ -491,7 +491,7 @@ export class OpenLog implements Log, LogOwner {
 
   async #close(): Promise<void> {
     const writer = this.#writer;
-    this.#patience.end();
+    this.#retrying.end();
     if (this.#checking !== undefined) await this.#checking;
     if (this.#state === 'open') {
       this.#mark();

@@ -14,7 +14,7 @@ import { diskCheck, folderCheck } from './checks.ts';
 import { type LogConfig, logConfig } from './config.ts';
 import { LogReader } from './log-reader.ts';
 import { entriesOf, OpenLog, type Finding, type Log } from './log.ts';
-import { PatientDisk } from './patient-disk.ts';
+import { RetryingDisk } from './retrying-disk.ts';
 import { describe, lostEndFile, recover, type RecoveredLog } from './recovery.ts';
 import { SnapshotStore } from './snapshots.ts';
 import { StateFile } from './state-file.ts';
@@ -57,8 +57,8 @@ export async function openLog(options: OpenLogOptions): Promise<Log> {
 async function open(options: OpenLogOptions): Promise<Log> {
   const { clock, folder = 'log', exclusive = true, onError, onDamage } = options;
   const logger = guardedLogger(options.logger);
-  const patience = new PatientDisk(options.disk, clock, logger);
-  const { disk } = patience;
+  const retrying = new RetryingDisk(options.disk, clock, logger);
+  const { disk } = retrying;
   const report = reporterOf({ onError, logger }, 'storage.listener-threw');
   const config = logConfig.resolve(options.config);
   const unlock = exclusive ? await disk.lock() : async (): Promise<void> => {};
@@ -69,7 +69,7 @@ async function open(options: OpenLogOptions): Promise<Log> {
     await markEnd(disk, folder, finding.found);
     await finding.snapshots.tidy(await disk.list(`${folder}/`));
     await finding.state.create();
-    const log = new OpenLog({ disk, clock, logger, folder, config }, { ...finding, patience }, unlock, report);
+    const log = new OpenLog({ disk, clock, logger, folder, config }, { ...finding, retrying }, unlock, report);
     await log.begin(finding.found);
     return log;
   } catch (cause) {

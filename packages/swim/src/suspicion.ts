@@ -81,9 +81,9 @@ export class Suspicion {
     const waitMs = suspicionMs({ minMs: shortest, maxMs: minMs * maxFactor, confirmations, needed });
     const usual = this.#startedAt + healthFactor * waitMs;
     if (outage === undefined || (!outage.isWide && confirmations < needed)) return usual;
-    const patient =
+    const usualDeadline =
       this.#evidence === 'refused' ? usual : Math.max(usual, this.#startedAt + Math.min(3, maxFactor) * minMs);
-    return Math.min(patient, Math.max(outage.endsAt, this.#startedAt + minMs / 2));
+    return Math.min(usualDeadline, Math.max(outage.endsAt, this.#startedAt + minMs / 2));
   }
 
   #needs(accuser: string): boolean {

@@ -137,7 +137,7 @@ describe('a probe', () => {
     expect(solo.drops()).toEqual({ 'unknown-sequence': 1, source: 3 });
   });
 
-  test('relays that say nothing at all worsen this node’s own health, and with it its patience', () => {
+  test('relays that say nothing at all worsen this node’s own health, and with it its timeouts', () => {
     const solo = five();
     solo.probe('b');
     solo.run(1_000);

@@ -49,12 +49,12 @@ export async function startEtcd(size: number, { isSecure = false, streamsMax = 1
   };
   const processes = ports.map((_, at) => start(at));
   const secured = isSecure ? ['--cacert', cert, '--cert', cert, '--key', key] : [];
-  const patient = ['--dial-timeout', '30s', '--command-timeout', '30s'];
+  const longTimeouts = ['--dial-timeout', '30s', '--command-timeout', '30s'];
   return {
     endpoints,
     processes,
     etcdctl: (...args) =>
-      promisify(execFile)('etcdctl', ['--endpoints', endpoints.join(), ...secured, ...patient, ...args]),
+      promisify(execFile)('etcdctl', ['--endpoints', endpoints.join(), ...secured, ...longTimeouts, ...args]),
     async replace(snapshot) {
       await killAll(processes);
       for (const at of ports.keys()) {

@@ -159,13 +159,13 @@ type RaftServer = Opened<typeof openRaft>;
 type RaftClient = Opened<typeof connectRaft>;
 
 const addressOf = ({ raft }: RaftServer): string => raft.status().configuration.addresses['a'] ?? '';
-const patient = { timeoutMs: 20_000 };
+const longWait = { timeoutMs: 20_000 };
 
 /** A client with the same value is served. @param other what the client needs, if that is another option */
 function servesClient(value: unknown, other?: Options): Effect<RaftServer> {
   return async ({ name, open, scene }) => {
     const servers = [addressOf(await open({ [name]: value }))];
-    await scene.own(connectRaft({ servers, ...(other ?? { [name]: value }) })).propose('add', patient);
+    await scene.own(connectRaft({ servers, ...(other ?? { [name]: value }) })).propose('add', longWait);
   };
 }
 
@@ -179,7 +179,7 @@ const ofRaft: Effects<RaftServer> = {
   preset: arrives(raftConfig, { preset: 'wan' }, raftPresets.wan),
   memory: ({ open }) =>
     open({ memory: { usedBytes: () => Number.MAX_SAFE_INTEGER, grows: () => true } }).then((server) =>
-      expect(server.propose('add', patient)).rejects.toMatchObject({ code: 'RAFT_FULL' }),
+      expect(server.propose('add', longWait)).rejects.toMatchObject({ code: 'RAFT_FULL' }),
     ),
   group: servesClient('tea'),
   keys: servesClient(keys),
@@ -219,7 +219,7 @@ function reaches(value: unknown, ofServer?: Options): Effect<RaftClient> {
     const server = scene.own(
       await openRaft({ ...(await valid.raftOptions(scene)), ...(ofServer ?? { [name]: value }) }),
     );
-    await (await open({ servers: [addressOf(server)], [name]: value })).propose('add', patient);
+    await (await open({ servers: [addressOf(server)], [name]: value })).propose('add', longWait);
   };
 }
 
@@ -237,7 +237,7 @@ const ofRaftClient: Effects<RaftClient> = {
   async label({ open, scene }) {
     const node = await runningNode(scene, { label: 'tea' });
     const store = { servers: [`127.0.0.1:${node.status().ports.raft}`], group: 'kv' };
-    await (await open({ ...store, label: 'tea' })).openSession(patient);
+    await (await open({ ...store, label: 'tea' })).openSession(longWait);
     await expect((await open({ ...store, label: 'milk' })).openSession({ timeoutMs: 200 })).rejects.toThrow(/./);
   },
 };

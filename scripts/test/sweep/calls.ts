@@ -8,10 +8,10 @@ export type Path = readonly string[];
 export type Methods = Record<string, (...args: Args) => unknown>;
 
 /** Only a call that hangs takes this long. */
-const patienceMs = 30_000;
+const timeoutMs = 30_000;
 
 /** The result of a call, whether it throws or rejects. */
-export async function outcomeOf(call: () => unknown, limitMs = patienceMs): Promise<Outcome> {
+export async function outcomeOf(call: () => unknown, limitMs = timeoutMs): Promise<Outcome> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise((_, reject) => (timer = globalThis.setTimeout(reject, limitMs, new Error('It hangs.'))));
   try {
@@ -155,6 +155,6 @@ export async function begun(result: unknown): Promise<unknown> {
 
 /** Waits until a report that is under way has arrived. */
 export async function eventually(holds: () => boolean): Promise<boolean> {
-  for (let waitedMs = 0; !holds() && waitedMs < patienceMs / 10; waitedMs += 10) await setTimeout(10);
+  for (let waitedMs = 0; !holds() && waitedMs < timeoutMs / 10; waitedMs += 10) await setTimeout(10);
   return holds();
 }

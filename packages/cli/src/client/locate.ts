@@ -8,7 +8,7 @@ import { listenerAt, placeOf, probeMs } from './failure.ts';
 import { NodeClient, type FileFlags, type NodeStatusDocument } from './http-client.ts';
 
 /** The search for a port waits this long for a host, so that one that is down delays a command only briefly. */
-const patienceMs = 1_000;
+const hostTimeoutMs = 1_000;
 
 /** The nodes that `--node` names: one, or several with commas between. Undefined stands for the default node. */
 export function namedNodes(node: string | undefined): readonly (string | undefined)[] {
@@ -29,7 +29,7 @@ export async function locateNode(
   const given = tryParseAddress(node ?? '');
   const port = (given?.port ?? 0) + portOffsets.http;
   if (given === undefined || given.port === defaultBasePort + portOffsets.http || port > 65_535) return named;
-  const found = await listenerAt(given, patienceMs);
+  const found = await listenerAt(given, hostTimeoutMs);
   const isDown = found === 'silent' || (found instanceof Error && systemErrorCode(found) !== 'ECONNREFUSED');
   if (found === 'http' || isDown) return named;
   if (found === 'other' && files['tls-ca'] !== undefined && (await isNode(named.url, files).catch(() => false)))
@@ -72,7 +72,7 @@ export async function serviceAddress(
   const asking = client.get<NodeStatusDocument>('/v1/node/status', over.signal);
   const hasResponded = await Promise.race([
     asking.then(Boolean, () => false),
-    sleep(patienceMs, false, { ref: false }),
+    sleep(hostTimeoutMs, false, { ref: false }),
   ]);
   const given = tryParseAddress(node ?? '')?.port;
   const bases = [httpPort - portOffsets.http, ...(given === undefined ? [] : [given, given - portOffsets[role]])];

@@ -13,7 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ChatClient } from '@grp/chat';
 import { eventually } from '@grp/testkit/until';
 import { askS3, type S3Key } from '../released/objects.ts';
-import { addressOf, ask, Cluster, http, lead, nodes, patienceMs, values, type Name } from './support/mixed-cluster.ts';
+import { addressOf, ask, Cluster, http, lead, nodes, timeoutMs, values, type Name } from './support/mixed-cluster.ts';
 import { compareReplicas } from './support/mixed-replicas.ts';
 import { packRelease, releaseIn, releaseLevels, type Release } from './support/releases.ts';
 
@@ -33,13 +33,13 @@ class Data {
 
   async begin(): Promise<void> {
     for (const [name, client] of Object.entries({ ann: this.#ann, eve: this.#eve })) {
-      await client.register(name, password, { timeoutMs: patienceMs });
-      await client.login(name, password, { timeoutMs: patienceMs });
+      await client.register(name, password, { timeoutMs });
+      await client.login(name, password, { timeoutMs });
     }
   }
 
   async write(text: string): Promise<void> {
-    await this.#ann.send('general', text, { timeoutMs: patienceMs });
+    await this.#ann.send('general', text, { timeoutMs });
     this.#messages.push(text);
     const [name, body] = [`file-${this.#messages.length}`, randomBytes(100_000)];
     await eventually(() => http('a', `/v1/dfs/files/${name}`, { method: 'PUT', body }));
@@ -67,7 +67,7 @@ class Data {
   /** Creates a private room, and an object in parts. */
   async useFeatures(): Promise<void> {
     await eventually(() => this.#ann.createRoom('board'));
-    await this.#ann.send('board', 'the salaries', { timeoutMs: patienceMs });
+    await this.#ann.send('board', 'the salaries', { timeoutMs });
     const key = (await eventually(() => ask('a', '/v1/dfs/key', { user: 'ann' }))) as unknown as S3Key;
     const s3 = (what: string, input: object) => askS3(`http://${addressOf('a', 's3')}`, { s3: what, input, key });
     const [object, Body] = [{ Bucket: 'photos', Key: 'film' }, randomBytes(300_000)];

@@ -33,7 +33,7 @@ const { values } = parseArgs({
 });
 const mebibyte = 1_048_576;
 const inMiB = (bytes: number): number => Math.round((10 * bytes) / mebibyte) / 10;
-const patienceMs = 60_000;
+const timeoutMs = 60_000;
 /** The items of the steady data. */
 const itemCount = 2 * itemsAtOnce;
 /** By how much a figure may grow: a share, and an amount for what comes in steps, such as the segments of a log. */
@@ -65,7 +65,7 @@ async function open(store: Store, settings: object, heapOf: (name: string) => nu
 }
 
 async function usageOf({ child }: Host): Promise<Usage> {
-  const response = once(child as NonNullable<typeof child>, 'message', { signal: AbortSignal.timeout(patienceMs) });
+  const response = once(child as NonNullable<typeof child>, 'message', { signal: AbortSignal.timeout(timeoutMs) });
   child?.send('usage');
   return ((await response) as [Usage])[0];
 }
@@ -118,7 +118,7 @@ async function full(store: Store) {
     async () =>
       JSON.stringify(await request(first, 'GET', '/v1/cluster/overview')).includes(`out of room for ${store.limit}`),
     'the console has a finding',
-    patienceMs,
+    timeoutMs,
   );
 
   // The smallest node holds its own full state while it gets that of the leader.
@@ -134,7 +134,7 @@ async function full(store: Store) {
 
   await user.remove(itemsAtOnce, itemsAtOnce * Math.ceil(count / itemsAtOnce / 3));
   await forEach(count + itemsAtOnce, count + 2 * itemsAtOnce, (number) => user.write(number));
-  await until(async () => !(await limitOf(first, store.limit)).isWarned, 'the warning ends', patienceMs);
+  await until(async () => !(await limitOf(first, store.limit)).isWarned, 'the warning ends', timeoutMs);
   await user.keepAlive?.();
   await user.close();
   const said = `${refusal.code}: ${refusal.message} ${refusal.hint}`;

@@ -16,7 +16,7 @@ const { bin } = JSON.parse(readFileSync(join(unpacked, 'package.json'), 'utf8'))
 const program = resolve(unpacked, bin.grp);
 const isWindows = process.platform === 'win32';
 const folder = mkdtempSync(join(tmpdir(), 'grp checks '));
-const patienceMs = 90_000;
+const timeoutMs = 90_000;
 const pathName = Object.keys(process.env).find((name) => name.toUpperCase() === 'PATH') ?? 'PATH';
 const env = {
   ...process.env,
@@ -44,7 +44,7 @@ async function kill(child: ChildProcess | undefined): Promise<void> {
 
 async function grp(args: readonly string[], { code = 0 } = {}): Promise<string> {
   const child = start(args, 'command.log');
-  const timer = setTimeout(() => child.kill('SIGKILL'), patienceMs);
+  const timer = setTimeout(() => child.kill('SIGKILL'), timeoutMs);
   await once(child, 'exit');
   clearTimeout(timer);
   const output = textOf('command.log').trim();
@@ -53,7 +53,7 @@ async function grp(args: readonly string[], { code = 0 } = {}): Promise<string> 
 }
 
 async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-  for (const deadline = Date.now() + patienceMs; !(await holds()); await sleep(200))
+  for (const deadline = Date.now() + timeoutMs; !(await holds()); await sleep(200))
     assert.ok(Date.now() < deadline, `${what} has not happened. The node says: ${textOf('node.log').slice(-1_000)}`);
 }
 

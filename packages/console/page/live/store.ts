@@ -45,7 +45,7 @@ const overlapMs = 60_000;
 /** A response that takes longer may never come: the page then asks whether the node is there at all. */
 const slowMs = 2_000;
 /** A node that restarts is back sooner. */
-const patienceMs = 4_000;
+const restartGraceMs = 4_000;
 
 const chartedMax = 1_000;
 const changeMs = 15_000;
@@ -224,7 +224,7 @@ export class LiveStore {
     });
     const isShown = !location.hash.startsWith('#/lab');
     const lastsMs = Date.now() - (this.cutOffSince.value ?? Date.now());
-    if (!isShown || lastsMs < patienceMs || (await isThere(''))) return;
+    if (!isShown || lastsMs < restartGraceMs || (await isThere(''))) return;
     const found = await firstThere(otherConsoles(this.state.value?.nodes ?? []).map(({ url }) => url));
     if (found !== undefined) location.assign(this.addressAt(found));
   }

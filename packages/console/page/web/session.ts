@@ -17,7 +17,7 @@ export type SessionStore = ReturnType<typeof createSession>;
 
 const lookAgainMs = 1_000;
 /** A node that restarts is back sooner. */
-const patienceMs = 4_000;
+const restartGraceMs = 4_000;
 
 /** In the storage of the browser while no node has confirmed a logout. Only a node can delete the cookie. */
 export const logoutKey = 'grp-logout';
@@ -135,7 +135,7 @@ function watchNode({ move, isBound }: SessionPage, look: () => Promise<void>) {
   async function lookElsewhere(): Promise<void> {
     await look();
     if (awaySince.value === undefined) return;
-    if (Date.now() - awaySince.value > patienceMs && !isBound()) await moveOn();
+    if (Date.now() - awaySince.value > restartGraceMs && !isBound()) await moveOn();
     setTimeout(() => void lookElsewhere(), lookAgainMs);
   }
 

@@ -63,7 +63,7 @@ const pauseFramesMin = 8;
 /** A chain that has carried this many frames has worked, so the pause after it is the shortest again. */
 const provenFrames = 64;
 /** A server may be silent for `stallMs` and the time of so many frames: it can be the third one that gets a frame. */
-const patienceFrames = 3;
+const timeoutFrames = 3;
 /** The same for the first frame of a chain, which waits for two new connections, their handshakes and TCP's slow start. */
 const startFrames = 12;
 
@@ -162,7 +162,7 @@ export class ChainMachine implements Machine<ChainInput, ChainEffect> {
   }
 
   #gatheredAt({ reachedAt = Infinity }: Direct): Millis {
-    return reachedAt + this.#patienceMs(patienceFrames);
+    return reachedAt + this.#timeoutMs(timeoutFrames);
   }
 
   #watch(chain: Chain, now: Millis): void {
@@ -175,9 +175,9 @@ export class ChainMachine implements Machine<ChainInput, ChainEffect> {
   /** When a server has been silent for too long, or has kept the others waiting for too long. */
   #brokenAt({ streams, fromBytes, isBlocked, blockedMs, countedAt }: Chain): Millis {
     const isStarting = streams.some(({ takenBytes }) => takenBytes === fromBytes);
-    const patienceMs = this.#patienceMs(isStarting ? startFrames : patienceFrames);
-    const silentAt = Math.min(...streams.map(({ owesSince = Infinity }) => owesSince)) + patienceMs;
-    return Math.min(silentAt, isBlocked ? countedAt + patienceMs - blockedMs : Infinity);
+    const timeoutMs = this.#timeoutMs(isStarting ? startFrames : timeoutFrames);
+    const silentAt = Math.min(...streams.map(({ owesSince = Infinity }) => owesSince)) + timeoutMs;
+    return Math.min(silentAt, isBlocked ? countedAt + timeoutMs - blockedMs : Infinity);
   }
 
   /** A server has taken everything, and gets no more because the window of another one is full. */
@@ -188,7 +188,7 @@ export class ChainMachine implements Machine<ChainInput, ChainEffect> {
     );
   }
 
-  #patienceMs(frames: number): Millis {
+  #timeoutMs(frames: number): Millis {
     return this.#options.stallMs + frames * this.#frameMs;
   }
 

@@ -26,7 +26,7 @@ type Phase = 'idle' | 'inline' | 'placing' | 'streaming' | 'committing' | 'settl
 /** How often a put starts again after the master has taken it for abandoned. */
 const restartsMax = 3;
 /** How long a put waits for the first file server of a new store. */
-const joinPatienceMs = 5_000;
+const joinTimeoutMs = 5_000;
 /** A commit that takes longer than this may have reached the log more than once, because the failover repeats it. */
 const promptMs = 1_000;
 
@@ -374,8 +374,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     const { view } = this.#options;
     const known = view === undefined ? usable : Math.max(usable, view.servers.length);
     // In a new store, the file servers join within seconds.
-    if (known === 0 && this.#now - this.#progressAt < joinPatienceMs)
-      return this.#askAgain('no file server has joined');
+    if (known === 0 && this.#now - this.#progressAt < joinTimeoutMs) return this.#askAgain('no file server has joined');
     const running = view?.servers.filter(({ up }) => up).length ?? 0;
     this.#failUnlessStored({ code: 'DFS_NO_SERVERS', context: { needed: this.#quorum, usable, known, running } });
   }

@@ -3,7 +3,7 @@ import type { BlobRecord } from '../meta/records.ts';
 import type { BlobId, FileServer, ServerId } from '../model.ts';
 import type { CopyFinding, MasterContext } from './context.ts';
 import { isSameReplica, type Finding, type ReplicaAt } from './findings.ts';
-import { patienceMax, timeToCopy, weightOf, type Outcome, type Repair } from './repair.ts';
+import { backoffFactorMax, timeToCopy, weightOf, type Outcome, type Repair } from './repair.ts';
 import { decide, type DropVerdict } from './rule.ts';
 
 /** A proof counts for this many times `retryMs`. A server whose read had no result rests at least as long. */
@@ -121,7 +121,7 @@ export class Drops {
   #read(context: MasterContext, blob: BlobId, node: ServerId): void {
     const { state, config, now } = context;
     const { bytes, sha256 } = state.blobs.get(blob) as BlobRecord;
-    const [timeoutMs, weight] = [timeToCopy(config, bytes) * patienceMax, weightOf(config, bytes)];
+    const [timeoutMs, weight] = [timeToCopy(config, bytes) * backoffFactorMax, weightOf(config, bytes)];
     const order = { verification: context.number(), blob, sha256, at: context.server(node) as FileServer, timeoutMs };
     const replica = { blob, node, asOf: state.position, known: context.findings.at(state, blob, node) };
 

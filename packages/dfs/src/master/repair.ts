@@ -28,7 +28,7 @@ interface ActiveCopy {
  * not.
  */
 const doublingsMax = 2;
-export const patienceMax = 2 ** doublingsMax;
+export const backoffFactorMax = 2 ** doublingsMax;
 /**
  * Copies that took too long are remembered, because their acknowledgement still counts. This is the most that are
  * remembered.
@@ -199,11 +199,11 @@ export class Repair {
       this.#late.set(copy, active);
       // It is not known which server has failed. Another pair may work.
       this.#avoidedUntil.set(order.to.id, context.now + context.config.retryMs);
-      this.#retry(order.blob, context.now + context.config.retryMs * this.#patience(order.blob), 1);
+      this.#retry(order.blob, context.now + context.config.retryMs * this.#backoffFactor(order.blob), 1);
     }
   }
 
-  #patience(blob: BlobId): number {
+  #backoffFactor(blob: BlobId): number {
     return 2 ** Math.min(doublingsMax, this.#retries.get(blob)?.timeouts ?? 0);
   }
 
@@ -258,7 +258,7 @@ export class Repair {
     invariant(!record.holders.includes(to.id), 'a server gets at most one replica of a blob');
     invariant(!this.#isFull(context), 'at most copiesMax copies are in progress');
     const order = { copy: context.number(), blob, bytes, sha256, from, to, epoch: state.position };
-    const deadline = now + timeToCopy(config, bytes) * this.#patience(blob);
+    const deadline = now + timeToCopy(config, bytes) * this.#backoffFactor(blob);
     const weight = weightOf(config, bytes);
     this.#totalLoad += weight;
     this.#copies.set(order.copy, { order, deadline, ...purpose, weight, ack: undefined });

@@ -69,7 +69,7 @@ test('a check in the background uses the last result for a while, but not a fail
   expect(await peer.digestSoon(blob, true)).toBe(found);
 });
 
-test('an idle connection outlives the patience with a silent server, because the server responds', async () => {
+test('an idle connection outlives the timeout for a silent server, because the server responds', async () => {
   world = await serve(folder.above, 1);
   const peer = world.peer(0);
   await peer.list(1);

@@ -46,14 +46,14 @@ export function invalid(problem: string): Error {
 }
 
 /** The header with the time in ms that a client waits without progress. */
-const patienceHeader = 'grp-timeout-ms';
-const patienceMsMax = 2_147_483_647;
+const timeoutHeader = 'grp-timeout-ms';
+const timeoutMsMax = 2_147_483_647;
 /** The share of this time after which the node responds. The rest is for the way back. */
 const share = 0.9;
 const looks = 10;
 
 /** How long a client waits for its response. */
-export interface Patience {
+export interface ClientTimeout {
   /** Aborts when the client has disconnected, and shortly before its time is over. */
   readonly signal: AbortSignal;
   /** Whether it has aborted because the time is nearly over. Then the client still gets the reason. */
@@ -69,13 +69,12 @@ export interface Patience {
  * majority, before the client gives up. Bytes in both directions count as progress.
  * @throws GrpError NODE_REQUEST_INVALID
  */
-export function patienceOf(request: HttpRequest, reply: HttpReply, clock: Clock): Patience {
-  const given = request.headers[patienceHeader];
+export function readClientTimeout(request: HttpRequest, reply: HttpReply, clock: Clock): ClientTimeout {
+  const given = request.headers[timeoutHeader];
   const gone = goneSignal(reply);
   if (given === undefined) return { signal: gone, ranOut: () => false, ms: Infinity, end: () => {} };
   const ms = typeof given === 'string' && /^\d{1,10}$/.test(given) ? Number(given) : 0;
-  if (ms < 1 || ms > patienceMsMax)
-    throw invalid(`${patienceHeader} must be a whole number from 1 to ${patienceMsMax}`);
+  if (ms < 1 || ms > timeoutMsMax) throw invalid(`${timeoutHeader} must be a whole number from 1 to ${timeoutMsMax}`);
   const late = new AbortController();
   const cancel = whenStill(
     clock,
@@ -136,7 +135,7 @@ export function serve<Role>(router: Router, api: Api<Role>, role: Role, clock?: 
     const handler = async (request: HttpRequest, reply: HttpReply): Promise<unknown> => {
       const onAnswered = (run: () => void) =>
         void reply.raw.once('finish', guarded(warn, `onAnswered of ${path}`, run));
-      const signal = clock === undefined ? goneSignal(reply) : patienceOf(request, reply, clock).signal;
+      const signal = clock === undefined ? goneSignal(reply) : readClientTimeout(request, reply, clock).signal;
       const input = (method === 'GET' ? request.query : request.body) as Readonly<Record<string, unknown>>;
       return reply.code(status).send(await answer(role, input, { signal, onAnswered }));
     };

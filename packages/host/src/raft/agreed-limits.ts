@@ -25,7 +25,7 @@ interface AgreedOptions extends LimitedParts {
 
 const lookMs: Millis = 500;
 /** With a leader, a server waits this long for its limits to be in the log. Then it works with those that are. */
-const patienceMs: Millis = 5_000;
+const agreementTimeoutMs: Millis = 5_000;
 const firstFile = 'first-limits.json';
 const schema = 'grp.raft.first-limits/1';
 
@@ -175,7 +175,7 @@ export class AgreedLimits {
     if (status?.role !== 'leader') this.#problem = undefined;
     else if (!this.#isProposing && this.#missing() !== undefined) void this.#propose();
     const isEqual = differing(this.#wanted ?? {}, this.#state.limits).length === 0;
-    if (!this.#isSettled && (isEqual || clock.now() - (this.#leaderSince ?? Infinity) >= patienceMs)) {
+    if (!this.#isSettled && (isEqual || clock.now() - (this.#leaderSince ?? Infinity) >= agreementTimeoutMs)) {
       this.#isSettled = true;
       const reason = this.#limitsWarning()?.reason;
       if (reason !== undefined) logger.log('warn', 'raft.limits-differ', { group: this.group.name, reason });

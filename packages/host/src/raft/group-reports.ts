@@ -177,7 +177,7 @@ export function silenceWatch(group: string, logger: Logger) {
 }
 
 /** Longer than a restart of the other hosts. */
-const patienceMs = 60_000;
+const graceMs = 60_000;
 
 /**
  * Returns a function to call regularly. It logs what an operator can do if the majority of a group does not return, once
@@ -197,7 +197,7 @@ export function majorityWatch(group: string, folder: string, logger: Logger) {
       return;
     }
     aloneSince ??= now;
-    if (hasTold || now - aloneSince < patienceMs) return;
+    if (hasTold || now - aloneSince < graceMs) return;
     hasTold = true;
     const recover = recoverCommand(group, folder);
     const hint = `Start these servers with their disks: then nothing is lost. If their disks are lost permanently, stop all remaining servers and continue from one of them: ${recover}`;

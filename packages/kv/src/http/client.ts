@@ -296,7 +296,7 @@ export class KvHttpClient implements KvBackend {
         this.#learn(server);
         return response;
       };
-      return this.#call(signal, leftMs, lane === 'renewal' ? this.#impatient(ask) : ask);
+      return this.#call(signal, leftMs, lane === 'renewal' ? this.#withAttemptTimeout(ask) : ask);
     };
 
     // A batcher paces itself. In a queue, its batches would be many and small, and each would wait for a round trip.
@@ -316,7 +316,7 @@ export class KvHttpClient implements KvBackend {
     const isList = watches.length > 1;
     const body = isList ? { watches } : (watches[0] as JsonObject);
     const unavailable = new Set<string>();
-    const begin = this.#impatient(async (server, over) => {
+    const begin = this.#withAttemptTimeout(async (server, over) => {
       // nginx gives a server that has failed one request in 10 seconds, until one has ended well. A stream does not end.
       if (unavailable.delete(server)) await this.#status(server, { signal: over }).catch(() => {});
       const response = await this.#post(server, 'watch', body, { signal: over });
@@ -368,7 +368,7 @@ export class KvHttpClient implements KvBackend {
   }
 
   /** Gives up an attempt that gets no response, so that even a client with one server tries a new connection. */
-  #impatient<Result>(ask: (server: string, signal: AbortSignal) => Promise<Result>): typeof ask {
+  #withAttemptTimeout<Result>(ask: (server: string, signal: AbortSignal) => Promise<Result>): typeof ask {
     const limits = new Map<string, Millis>();
     return async (server, signal) => {
       const limitMs = limits.get(server) ?? silentMs;
@@ -465,7 +465,7 @@ export class KvHttpClient implements KvBackend {
     for (const server of this.#store.given) {
       if (this.#confirming.has(server)) continue;
       this.#confirming.add(server);
-      const read = this.#impatient((to, signal) => this.#readStatus(to, signal));
+      const read = this.#withAttemptTimeout((to, signal) => this.#readStatus(to, signal));
       void detached(() => read(server, this.#over.signal).finally(() => this.#confirming.delete(server)));
     }
   }

@@ -24,7 +24,7 @@ import {
 /** A request that was certainly not carried out is tried again after this time … */
 const retryMs = 40;
 /** … for this long. After that, the client gets an error. */
-const patienceMs = 1_500;
+const retryForMs = 1_500;
 /** How long to wait if it is unknown whether a request was carried out. */
 const outcomeTimeoutMs = 4_000;
 /** How many requests may wait here. More are refused. */
@@ -174,7 +174,7 @@ class ReplicatedStore {
   /** The request was certainly not carried out, because there is no leader or another one. */
   #again(waiting: Waiting): void {
     const { clock } = this.#context;
-    if (clock.now() - waiting.since < patienceMs && !this.#isStopped)
+    if (clock.now() - waiting.since < retryForMs && !this.#isStopped)
       clock.wakeAt(clock.now() + retryMs, () => this.#try(waiting));
     else
       this.#end(waiting, { error: maelstromErrors.temporarilyUnavailable, text: 'no majority of the nodes responds' });

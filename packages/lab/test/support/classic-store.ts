@@ -28,7 +28,7 @@ interface Copy {
 const port = 7_952;
 const servers = ['n1', 'n2', 'n3'];
 const quorum = 2;
-const patienceMs = 400;
+const timeoutMs = 400;
 
 /** A replica; the master, `n1`, also counts versions, in memory. */
 function startServer(host: Host, transport: Transport): object {
@@ -142,7 +142,7 @@ class ClassicClient {
       finish();
       this.#next();
     };
-    this.#after(patienceMs, () => end(giveUp));
+    this.#after(timeoutMs, () => end(giveUp));
     return end;
   }
 

@@ -8,7 +8,7 @@ import type { Command, LogIndex } from '../protocol/types.ts';
 export const waitingMax = 65_536;
 
 /** How long a request may take, and whether the caller still waits. */
-export interface Patience {
+export interface RequestTimeout {
   readonly deadline: Millis;
   readonly signal?: AbortSignal | undefined;
 }
@@ -16,9 +16,9 @@ export interface Patience {
 interface ClientSessionPorts {
   readonly clock: Clock;
   /** Opens a session and returns its id. */
-  readonly open: (patience: Patience) => Promise<LogIndex>;
+  readonly open: (timeout: RequestTimeout) => Promise<LogIndex>;
   /** Sends a command until it has a response. @throws GrpError RAFT_SESSION_REFUSED if the session has ended */
-  readonly send: (command: Command, patience: Patience, generation: number) => Promise<Uint8Array>;
+  readonly send: (command: Command, timeout: RequestTimeout, generation: number) => Promise<Uint8Array>;
   /** Changes when the group is replaced, which ends its sessions. */
   readonly generation: () => number;
 }
@@ -34,15 +34,15 @@ export class ClientSession {
     this.#ports = ports;
   }
 
-  async propose(command: Uint8Array, patience: Patience): Promise<Uint8Array> {
+  async propose(command: Uint8Array, timeout: RequestTimeout): Promise<Uint8Array> {
     for (;;) {
-      const numbers = this.#current ?? (await this.#numbers(patience));
-      const sequence = numbers.draw() ?? (await numbers.drawLater(patience, this.#ports.clock));
+      const numbers = this.#current ?? (await this.#numbers(timeout));
+      const sequence = numbers.draw() ?? (await numbers.drawLater(timeout, this.#ports.clock));
       const { session, acknowledged, generation } = numbers;
       try {
         return await this.#ports.send(
           { type: 'command', session, command, sequence, acknowledged },
-          patience,
+          timeout,
           generation,
         );
       } catch (cause) {
@@ -61,7 +61,7 @@ export class ClientSession {
    * The first commands wait for the same session. If it cannot be opened, each command tries again until its own
    * timeout.
    */
-  async #numbers({ deadline, signal }: Patience): Promise<CommandNumbers> {
+  async #numbers({ deadline, signal }: RequestTimeout): Promise<CommandNumbers> {
     const { clock, open, generation } = this.#ports;
     for (;;) {
       const opening = (this.#opening ??= open({ deadline }).then(
@@ -114,7 +114,7 @@ class CommandNumbers {
   }
 
   /** Waits until earlier commands have a response. @throws GrpError RAFT_OVERLOADED (nothing was done) */
-  drawLater({ deadline, signal }: Patience, clock: Clock): Promise<number> {
+  drawLater({ deadline, signal }: RequestTimeout, clock: Clock): Promise<number> {
     const { promise, resolve, reject } = withResolvers<number>();
     const stop = (cause: unknown): void => {
       this.#waiting.delete(resolve);

@@ -53,7 +53,7 @@ import {
   randomCheck,
   type WaitOptions,
 } from '../checks.ts';
-import { ClientSession, waitingMax, type Patience } from './client-session.ts';
+import { ClientSession, waitingMax, type RequestTimeout } from './client-session.ts';
 import { ClientConnection, isQuery, tickMs, type Asked, type DoneResponse } from './connection.ts';
 import { answerLost, raftError, readTimedOut, sessionRefused } from '../errors.ts';
 import { dialer, type Dial, type ResolveAddress } from '../network/dial.ts';
@@ -220,8 +220,8 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     this.#events = new Events(failed, ['connected', 'disconnected']);
     this.#session = new ClientSession({
       clock: ports.clock,
-      open: async (patience) => (await this.#ask({ type: 'register' }, patience)).index,
-      send: async (command, patience, generation) => (await this.#ask(command, patience, generation)).answer,
+      open: async (timeout) => (await this.#ask({ type: 'register' }, timeout)).index,
+      send: async (command, timeout, generation) => (await this.#ask(command, timeout, generation)).answer,
       generation: () => this.#store.generation,
     });
   }
@@ -240,15 +240,15 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     const { session, signal, timeoutMs } = checkOptions('raft.propose', options, clientProposeChecks);
     signal?.throwIfAborted();
     if (this.#isClosed) throw withReleasedCode(this.#closedError());
-    const patience = this.#patience(signal, timeoutMs);
+    const timeout = this.#startTimeout(signal, timeoutMs);
     const codec = this.#codec;
     const bytes = bytesOf(command, codec);
     checkLength(bytes, commandBytesMax);
-    if (session === undefined) return valueOf(await this.#session.propose(bytes, patience), codec, 'command') as Answer;
+    if (session === undefined) return valueOf(await this.#session.propose(bytes, timeout), codec, 'command') as Answer;
     const { id, sequence, acknowledged } = session === 'none' ? noSession : session;
     const payload = { type: 'command', session: id, sequence, acknowledged, command: bytes } as const;
     const generation = id === 0 ? undefined : this.#store.generation;
-    return valueOf((await this.#ask(payload, patience, generation)).answer, codec, 'command') as Answer;
+    return valueOf((await this.#ask(payload, timeout, generation)).answer, codec, 'command') as Answer;
   }
 
   /**
@@ -261,10 +261,10 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
 
   async #read(query: Query, options: ClientReadOptions | undefined): Promise<Result> {
     const { isStale = false, signal, timeoutMs } = checkOptions('raft.read', options, clientReadChecks);
-    const patience = this.#patience(signal, timeoutMs);
+    const timeout = this.#startTimeout(signal, timeoutMs);
     const payload = { type: 'query', isStale, query: bytesOf(query, this.#codec) } as const;
     checkLength(payload.query, messageBytesMax);
-    return valueOf((await this.#ask(payload, patience)).answer, this.#codec, 'query') as Result;
+    return valueOf((await this.#ask(payload, timeout)).answer, this.#codec, 'query') as Result;
   }
 
   /**
@@ -274,7 +274,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   openSession(options?: WaitOptions): Promise<LogIndex> {
     return this.#traced('raft.openSession', options, async () => {
       const { signal, timeoutMs } = checkOptions('raft.openSession', options, waitChecks);
-      return (await this.#ask({ type: 'register' }, this.#patience(signal, timeoutMs))).index;
+      return (await this.#ask({ type: 'register' }, this.#startTimeout(signal, timeoutMs))).index;
     });
   }
 
@@ -324,7 +324,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     return untraced.has(this) ? work() : traced(name, options, work);
   }
 
-  #patience(signal: AbortSignal | undefined, timeoutMs = this.#timeoutMs): Patience {
+  #startTimeout(signal: AbortSignal | undefined, timeoutMs = this.#timeoutMs): RequestTimeout {
     signal?.throwIfAborted();
     if (this.#isClosed) throw this.#closedError();
     return { deadline: this.#ports.clock.now() + timeoutMs, signal };
@@ -339,7 +339,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     this.#events.emit({ type, address });
   }
 
-  #ask(payload: Asked['payload'], { deadline, signal }: Patience, generation?: number): Promise<DoneResponse> {
+  #ask(payload: Asked['payload'], { deadline, signal }: RequestTimeout, generation?: number): Promise<DoneResponse> {
     const { promise, resolve: done, reject: fail } = withResolvers<DoneResponse>();
     const asked: Asked = { payload, deadline, generation, isUncertain: false, done, fail };
     this.#send(asked);

@@ -47,19 +47,19 @@ const confirmTimeoutMs: Millis = 1_000;
 
 /**
  * Changes the servers, and returns the leader's document. It has a `warning` if a new server does not respond.
- * With `isPatient`, it also waits, for the whole timeout, until a learner has caught up and an earlier change has ended
+ * With `retries`, it also waits, for the whole timeout, until a learner has caught up and an earlier change has ended
  */
 export function changeServers(
   server: ChangingServer,
   change: Change,
-  { isPatient = false, signal }: { readonly isPatient?: boolean; readonly signal?: AbortSignal | undefined } = {},
+  { retries = false, signal }: { readonly retries?: boolean; readonly signal?: AbortSignal | undefined } = {},
 ): Promise<{ readonly warning?: string }> {
   const { timeoutMs = changeTimeoutMs } = change;
   const retry = {
     clock: server.clock,
-    timeoutMs: isPatient ? timeoutMs : Math.min(leaderKnownMs, timeoutMs),
+    timeoutMs: retries ? timeoutMs : Math.min(leaderKnownMs, timeoutMs),
     backoffMs,
-    retriesAfter: (error: GrpError) => signal?.aborted !== true && (isTooEarly(error) ? isPatient : mayRetry(error)),
+    retriesAfter: (error: GrpError) => signal?.aborted !== true && (isTooEarly(error) ? retries : mayRetry(error)),
   };
   return retryUntil(retry, async () => statusIn(await changeOnce(server, change)));
 }

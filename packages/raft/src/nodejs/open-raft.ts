@@ -500,7 +500,7 @@ function operationsOf<Command, Answer, Query, Result>(
       const change = { steps: steps.map((step) => ({ ...step })), timeoutMs: Math.ceil(Math.min(timeoutMs, backupMs)) };
       const limits = { clock, timedOut: () => raftError('RAFT_OUTCOME_UNKNOWN') };
       const { warning } = await within({ signal }, limits, (ended) =>
-        changeServers(server, change, { isPatient: true, signal: ended }),
+        changeServers(server, change, { retries: true, signal: ended }),
       );
       if (warning !== undefined)
         warnThrough(options.logger, 'raft.change', raftError('RAFT_CHANGE_WARNING', { context: { warning } }));

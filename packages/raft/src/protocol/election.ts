@@ -4,7 +4,7 @@ import type { ServerId, Term } from './types.ts';
 import { allVoters, comparePriorities, majority } from './configurations.ts';
 import { beginLeading } from './leader.ts';
 import { endRecovery, mayVoteFor } from './recovery.ts';
-import { becomeFollower, electionTimeoutMs, isPatient, stepDown, waitForElection } from './roles.ts';
+import { becomeFollower, electionTimeoutMs, wantsSlowBeats, stepDown, waitForElection } from './roles.ts';
 import { drop, send, setTerm, setVote, type RaftState } from './state.ts';
 
 // Elections: terms, votes and timeouts (§5.2, §5.4.1), with pre-votes and priorities.
@@ -36,10 +36,10 @@ export function onDisconnected(state: RaftState, peer: ServerId): void {
 }
 
 /** If a message arrives from a peer that counted as failed, and over the same connection, the peer was only late. */
-export function trustAgain({ election: { doubted }, patience, now }: RaftState, from: ServerId): void {
+export function trustAgain({ election: { doubted }, peerBackoff, now }: RaftState, from: ServerId): void {
   if (!doubted.has(from)) return;
   doubted.clear();
-  patience.falseAlarm(now);
+  peerBackoff.falseAlarm(now);
 }
 
 /**
@@ -61,7 +61,7 @@ export function onElectionTimeout(state: RaftState): void {
   const { election, leader, role } = state;
   if (role === 'leader') return;
   if (!isElectable(state)) {
-    if (leader !== undefined && election.connected.has(leader) && isPatient(state)) election.doubted.add(leader);
+    if (leader !== undefined && election.connected.has(leader) && wantsSlowBeats(state)) election.doubted.add(leader);
     // A learner starts no election, but must not report a leader that it no longer hears.
     if (role !== 'follower' || !state.isVoter || state.isAside || state.recovery.isNeeded) stepDown(state);
     return waitForElection(state, state.now + electionTimeoutMs(state));

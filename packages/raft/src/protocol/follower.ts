@@ -3,7 +3,7 @@ import { invariant } from '@grp/core';
 import type { AppendRequest, SnapshotRequest } from './messages.ts';
 import type { LogIndex, ServerId, Term } from './types.ts';
 import { checkGoal, heedSetBack, learnGoal } from './recovery.ts';
-import { becomeFollower, hearLeader, isPatient } from './roles.ts';
+import { becomeFollower, hearLeader, wantsSlowBeats } from './roles.ts';
 import {
   asidePriority,
   appendToLog,
@@ -159,7 +159,7 @@ export function acknowledge(state: RaftState): void {
     ...(mismatch !== undefined && { mismatch }),
     ...(recovery.isNeeded && { recoveringLife: recovery.life }),
     isLowOnSpace,
-    ...(isPatient(state) && { isPatient: true }),
+    ...(wantsSlowBeats(state) && { isPatient: true }),
     priority,
   });
 }

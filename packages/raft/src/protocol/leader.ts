@@ -6,7 +6,7 @@ import type { AppendResponse, SnapshotResponse } from './messages.ts';
 import { type Configuration, type Entry, entryBytes, type LogIndex, type Payload, type ServerId } from './types.ts';
 import { allVoters, comparePriorities, isVoter, quorumValue, targetOf, transition } from './configurations.ts';
 import { Progress, unnoticedLife } from './progress.ts';
-import { endHandover, patientBeatMs, stepDown } from './roles.ts';
+import { endHandover, slowBeatMs, stepDown } from './roles.ts';
 import {
   asidePriority,
   appendToLog,
@@ -187,8 +187,8 @@ export function leaseUntil({ leading, config }: RaftState): Millis {
 /** This process was paused, and has not read the followers' responses yet. */
 export function postponeStepDown(state: RaftState, stillMs: Millis): void {
   const { now, config } = state;
-  if (now < state.patientUntil + config.quorumTimeoutMs) return;
-  state.patientUntil = now + Math.min(stillMs + 2 * config.heartbeatMs, config.quorumTimeoutMs);
+  if (now < state.graceUntil + config.quorumTimeoutMs) return;
+  state.graceUntil = now + Math.min(stillMs + 2 * config.heartbeatMs, config.quorumTimeoutMs);
 }
 
 /** A sole voter has no successor, so it gains nothing by stepping down when it is slow. */
@@ -197,14 +197,14 @@ function isSoleVoter({ configuration, id }: RaftState): boolean {
 }
 
 export function onHeartbeat(state: RaftState): void {
-  const { now, config, patience, leading, election } = state;
-  const isAlone = now - leading.confirmedAt > config.quorumTimeoutMs + patience.extraMs && now >= state.patientUntil;
+  const { now, config, peerBackoff, leading, election } = state;
+  const isAlone = now - leading.confirmedAt > config.quorumTimeoutMs + peerBackoff.extraMs && now >= state.graceUntil;
   if (config.checkQuorum && isAlone && !isSoleVoter(state)) {
     // It has heard from no quorum for too long.
     for (const peer of election.connected) election.doubted.add(peer);
     return stepDown(state);
   }
-  patience.calm(now);
+  peerBackoff.calm(now);
   for (const progress of leading.followers.values()) {
     progress.isProbeSent = false;
     if (now - progress.heardAt > config.electionTimeoutMs) progress.stableSince = undefined;
@@ -220,7 +220,7 @@ export function onAppendResponse(state: RaftState, from: ServerId, response: App
   if (progress.priority !== response.priority) leading.ranks.clear();
   progress.priority = response.priority;
   progress.isLowOnSpace = response.isLowOnSpace;
-  progress.isPatient = response.isPatient === true;
+  progress.wantsSlowBeats = response.isPatient === true;
   const { recoveringLife: life, mismatch, match } = response;
   const wasRecovering = progress.recovery !== undefined;
   if (life !== undefined) {
@@ -363,9 +363,9 @@ function feed(state: RaftState, progress: Progress, isBeat: boolean, mustTell: b
 }
 
 /** A learner that has asked for fewer heartbeats is left out of most rounds, unless it has become a voter meanwhile. */
-function needsBeat({ configuration, config, now }: RaftState, { id, isPatient, mode, sentAt }: Progress): boolean {
-  const isDue = now - sentAt >= Math.min(patientBeatMs, config.quorumTimeoutMs);
-  return !isPatient || mode !== 'replicate' || isDue || isVoter(configuration, id);
+function needsBeat({ configuration, config, now }: RaftState, { id, wantsSlowBeats, mode, sentAt }: Progress): boolean {
+  const isDue = now - sentAt >= Math.min(slowBeatMs, config.quorumTimeoutMs);
+  return !wantsSlowBeats || mode !== 'replicate' || isDue || isVoter(configuration, id);
 }
 
 function mayFeed({ log }: RaftState, progress: Progress): boolean {

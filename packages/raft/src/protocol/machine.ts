@@ -314,14 +314,14 @@ function endStep(state: RaftState): void {
 }
 
 function watchDisk(state: RaftState): void {
-  const { disk, diskPatience, deadlines, config, now } = state;
+  const { disk, diskBackoff, deadlines, config, now } = state;
   const since = disk.waitingSince;
   if (since === undefined) {
-    if (state.isStalled) diskPatience.falseAlarm(now);
-    else diskPatience.calm(now);
+    if (state.isStalled) diskBackoff.falseAlarm(now);
+    else diskBackoff.calm(now);
     state.isStalled = false;
     deadlines.delete('stall');
-  } else if (!state.isStalled) deadlines.set('stall', since + config.storageStallMs + diskPatience.extraMs);
+  } else if (!state.isStalled) deadlines.set('stall', since + config.storageStallMs + diskBackoff.extraMs);
 }
 
 /** Checks what must be true after every step, also in production. A server on which it is not true stops. */

@@ -53,7 +53,7 @@ export interface AppendResponse {
   readonly recoveringLife?: number;
   /** The sender's disk is nearly full, so it accepts no entries. */
   readonly isLowOnSpace: boolean;
-  /** The sender is a learner of a large group, and needs a heartbeat only once in `patientBeatMs`. */
+  /** The sender is a learner of a large group, and needs a heartbeat only once in `slowBeatMs`. */
   readonly isPatient?: boolean;
   readonly priority: number;
 }

@@ -48,7 +48,7 @@ export class Progress {
   priority = 0;
   isLowOnSpace = false;
   /** It has asked for fewer heartbeats. */
-  isPatient = false;
+  wantsSlowBeats = false;
   /** When the last `append-request` was sent to it. */
   sentAt: Millis = -Infinity;
   /** It lost a part of its log. When it has all entries up to `through`, it is complete again. */

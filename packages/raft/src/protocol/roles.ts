@@ -46,7 +46,7 @@ export function endHandover(state: RaftState, isDone: boolean): void {
 
 /** A message from the leader of this term has arrived. */
 export function hearLeader(state: RaftState, leader: ServerId, rank?: number): void {
-  const { election, config, patience, now } = state;
+  const { election, config, peerBackoff, now } = state;
   if (state.role !== 'follower') becomeFollower(state, state.term, leader);
   invariant(state.leader === undefined || state.leader === leader, 'one leader per term');
   state.leader = leader;
@@ -55,19 +55,19 @@ export function hearLeader(state: RaftState, leader: ServerId, rank?: number): v
   election.failedRounds = 0;
   election.lateVoteMs = 0;
   election.postponedMs = 0;
-  patience.calm(now);
+  peerBackoff.calm(now);
   if (rank !== undefined) election.rank = rank;
   // A crash would close the connection to the leader, so while it is open, this server waits longer.
-  const patienceMs = election.connected.has(leader) ? config.leaderPatienceMs + patience.extraMs : 0;
-  const restMs = election.connected.has(leader) && isPatient(state) ? 2 * patientBeatMs : 0;
-  waitForElection(state, now + electionTimeoutMs(state) + patienceMs + restMs);
+  const graceMs = election.connected.has(leader) ? config.leaderPatienceMs + peerBackoff.extraMs : 0;
+  const restMs = election.connected.has(leader) && wantsSlowBeats(state) ? 2 * slowBeatMs : 0;
+  waitForElection(state, now + electionTimeoutMs(state) + graceMs + restMs);
 }
 
-/** A patient server needs one heartbeat in this time. It is no setting, because the leader must have the same value. */
-export const patientBeatMs: Millis = 400;
+/** A server that wants slow beats needs one heartbeat in this time. It is no setting, because the leader must have the same value. */
+export const slowBeatMs: Millis = 400;
 
 /** Whether this server asks for fewer heartbeats. No election and no commit waits for a learner. */
-export function isPatient({ isVoter, peers }: RaftState): boolean {
+export function wantsSlowBeats({ isVoter, peers }: RaftState): boolean {
   return !isVoter && peers.length >= smallGroupMax;
 }
 

@@ -65,11 +65,11 @@ export class RaftState {
   noReadBefore: Millis = -Infinity;
   stoppedFor: string | undefined;
   /** After a pause, a leader does not step down before this time, because it could not receive responses. */
-  patientUntil: Millis = 0;
+  graceUntil: Millis = 0;
   /** Additional time for other servers while their connections are open. */
-  readonly patience: Patience;
+  readonly peerBackoff: TimeoutBackoff;
   /** Additional time for this server's disk. */
-  readonly diskPatience: Patience;
+  readonly diskBackoff: TimeoutBackoff;
   readonly election = new ElectionState();
   readonly following = new FollowingState();
   leading = new LeadingState(0);
@@ -103,8 +103,8 @@ export class RaftState {
     this.snapshot = snapshot;
     this.applying = snapshot?.index ?? 0;
     this.applied = this.applying;
-    this.patience = new Patience(config.electionTimeoutMs);
-    this.diskPatience = new Patience(config.storageStallMs);
+    this.peerBackoff = new TimeoutBackoff(config.electionTimeoutMs);
+    this.diskBackoff = new TimeoutBackoff(config.storageStallMs);
     this.recovery = new RecoveryState(restored?.damage ?? { log: false, hardState: false });
     invariant(log.base.index <= this.applied, 'what was compacted is in a snapshot');
     if (snapshot === undefined || this.log.term(snapshot.index) === snapshot.term) return;
@@ -371,7 +371,7 @@ const calmMs = 60_000;
  * Time that a server waits in addition to the configured timeout. Each false alarm doubles it. Otherwise, there would
  * be one election after another on a machine that is always late.
  */
-class Patience {
+class TimeoutBackoff {
   readonly #stepMs: Millis;
   #changedAt: Millis = 0;
   extraMs: Millis = 0;

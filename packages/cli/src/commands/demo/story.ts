@@ -23,7 +23,7 @@ const roles = ['swim', 'gms', 'kv', 'chat', 'dfs', 'tracker'] as const;
 /** Enough for five processes that start on one busy core. */
 const upTimeoutMs = 240_000;
 /** For a step that waits for nodes. */
-const patienceMs = 120_000;
+const stepTimeoutMs = 120_000;
 
 /** The cluster in which the acts run. */
 interface Stage {
@@ -146,7 +146,7 @@ async function groupAct(stage: Stage): Promise<Act> {
     const acknowledged = (await Promise.all(senders)).reduce((sum, count) => sum + count, 0);
 
     tell.progress(`${leader} starts again`);
-    await restartNode(dir, leader, { empty: false, timeoutMs: patienceMs });
+    await restartNode(dir, leader, { empty: false, timeoutMs: stepTimeoutMs });
     const marks = await settledMarks(nodes, 60_000);
     const expected = marks.find(({ mark }) => mark !== '')?.mark;
     listening.abort();
@@ -350,9 +350,9 @@ async function jobAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
     runJob(stores[index] as Kv, id, ticks, anySignal([signal, over.signal])),
   );
   const tickOf = async (isWanted: (tick: Tick) => boolean): Promise<Tick> => {
-    const found = await waitFor(() => ticks.find(isWanted), { timeoutMs: patienceMs, signal });
+    const found = await waitFor(() => ticks.find(isWanted), { timeoutMs: stepTimeoutMs, signal });
     if (found !== undefined) return found;
-    throw cliError('DEMO_FAILED', { context: { reason: `the job did not run for ${patienceMs / 1_000} s.` } });
+    throw cliError('DEMO_FAILED', { context: { reason: `the job did not run for ${stepTimeoutMs / 1_000} s.` } });
   };
   try {
     const first = await tickOf(() => true);
@@ -367,7 +367,7 @@ async function jobAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
     );
     await sleep(jobPhaseMs, undefined, { signal });
     const late = ticks.filter(({ node, at }) => node === first.node && at > next.at).map(({ node }) => node);
-    await restartNode(dir, first.node, { empty: false, timeoutMs: patienceMs });
+    await restartNode(dir, first.node, { empty: false, timeoutMs: stepTimeoutMs });
     const afterLeaseMs = Math.max(0, next.at - killedAt - leaseTtlMs);
     return {
       facts: [{ what: 'job taken over after the kill', measured: takenOver }],
@@ -481,7 +481,7 @@ async function chatAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
     await sleep(chatPhaseMs, undefined, { signal });
     for (const id of dead) {
       tell.progress(`${id} starts again`);
-      await restartNode(dir, id, { empty: false, timeoutMs: patienceMs });
+      await restartNode(dir, id, { empty: false, timeoutMs: stepTimeoutMs });
     }
     stop.abort();
     const writers = await Promise.all(writing);
@@ -670,8 +670,9 @@ function talker(nick: string, tracker: string, dir: string) {
 
 /** @throws GrpError DEMO_FAILED if the process ends before, or after the timeout */
 async function untilTalker(one: Talker, what: string, holds: () => boolean, signal: AbortSignal): Promise<void> {
-  await waitFor(() => holds() || one.exitCode !== undefined, { timeoutMs: patienceMs, everyMs: 10, signal });
+  await waitFor(() => holds() || one.exitCode !== undefined, { timeoutMs: stepTimeoutMs, everyMs: 10, signal });
   if (holds()) return;
-  const how = one.exitCode === undefined ? `waited ${patienceMs / 1_000} s for ${what}` : `ended with ${one.exitCode}`;
+  const how =
+    one.exitCode === undefined ? `waited ${stepTimeoutMs / 1_000} s for ${what}` : `ended with ${one.exitCode}`;
   throw cliError('DEMO_FAILED', { context: { reason: `the messenger ${one.nick} ${how}.` } });
 }

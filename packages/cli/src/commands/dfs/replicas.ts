@@ -11,9 +11,9 @@ import { parseWhole } from '../../frame/values.ts';
 import { document } from '../../frame/output.ts';
 import { DfsCommand } from './base.ts';
 
-/** `dfs repair` asks this often. After `patientCount` times, a wait counts as long. */
+/** `dfs repair` asks this often. After `stalledPollsMax` times, a wait counts as long. */
 const checkPollMs = 100;
-const patientCount = 20;
+const stalledPollsMax = 20;
 /** A wait for replicas ends if so many responses show new reports of corruption, and no progress. */
 const futileReportsMax = 5;
 
@@ -32,8 +32,8 @@ abstract class ReplicasCommand extends DfsCommand {
     const ask = () => this.ask(flags, (client) => client.ask(dfsApi.checkAll, input));
     let begun = await ask();
     for (let count = 0; (begun.checked?.length ?? Infinity) < (begun.checking?.length ?? 0); count++) {
-      if (count === patientCount) this.say('The nodes read their replicas. After Ctrl-C, they continue.');
-      await pause(count < patientCount ? checkPollMs : 10 * checkPollMs);
+      if (count === stalledPollsMax) this.say('The nodes read their replicas. After Ctrl-C, they continue.');
+      await pause(count < stalledPollsMax ? checkPollMs : 10 * checkPollMs);
       begun = await ask();
     }
     const { checking, notAsked } = begun;
@@ -69,7 +69,7 @@ abstract class ReplicasCommand extends DfsCommand {
    * Waits while replicas are replaced. Some can never be, so it also ends when nothing has happened for a while, or only
    * reports of corruption: with a master up to 0.4.0, a corrupt last replica causes one at each attempt to copy it.
    */
-  async untilCopied(flags: GlobalFlags, { isDamaged = false, stillMax = patientCount, onStatus }: CopyWait) {
+  async untilCopied(flags: GlobalFlags, { isDamaged = false, stillMax = stalledPollsMax, onStatus }: CopyWait) {
     const reportCounts = new Set<number>();
     for (let [before, stillCount] = ['', 0]; ; await pause(checkPollMs)) {
       const status = await this.request(dfsApi.repair, {}, flags);
@@ -142,7 +142,9 @@ Exit code 1: replicas are still missing, and the store makes no progress or has 
       if (underReplicated > 0) tell(`Replicas are missing for ${plural(underReplicated, 'version')}.`);
       else if (overReplicated) tell(`Surplus replicas remain for ${plural(overReplicated, 'version')}.`);
     };
-    const end = flags['no-wait'] ? undefined : await this.untilCopied(flags, { stillMax: 5 * patientCount, onStatus });
+    const end = flags['no-wait']
+      ? undefined
+      : await this.untilCopied(flags, { stillMax: 5 * stalledPollsMax, onStatus });
     // The repair counts only the replicas that the running servers could store.
     const running = end?.servers.filter(({ up }) => up).length ?? replicas;
     const isShort = running < replicas && found > 0;

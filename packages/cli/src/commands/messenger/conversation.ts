@@ -64,7 +64,7 @@ const roles = ['owner', 'moderator', 'voice', 'member'] as const;
 const busyMs = 2;
 const membersPagesMax = 10;
 /** How long a command waits for the tracker if it can also do without. */
-const patienceMs = 2_000;
+const trackerTimeoutMs = 2_000;
 /** How long a person who leaves waits for the acknowledgements of the last lines. */
 export const drainMs = 2_000;
 
@@ -264,7 +264,7 @@ export class Conversation {
 
       const name = messenger.group(wanted).state.group;
       await this.settled(this.#options.progressMs ?? drainMs, name);
-      const timeoutMs = this.#tracker.state === 'ready' ? patienceMs : 0;
+      const timeoutMs = this.#tracker.state === 'ready' ? trackerTimeoutMs : 0;
       await messenger
         .leave(name, reason.length === 0 ? undefined : reason.join(' '), { timeoutMs })
         .catch((cause: unknown) => {
@@ -379,7 +379,7 @@ export class Conversation {
   ): Promise<Result> {
     if (known === undefined) return ask({});
     try {
-      if (this.#tracker.state === 'ready') return await ask({ timeoutMs: patienceMs });
+      if (this.#tracker.state === 'ready') return await ask({ timeoutMs: trackerTimeoutMs });
     } catch (cause) {
       if (!isUnreachable(cause)) throw cause;
     }

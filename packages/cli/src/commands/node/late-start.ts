@@ -24,7 +24,7 @@ function isLate(error: unknown): error is GrpError {
   return false;
 }
 
-interface Patience {
+interface RetryOptions {
   /** 0: no limit. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
@@ -38,7 +38,7 @@ interface Patience {
  */
 export async function whenPresent<Opened>(
   open: () => Promise<Opened>,
-  { timeoutMs, signal, clock, logger }: Patience,
+  { timeoutMs, signal, clock, logger }: RetryOptions,
 ): Promise<Opened | undefined> {
   const deadline = timeoutMs === 0 ? Infinity : clock.now() + timeoutMs;
   let remindAt = -Infinity;

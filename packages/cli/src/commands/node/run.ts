@@ -105,8 +105,8 @@ export async function runNode(spec: NodeSpec, hooks: RunHooks): Promise<void> {
     const logger = view === undefined ? log : shownIn(view, log);
     // The log has each error that `onError` gets.
     const options = { console: consoleFolder(), ...spec.options, extraRoles, logger, onError: () => {} };
-    const patience = { timeoutMs: spec.joinTimeoutMs, signal: interruption.signal, clock: systemClock(), logger };
-    const node = await whenPresent(() => createNode(options), patience);
+    const retryOptions = { timeoutMs: spec.joinTimeoutMs, signal: interruption.signal, clock: systemClock(), logger };
+    const node = await whenPresent(() => createNode(options), retryOptions);
     if (node === undefined) return;
     view?.follow(node);
     reload = () => reloadNode(node, logger, async () => (await hooks.readLogLevel()) ?? usualLevel);

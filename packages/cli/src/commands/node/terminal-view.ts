@@ -123,8 +123,8 @@ export class TerminalView {
   #look(node: ViewedNode, ageMs: number): void {
     const status = node.status();
     if (this.#phase === 'starting') {
-      const patienceMs = status.notReady.some(({ code }) => code === 'starting') ? startMs : briefMs;
-      if (status.ready || ageMs >= patienceMs) this.#showFirst(node, status);
+      const graceMs = status.notReady.some(({ code }) => code === 'starting') ? startMs : briefMs;
+      if (status.ready || ageMs >= graceMs) this.#showFirst(node, status);
       return;
     }
 

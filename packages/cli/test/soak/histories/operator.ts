@@ -32,10 +32,10 @@ const order = JSON.parse(process.argv[2] ?? '{}') as OperatorTask & { urls: read
 const { urls, token } = order;
 const wellMs = 10_000;
 /** Long, so that a busy machine is no fault. */
-const patienceMs = 15_000;
+const waitMs = 15_000;
 const content = 'x'.repeat(20_000);
 
-async function ask(url: string, path: string, body?: object | string, timeoutMs = patienceMs): Promise<string> {
+async function ask(url: string, path: string, body?: object | string, timeoutMs = waitMs): Promise<string> {
   const json = typeof body === 'object' && { 'content-type': 'application/json' };
   const response = await fetch(`${url}${path}`, {
     method: body === undefined ? 'GET' : json ? 'POST' : 'PUT',
@@ -49,8 +49,8 @@ async function ask(url: string, path: string, body?: object | string, timeoutMs 
 }
 
 /** Repeats an attempt while a new leader may be elected. */
-async function patiently<Result>(attempt: () => Promise<Result>): Promise<Result> {
-  for (const endsAt = performance.now() + patienceMs; ; await sleep(200)) {
+async function retrying<Result>(attempt: () => Promise<Result>): Promise<Result> {
+  for (const endsAt = performance.now() + waitMs; ; await sleep(200)) {
     try {
       return await attempt();
     } catch (cause) {
@@ -78,14 +78,14 @@ const probes: Readonly<Record<string, (url: string, text: string) => Promise<voi
   async gms(url, payload) {
     const { sequence } = JSON.parse(await ask(url, '/v1/gms/mcast', { payload }));
     for (const other of urls)
-      await patiently(async () => {
+      await retrying(async () => {
         const { delivered } = JSON.parse(await ask(other, '/v1/gms/view'));
         check(delivered.sequence >= sequence, `${other} does not deliver the message`);
       });
   },
   async chat(url, text) {
     const [client, room] = [await chatAt(url), `probe${urls.indexOf(url)}`];
-    await client.send(room, text, { timeoutMs: patienceMs });
+    await client.send(room, text, { timeoutMs: waitMs });
     const messages = await client.history(room);
     check(messages.at(-1)?.text === text, 'it reads another message');
   },
@@ -179,7 +179,7 @@ async function progress(forMs: number, warmsUp: boolean): Promise<OperatorReport
   const users = urls.flatMap((url) => Object.keys(probes).map((role) => userOf(role, url)));
   const tops = urls.map(topOf);
   // A slow start of this program is no pause. If the nodes do not work, the count shows that.
-  if (warmsUp) await Promise.all(users.map((user) => patiently(() => user.request()).catch(() => {})));
+  if (warmsUp) await Promise.all(users.map((user) => retrying(() => user.request()).catch(() => {})));
   for (const user of users) {
     [user.workedAt, user.longest] = [performance.now(), { ...user.longest, ms: 0 }];
     void user.work();
@@ -207,7 +207,7 @@ async function gatherLeaders(): Promise<OperatorReport> {
   const leaderOf = async (group: string): Promise<string> =>
     JSON.parse(await ask(urls[0] ?? '', `/v1/raft/status?group=${group}`)).leader;
   const urlOf = (name: string): string => urls[Number(/^n(\d)/.exec(name)?.[1]) - 1] ?? '';
-  return patiently(async () => {
+  return retrying(async () => {
     const leader = await leaderOf('dfs-meta');
     for (const group of ['kv', 'chat']) {
       const now = await leaderOf(group);
@@ -221,14 +221,14 @@ async function gatherLeaders(): Promise<OperatorReport> {
 async function readAll(): Promise<OperatorReport> {
   const [url = ''] = urls;
   const problems: string[] = [];
-  const list = async (path: string) => JSON.parse(await patiently(() => ask(url, path)));
+  const list = async (path: string) => JSON.parse(await retrying(() => ask(url, path)));
   for (const { name } of (await list('/v1/dfs/ls')).files) {
     // Clients replace the other files meanwhile, so their older versions go.
     const versions: readonly { version?: number }[] = name.startsWith('early')
       ? (await list(`/v1/dfs/versions?name=${name}`)).versions
       : [{}];
     for (const { version } of versions)
-      await patiently(() =>
+      await retrying(() =>
         ask(url, `/v1/dfs/files/${name}${version === undefined ? '' : `?version=${version}`}`),
       ).catch((cause) => problems.push(`${name} cannot be read (${cause})`));
   }
@@ -243,7 +243,7 @@ async function run(): Promise<OperatorReport> {
   for (const url of urls)
     if (order.task === 'send-long')
       await ask(url, '/v1/gms/mcast', { payload: `${Math.random()}`.padEnd(2_000) }, 1_000).catch(() => {});
-    else for (const name of [1, 1, 2, 3]) await patiently(() => ask(url, `/v1/dfs/files/early${name}`, content));
+    else for (const name of [1, 1, 2, 3]) await retrying(() => ask(url, `/v1/dfs/files/early${name}`, content));
   return { problems: [] };
 }
 

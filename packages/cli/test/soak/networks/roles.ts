@@ -15,7 +15,7 @@ export interface Cluster {
 }
 
 export const clientHost = 5;
-const patienceMs = 10_000;
+const timeoutMs = 10_000;
 const long = 'x'.repeat(2_000);
 
 /** @throws Error with the node's response */
@@ -39,7 +39,7 @@ async function soon(check: () => Promise<void>): Promise<void> {
       () => true,
       (cause: unknown) => ((last = cause), false),
     );
-  await until(passes, '', patienceMs).catch(() => Promise.reject(last as Error));
+  await until(passes, '', timeoutMs).catch(() => Promise.reject(last as Error));
 }
 
 function portAbove(address: string, offset: number): string {
@@ -61,7 +61,7 @@ function startClient(servers: Servers, host: number, args: readonly string[]): C
   const reader = createInterface({ input: child.stdout as NodeJS.ReadableStream });
   reader.on('line', (line) => lines.push(line)).on('close', () => (isOver = true));
   const says = async (line: string): Promise<void> => {
-    await until(() => isOver || lines.includes(line), `the client on host ${host} says ${line}`, 6 * patienceMs);
+    await until(() => isOver || lines.includes(line), `the client on host ${host} says ${line}`, 6 * timeoutMs);
     if (!lines.includes(line)) throw new Error(lines.at(-1));
   };
   return { child, says };

@@ -21,7 +21,7 @@ export const { values } = parseArgs({
 export const nodes = ['a', 'b', 'c'] as const;
 export type Name = (typeof nodes)[number];
 const offsets = { base: 0, raft: 4, chat: 5, http: 7, s3: 9 };
-export const patienceMs = 120_000;
+export const timeoutMs = 120_000;
 
 export function addressOf(name: Name, port: keyof typeof offsets): string {
   return `127.0.0.1:${Number(values['base-port']) + 20 * nodes.indexOf(name) + offsets[port]}`;

@@ -6,11 +6,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ChatClient } from '@grp/chat';
 import { connectKv, type Kv } from '@grp/kv';
 import { eventually } from '@grp/testkit/until';
-import { addressOf, ask, Cluster, http, lead, nodes, patienceMs, type Name } from './mixed-cluster.ts';
+import { addressOf, ask, Cluster, http, lead, nodes, timeoutMs, type Name } from './mixed-cluster.ts';
 import type { Release } from './releases.ts';
 
 const groups = ['kv', 'chat', 'dfs-meta'];
-const patient = { timeoutMs: patienceMs };
+const longWait = { timeoutMs };
 
 /** Commands of many kinds. Some are refused, which is an outcome, too. */
 async function write(kv: Kv, chat: ChatClient, number: number): Promise<void> {
@@ -20,9 +20,9 @@ async function write(kv: Kv, chat: ChatClient, number: number): Promise<void> {
   await kv.txn({ if: [{ key, value: `${number - (number % 2)}` }], do: [{ delete: `key-${number % 5}` }] });
   if (number % 20 === 19) await kv.compact(revision).catch(() => {});
   const room = `room-${number % 3}`;
-  const { sequence } = await chat.send(room, `message ${number}`, patient);
-  if (number % 5 === 0) await chat.deleteMessage(room, sequence + (number % 2), patient).catch(() => {});
-  if (number % 7 === 0) await chat.markRead(room, sequence, patient);
+  const { sequence } = await chat.send(room, `message ${number}`, longWait);
+  if (number % 5 === 0) await chat.deleteMessage(room, sequence + (number % 2), longWait).catch(() => {});
+  if (number % 7 === 0) await chat.markRead(room, sequence, longWait);
   const body = randomBytes(number % 2 === 0 ? 100 : 40_000);
   const file = (init: RequestInit) => http(nodes[number % 3] as Name, `/v1/dfs/files/file-${number % 6}`, init);
   await eventually(() => file({ method: 'PUT', body }));
@@ -31,7 +31,7 @@ async function write(kv: Kv, chat: ChatClient, number: number): Promise<void> {
 
 export async function compareReplicas(older: Release, today: Release): Promise<void> {
   const cluster = new Cluster('kv,chat,dfs');
-  const kv = connectKv({ servers: nodes.map((name) => addressOf(name, 'http')), ...patient });
+  const kv = connectKv({ servers: nodes.map((name) => addressOf(name, 'http')), ...longWait });
   const chat = new ChatClient({ servers: nodes.map((name) => addressOf(name, 'chat')) });
   const writing = { count: 0, isOver: false };
   const releases = new Map<Name, Release>();
@@ -65,8 +65,8 @@ export async function compareReplicas(older: Release, today: Release): Promise<v
 
   try {
     await Promise.all(nodes.map((name) => restart(name, older)));
-    await chat.register('ann', 'correct horse battery', patient);
-    await chat.login('ann', 'correct horse battery', patient);
+    await chat.register('ann', 'correct horse battery', longWait);
+    await chat.login('ann', 'correct horse battery', longWait);
     writer = (async () => {
       for (; !writing.isOver; await sleep(100)) await write(kv, chat, writing.count++);
     })();

@@ -6,7 +6,7 @@ import { keptMs } from '../net/readers.ts';
 import type { ClientContext } from './meta-client.ts';
 
 /** A server that is slower does not delay the get. It probably keeps the blobs, too. */
-const patienceMs = 500;
+const keepTimeoutMs = 500;
 
 /**
  * Asks the holders of these versions to keep their content readable until `over` is aborted, also if the versions are deleted.
@@ -39,5 +39,5 @@ export async function keepBlobs(
   const settled = new AbortController();
   void tell(true).then(() => settled.abort());
   void renew();
-  await sleep(clock, patienceMs, settled.signal);
+  await sleep(clock, keepTimeoutMs, settled.signal);
 }

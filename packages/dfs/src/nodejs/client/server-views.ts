@@ -9,7 +9,7 @@ const avoidMs = 5_000;
 /** A server that stalls this often, each time within twice `avoidMs`, has failed. Once may be a garbage collection. */
 const stallsMax = 3;
 /** The view only makes a put faster, so a put waits no longer for it. */
-const patienceMs = 200;
+const viewTimeoutMs = 200;
 
 /** An idle client also renews its view, so that it still finds the servers after all of them have moved. */
 const idleMs = 10_000;
@@ -53,7 +53,7 @@ export class ServerViews {
     if (this.#isOld) {
       const renewed = new AbortController();
       void this.#asking?.then(() => renewed.abort());
-      await sleep(this.#clock, patienceMs, renewed.signal);
+      await sleep(this.#clock, viewTimeoutMs, renewed.signal);
     }
     return this.#withoutAvoided();
   }

@@ -372,7 +372,7 @@ const silentTicksMax = 6;
 /** Content that was sent delays the server's next response. This is the content of one tick at 100 kB/s. */
 const bytesPerTick = 50_000;
 /** A server disconnects idle peers after 30 s, so the client waits no longer either. */
-const patienceTicksMax = 60;
+const timeoutTicksMax = 60;
 
 /**
  * Closes a connection to a file server that no longer responds. After an outage, the kernel waits as long as the outage
@@ -392,8 +392,8 @@ export function keepAlive(session: Watched, after: After): () => void {
       silentTicks = 0;
       return;
     }
-    const patienceTicks = silentTicksMax + (session.sentBytes - sent) / bytesPerTick;
-    if (++silentTicks > Math.min(patienceTicks, patienceTicksMax)) session.cut('silent');
+    const timeoutTicks = silentTicksMax + (session.sentBytes - sent) / bytesPerTick;
+    if (++silentTicks > Math.min(timeoutTicks, timeoutTicksMax)) session.cut('silent');
     else if (silentTicks > 1)
       session.send(kinds.list, noRequest, [bodies.list.encode({ limit: 0, after: 'f'.repeat(32) })]);
   };

@@ -13,7 +13,7 @@ import { isSearchingRestored } from './restored.ts';
 import { hasServer, isKnown, knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
 
 /** How long a majority of the listed servers waits for the others, one of which may have a group already. */
-const listPatienceMs: Millis = 3_000;
+const listTimeoutMs: Millis = 3_000;
 
 /** A group that has had no leader for this time counts as being without a quorum. Elections take less. */
 export const noQuorumMs: Millis = 10_000;
@@ -21,7 +21,7 @@ export const noQuorumMs: Millis = 10_000;
 /** Readings agree if they are this close. Servers start at different times, and each reads its clock then. */
 const agreeingMs: Millis = 3_600_000;
 /** After this time, a server no longer waits for the clocks of missing voters. */
-const clockPatienceMs: Millis = 60_000;
+const clockTimeoutMs: Millis = 60_000;
 
 /** A reading of this server's clock. Its first digit makes it greater than every proposal, so no release takes it over. */
 export function newGroupId(
@@ -57,7 +57,7 @@ function comparedId({ now, startedAt }: GroupState, own: GroupId, others: readon
   const isEnough =
     values.length > others.length ||
     agreeing.length >= majority(others.length + 1) ||
-    (values.length > 1 && now - startedAt >= clockPatienceMs);
+    (values.length > 1 && now - startedAt >= clockTimeoutMs);
   if (!isEnough) return undefined;
   return { value: `0${median.slice(1)}`, state: others.length === 0 ? 'final' : own.state } satisfies GroupId;
 }
@@ -331,7 +331,7 @@ export function listedBeginning(state: GroupState): 'first-voter' | 'new-server'
   // A minority cannot elect a leader, so it can still start over.
   if (presentCount < majority(looking?.listedCount ?? 1)) return 'first-voter';
   const isMissing = surroundings.contacts.some((address) => isUndecided(state, address));
-  return isMissing && now - startedAt < listPatienceMs ? undefined : 'first-voter';
+  return isMissing && now - startedAt < listTimeoutMs ? undefined : 'first-voter';
 }
 
 /**

@@ -6,7 +6,7 @@ const retryMs = 100;
 const reportMs = 60_000;
 
 /** Repeats the calls of a disk that have found no free file descriptor, between `begin` and `end`. */
-export class PatientDisk {
+export class RetryingDisk {
   readonly disk: Disk;
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -16,23 +16,23 @@ export class PatientDisk {
   constructor(disk: Disk, clock: Clock, logger: Logger) {
     this.#clock = clock;
     this.#logger = logger;
-    const patiently = <Result>(call: () => Promise<Result>): Promise<Result> =>
-      call().catch((cause: unknown) => this.#pause(cause).then(() => patiently(call)));
+    const retrying = <Result>(call: () => Promise<Result>): Promise<Result> =>
+      call().catch((cause: unknown) => this.#pause(cause).then(() => retrying(call)));
     this.disk = {
-      read: (...given) => patiently(() => disk.read(...given)),
-      write: (...given) => patiently(() => disk.write(...given)),
+      read: (...given) => retrying(() => disk.read(...given)),
+      write: (...given) => retrying(() => disk.write(...given)),
       ...(disk.writeDurably && {
-        writeDurably: (...given) => patiently(() => disk.writeDurably?.(...given) as Promise<void>),
+        writeDurably: (...given) => retrying(() => disk.writeDurably?.(...given) as Promise<void>),
       }),
-      append: (...given) => patiently(() => disk.append(...given)),
-      preallocate: (...given) => patiently(() => disk.preallocate(...given)),
-      truncate: (...given) => patiently(() => disk.truncate(...given)),
-      sync: (file) => patiently(() => disk.sync(file)),
-      syncDirectory: (prefix) => patiently(() => disk.syncDirectory(prefix)),
-      rename: (from, to) => patiently(() => disk.rename(from, to)),
-      remove: (file) => patiently(() => disk.remove(file)),
-      size: (file) => patiently(() => disk.size(file)),
-      list: (prefix) => patiently(() => disk.list(prefix)),
+      append: (...given) => retrying(() => disk.append(...given)),
+      preallocate: (...given) => retrying(() => disk.preallocate(...given)),
+      truncate: (...given) => retrying(() => disk.truncate(...given)),
+      sync: (file) => retrying(() => disk.sync(file)),
+      syncDirectory: (prefix) => retrying(() => disk.syncDirectory(prefix)),
+      rename: (from, to) => retrying(() => disk.rename(from, to)),
+      remove: (file) => retrying(() => disk.remove(file)),
+      size: (file) => retrying(() => disk.size(file)),
+      list: (prefix) => retrying(() => disk.list(prefix)),
       freeBytes: () => disk.freeBytes(),
       lock: () => disk.lock(),
     };
