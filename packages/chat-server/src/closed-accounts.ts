@@ -2,7 +2,7 @@ import type { ChatView } from '@grp/chat';
 import { causeText, type Cancel } from '@grp/core';
 import type { RoleContext } from '@grp/host';
 
-const lookMs = 1_000;
+const checkIntervalMs = 1_000;
 
 /** Ends the keys that other roles of this node have given to accounts, when these are closed on any server. */
 export class ClosedAccounts {
@@ -42,8 +42,8 @@ export class ClosedAccounts {
   watch(): void {
     if (!this.hasKeys) return;
     const { clock } = this.#context;
-    const cancel = clock.wakeAt(clock.now() + lookMs, () => {
-      void this.#look().then(() => this.#cancel === cancel && this.watch());
+    const cancel = clock.wakeAt(clock.now() + checkIntervalMs, () => {
+      void this.#check().then(() => this.#cancel === cancel && this.watch());
     });
     this.#cancel = cancel;
   }
@@ -53,7 +53,7 @@ export class ClosedAccounts {
     this.#cancel = undefined;
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     if ((this.#view()?.deletedAccountCount ?? 0) <= this.#endedCount) return;
     await this.endKeys().catch((cause: unknown) => {
       const hint = 'The S3 keys of closed accounts still work. The node tries again each second.';

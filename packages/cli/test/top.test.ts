@@ -116,7 +116,7 @@ describe('traffic', () => {
   const first = node('n1');
   const more = node('n1', { traffic: { since: '2026-01-01T00:00:00.000Z', bytesIn: 102_000, bytesOut: 50_500 } });
 
-  test('is of the time between two looks', () => {
+  test('is of the time between two polls', () => {
     expect(ratesOf(more, sample(42, more), sample(40, first))).toEqual({ bytesIn: 1_000, bytesOut: 250 });
   });
   test('is right although the clock of the node is an hour ahead or behind', () => {
@@ -125,7 +125,7 @@ describe('traffic', () => {
       expect(ratesOf(wrong, sample(40, wrong))).toEqual({ bytesIn: 1_000, bytesOut: 500 });
     }
   });
-  test('is the mean since the reset without a look before, or when the counters were reset in between', () => {
+  test('is the mean since the reset without a poll before, or when the counters were reset in between', () => {
     expect(ratesOf(first, sample(40, first))).toEqual({ bytesIn: 1_000, bytesOut: 500 });
     const reset = node('n1', { traffic: { since: '2026-01-01T00:01:41.000Z', bytesIn: 10, bytesOut: 20 } });
     expect(ratesOf(reset, sample(42, reset), sample(40, first))).toEqual({ bytesIn: 10, bytesOut: 20 });

@@ -76,7 +76,7 @@ test('one node shows all workers without their tokens, and a crashed one as gone
   run(await askingOne(wall, await clientOf(nodes[0])));
   const shown = (): string => wall.state.workers.map(({ id, status }) => `${id} ${status}`).join(', ');
   await expect.poll(shown).toBe('ann joined, bob joined, cid joined');
-  // Each colour arrives, not only those that a look at the status happens to see.
+  // Each colour arrives, not only those that a check of the status happens to see.
   const isComplete = ({ id, sequence }: { id: string; sequence: number }): boolean =>
     !wall.strip(id, sequence - 14, 15).includes(undefined);
   await expect.poll(() => wall.state.workers.every(isComplete)).toBe(true);

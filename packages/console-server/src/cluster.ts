@@ -210,7 +210,7 @@ interface Followed {
   dropped: number;
 }
 
-const lookAgainMs = 1_000;
+const pollIntervalMs = 1_000;
 // A page cannot show more events, and an open page must not slow down a busy cluster.
 const perPeerMax = 400;
 /** Deliveries of all nodes together. In a large group, one message causes one event for each member. */
@@ -228,7 +228,7 @@ export class ClusterEvents {
   readonly #readers: EventHub;
   readonly #followed = new Map<string, Followed>();
   #own: Subscription | undefined;
-  #cancelLook: Cancel | undefined;
+  #cancelPoll: Cancel | undefined;
   #token: string | undefined;
 
   constructor(parts: ClusterEventsParts) {
@@ -270,24 +270,24 @@ export class ClusterEvents {
       destroy: () => this.close(),
     };
     this.#own = hub.subscribe(sink, undefined);
-    this.#look();
+    this.#poll();
   }
 
   #end(): void {
     this.#own?.cancel();
     this.#own = undefined;
-    this.#cancelLook?.();
-    this.#cancelLook = undefined;
+    this.#cancelPoll?.();
+    this.#cancelPoll = undefined;
     for (const { cancel } of this.#followed.values()) cancel();
     this.#followed.clear();
   }
 
   /** Opens the event streams of nodes without one. */
-  #look(): void {
+  #poll(): void {
     const { clock, peers } = this.#parts;
     for (const [name, followed] of this.#followed) this.#newSecond(name, followed);
     for (const peer of peers().slice(0, askedMax)) if (!this.#followed.has(peer.name)) this.#follow(peer);
-    this.#cancelLook = clock.wakeAt(clock.now() + lookAgainMs, () => this.#look());
+    this.#cancelPoll = clock.wakeAt(clock.now() + pollIntervalMs, () => this.#poll());
   }
 
   #follow(peer: PeerAddress): void {

@@ -88,7 +88,7 @@ export class IncidentLog {
   readonly #known = new Map<string, { readonly isDown: boolean; readonly toldAt: number }>();
   /** For each log, the newest fact about its leader. */
   readonly #leaders = new Map<string, RoleFact>();
-  /** Nodes that did not respond at the last look. */
+  /** Nodes that did not respond at the last check. */
   readonly #silent = new Set<string>();
   /** Members whose messages to the group wait, and since when. */
   readonly #waiting = new Map<string, number>();
@@ -122,7 +122,7 @@ export class IncidentLog {
   }
 
   /** Takes the state of the cluster, because a node that has ended tells nothing, and without swim nobody reports it. */
-  look({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, now: number): void {
+  observe({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, now: number): void {
     const by = rows.find(({ isSelf }) => isSelf)?.name ?? '';
     if (raft.length > 0) this.#logs = raft.map(({ name }) => name);
     this.#group = rows.find(({ group }) => group !== undefined)?.group?.group ?? this.#group;

@@ -95,7 +95,7 @@ function createOverview({ cluster, clock, history, get, name: ownName }: Overvie
       const now = clock.wallMs();
       const model = responses.take({ nodes }, now);
       await readEvents(model.rows, token);
-      incidents.look(model, now);
+      incidents.observe(model, now);
       const failedJobs = await jobIncidents.of(model.jobs, now);
       return {
         ...summarize(model),

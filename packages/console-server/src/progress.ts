@@ -1,5 +1,5 @@
 // Which replicas and members stay behind. Under load, a follower always lacks the newest entries of its leader. So each
-// leader tells how far it was some seconds ago, and one look at the cluster is enough.
+// leader tells how far it was some seconds ago, and one check of the cluster is enough.
 import { listText, type Cancel, type Clock } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
 import { roleOfGroup } from '@grp/core/judgement';

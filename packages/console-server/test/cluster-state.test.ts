@@ -308,7 +308,7 @@ test('servers that are cut off from a leader are named, with the leader', () => 
 test('one slow response changes nothing; three seconds of silence do', () => {
   const responses = new LastResponses();
   const status = { 'node.status': { roles: ['raft'], version: '1.0.0' } };
-  const look = (reach: string, now: number) =>
+  const observe = (reach: string, now: number) =>
     responses.take(
       {
         nodes: [
@@ -319,14 +319,14 @@ test('one slow response changes nothing; three seconds of silence do', () => {
       now,
     );
   const seen = ({ rows }: ClusterModel) => [rows[1]?.state, rows[1]?.changedAt];
-  expect(texts(look('silent', 1_000))).toEqual(['n2 has not responded yet.']);
-  expect(seen(look('ok', 2_000))).toEqual(['alive', undefined]);
-  const slow = look('silent', 4_900);
+  expect(texts(observe('silent', 1_000))).toEqual(['n2 has not responded yet.']);
+  expect(seen(observe('ok', 2_000))).toEqual(['alive', undefined]);
+  const slow = observe('silent', 4_900);
   expect([...seen(slow), slow.rows[1]?.roles]).toEqual(['alive', undefined, ['raft']]);
   expect(healthOf(slow)[0]?.level).toBe('well');
-  expect(seen(look('silent', 5_000))).toEqual(['down', 2_000]);
-  look('ok', 6_000);
-  expect(seen(look('refused', 6_100))).toEqual(['down', 6_000]);
+  expect(seen(observe('silent', 5_000))).toEqual(['down', 2_000]);
+  observe('ok', 6_000);
+  expect(seen(observe('refused', 6_100))).toEqual(['down', 6_000]);
 });
 
 test('a member that has not responded yet does not count as working', () => {

@@ -61,7 +61,7 @@ test('the last response of a node is the first sign of its failure, if it was as
     [60_000, 2_000],
   ] as const) {
     const log = new IncidentLog();
-    log.look(seen('alive', 0, { reach: 'refused', silentSince: start + 2_000 - silentMs }), start + 2_000);
+    log.observe(seen('alive', 0, { reach: 'refused', silentSince: start + 2_000 - silentMs }), start + 2_000);
     log.take('n1', swim('down', 'n3'), { at: start + 2_000, now: start + 2_000 });
     expect(log.incidents()).toMatchObject([{ startedAt: start + startedMs, downAt: start + 2_000 }]);
   }
@@ -177,14 +177,14 @@ test.each([
 
 test('a node that was down before the page was opened has a card, and a missed return ends it', () => {
   const log = new IncidentLog();
-  const look = (status: string, changedMs: number, nowMs: number) => {
-    log.look(seen(status, changedMs), start + nowMs);
+  const observe = (status: string, changedMs: number, nowMs: number) => {
+    log.observe(seen(status, changedMs), start + nowMs);
     return log.incidents();
   };
-  look('down', 0, 600_000);
-  expect(look('down', 0, 601_000)).toMatchObject([{ nodes: ['n3'], startedAt: start, backAt: undefined }]);
-  expect(look('alive', 601_500, 602_000)[0]?.backAt).toBeUndefined(); // it may be older than the event
-  expect(look('alive', 601_500, 607_000)).toMatchObject([{ nodes: ['n3'], backAt: start + 601_500 }]);
+  observe('down', 0, 600_000);
+  expect(observe('down', 0, 601_000)).toMatchObject([{ nodes: ['n3'], startedAt: start, backAt: undefined }]);
+  expect(observe('alive', 601_500, 602_000)[0]?.backAt).toBeUndefined(); // it may be older than the event
+  expect(observe('alive', 601_500, 607_000)).toMatchObject([{ nodes: ['n3'], backAt: start + 601_500 }]);
 });
 
 /**
@@ -286,7 +286,7 @@ test('an outage whose end the page has missed ends with the next state of the cl
   const log = logOf([0, 'n5', { ...role(3, 'n5'), group: 'raft' }], ...eventsOf(failures));
   const status = { group: 'raft', role: 'leader', term: 6, voters: ['n1'], leader: 'n1' };
   const nodes = [{ name: 'n1', isSelf: true, reach: 'ok', documents: { 'raft.status raft': status } }];
-  log.look(clusterModel({ nodes }, start), start + 90_000);
+  log.observe(clusterModel({ nodes }, start), start + 90_000);
   expect(log.incidents()[0]?.effects).toEqual(['Writes to the log raft waited for 29 s.']);
 });
 
@@ -459,8 +459,8 @@ test('a leader that lasts for a second does not end a long outage', () => {
 
 test('without swim, the death of the leader is an outage while no other server follows it', () => {
   const log = logOf([0, 'n1', role(1, 'n2')], [0, 'n2', role(1, 'n2')], [10_300, 'n1', role(1, null)]);
-  const look = (n2: object, now: number) =>
-    log.look(
+  const observe = (n2: object, now: number) =>
+    log.observe(
       clusterModel(
         {
           nodes: [
@@ -472,7 +472,7 @@ test('without swim, the death of the leader is an outage while no other server f
       ),
       now,
     );
-  look({ reach: 'ok' }, start + 10_000);
-  look({ reach: 'refused', silentSince: start + 10_000 }, start + 11_000);
+  observe({ reach: 'ok' }, start + 10_000);
+  observe({ reach: 'refused', silentSince: start + 10_000 }, start + 11_000);
   expect(log.lanes()[0]?.spans).toEqual([{ kind: 'outage', from: start + 10_300, to: undefined }]);
 });

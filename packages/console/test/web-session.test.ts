@@ -7,7 +7,7 @@ const { createSession } = (await import(file)) as {
     readonly session: { readonly value: unknown };
     readonly stalledSince: { readonly value: unknown };
     readonly ask: (path: string) => Promise<unknown>;
-    readonly look: () => Promise<void>;
+    readonly refresh: () => Promise<void>;
     readonly logOut: () => Promise<void>;
   };
 };
@@ -56,7 +56,7 @@ test('a page never goes on with the account that has logged in at another tab', 
   const { node, openAsAnn } = browser();
   const page = await openAsAnn();
   node.account = 'cleo';
-  await page.look();
+  await page.refresh();
   expect(page.session.value).toBeUndefined();
   expect(page.restart).toHaveBeenCalledOnce();
 });

@@ -490,7 +490,7 @@ export class DfsPart {
         const entries = names.map((one, index) => [one, addresses[index] as Address] as const);
         return { id: name, bootstrap: { voters: [...names], addresses: Object.fromEntries(entries) } };
       }
-      await sleep(clock, lookMs, signal);
+      await sleep(clock, pollIntervalMs, signal);
       // The node is stopping, so nothing is decided.
       signal.throwIfAborted();
     }
@@ -529,7 +529,7 @@ function guardingQuotas(store: ObjectStore, levels: GroupLevel): ObjectStore {
 }
 
 const votersDefault = 3;
-const lookMs = 50;
+const pollIntervalMs = 50;
 
 /** The names of the first voters of the metadata; undefined: none were given. */
 function firstVoters({ voters }: DfsRoleOptions, { cluster }: ResolvedOptions): readonly string[] | undefined {

@@ -89,8 +89,8 @@ function cutWhenSlow(request: IncomingMessage, clock: Clock, stallMs: number): C
   const { socket } = request;
   const bytesMin = (uploadBytesPerSecondMin * stallMs) / 1_000;
   let seen = socket.bytesRead;
-  let cancel = clock.wakeAt(clock.now() + stallMs, look);
-  function look(): void {
+  let cancel = clock.wakeAt(clock.now() + stallMs, check);
+  function check(): void {
     if (request.complete) return;
     // If there are unread bytes, the store is slower than the client.
     const isAwaited = request.readableLength === 0;
@@ -100,7 +100,7 @@ function cutWhenSlow(request: IncomingMessage, clock: Clock, stallMs: number): C
       return;
     }
     seen = socket.bytesRead;
-    cancel = clock.wakeAt(clock.now() + stallMs, look);
+    cancel = clock.wakeAt(clock.now() + stallMs, check);
   }
   return () => cancel();
 }
@@ -412,10 +412,10 @@ async function lookUp(ask: Ask<'get'>, inlineMax?: number): Promise<FoundReply> 
   const { clock, request, name, timeout } = ask;
   const { version } = request.query;
   const lookup = { kind: 'lookup', name, version, inlineMax, readsParts: true } as const;
-  const look = () => asked(sourceOf(ask), { request: lookup, kind: 'found', clock, signal: timeout.signal });
+  const check = () => asked(sourceOf(ask), { request: lookup, kind: 'found', clock, signal: timeout.signal });
   // Only the number of the newest version can be outdated. The content of a version is checked by its digest.
-  if (version === undefined) return noted(ask, { f: 'get', value: null }, look);
-  const found = await orUndefined(look());
+  if (version === undefined) return noted(ask, { f: 'get', value: null }, check);
+  const found = await orUndefined(check());
   if (found === undefined) throw await missingVersion(ask, version);
   return found;
 }

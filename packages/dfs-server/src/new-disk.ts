@@ -6,7 +6,7 @@ import type { MissingCopies } from '@grp/dfs/protocol';
 import type { Unready } from '@grp/host';
 import { writeAtomically } from '@grp/host/internal';
 
-const lookMs: Millis = 100;
+const checkIntervalMs: Millis = 100;
 const pollMs: Millis = 2_000;
 /**
  * Versions without any replica are waited for until their number has not changed for this time. Their servers may still
@@ -53,7 +53,7 @@ export class NewDisk {
   }
 
   start(): void {
-    if (this.#isNew) this.#look();
+    if (this.#isNew) this.#check();
   }
 
   stop(): void {
@@ -84,14 +84,14 @@ export class NewDisk {
     return missing;
   }
 
-  #look(): void {
+  #check(): void {
     const { file, missing: find, onFilled, clock, logger } = this.#ports;
     const missing = this.#withCorruptAsLost(find());
     if (missing?.lost !== this.#missing?.lost) this.#lostChangedAt = clock.now();
     this.#missing = missing;
     const waitsForLost = missing?.lost !== 0 && clock.now() - this.#lostChangedAt < lostTimeoutMs;
     if (missing === undefined || missing.versions > 0 || waitsForLost) {
-      this.#cancel = clock.wakeAt(clock.now() + lookMs, () => this.#look());
+      this.#cancel = clock.wakeAt(clock.now() + checkIntervalMs, () => this.#check());
       return;
     }
     this.#isNew = false;
@@ -99,7 +99,7 @@ export class NewDisk {
       const hint = 'No running server has these versions. Start the servers that are down, or restore a backup.';
       logger.log('warn', 'dfs.versions-lost', { versions: missing.lost, hint });
     }
-    // If the file stays, the node only looks again at its next start.
+    // If the file stays, the node only checks again at its next start.
     rm(file, { force: true }).catch((cause: unknown) =>
       logger.log('debug', 'dfs.mark-kept', { problem: causeText(cause) }),
     );

@@ -35,7 +35,7 @@ export interface Dfs
   close(): Promise<void>;
 }
 
-const lookMs = 20;
+const pollIntervalMs = 20;
 
 /**
  * Starts one of the servers of a replicated file store in this process. Resolves when it has joined the store.
@@ -104,7 +104,7 @@ async function untilReady(host: Host, timeoutMs: number, signal: AbortSignal | u
       const reasons = status.notReady.map(({ role, reason }) => `${role}: ${reason}`).join('; ');
       throw nodeError('NODE_NOT_READY', { context: { timeoutMs, reasons } });
     }
-    await sleep(clock, lookMs, signal);
+    await sleep(clock, pollIntervalMs, signal);
     signal?.throwIfAborted();
   }
 }

@@ -32,7 +32,7 @@ type Counts = Record<'passes' | 'errors' | 'bytes', number>;
 /** The speed of a check that a user has requested. */
 const askedBytesPerSecond = 1_073_741_824;
 /** New content in a removed file would be gone after a restart, so files are looked for much more often than they are read. */
-const lookMs: Millis = 10_000;
+const checkIntervalMs: Millis = 10_000;
 /** So many requested checks are remembered. One that is forgotten begins again. */
 const checksMax = 64;
 /** A check remembers so many damaged blobs. It only counts further ones, so their versions get no name. */
@@ -75,9 +75,9 @@ export function createScrubber(options: ScrubberOptions) {
 
   async function watchFiles(): Promise<void> {
     for (;;) {
-      await sleep(clock, lookMs, stopping.signal);
+      await sleep(clock, checkIntervalMs, stopping.signal);
       if (stopping.signal.aborted) return;
-      await store.checkFiles().catch(() => {}); // the store logs why, and the next look tries again
+      await store.checkFiles().catch(() => {}); // the store logs why, and the next check tries again
       noteLostFiles();
     }
   }

@@ -40,7 +40,7 @@ test('a condition is bound to the version that it was evaluated against', async 
   expect([await fresh.done, fresh.asked]).toEqual([1, [{ ifAbsent: true }]]);
 });
 
-test('a file that changes between the look and the change: the condition is evaluated again', async () => {
+test('a file that changes between the check and the change: the condition is evaluated again', async () => {
   await expect(file(['a', 'b'], { 'if-match': '"a"' }).done).rejects.toMatchObject(failed);
   await expect(file([undefined, 'b'], { 'if-none-match': '*' }).done).rejects.toMatchObject(failed);
   const any = file(['a', 'b', 'c'], { 'if-match': '*' });

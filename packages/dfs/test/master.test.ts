@@ -298,7 +298,7 @@ describe('reports', () => {
     expect(master.of('reply').at(-1)).toEqual({ type: 'reply', ticket: 7, reply: { kind: 'not-leader' } });
   });
 
-  test('that lack what the log has drop it, unless that came after the look', () => {
+  test('that lack what the log has drop it, unless that came after the check', () => {
     const master = new Master(4);
     master.put(1, 1, 2, 3);
     master.ask({ kind: 'hold-report', node: 'n1', incarnation: 1, asOf: 4, blobs: [] });

@@ -48,7 +48,7 @@ describe('objects of a bucket', () => {
     expect(browsed(log, { prefix: 'b/a/', delimiter: '/' }).names).toEqual(['b/a/1', 'b/a/2']);
   });
 
-  test('are listed without a look at removed ones, of which there may be a million', () => {
+  test('are listed without a scan of removed ones, of which there may be a million', () => {
     const log = started();
     const removal = { kind: 'remove', at: 1, attributes: '', keep: keepsAll } as const;
     for (let index = 0; index < 2_000; index++) log.do({ ...removal, name: `b/${index}`, requestId: `${index}` });
@@ -60,7 +60,7 @@ describe('objects of a bucket', () => {
     expect(browsed(log, { history: true, after: 'b/0' }).names.slice(0, 3)).toEqual(['b/1', 'b/1', 'b/10']);
   });
 
-  test('change and are read without a look at all versions, of which there may be 100,000', () => {
+  test('change and are read without a scan of all versions, of which there may be 100,000', () => {
     const log = started();
     for (let blob = 1; blob <= 2_000; blob++) log.put('b/a', blob, nodes, { keep: keepsAll });
     const reads = vi.spyOn(log.meta.state.blobs, 'at');

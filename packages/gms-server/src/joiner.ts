@@ -15,7 +15,7 @@ import { joinAfterLookup, type JoinPlan } from '@grp/gms/internal';
 import { addressesOfRole, defaultPort, isOwnHost, isWildcard, type HostContext } from '@grp/host/internal';
 import { gmsOffset } from './options.ts';
 
-const lookMs = 2_000;
+const checkIntervalMs = 2_000;
 /** Joining has practically no timeout, because nodes may wait for each other for days. */
 const joinTimeoutMs = 2_000_000_000;
 
@@ -54,7 +54,7 @@ export class GroupJoiner {
     const { signal } = this.#abort;
     const joining = this.#join();
     joining.catch(fail);
-    void this.#look();
+    void this.#check();
     if (!(await settlesWithin(clock, joining, { ms: options.config.joinTimeoutMs, signal }).catch(() => true)))
       logger.log('info', 'gms.waiting', { why: this.#group.trouble ?? '' });
   }
@@ -112,13 +112,13 @@ export class GroupJoiner {
     return { seeds: addresses, founding: { expect, nodes, joinOnly: this.isJoinOnly, foundWith: given } };
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const { signal } = this.#abort;
     const onEarly = ({ addresses }: GroupSeeds): void => {
       if (!signal.aborted) this.#group.learn([...new Set([...addresses, ...this.#given])]);
     };
     while (!signal.aborted) {
-      await sleep(this.#context.clock, lookMs, signal);
+      await sleep(this.#context.clock, checkIntervalMs, signal);
       const found = await this.#seeds(onEarly).catch(() => undefined); // the name service may fail for some time
       if (found === undefined || signal.aborted) continue;
       this.#group.learn(found.addresses);

@@ -224,7 +224,7 @@ const messageHeadBytes = 5;
 /** A response of this size is one part with its head: thousands of them may wait, and each part is an object. */
 const smallResponseBytes = 512;
 /** The time is read after so many messages. */
-const messagesPerLook = 16;
+const messagesPerClockCheck = 16;
 
 const decompressors = new Map([
   ['gzip', promisify(gunzip)],
@@ -265,7 +265,7 @@ class MessageReader {
       take(all.subarray(at + messageHeadBytes, end), all[at] !== 0);
       at = end;
       // What is left is part of `bytes`, because an earlier part had no whole message.
-      if (count % messagesPerLook === 0 && this.#options.isLate()) return bytes.length - (all.length - at);
+      if (count % messagesPerClockCheck === 0 && this.#options.isLate()) return bytes.length - (all.length - at);
     }
     if (at === all.length) return bytes.length;
     const rest = all.subarray(at);

@@ -76,7 +76,7 @@ const waitingBytesMaxDefault = 268_435_456;
 const handshakeMs: Millis = 10_000;
 /** Errors of a host that has no such address. */
 const missingAddress = ['EADDRNOTAVAIL', 'EAFNOSUPPORT'];
-const lookMs: Millis = 10_000;
+const checkIntervalMs: Millis = 10_000;
 
 /** A gRPC server over HTTP/2, with or without TLS. */
 export class GrpcServer {
@@ -92,7 +92,7 @@ export class GrpcServer {
   readonly #pool: MemoryPool;
   readonly #http1: HttpServer | undefined;
   readonly #turns: Turns;
-  #cancelLook: Cancel = () => {};
+  #cancelCheck: Cancel = () => {};
   #onEmpty: () => void = () => {};
 
   constructor(given: GrpcServerOptions) {
@@ -116,7 +116,7 @@ export class GrpcServer {
         { host, port: wanted },
         { accept, protocols: this.#protocols, connectionsMax },
       );
-      this.#look();
+      this.#check();
       return { port: this.#port.port };
     }
     const addresses = isIP(host) === 0 ? (await lookup(host, { all: true })).map(({ address }) => address) : [host];
@@ -135,7 +135,7 @@ export class GrpcServer {
       }
     }
     if (missing.length === addresses.length) throw missing[0];
-    this.#look();
+    this.#check();
     return { port };
   }
 
@@ -154,7 +154,7 @@ export class GrpcServer {
   /** Waits up to `graceMs` for calls to end, then cancels them. */
   async close(graceMs: Millis): Promise<void> {
     checkValue('close', 'graceMs', graceMs ?? 0, is.either(amountCheck, is.number()));
-    this.#cancelLook();
+    this.#cancelCheck();
     const { clock } = this.#options;
     const closed = this.#servers.map((server) => new Promise((resolve) => void server.close(resolve)));
     if (this.#port !== undefined) closed.push(this.#port.close());
@@ -233,11 +233,11 @@ export class GrpcServer {
   }
 
   /** Finds lost clients within a minute. */
-  #look(): void {
+  #check(): void {
     const { clock } = this.#options;
-    this.#cancelLook = clock.wakeAt(clock.now() + lookMs, () => {
-      for (const connection of this.#connections) connection.look();
-      this.#look();
+    this.#cancelCheck = clock.wakeAt(clock.now() + checkIntervalMs, () => {
+      for (const connection of this.#connections) connection.check();
+      this.#check();
     });
   }
 }
@@ -397,7 +397,7 @@ class GrpcConnection {
   }
 
   /** Sends a ping to a silent client, and ends the connection if it does not respond. */
-  look(): void {
+  check(): void {
     const silentMs = this.#options.clock.now() - this.#heardAt;
     if (silentMs >= silenceMs) this.#socket.destroy();
     else if (silentMs >= pingAfterMs) this.#http2.ping();

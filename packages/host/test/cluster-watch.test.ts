@@ -11,7 +11,7 @@ test('a cluster file that was saved as UTF-16 is followed as any other', async (
   await writeFile(file, Buffer.from('\uFEFF{"servers": {"a": "h:1"}}\r\n', 'utf16le'));
   const logger = recordingLogger();
   const watch = followClusterFile(file, systemClock(), logger);
-  await watch.look();
+  await watch.poll();
   expect([watch.servers().map(({ client }) => client), logger.events()]).toEqual([['h:1'], []]);
 });
 
@@ -24,7 +24,7 @@ test.each([
   await writeFile(file, text);
   const logged: unknown[] = [];
   const watch = followClusterFile(file, systemClock(), { log: (_level, _event, fields) => void logged.push(fields) });
-  await watch.look();
+  await watch.poll();
   expect(watch.servers()).not.toEqual([]);
   expect(logged).toEqual(problems.map((problem) => ({ file, problem })));
 });

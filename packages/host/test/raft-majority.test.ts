@@ -9,32 +9,32 @@ function watch() {
   const lines: unknown[] = [];
   const logger: Logger = { log: (level, event, fields) => void lines.push([level, event, fields]) };
   const watched = majorityWatch('chat', '/var/lib/grp', logger);
-  const look = (now: number, running: readonly string[], leader?: string): void => {
+  const check = (now: number, running: readonly string[], leader?: string): void => {
     const status = { leader, configuration: { voters, outgoing: [], learners: [], addresses: {} } } as unknown;
     watched(now, status as RaftStatus, running);
   };
-  return { lines, look };
+  return { lines, check };
 }
 
 test('a group without its majority for a minute tells the operator once which servers to start', () => {
-  const { lines, look } = watch();
-  look(0, ['a']);
-  look(59_999, ['a']);
+  const { lines, check } = watch();
+  check(0, ['a']);
+  check(59_999, ['a']);
   expect(lines).toEqual([]);
-  look(60_000, ['a']);
-  look(200_000, ['a']);
+  check(60_000, ['a']);
+  check(200_000, ['a']);
   const hint = expect.stringContaining('grp raft recover --data-dir /var/lib/grp --group chat') as unknown;
   expect(lines).toEqual([['error', 'raft.majority-away', { group: 'chat', missing: 'b c', hint }]]);
-  look(201_000, ['a', 'b'], 'b');
-  look(202_000, ['a']);
-  look(262_000, ['a']);
+  check(201_000, ['a', 'b'], 'b');
+  check(202_000, ['a']);
+  check(262_000, ['a']);
   expect(lines).toHaveLength(2);
 });
 
 test('nothing is said while a majority responds, or while there is a leader', () => {
-  const { lines, look } = watch();
-  for (let now = 0; now < 300_000; now += 10_000) look(now, ['a', 'b']);
-  for (let now = 300_000; now < 600_000; now += 10_000) look(now, ['a'], 'a');
+  const { lines, check } = watch();
+  for (let now = 0; now < 300_000; now += 10_000) check(now, ['a', 'b']);
+  for (let now = 300_000; now < 600_000; now += 10_000) check(now, ['a'], 'a');
   expect(lines).toEqual([]);
 });
 

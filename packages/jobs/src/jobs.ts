@@ -55,7 +55,7 @@ interface Scheduled {
 /** A function is reported if it has not returned so long after its signal aborted. Commands are killed after 10 s. */
 const stuckSeconds = 12;
 /** The machine looks at the clock at least this often, because the clock may be changed. */
-const lookMs = 5_000;
+const checkIntervalMs = 5_000;
 const clockMs = 10_000;
 const retryMs = 1_000;
 /** How long `close` waits until the store knows how the last runs have ended. */
@@ -276,7 +276,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     }
     const time = this.#time();
     this.#cancelTimer();
-    const idleMs = Math.min(this.#machine.idleMs(time), lookMs);
+    const idleMs = Math.min(this.#machine.idleMs(time), checkIntervalMs);
     this.#cancelTimer = this.#clock.wakeAt(time.now + idleMs, () => this.#step());
     for (const tell of this.#onStep.splice(0)) tell();
   }

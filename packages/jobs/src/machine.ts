@@ -121,7 +121,7 @@ const noHostMs = 30_000;
 /** The hosts that wait for a run begin its next attempt at once. If none has after this time, they have all gone. */
 const abandonedMs = 5_000;
 /** A job whose run waits for a host is looked at this often. */
-const lookMs = 5_000;
+const checkIntervalMs = 5_000;
 /** If the clocks have moved by more than this against the monotonic one, all jobs are looked at. */
 const jumpMs = 1_000;
 /** The value of `rules` in a record. */
@@ -160,7 +160,7 @@ interface Job {
   wasOverdue: boolean;
   /** Since when its last scheduled time is far ahead of the clocks. */
   aheadSince: Millis | undefined;
-  /** When to look again, in wall-clock time. */
+  /** When to check again, in wall-clock time. */
   until: Millis;
 }
 
@@ -382,7 +382,7 @@ export class JobsMachine {
     const step = this.#next(job, record, time);
     if (step.type === 'write') return [this.#write(job, step.record, step.takes ? 'take' : 'keep')];
     // A run that waits for a host may become too late.
-    job.until = job.needsHostSince === undefined ? step.until : Math.min(step.until, now + lookMs);
+    job.until = job.needsHostSince === undefined ? step.until : Math.min(step.until, now + checkIntervalMs);
     return [];
   }
 

@@ -30,7 +30,7 @@ const timeoutMsMax = 60_000;
 const removedHint = 'Ask a server that belongs to the store. An unanswered write may still take effect.';
 const fullHint = 'Free some space on its disk, or enlarge it. An unanswered write may still take effect.';
 /** A request that has waited for this time ends if a full disk has stopped the only server. */
-const diskLookMs = 1_000;
+const diskCheckMs = 1_000;
 /** Enough for keys and values in base64. */
 const bodyLimit = 2_000_000;
 const readRequests: readonly string[] = ['range', 'lease-time-to-live', 'leases'];
@@ -39,11 +39,11 @@ const readRequests: readonly string[] = ['range', 'lease-time-to-live', 'leases'
 function watchDisk(group: HostedGroup, clock: Clock, given: AbortSignal) {
   const ending = new AbortController();
   const follow = (): void => ending.abort(given.reason);
-  const look = (): void => {
+  const check = (): void => {
     if (group.isStoppedByDisk) ending.abort();
-    else cancel = clock.wakeAt(clock.now() + diskLookMs, look);
+    else cancel = clock.wakeAt(clock.now() + diskCheckMs, check);
   };
-  let cancel = clock.wakeAt(clock.now() + diskLookMs, look);
+  let cancel = clock.wakeAt(clock.now() + diskCheckMs, check);
   if (given.aborted) follow();
   else given.addEventListener('abort', follow);
   return {

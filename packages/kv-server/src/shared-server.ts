@@ -67,7 +67,7 @@ const doorFile = 'shared-server.json';
 const presencePath = '/presence';
 const bodyBytesMax = 2_000_000;
 const requestMsMax: Millis = 60_000;
-const lookMs: Millis = 50;
+const checkIntervalMs: Millis = 50;
 const failedMs: Millis = 1_000;
 /** A process that has held the directory for so long without the file does not share it. */
 const doorMs: Millis = 10_000;
@@ -86,7 +86,7 @@ export async function openShared(options: SharedOptions): Promise<Kv> {
   let found = await share.find();
   while (found instanceof GrpError) {
     if (clock.now() >= deadline) throw found;
-    await sleep(clock, lookMs);
+    await sleep(clock, checkIntervalMs);
     found = await share.find();
   }
   const common = { clock, logger, onError, onClose: () => share.close(), ended: share.failed.promise };
@@ -161,7 +161,7 @@ class Share {
         try {
           const found = await this.find();
           if ('service' in found) return;
-          await (found instanceof GrpError ? sleep(clock, lookMs, signal) : found.ended);
+          await (found instanceof GrpError ? sleep(clock, checkIntervalMs, signal) : found.ended);
         } catch (cause) {
           if (signal.aborted) return;
           if (causeText(cause) !== problem)

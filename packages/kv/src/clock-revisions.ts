@@ -43,7 +43,7 @@ export function applyClockCommand(store: Store, command: Uint8Array): boolean {
   return true;
 }
 
-const lookMs: Millis = 100;
+const checkIntervalMs: Millis = 100;
 const refusedMs: Millis = 2_000;
 
 /** Sets the revision of a store from the clock once, if this server leads before another one has done so. */
@@ -65,7 +65,7 @@ export class ClockStart {
   async run(clock: Clock, signal: AbortSignal): Promise<void> {
     while (!signal.aborted && this.#store().revision < clockRevisionMin) {
       const isRefused = this.#log.leading && !(await this.#propose(clock).catch(() => true));
-      await sleep(clock, isRefused ? refusedMs : lookMs, signal);
+      await sleep(clock, isRefused ? refusedMs : checkIntervalMs, signal);
     }
   }
 
@@ -104,7 +104,7 @@ export class DroppedRevisions {
   async run(clock: Clock, signal: AbortSignal): Promise<void> {
     while (this.#log.hasDroppedWrites !== undefined && !signal.aborted) {
       if (this.#log.serving && (await this.#skip(signal).catch(() => false))) break;
-      await sleep(clock, lookMs, signal);
+      await sleep(clock, checkIntervalMs, signal);
     }
     this.#isOver = true;
   }

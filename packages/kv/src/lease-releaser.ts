@@ -7,7 +7,7 @@ import type { AppliedCommand, KvMachine } from './kv-machine.ts';
 import { isAbandoned, isKeyLease } from './leases.ts';
 
 /** Pause after an attempt that has changed nothing, as on a follower. */
-const lookMs: Millis = 1_000;
+const checkIntervalMs: Millis = 1_000;
 /** Pause after the format level could not rise. Each attempt asks all servers. */
 const refusedMs: Millis = 5_000;
 /** Leases are scarce when half of them are in use, and the abandoned ones are this share of those that are left. */
@@ -82,7 +82,7 @@ export class LeaseReleaser {
   async #run(): Promise<void> {
     this.#cancelRun = undefined;
     this.#state = 'releasing';
-    const pauseMs = await this.#release().catch(() => lookMs);
+    const pauseMs = await this.#release().catch(() => checkIntervalMs);
     if (this.#state !== 'releasing') return;
 
     this.#state = 'idle';
@@ -93,13 +93,13 @@ export class LeaseReleaser {
   /** Returns the pause before the next attempt. */
   async #release(): Promise<Millis> {
     const log = this.#log;
-    if (!log.leading || log.levels === undefined || !this.#isScarce) return lookMs;
+    if (!log.leading || log.levels === undefined || !this.#isScarce) return checkIntervalMs;
     if (!(await log.levels.obtain(growthLevel))) return refusedMs;
 
     const ids = [...this.#abandoned].slice(0, Math.min(releasedMax, Math.ceil(this.#abandoned.size / 2)));
     if (ids.length > 0) await log.propose(encodeRelease(ids), {});
 
     // The response of a log may come before this server has applied the command.
-    return ids.some((id) => this.#abandoned.has(id)) ? lookMs : 0;
+    return ids.some((id) => this.#abandoned.has(id)) ? checkIntervalMs : 0;
   }
 }

@@ -60,14 +60,14 @@ test('a transaction that writes, and reads the first key of a small store, passe
 
 test('a change looks only at the watches of its prefixes', () => {
   const { service, machine } = oneServer();
-  let looks = 0;
+  let reads = 0;
   for (let at = 0; at < 500; at++) {
     const watcher = service.openWatcher({ key: utf8(`user/${at}/`), rangeEnd: utf8(`user/${at}0`) });
     const { range: own } = watcher;
-    Object.defineProperty(watcher, 'range', { get: () => (looks++, own) });
+    Object.defineProperty(watcher, 'range', { get: () => (reads++, own) });
   }
   apply(machine, put('user/7/name', 'ann'));
-  expect(looks).toBe(1);
+  expect(reads).toBe(1);
 });
 
 /** Three holders, and waiters that note their number when they get a permit. */

@@ -343,7 +343,7 @@ test('quiet watches take no more memory after 10,000 heartbeats', async () => {
   await settle();
   for (const key of ['a', 'b']) follow(key);
   const heapAfter = async (beats: number): Promise<number> => {
-    for (let look = 0; look < 3 * beats; look++) {
+    for (let check = 0; check < 3 * beats; check++) {
       clock.advanceSync(500);
       await new Promise(setImmediate);
     }

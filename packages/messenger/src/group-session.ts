@@ -35,7 +35,7 @@ import {
   closePeers,
   GroupState,
   holdMinority,
-  look,
+  checkPaths,
   onLost,
   onOrdering,
   onPing,
@@ -166,7 +166,7 @@ function onAgreement(group: GroupState, effect: AgreementEffect): void {
 
 export function trackerChanged(group: GroupState, isThere: boolean): void {
   group.agreement.push({ type: 'tracker', isThere });
-  look(group);
+  checkPaths(group);
 }
 
 function setStatus(group: GroupState, status: GroupStatus): void {

@@ -61,9 +61,9 @@ export class GroupState {
   readonly peers = new Map<NodeId, Peer>();
   /** Members that have been silent for too long. */
   suspects: readonly NodeId[] = [];
-  cancelLook: Cancel | undefined;
-  /** When it looks at all paths next. */
-  lookAt: Millis = Infinity;
+  cancelCheck: Cancel | undefined;
+  /** When it checks all paths next. */
+  checkAt: Millis = Infinity;
   /** When it was last too busy to look in time. */
   busyAt: Millis = -Infinity;
   /** When another member last joined, and the rank of this one. */
@@ -342,7 +342,7 @@ export function setPeers(group: GroupState, members: readonly TrackerMember[]): 
   const areAllNear = count <= pacePeers + 1 || elders.includes(self);
   group.rank = members.findIndex(({ id }) => id === self);
   for (const id of areAllNear ? peers.keys() : elders) seek(peers.get(id), now);
-  look(group);
+  checkPaths(group);
 }
 
 /** From now on, looks for a path to this member. */
@@ -433,7 +433,7 @@ export function onLost(group: GroupState, id: NodeId, channel: Channel): void {
   if (channel.kind === 'direct') peer.alone = group.shared.clock.now();
   if (peer.channels.direct === undefined) peer.askedAt = undefined;
   settlePath(group, peer);
-  look(group);
+  checkPaths(group);
 }
 
 /** Messages to or from this member may be lost. */
@@ -485,15 +485,15 @@ export function onPong({ shared }: GroupState, peer: Peer, body: Uint8Array): vo
 }
 
 /**
- * Looks at all paths now, and again later. Also called when the tracker is lost or back, because silent and relayed peers
+ * Checks all paths now, and again later. Also called when the tracker is lost or back, because silent and relayed peers
  * are judged differently then.
  */
-export function look(group: GroupState): void {
+export function checkPaths(group: GroupState): void {
   const { clock, config, tracker } = group.shared;
   const now = clock.now();
-  if (now > group.lookAt + config.helloMs / 2) group.busyAt = now;
-  group.cancelLook?.();
-  group.cancelLook = undefined;
+  if (now > group.checkAt + config.helloMs / 2) group.busyAt = now;
+  group.cancelCheck?.();
+  group.cancelCheck = undefined;
   if (group.isClosed) return;
   const isAlone = tracker.state !== 'ready';
   let isSearching = isAlone;
@@ -502,14 +502,14 @@ export function look(group: GroupState): void {
   let turn = group.peers.size - group.rank;
   for (const peer of group.peers.values()) {
     if (isAlone || turn++ % group.peers.size <= turnsPast) seek(peer, now);
-    lookAt(group, peer, now);
+    checkPeer(group, peer, now);
     if (peer.channels.direct === undefined && peer.since < Infinity) isSearching = true;
   }
   tellSuspects(group);
   if (group.peers.size === 0) return;
   const waitMs = isSearching ? Math.min(config.helloMs, config.pingMs) : config.pingMs;
-  group.lookAt = now + waitMs;
-  group.cancelLook = clock.wakeAt(group.lookAt, () => look(group));
+  group.checkAt = now + waitMs;
+  group.cancelCheck = clock.wakeAt(group.checkAt, () => checkPaths(group));
 }
 
 /** Whether this member was late, so that it may not have read all responses. It must not take the others for silent. */
@@ -517,7 +517,7 @@ function isBusy({ busyAt, shared }: GroupState, now: Millis): boolean {
   return now < busyAt + shared.config.pingMs;
 }
 
-function lookAt(group: GroupState, peer: Peer, now: Millis): void {
+function checkPeer(group: GroupState, peer: Peer, now: Millis): void {
   const { config, channels, tracker } = group.shared;
   const { askedAt, heardOver, alone } = peer;
   const { direct, relay } = peer.channels;
@@ -569,7 +569,7 @@ export function holdMinority({ shared, folded, suspects, ordering }: GroupState)
 
 export function closePeers(group: GroupState): void {
   group.isClosed = true;
-  group.cancelLook?.();
+  group.cancelCheck?.();
   for (const { intake } of group.peers.values()) intake.close();
   group.peers.clear();
 }

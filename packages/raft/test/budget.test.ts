@@ -164,10 +164,10 @@ test('each loss of history is told with its size, and a server without peers kee
   const { budget, clock, log } = leaderWith({ heapBytes: 0, memoryBytes: 0 }, (_, heapBytes = 0) => {
     return rooms.push(heapBytes / mebibyte) > 3 ? undefined : longCommand;
   });
-  const look = (...servers: string[]) => budget.look({ servers: () => servers, peer: () => undefined });
-  for (const servers of [['a'], ['a', 'v'], ['a', 'v']]) look(...servers);
+  const check = (...servers: string[]) => budget.look({ servers: () => servers, peer: () => undefined });
+  for (const servers of [['a'], ['a', 'v'], ['a', 'v']]) check(...servers);
   await clock.advance(600_000);
-  look('a');
+  check('a');
   expect(rooms).toEqual([20, 11.25, 11.25, 20]);
   expect(log.mock.calls.map(([, , fields]) => fields?.['message'])).toEqual(
     ['1.0', '2.0'].map((size) => expect.stringContaining(`dropped the past, which frees ${size} MiB`)),

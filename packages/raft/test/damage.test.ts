@@ -5,7 +5,7 @@ import { openLog } from '@grp/storage';
 import { describe, expect, test } from 'vitest';
 import { encodeMapCommand, MapStateMachine } from '../src/index.ts';
 import { goOnAlone, type Survival } from '../src/protocol.ts';
-import { lookIntervalMs, scrubIntervalMs } from '../src/server/scrubber.ts';
+import { fileCheckIntervalMs, scrubIntervalMs } from '../src/server/scrubber.ts';
 import { Cluster, keys, port, small, type Files, type Server } from './support/disk-cluster.ts';
 
 /** Each file with a flipped bit in each region, zeros from each region to its end, cut short, and removed. */
@@ -269,7 +269,7 @@ describe('a running server', () => {
         ([file, bytes]) => files.includes(file) && (file.endsWith('state') || Buffer.from(bytes).includes('key-1')),
       );
       for (const file of files) await cluster.settle(how === 'cut' ? disk.truncate(file, 70) : disk.remove(file));
-      await cluster.world.run(2 * lookIntervalMs);
+      await cluster.world.run(2 * fileCheckIntervalMs);
       const { damage } = (await cluster.leader()).status();
       expect(hasData && damage === undefined, `${how} ${files.join(' ')} is not reported`).toBe(false);
       await cluster.write(keys.map((key) => `late-${key}`));

@@ -137,7 +137,7 @@ function targetOf(
 const keyBytesMax = 1_024;
 /** Content that is read after an error, so that the client reads the response instead of failing to send. */
 const drainMs = 1_000;
-const keyLookMs = 1_000;
+const keyPollMs = 1_000;
 const expiryMs = 3_600_000;
 /** Clients wait 30 s or more for the next byte of a response. */
 const silenceMsMax = 10_000;
@@ -280,10 +280,10 @@ export class S3Server implements Closable, Listenable<S3Event> {
     const { signal } = this.#closed;
     while (!signal.aborted) {
       const before = [...this.#signed];
-      await pause(keyLookMs, undefined, { signal, ref: false }).catch(() => {});
+      await pause(keyPollMs, undefined, { signal, ref: false }).catch(() => {});
       for (const [response, id] of before) {
         if (signal.aborted || !this.#signed.has(response)) continue;
-        // If the store cannot respond now, the next look asks again.
+        // If the store cannot respond now, the next check asks again.
         if ((await this.access.key(id).catch(() => null)) === undefined) response.destroy();
       }
     }
@@ -295,7 +295,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
     const expiry = new UploadExpiry(this.#s3, this.#config.uploadKeepMs);
     while (!signal.aborted) {
       try {
-        await expiry.look();
+        await expiry.sweep();
       } catch (cause) {
         // After a `GrpError`, the store has no majority at the moment.
         if (!(cause instanceof GrpError)) this.#report(callbackError('Deleting abandoned uploads', cause));

@@ -17,18 +17,18 @@ async function begun() {
   const expiry = new UploadExpiry({ store, clock }, week);
   const survives = async (ms: number, error = 0): Promise<boolean> => {
     Object.assign(time, { passed: time.passed + ms, error });
-    await expiry.look();
+    await expiry.sweep();
     return store.files.has(upload);
   };
   return { store, survives };
 }
 
-test('an old upload is deleted at the second look, also by a server that has just started', async () => {
+test('an old upload is deleted at the second check, also by a server that has just started', async () => {
   const { survives } = await begun();
   expect([await survives(week + hour), await survives(hour)]).toEqual([true, false]);
 });
 
-test('a clock that is a year ahead at some looks deletes nothing', async () => {
+test('a clock that is a year ahead at some checks deletes nothing', async () => {
   const { survives } = await begun();
   for (const error of [52 * week, 0, 52 * week, 0]) expect(await survives(hour, error)).toBe(true);
 });

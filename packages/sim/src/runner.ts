@@ -58,13 +58,13 @@ export class Runner {
     await this.#withTurns(async (settle) => {
       while (!condition()) {
         if (engine.now >= deadline) throw this.#timeout(options, withinMs);
-        const lookAt = Math.min(everyMs === 0 ? engine.queue.nextAt : engine.now + everyMs, deadline);
-        while (engine.queue.nextAt <= lookAt) {
-          this.#exclusively(() => engine.step(lookAt));
+        const checkAt = Math.min(everyMs === 0 ? engine.queue.nextAt : engine.now + everyMs, deadline);
+        while (engine.queue.nextAt <= checkAt) {
+          this.#exclusively(() => engine.step(checkAt));
           if (this.#mustSettle()) await settle();
           if (everyMs === 0) break;
         }
-        if (engine.queue.nextAt > lookAt) engine.now = lookAt;
+        if (engine.queue.nextAt > checkAt) engine.now = checkAt;
       }
     });
     return engine.now - startedAt;

@@ -10,7 +10,7 @@ export async function isLost(disk: Disk, file: string, bytesMin: number): Promis
   try {
     return (await disk.size(file)) < bytesMin;
   } catch (cause) {
-    if (lacksDescriptor(cause)) return false; // this says nothing about the disk, and the next look asks again
+    if (lacksDescriptor(cause)) return false; // this says nothing about the disk, and the next check asks again
     unlessGone(cause);
     return true;
   }

@@ -46,9 +46,9 @@ export interface JoinerOptions {
 }
 
 /** Pause between two checks for missing seeds. Two parts of a cluster must find each other within ten seconds. */
-const lookMs = 5_000;
+const checkIntervalMs = 5_000;
 /** The most missing seeds that one check contacts. */
-const looksMax = 8;
+const joinsMax = 8;
 
 /**
  * Joins the cluster, and tries again with growing pauses until this succeeds. A node that is one of its own seeds may
@@ -116,7 +116,7 @@ export class Joiner {
       if (this.#abort.signal.aborted || this.#joined || this.#foundMeanwhile()) return;
       if (!(await this.#attempt(attempt))) return;
       await this.#noteFirst();
-      pauseMs = Math.min(pauseMs * 2, this.#isFirst ? lookMs : config.joinRetryMaxMs);
+      pauseMs = Math.min(pauseMs * 2, this.#isFirst ? checkIntervalMs : config.joinRetryMaxMs);
     }
   }
 
@@ -136,7 +136,7 @@ export class Joiner {
   async #watch(): Promise<void> {
     const { seeds, clock, config, resolve } = this.#options;
     const { signal } = this.#abort;
-    const pauseMs = resolve === undefined ? config.joinRetryMaxMs : Math.min(lookMs, config.joinRetryMaxMs);
+    const pauseMs = resolve === undefined ? config.joinRetryMaxMs : Math.min(checkIntervalMs, config.joinRetryMaxMs);
     while (seeds.length > 0 && this.#joined) {
       await sleep(clock, pauseMs, signal);
       if (signal.aborted) return;
@@ -172,7 +172,7 @@ export class Joiner {
       ...[this.#options.swim.members()[0], ...alive].map((member) => member?.address),
       ...this.#reached,
     ]);
-    return addresses.filter((address) => !known.has(address)).slice(0, looksMax);
+    return addresses.filter((address) => !known.has(address)).slice(0, joinsMax);
   }
 
   /** A node without seeds stops looking for remembered addresses when there is another live member. */

@@ -59,7 +59,7 @@ test('it tries again with growing pauses until a seed responds', async () => {
   expect(times).toEqual([250, 750, 1_750, 3_750, 7_750, 15_750, 25_750, 35_750]);
   swim.onJoin = () => Promise.resolve({ contacted: [], failed: [] });
   await clock.advance(10_000);
-  // What is left is the look whether it is alone.
+  // What is left is the check whether it is alone.
   expect([joiner.ready, heard.joined, clock.pendingCount]).toEqual([true, 1, 1]);
   joiner.stop();
   await settle();

@@ -124,17 +124,17 @@ describe('a suspicion', () => {
   });
 
   test('of a large cluster is looked into by few of the others only', () => {
-    let looked = 0;
+    let checked = 0;
     for (let name = 0; name < 60; name++) {
       const solo = new Solo({ seed: name, config: { confirmersMax: 1, gossipFanout: 1 } }).know('b', 'c', 'd', 'e');
       solo.datagram('b', alive(`m${name}`, { address: `10.0.1.${name + 1}:7946` as Address }));
       solo.take();
       solo.datagram('c', accuse('suspect', `m${name}`, 10, 'c'));
-      looked += solo.take().some((line) => line.includes(`ping m${name}`)) ? 1 : 0;
+      checked += solo.take().some((line) => line.includes(`ping m${name}`)) ? 1 : 0;
     }
     // One in six of six.
-    expect(looked).toBeGreaterThan(3);
-    expect(looked).toBeLessThan(25);
+    expect(checked).toBeGreaterThan(3);
+    expect(checked).toBeLessThan(25);
   });
 });
 

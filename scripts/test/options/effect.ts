@@ -25,14 +25,14 @@ export type Effect<Handle> = (use: Use<Handle>) => Promise<unknown>;
 export type Effects<Handle> = Readonly<Record<string, Effect<Handle>>>;
 
 export const keys = [new Uint8Array(32).fill(7)];
-export const soon = <Value>(look: () => Value): ReturnType<typeof expect.poll<Value>> =>
-  expect.poll(look, { interval: 10, timeout: 20_000 });
+export const soon = <Value>(observe: () => Value): ReturnType<typeof expect.poll<Value>> =>
+  expect.poll(observe, { interval: 10, timeout: 20_000 });
 
 /** The open handle shows the value. */
-export function shown<Handle>(value: unknown, look: (handle: Handle) => unknown, expected = value): Effect<Handle> {
+export function shown<Handle>(value: unknown, observe: (handle: Handle) => unknown, expected = value): Effect<Handle> {
   return async ({ name, open }) => {
     const handle = await open({ [name]: value });
-    await soon(() => look(handle)).toEqual(expected);
+    await soon(() => observe(handle)).toEqual(expected);
   };
 }
 

@@ -333,16 +333,16 @@ function connected(client: Client, timeoutMs: number): Promise<'connected' | 'fa
   const channel = client.getChannel();
   const deadline = Date.now() + timeoutMs; // gRPC deadlines are wall-clock times
   return new Promise((resolve) => {
-    const look = (state: connectivityState): void => {
+    const onState = (state: connectivityState): void => {
       if (state === connectivityState.READY) resolve('connected');
       else if (state === connectivityState.TRANSIENT_FAILURE || state === connectivityState.SHUTDOWN) resolve('failed');
       else {
         channel.watchConnectivityState(state, deadline, (late) =>
-          late === undefined ? look(channel.getConnectivityState(false)) : resolve('silent'),
+          late === undefined ? onState(channel.getConnectivityState(false)) : resolve('silent'),
         );
       }
     };
-    look(channel.getConnectivityState(true));
+    onState(channel.getConnectivityState(true));
   });
 }
 

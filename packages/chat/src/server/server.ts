@@ -362,7 +362,7 @@ function streamCallOf(call: GrpcCall): StreamCall {
 }
 
 /** Rights are checked before each message. A stream in a quiet room ends within this time after it has lost them. */
-const rightsLookMs = 1_000;
+const rightsCheckMs = 1_000;
 
 /** The method `Converse`, whose streams are limited in total and by address. */
 function streamMethod(
@@ -374,10 +374,10 @@ function streamMethod(
   /** By address, in the form of `addressKey`. */
   const streamsOf = new Map<string, number>();
   const conversations = new Set<Conversation>();
-  let cancelLook: Cancel | undefined;
-  const lookLater = (): void => {
-    cancelLook = clock.wakeAt(clock.now() + rightsLookMs, () => {
-      lookLater();
+  let cancelCheck: Cancel | undefined;
+  const scheduleCheck = (): void => {
+    cancelCheck = clock.wakeAt(clock.now() + rightsCheckMs, () => {
+      scheduleCheck();
       for (const conversation of conversations) conversation.checkRights();
     });
   };
@@ -393,7 +393,7 @@ function streamMethod(
     const caller = { token: call.token, signal: gone.signal };
     const { fail, send: write } = call;
     const conversation = new Conversation({ operations, machine, log, caller, followsMax, write, fail });
-    if (conversations.add(conversation).size === 1) lookLater();
+    if (conversations.add(conversation).size === 1) scheduleCheck();
     // A stream without a valid session ends, so that others can use its slot.
     operations.admit(caller).catch(fail);
     return {
@@ -404,7 +404,7 @@ function streamMethod(
         gone.abort();
         conversation.close();
         conversations.delete(conversation);
-        if (conversations.size === 0) cancelLook?.();
+        if (conversations.size === 0) cancelCheck?.();
         streams.delete(call);
         const left = (streamsOf.get(address) ?? 1) - 1;
         if (left > 0) streamsOf.set(address, left);

@@ -20,8 +20,8 @@ interface UpkeepOptions {
 }
 
 const roundMs = 60_000;
-/** Sessions that last too long are shortened if two looks find them, because this clock may be behind for a moment. */
-const sessionsLookMs = 3_600_000;
+/** Sessions that last too long are shortened if two checks find them, because this clock may be behind for a moment. */
+const sessionsCheckMs = 3_600_000;
 /** After older servers have prevented a repair, they are asked again after this time. */
 const askAgainMs = 10_000;
 
@@ -36,7 +36,7 @@ export class Upkeep {
   #freeing: Promise<boolean> | undefined;
   /** The deleted messages that were left when space was last freed. */
   #deletedLeft = 0;
-  #sessions = { lookedAt: -Infinity, wereTooLong: false };
+  #sessions = { checkedAt: -Infinity, wereTooLong: false };
   #steady: { last?: { readonly timeMs: number; readonly readAt: number } } = {};
 
   constructor(options: UpkeepOptions, gate = new Gate(options.view)) {
@@ -159,11 +159,11 @@ export class Upkeep {
   /** The latest end of a session, if a clock that was ahead has made longer ones. Otherwise 0. */
   #sessionsEnd(): number {
     const { view, clock, sessionMs } = this.#options;
-    const { lookedAt, wereTooLong } = this.#sessions;
-    if (clock.now() < lookedAt + sessionsLookMs) return 0;
+    const { checkedAt, wereTooLong } = this.#sessions;
+    if (clock.now() < checkedAt + sessionsCheckMs) return 0;
     const endMs = Math.floor(clock.wallMs()) + sessionMs;
     const areTooLong = [...view().sessions()].some(({ expiresAtMs }) => expiresAtMs > endMs + clockErrorMaxMs);
-    this.#sessions = { lookedAt: clock.now(), wereTooLong: areTooLong };
+    this.#sessions = { checkedAt: clock.now(), wereTooLong: areTooLong };
     return wereTooLong && areTooLong ? endMs : 0;
   }
 

@@ -27,14 +27,14 @@ export async function withWaitingNote<Value>(
   say: (text: string) => void,
 ): Promise<Value> {
   let isOver = false;
-  const look = async (): Promise<void> => {
+  const poll = async (): Promise<void> => {
     const found = await Promise.all(servers.map(async (server) => listenerAt(placeOf(server))));
     const [first] = found;
     if (!isOver && first instanceof Error && found.every((one) => one instanceof Error))
       say(waitingText(`${what} at ${[...new Set(servers)].join(' or ')} (${reasonOf(first)})`, timeoutMs));
   };
   // The client itself reports an address that is invalid.
-  const timer = process.stderr.isTTY ? setTimeout(() => void look().catch(() => {}), slowMs) : undefined;
+  const timer = process.stderr.isTTY ? setTimeout(() => void poll().catch(() => {}), slowMs) : undefined;
   try {
     return await work;
   } finally {

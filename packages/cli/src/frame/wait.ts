@@ -2,19 +2,19 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 export interface WaitOptions {
   readonly timeoutMs: number;
-  /** The pause between two looks (default: 20 ms). */
+  /** The pause between two polls (default: 20 ms). */
   readonly everyMs?: number;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Looks again and again until there is something. Undefined: there was nothing in time. @throws if `signal` aborts */
+/** Polls until there is something. Undefined: there was nothing in time. @throws if `signal` aborts */
 export async function waitFor<Found>(
-  look: () => Found | undefined | false | Promise<Found | undefined | false>,
+  poll: () => Found | undefined | false | Promise<Found | undefined | false>,
   { timeoutMs, everyMs = 20, signal }: WaitOptions,
 ): Promise<Found | undefined> {
   const deadline = performance.now() + timeoutMs;
   for (;;) {
-    const found = await look();
+    const found = await poll();
     if (found !== undefined && found !== false) return found;
     if (performance.now() > deadline) return undefined;
     await sleep(everyMs, undefined, signal === undefined ? {} : { signal });

@@ -4,7 +4,7 @@
 //
 //   npm run soak -- ageing [--turns 10000] [--snapshots DIR]
 //
-// A turn is 500 ms. `--snapshots` writes the heap at the first and the last look, to compare in Chrome's developer tools.
+// A turn is 500 ms. `--snapshots` writes the heap at the first and the last sample, to compare in Chrome's developer tools.
 // That changes the heap, so the verdict of such a run does not count.
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -19,9 +19,9 @@ const { values } = parseArgs({
   options: { turns: { type: 'string', default: '10000' }, snapshots: { type: 'string' } },
 });
 const turns = Number(values.turns);
-const lookCount = 20;
-/** Until this look, caches fill and functions are compiled. */
-const firstLook = 8;
+const sampleCount = 20;
+/** Until this sample, caches fill and functions are compiled. */
+const firstSample = 8;
 const turnsPerUse = 50;
 /**
  * A `Promise.race` on a pending promise leaves about 300 bytes. The compiler's data and the cache of addresses still grow a
@@ -29,9 +29,9 @@ const turnsPerUse = 50;
  */
 const growthMax = { bytesPerTurn: 200, descriptors: 16, timers: 8 };
 
-type Look = Readonly<Record<'bytes' | 'descriptors' | 'timers', number>>;
+type Sample = Readonly<Record<'bytes' | 'descriptors' | 'timers', number>>;
 
-async function measure(): Promise<Look> {
+async function measure(): Promise<Sample> {
   await collectGarbage();
   const data = getHeapSpaceStatistics().filter((space) => !/code|trusted/.test(space.space_name));
   const bytes = data.reduce((sum, space) => sum + space.space_used_size, process.memoryUsage().arrayBuffers);
@@ -39,21 +39,21 @@ async function measure(): Promise<Look> {
 }
 
 /** The smaller of two measurements, because a server holds some buffers only for a while. */
-async function look(): Promise<Look> {
+async function takeSample(): Promise<Sample> {
   const first = await measure();
   await advance(15_000);
   const second = await measure();
   return first.bytes < second.bytes ? first : second;
 }
 
-/** Compares the halves of the looks by their least values, because logs grow and shrink. */
-function growthOf(looks: readonly Look[]): typeof growthMax {
-  const half = looks.length / 2;
-  const of = (figure: keyof Look): number => {
-    const all = looks.map((one) => one[figure]);
+/** Compares the halves of the samples by their least values, because logs grow and shrink. */
+function growthOf(samples: readonly Sample[]): typeof growthMax {
+  const half = samples.length / 2;
+  const of = (figure: keyof Sample): number => {
+    const all = samples.map((one) => one[figure]);
     return Math.min(...all.slice(half)) - Math.min(...all.slice(0, half));
   };
-  const bytesPerTurn = Math.round(of('bytes') / ((half * turns) / lookCount));
+  const bytesPerTurn = Math.round(of('bytes') / ((half * turns) / sampleCount));
   return { bytesPerTurn, descriptors: of('descriptors'), timers: of('timers') };
 }
 
@@ -71,18 +71,18 @@ const held = await slowly(
   }),
 );
 
-const looks: Look[] = [];
+const samples: Sample[] = [];
 let pending = 0;
-for (let at = 0; at < lookCount; at++) {
-  for (let turn = 0; turn < turns / lookCount; turn += turnsPerUse) {
+for (let at = 0; at < sampleCount; at++) {
+  for (let turn = 0; turn < turns / sampleCount; turn += turnsPerUse) {
     pending++;
     void Promise.all(held.map(async ({ use }) => use?.())).then(() => pending--);
     await advance(turnsPerUse * turnMs);
   }
 
-  looks.push(await look());
-  process.stderr.write(`${(100 * (at + 1)) / lookCount} % ${JSON.stringify(looks.at(-1))}\n`);
-  if (values.snapshots !== undefined && [firstLook, lookCount - 1].includes(at))
+  samples.push(await takeSample());
+  process.stderr.write(`${(100 * (at + 1)) / sampleCount} % ${JSON.stringify(samples.at(-1))}\n`);
+  if (values.snapshots !== undefined && [firstSample, sampleCount - 1].includes(at))
     writeHeapSnapshot(join(values.snapshots, `${at}.heapsnapshot`));
 }
 
@@ -91,7 +91,7 @@ const before = new Map(reports);
 await slowly(Promise.all(held.map(({ wake }) => wake())));
 await advance(10_000);
 
-const growth = growthOf(looks.slice(firstLook));
+const growth = growthOf(samples.slice(firstSample));
 const figures = Object.keys(growth) as (keyof typeof growth)[];
 const problems = [
   ...figures.filter((one) => !(growth[one] <= growthMax[one])).map((one) => `${one} is above ${growthMax[one]}`),

@@ -45,7 +45,7 @@ const hosts = ['a', 'b', 'c'];
 const spare = 'd';
 const replicas = 3;
 const updateCount = 4;
-const lookMs = 150;
+const pollIntervalMs = 150;
 const cordoned = 'node.kubernetes.io/unschedulable:NoSchedule';
 
 const plane = new ControlPlane();
@@ -72,16 +72,16 @@ function judge(recipe: Recipe): void {
 }
 
 async function playKubelets(): Promise<void> {
-  for (; ; await sleep(lookMs)) {
+  for (; ; await sleep(pollIntervalMs)) {
     if (isOver) return;
     const recipe = judged;
-    pods = await plane.look();
+    pods = await plane.poll();
     if (recipe !== undefined && recipe === judged) judge(recipe);
   }
 }
 
 async function settled({ name }: Recipe, count = replicas): Promise<void> {
-  await sleep(3 * lookMs);
+  await sleep(3 * pollIntervalMs);
   await until(
     () => {
       const own = pods.filter(({ namespace }) => namespace === name);

@@ -49,7 +49,7 @@ else await embed(JSON.parse(values.embedded) as Parameters<typeof openKv>[0]);
 interface Watched {
   readonly name: string;
   readonly pid: number;
-  /** RSS at each look. */
+  /** RSS at each sample. */
   readonly bytes: number[];
 }
 
@@ -89,11 +89,11 @@ async function measure(): Promise<void> {
         })(),
       );
     }
-    const looks = Math.max(40, Number(values.minutes) * 6);
-    for (let look = 0; look < looks; look++) {
-      await sleep((Number(values.minutes) * 60_000) / looks);
+    const sampleCount = Math.max(40, Number(values.minutes) * 6);
+    for (let sample = 0; sample < sampleCount; sample++) {
+      await sleep((Number(values.minutes) * 60_000) / sampleCount);
       for (const { pid, bytes } of watched) bytes.push(memoryOf(pid));
-      if (look % 30 === 29) process.stderr.write(`${Math.round((100 * (look + 1)) / looks)} %\n`);
+      if (sample % 30 === 29) process.stderr.write(`${Math.round((100 * (sample + 1)) / sampleCount)} %\n`);
     }
   } finally {
     until.abort();

@@ -38,7 +38,7 @@ interface Running {
   readonly ports: { readonly base: number; readonly s3: number };
   readonly client: NodeClient;
   child: ChildProcess | undefined;
-  /** The longest step since the last look. */
+  /** The longest step since the last poll. */
   pauseMs: number;
 }
 
@@ -68,7 +68,7 @@ try {
   for (let from = 0; from < total; from += step) {
     const filled = await fill(from, Math.min(total, from + step));
     await untilWhole();
-    steps.push(note({ objects: from + step, ...filled, ...(await look()) }));
+    steps.push(note({ objects: from + step, ...filled, ...(await poll()) }));
   }
   figures['steps'] = steps;
   await restarts();
@@ -219,7 +219,7 @@ function cpuMsOfAll(): number {
 }
 
 /** What the nodes need now, and how long readers wait. */
-async function look() {
+async function poll() {
   const pauseMs = nodes.map((node) => Math.round(node.pauseMs));
   const { leader, follower } = await places();
   const middle = '2010%2F100';
@@ -282,7 +282,7 @@ async function restarts(): Promise<void> {
     const stoppedMs = Math.round(performance.now() - from);
     await Promise.all(some.map(start));
     const readyMs = Math.round(performance.now() - from) - stoppedMs;
-    return { stoppedMs, readyMs, wholeMs: await untilWhole(), ...(await look()) };
+    return { stoppedMs, readyMs, wholeMs: await untilWhole(), ...(await poll()) };
   };
   const { follower } = await places();
   figures['restartOfFollower'] = note(await restart([follower]));
@@ -305,7 +305,7 @@ async function killLeader(): Promise<void> {
     errors,
     longestPutMs,
     wholeMs: await untilWhole(),
-    ...(await look()),
+    ...(await poll()),
   });
 }
 
@@ -316,7 +316,7 @@ async function snapshotDuringPuts(): Promise<void> {
     nodes.map(({ client }) => client.post('/v1/raft/snapshot', { group: 'dfs-meta', timeoutMs: 120_000 })),
   );
   const snapshotMs = Math.round(performance.now() - from);
-  figures['snapshotDuringPuts'] = note({ snapshotMs, ...(await filling), ...(await look()) });
+  figures['snapshotDuringPuts'] = note({ snapshotMs, ...(await filling), ...(await poll()) });
 }
 
 async function deleteHalf(): Promise<void> {
@@ -340,7 +340,7 @@ async function deleteHalf(): Promise<void> {
   for (let waits = 0; waits < 60 && shareNow() > 0.75; waits++) await sleep(1_000);
   const contentShare = shareNow();
   if (contentShare > 0.75) problems.push(`with half of the objects, ${contentShare} of the space is still used`);
-  figures['deletionOfHalf'] = note({ deletesPerSecond, wholeMs, ...listed, contentShare, ...(await look()) });
+  figures['deletionOfHalf'] = note({ deletesPerSecond, wholeMs, ...listed, contentShare, ...(await poll()) });
 }
 
 /** Reads the whole list in pages. It must have exactly the objects that exist. */

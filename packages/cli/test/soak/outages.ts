@@ -28,7 +28,7 @@ const random = systemRandom();
 const hosts = [1, 2, 3];
 const service = 'the key-value store';
 const writeEveryMs = 200;
-const lookEveryMs = 750;
+const pollIntervalMs = 750;
 /** How long the cluster is left alone after a fault, so that two outages are not one. */
 const restMs = 4_000;
 
@@ -96,13 +96,13 @@ async function write(host: number): Promise<void> {
   }
 }
 
-async function look(host: number): Promise<void> {
+async function poll(host: number): Promise<void> {
   while (!over.signal.aborted) {
     const askedAt = Date.now();
     const findings = (await overviewOf(host))?.findings;
     if (findings !== undefined)
       headlines.push({ host, askedAt, at: Date.now(), ...claimOf(findings, machines.nameOf(host)) });
-    await sleep(lookEveryMs);
+    await sleep(pollIntervalMs);
   }
 }
 
@@ -137,7 +137,7 @@ async function run(): Promise<void> {
   machines.writeSecret('cluster.key', `${randomBytes(32).toString('base64')}\n`);
   await servers.openDoors(hosts);
   for (const host of hosts) servers.start(host, command);
-  for (const host of hosts) void Promise.all([write(host), look(host)]);
+  for (const host of hosts) void Promise.all([write(host), poll(host)]);
   await allWell();
   const from = Date.now();
   await plantFaults();

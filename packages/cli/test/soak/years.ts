@@ -174,7 +174,7 @@ async function steady(store: Store) {
   const own = Object.keys(store.shortTables).length === 0 ? {} : { [store.role]: { limits: store.shortTables } };
   const cluster = await open(store, { host, ...own }, () => Number(values.heap));
   const [rounds, operations, clients] = [Number(values.rounds), Number(values.operations), Number(values.clients)];
-  const looks: Awaited<ReturnType<typeof measure>>[] = [];
+  const samples: Awaited<ReturnType<typeof measure>>[] = [];
   for (let round = 0; round < rounds; round++) {
     const user = await store.connect(cluster.hosts);
     for (let done = 0; done < operations; done += itemCount) {
@@ -187,9 +187,9 @@ async function steady(store: Store) {
       await cluster.add();
       await cluster.remove(cluster.hosts[1] as Host);
     }
-    if (round === 0 || round === rounds - 1) looks.push(await measure(cluster, store));
+    if (round === 0 || round === rounds - 1) samples.push(await measure(cluster, store));
   }
-  const [before, after = before] = looks as [(typeof looks)[number], (typeof looks)[number]?];
+  const [before, after = before] = samples as [(typeof samples)[number], (typeof samples)[number]?];
   const problems = Object.entries(growthMax).map(([name, [share, amount]]) => {
     const figure = name as keyof typeof growthMax;
     return after[figure] > before[figure] * (1 + share) + amount && `${name} has grown`;

@@ -30,7 +30,7 @@ export function startGrp(argv: readonly string[], environment: NodeJS.ProcessEnv
   const waiting = new Set<() => void>();
   child.stdout.on('data', (chunk: Buffer) => {
     stdout += chunk.toString('utf8');
-    for (const look of waiting) look();
+    for (const poll of waiting) poll();
   });
   child.stderr.on('data', (chunk: Buffer) => void (stderr += chunk.toString('utf8')));
   const ended = new Promise<number | NodeJS.Signals>((resolve) => {
@@ -43,14 +43,14 @@ export function startGrp(argv: readonly string[], environment: NodeJS.ProcessEnv
     stderr: () => stderr,
     line: (pattern) =>
       new Promise((resolve, reject) => {
-        const look = (): void => {
+        const poll = (): void => {
           const found = stdout.split('\n').find((line) => pattern.test(line));
           if (found === undefined) return;
-          waiting.delete(look);
+          waiting.delete(poll);
           resolve(found);
         };
-        waiting.add(look);
-        look();
+        waiting.add(poll);
+        poll();
         void ended.then((code) =>
           reject(new Error(`ended with ${code} before ${String(pattern)}: ${stdout}${stderr}`)),
         );

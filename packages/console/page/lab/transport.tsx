@@ -80,19 +80,19 @@ export function Transport({ store, shown }: { readonly store: LabStore; readonly
           </option>
         ))}
       </select>
-      <Looks store={store} shown={shown} broken={broken} />
+      <OtherViews store={store} shown={shown} broken={broken} />
     </div>
   );
 }
 
-interface LooksProps {
+interface OtherViewsProps {
   readonly store: LabStore;
   readonly shown: Shown;
   readonly broken: number | undefined;
 }
 
 /** Other ways to look at the run. */
-function Looks({ store, shown, broken }: LooksProps): JSX.Element {
+function OtherViews({ store, shown, broken }: OtherViewsProps): JSX.Element {
   return (
     <>
       <button

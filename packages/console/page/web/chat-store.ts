@@ -70,10 +70,10 @@ export class ChatStore {
   /** The open room is joined as soon as the list of rooms has it. To join any other would create it. */
   #wantsToJoin = false;
   /** Numbers of the requests for the list of rooms, whose responses can overtake each other. */
-  readonly #looks = { asked: 0, taken: 0, failed: 0 };
+  readonly #polls = { asked: 0, taken: 0, failed: 0 };
   #isDelivering = false;
   #isLoading = false;
-  #isLooking = false;
+  #isPolling = false;
   /** What the list of rooms said when the messages, the people and the results were last read. */
   #seen = { deleted: 0, members: 0, deletedAnywhere: 0 };
   #searched = '';
@@ -88,9 +88,9 @@ export class ChatStore {
       wasIn = isIn;
     });
     setInterval(() => {
-      if (this.#isLooking) return;
-      this.#isLooking = true;
-      void this.#lookAtRooms().finally(() => (this.#isLooking = false));
+      if (this.#isPolling) return;
+      this.#isPolling = true;
+      void this.#pollRooms().finally(() => (this.#isPolling = false));
     }, roomsEveryMs);
     addEventListener('focus', () => void this.#markRead());
     this.isAtEnd.subscribe(() => void this.#markRead());
@@ -180,7 +180,7 @@ export class ChatStore {
   }
 
   /** Asks again who is in the open room, and who has an account. */
-  async lookAtPeople(): Promise<void> {
+  async pollPeople(): Promise<void> {
     const [room, opened] = [this.#room, this.#opened];
     const { ask } = this.#sessions;
     const [people, details] = await Promise.all([
@@ -204,7 +204,7 @@ export class ChatStore {
     let response: Result | undefined;
     await this.#attempt(async () => {
       response = await this.#post<Result>(path, body);
-      await Promise.all([this.lookAtPeople(), this.#lookAtRooms()]);
+      await Promise.all([this.pollPeople(), this.#pollRooms()]);
     }, true);
     return response;
   }
@@ -275,8 +275,8 @@ export class ChatStore {
   #begin(): void {
     const session = this.#sessions.session.value;
     if (session) this.outbox.open(session);
-    void this.#lookAtRooms();
-    if (this.#room === undefined) void this.lookAtPeople();
+    void this.#pollRooms();
+    if (this.#room === undefined) void this.pollPeople();
     else this.#enter(this.#room);
     void this.#deliver();
   }
@@ -285,9 +285,9 @@ export class ChatStore {
     this.#visit.abort();
     this.#visit = new AbortController();
     this.#turn.take();
-    void (this.#at === undefined ? this.#follow(room) : this.#lookBack(room, this.#at));
+    void (this.#at === undefined ? this.#follow(room) : this.#loadHistoryAt(room, this.#at));
     this.#wantsToJoin = !room.startsWith('@');
-    void Promise.all([this.lookAtPeople(), this.#lookAtRooms()]);
+    void Promise.all([this.pollPeople(), this.#pollRooms()]);
   }
 
   /** Only joined rooms count unread messages. */
@@ -298,7 +298,7 @@ export class ChatStore {
     if (listed.joined) return;
     await this.#attempt(async () => {
       await this.#post('/api/rooms/join', { room: listed.name });
-      await Promise.all([this.lookAtPeople(), this.#lookAtRooms()]);
+      await Promise.all([this.pollPeople(), this.#pollRooms()]);
     });
   }
 
@@ -319,17 +319,17 @@ export class ChatStore {
     this.refusal.value = new ApiError(goneCode, 'This room was deleted, or you are no longer in it.', false);
   }
 
-  async #lookAtRooms(): Promise<void> {
+  async #pollRooms(): Promise<void> {
     if (!this.#isIn) return;
     const { ask, stalledSince } = this.#sessions;
     const askedAt = Date.now();
-    const number = ++this.#looks.asked;
+    const number = ++this.#polls.asked;
     const response = await ask<{ readonly rooms: readonly Room[] }>('/api/rooms').catch((cause: ApiError) => {
-      this.#looks.failed++;
+      this.#polls.failed++;
       if (cause.isPassing && cause.code !== away) stalledSince.value ??= askedAt;
     });
-    if (response === undefined || number < this.#looks.taken) return;
-    this.#looks.taken = number;
+    if (response === undefined || number < this.#polls.taken) return;
+    this.#polls.taken = number;
     stalledSince.value = undefined;
     const before = this.hasRooms.value ? this.rooms.value : undefined;
     batch(() => {
@@ -372,11 +372,11 @@ export class ChatStore {
     if (room !== undefined && !this.isLoaded.value) return;
     try {
       if (room !== undefined && deleted !== seen.deleted) await this.#findDeleted(room);
-      if (members !== seen.members || deleted !== seen.deleted) await this.lookAtPeople();
+      if (members !== seen.members || deleted !== seen.deleted) await this.pollPeople();
       if (deletedAnywhere !== seen.deletedAnywhere && this.results.value !== undefined) await this.#find();
       if (this.#seen === seen) this.#seen = { deleted, members, deletedAnywhere };
     } catch {
-      // The next look at the rooms tries again.
+      // The next poll of the rooms tries again.
     }
   }
 
@@ -394,7 +394,7 @@ export class ChatStore {
     }
   }
 
-  /** Tells about direct messages and mentions that have arrived since the last look. */
+  /** Tells about direct messages and mentions that have arrived since the last poll. */
   async #notify(before: readonly Room[], rooms: readonly Room[]): Promise<void> {
     const self = this.#self;
     for (const { name: room, joined, lastSequence } of rooms) {
@@ -420,7 +420,7 @@ export class ChatStore {
     if (!this.isInPast.value) void this.#follow(room);
   }
 
-  async #lookBack(room: string, at: number): Promise<void> {
+  async #loadHistoryAt(room: string, at: number): Promise<void> {
     this.refusal.value = undefined;
     try {
       const from = Math.max(1, at - pageSize / 2);
@@ -449,7 +449,7 @@ export class ChatStore {
           continue;
         }
         await this.#listen(room, left);
-        if (!left.aborted) await this.lookAtPeople(); // the stream also ends with its room
+        if (!left.aborted) await this.pollPeople(); // the stream also ends with its room
       } catch (cause) {
         if (left.aborted) return;
         if (!(cause as ApiError).isPassing) {
@@ -482,10 +482,10 @@ export class ChatStore {
   #news(left: AbortSignal): Promise<void> {
     const last = Math.max(this.messages.value.at(-1)?.sequence ?? 0, this.listed?.forgotten ?? 0);
     const known = this.rooms.value;
-    const { failed } = this.#looks;
+    const { failed } = this.#polls;
     // After an outage, the chat may be a restored one, in which the same sequence is another message.
     const hasNews = (): boolean =>
-      this.rooms.value !== known && ((this.listed?.lastSequence ?? 0) !== last || this.#looks.failed > failed);
+      this.rooms.value !== known && ((this.listed?.lastSequence ?? 0) !== last || this.#polls.failed > failed);
     return until(() => this.#turn.isMine.value || hasNews(), left);
   }
 

@@ -9,8 +9,8 @@ import { FileSign } from './signs.tsx';
 import type { FileStore, FileVersion, StoredFile, Taken, Upload } from './file-store.ts';
 
 /** How long a file of somebody else takes to appear. With thousands of files, it takes longer. */
-const lookAgainMs = 3_000;
-const lookMsPerFile = 5;
+const pollIntervalMs = 3_000;
+const pollMsPerFile = 5;
 /** More rows would make the page slow. */
 const rowsMax = 200;
 
@@ -33,8 +33,8 @@ export function FilePanel({ store, room }: FilePanelProps): JSX.Element {
   useLayoutEffect(() => {
     let timer: ReturnType<typeof setTimeout>;
     const wait = (): void => {
-      const waitMs = Math.max(lookAgainMs, store.files.peek().length * lookMsPerFile);
-      timer = setTimeout(() => void store.lookAgain().finally(wait), waitMs);
+      const waitMs = Math.max(pollIntervalMs, store.files.peek().length * pollMsPerFile);
+      timer = setTimeout(() => void store.poll().finally(wait), waitMs);
     };
     void store.open(room);
     wait();

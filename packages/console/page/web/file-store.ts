@@ -95,7 +95,7 @@ export class FileStore {
   }
 
   /** Looks for changes by others. While the node is away, the page says so already. */
-  async lookAgain(): Promise<void> {
+  async poll(): Promise<void> {
     if (!document.hidden) await this.#list().catch(() => {});
   }
 
@@ -117,7 +117,7 @@ export class FileStore {
       void send(file, name).then(
         (text) => {
           this.notice.value = { text };
-          return this.lookAgain();
+          return this.poll();
         },
         (cause: ApiError) => (this.notice.value = { text: `${name} is not stored: ${cause.message}` }),
       );
@@ -196,7 +196,7 @@ export class FileStore {
         continue;
       }
       this.#change(id, { name });
-      // If somebody changes the file meanwhile, the store refuses the upload, and this looks again.
+      // If somebody changes the file meanwhile, the store refuses the upload, and this checks again.
       const condition = newest === undefined ? 'if-absent=true' : `if-version=${newest.version}`;
       const url = `${fileUrl(name)}?${condition}&request-id=${requestId()}`;
       const onProgress = (sent: number): void => this.#change(id, { sent });

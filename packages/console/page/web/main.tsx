@@ -139,7 +139,7 @@ addEventListener('pageshow', ({ persisted }) => {
   if (persisted) sessions.end();
 });
 document.addEventListener('visibilitychange', () => {
-  if (!document.hidden && sessions.session.value !== undefined) void sessions.look();
+  if (!document.hidden && sessions.session.value !== undefined) void sessions.refresh();
 });
 addEventListener('hashchange', () => {
   if (location.hash !== '#main') place.value = parsePlace(location.hash);

@@ -15,7 +15,7 @@ export interface Session {
 
 export type SessionStore = ReturnType<typeof createSession>;
 
-const lookAgainMs = 1_000;
+const pollIntervalMs = 1_000;
 /** A node that restarts is back sooner. */
 const restartGraceMs = 4_000;
 
@@ -36,7 +36,7 @@ interface SessionPage {
 export function createSession(page: SessionPage) {
   /** `undefined` until the node has said who is logged in, and after the end of the session; `null`: nobody. */
   const session = signal<Session | null | undefined>(undefined);
-  const { awaySince, others, moveOn } = watchNode(page, look);
+  const { awaySince, others, moveOn } = watchNode(page, refresh);
   /** Since when the node responds, but the chat does not. */
   const stalledSince = signal<number | undefined>(undefined);
   let hasEnded = false;
@@ -79,7 +79,7 @@ export function createSession(page: SessionPage) {
   }
 
   /** Asks who is logged in. An error says nothing about that. */
-  async function look(): Promise<void> {
+  async function refresh(): Promise<void> {
     try {
       if (remembered(logoutKey) !== undefined) await deleteSession(watched);
       const found = await watched<Session | { readonly name: null }>('/api/session');
@@ -88,7 +88,7 @@ export function createSession(page: SessionPage) {
     } catch {
       if (awaySince.value !== undefined || session.value !== undefined) return;
       stalledSince.value ??= Date.now();
-      setTimeout(() => void look(), lookAgainMs);
+      setTimeout(() => void refresh(), pollIntervalMs);
     }
   }
 
@@ -96,14 +96,14 @@ export function createSession(page: SessionPage) {
     take(await watched<Session>(path, { method: 'POST', body }));
   }
 
-  void look();
+  void refresh();
 
   return {
     session,
     awaySince,
     stalledSince,
     moveOn,
-    look,
+    refresh,
     end,
     ask: watched,
     logIn: (name = '', password = '') => enter('/api/session', { name, password }),
@@ -120,7 +120,7 @@ export function createSession(page: SessionPage) {
 }
 
 /** While the node is away, looks for it again and again, and continues at another one if that lasts. */
-function watchNode({ move, isBound }: SessionPage, look: () => Promise<void>) {
+function watchNode({ move, isBound }: SessionPage, refresh: () => Promise<void>) {
   /** Since when the node behind the page does not respond. */
   const awaySince = signal<number | undefined>(undefined);
   /** Where other nodes serve the page. */
@@ -132,18 +132,18 @@ function watchNode({ move, isBound }: SessionPage, look: () => Promise<void>) {
     if (found !== undefined) move(found);
   }
 
-  async function lookElsewhere(): Promise<void> {
-    await look();
+  async function tryOtherNodes(): Promise<void> {
+    await refresh();
     if (awaySince.value === undefined) return;
     if (Date.now() - awaySince.value > restartGraceMs && !isBound()) await moveOn();
-    setTimeout(() => void lookElsewhere(), lookAgainMs);
+    setTimeout(() => void tryOtherNodes(), pollIntervalMs);
   }
 
   let isAway = false;
   effect(() => {
     const wasAway = isAway;
     isAway = awaySince.value !== undefined;
-    if (isAway && !wasAway) setTimeout(() => void lookElsewhere(), lookAgainMs);
+    if (isAway && !wasAway) setTimeout(() => void tryOtherNodes(), pollIntervalMs);
   });
   return { awaySince, others, moveOn };
 }

@@ -64,13 +64,13 @@ export async function clusterRun(seed: number, durationMs = 4_000): Promise<Seed
       onFatal: (cause) => violate(String(cause)),
       master,
     });
-    const look = (): void => {
+    const check = (): void => {
       const now = servers.filter(isUp).join();
       if (now !== told) tell();
       told = now;
-      host.clock.wakeAt(host.clock.now() + 100, look);
+      host.clock.wakeAt(host.clock.now() + 100, check);
     };
-    look();
+    check();
   }
 
   const ask = async (request: MetaRequest): Promise<MetaReply> => (service as MetaService).answer(request);

@@ -1,4 +1,4 @@
-// Several runs of one blob store on a simulated disk: work, a fault, the next start, and a look at what must be there.
+// Several runs of one blob store on a simulated disk: work, a fault, the next start, and a check of what must be there.
 import { below, chance, pick, type Random } from '@grp/core';
 import { createWorld, type DiskFaults, type SeedOutcome } from '@grp/sim';
 import type { BlobStore } from '../../src/nodejs/store/blob-store.ts';

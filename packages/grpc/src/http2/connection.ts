@@ -47,10 +47,10 @@ export const outputBytes = 65_536;
 /** After this time, other clients have their turn. */
 export const turnMs: Millis = 0.5;
 /** The time is read after so many frames, or after a long one. */
-const framesPerLook = 8;
+const framesPerClockCheck = 8;
 const longFrameBytes = 1_024;
 /** A client that takes nothing of a response while `endStuck` is called so often does not get the rest. */
-const stuckLooks = 6;
+const stuckChecksMax = 6;
 const none = new Uint8Array(0);
 /** The start of a header block for a client that has made its table smaller: this server does not use the table. */
 const noTable = Buffer.of(0x20);
@@ -139,8 +139,8 @@ export class Http2Connection implements StreamHost {
         if (frame === undefined) return true;
         this.frames++;
         this.#take(frame);
-        const isLook = this.frames % framesPerLook === 0 || frame.content.length > longFrameBytes;
-        if (isLook && this.isLate) return false;
+        const checksClock = this.frames % framesPerClockCheck === 0 || frame.content.length > longFrameBytes;
+        if (checksClock && this.isLate) return false;
       }
     } catch (cause) {
       if (!(cause instanceof Http2Error)) throw cause;
@@ -153,7 +153,7 @@ export class Http2Connection implements StreamHost {
   /** Call this from time to time: it ends responses that the client does not take. */
   endStuck(): void {
     for (const stream of this.#streams.values())
-      if (stream.isStuck(stuckLooks)) this.reset(stream, errorCodes.enhanceYourCalm);
+      if (stream.isStuck(stuckChecksMax)) this.reset(stream, errorCodes.enhanceYourCalm);
   }
 
   /** Says whether the socket accepts more output. */

@@ -80,7 +80,7 @@ test('any frames, valid or not, end with a response or a goodbye, and leave no m
 
 test('a client that sends much has its turn again and again, so that others need not wait', () => {
   const { connection, passTime } = open();
-  passTime(1); // each look at the clock takes this long
+  passTime(1); // each read of the clock takes this long
   const many = Buffer.concat(Array.from({ length: 1_000 }, () => frame(types.ping, 0, 0, Buffer.alloc(8))));
   connection.receive(many);
   let turns = 1;
@@ -260,7 +260,7 @@ test('a response that the client does not take for a minute ends, and its memory
   receive(frame(types.settings, 0, 0, setting(4, 0)), opened, frame(types.headers, 4, 3, block));
   const before = pool.used;
   streams[0]?.write([Buffer.alloc(1_000)]);
-  for (let look = 0; look < 7; look++) connection.endStuck();
+  for (let check = 0; check < 7; check++) connection.endStuck();
   expect(heard).toEqual(['1 is cancelled']);
   expect(pool.used).toBeLessThan(before);
 });

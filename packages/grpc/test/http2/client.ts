@@ -105,7 +105,7 @@ export function open({
     return [last?.content.readUInt32BE(4), last?.content.subarray(8).toString()];
   };
   const wait = (ms: number): void => void (now += ms);
-  /** From now on, each look at the clock takes `ms`. */
+  /** From now on, each read of the clock takes `ms`. */
   const passTime = (ms: number): void => void (step = ms);
   return { connection, pool, streams, heard, sent, receive, goodbye, wait, passTime };
 }

@@ -29,7 +29,7 @@ export async function diskContents(dataDir: string | undefined): Promise<DiskCon
     const [{ groupId }, identity] = await Promise.all([files.readMemory(), files.readIdentity()]);
     return groupId && `${groupId.value} ${identity?.lineage ?? ''}`;
   };
-  const lookInto = async (folder: string): Promise<readonly AsideFolder[]> => {
+  const scanFolder = async (folder: string): Promise<readonly AsideFolder[]> => {
     const [entries, groups] = await Promise.all([readdir(folder), groupsIn(folder)]);
     const others = entries.filter((name) => name !== 'raft');
     if (groups.length + others.length === 0) return [];
@@ -52,6 +52,6 @@ export async function diskContents(dataDir: string | undefined): Promise<DiskCon
   if (names === undefined || names.length > asideFoldersMax)
     return { groups, setAside: [{ folder: root, copyOf: [] }] };
   const folders = names.toSorted().map((name) => join(root, name));
-  const found = await Promise.all(folders.map((folder) => lookInto(folder).catch(() => [{ folder, copyOf: [] }])));
+  const found = await Promise.all(folders.map((folder) => scanFolder(folder).catch(() => [{ folder, copyOf: [] }])));
   return { groups, setAside: found.flat() };
 }

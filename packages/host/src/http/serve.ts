@@ -50,7 +50,7 @@ const timeoutHeader = 'grp-timeout-ms';
 const timeoutMsMax = 2_147_483_647;
 /** The share of this time after which the node responds. The rest is for the way back. */
 const share = 0.9;
-const looks = 10;
+const checksPerTimeout = 10;
 
 /** How long a client waits for its response. */
 export interface ClientTimeout {
@@ -92,13 +92,13 @@ export function readClientTimeout(request: HttpRequest, reply: HttpReply, clock:
  */
 function whenStill(clock: Clock, ms: number, moved: () => number, onStill: () => void): () => void {
   let [seen, since] = [moved(), clock.now()];
-  let cancel = clock.wakeAt(since + ms / looks, look);
-  function look(): void {
+  let cancel = clock.wakeAt(since + ms / checksPerTimeout, check);
+  function check(): void {
     const now = clock.now();
     const count = moved();
     if (count !== seen) [seen, since] = [count, now];
     if (now - since >= ms) onStill();
-    else cancel = clock.wakeAt(Math.min(now + ms / looks, since + ms), look);
+    else cancel = clock.wakeAt(Math.min(now + ms / checksPerTimeout, since + ms), check);
   }
   return () => cancel();
 }

@@ -70,8 +70,8 @@ export async function reachableAddresses(
   const { bind, advertise } = given;
   const cluster = await Promise.all(
     listed.map((server) => {
-      const looked = resolved(server, given.name, addressOf);
-      return server.id === given.name ? looked : inTime(looked, server);
+      const resolving = resolved(server, given.name, addressOf);
+      return server.id === given.name ? resolving : inTime(resolving, server);
     }),
   );
   const asGiven = { bind, advertise, cluster, listenAt: (host: string) => host };

@@ -21,7 +21,7 @@ const fileName = 'address.json';
 const schema = 'grp.node.address/1';
 const bytesMax = 1_024;
 /** Time between two checks whether the node has met others. */
-const lookMs = 1_000;
+const pollIntervalMs = 1_000;
 
 /** What to do if the other hosts do not reach the address that a node has chosen. */
 export const advertiseHint = 'If the other hosts do not reach this address, say which one they do: --advertise HOST';
@@ -120,7 +120,7 @@ export async function openAddressKeeper(
   let cancel: Cancel = () => {};
   const watch = (isAmongOthers: () => boolean): void => {
     if (stored?.host === own) return;
-    cancel = clock.wakeAt(clock.now() + lookMs, () => {
+    cancel = clock.wakeAt(clock.now() + pollIntervalMs, () => {
       if (isAmongOthers()) writing = write(own);
       else watch(isAmongOthers);
     });

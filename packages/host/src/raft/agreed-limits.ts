@@ -23,7 +23,7 @@ interface AgreedOptions extends LimitedParts {
   readonly wasGivenBefore?: boolean;
 }
 
-const lookMs: Millis = 500;
+const checkIntervalMs: Millis = 500;
 /** With a leader, a server waits this long for its limits to be in the log. Then it works with those that are. */
 const agreementTimeoutMs: Millis = 5_000;
 const firstFile = 'first-limits.json';
@@ -46,7 +46,7 @@ export class AgreedLimits {
   #isProposing = false;
   /** Why the last attempt has failed. */
   #problem: string | undefined;
-  #cancelLook: Cancel = () => {};
+  #cancelCheck: Cancel = () => {};
   #writing: Promise<void> | undefined;
   #isStopped = false;
 
@@ -64,11 +64,11 @@ export class AgreedLimits {
       raise: (level: number) => open.leveled?.raise(level),
     };
     this.group = context.raft().open(options.group, state, { ...open, leveled });
-    state.onChange = () => this.#lookIn(0);
+    state.onChange = () => this.#scheduleCheck(0);
     // A recovery does not know the first limits, so it must not need the entries that were applied with them.
     state.onFirst = () => void this.group.running.then(() => this.group.raft.snapshot()).catch(() => {});
     state.onDiverged = (leaders) => this.#refuse(leaders, state.limits);
-    this.group.on(({ type }) => type === 'role' && this.#lookIn(0));
+    this.group.on(({ type }) => type === 'role' && this.#scheduleCheck(0));
     if (options.wasGivenBefore === true)
       this.group.firstLimits = { own: () => this.#unusual(state.first), heard: (theirs) => this.#adopt(theirs) };
   }
@@ -88,7 +88,7 @@ export class AgreedLimits {
 
   async stop(): Promise<void> {
     this.#isStopped = true;
-    this.#cancelLook();
+    this.#cancelCheck();
     await this.#writing;
   }
 
@@ -160,15 +160,15 @@ export class AgreedLimits {
     }
   }
 
-  #lookIn(ms: Millis): void {
+  #scheduleCheck(ms: Millis): void {
     const { clock } = this.#context;
-    this.#cancelLook();
+    this.#cancelCheck();
     const isDone = this.#isSettled && !this.#isOutsideLog && this.#missing() === undefined;
     if (this.#isStopped || isDone) return;
-    this.#cancelLook = clock.wakeAt(clock.now() + ms, () => this.#look());
+    this.#cancelCheck = clock.wakeAt(clock.now() + ms, () => this.#check());
   }
 
-  #look(): void {
+  #check(): void {
     const { clock, logger, noteReady } = this.#context;
     const status = this.group.serving ? this.group.raft.status() : undefined;
     this.#leaderSince = status?.leader === undefined ? undefined : (this.#leaderSince ?? clock.now());
@@ -181,7 +181,7 @@ export class AgreedLimits {
       if (reason !== undefined) logger.log('warn', 'raft.limits-differ', { group: this.group.name, reason });
       noteReady();
     }
-    this.#lookIn(lookMs);
+    this.#scheduleCheck(checkIntervalMs);
   }
 
   async #propose(): Promise<void> {
@@ -198,7 +198,7 @@ export class AgreedLimits {
       await raft.propose(this.#state.entryFor(limits));
       logger.log('info', 'raft.limits', { group, changed: changed.join(' ') });
     } catch (cause) {
-      this.#problem = `the log has not taken them: ${causeText(cause)}`; // the next look tries again
+      this.#problem = `the log has not taken them: ${causeText(cause)}`; // the next check tries again
     } finally {
       this.#isProposing = false;
     }

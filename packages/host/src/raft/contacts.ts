@@ -17,7 +17,7 @@ import type { RaftContext } from '../options/options.ts';
 import { raftPort } from '../network/ports.ts';
 
 /** A change of the file is noticed within this time. */
-const fileLookMs: Millis = 1_000;
+const filePollMs: Millis = 1_000;
 
 /**
  * Follows the servers of the cluster file, which is read again while the node runs, because servers may get new
@@ -32,9 +32,9 @@ export function followClusterFile(file: string, clock: Clock, logger: Logger) {
     /** Addresses can contain host names. */
     servers: (): readonly ClusterServer[] => servers,
     /** Called at any time; reads the file at most once a second, and only if it has changed. */
-    async look(): Promise<void> {
+    async poll(): Promise<void> {
       if (clock.now() < nextAt) return;
-      nextAt = clock.now() + fileLookMs;
+      nextAt = clock.now() + filePollMs;
       try {
         const { mtimeMs, size, ino } = await stat(file);
         const mark = `${mtimeMs} ${size} ${ino}`;
@@ -59,7 +59,7 @@ export function followClusterFile(file: string, clock: Clock, logger: Logger) {
 }
 
 /** The names of seeds are looked up again after this time, because hosts come and go. */
-const seedsLookMs: Millis = 5_000;
+const seedsPollMs: Millis = 5_000;
 
 /** The servers that this node was told about. All its groups share them. */
 export type Contacts = ReturnType<typeof followContacts>;
@@ -72,7 +72,7 @@ export function followContacts({ name, options, network, membership, parts, cloc
   const lookUpSeeds = async (): Promise<void> => {
     // If this node takes free ports, the others probably do, too, and only the membership knows them.
     if (options.seeds.length === 0 || options.base.port === 0 || clock.now() < seedsAt) return;
-    seedsAt = clock.now() + seedsLookMs;
+    seedsAt = clock.now() + seedsPollMs;
     const resolve = (some: readonly string[]) => parts.resolveSeeds(some, { defaultPort });
     const found = await resolveEarly({ resolve, clock }, options.seeds, ({ addresses }) => {
       seeds = [...new Set([...seeds, ...addresses])];
@@ -91,9 +91,9 @@ export function followContacts({ name, options, network, membership, parts, cloc
     /** Resolves when it has ended. */
     lookedUp,
     /** Called at any time; reads the file and looks up the seeds when that is due. Waits for no slow name server. */
-    async look(): Promise<void> {
+    async poll(): Promise<void> {
       const seeded = isLookingUp ? settlesWithin(clock, lookedUp(), { ms: lookupUsualMs }) : void lookUpSeeds();
-      await Promise.all([file?.look(), seeded]);
+      await Promise.all([file?.poll(), seeded]);
     },
     /** The ports of raft of the other nodes. */
     addresses(): readonly string[] {

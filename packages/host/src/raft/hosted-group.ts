@@ -200,7 +200,7 @@ export class HostedGroup extends ServerShortcuts {
     this.#state.founder = founder;
     // A server that was started without `expect` by mistake looks for the group at the next start with it.
     if (founder.isNeeded && !founder.hasLooked) await this.#folder.forgetUnused();
-    await contacts.look();
+    await contacts.poll();
     if (await server.resume()) return;
     for (const draft of [dataDir.file('restoring'), `${folder}.restoring`].filter((path) => existsSync(path))) {
       const hint = `A restore was interrupted, so this node starts without the data of the backup. To get it, stop all nodes, run "grp node set-aside" on each, and restore the backup again.`;
@@ -302,7 +302,7 @@ export class HostedGroup extends ServerShortcuts {
   #poll(): void {
     const state = this.#state;
     const isOpen = this.server.status() !== undefined;
-    void this.#parts.contacts.look();
+    void this.#parts.contacts.poll();
     if (isOpen) this.#directory.poll();
 
     const before = state.refusal;

@@ -2,11 +2,11 @@ import type { Cancel, Clock, Logger, Millis } from '@grp/core';
 import type { Impaired } from '../health/codes.ts';
 import type { HostedGroup } from './hosted-group.ts';
 
-const lookMs: Millis = 1_000;
-/** Looks are counted, not seconds, so that a pause of this process is no reason. */
-const failedLooksMin = 6;
-/** On a busy host, a follower loses its leader for moments. So many looks in a row without it change nothing. */
-const idleLooksMax = 3;
+const checkIntervalMs: Millis = 1_000;
+/** Checks are counted, not seconds, so that a pause of this process is no reason. */
+const failedChecksMin = 6;
+/** On a busy host, a follower loses its leader for moments. So many checks in a row without it change nothing. */
+const idleChecksMax = 3;
 
 interface LeaderPortParts {
   readonly group: Pick<HostedGroup, 'name' | 'raft' | 'notReady'>;
@@ -23,15 +23,15 @@ interface LeaderPortParts {
 interface Failed {
   readonly leader: string;
   readonly address: string;
-  readonly looks: number;
-  idleLooks: number;
+  readonly checks: number;
+  idleChecks: number;
 }
 
 /**
  * Notices on a follower that Raft reaches the leader, but the requests of a role do not, because they need another port. No
  * election ends that. It sends nothing itself.
  *
- * Invariant: it counts only looks at which this server followed the same leader, and no request got through in between. For
+ * Invariant: it counts only checks at which this server followed the same leader, and no request got through in between. For
  * example, requests also fail for some seconds after a leader has crashed, but then no server leads, or another one.
  */
 export class LeaderPort {
@@ -45,8 +45,8 @@ export class LeaderPort {
 
   start(): void {
     const { clock } = this.#parts;
-    this.#cancel = clock.wakeAt(clock.now() + lookMs, () => {
-      this.#look();
+    this.#cancel = clock.wakeAt(clock.now() + checkIntervalMs, () => {
+      this.#check();
       this.start();
     });
   }
@@ -59,8 +59,8 @@ export class LeaderPort {
   warning(): Impaired | undefined {
     const { requests, isFailing } = this.#parts;
     if (this.#failed === undefined) return undefined;
-    const { leader, address, looks } = this.#failed;
-    if (looks < failedLooksMin || !isFailing() || (this.#followed() ?? leader) !== leader) return undefined;
+    const { leader, address, checks } = this.#failed;
+    if (checks < failedChecksMin || !isFailing() || (this.#followed() ?? leader) !== leader) return undefined;
     return { code: 'leader-port', reason: `${requests} get no response from the leader at ${address}` };
   }
 
@@ -72,18 +72,18 @@ export class LeaderPort {
     return leader === id ? undefined : leader;
   }
 
-  #look(): void {
+  #check(): void {
     const { group, isFailing, address, logger } = this.#parts;
     if (!isFailing()) return void (this.#failed = undefined);
     const leader = this.#followed();
     if (leader === undefined) {
-      if (this.#failed !== undefined && ++this.#failed.idleLooks > idleLooksMax) this.#failed = undefined;
+      if (this.#failed !== undefined && ++this.#failed.idleChecks > idleChecksMax) this.#failed = undefined;
       return;
     }
 
-    const looks = 1 + (this.#failed?.leader === leader ? this.#failed.looks : 0);
-    this.#failed = { leader, address: address() ?? 'its address', looks, idleLooks: 0 };
-    if (looks !== failedLooksMin) return;
+    const checks = 1 + (this.#failed?.leader === leader ? this.#failed.checks : 0);
+    this.#failed = { leader, address: address() ?? 'its address', checks, idleChecks: 0 };
+    if (checks !== failedChecksMin) return;
 
     const hint = `Open this port, or choose another leader: grp raft transfer --group ${group.name}`;
     logger.log('warn', 'raft.leader-port', { group: group.name, problem: this.warning()?.reason ?? '', hint });

@@ -68,7 +68,7 @@ export interface RunningRole<Service = unknown> {
   /** Uses new TLS files for new connections. Ports from `context.clients` do this themselves. */
   reload?(tls: TlsFiles): void;
 
-  // Its findings. Call `noteReady` of the context when they change; otherwise, the host looks once a second.
+  // Its findings. Call `noteReady` of the context when they change; otherwise, the host checks once a second.
   /** Whether it can work, for `/readyz` (default: `notReady` has no reason). */
   ready?(): boolean;
   /** Why it cannot work. */

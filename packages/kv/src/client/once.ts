@@ -39,7 +39,7 @@ export async function runOnce(
     calls.throwIfClosing();
     if ((await job(lock)) === false) return false;
     lock.check();
-    // This lease is not renewed. Processes of earlier versions only look whether the key still exists.
+    // This lease is not renewed. Processes of earlier versions only check whether the key still exists.
     const { id: lease } = await grantLease(backend, every, { signal });
     const put = { put: done, value: new Date(calledAt).toISOString(), lease };
     await backend.execute({ case: 'txn', value: txnRequestOf({ if: [lock.condition], do: [put] }) }, { signal });

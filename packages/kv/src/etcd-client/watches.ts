@@ -12,7 +12,7 @@ export interface Position {
   reported: number;
   /** The store is known to have had this revision. */
   seen: number;
-  /** The store had this revision, and the watch then got no event for two looks. */
+  /** The store had this revision, and the watch then got no event for two checks. */
   presumed: number;
 }
 
@@ -33,19 +33,19 @@ interface Watch {
   /** What the reader has not taken yet. */
   queue: WatchedEvents[];
   queuedBytes: number;
-  /** The store's revisions at the last looks, since the last event. */
+  /** The store's revisions at the last checks, since the last event. */
   passed: number[];
-  /** The number of looks since it was created. */
-  looks: number;
+  /** The number of checks since it was created. */
+  checks: number;
   end: { readonly error: unknown } | undefined;
   wake: () => void;
 }
 
 const WatchedResponse = message({ events: list(11, Event) });
 /** How often the watches learn how far the store has come. */
-const lookMs: Millis = 2_500;
-/** A watch that is not created after so many looks holds up all later ones, so the stream is replaced. */
-const creationLooksMax = 4;
+const checkIntervalMs: Millis = 2_500;
+/** A watch that is not created after so many checks holds up all later ones, so the stream is replaced. */
+const creationChecksMax = 4;
 /** A watch whose reader is further behind is taken off the stream, and continues from etcd's history. */
 const queuedBytesMax = 8_388_608;
 /** The memory of a response besides its bytes. */
@@ -101,7 +101,7 @@ export class Watches {
       queue: [],
       queuedBytes: 0,
       passed: [],
-      looks: 0,
+      checks: 0,
       end: undefined,
       wake() {},
     };
@@ -167,7 +167,7 @@ export class Watches {
     const { watchId, created, canceled, compactRevision, cancelReason } = decodeResponse(WatchResponse, response);
     if (watchId === allWatches && !created && !canceled) {
       // The response may be to a request from before the last one, and then says nothing of newer watches.
-      for (const watch of this.#byId.values()) if (watch.looks >= 2) this.#tell(watch, headerOf(response).revision);
+      for (const watch of this.#byId.values()) if (watch.checks >= 2) this.#tell(watch, headerOf(response).revision);
       return;
     }
     const watch = created ? this.#uncreated.shift() : this.#byId.get(watchId);
@@ -205,10 +205,10 @@ export class Watches {
   async #follow(): Promise<void> {
     const { ended } = this;
     let supportsProgress: boolean | undefined;
-    for (let waitedFor: Watch | undefined, looks = 0; ; waitedFor = this.#uncreated[0]) {
-      await sleep(this.#server.clock, lookMs, ended);
-      looks = waitedFor !== undefined && waitedFor === this.#uncreated[0] ? looks + 1 : 0;
-      if (looks === creationLooksMax) this.end();
+    for (let waitedFor: Watch | undefined, checks = 0; ; waitedFor = this.#uncreated[0]) {
+      await sleep(this.#server.clock, checkIntervalMs, ended);
+      checks = waitedFor !== undefined && waitedFor === this.#uncreated[0] ? checks + 1 : 0;
+      if (checks === creationChecksMax) this.end();
       const watches = Array.from(this.#byId.values(), (watch) => [watch, watch.position.seen] as const);
       if (ended.aborted) return;
       const key = watches[0]?.[0].range.key;
@@ -217,7 +217,7 @@ export class Watches {
       for (const [watch, seen] of watches) {
         if (revision < seen) this.#drop(watch, wentBackError(seen, revision));
         if (watch.end !== undefined) continue;
-        watch.looks++;
+        watch.checks++;
         if (watch.passed.push(revision) > 2) watch.position.presumed = watch.passed.shift() as number;
       }
       supportsProgress ??= await this.#server.supportsProgress(ended);

@@ -61,7 +61,7 @@ export class Responses {
   readonly #ids: Uint8Array;
   readonly #options: ResponsesOptions;
   #term = 0;
-  #nextLookAt: Millis = -Infinity;
+  #nextCheckAt: Millis = -Infinity;
   /** All watchers of a change, and all reads between two changes, get the same. */
   #headerOf = { revision: -1, term: -1, bytes: noBody };
 
@@ -79,8 +79,8 @@ export class Responses {
   /** The header, then the body. */
   encode({ revision, body }: Response): readonly Uint8Array[] {
     const now = this.#options.clock.now();
-    if (now >= this.#nextLookAt) {
-      this.#nextLookAt = now + termMs;
+    if (now >= this.#nextCheckAt) {
+      this.#nextCheckAt = now + termMs;
       this.#term = this.#options.term();
     }
     if (revision !== this.#headerOf.revision || this.#term !== this.#headerOf.term)

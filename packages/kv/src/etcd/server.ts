@@ -81,7 +81,7 @@ const graceMsDefault = 300;
 /** With this metadata, a client wants an error when the server has no leader, so that it can ask another one. */
 const leaderKey = 'hasleader';
 const loginPath = '/etcdserverpb.Auth/Authenticate';
-const leaderLookMs: Millis = 500;
+const leaderCheckMs: Millis = 500;
 /** Renewals of leases fail earlier than other calls without a leader, so that a lease of 8 s can be renewed elsewhere in time. */
 const renewalLeaderlessMs: Millis = 1_000;
 
@@ -119,7 +119,7 @@ export class EtcdServer {
   readonly #needLeader = new Map<GrpcCall, readonly [Millis, GrpcStatus]>();
   /** When there was a leader the last time. */
   #ledAt: Millis = -Infinity;
-  #cancelLook: Cancel = () => {};
+  #cancelCheck: Cancel = () => {};
   #responses: Responses | undefined;
 
   constructor(given: EtcdServerOptions) {
@@ -193,7 +193,7 @@ export class EtcdServer {
     const { bind } = this.#options;
     try {
       const listening = await this.#server.start(bind);
-      this.#look();
+      this.#check();
       return listening;
     } catch (cause) {
       const problem = cause instanceof Error ? cause.message : String(cause);
@@ -208,7 +208,7 @@ export class EtcdServer {
 
   /** Lets calls end for `graceMs`, then cuts them. */
   close(graceMs = graceMsDefault): Promise<void> {
-    this.#cancelLook();
+    this.#cancelCheck();
     return this.#server.close(graceMs);
   }
 
@@ -250,7 +250,7 @@ export class EtcdServer {
 
   #watch(call: GrpcCall): CallHandlers {
     this.#admitUser(call);
-    // Without a leader, it ends at the next look: clients that are refused at once ask again without a pause.
+    // Without a leader, it ends at the next check: clients that are refused at once ask again without a pause.
     const forMs = this.#hasLeader() ? leaderlessMs : 1;
     if (needsLeader(call)) this.#needLeader.set(call, [forMs, etcdErrors.noLeaderHere]);
     const stream = this.#newWatch(
@@ -361,14 +361,14 @@ export class EtcdServer {
     return now - this.#ledAt >= forMs;
   }
 
-  #look(): void {
+  #check(): void {
     const { clock } = this.#options;
     this.#isLeaderless(0); // notes the time
     for (const [call, [forMs, status]] of this.#needLeader) {
       if (this.#isLeaderless(forMs)) call.end(status);
       if (call.isOver) this.#needLeader.delete(call);
     }
-    this.#cancelLook = clock.wakeAt(clock.now() + leaderLookMs, () => this.#look());
+    this.#cancelCheck = clock.wakeAt(clock.now() + leaderCheckMs, () => this.#check());
   }
 
   #errorOf(cause: unknown, method: string): GrpcStatus {

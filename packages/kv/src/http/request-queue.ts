@@ -71,12 +71,12 @@ export class RequestQueue {
       const problem = 'this client still waits for the responses to its earlier requests';
       reject(signal?.aborted === true ? signal.reason : kvError('KV_UNAVAILABLE', { context: { problem } }));
     };
-    const look = (): void => {
+    const check = (): void => {
       if (clock.now() >= deadline()) giveUp();
-      else cancel = clock.wakeAt(deadline(), look);
+      else cancel = clock.wakeAt(deadline(), check);
     };
 
-    let cancel = timeoutMs === Infinity ? undefined : clock.wakeAt(deadline(), look);
+    let cancel = timeoutMs === Infinity ? undefined : clock.wakeAt(deadline(), check);
     if (signal !== undefined) shareSignal(signal).addEventListener('abort', giveUp);
     this.#waiting.add(begin);
     return promise;

@@ -64,7 +64,7 @@ interface Line {
   readonly prevKv?: boolean;
 }
 
-const leaderLookMs: Millis = 500;
+const leaderCheckMs: Millis = 500;
 /** Watches that are opened in one turn of the event loop. */
 const turnWatches = 250;
 /** Changes that are read in one go. The store cannot free them until they are written. */
@@ -100,12 +100,12 @@ async function* unencodedLines(
   const wake = (): void => stream.wake();
   const ends = [signal, backend.closed].flatMap((end) => (end === undefined ? [] : shareSignal(end)));
   for (const end of ends) end.addEventListener('abort', wake);
-  let cancelLook: Cancel | undefined;
-  let isLookDue = false;
-  const lookLater = (): void => {
-    isLookDue = false;
-    cancelLook = clock.wakeAt(clock.now() + leaderLookMs, () => {
-      isLookDue = true;
+  let cancelCheck: Cancel | undefined;
+  let isCheckDue = false;
+  const scheduleCheck = (): void => {
+    isCheckDue = false;
+    cancelCheck = clock.wakeAt(clock.now() + leaderCheckMs, () => {
+      isCheckDue = true;
       wake();
     });
   };
@@ -118,13 +118,13 @@ async function* unencodedLines(
 
     let reported = isList ? -1 : (first.head.revision ?? 0);
     let [ledAt, toldAt] = [clock.now(), -Infinity];
-    /** The store's revision at the last look. The changes of other backends take some time to reach their feed. */
+    /** The store's revision at the last check. The changes of other backends take some time to reach their feed. */
     let passed: number | undefined;
-    lookLater();
+    scheduleCheck();
     while (!ends.some(({ aborted }) => aborted)) {
-      const now = isLookDue ? clock.now() : undefined;
+      const now = isCheckDue ? clock.now() : undefined;
       if (now !== undefined) {
-        lookLater();
+        scheduleCheck();
         if (hasLeader()) ledAt = now;
         if (now - ledAt >= leaderlessMs) return;
 
@@ -153,7 +153,7 @@ async function* unencodedLines(
   } catch (cause) {
     if (cause !== feedEnded) throw cause;
   } finally {
-    cancelLook?.();
+    cancelCheck?.();
     for (const end of ends) end.removeEventListener('abort', wake);
     for (const { feed } of stream.watches) feed.close();
   }

@@ -76,9 +76,9 @@ interface Stream {
   /** What the watches that have left have cost. When it exceeds `bytes`, a new stream is cheaper. */
   wastedBytes: number;
   hasCaughtUp: boolean;
-  /** Looks since the last byte. Counting them, and not the time, keeps a paused process from blaming the server. */
-  silentLooks: number;
-  /** At the last look. */
+  /** Checks since the last byte. Counting them, and not the time, keeps a paused process from blaming the server. */
+  silentChecks: number;
+  /** At the last check. */
   receivedBytes: number;
   signOfLifeMs: Millis;
 }
@@ -88,9 +88,9 @@ interface Asked extends Pick<Watch, 'next' | 'seen'> {
   readonly watch: Watch;
 }
 
-const lookMs: Millis = 1_000;
+const checkIntervalMs: Millis = 1_000;
 /** A server may miss one heartbeat. */
-const looksMax = (everyMs: Millis): number => 1 + Math.ceil((2.5 * everyMs) / lookMs);
+const checksMax = (everyMs: Millis): number => 1 + Math.ceil((2.5 * everyMs) / checkIntervalMs);
 /** A request whose watches have all ended gets this time to finish, because an abort counts as a failure in traces. */
 const abortDelayMs: Millis = 1_000;
 /** nginx takes bodies of 1 MiB by default. */
@@ -100,7 +100,7 @@ const revisionBytes = ',"fromRevision":9007199254740991,'.length;
 const mergeFactor = 8;
 /** With more streams, small ones are merged even if no watch is new, or if they have not caught up. */
 const streamsWanted = 6;
-/** At each look, a watch that has left its stream counts as so many wasted bytes. */
+/** At each check, a watch that has left its stream counts as so many wasted bytes. */
 const leftBytes = 1_000;
 /** Changes that wait for the reader of one watch, and for all readers. */
 const queueBytesMax = 4_194_304;
@@ -136,7 +136,7 @@ export class WatchStreams {
   #queuedBytes = 0;
   #aloneUntil: Millis = -Infinity;
   #fullUntil: Millis = -Infinity;
-  #cancelLook: Cancel | undefined;
+  #cancelCheck: Cancel | undefined;
 
   constructor(options: WatchStreamsOptions) {
     this.#options = options;
@@ -223,7 +223,7 @@ export class WatchStreams {
 
     stream.opened.close();
     this.#streams.delete(stream);
-    if (this.#streams.size === 0) this.#cancelLook?.();
+    if (this.#streams.size === 0) this.#cancelCheck?.();
   }
 
   #needStream(watch: Watch): void {
@@ -340,7 +340,7 @@ export class WatchStreams {
 
     if (stream.watches.size === 0) opened.close();
     else {
-      if (this.#streams.add(stream).size === 1) this.#lookLater();
+      if (this.#streams.add(stream).size === 1) this.#scheduleCheck();
       if (events.length > 0) this.#take(stream, opened.first, 0);
       void this.#read(stream);
     }
@@ -358,7 +358,7 @@ export class WatchStreams {
     try {
       for await (const text of { [Symbol.asyncIterator]: () => stream.opened.lines }) {
         if (stream.watches.size === 0) return;
-        stream.silentLooks = 0;
+        stream.silentChecks = 0;
         this.#take(stream, JSON.parse(text) as WatchLine, text.length);
       }
     } catch (cause) {
@@ -415,16 +415,16 @@ export class WatchStreams {
   }
 
   /** Leaves silent servers, and replaces streams that are too many or serve watches that have left. */
-  #lookLater(): void {
+  #scheduleCheck(): void {
     const { clock } = this.#options;
-    this.#cancelLook = clock.wakeAt(clock.now() + lookMs, () => {
-      this.#lookLater();
+    this.#cancelCheck = clock.wakeAt(clock.now() + checkIntervalMs, () => {
+      this.#scheduleCheck();
       for (const stream of this.#streams) {
         stream.wastedBytes += stream.leftCount * leftBytes;
         const bytes = receivedBytes(stream.opened.lines);
-        if (bytes > stream.receivedBytes) stream.silentLooks = 0;
+        if (bytes > stream.receivedBytes) stream.silentChecks = 0;
         stream.receivedBytes = bytes;
-        if (++stream.silentLooks < looksMax(stream.signOfLifeMs)) continue;
+        if (++stream.silentChecks < checksMax(stream.signOfLifeMs)) continue;
         stream.opened.close(true);
         this.#break(stream);
       }
@@ -458,7 +458,7 @@ function newWatch(asked: WatchedRange, newest: number): Watch {
 
 function newStream(opened: OpenedStream, hasCaughtUp: boolean): Stream {
   const everyMs = opened.first.newest === undefined ? signOfLifeMsBefore : signOfLifeMs;
-  const counts = { bytes: 0, leftCount: 0, wastedBytes: 0, silentLooks: 0, receivedBytes: 0 };
+  const counts = { bytes: 0, leftCount: 0, wastedBytes: 0, silentChecks: 0, receivedBytes: 0 };
   return { opened, watches: new Map(), hasCaughtUp, signOfLifeMs: everyMs, ...counts };
 }
 

@@ -74,7 +74,7 @@ export class DfsClient {
     const draw = below(random, 100);
     if (draw < 40) this.#get(name);
     else if (draw < 45) this.#remove(name);
-    else if (draw < 50) this.#look();
+    else if (draw < 50) this.#check();
     else this.#put(name, draw < 80 ? 'write' : 'cas');
   }
 
@@ -154,7 +154,7 @@ export class DfsClient {
   }
 
   /** Asks for the list of servers, so that later puts can choose servers themselves. */
-  #look(): void {
+  #check(): void {
     this.#calls.request({ kind: 'servers' }, (reply) => {
       if (reply?.kind === 'servers-listed') this.#view = reply.view;
       this.#pause();

@@ -131,14 +131,14 @@ class ReplicatedStore {
 
   #read(waiting: Waiting): void {
     const { request } = waiting;
-    const look = (): StoreResult => {
+    const read = (): StoreResult => {
       if (request.type === 'txn') return { ok: { txn: this.#store.run(request.txn) } };
       const value = this.#store.get(request.key);
       return value === undefined ? missing(request.key) : { ok: { value } };
     };
     this.#replica.read(
       'read-index',
-      (respond) => respond(look()),
+      (respond) => respond(read()),
       (ended) => (ended.type === 'done' ? this.#end(waiting, ended.value as StoreResult) : this.#again(waiting)),
     );
   }

@@ -66,11 +66,11 @@ function crash(run: OrderingRun, name: string): void {
 function awaitDeath(run: OrderingRun, name: string): void {
   const { world } = run;
   const subject = world.node(name);
-  const look = (): void => {
-    if (subject.isAlive) world.at(world.now + 20, look);
+  const check = (): void => {
+    if (subject.isAlive) world.at(world.now + 20, check);
     else if (world.state(name) === 'crashed') run.noticeCrash(subject.id);
   };
-  look();
+  check();
 }
 
 // The side without the authority receives no views; the other side continues without it.

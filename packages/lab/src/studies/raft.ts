@@ -329,7 +329,7 @@ function watchServers(world: Watched['run']['world']): readonly ServerState[] {
   const startsAt = world.now;
   const states: ServerState[] = [];
   const last = new Map<string, string>();
-  const look = (): void => {
+  const check = (): void => {
     for (const node of world.names) {
       const state = stateOf(world, node, startsAt);
       const text = JSON.stringify(state);
@@ -337,9 +337,9 @@ function watchServers(world: Watched['run']['world']): readonly ServerState[] {
       last.set(node, text);
       states.push({ at: world.now - startsAt, ...state });
     }
-    world.at(world.now + 1, look);
+    world.at(world.now + 1, check);
   };
-  look();
+  check();
   return states;
 }
 

@@ -16,7 +16,7 @@ const { values } = parseArgs({
   },
 });
 /** A node looks for its files every 10 s. */
-const lookMs = 13_000;
+const checkIntervalMs = 13_000;
 const counts: Record<string, Record<string, number>> = {};
 const failures: string[] = [];
 
@@ -46,7 +46,7 @@ async function whileRunning(role: StoringRole, count: 1 | 3, how: 'removed' | 'r
     else await copyFile(path, `${path}.copy`).then(() => rename(`${path}.copy`, path));
   }
   await cluster.write(3);
-  await pause(lookMs);
+  await pause(checkIntervalMs);
   const warnings = cluster.nodes[0]?.status().warnings ?? [];
   if (role !== 'tracker' && !warnings.some(({ code }) => code === 'damage')) return { wrong: 'it has no warning' };
   await cluster.write(3);

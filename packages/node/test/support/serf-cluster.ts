@@ -106,7 +106,7 @@ export class MixedCluster {
   /** Ends everything that still runs. Never rejects. */
   async close(): Promise<void> {
     clearInterval(this.#polling);
-    for (const { name } of this.peers) this.watch.excuse(name); // a look at the lists may be under way
+    for (const { name } of this.peers) this.watch.excuse(name); // a check of the lists may be under way
     await Promise.allSettled([...this.peers, this.imposter].map((peer) => peer.kill()));
     await rm(this.#folder, { recursive: true, force: true });
   }
@@ -160,22 +160,22 @@ export class MixedCluster {
     this.#polling = setInterval(() => void this.#poll(), pollMs);
   }
 
-  /** One look at every list; lists of members that go away meanwhile do not count. */
+  /** One check of every list; lists of members that go away meanwhile do not count. */
   async #poll(): Promise<void> {
     if (this.#busy) return;
     this.#busy = true;
-    const looks = this.running.map(async (peer) => {
-      const look = async (): Promise<void> => {
+    const checks = this.running.map(async (peer) => {
+      const check = async (): Promise<void> => {
         const list = await peer.members();
         if (peer.running) this.watch.onList(peer.name, list);
       };
       try {
-        await look().catch(look); // a node closes an idle connection, perhaps just when it is used again
+        await check().catch(check); // a node closes an idle connection, perhaps just when it is used again
       } catch (cause) {
         if (peer.running) this.watch.unanswered(peer.name, cause);
       }
     });
-    await Promise.all(looks);
+    await Promise.all(checks);
     this.#busy = false;
   }
 

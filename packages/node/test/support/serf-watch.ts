@@ -26,7 +26,7 @@ export interface Violation {
 }
 
 export interface WatchReport {
-  /** Complete looks at one member's list. */
+  /** Complete checks of one member's list. */
   readonly lists: number;
   /** Of members that are healthy, by observer's kind: refuted every time, or there would be a violation. */
   readonly suspicions: { readonly serf: number; readonly grp: number };

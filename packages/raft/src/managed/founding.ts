@@ -80,13 +80,13 @@ export class Founding {
 
   start(): void {
     const { clock, peers } = this.#ports;
-    const look = (): void => {
+    const pollPeers = (): void => {
       this.#driver.push({ type: 'peers', peers: peers() });
-      this.#cancel = clock.wakeAt(clock.now() + peersMs, look);
+      this.#cancel = clock.wakeAt(clock.now() + peersMs, pollPeers);
     };
     const end = (): void => this.#cancel();
     this.#driver.push({ type: 'start' });
-    look();
+    pollPeers();
     this.result.then(end, end);
   }
 
@@ -219,7 +219,7 @@ export interface FoundingOptions {
   readonly rules?: Partial<FoundingRules>;
 }
 
-const lookMs = 200;
+const checkIntervalMs = 200;
 /** A node that has not responded for this time does not count. */
 const forgetMs = 1_500;
 /** How long a running node that has never responded delays the founding. It may belong to the group. */
@@ -268,7 +268,7 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
     this.#now = now;
     for (const input of inputs) this.#take(input);
     for (let name = this.#deadlines.takeDue(now); name !== undefined; name = this.#deadlines.takeDue(now)) {
-      if (name === 'look') this.#look();
+      if (name === 'look') this.#check();
       else this.#giveUp();
     }
     return this.#effects.splice(0);
@@ -314,10 +314,10 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
   }
 
   /** Sends the requests of the current state: who is running, who takes part, or how the round ended. */
-  #look(): void {
+  #check(): void {
     const { name: from } = this.#options.self;
     const memory = this.#memory;
-    this.#deadlines.set('look', this.#now + lookMs);
+    this.#deadlines.set('look', this.#now + checkIntervalMs);
     if (memory === undefined) {
       for (const peer of this.#peers) {
         if (!this.#silentSince.has(peer.name)) this.#silentSince.set(peer.name, this.#now);

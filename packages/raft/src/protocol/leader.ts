@@ -508,7 +508,7 @@ export function onHandoverTimeout(state: RaftState): void {
 export function continueHandover(state: RaftState): void {
   const { configuration, configurations, commit, handover, leading, log, now } = state;
   const isChanging = configurations.newest.index > commit || configuration.outgoing.length > 0;
-  if (!isChanging && now >= handover.lookAt) considerTakeover(state);
+  if (!isChanging && now >= handover.handoverCheckAt) considerTakeover(state);
   const { target } = handover;
   if (target === undefined || target.isTold) return;
   // The entry that ends the joint configuration follows soon. A server without this entry could not win an election.
@@ -540,7 +540,7 @@ function begin(
 function considerTakeover(state: RaftState): void {
   const { config, now, log, handover } = state;
   // Checks only once per heartbeat, because comparing the voters takes as long as the rest of a small write.
-  handover.lookAt = now + config.heartbeatMs;
+  handover.handoverCheckAt = now + config.heartbeatMs;
   if (!config.priorityElections || handover.target !== undefined) return;
   if (now - handover.ledSince < config.takeoverStableMs * handover.backOff) return;
   const isDue = (candidate: Progress): boolean =>

@@ -261,7 +261,7 @@ class HandoverState {
   target: HandoverTarget | undefined;
   ledSince: Millis = 0;
   /** The earliest time for a handover to a voter of higher priority. */
-  lookAt: Millis = 0;
+  handoverCheckAt: Millis = 0;
   backOff = 1;
   /** The term for which a transfer has chosen this server. As its leader, it hands over only to a higher priority. */
   chosenTerm: Term | undefined;

@@ -7,7 +7,7 @@ import type { LogIndex } from '../protocol/types.ts';
 /** The pause before each pass. A start has just read everything. */
 export const scrubIntervalMs: Millis = 3_600_000;
 /** Writes into a removed file would be lost at the next start, so files are looked for much more often. */
-export const lookIntervalMs: Millis = 10_000;
+export const fileCheckIntervalMs: Millis = 10_000;
 const stepBytes = 262_144;
 /** The pause after each step, which makes about 5 MB/s. */
 const stepMs: Millis = 50;
@@ -50,7 +50,7 @@ export class Scrubber {
 
   async #watchFiles(): Promise<void> {
     const { log, replica } = this.#parts;
-    while (await this.#pause(lookIntervalMs)) {
+    while (await this.#pause(fileCheckIntervalMs)) {
       const lost = await log.checkFiles?.();
       if (lost === undefined || this.#stopping.signal.aborted) return;
       const { segments, snapshot, state } = lost;

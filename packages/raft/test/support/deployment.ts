@@ -107,12 +107,12 @@ export class Deployment {
       reach: 'answers',
       heardAt: 0,
     });
-    const look = (): void =>
+    const check = (): void =>
       void clock.wakeAt(clock.now() + 1_000, () => {
         budget.look({ servers: () => names, peer });
-        look();
+        check();
       });
-    look();
+    check();
     return budget;
   }
 

@@ -270,7 +270,7 @@ export class Script {
       .toSorted((a, b) => this.status(b).term - this.status(a).term)[0];
   }
 
-  /** What this server said since the last look, of one type. */
+  /** What this server said since the last check, of one type. */
   take<Type extends Effect['type']>(id: string, type: Type): Extract<Effect, { type: Type }>[] {
     const all = this.#effects.get(id) ?? [];
     this.#effects.set(

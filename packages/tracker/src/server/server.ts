@@ -49,8 +49,8 @@ import type { GroupMetrics, TrackerHealth } from './reports.ts';
 import type { Effect, Input } from './state.ts';
 
 /** How often the tracker looks for its files. It reads the whole journal every hour. */
-const lookMs = 10_000;
-const looksPerScrub = 360;
+const checkIntervalMs = 10_000;
+const checksPerScrub = 360;
 
 /** The ports of a tracker. */
 export interface TrackerPorts {
@@ -159,8 +159,8 @@ class TrackerServer implements Tracker {
   #machine: TrackerMachine | undefined;
   #driver: Driver<Input> | undefined;
   #journal: Journal | undefined;
-  #cancelLook = (): void => {};
-  #looking: Promise<void> | undefined;
+  #cancelCheck = (): void => {};
+  #checking: Promise<void> | undefined;
   readonly #edge: ConnectionEdge;
 
   constructor(ports: TrackerPorts, options: TrackerOptions) {
@@ -306,16 +306,16 @@ class TrackerServer implements Tracker {
 
   /** The tracker has everything in memory, so it can write a corrupt file again as long as it runs. */
   #watchFiles(restoreKeys: () => Promise<readonly string[]>, count = 1): void {
-    const look = async (): Promise<void> => {
-      this.#journal?.check(count % looksPerScrub === 0 ? 'content' : 'size');
+    const check = async (): Promise<void> => {
+      this.#journal?.check(count % checksPerScrub === 0 ? 'content' : 'size');
       const hint =
         'The file was corrupt, missing, or not the one that the tracker wrote. The tracker has written it again.';
-      // After an error, the next look tries again.
+      // After an error, the next check tries again.
       for (const file of await restoreKeys().catch(() => []))
         this.#logger.log('error', 'tracker.damage', { file, hint });
       if (!this.#isStopped()) this.#watchFiles(restoreKeys, count + 1);
     };
-    this.#cancelLook = this.#clock.wakeAt(this.#clock.now() + lookMs, () => void (this.#looking = look()));
+    this.#cancelCheck = this.#clock.wakeAt(this.#clock.now() + checkIntervalMs, () => void (this.#checking = check()));
   }
 
   #fail(error: Error): void {
@@ -336,11 +336,11 @@ class TrackerServer implements Tracker {
     return this.#ending.end(async () => {
       this.#phase = 'stopped';
       this.#driver?.stop();
-      this.#cancelLook();
+      this.#cancelCheck();
       const disconnected = this.#edge.stop();
       for (const { reject } of this.#callers) reject(trackerError('TRACKER_STOPPED'));
       this.#callers.clear();
-      await Promise.all([this.#journal?.close(), this.#looking, disconnected]);
+      await Promise.all([this.#journal?.close(), this.#checking, disconnected]);
     }, error);
   }
 }

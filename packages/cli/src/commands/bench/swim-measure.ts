@@ -315,13 +315,13 @@ class Cluster {
     const began = performance.now();
     const isQuiet = (): boolean => performance.now() - Math.max(began, this.news.at(-1)?.at ?? 0) >= plan.quietMs;
     let reason = '';
-    const look = async (): Promise<boolean> => {
+    const poll = async (): Promise<boolean> => {
       const wrong = isQuiet() ? await this.#incomplete() : undefined;
       reason = wrong === undefined ? 'news kept coming' : `not the list of ${wrong.join(', ')}`;
       return wrong?.length === 0 && isQuiet();
     };
     const everyMs = Math.min(250, plan.quietMs + 1);
-    if (!(await waitFor(look, { timeoutMs: plan.wholeTimeoutMs, everyMs, signal })))
+    if (!(await waitFor(poll, { timeoutMs: plan.wholeTimeoutMs, everyMs, signal })))
       throw new NotWhole(`${driver.system}: the lists were not complete and stable in time: ${reason}`);
   }
 
@@ -474,7 +474,7 @@ async function moveRound(cluster: Cluster, random: Random, onRun: (run: MoveRun)
 async function steadyState({ up, options: { driver, plan, signal } }: Cluster) {
   await sleep(plan.settleMs, undefined, { signal });
   const capture = await openCapture(up.map(({ port }) => port));
-  const look = async () => {
+  const poll = async () => {
     const pids = up.map(({ process }) => process?.pid ?? 0);
     const own = await Promise.all(up.map(async (member) => driver.sent?.(member)));
     const total = (field: keyof Traffic): number => own.reduce((sum, one) => sum + (one?.[field] ?? NaN), 0);
@@ -487,9 +487,9 @@ async function steadyState({ up, options: { driver, plan, signal } }: Cluster) {
     };
   };
   try {
-    const before = await look();
+    const before = await poll();
     await sleep(plan.steadyMs, undefined, { signal });
-    const after = await look();
+    const after = await poll();
     const seconds = (after.at - before.at) / 1_000;
     const share = (value: number, digits: number): number => round(value / up.length / seconds, digits);
     const rate = (from: Traffic, to: Traffic): Traffic => ({

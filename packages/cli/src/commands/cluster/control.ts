@@ -150,13 +150,13 @@ export async function untilReady(
   { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
 ): Promise<ReadyDocument> {
   const files = nodeFiles(dir, id);
-  const look = async () => {
+  const poll = async () => {
     const ready = await readJsonFile(files.ready);
     if (ready?.['pid'] === mark.pid) return ready as unknown as ReadyDocument;
     if (!isAlive(mark)) throw await startError(dir, id);
     return undefined;
   };
-  const ready = await waitFor(look, { timeoutMs, signal });
+  const ready = await waitFor(poll, { timeoutMs, signal });
   if (ready === undefined) throw cliError('CLUSTER_START_TIMEOUT', { context: { id, timeoutMs, log: files.log } });
   return ready;
 }

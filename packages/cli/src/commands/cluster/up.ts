@@ -150,8 +150,8 @@ export async function untilLed(nodes: readonly ListTarget[], options: GoalOption
   const [asked, leaderOf] = servers.length > 0 ? [servers, raftLeader] : [members, groupLeader];
   if (asked.length === 0) throw cliError('CLUSTER_NO_LEADER_ROLE');
   const { timeoutMs, signal } = options;
-  const look = () => leaderOf(asked).catch(() => undefined);
-  const leader = await waitFor(look, { timeoutMs, everyMs: 100, signal });
+  const poll = () => leaderOf(asked).catch(() => undefined);
+  const leader = await waitFor(poll, { timeoutMs, everyMs: 100, signal });
   if (leader === undefined) throw unmetError('leader', timeoutMs, asked);
   return leader;
 }
@@ -228,7 +228,7 @@ async function until(
 ): Promise<void> {
   let missing = nodes;
   let told = -1;
-  const look = async (): Promise<boolean> => {
+  const poll = async (): Promise<boolean> => {
     const asked = nodes.length <= askedAtOnceMax ? nodes : missing.slice(0, askedAtOnceMax);
     const done = await Promise.all(asked.map((node) => holds(node).catch(() => false)));
     const rest = missing.filter((node) => !asked.includes(node));
@@ -238,7 +238,7 @@ async function until(
     told = complete;
     return missing.length === 0;
   };
-  if (await waitFor(look, { timeoutMs, everyMs: 100, signal })) return;
+  if (await waitFor(poll, { timeoutMs, everyMs: 100, signal })) return;
   throw unmetError(
     goal,
     timeoutMs,

@@ -7,7 +7,7 @@ import { reworded } from '../../client/failure.ts';
 import { GroupClient } from '../../client/group-client.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import { lookUp } from '../cluster/state.ts';
-import { checkName, lookAlikes } from './files.ts';
+import { checkName, unicodeVariants } from './files.ts';
 import { allPages } from './pages.ts';
 
 /** A little longer than the store waits without progress, so that its own error arrives. */
@@ -38,7 +38,7 @@ export abstract class DfsCommand extends GrpCommand {
     const stored = name === undefined ? input : { ...input, name: await this.storedName(flags, name, local) };
     const ask = (given: Given<Args, Flags>) => this.ask(flags, (client) => client.ask(route, given));
     let response = await allPages(route, stored, ask);
-    for (const form of lookAlikes(prefix))
+    for (const form of unicodeVariants(prefix))
       if (hasNoFiles(response)) response = await allPages(route, { ...stored, prefix: form }, ask);
     return response;
   }
@@ -65,7 +65,7 @@ export abstract class DfsCommand extends GrpCommand {
    */
   async storedName(flags: GlobalFlags, typed: string, local?: boolean): Promise<string> {
     const name = await checkName(typed);
-    const others = lookAlikes(name);
+    const others = unicodeVariants(name);
     if (others.length === 0) return name;
     for (const form of [name, ...others]) {
       const query = { name: form, limit: 1, local };

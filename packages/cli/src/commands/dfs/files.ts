@@ -50,7 +50,7 @@ const nameBytesMax = 1_024;
  * The same name with its accents in the other forms: a letter and its accent are one character (Linux, Windows) or two
  * (macOS). Both look the same, but the store compares bytes. A form that is too long for a name is left out.
  */
-export function lookAlikes(name: string): readonly string[] {
+export function unicodeVariants(name: string): readonly string[] {
   const forms = new Set([name.normalize('NFC'), name.normalize('NFD')]);
   return [...forms].filter((form) => form !== name && Buffer.byteLength(form) <= nameBytesMax);
 }

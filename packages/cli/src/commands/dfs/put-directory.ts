@@ -7,7 +7,7 @@ import { bytesText, type StatDocument } from '@grp/node/api';
 import { reworded } from '../../client/failure.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import type { TransferProgress } from '../../frame/transfer.ts';
-import { checkName, lookAlikes, openSource, sendFile } from './files.ts';
+import { checkName, unicodeVariants, openSource, sendFile } from './files.ts';
 
 /** How many files are sent at the same time, because small ones mostly wait for the disks. */
 const filesAtOnce = 8;
@@ -42,7 +42,7 @@ interface PutOptions {
   /** The directory of the local cluster, which has its keys and the store's own data. */
   readonly clusterDir: string;
   readonly conditions: Pick<Parameters<typeof sendFile>[0], 'ifAbsent' | 'replicas' | 'keep'>;
-  /** The form of a name that the store has already: see `lookAlikes`. */
+  /** The form of a name that the store has already: see `unicodeVariants`. */
   readonly storedName: (name: string) => Promise<string>;
   /** With `--skip-unchanged`: describes the newest version of a file. */
   readonly stat?: (name: string) => Promise<StatDocument>;
@@ -88,7 +88,7 @@ export async function putDirectory(options: PutOptions): Promise<PutReport> {
   // Two local files whose names look alike must not become two versions of one file.
   const names = new Set(files.map(({ name }) => name));
   const nameOf = async (name: string): Promise<string> =>
-    lookAlikes(name).some((form) => names.has(form)) ? name : options.storedName(name);
+    unicodeVariants(name).some((form) => names.has(form)) ? name : options.storedName(name);
 
   const clients = [...options.clients];
   const waiting = files.values();

@@ -5,7 +5,7 @@ import { defined, plural } from '@grp/core';
 import { dfsApi, repairText, type RepairDocument } from '@grp/node/api';
 import { invocation } from '../../frame/errors.ts';
 import { command, type GlobalFlags } from '../../frame/base.ts';
-import { lookAlikes } from './files.ts';
+import { unicodeVariants } from './files.ts';
 import { argument, optionalArgument, toggle, duration } from '../../frame/flags.ts';
 import { parseWhole } from '../../frame/values.ts';
 import { document } from '../../frame/output.ts';
@@ -119,7 +119,7 @@ Exit code 1: replicas are still missing, and the store makes no progress or has 
       this.say(line);
     };
     const counts = { found: 0, changed: 0, higher: 0 };
-    for (const form of [prefix, ...lookAlikes(prefix)])
+    for (const form of [prefix, ...unicodeVariants(prefix)])
       for (let place: object | undefined = {}; place !== undefined;) {
         const input: { replicas: number; prefix: string; lower: boolean } = {
           replicas,

@@ -6,7 +6,7 @@ import type { Corruption, SavedVersion, StoreFacts } from '@grp/dfs/internal';
 import { keepsAll, ownPrefix, writeQuorumOf } from '@grp/dfs/protocol';
 import type { NodeClient } from '../../client/http-client.ts';
 import { counted, isNodeLost, openStoreBackup, sha256Of, unlessDiscarded } from './backup.ts';
-import { fetchFile, lookAlikes } from './files.ts';
+import { fetchFile, unicodeVariants } from './files.ts';
 import {
   claim,
   repairUnreadable,
@@ -52,7 +52,7 @@ export function isWhole({ names, prefixes, buckets }: Choice = everything): bool
 
 /** The names, prefixes and buckets of a choice that ask for this file. */
 function askingFor({ names, prefixes, buckets }: Choice, name: string): readonly string[] {
-  const formsOf = (typed: string) => [typed, ...lookAlikes(typed)];
+  const formsOf = (typed: string) => [typed, ...unicodeVariants(typed)];
   return [
     ...names.filter((one) => formsOf(one).includes(name)),
     ...prefixes.filter((one) => !name.startsWith(ownPrefix) && formsOf(one).some((form) => name.startsWith(form))),

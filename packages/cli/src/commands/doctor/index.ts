@@ -142,7 +142,7 @@ export async function checkKeyFile(file: string): Promise<Finding> {
     const keys = await readKeyFile(file);
     const short = keys.find((key) => key.length < 32);
     const fix = '(umask 077; head -c 32 /dev/urandom | base64 > new.key), then rotate with: grp swim keys';
-    if (keys.some((key) => looksMade(key))) {
+    if (keys.some((key) => seemsHandmade(key))) {
       return problem('key', `A key in ${file} does not look random: it can be guessed.`, `Make one: ${fix}`);
     }
     if (short !== undefined)
@@ -158,7 +158,7 @@ export async function checkKeyFile(file: string): Promise<Finding> {
 }
 
 /** Whether a key is probably not random: it has few different bytes, is printable text, or counts up. */
-function looksMade(key: Uint8Array): boolean {
+function seemsHandmade(key: Uint8Array): boolean {
   const different = new Set(key).size;
   const printable = key.every((byte) => byte >= 0x20 && byte < 0x7f);
   const counting = key.every((byte, index) => index === 0 || byte === (((key[index - 1] as number) + 1) & 0xff));

@@ -51,13 +51,13 @@ export function announce(grp: GrpCommand, ready: ReadyDocument, node: Node): voi
     if (first !== undefined) print(first.reason);
   }, briefMs);
   // The event `ready` would be missing if the node was not ready only between two of its own checks.
-  const look = setInterval(() => {
+  const poll = setInterval(() => {
     const { ready: isReady, state } = node.status();
     if (!isReady && state === 'running') return;
     clearTimeout(late);
-    clearInterval(look);
+    clearInterval(poll);
     if (isReady) print(undefined);
-  }, lookMs);
+  }, pollIntervalMs);
 }
 
-const lookMs = 100;
+const pollIntervalMs = 100;

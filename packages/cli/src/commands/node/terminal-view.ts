@@ -38,7 +38,7 @@ export interface ViewOptions {
 export const briefMs = 2_000;
 /** The first screen waits this long for roles that read their data. */
 const startMs = 5_000;
-const lookMs = 250;
+const pollIntervalMs = 250;
 /** With more warnings than these, the first screen comes after them. */
 const heldMax = 20;
 
@@ -67,7 +67,7 @@ export class TerminalView {
   #told: readonly string[] = [];
   /** Since when the reasons are others than those. */
   #changedAt: number | undefined;
-  #cancelLook: Cancel = () => {};
+  #cancelPoll: Cancel = () => {};
 
   constructor(options: ViewOptions) {
     this.#options = options;
@@ -85,12 +85,12 @@ export class TerminalView {
     });
 
     const beganAt = this.#options.clock.now();
-    const look = (): void => {
+    const poll = (): void => {
       const { clock } = this.#options;
-      this.#look(node, clock.now() - beganAt);
-      this.#cancelLook = clock.wakeAt(clock.now() + lookMs, look);
+      this.#poll(node, clock.now() - beganAt);
+      this.#cancelPoll = clock.wakeAt(clock.now() + pollIntervalMs, poll);
     };
-    look();
+    poll();
   }
 
   /** Gets every line of the log. Shows warnings, and what jobs and other people's roles say. */
@@ -112,7 +112,7 @@ export class TerminalView {
   }
 
   close(): void {
-    this.#cancelLook();
+    this.#cancelPoll();
     this.#release();
   }
 
@@ -120,7 +120,7 @@ export class TerminalView {
     for (const text of [...this.#held.splice(0), ...more]) this.#options.print(text);
   }
 
-  #look(node: ViewedNode, ageMs: number): void {
+  #poll(node: ViewedNode, ageMs: number): void {
     const status = node.status();
     if (this.#phase === 'starting') {
       const graceMs = status.notReady.some(({ code }) => code === 'starting') ? startMs : briefMs;

@@ -281,7 +281,7 @@ export function namesHost({ text }: Said, host: string): boolean {
 }
 
 /** Such a command only tells more, so it does not help. */
-const onlyLooks = /^grp (?:doctor|top|\w+ status)\b| --help$/;
+const readOnlyCommand = /^grp (?:doctor|top|\w+ status)\b| --help$/;
 
 /** A long pause is a problem, unless `top` names the sick host and a command meanwhile. That finding is `advice`. */
 export function judgeProgress(
@@ -292,7 +292,8 @@ export function judgeProgress(
   if (long.length === 0) return { problems: [] };
 
   const advice = saidInPause.findLast(
-    (said) => sickHost !== undefined && namesHost(said, sickHost) && said.commands.some((one) => !onlyLooks.test(one)),
+    (said) =>
+      sickHost !== undefined && namesHost(said, sickHost) && said.commands.some((one) => !readOnlyCommand.test(one)),
   );
   if (advice !== undefined) return { problems: [], advice };
 

@@ -117,7 +117,7 @@ function topOf(url: string) {
     said: '',
     troubles: [] as readonly Said[],
     wellSince: Infinity,
-    async look(): Promise<void> {
+    async poll(): Promise<void> {
       const nodes = await ask(url, '/v1/cluster/nodes', undefined, 3_000).catch(() => '{}');
       const { findings } = summarize(responses.take(JSON.parse(nodes), Date.now()));
       top.said = findings.map(textOf).join('\n');
@@ -132,8 +132,8 @@ function topOf(url: string) {
 
 async function watch(withinMs: number): Promise<OperatorReport> {
   const tops = urls.map(topOf);
-  const look = (): Promise<unknown> => Promise.all([...tops.map((top) => top.look()), sleep(500)]);
-  for (const endsAt = performance.now() + withinMs; performance.now() < endsAt; await look()) {
+  const poll = (): Promise<unknown> => Promise.all([...tops.map((top) => top.poll()), sleep(500)]);
+  for (const endsAt = performance.now() + withinMs; performance.now() < endsAt; await poll()) {
     const well = tops.find(({ wellSince }) => performance.now() - wellSince >= wellMs);
     if (well === undefined) continue;
     const { said, wellSince } = well;
@@ -144,7 +144,7 @@ async function watch(withinMs: number): Promise<OperatorReport> {
           problems.push(`${role} fails through ${url} (${cause})`),
         );
     // On a busy machine, something can fail by itself. That is no fault of top if it says so.
-    if (problems.length > 0) await well.look();
+    if (problems.length > 0) await well.poll();
     if (problems.length > 0 && well.wellSince !== wellSince) continue;
     return { said, wasWell: true, problems: problems.map((problem) => `top says "${said}", but ${problem}`) };
   }
@@ -159,11 +159,11 @@ function userOf(role: string, url: string) {
     longest: { role, url, ms: 0 } as Pause,
     async request(): Promise<void> {
       await probes[role]?.(url, `probe ${Math.random()}`);
-      user.look();
+      user.poll();
       [user.workedAt, user.error] = [performance.now(), undefined];
     },
     /** Returns the length of the current pause. */
-    look(): number {
+    poll(): number {
       const ms = Math.round(performance.now() - user.workedAt);
       if (ms > user.longest.ms) user.longest = { role, url, ms, error: user.error };
       return ms;
@@ -188,13 +188,13 @@ async function progress(forMs: number, warmsUp: boolean): Promise<OperatorReport
 
   const saidInPause = new Map<string, Said>();
   const troubles = (): readonly Said[] => tops.flatMap((top) => top.troubles);
-  const pauseMs = (): number => Math.max(...users.map((user) => user.look()));
+  const pauseMs = (): number => Math.max(...users.map((user) => user.poll()));
   // A pause that begins late is followed until it is over, or too long.
   const endsAt = performance.now() + forMs;
   const isUndecided = (): boolean =>
     users.some(({ workedAt }) => workedAt < endsAt && performance.now() - workedAt < progressMs + 2_000);
   while (performance.now() < endsAt || isUndecided()) {
-    await Promise.all([...tops.map((top) => top.look()), sleep(500)]);
+    await Promise.all([...tops.map((top) => top.poll()), sleep(500)]);
     // A look takes some time, so the one just before the limit counts, too.
     if (pauseMs() > progressMs - 1_000) for (const said of troubles()) saidInPause.set(said.text, said);
   }

@@ -20,7 +20,7 @@ export interface Pod {
   /** Undefined: it waits for the scheduler. */
   readonly host: string | undefined;
   readonly state: 'starting' | 'ready' | 'ending';
-  /** When it became ready, counted in looks of the kubelets. */
+  /** When it became ready, counted in polls of the kubelets. */
   readonly readyAt: number;
 }
 
@@ -30,16 +30,16 @@ interface PodObject {
   readonly status: { readonly phase: string };
 }
 
-/** A pod takes this many looks to start or to end, so that the controllers act while it does. */
-const looksPerChange = 2;
+/** A pod takes this many polls to start or to end, so that the controllers act while it does. */
+const pollsPerChange = 2;
 
 export class ControlPlane {
   readonly folder = mkdtempSync(join(tmpdir(), 'grp-kubernetes-'));
   readonly #token = randomBytes(16).toString('hex');
   readonly #children: ChildProcess[] = [];
-  /** By the id of a pod and its state, the look at which it was first seen so. */
+  /** By the id of a pod and its state, the poll at which it was first seen so. */
   readonly #since = new Map<string, number>();
-  #lookCount = 0;
+  #pollCount = 0;
   #port = 0;
 
   async start(): Promise<void> {
@@ -90,8 +90,8 @@ export class ControlPlane {
   }
 
   /** Returns all pods, and then does what their kubelets would. */
-  async look(): Promise<readonly Pod[]> {
-    const now = ++this.#lookCount;
+  async poll(): Promise<readonly Pod[]> {
+    const now = ++this.#pollCount;
     const { items } = JSON.parse(await this.#ask('GET', '/api/v1/pods')) as { readonly items: readonly PodObject[] };
     const pods: Pod[] = [];
     for (const { metadata, spec, status } of items) {
@@ -100,7 +100,7 @@ export class ControlPlane {
       const since = this.#since.get(`${uid} ${state}`) ?? now;
       if (spec.nodeName !== undefined) this.#since.set(`${uid} ${state}`, since);
       pods.push({ name, namespace, host: spec.nodeName, state, readyAt: this.#since.get(`${uid} ready`) ?? Infinity });
-      if (now - since < looksPerChange) continue;
+      if (now - since < pollsPerChange) continue;
       const path = `/api/v1/namespaces/${namespace}/pods/${name}`;
       const conditions = [{ type: 'Ready', status: 'True', lastTransitionTime: new Date().toISOString() }];
       if (state === 'ending') await this.#ask('DELETE', `${path}?gracePeriodSeconds=0`);
@@ -144,7 +144,7 @@ export class ControlPlane {
     closeSync(log);
   }
 
-  /** A pod may be gone since the last look, so that is no error. */
+  /** A pod may be gone since the last poll, so that is no error. */
   async #ask(method: string, path: string, body?: object): Promise<string> {
     const type = method === 'PATCH' ? 'application/merge-patch+json' : 'application/json';
     const headers = { authorization: `Bearer ${this.#token}`, 'content-type': type };

@@ -1,6 +1,6 @@
 /** Other runtimes do not report their heap as Node.js does. */
 const isNode = !('bun' in process.versions || 'deno' in process.versions);
-const lookBytes = 4_194_304;
+const checkEveryBytes = 4_194_304;
 /** V8 begins to collect the whole heap when buffers have grown by 25 to 64 MiB. */
 const grownBytesMax = 12_582_912;
 /** Limits the time of one filling to about 5 ms. */
@@ -22,7 +22,7 @@ export class YoungGarbage {
   /** The program has received this much new memory. */
   note(bytes: number): void {
     this.#bytes += bytes;
-    if (this.#bytes < lookBytes || !isNode) return;
+    if (this.#bytes < checkEveryBytes || !isNode) return;
     this.#bytes = 0;
     const v8 = process.getBuiltinModule('node:v8');
     const { external_memory: externalBytes } = v8.getHeapStatistics();

@@ -187,7 +187,7 @@ async function removeUnfinished(state: StoreState, wanted: ReadonlySet<number>, 
     if (number === undefined) continue;
     state.number = Math.max(state.number, number);
     if (wanted.has(number)) continue;
-    if (!named.has(number) && (await looksFinished(state, largeName(number)))) unnamed.push(largeName(number));
+    if (!named.has(number) && (await seemsFinished(state, largeName(number)))) unnamed.push(largeName(number));
     else await state.folder.remove(largeName(number));
   }
   return unnamed;
@@ -197,7 +197,7 @@ async function removeUnfinished(state: StoreState, wanted: ReadonlySet<number>, 
  * Whether a file ends with its table of CRCs. They depend on the id of the blob, which is unknown. But any other id changes
  * those of all whole frames in the same bits, so two frames tell. A file without two of them counts as finished.
  */
-async function looksFinished({ folder }: StoreState, name: string): Promise<boolean> {
+async function seemsFinished({ folder }: StoreState, name: string): Promise<boolean> {
   const file = await folder.open(name, 'existing');
   try {
     const size = await file.size();

@@ -316,7 +316,7 @@ function isUndecided(state: GroupState, address: string): boolean {
  * exists, this server may have lost its disk, and must not vote again with the same id (Ongaro 2014, §11.7.2).
  */
 export function listedBeginning(state: GroupState): 'first-voter' | 'new-server' | undefined {
-  const { surroundings, peers, now, startedAt, looking } = state;
+  const { surroundings, peers, now, startedAt, search } = state;
   const hasGroup = knownPeers(state).some(
     ({ isInvited, facts: { view }, verdict }) =>
       isInvited &&
@@ -329,7 +329,7 @@ export function listedBeginning(state: GroupState): 'first-voter' | 'new-server'
   if (contacts.some((peer) => peer === undefined || peer.reach === 'unknown')) return undefined;
   const presentCount = 1 + contacts.filter((peer) => peer?.reach === 'answers' && peer.facts !== undefined).length;
   // A minority cannot elect a leader, so it can still start over.
-  if (presentCount < majority(looking?.listedCount ?? 1)) return 'first-voter';
+  if (presentCount < majority(search?.listedCount ?? 1)) return 'first-voter';
   const isMissing = surroundings.contacts.some((address) => isUndecided(state, address));
   return isMissing && now - startedAt < listTimeoutMs ? undefined : 'first-voter';
 }

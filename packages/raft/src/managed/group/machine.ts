@@ -100,7 +100,7 @@ export class ManagerMachine implements Machine<GroupInput, GroupEffect> {
       wallOffsetMs: wallMs - now,
       now,
       identity: undefined,
-      looking: undefined,
+      search: undefined,
       status: undefined,
       surroundings: { contacts: [], members: [], announced: [] },
       memory: {},
@@ -129,7 +129,7 @@ export class ManagerMachine implements Machine<GroupInput, GroupEffect> {
     const { state } = this;
     state.now = now;
     for (const input of inputs) take(state, input);
-    const hasBegun = state.identity !== undefined || state.looking !== undefined;
+    const hasBegun = state.identity !== undefined || state.search !== undefined;
     if (hasBegun && !(inputs.length === 1 && inputs[0]?.type === 'glanced')) {
       const isPoll = inputs.some((input) => input.type === 'observed' && input.surroundings !== undefined);
       decide(state, isPoll);
@@ -150,7 +150,7 @@ function take(state: GroupState, input: GroupInput | Wake): void {
       state.effects.push({ type: 'observe' });
       break;
     case 'look':
-      state.looking = { listedCount: input.listedCount };
+      state.search = { listedCount: input.listedCount };
       break;
     case 'identified':
       state.identity = input.identity;
@@ -159,7 +159,7 @@ function take(state: GroupState, input: GroupInput | Wake): void {
       state.hasChecked = input.hasChecked;
       state.hasCheckedMove = input.mayBeCopy !== true;
       state.openedAt = undefined;
-      state.looking = undefined;
+      state.search = undefined;
       state.status = undefined;
       tellAll(state, needsMemory);
       break;
@@ -319,7 +319,7 @@ function decide(state: GroupState, isPoll: boolean): void {
   const { status, effects } = state;
   if (status !== undefined && !isChecking(state)) state.hasChecked = true;
   if (isPoll) findPeers(state);
-  lookForOriginal(state);
+  searchForOriginal(state);
   if (state.gaveWay !== undefined) return rememberGivingWay(state);
   askPeers(state);
   if (status === undefined || state.isSaving || state.original !== undefined) return;
@@ -349,7 +349,7 @@ function rememberGivingWay(state: GroupState): void {
   if (memory.gaveWay === undefined && !isSaving) save(state, { ...memory, gaveWay });
 }
 
-function lookForOriginal(state: GroupState): void {
+function searchForOriginal(state: GroupState): void {
   if (state.original !== undefined) return;
   for (const address of addressesOfOriginal(state)) want(state, address);
   const original = originalOf(state, () => factsOf(state));

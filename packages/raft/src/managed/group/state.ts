@@ -161,7 +161,7 @@ export interface GroupState {
   /** Undefined: the directory is not read yet, or is empty. */
   identity: ServerIdentity | undefined;
   /** While the directory is empty: whether a list names this server as a first voter, and how many the list has. */
-  looking: { readonly listedCount: number | undefined } | undefined;
+  search: { readonly listedCount: number | undefined } | undefined;
   /** Undefined: the log is not open. */
   status: RaftStatus | undefined;
   surroundings: Surroundings;
@@ -202,8 +202,8 @@ export interface GroupState {
   effects: GroupEffect[];
 }
 
-export function phaseOf({ identity, looking, status }: GroupState): Phase {
-  if (identity === undefined) return looking === undefined ? 'starting' : 'looking';
+export function phaseOf({ identity, search, status }: GroupState): Phase {
+  if (identity === undefined) return search === undefined ? 'starting' : 'looking';
   if (status === undefined) return 'starting';
   if (status.loss !== undefined) return 'member';
   return allServers(status.configuration).length === 0 && status.lastIndex === 0 ? 'new' : 'member';

@@ -51,7 +51,7 @@ type Join = RaftNetwork['join'];
 
 const responseTimeoutMs: Millis = 1_000;
 /** How often a directory is looked at whose mark is missing, or waits for a snapshot. */
-const lookMs: Millis = 200;
+const checkIntervalMs: Millis = 200;
 /** A snapshot that has not ended by now may have failed, so another one is requested. */
 const snapshotMs: Millis = 60_000;
 /** How long `obtain` waits for a leader that raises the level. */
@@ -84,7 +84,7 @@ export class GroupLevel {
   /** Undefined: the log is not open. */
   #gate: LevelGate | undefined;
   readonly #raising = new Map<number, Promise<LevelRefusal | undefined>>();
-  #cancelLook: Cancel = () => {};
+  #cancelCheck: Cancel = () => {};
   /** Why the mark could not be written the last time. */
   #markProblem: string | undefined;
   /** The last snapshot has failed, because it needs this level. `snapshotIndex` is that of the one before. */
@@ -146,7 +146,7 @@ export class GroupLevel {
       } catch (cause) {
         problem = causeText(cause); // the server is starting, or the leader has changed
       }
-      if (this.#applied < level) await sleep(clock, lookMs);
+      if (this.#applied < level) await sleep(clock, checkIntervalMs);
     }
     if (this.#applied < level) return { problem, isFinal: false };
     return this.follow(level) ? undefined : { problem: this.#cannotWrite('this server'), isFinal: false };
@@ -354,7 +354,7 @@ export class GroupLevel {
     return `${who} cannot write to its data directory: ${this.#markProblem ?? 'its log says why'}`;
   }
 
-  /** Writes or removes the mark, and looks again as long as this may change. False: the disk has refused. */
+  /** Writes or removes the mark, and checks again as long as this may change. False: the disk has refused. */
   #keepMark(): boolean {
     const { mark, group, clock, logger } = this.#ports;
     const wanted = markFor(this.#level, this.#snapshotLevel);
@@ -367,14 +367,14 @@ export class GroupLevel {
         logger.log('warn', 'raft.level-not-marked', { group: group().name, problem: causeText(cause) });
       this.#markProblem = problemOf(cause);
     }
-    this.#cancelLook();
+    this.#cancelCheck();
     if (this.#marked !== markFor(this.#level, this.#state.level) || this.#marked !== wanted)
-      this.#cancelLook = clock.wakeAt(clock.now() + lookMs, () => this.#look());
+      this.#cancelCheck = clock.wakeAt(clock.now() + checkIntervalMs, () => this.#check());
     return this.#marked >= wanted;
   }
 
   /** Has a snapshot taken that can replace the mark. */
-  #look(): void {
+  #check(): void {
     const { group, clock } = this.#ports;
     try {
       const { raft } = group();
@@ -391,7 +391,7 @@ export class GroupLevel {
 
   /** The log is closed. The next one that is opened may be another. */
   #forget(): void {
-    this.#cancelLook();
+    this.#cancelCheck();
     this.#gate = undefined;
     this.#level = 1;
     this.#applied = 1;

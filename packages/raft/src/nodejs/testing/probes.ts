@@ -251,8 +251,8 @@ export interface Finding {
 /** The first mistake that these steps show. */
 export async function probe(bench: Bench, steps: Steps): Promise<Finding | undefined> {
   try {
-    for (const [mistake, look] of probes) {
-      const problem = await look(bench, steps).finally(() => bench.clear());
+    for (const [mistake, check] of probes) {
+      const problem = await check(bench, steps).finally(() => bench.clear());
       if (problem !== undefined) return { mistake, problem, steps };
     }
     return undefined;

@@ -31,7 +31,7 @@ const wallKeys: Readonly<Record<string, WallAction>> = {
 
 const drawEveryMs = 100;
 /** More than a worker of a level needs to count as stuck. */
-const lastLooksMax = 50;
+const lastPollsMax = 50;
 
 const wallHelp = '↑↓ choose · c crash · k crash in mid-multicast · p pause · r rejoin · q quit';
 
@@ -135,9 +135,9 @@ async function sourceOf(grp: GrpCommand, wall: Wall, flags: SourceFlags): Promis
 async function awaitLast(wall: Wall, ending: AbortSignal, signal: AbortSignal): Promise<void> {
   if (!ending.aborted) await once(ending, 'abort');
   wall.noteEnd();
-  for (let looks = 0; looks < lastLooksMax && !signal.aborted; looks++) {
+  for (let polls = 0; polls < lastPollsMax && !signal.aborted; polls++) {
     const { equal, behind } = wall.state;
-    await sleep(drawEveryMs); // also after the last look, so that a terminal shows it
+    await sleep(drawEveryMs); // also after the last poll, so that a terminal shows it
     if (equal === false || !behind.some(({ status }) => status === 'joined')) return;
   }
 }

@@ -24,13 +24,13 @@ interface WorkerProcess {
   state: 'joining' | 'joined' | 'paused' | 'gone';
   leads: boolean;
   sequence: number;
-  /** For how many looks in a row it has been behind another running worker, without a delivery. */
-  behindLooks: number;
+  /** For how many polls in a row it has been behind another running worker, without a delivery. */
+  behindPolls: number;
 }
 
-const lookEveryMs = 100;
-/** Looks are counted instead of time, so that an overloaded host does not make workers seem stuck. */
-const looksUntilStuck = 30;
+const pollIntervalMs = 100;
+/** Polls are counted instead of time, so that an overloaded host does not make workers seem stuck. */
+const pollsUntilStuck = 30;
 
 /**
  * Starts the workers, and resolves when they have formed their group. `feed` ends them.
@@ -77,7 +77,7 @@ class LevelWorkers implements WorkerSource {
   }
 
   async feed(signal: AbortSignal): Promise<void> {
-    await repeat(async () => this.#look(), lookEveryMs, signal);
+    await repeat(async () => this.#poll(), pollIntervalMs, signal);
     await this.#end();
   }
 
@@ -122,7 +122,7 @@ class LevelWorkers implements WorkerSource {
     this.#children.add(child);
     child.on('error', () => {}).on('close', () => this.#children.delete(child));
     const { member } = (await nextReport(child)) as Extract<WorkerReport, { type: 'listening' }>;
-    const worker: WorkerProcess = { child, member, state: 'joining', leads: false, sequence: 0, behindLooks: 0 };
+    const worker: WorkerProcess = { child, member, state: 'joining', leads: false, sequence: 0, behindPolls: 0 };
     this.#workers.set(id, worker);
     child.on('message', (report: WorkerReport) => this.#take(id, worker, report));
     child.on('exit', () => (worker.state = 'gone'));
@@ -143,19 +143,19 @@ class LevelWorkers implements WorkerSource {
       return;
     }
     worker.sequence = report.sequence;
-    worker.behindLooks = 0;
+    worker.behindPolls = 0;
     this.#wall.show(id, { ...report, founding: undefined });
   }
 
   /** From gms3 on, a worker that misses a message shows no wrong colour. It delivers nothing any more. */
-  #look(): void {
+  #poll(): void {
     const newest = Math.max(...this.#inState('joined').map(({ sequence }) => sequence));
     const isLeaderPaused = this.#inState('paused').some(({ leads }) => leads);
     for (const [id, worker] of this.#workers) {
       const { state, sequence, leads } = worker;
       const isBehind = state === 'joined' && sequence < newest && !isLeaderPaused;
-      worker.behindLooks = isBehind ? worker.behindLooks + 1 : 0;
-      const status = worker.behindLooks >= looksUntilStuck ? 'stuck' : state;
+      worker.behindPolls = isBehind ? worker.behindPolls + 1 : 0;
+      const status = worker.behindPolls >= pollsUntilStuck ? 'stuck' : state;
       this.#wall.update(id, { status, leads: leads && state !== 'gone' });
     }
   }

@@ -25,7 +25,7 @@ interface ClusterNodes {
   }[];
 }
 
-const lookEveryMs = 500;
+const pollIntervalMs = 500;
 /** With five nodes, a multicast has four sends. So the leader crashes after the first send of the second one. */
 const sendsBeforeCrash = 5;
 
@@ -67,7 +67,7 @@ async function feedFromNode(wall: Wall, { id, client }: WallNode, signal: AbortS
       showUnseen(wall, id, hasEnded ? undefined : causeText(cause));
     }
   };
-  await Promise.all([repeat(followMessages, lookEveryMs, signal), repeat(followStatus, lookEveryMs, signal)]);
+  await Promise.all([repeat(followMessages, pollIntervalMs, signal), repeat(followStatus, pollIntervalMs, signal)]);
   return hasResponded ? undefined : problem;
 }
 
@@ -92,7 +92,7 @@ export async function askingOne(wall: Wall, client: NodeClient): Promise<WorkerS
           if (!signal.aborted) for (const { id } of wall.state.workers) showUnseen(wall, id, causeText(cause));
         }
       };
-      await Promise.all([repeat(followMessages, lookEveryMs, signal), repeat(followStatus, lookEveryMs, signal)]);
+      await Promise.all([repeat(followMessages, pollIntervalMs, signal), repeat(followStatus, pollIntervalMs, signal)]);
     },
     paint: () => paintThrough({ id: self, client }),
   };
