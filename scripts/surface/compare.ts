@@ -29,7 +29,7 @@ interface Place {
 
 const { TypeFlags, SymbolFlags, SignatureKind } = ts;
 /** Of the members that others declare, only these are compared. They lead to the elements of a collection. */
-const telling: ReadonlySet<string> = new Set(['__@iterator', '__@asyncIterator', 'next', 'done', 'value']);
+const significant: ReadonlySet<string> = new Set(['__@iterator', '__@asyncIterator', 'next', 'done', 'value']);
 
 /** Says why a program that was written for `old` would not work with `now`. */
 export function breaksOf(old: ts.Type, now: ts.Type, place: Place): readonly string[] {
@@ -204,7 +204,7 @@ function memberBreaks(old: ts.Type, now: ts.Type, outer: Place): readonly string
     const place = placeOf(member, name, { ...outer, flow });
     const [before, after] = [olds.get(name), nows.get(name)];
     if (name === 'prototype' || unchecked.includes(place.name)) return [];
-    if (isForeign(member) && !(telling.has(name) && before && after)) return [];
+    if (isForeign(member) && !(significant.has(name) && before && after)) return [];
 
     const type = after === undefined ? now.getStringIndexType() : checker.getTypeOfSymbol(after);
     if (type === undefined) return `${place.name} is gone`;

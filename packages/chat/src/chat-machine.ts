@@ -47,7 +47,7 @@ export class ChatMachine {
     checkValue('ChatMachine.apply', 'index', index, whole);
     const outcome = this.#state.apply(index, command);
     // A repeated command has the outcome of the first one, whose message was already reported.
-    if (outcome.ok && outcome.index === index && outcome.sequence !== undefined) this.#tell(outcome);
+    if (outcome.ok && outcome.index === index && outcome.sequence !== undefined) this.#notify(outcome);
     return encodeOutcome(outcome);
   }
 
@@ -116,7 +116,7 @@ export class ChatMachine {
     return () => void this.#restored.delete(own);
   }
 
-  #tell({ room: name = '', sequence = 0 }: Extract<Outcome, { ok: true }>): void {
+  #notify({ room: name = '', sequence = 0 }: Extract<Outcome, { ok: true }>): void {
     const followers = this.#followers.get(name);
     if (followers === undefined && this.#messages.size === 0) return;
     const room = this.#state.room(name);

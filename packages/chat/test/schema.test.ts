@@ -1,4 +1,4 @@
-// What the server tells about its service is what chat.proto says. GRP_GOLDEN=write makes the file anew.
+// What the server reports about its service is what chat.proto says. GRP_GOLDEN=write makes the file anew.
 import { toBinary } from '@bufbuild/protobuf';
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt';
 import { readFileSync, writeFileSync } from 'node:fs';

@@ -22,7 +22,7 @@ import { turnOptions, type Figure } from '@grp/testkit/bench/turns';
 import { changesText, joined, notesIn, pageWith, runText, sections, type Run, type Section } from './sections.ts';
 import { pageText } from './speed-page.ts';
 
-/** Peer → the arguments with which its command tells its version. */
+/** Peer → the arguments with which its command reports its version. */
 const peers = {
   etcd: ['etcd', '--version'],
   NATS: ['nats-server', '--version'],

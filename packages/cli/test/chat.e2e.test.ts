@@ -144,7 +144,7 @@ describe('a chat of five processes', () => {
     expect(rows.map(({ text }) => text)).toEqual(['one', 'two', 'three']);
   });
 
-  test('status tells who leads and who votes, and leadership can be handed over', async () => {
+  test('status reports who leads and who votes, and leadership can be handed over', async () => {
     const leader = await led();
     const status = (await runGrp('raft', 'status', '--node', leader, ...here))
       .documents[0] as unknown as RaftStatusDocument;

@@ -144,7 +144,7 @@ describe('a detached cluster', () => {
     expect(documents[0]).toMatchObject({ schema: 'grp.cluster.log/1', id: 'n1', line: expect.any(String) });
   });
 
-  test('tells of a node that crashed by itself', async () => {
+  test('reports a node that crashed by itself', async () => {
     const [, , n3] = await nodes();
     process.kill(n3?.pid ?? 0, 'SIGKILL');
     await expect.poll(async () => (await nodes())[2]).toMatchObject({ state: 'exited', exitCode: null });

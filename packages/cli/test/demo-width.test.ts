@@ -1,7 +1,7 @@
 import type { MembersDocument } from '@grp/node/api';
 import colours from 'picocolors';
 import { expect, test } from 'vitest';
-import { tellerOf } from '../src/commands/demo/stage.ts';
+import { narratorOf } from '../src/commands/demo/stage.ts';
 import { terminalOf, textWidth } from '../src/frame/output.ts';
 
 const sentence = `Five nodes start, each with the roles ${'swim, gms, raft, chat, dfs, kv and tracker, '.repeat(3)}at once.`;
@@ -12,15 +12,15 @@ function stage(width: number | undefined) {
   const print = (text: string): void => void lines.push(...text.split('\n'));
   return {
     lines,
-    tell: tellerOf({ colours: terminal.colours, terminal, print }, { show() {}, note() {}, close() {} }),
+    narrator: narratorOf({ colours: terminal.colours, terminal, print }, { show() {}, note() {}, close() {} }),
   };
 }
 
 test('the story fits 80 columns, and its lines end between words', () => {
-  const { lines, tell } = stage(80);
-  tell.line(sentence);
+  const { lines, narrator } = stage(80);
+  narrator.line(sentence);
   expect(lines.map((line) => line.trim()).join(' ')).toBe(sentence);
-  tell.chapter(sentence);
+  narrator.chapter(sentence);
   const member = {
     id: 'n1#1',
     name: 'n1',
@@ -29,13 +29,13 @@ test('the story fits 80 columns, and its lines end between words', () => {
     incarnation: 1,
     tags: { sentence },
   };
-  tell.members({ self: 'n1', members: [member] } as unknown as MembersDocument);
+  narrator.members({ self: 'n1', members: [member] } as unknown as MembersDocument);
   expect(Math.max(...lines.map(textWidth))).toBeLessThanOrEqual(80);
   expect(lines.join('\n')).not.toMatch(/TAGS|sentence=/);
 });
 
 test('in a pipe, each sentence stays one line', () => {
-  const { lines, tell } = stage(undefined);
-  tell.line(sentence);
+  const { lines, narrator } = stage(undefined);
+  narrator.line(sentence);
   expect(lines).toEqual([`   ${sentence}`]);
 });

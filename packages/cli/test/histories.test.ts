@@ -74,11 +74,11 @@ test('a message comes twice only to a node that was left out of the view which d
 
 test('a watch that leaves out a change or repeats one is noticed, and one that was cut off is not', () => {
   const all = ['1 key0 a', '2 key1 b', '3 key0 c'];
-  const besides = (told: readonly string[]) =>
+  const besides = (reported: readonly string[]) =>
     watchProblems(
       new Map([
         ['c1', all],
-        ['c2', told],
+        ['c2', reported],
       ]),
     );
   expect(besides(all.slice(0, 2))).toEqual([]);

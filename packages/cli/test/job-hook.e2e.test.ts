@@ -34,21 +34,21 @@ async function serve(statuses: number[], location = '/new') {
   return { calls, server, host: `127.0.0.1:${port}` };
 }
 
-async function tell(
+async function notify(
   text: string,
   pausesMs: readonly number[],
   ...news: readonly JobNews[]
 ): Promise<readonly string[]> {
   const failures: string[] = [];
   const hook = new Hook(text, { pausesMs, onFailure: (failure) => failures.push(failure) });
-  for (const one of news) hook.tell(one);
+  for (const one of news) hook.notify(one);
   await hook.settle(never);
   return failures;
 }
 
 test('a URL gets its password as basic authentication, and is called again after a failure and a redirect', async () => {
   const { calls, host } = await serve([503, 301]);
-  const failures = await tell(`http://ann:se%2Fcret@${host}/token`, [1, 1], failing);
+  const failures = await notify(`http://ann:se%2Fcret@${host}/token`, [1, 1], failing);
   expect(failures).toEqual([
     `The hook of the job backup has failed: ${host} responded with status 503. Next try in 0.001 s.`,
   ]);
@@ -60,7 +60,7 @@ test('a URL gets its password as basic authentication, and is called again after
 test('a redirect does not take the password to another server', async () => {
   const other = await serve([]);
   const { host } = await serve([307], `http://${other.host}/`);
-  expect(await tell(`http://ann:secret@${host}/`, [], failing)).toEqual([]);
+  expect(await notify(`http://ann:secret@${host}/`, [], failing)).toEqual([]);
   expect(other.calls).toMatchObject([{ authorization: undefined }]);
 });
 
@@ -68,7 +68,7 @@ test('a hook that never works is given up, and no message has its secrets', asyn
   const { server, host } = await serve([]);
   await once(server.close(), 'close');
   for (const hook of [`http://ann:secret@${host}/secret`, 'exit 3 # secret']) {
-    const failures = await tell(hook, [1], failing);
+    const failures = await notify(hook, [1], failing);
     expect(failures).toEqual([
       expect.stringMatching(/ECONNREFUSED|exit code 3/),
       expect.stringContaining('Nobody was told'),
@@ -80,6 +80,6 @@ test('a hook that never works is given up, and no message has its secrets', asyn
 test('newer news end the pause of older ones, and at most one message of each state waits', async () => {
   const { calls, host } = await serve([503]);
   const working: JobNews = { ...failing, state: 'working' };
-  await tell(`http://${host}/`, [3_600_000], failing, working, failing, working, failing, working);
+  await notify(`http://${host}/`, [3_600_000], failing, working, failing, working, failing, working);
   expect(calls).toMatchObject(['failing', 'failing', 'working'].map((state) => ({ body: { state } })));
 });

@@ -53,8 +53,8 @@ test('a node runs the jobs of its file, and calls the hook when one fails and wo
     runs: expect.arrayContaining([expect.objectContaining({ error: 'exit code 1' })]),
   });
   rmSync(join(dir, 'broken'));
-  const told = () => (existsSync(join(dir, 'hook')) ? readFileSync(join(dir, 'hook'), 'utf8') : '');
-  await expect.poll(told).toBe('tick is failing\ntick is working\n');
+  const reported = () => (existsSync(join(dir, 'hook')) ? readFileSync(join(dir, 'hook'), 'utf8') : '');
+  await expect.poll(reported).toBe('tick is failing\ntick is working\n');
 });
 
 test('from a crontab: the first command runs, with its exit code, and the next one does nothing', async () => {

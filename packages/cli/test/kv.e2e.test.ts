@@ -110,7 +110,7 @@ describe.skipIf(!hasEtcdctl)("etcdctl of Debian's package etcd-client", () => {
     leader.kill('SIGTERM');
   });
 
-  test('tells of the members, and saves a snapshot that grp restores', async () => {
+  test('reports the members, and saves a snapshot that grp restores', async () => {
     expect(await etcdctl(['member', 'list'])).toContain(', started, n1, ');
     expect(await etcdctl(['endpoint', 'status'])).toMatch(/3\.5\.\d+/);
     expect(await etcdctl(['endpoint', 'health', '-w', 'json'])).toContain('"health":true');

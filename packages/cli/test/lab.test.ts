@@ -202,7 +202,7 @@ describe('lab ls', () => {
     for (const row of rows) expect(row).toMatch(/^\S+ +[A-Z].{3,60}$/); // fits into a terminal of 80 columns
   });
 
-  test('tells about one', async () => {
+  test('reports one', async () => {
     expect((await grp('lab', 'ls', 'gms4-join')).stdout).toMatch(
       /^gms4-join: fails under gms1, gms3, gms4\.\nThe leader/,
     );

@@ -13,7 +13,7 @@ function start(nick: string): Talker {
   return talker;
 }
 
-function told({ lines }: Talker, code: string): boolean {
+function hasReported({ lines }: Talker, code: string): boolean {
   return lines.some((line) => line.code === code);
 }
 
@@ -40,10 +40,10 @@ test('a peer is killed while the tracker is down: a majority goes on in total or
   const isAllRead = (talker: Talker): boolean => talker.transcript().length === 101;
   await until(() => [ann, bob].every(isAllRead), 'they read all that both said');
   expect(ann.transcript()).toEqual(bob.transcript());
-  expect(told(ann, 'blocked') || told(bob, 'blocked')).toBe(false);
+  expect(hasReported(ann, 'blocked') || hasReported(bob, 'blocked')).toBe(false);
 
   bob.child.kill('SIGKILL');
-  await until(() => told(ann, 'blocked'), 'ann, one of two, says that she is blocked');
+  await until(() => hasReported(ann, 'blocked'), 'ann, one of two, says that she is blocked');
   ann.type('hello?');
   await new Promise((resolve) => setTimeout(resolve, 500));
   expect(heard(ann, 'hello?')).toBe(false);

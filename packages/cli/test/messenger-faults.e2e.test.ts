@@ -29,7 +29,7 @@ interface Fault {
   readonly end: 'stays' | 'returns' | 'leaves' | 'dies';
 }
 
-const told = ({ lines }: Talker, code: string): boolean => lines.some((line) => line.code === code);
+const hasReported = ({ lines }: Talker, code: string): boolean => lines.some((line) => line.code === code);
 const untilOut = ({ bob }: Scene): Promise<unknown> => until(() => membersOf(bob).length === 2, 'ann is out');
 
 async function pause({ ann, talk }: Scene, during: Promise<unknown>): Promise<void> {
@@ -56,7 +56,7 @@ const faults: Readonly<Record<string, Fault>> = {
     async cause({ ann, bob, talk }) {
       bob.type('!k ann');
       talk();
-      await until(() => told(ann, 'removed'), 'ann is removed');
+      await until(() => hasReported(ann, 'removed'), 'ann is removed');
       talk();
       ann.type('!q');
       expect(await ann.ended).toBe(1);
@@ -136,7 +136,7 @@ describe.skipIf(!hasHosts).each(['fifo', 'total', 'isis'])('in the order %s', (o
 
       talk();
       await cause({ hosts, ann, bob, eve, talk });
-      if (end === 'returns') await until(() => told(ann, 'MESSENGER_GAP'), 'ann learns of her gap');
+      if (end === 'returns') await until(() => hasReported(ann, 'MESSENGER_GAP'), 'ann learns of her gap');
       if (end === 'returns' || end === 'stays') talk();
 
       const missing = (reader: Talker, from = 0): readonly string[] =>
@@ -149,7 +149,8 @@ describe.skipIf(!hasHosts).each(['fifo', 'total', 'isis'])('in the order %s', (o
       if (end === 'returns') await until(() => missing(ann, -30).length === 0, 'ann reads the new lines');
 
       for (const lines of [...[ann, bob, eve].map(readBy), namedBy(ann)]) expect(lines).toEqual([...new Set(lines)]);
-      for (const reader of readers) expect([namedBy(reader), told(reader, 'MESSENGER_GAP')]).toEqual([[], false]);
+      for (const reader of readers)
+        expect([namedBy(reader), hasReported(reader, 'MESSENGER_GAP')]).toEqual([[], false]);
     },
     240_000,
   );

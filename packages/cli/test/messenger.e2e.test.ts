@@ -16,7 +16,7 @@ function start(nick: string, ...more: readonly string[]): Talker {
   return talker;
 }
 
-function told({ lines }: Talker, code: string): boolean {
+function hasReported({ lines }: Talker, code: string): boolean {
   return lines.some((line) => line.code === code);
 }
 
@@ -60,13 +60,13 @@ describe('five messengers in total order, each with many lines as fast as it can
 
   test('the tracker is killed: they go on; it is back within five seconds, and so are group and members', async () => {
     await tracker.kill();
-    await until(() => living.every((talker) => told(talker, 'tracker-lost')), 'everybody has noticed');
+    await until(() => living.every((talker) => hasReported(talker, 'tracker-lost')), 'everybody has noticed');
     for (const talker of living) talker.type(`${talker.nick} without a tracker`);
     const heard = (text: string): boolean =>
       living.every((talker) => talker.transcript().filter((line) => line.endsWith(text)).length === 4);
     await until(() => heard('without a tracker'), 'all read it');
     await tracker.start();
-    const backMs = await msUntil(() => living.every((talker) => told(talker, 'tracker-back')), 'it is back');
+    const backMs = await msUntil(() => living.every((talker) => hasReported(talker, 'tracker-back')), 'it is back');
     expect(backMs).toBeLessThan(5_000 + busyMs);
     for (const talker of living) talker.type(`${talker.nick} with a tracker`);
     await until(() => heard('with a tracker'), 'all read it');
@@ -85,7 +85,7 @@ describe('five messengers in total order, each with many lines as fast as it can
     expect(await ann.ended).toBe(0);
     const quitMs = performance.now() - startedAt;
     expect(quitMs).toBeLessThan(1_000 + busyMs);
-    await until(() => told(bob, 'left'), 'bob hears of it');
+    await until(() => hasReported(bob, 'left'), 'bob hears of it');
     expect(bob.lines.findLast(({ code }) => code === 'left')?.text).toContain('good night');
     bob.child.kill('SIGINT');
     eve.child.kill('SIGTERM');
@@ -115,7 +115,7 @@ test('the tracker’s commands: policy, invite, kick and ban reach a messenger t
     groups: [{ group: 'tea', members: 2, access: 'open' }],
   });
   expect((await runGrp('tracker', 'kick', 'tea', 'tom', '--reason', 'too loud', ...here)).code).toBe(0);
-  await until(() => told(tom, 'removed'), 'tom hears it');
+  await until(() => hasReported(tom, 'removed'), 'tom hears it');
   expect((await runGrp('tracker', 'policy', 'tea', '--access', 'invite', ...here)).documents[0]).toMatchObject({
     schema: 'grp.tracker.policy/1',
     access: 'invite',
@@ -124,7 +124,7 @@ test('the tracker’s commands: policy, invite, kick and ban reach a messenger t
   await until(() => tom.lines.some(({ type }) => type === 'error'), 'tom is refused');
   expect(tom.lines.findLast(({ type }) => type === 'error')).toMatchObject({ error: { code: 'TRACKER_INVITE_ONLY' } });
   expect((await runGrp('tracker', 'invite', 'tea', 'tom', ...here)).documents[0]).toMatchObject({ isHere: true });
-  await until(() => told(tom, 'invite'), 'tom is invited');
+  await until(() => hasReported(tom, 'invite'), 'tom is invited');
   tom.type('!j tea', 'here I am');
   await until(() => sue.transcript().some((line) => line.endsWith('tom: here I am')), 'sue reads tom');
   expect((await runGrp('tracker', 'ban', 'tea', 'tom', ...here)).code).toBe(0);
@@ -133,5 +133,5 @@ test('the tracker’s commands: policy, invite, kick and ban reach a messenger t
   for (const talker of [sue, tom]) talker.type('!q');
   const codes = await Promise.all([sue.ended, tom.ended]);
   // The ban can arrive before the acknowledgement of Tom's line.
-  expect(codes).toEqual([0, told(tom, 'possibly-not-delivered') ? 1 : 0]);
+  expect(codes).toEqual([0, hasReported(tom, 'possibly-not-delivered') ? 1 : 0]);
 }, 120_000);

@@ -17,10 +17,10 @@ interface FakeNode {
   readonly stop: () => Promise<void>;
 }
 
-/** Nodes that tell of each other, and of one that only the membership knows. */
+/** Nodes that report on each other, and on one that only the membership knows. */
 async function cluster(...names: readonly string[]): Promise<readonly FakeNode[]> {
   const nodes: FakeNode[] = [];
-  const told = (self: number): object => ({
+  const reportOf = (self: number): object => ({
     nodes: [
       ...names.map((name, index) => {
         const status = { name, state: 'running', ready: true, roles: ['swim'], startedAt: new Date().toISOString() };
@@ -35,7 +35,7 @@ async function cluster(...names: readonly string[]): Promise<readonly FakeNode[]
     const seen: (string | undefined)[] = [];
     const server = createServer(({ headers }, response) => {
       seen.push(headers.authorization);
-      response.end(JSON.stringify(told(index)));
+      response.end(JSON.stringify(reportOf(index)));
     });
     const [port] = await freePorts(1);
     await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve));
@@ -74,7 +74,7 @@ test('a node that was named is asked when the first one never responded', async 
   expect((await sample()).through?.name).toBe('bob');
 });
 
-test('an older release that cannot tell of the others is shown, and the others are not called unreachable', async () => {
+test('an older release that cannot report on the others is shown, and the others are not called unreachable', async () => {
   const old = await fakeNode();
   onTestFinished(() => old.close());
   const members = ['ann', 'bob'].map((name) => ({ name, status: 'alive' }));

@@ -132,7 +132,7 @@ describe('traffic', () => {
   });
 });
 
-test('what has changed is told in a line each', () => {
+test('what has changed is reported in a line each', () => {
   const leads = { name: 'default', status: 'joined', view: 8, leads: true, size: 4, delivered: 9 } as const;
   const raft = [{ group: 'raft', role: 'leader', term: 4, leader: 'n2', commitIndex: 1, appliedIndex: 1 }] as const;
   const lines = changesBetween(

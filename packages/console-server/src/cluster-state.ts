@@ -127,7 +127,7 @@ export interface NodeRow {
   readonly cores: number | undefined;
   /** How far its clock is ahead of that of the reader, and when it was last set, by the reader's clock. */
   readonly clock: { readonly aheadMs: number; readonly setAt: number } | undefined;
-  /** The fingerprint of its cluster key, or `none`; undefined if it does not tell. */
+  /** The fingerprint of its cluster key, or `none`; undefined if it does not report it. */
   readonly key: string | undefined;
   readonly startCommand: string | undefined;
   readonly newestEventAt: number;
@@ -177,7 +177,7 @@ export interface ClusterModel {
   readonly trackerGroups: number;
   /** The secret files of the node that was asked. Commands on its host need them, too. */
   readonly files: { readonly key: string | undefined; readonly token: string | undefined };
-  /** The replication factor of a new file. Undefined: it does not tell. */
+  /** The replication factor of a new file. Undefined: it does not report it. */
   readonly dfsReplicas: number | undefined;
 }
 
@@ -223,8 +223,10 @@ const logsMax = 64;
 
 /** The Raft groups that a node may have. */
 function logsOf(node: Json | undefined): readonly string[] {
-  const told = Object.keys(record(node?.['documents'])).flatMap((name) => /^raft\.status (.+)$/.exec(name)?.[1] ?? []);
-  return [...new Set([...builtInGroups, ...told.toSorted()])].slice(0, logsMax);
+  const reported = Object.keys(record(node?.['documents'])).flatMap(
+    (name) => /^raft\.status (.+)$/.exec(name)?.[1] ?? [],
+  );
+  return [...new Set([...builtInGroups, ...reported.toSorted()])].slice(0, logsMax);
 }
 
 /** Reads `grp.cluster.nodes/1`. The documents are those of other nodes, so they can contain anything. */
@@ -338,9 +340,9 @@ function rowOf(node: Json, { members, respondedAt, now }: Known): NodeRow {
 
 const optional = (value: unknown): number | undefined => (typeof value === 'number' ? value : undefined);
 
-function positionsIn(told: Json): ReadonlyMap<string, Position> {
+function positionsIn(reported: Json): ReadonlyMap<string, Position> {
   const positionOf = ({ era, index }: Json): Position => ({ era: text(era), index: number(index) });
-  const some = Object.entries(told).slice(0, logsMax);
+  const some = Object.entries(reported).slice(0, logsMax);
   return new Map(some.map(([of, position]) => [of, positionOf(record(position))]));
 }
 
@@ -387,7 +389,7 @@ export function isUnheard({ reach, http }: Pick<NodeRow, 'reach' | 'http'>): boo
   return reach === 'silent' || (reach === 'refused' && !isUnseen({ reach, http }));
 }
 
-/** The node tells nothing, but may run. On another host, a refused HTTP port usually listens only on its loopback. */
+/** The node reports nothing, but may run. On another host, a refused HTTP port usually listens only on its loopback. */
 export function isUnseen({ reach, http }: Pick<NodeRow, 'reach' | 'http'>): boolean {
   const isFar = http !== undefined && !/^https?:\/\/(?:127(?:\.\d{1,3}){3}|localhost|\[::1\]):/.test(http);
   return reach === 'unseen' || reach === 'failed' || (reach === 'refused' && isFar);
@@ -405,10 +407,10 @@ function reasonsOf(status: Json, kind: keyof typeof briefMs, aheadMs = 0): reado
   // The node's own time, because the clocks may differ.
   const now = Date.parse(text(status['startedAt'])) + uptimeMs;
   return records(status[kind]).map((one) => {
-    const told = Date.parse(text(one['since'])) || undefined;
+    const reported = Date.parse(text(one['since'])) || undefined;
     const [role, code] = [text(one['role'], '?'), text(one['code'])];
-    const isNew = isNewNode(status) || (told !== undefined && now - told < briefMs[kind]);
-    const since = told && (Math.abs(aheadMs) < 5_000 ? told : told - aheadMs);
+    const isNew = isNewNode(status) || (reported !== undefined && now - reported < briefMs[kind]);
+    const since = reported && (Math.abs(aheadMs) < 5_000 ? reported : reported - aheadMs);
     const words = text(one['reason'], 'it is not ready');
     const command = text(one['command']) || commandOfOlderNode(code, words, one);
     // A store does not get emptier by itself, as the heap does.

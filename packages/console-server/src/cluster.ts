@@ -172,7 +172,7 @@ function credentialsFor(
   token: string | undefined,
   isSealed: boolean,
 ): Credentials | undefined {
-  return token === undefined ? undefined : { token, isTold: isSealed || isLoopback(host), node };
+  return token === undefined ? undefined : { token, sendsToken: isSealed || isLoopback(host), node };
 }
 
 const gzipAsync = promisify(gzip);
@@ -262,7 +262,7 @@ export class ClusterEvents {
     const sink: EventSink = {
       write: (text) => {
         for (const line of text.split('\n'))
-          if (line.startsWith('data: ')) this.#tell(self().name, line.slice(6), true);
+          if (line.startsWith('data: ')) this.#publish(self().name, line.slice(6), true);
         return true;
       },
       // The node stops.
@@ -315,7 +315,7 @@ export class ClusterEvents {
         if (isDelivery) followed.deliveries++;
         const isTooMany = isDelivery && followed.deliveries > Math.ceil(deliveriesMax / this.#followed.size);
         if (++followed.count > perPeerMax || isTooMany) followed.dropped++;
-        else this.#tell(name, json);
+        else this.#publish(name, json);
       },
       closed: () => {
         if (this.#followed.get(name) !== followed) return;
@@ -334,7 +334,7 @@ export class ClusterEvents {
     followed.dropped = 0;
   }
 
-  #tell(node: string, json: string, isSelf = false): void {
+  #publish(node: string, json: string, isSelf = false): void {
     const event = parseRecord(json);
     if (event !== undefined) this.#readers.publish(eventOf(node, event, isSelf));
   }

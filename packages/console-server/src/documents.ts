@@ -18,7 +18,7 @@ export const ownPaths: Readonly<Record<string, string>> = {
 
 /**
  * Reads the documents of a node one by one, for older releases that cannot send them together. Undefined: it does not
- * tell its status.
+ * report its status.
  * @param get resolves with undefined if there is no such document
  */
 export async function documentsOneByOne(

@@ -12,11 +12,13 @@ function leaderOf({ raft }: ClusterModel): string | undefined {
   return raft.find(({ name }) => name === filesGroup)?.leader;
 }
 
-/** The replicas of the stored files, according to the leader, or else to a ready server. Release 0.2.0 does not tell them. */
+/** The replicas of the stored files, according to the leader, or else to a ready server. Release 0.2.0 does not report them. */
 export function replicationIn(model: ClusterModel): Replication | undefined {
   const leader = leaderOf(model);
-  const telling = model.rows.filter((row) => row.replication !== undefined && row.notReady.length === 0);
-  return leader === undefined ? undefined : (telling.find(({ name }) => name === leader) ?? telling[0])?.replication;
+  const reporting = model.rows.filter((row) => row.replication !== undefined && row.notReady.length === 0);
+  return leader === undefined
+    ? undefined
+    : (reporting.find(({ name }) => name === leader) ?? reporting[0])?.replication;
 }
 
 /** A put needs a majority of its replicas. Undefined: there is no leader, or the replication factor is unknown. */

@@ -4,7 +4,7 @@ import type { Advice } from './advice.ts';
 /** A problem of a cluster, as an operator needs to know it. All texts are parts of one line. */
 export interface Finding extends Advice {
   readonly level: 'well' | 'notice' | 'trouble';
-  /** Of a trouble. `redundancy`: other nodes still give every service. Older releases do not tell it. */
+  /** Of a trouble. `redundancy`: other nodes still give every service. Older releases do not report it. */
   readonly loses?: 'redundancy' | 'service';
   /** Without a full stop, because the time may follow. */
   readonly what: string;
@@ -20,8 +20,8 @@ export function findingText(
   { what, since, why, effect, todo, commands = [] }: Finding,
   timeOf: (ms: number) => string,
 ): string {
-  const told = `${what}${since === undefined ? '' : ` since ${timeOf(since)}`}${why === undefined ? '' : `: ${why}`}.`;
-  return [[told, effect, todo].filter(Boolean).join(' '), ...commands.map((command) => `  ${command}`)].join('\n');
+  const summary = `${what}${since === undefined ? '' : ` since ${timeOf(since)}`}${why === undefined ? '' : `: ${why}`}.`;
+  return [[summary, effect, todo].filter(Boolean).join(' '), ...commands.map((command) => `  ${command}`)].join('\n');
 }
 
 /** Nodes that fail within this time fail together, for instance because one switch does. */

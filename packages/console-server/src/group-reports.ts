@@ -58,7 +58,7 @@ export function reportsOn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, n
   return { name, reports, hasContentElsewhere: role === 'dfs', awayNodes, ...(moved.length > 0 && { moved }) };
 }
 
-/** The facts about all groups of the cluster, also about those whose servers cannot tell their status. */
+/** The facts about all groups of the cluster, also about those whose servers cannot report their status. */
 export function groupReports(model: Pick<ClusterModel, 'rows' | 'raft'>): readonly GroupReports[] {
   const announced = builtInGroups.filter((name) =>
     // The tag of a member has the port of raft for each replicated role.

@@ -2,7 +2,7 @@
 import type { Downtime, Outage } from './outages.ts';
 import type { Span } from './timeline.ts';
 
-/** What a member tells about its multicast group. */
+/** What a member reports about its multicast group. */
 export type GroupFact = { readonly at: number; readonly by: string } & (
   | { readonly kind: 'blocked'; readonly isMinority: boolean }
   | { readonly kind: 'unblocked' }

@@ -256,8 +256,8 @@ function ownFindings({ rows, raft }: ClusterModel): readonly Finding[] {
     const role = roleOfGroup(group);
     const reason = notReady.find((one) => one.role === role || (one.code === 'starting' && one.role === 'node'));
     // A log without a leader, and a reason that lasts, have their own sentences.
-    const isTold = raft.some((one) => one.name === group && one.voters.length > 0 && one.leader === undefined);
-    return roles.includes(role) && reason?.isBrief === true && !isTold ? [{ group, why: reason.words }] : [];
+    const isReported = raft.some((one) => one.name === group && one.voters.length > 0 && one.leader === undefined);
+    return roles.includes(role) && reason?.isBrief === true && !isReported ? [{ group, why: reason.words }] : [];
   });
   const what = `${name} cannot write to ${listText(waiting.map(({ group }) => logName(group)))} yet`;
   return waiting.slice(0, 1).map(({ why }) => ({ level: 'notice', what, why }));
@@ -409,21 +409,21 @@ function memberFindings(rows: Rows, model: ClusterModel): readonly Finding[] {
   const effect = spareText(model);
   const found: Finding[] = [];
   const timeOf = ({ changedAt, silentSince }: NodeRow): number | undefined => changedAt ?? silentSince;
-  const tell = (level: Finding['level'], some: Rows, what: string, more: (same: Rows) => Partial<Finding>): void => {
+  const report = (level: Finding['level'], some: Rows, what: string, more: (same: Rows) => Partial<Finding>): void => {
     for (const { since, same } of byTime(some, timeOf)) {
       const names = namesOf(same);
       const who = `${listText(names)} ${what.startsWith('?') ? does(names) : is(names)}`;
       found.push({ level, what: `${who} ${what.replace('?', '')}`, since, ...more(same) });
     }
   };
-  tell('trouble', ended, 'down', (same) => ({ ...(effect && { effect }), ...startAdvice(model.rows, same) }));
+  report('trouble', ended, 'down', (same) => ({ ...(effect && { effect }), ...startAdvice(model.rows, same) }));
   for (const { since, same } of byTime(away, ({ changedAt }) => changedAt))
     found.push({ ...awayFinding(rows, same, away.length), since, ...(effect && { effect }) });
   const verdict = (same: Rows): Partial<Finding> => ({
     effect: `The other nodes decide within seconds whether ${same.length === 1 ? 'it is' : 'they are'} down.`,
   });
-  tell('trouble', silent, '?not respond', (same) => ({ ...verdict(same), ...networkAdvice(rows, namesOf(same)) }));
-  tell('notice', suspect, 'slow to respond', verdict);
+  report('trouble', silent, '?not respond', (same) => ({ ...verdict(same), ...networkAdvice(rows, namesOf(same)) }));
+  report('notice', suspect, 'slow to respond', verdict);
   const [asked, unknown] = [namesOf(awaited), namesOf(unseen)];
   if (asked.length > 0)
     found.push({

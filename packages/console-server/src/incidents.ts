@@ -41,7 +41,7 @@ type Fact =
   | { readonly kind: 'ready'; readonly at: number; readonly by: string; readonly reasons: readonly string[] }
   | RoleFact;
 
-/** A node tells who leads a log. */
+/** A node reports who leads a log. */
 interface RoleFact extends LeaderReport {
   readonly kind: 'role';
   readonly group: string;
@@ -85,7 +85,7 @@ export class IncidentLog {
   readonly #factsMax: number;
   #facts: Fact[] = [];
   /** Members that were declared down or came back, and when this page received the news. */
-  readonly #known = new Map<string, { readonly isDown: boolean; readonly toldAt: number }>();
+  readonly #known = new Map<string, { readonly isDown: boolean; readonly reportedAt: number }>();
   /** For each log, the newest fact about its leader. */
   readonly #leaders = new Map<string, RoleFact>();
   /** Nodes that did not respond at the last check. */
@@ -121,7 +121,7 @@ export class IncidentLog {
     if (fact !== undefined) this.#note(fact, now);
   }
 
-  /** Takes the state of the cluster, because a node that has ended tells nothing, and without swim nobody reports it. */
+  /** Takes the state of the cluster, because a node that has ended reports nothing, and without swim nobody reports it. */
   observe({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, now: number): void {
     const by = rows.find(({ isSelf }) => isSelf)?.name ?? '';
     if (raft.length > 0) this.#logs = raft.map(({ name }) => name);
@@ -136,11 +136,11 @@ export class IncidentLog {
         // While no page was open, nobody has asked the node.
         if (now - silentSince < staleMs) missed.push({ kind: 'lost', at: silentSince, by: name, node: name });
       }
-      const { isDown, toldAt } = this.#known.get(name) ?? { isDown: false, toldAt: 0 };
+      const { isDown, reportedAt } = this.#known.get(name) ?? { isDown: false, reportedAt: 0 };
       const isChange = isDown ? state === 'alive' : state === 'down';
       // Without a time, the failure was before the page was opened, and nobody knows when.
       const at = isDown ? (changedAt ?? now) : changedAt;
-      if (isChange && at !== undefined && now - toldAt >= staleMs)
+      if (isChange && at !== undefined && now - reportedAt >= staleMs)
         missed.push({ kind: isDown ? 'back' : 'down', at, by, node: name });
       if (group?.status === 'joined' && now - (this.#waiting.get(name) ?? now) >= staleMs)
         missed.push({ kind: 'unblocked', at: now, by: name });
@@ -157,7 +157,7 @@ export class IncidentLog {
   #note(fact: Fact, now: number): void {
     if (fact.kind === 'down' || fact.kind === 'back') {
       this.#known.delete(fact.node);
-      this.#known.set(fact.node, { isDown: fact.kind === 'down', toldAt: now });
+      this.#known.set(fact.node, { isDown: fact.kind === 'down', reportedAt: now });
       // Drops the oldest member first.
       const [oldest] = this.#known.keys();
       if (this.#known.size > this.#factsMax && oldest !== undefined) this.#known.delete(oldest);
@@ -182,7 +182,7 @@ export class IncidentLog {
       facts.filter((fact) => fact.kind === 'role').filter(({ group }) => this.#logs?.includes(group) !== false),
       ({ group }) => group,
     );
-    // What others say about a node counts only as long as the node has not told its own history.
+    // What others say about a node counts only as long as the node has not reported its own history.
     const unheard = failures.flat().filter(
       ({ node, downAt = 0, backAt }) =>
         // Without swim, a node counts as down from its last response on.
@@ -239,7 +239,7 @@ export class IncidentLog {
       services.push({ of: 'service', name: `the group ${this.#group}`, knownSince: viewedAt, spans });
     }
     const own = this.#downtimes.map(({ node: name, kind, from, to }) => ({ name, kind, from, to }));
-    const told = [...sides].flatMap(([failure, { failed, others }]) =>
+    const reported = [...sides].flatMap(([failure, { failed, others }]) =>
       failure
         .filter(({ node }) => failed.includes(node))
         .map(({ node: name, isStop, startedAt: from, backAt: to }) => {
@@ -252,7 +252,7 @@ export class IncidentLog {
     const unready = troublesIn(facts).map(
       ({ nodes: [name = ''], startedAt: from, backAt: to }) => ({ name, kind: 'unready', from, to }) as const,
     );
-    const nodes = lanesOf('node', [...own, ...told, ...unready]);
+    const nodes = lanesOf('node', [...own, ...reported, ...unready]);
     return [services, nodes].flatMap((lanes) => lanes.toSorted((a, b) => byName(a.name, b.name)));
   }
 

@@ -12,11 +12,11 @@ import { JobIncidents } from './job-incidents.ts';
 import { number, type Json } from './read.ts';
 import { timelineOf, type Timeline } from './timeline.ts';
 
-/** The state of a cluster, as `/v1/cluster/overview` tells it. */
+/** The state of a cluster, as `/v1/cluster/overview` reports it. */
 export interface ClusterOverview extends ClusterSummary {
   /** The failures of the last hours, the newest first. */
   readonly incidents: readonly Incident[];
-  /** When services, nodes and jobs did not work. Older releases do not tell it. */
+  /** When services, nodes and jobs did not work. Older releases do not report it. */
   readonly timeline?: Timeline;
   /** The events of the node that was asked, the newest first. */
   readonly events: readonly EventLine[];
@@ -53,12 +53,12 @@ function createOverview({ cluster, clock, history, get, name: ownName }: Overvie
 
   /** Reads the new events of all nodes. */
   async function readEvents(rows: readonly NodeRow[], token: string | undefined): Promise<void> {
-    const told = await read('events', token, (name) => {
+    const reported = await read('events', token, (name) => {
       const since = known.get(name) ?? 0;
       return (rows.find((row) => row.name === name)?.newestEventAt ?? 0) > since ? since : undefined;
     });
     const now = clock.wallMs();
-    const all = told.flatMap(({ name, lines }) => {
+    const all = reported.flatMap(({ name, lines }) => {
       const aheadMs = rows.find((row) => row.name === name)?.clock?.aheadMs ?? 0;
       known.set(name, Math.max(known.get(name) ?? 0, number(lines.at(-1)?.['at'])));
       // Less than a few seconds can come from the time of the response.

@@ -30,7 +30,7 @@ export function peerOfMember({ name, address, tags }: Pick<ClusterMember, 'name'
   return { name, host, port: portOfRole(tags['ports'], 'http') ?? port + httpOffset, address };
 }
 
-/** The same for a server of a Raft group, for nodes without swim: the port that it has told, or else the usual one. */
+/** The same for a server of a Raft group, for nodes without swim: the port that it has reported, or else the usual one. */
 export function peerOfServer({
   node,
   peer,
@@ -119,7 +119,7 @@ export type PeerResponse =
   | { readonly reach: 'ok'; readonly document: Readonly<Record<string, unknown>> }
   /**
    * `silent`: no response in time. `refused`: the connection was refused. `denied`: it has another token. `unseen`:
-   * its process runs, but tells nothing.
+   * its process runs, but reports nothing.
    */
   | {
       readonly reach: 'silent' | 'refused' | 'denied' | 'unseen' | 'failed';
@@ -138,7 +138,7 @@ export interface AskOptions {
 export interface Credentials {
   readonly token: string;
   /** Whether the token itself can be sent to this node. Otherwise, only a proof for the node with this name is sent. */
-  readonly isTold: boolean;
+  readonly sendsToken: boolean;
   readonly node: string;
 }
 
@@ -178,7 +178,7 @@ async function askInTime(path: string, options: AskOptions, agent: Agent): Promi
   const startedAt = performance.now();
   const { theirMs, ...response } = await ask(path, options, agent, Date.now());
   const isClock = theirMs !== undefined && Math.abs(theirMs - Date.now()) > clockMsMax;
-  if (response.reach !== 'denied' || !isClock || options.credentials?.isTold !== false) return response;
+  if (response.reach !== 'denied' || !isClock || options.credentials?.sendsToken !== false) return response;
   const timeoutMs = Math.max(1, options.timeoutMs - (performance.now() - startedAt));
   const { theirMs: _, ...second } = await ask(path, { ...options, timeoutMs }, agent, theirMs);
   return second;
@@ -187,8 +187,8 @@ async function askInTime(path: string, options: AskOptions, agent: Agent): Promi
 /** The header with which this node authenticates itself. */
 function authorization(credentials: Credentials | undefined, path: string, theirMs: number): string | undefined {
   if (credentials === undefined) return undefined;
-  const { token, isTold, node } = credentials;
-  return isTold ? `Bearer ${token}` : provePeer(token, { method: 'GET', path, node }, theirMs);
+  const { token, sendsToken, node } = credentials;
+  return sendsToken ? `Bearer ${token}` : provePeer(token, { method: 'GET', path, node }, theirMs);
 }
 
 /** The time of the other node, in whole seconds; undefined if the response does not contain it. */
@@ -276,7 +276,7 @@ export function eventReader(onEvent: (json: string) => void): (piece: string) =>
 export function peerListener(tls: PeerTls): ListenToPeer {
   return ({ url, credentials }, stream) => {
     // Nodes accept a proof only for the routes below `/v1/cluster/self`.
-    const path = credentials?.isTold === false ? '/v1/cluster/self/events' : '/v1/events';
+    const path = credentials?.sendsToken === false ? '/v1/cluster/self/events' : '/v1/events';
     let isOver = false;
     let asked: ClientRequest | undefined;
     const end = (): void => {
@@ -300,7 +300,7 @@ export function peerListener(tls: PeerTls): ListenToPeer {
       asked.on('response', (response) => {
         if (response.statusCode === 200) return read(response);
         const date = clockOf(response);
-        if (!isFirst || credentials?.isTold !== false || date === undefined) return end();
+        if (!isFirst || credentials?.sendsToken !== false || date === undefined) return end();
         response.resume();
         open(date, false); // again with the other node's time, because the clocks may differ
       });

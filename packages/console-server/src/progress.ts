@@ -78,10 +78,10 @@ export function laggardsIn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>):
 
 /** Nodes that know that they are not ready have their own sentences. */
 export function progressFindings(model: ClusterModel): readonly Finding[] {
-  const untold = laggardsIn(model).filter(
+  const unreported = laggardsIn(model).filter(
     ({ row, role }) => !row.notReady.some((one) => !one.isBrief && (one.role === role || one.code === 'disk')),
   );
-  return [...groupBy(untold, ({ service, leader }) => `${service} ${leader}`).values()].map((same) => {
+  return [...groupBy(unreported, ({ service, leader }) => `${service} ${leader}`).values()].map((same) => {
     const [{ service, leader }] = same as [Laggard];
     const names = same.map(({ row }) => row.name);
     const [verb, lacks] = names.length === 1 ? ['stays', 'it lacks'] : ['stay', 'they lack'];

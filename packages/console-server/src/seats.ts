@@ -6,7 +6,7 @@ export interface Seat {
   readonly part: 'leader' | 'voter' | 'learner' | 'member';
   /**
    * `works`: it leads, or follows the leader. `cut`: it runs, but does not reach the leader. `waits`: it runs, and there
-   * is no leader. `down`: its process has ended. `away`: it is down or cut off. `unknown`: it tells nothing.
+   * is no leader. `down`: its process has ended. `away`: it is down or cut off. `unknown`: it reports nothing.
    */
   readonly state: 'works' | 'cut' | 'waits' | 'down' | 'away' | 'unknown';
 }
@@ -38,7 +38,7 @@ export function seatsOfGroup(rows: Rows, { leader, members }: NonNullable<NodeRo
   });
 }
 
-/** @param follows undefined: the node does not tell */
+/** @param follows undefined: the node does not report it */
 function stateOf(row: NodeRow | undefined, leader: string | undefined, follows: boolean | undefined): Seat['state'] {
   if (row === undefined) return 'away';
   if (follows !== undefined) return leader === undefined ? 'waits' : follows ? 'works' : 'cut';

@@ -18,7 +18,7 @@ export interface Service {
   /** How many more servers may fail; negative: the majority is lost. */
   readonly spare: number;
   readonly note: string;
-  /** Who leads, votes and follows. Older releases do not tell it. */
+  /** Who leads, votes and follows. Older releases do not report it. */
   readonly seats?: readonly Seat[];
 }
 
@@ -72,8 +72,8 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
 
 /** What a role says about itself: on the leader, otherwise on any node. */
 function noteOf(rows: Rows, role: string, leader?: string): string {
-  const telling = rows.filter(({ summaries }) => summaries?.has(role));
-  return (telling.find(({ name }) => name === leader) ?? telling[0])?.summaries?.get(role) ?? '';
+  const reporting = rows.filter(({ summaries }) => summaries?.has(role));
+  return (reporting.find(({ name }) => name === leader) ?? reporting[0])?.summaries?.get(role) ?? '';
 }
 
 /** The roles that have a summary, but no log. One node with such a role is enough. */

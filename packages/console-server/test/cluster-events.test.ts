@@ -29,13 +29,13 @@ function cluster(places: readonly PeerAddress[], isSealed = false) {
 }
 
 function reader(events: ClusterEvents, token?: string) {
-  const told: Record<string, unknown>[] = [];
+  const received: Record<string, unknown>[] = [];
   let isEnded = false;
   const subscription = events.subscribe(
     {
       write(text) {
         for (const line of text.split('\n'))
-          if (line.startsWith('data: ')) told.push(JSON.parse(line.slice(6)) as Record<string, unknown>);
+          if (line.startsWith('data: ')) received.push(JSON.parse(line.slice(6)) as Record<string, unknown>);
         return true;
       },
       end: () => void (isEnded = true),
@@ -43,7 +43,7 @@ function reader(events: ClusterEvents, token?: string) {
     },
     token,
   );
-  return { told, subscription, ended: () => isEnded };
+  return { received, subscription, ended: () => isEnded };
 }
 
 const address = formatAddress('10.0.0.9', 7_946);
@@ -52,26 +52,26 @@ const far: PeerAddress = { name: 'far', host: '10.0.0.9', port: 7_953, address }
 
 test('what happens in any node comes with the name of that node; what is no event is left out', () => {
   const { hub, peers, events } = cluster([bob]);
-  const { told } = reader(events);
+  const { received } = reader(events);
   hub.publish({ noun: 'swim', type: 'down' });
   const [peer] = peers as [Peer];
   peer.stream.opened();
   peer.stream.event('{"noun":"gms","type":"view","node":"ann"}');
   for (const nonsense of ['', '7', '[]', '{"noun":"gms"},"node":"ann"', '{']) peer.stream.event(nonsense);
-  expect(told).toMatchObject([
+  expect(received).toMatchObject([
     { noun: 'cluster', type: 'event', node: 'ann', event: { noun: 'swim', type: 'down' } },
     { noun: 'cluster', type: 'stream', node: 'bob', state: 'open' },
     { noun: 'cluster', type: 'event', node: 'bob', event: { noun: 'gms', type: 'view' } },
   ]);
 });
 
-test('a stream that breaks off is told, and sought again a second later; one that never began is not told', async () => {
+test('a stream that breaks off is reported, and sought again a second later; one that never began is not told', async () => {
   const { clock, peers, events } = cluster([bob, far]);
-  const { told } = reader(events);
+  const { received } = reader(events);
   peers[0]?.stream.opened();
   peers[0]?.stream.closed();
   peers[1]?.stream.closed();
-  expect(told.map(({ node, state }) => [node, state])).toEqual([
+  expect(received.map(({ node, state }) => [node, state])).toEqual([
     ['bob', 'open'],
     ['bob', 'lost'],
   ]);
@@ -100,26 +100,26 @@ test('nobody is listened to while nobody reads, and all end with the node', asyn
 test('the token goes to this machine alone, unless certificates say who listens', () => {
   const plain = cluster([bob, far]);
   reader(plain.events, 'secret');
-  expect(plain.peers.map(({ url, credentials }) => [url, credentials?.isTold])).toEqual([
+  expect(plain.peers.map(({ url, credentials }) => [url, credentials?.sendsToken])).toEqual([
     ['http://127.0.0.1:7953', true],
     ['http://10.0.0.9:7953', false],
   ]);
   const sealed = cluster([far], true);
   reader(sealed.events, 'secret');
-  expect(sealed.peers.map(({ url, credentials }) => [url, credentials?.isTold])).toEqual([
+  expect(sealed.peers.map(({ url, credentials }) => [url, credentials?.sendsToken])).toEqual([
     ['https://10.0.0.9:7953', true],
   ]);
 });
 
 test('a peer that says too much is cut short, with a count; and no more than 64 are listened to', async () => {
   const { clock, peers, events } = cluster([bob]);
-  const { told } = reader(events);
+  const { received } = reader(events);
   for (let count = 0; count < 1_000; count++) peers[0]?.stream.event('{"noun":"gms","type":"message"}');
-  expect(told.length).toBe(400);
+  expect(received.length).toBe(400);
   await clock.advance(1_000);
-  expect(told.at(-1)).toMatchObject({ node: 'bob', event: { noun: 'node', type: 'dropped', count: 600 } });
+  expect(received.at(-1)).toMatchObject({ node: 'bob', event: { noun: 'node', type: 'dropped', count: 600 } });
   peers[0]?.stream.event('{"noun":"gms","type":"message"}');
-  expect(told.length).toBe(402);
+  expect(received.length).toBe(402);
   const many = cluster(Array.from({ length: 100 }, (_, index) => ({ ...bob, name: `n${index}` })));
   reader(many.events);
   expect(many.peers.length).toBe(64);
@@ -127,12 +127,12 @@ test('a peer that says too much is cut short, with a count; and no more than 64 
 
 test('peers share 1,000 deliveries a second, and everything else that happens still comes', async () => {
   const { clock, peers, events } = cluster(Array.from({ length: 50 }, (_, index) => ({ ...bob, name: `n${index}` })));
-  const { told } = reader(events);
+  const { received } = reader(events);
   for (const { stream } of peers) {
     for (let count = 0; count < 100; count++) stream.event('{"noun":"gms","type":"message"}');
     stream.event('{"noun":"swim","type":"down"}');
   }
-  const ofType = (type: string) => told.filter(({ event }) => (event as { type: string }).type === type).length;
+  const ofType = (type: string) => received.filter(({ event }) => (event as { type: string }).type === type).length;
   expect([ofType('message'), ofType('down')]).toEqual([1_000, 50]);
   await clock.advance(1_000);
   peers[0]?.stream.event('{"noun":"gms","type":"message"}');

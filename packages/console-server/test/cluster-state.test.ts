@@ -39,7 +39,7 @@ function node(name: string, more: object = {}, documents: object = {}) {
   };
 }
 
-test('every member is a row, in the order of its number, with what it tells of itself', () => {
+test('every member is a row, in the order of its number, with what it reports about itself', () => {
   const model = clusterModel({ nodes: [node('n10'), node('n2'), node('n1')] });
   expect(model.rows.map(({ name, state, isSelf }) => [name, state, isSelf])).toEqual([
     ['n1', 'alive', true],
@@ -60,7 +60,7 @@ function leading(group: string, documents: object = {}, voters = names) {
   );
 }
 
-test('a node that tells nothing is unknown, not ready', () => {
+test('a node that reports nothing is unknown, not ready', () => {
   const model = clusterModel({ nodes: [node('n1'), node('n10'), { name: 'n2', reach: 'unseen', http: null }] });
   expect(model.rows.map(shownState)).toEqual(['alive', 'unknown', 'alive']);
   expect(texts(model)[0]).toMatch(/^n2 is in an unknown state/);
@@ -109,7 +109,7 @@ test('a member that nobody could ask is still a row, with the roles that it anno
   expect(model.rows[1]?.roles).toEqual(['swim', 'gms', 'raft']);
 });
 
-test('a node that does not respond is told before the membership has judged, and then as down', () => {
+test('a node that does not respond is reported before the membership has judged, and then as down', () => {
   const silent = clusterModel({ nodes: [node('n1'), { ...node('n2', { reach: 'refused' }), documents: {} }] });
   expect(texts(silent)[0]).toBe(
     'n2 does not respond. The other nodes decide within seconds whether it is down. Check the network:\n  grp doctor --peer 127.0.0.1:2',
@@ -195,8 +195,8 @@ function unready(
 test.each([
   ['in a field', { reason: 'it has another group', command: 'grp node set-aside --data-dir d --group kv' }],
   ['only in words, as 0.1.0 does', { reason: 'it has another group: grp node set-aside --data-dir d --group kv' }],
-])('a node names the command that helps %s', (_, told) => {
-  const notReady = [{ role: 'kv', code: 'other-group', since: startedAt, ...told }];
+])('a node names the command that helps %s', (_, received) => {
+  const notReady = [{ role: 'kv', code: 'other-group', since: startedAt, ...received }];
   const n2 = node('n2', {}, { 'node.status': { startedAt, uptimeMs: 600_000, ready: false, notReady } });
   expect(healthOf(clusterModel({ nodes: [node('n1'), n2, node('n10')] }))[0]).toMatchObject({
     why: expect.stringMatching(/has another group\.?$/),
@@ -347,7 +347,7 @@ test('a problem with which a node still works is a notice, unless it is over in 
   expect(texts(warned('of a later version', 1))[0]).toMatch(/^n1 has a problem since/);
 });
 
-test('a store near its limit is told at once, but not a heap', () => {
+test('a store near its limit is reported at once, but not a heap', () => {
   const warnings = [
     { role: 'node', code: 'heap-limit', reason: 'the reason' },
     { role: 'dfs', code: 'quota-limit', reason: 'the reason' },
@@ -363,7 +363,7 @@ test('a node of another host whose HTTP is not open is alive, and what to do is 
   expect(finding).toMatchObject({ level: 'notice', todo: expect.stringContaining('--http ADDRESS:PORT') });
 });
 
-test('lists that differ are told with both sides', () => {
+test('lists that differ are reported with both sides', () => {
   const model = clusterModel({ nodes: [node('n1'), node('n2', {}, { 'swim.members': members({ n10: 'suspect' }) })] });
   expect(healthOf(model)[0]?.what).toBe('The nodes disagree: for n1, n10 is alive, and for n2, it is suspect');
 });
@@ -409,7 +409,7 @@ test('two members that have delivered equally much and differ are trouble', () =
   );
 });
 
-test('files that lack copies are told', () => {
+test('files that lack copies are reported', () => {
   const repair = { idle: false, files: 1, lost: 1, underReplicated: 2, copying: 1, copiesDone: 4 };
   const model = clusterModel({ nodes: [node('n1', {}, { 'dfs.repair': repair })] });
   expect(healthOf(model).map(({ what }) => what)).toEqual([
@@ -471,7 +471,7 @@ test('a job that fails is in the headline, with its error, its host and the comm
   expect(healthOf(seen('http://127.0.0.1:8007'))[0]?.commands).toEqual(['grp job runs invoices --node 127.0.0.1:8007']);
 });
 
-test('a service tells who leads, who votes, who only learns, and who is cut off or down', () => {
+test('a service reports who leads, who votes, who only learns, and who is cut off or down', () => {
   const voters = ['n1', 'n2', 'n3', 'n4', 'n5'];
   const server = (name: string, leader: string | null) => {
     const status = { id: name, role: name === leader ? 'leader' : 'follower', term: 2, leader, voters };
@@ -515,12 +515,12 @@ test('the node that is asked does not look well while it cannot write, or does n
 });
 
 test('a leader that has stepped down does not lead, although its followers still name it', () => {
-  const told = (name: string, leader: string | null) =>
+  const reportedBy = (name: string, leader: string | null) =>
     node(name, {}, { 'raft.status kv': { role: 'follower', term: 2, leader, voters: names } });
-  expect(clusterModel({ nodes: [told('n1', 'n2'), told('n2', null)] }).raft[0]?.leader).toBeUndefined();
+  expect(clusterModel({ nodes: [reportedBy('n1', 'n2'), reportedBy('n2', null)] }).raft[0]?.leader).toBeUndefined();
 });
 
-/** Three nodes with the store and the chat, of which n10 tells this about itself. */
+/** Three nodes with the store and the chat, of which n10 reports this about itself. */
 function withThird(status: object, groups: readonly string[]) {
   const logs = (id: string, some: readonly string[]) =>
     Object.fromEntries(some.map((group) => [`raft.status ${group}`, { id, term: 1, leader: 'n1', voters: names }]));
@@ -562,7 +562,7 @@ test('a node that has retired is to be stopped', () => {
   expect(texts(withThird({ warnings }, ['kv', 'chat']))[0]).toContain('it has retired. Stop n10. To keep it after all');
 });
 
-test('a replica that differs is told at once, and no stop relies on it', () => {
+test('a replica that differs is reported at once, and no stop relies on it', () => {
   const notReady = [{ role: 'kv', code: 'differs', reason: 'it differs' }];
   const model = withThird({ uptimeMs: 10, notReady }, ['kv', 'chat']);
   expect(texts(model)[0]).toMatch(/^n10 is different/);

@@ -218,7 +218,7 @@ test('a document that takes too long is left out, and all others are there', asy
   expect(Object.keys(await documents)).not.toContain('dfs.files');
 });
 
-test('each node is asked once for all that it tells; what cannot be reached is told with the reason', async () => {
+test('each node is asked once for all that it reports; what cannot be reached is reported with the reason', async () => {
   const asked: [string, AskOptions][] = [];
   const responses: Readonly<Record<string, PeerResponse>> = {
     'http://127.0.0.1:10': { reach: 'ok', document: { documents: { 'gms.view': 1 } } },
@@ -264,7 +264,7 @@ test('the token is shown to peers of this machine, and elsewhere only where cert
       isSealed,
       async ask(_path, options) {
         const { credentials } = options;
-        seen = credentials?.isTold === true ? credentials.token : credentials?.node;
+        seen = credentials?.sendsToken === true ? credentials.token : credentials?.node;
         return { reach: 'denied', reason: '' };
       },
     });

@@ -10,6 +10,6 @@ test('only a node that responds tells what its disk has, and one of 0.1.0 names 
     { ...usual, name: 'old' },
     { ...usual, name: 'silent', reach: 'silent' },
   ];
-  const told = ['new', 'old', 'silent', 'unlisted'].map((name) => diskOf(nodes, name));
-  expect(told).toEqual([disk, { groups: [], setAside: [] }, undefined, undefined]);
+  const received = ['new', 'old', 'silent', 'unlisted'].map((name) => diskOf(nodes, name));
+  expect(received).toEqual([disk, { groups: [], setAside: [] }, undefined, undefined]);
 });

@@ -8,7 +8,7 @@ const start = Date.parse('2026-01-02T03:04:05.000Z');
 
 type Event = readonly [afterMs: number, node: string, event: object];
 
-/** A log of events, each with the ms after the start and the node that tells it. */
+/** A log of events, each with the ms after the start and the node that reports it. */
 function logOf(...events: readonly Event[]): IncidentLog {
   const log = new IncidentLog();
   for (const [afterMs, node, event] of events) {
@@ -189,7 +189,7 @@ test('a node that was down before the page was opened has a card, and a missed r
 
 /**
  * What five nodes with the roles gms, raft and dfs told, when n2 was killed, then the leader n5 of the log `raft` paused,
- * then n4 killed, then all brought back. Each line: minute and second, who tells, and what.
+ * then n4 killed, then all brought back. Each line: minute and second, who reports, and what.
  */
 const failures = `
 42:19.30 n1 suspect n2
@@ -291,10 +291,10 @@ test('an outage whose end the page has missed ends with the next state of the cl
 });
 
 const servers = ['n1', 'n2', 'n3'];
-const told = (afterMs: number, event: object, nodes = servers): readonly Event[] =>
+const reportedBy = (afterMs: number, event: object, nodes = servers): readonly Event[] =>
   nodes.map((node) => [afterMs, node, event]);
 const cards = (...events: readonly Event[]) =>
-  logOf(...told(0, role(1, 'n3')), ...events)
+  logOf(...reportedBy(0, role(1, 'n3')), ...events)
     .incidents()
     .map(({ title, effects }) => [title, ...effects]);
 
@@ -303,7 +303,7 @@ test.each([
   ['pause', 'down'],
   ['stop', 'stopped'],
 ])('a %s of all nodes is an outage for as long as they did not run', (cause, word) => {
-  expect(cards(...told(42_000, absent(cause, 32_000)), ...told(42_300, role(2, 'n3')))).toEqual([
+  expect(cards(...reportedBy(42_000, absent(cause, 32_000)), ...reportedBy(42_300, role(2, 'n3')))).toEqual([
     [`n1, n2 and n3 were ${word}`, 'Writes to the chat waited for 32 s.'],
   ]);
 });
@@ -327,14 +327,15 @@ test('a leader on the smaller side of a partition goes on if it has the majority
     ['n2', 'n3'],
     ['n1', 'n4', 'n5'],
   ];
-  const blames = (from: string[], to: string[]) => to.flatMap((node) => told(13_000, swim('down', node), from));
+  const blames = (from: string[], to: string[]) => to.flatMap((node) => reportedBy(13_000, swim('down', node), from));
   expect(cards([10_000, 'n1', role(1, null)], ...blames(near, far), ...blames(far, near))).toEqual([
     ['n2 and n3 are cut off from n1, n4 and n5', 'Writes to the chat continued.'],
   ]);
 });
 
 test('an outage in which no node fails has its own card, and a normal election has none', () => {
-  const outage = (forMs: number) => cards(...told(10_000, role(1, null)), ...told(10_000 + forMs, role(2, 'n1')));
+  const outage = (forMs: number) =>
+    cards(...reportedBy(10_000, role(1, null)), ...reportedBy(10_000 + forMs, role(2, 'n1')));
   expect([outage(300), outage(5_000)]).toEqual([[], [['No writes to the chat', 'No server knew a leader.']]]);
 });
 

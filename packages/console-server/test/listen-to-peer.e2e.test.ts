@@ -10,48 +10,48 @@ async function listened(response: RequestListener, credentials?: Credentials) {
     server.closeAllConnections();
     server.close();
   });
-  const told: string[] = [];
+  const received: string[] = [];
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const cancel = peerListener({})(
     { url, credentials },
     {
-      opened: () => told.push('opened'),
-      event: (json) => told.push(json),
-      closed: () => told.push('closed'),
+      opened: () => received.push('opened'),
+      event: (json) => received.push(json),
+      closed: () => received.push('closed'),
     },
   );
   onTestFinished(cancel);
-  return { told, cancel };
+  return { received, cancel };
 }
 
-test('events come whole, whatever the pieces, and the end is told once', async () => {
-  const { told } = await listened(
+test('events come whole, whatever the pieces, and the end is reported once', async () => {
+  const { received } = await listened(
     (request, response) => {
       expect([request.url, request.headers.authorization]).toEqual(['/v1/events', 'Bearer secret']);
       response.write(': open\nretry: 1000\n\ndata: {"a"');
       setImmediate(() => response.end(':1}\n\n: ping\n\ndata: {"b":2}\n\ndata: never whole'));
     },
-    { token: 'secret', isTold: true, node: 'bob' },
+    { token: 'secret', sendsToken: true, node: 'bob' },
   );
-  await expect.poll(() => told).toEqual(['opened', '{"a":1}', '{"b":2}', 'closed']);
+  await expect.poll(() => received).toEqual(['opened', '{"a":1}', '{"b":2}', 'closed']);
 });
 
 test('a refusal is no stream, and a line without an end is the end', async () => {
   const refused = await listened((_request, response) => response.writeHead(401).end());
-  await expect.poll(() => refused.told).toEqual(['closed']);
+  await expect.poll(() => refused.received).toEqual(['closed']);
   const endless = await listened((_request, response) => {
     for (let piece = 0; piece < 20; piece++) response.write('x'.repeat(20_000));
   });
-  await expect.poll(() => endless.told).toEqual(['opened', 'closed']);
+  await expect.poll(() => endless.received).toEqual(['opened', 'closed']);
 });
 
-test('after a cancel nothing is told any more', async () => {
-  const { told, cancel } = await listened((_request, response) => response.write('data: 1\n\n'));
-  await expect.poll(() => told).toEqual(['opened', '1']);
+test('after a cancel nothing is reported any more', async () => {
+  const { received, cancel } = await listened((_request, response) => response.write('data: 1\n\n'));
+  await expect.poll(() => received).toEqual(['opened', '1']);
   cancel();
   const other = await listened((_request, response) => response.end());
-  await expect.poll(() => other.told).toEqual(['opened', 'closed']);
-  expect(told).toEqual(['opened', '1']);
+  await expect.poll(() => other.received).toEqual(['opened', 'closed']);
+  expect(received).toEqual(['opened', '1']);
 });
 
 test('a node on another host gets a proof, with the time of its own clock', async () => {
@@ -66,7 +66,7 @@ test('a node on another host gets a proof, with the time of its own clock', asyn
     if (isProvenPeer(authorization, 'secret', request, now)) response.end('data: 1\n');
     else response.writeHead(401).end(String(refusals++));
   };
-  const { told } = await listened(respond, { token: 'secret', isTold: false, node: 'bob' });
-  await expect.poll(() => told).toEqual(['opened', '1', 'closed']);
+  const { received } = await listened(respond, { token: 'secret', sendsToken: false, node: 'bob' });
+  await expect.poll(() => received).toEqual(['opened', '1', 'closed']);
   expect(refusals).toBe(1);
 });

@@ -77,10 +77,11 @@ describe.runIf(noBrowser === undefined && isLong)(`the console of 50 nodes (npm 
         .waitFor();
       await page.getByText('n49 is down or cut off').waitFor();
       // Whether nodes fail together depends on when others notice it, which the tests of incidents check in virtual time.
-      const told = () => page.locator('[data-incident]').evaluateAll((all) => all.map((one) => one.dataset.incident));
+      const reported = () =>
+        page.locator('[data-incident]').evaluateAll((all) => all.map((one) => one.dataset.incident));
       // On a busy machine, a further one of the 48 nodes in one process may count as down for a moment.
       const failed = ['n23', 'n49', 'n7'];
-      const named = async () => (await told()).join(' ').split(' ');
+      const named = async () => (await reported()).join(' ').split(' ');
       await expect.poll(async () => (await named()).filter((name) => failed.includes(name)).toSorted()).toEqual(failed);
     });
 

@@ -389,7 +389,7 @@ export interface FailoverServersOptions {
 export class FailoverServers {
   readonly #given: readonly string[];
   /** The newest list from a server. */
-  #told: readonly string[] = [];
+  #advertised: readonly string[] = [];
   /** Sorted by the last request, the oldest first. */
   #order: readonly string[];
   #leader: string | undefined;
@@ -432,10 +432,12 @@ export class FailoverServers {
 
   /** Stores the list of servers from one of them. Invalid addresses are skipped. */
   learn(servers: readonly string[]): void {
-    const told = [...new Set(servers)].filter((server) => tryParseAddress(server) !== undefined).slice(0, learntMax);
-    if (told.length === 0) return;
-    this.#told = told;
-    const fresh = told.filter((server) => !this.#order.includes(server));
+    const advertised = [...new Set(servers)]
+      .filter((server) => tryParseAddress(server) !== undefined)
+      .slice(0, learntMax);
+    if (advertised.length === 0) return;
+    this.#advertised = advertised;
+    const fresh = advertised.filter((server) => !this.#order.includes(server));
     // Servers that are no longer in the list are kept until they fail, because the list may be outdated.
     this.#order = [...fresh, ...this.#order];
     const unnamed = this.#order.filter((server) => !this.#isNamed(server));
@@ -467,7 +469,7 @@ export class FailoverServers {
   }
 
   #isNamed(server: string): boolean {
-    return this.#given.includes(server) || this.#told.includes(server);
+    return this.#given.includes(server) || this.#advertised.includes(server);
   }
 
   #toEnd(server: string): void {

@@ -309,7 +309,7 @@ function changed<Result extends object>(
     lookUp: () => newestOf(ask),
     run,
   };
-  return noted(ask, { f, value }, () => told(ask, () => changeIf(change)));
+  return noted(ask, { f, value }, () => withClientTimeout(ask, () => changeIf(change)));
 }
 
 /** Records an operation of a client with the file's version and digest. Recordings contain no content. */
@@ -448,7 +448,10 @@ function sourceOf({ part, request, takesObjects }: Ask<'get'>): DfsSource {
   return takesObjects ? part.objects : part;
 }
 
-async function told<Value>({ part, timeout }: Ask<keyof typeof fileQuery>, run: () => Promise<Value>): Promise<Value> {
+async function withClientTimeout<Value>(
+  { part, timeout }: Ask<keyof typeof fileQuery>,
+  run: () => Promise<Value>,
+): Promise<Value> {
   // The store also has a timeout, but it may be in a pause between two attempts.
   const givenUp = withResolvers<never>();
   const giveUp = (): void => givenUp.reject(dfsError('DFS_ABORTED'));

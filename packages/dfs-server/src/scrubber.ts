@@ -49,8 +49,8 @@ export function createScrubber(options: ScrubberOptions) {
   let running: Promise<unknown> | undefined;
   /** Requested checks by id, the oldest first. Undefined: it has not ended. */
   const checks = new Map<string, Findings | undefined>();
-  /** Lost files that a warning, and the result of a requested check, have told. */
-  const told = { warning: 0, result: 0 };
+  /** Lost files that a warning, and the result of a requested check, have reported. */
+  const reported = { warning: 0, result: 0 };
 
   async function run(): Promise<void> {
     while (!stopping.signal.aborted) {
@@ -67,8 +67,8 @@ export function createScrubber(options: ScrubberOptions) {
           return { copies: 0, damaged: 0, blobs: [], problem: causeText(cause) };
         },
       );
-      const lostFiles = noteLostFiles() - told.result;
-      if (waiting.length > 0) told.result += lostFiles;
+      const lostFiles = noteLostFiles() - reported.result;
+      if (waiting.length > 0) reported.result += lostFiles;
       for (const id of waiting) if (checks.has(id)) checks.set(id, { ...found, lostFiles });
     }
   }
@@ -84,8 +84,8 @@ export function createScrubber(options: ScrubberOptions) {
 
   function noteLostFiles(): number {
     const { lostFiles = 0 } = store.status();
-    if (lostFiles > told.warning) registration.filesLost(lostFiles);
-    told.warning = lostFiles;
+    if (lostFiles > reported.warning) registration.filesLost(lostFiles);
+    reported.warning = lostFiles;
     return lostFiles;
   }
 

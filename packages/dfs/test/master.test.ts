@@ -146,7 +146,7 @@ describe('a copy', () => {
     expect(master.log.meta.state.blobs.get(blobId(1))?.holders).toHaveLength(3);
   });
 
-  test('that is there is not made once more because the log was busy: it is told to the log until that responds', () => {
+  test('that is there is not made once more because the log was busy: it is reported to the log until that responds', () => {
     const master = new Master(4);
     master.put(1, 1, 2, 3);
     master.log.do({ kind: 'down', node: 'n3', incarnation: 3 });

@@ -74,8 +74,8 @@ async function add(members: Member[], plan: Omit<MemberPlan, 'seeds'> & Partial<
   return member;
 }
 
-function tellAll(members: readonly Member[], type: 'stop' | 'measure' | 'watch'): void {
-  for (const member of members) member.tell(type);
+function sendToAll(members: readonly Member[], type: 'stop' | 'measure' | 'watch'): void {
+  for (const member of members) member.send(type);
 }
 
 function askAll<Type extends keyof Responses>(members: readonly Member[], type: Type): Promise<Responses[Type][]> {
@@ -84,7 +84,7 @@ function askAll<Type extends keyof Responses>(members: readonly Member[], type: 
 
 /** Stops sending. All rows should be equal then, and every own message should have come back once and in order. */
 async function faultsAtEnd(members: readonly Member[]): Promise<readonly string[]> {
-  tellAll(members, 'stop');
+  sendToAll(members, 'stop');
   for (const deadline = performance.now() + 15_000; ; await pause(10)) {
     const marks = await askAll(members, 'mark');
     const rows = new Set(marks.map(({ sequence, orderHash }) => `${sequence} ${orderHash}`));
@@ -138,10 +138,10 @@ export async function openMembers(
 async function measureTurn(cell: Cell, times: CellTimes, members: readonly Member[], servers: readonly number[]) {
   for (const member of members) {
     const window = cell.window > 1 || member === members.at(-1) ? cell.window : 0;
-    member.tell('go', { payloadBytes: cell.payloadBytes, window });
+    member.send('go', { payloadBytes: cell.payloadBytes, window });
   }
   await pause(times.warmUpMs);
-  tellAll(members, 'measure');
+  sendToAll(members, 'measure');
   const [startedAt, before] = [performance.now(), cpuSecondsOf(servers)];
   await pause(times.measureMs);
   const serverCores = (cpuSecondsOf(servers) - before) / ((performance.now() - startedAt) / 1_000);
@@ -182,21 +182,21 @@ export async function measureFailover(plan: { readonly members: number; readonly
   };
   try {
     for (let rank = 0; rank < plan.members; rank++) await add(members, { ...base, name: `m${rank}` });
-    for (const member of members) member.tell('go', sending);
+    for (const member of members) member.send('go', sending);
     for (let kill = 0; kill < plan.kills; kill++) {
       await areWhole(0);
-      tellAll(members, 'watch');
+      sendToAll(members, 'watch');
       quietMs.push(await longestGap());
       const leader = (await (members[0] as Member).ask('mark')).leader;
       const victim = members.find(({ name }) => name === leader) as Member;
       members = members.filter((member) => member !== victim);
-      tellAll(members, 'watch');
+      sendToAll(members, 'watch');
       await members[0]?.ask('gap'); // they watch before the kill
       await victim.kill();
       await areWhole(1);
       gapsMs.push(await longestGap());
       // A new process has a new name: nobody takes it for the one that was killed.
-      (await add(members, { ...base, name: `m${plan.members + kill}` })).tell('go', sending);
+      (await add(members, { ...base, name: `m${plan.members + kill}` })).send('go', sending);
     }
     await areWhole(0);
     return {

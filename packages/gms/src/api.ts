@@ -186,7 +186,7 @@ export interface Group<Message = Uint8Array> {
    * GMS_TRANSFER_UNFINISHED.
    */
   leave(options?: MulticastOptions): Promise<void>;
-  /** Ends at once, without telling the others. To them, it looks like a crash. Idempotent. */
+  /** Ends at once, without notifying the others. To them, it looks like a crash. Idempotent. */
   close(): Promise<void>;
 }
 

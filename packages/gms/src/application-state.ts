@@ -196,12 +196,12 @@ export class Captures {
 
   end(donation: number): void {
     this.#waiting.get(donation)?.cancel();
-    if (this.#waiting.delete(donation)) this.#tell(gmsError('GMS_READER_BUSY')); // the new member has given up
+    if (this.#waiting.delete(donation)) this.#report(gmsError('GMS_READER_BUSY')); // the new member has given up
     const chunks = this.#open.get(donation);
     this.#open.delete(donation);
     this.#receivers.delete(donation);
     const cleanUp = async (): Promise<unknown> => chunks?.return?.(); // of a generator
-    cleanUp().catch((cause: unknown) => this.#tell(captureError(cause)));
+    cleanUp().catch((cause: unknown) => this.#report(captureError(cause)));
   }
 
   stop(): void {
@@ -231,11 +231,11 @@ export class Captures {
 
   #fail(donation: number, error: GrpError): void {
     this.end(donation);
-    this.#tell(error);
+    this.#report(error);
     this.#ports.push({ type: 'capture-failed', donation });
   }
 
-  #tell(error: GrpError): void {
+  #report(error: GrpError): void {
     if (error.message !== this.#reported) this.#ports.report(error);
     this.#reported = error.message;
   }

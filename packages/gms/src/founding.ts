@@ -288,7 +288,7 @@ export function learnOpening(group: GroupState, isOpen: boolean): void {
     group.opening.hasOpened = true;
     if (missingMembers(group) === 0) openGroup(group);
   }
-  tellOpening(group);
+  reportOpening(group);
 }
 
 export function updateOpening(group: GroupState, table: ViewTable, joinedCount: number): void {
@@ -302,7 +302,7 @@ export function updateOpening(group: GroupState, table: ViewTable, joinedCount: 
     // A member that crashed in another group and restarted here counts there until its crash is noticed.
     deadlines.set('open', now + config.openDelayMs);
   }
-  tellOpening(group);
+  reportOpening(group);
 }
 
 export function onOpenDeadline(group: GroupState): void {
@@ -315,13 +315,13 @@ function openGroup(group: GroupState): void {
   opening.isOpen = true;
   opening.hasOpened = true;
   group.deadlines.delete('open');
-  tellOpening(group);
+  reportOpening(group);
 }
 
-function tellOpening(group: GroupState): void {
+function reportOpening(group: GroupState): void {
   const { opening } = group;
-  if (!group.isSettled || opening.isOpen !== opening.hasToldBlocked) return;
-  opening.hasToldBlocked = !opening.isOpen;
+  if (!group.isSettled || opening.isOpen !== opening.hasReportedBlocked) return;
+  opening.hasReportedBlocked = !opening.isOpen;
   emit(group, opening.isOpen ? { type: 'unblocked' } : { type: 'blocked', reason: 'too-few' });
 }
 

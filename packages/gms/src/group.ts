@@ -156,7 +156,7 @@ class GroupNode implements OpenedGroup<unknown> {
   #welcome: Welcome | undefined;
   readonly #hasState: boolean;
   /** The program knows that its state lacks a message. */
-  #isToldUnheard = false;
+  #hasReportedUnheard = false;
   /**
    * Bytes of the state received in this transfer, and the most in any transfer of this join. Only bytes beyond that
    * count as progress.
@@ -619,8 +619,8 @@ class GroupNode implements OpenedGroup<unknown> {
 
   #onUnheard(): void {
     this.#machine.noteUnheard();
-    if (!this.#isToldUnheard) this.#warn(incompleteState('unheard'));
-    this.#isToldUnheard = true;
+    if (!this.#hasReportedUnheard) this.#warn(incompleteState('unheard'));
+    this.#hasReportedUnheard = true;
   }
 
   #emitMessage({ sequence, view, sender, payload: bytes }: Delivery): void {

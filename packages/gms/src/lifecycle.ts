@@ -13,7 +13,7 @@
 //   left               has ended
 //
 // A view change (a flush, see `flush.ts`) is no phase: the member stays in its view, and `blockedAt` stops its deliveries.
-// A leaving member that has nobody to tell goes to `left` at once. `statusOf` turns all this into the public status.
+// A leaving member that has nobody to notify goes to `left` at once. `statusOf` turns all this into the public status.
 //
 // Invariants
 //
@@ -412,7 +412,7 @@ function forgetFlush(group: GroupState): void {
 // A graceful leave. This member repeats its request until a view without it is decided. Then it waits until the others
 // have installed that view, because otherwise they would have to detect its end as a crash.
 
-/** Tells the leader, and repeats it until the view has changed. */
+/** Notifies the leader, and repeats it until the view has changed. */
 function announceLeave(group: GroupState, table: ViewTable): void {
   const { self, deadlines, now, config } = group;
   deadlines.set('leave', now + config.joinRetryMs);

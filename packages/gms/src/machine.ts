@@ -44,7 +44,7 @@ import {
   updateSeeds,
 } from './lifecycle.ts';
 import { askToVerify, onDigested, onMark, onVerifyRequest } from './marks.ts';
-import { continueAfterLoss, onMeetDeadline, onPresence, onPresenceOutside, tellOutsider } from './meeting.ts';
+import { continueAfterLoss, onMeetDeadline, onPresence, onPresenceOutside, notifyOutsider } from './meeting.ts';
 import { askToLeave, markFailedAt, noteRunning, onApplication, onSlow, suspect, trust } from './membership.ts';
 import type { ControlMessage, GroupMessage, JoinRefusal } from './messages.ts';
 import {
@@ -501,7 +501,7 @@ function onJoin(group: GroupState, from: Address, message: Extract<ControlMessag
   if (message.member.id === group.self.id) return;
   if (group.phase === 'joining') onCandidate(group, from, message);
   else if (message.isCandidate === true && message.group === group.options.group)
-    tellOutsider(group, message.member.address);
+    notifyOutsider(group, message.member.address);
   onApplication(group, from, message);
 }
 

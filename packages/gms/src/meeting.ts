@@ -11,7 +11,7 @@ import { mayRepeat, send, type GroupState } from './state.ts';
 type Presence = PresenceBody & Stamp;
 
 /** How many nodes outside the view are told about this group at a time. */
-const tellsMax = 16;
+const noticesMax = 16;
 /** An offer that was not accepted expires after this time. */
 const offerMs = 1_500;
 /**
@@ -32,7 +32,7 @@ export function onMeetDeadline(group: GroupState): void {
   deadlines.set('meet', now + config.meetMs);
   noteMinority(group);
   const outside = outsiders(group, table);
-  for (let told = 0; told < Math.min(outside.length, tellsMax); told++)
+  for (let notified = 0; notified < Math.min(outside.length, noticesMax); notified++)
     sendPresence(group, table, outside[group.meeting.turn++ % outside.length] as Address, 'tell');
 }
 
@@ -45,7 +45,7 @@ function outsiders(group: GroupState, table: ViewTable): Address[] {
 }
 
 /** Tells a node that looks for the group that it exists, even if the node cannot join yet. */
-export function tellOutsider(group: GroupState, to: Address): void {
+export function notifyOutsider(group: GroupState, to: Address): void {
   const { table, founding } = group;
   if (table !== undefined && founding !== undefined && mayRepeat(group, `presence ${to}`))
     sendPresence(group, table, to, 'tell');
@@ -77,7 +77,7 @@ export function onPresence(group: GroupState, from: Address, message: Presence):
   if (message.group !== options.group || message.delivery !== options.delivery) return;
   noteLater(group, table, message.member);
   askIfGone(group, table, message.member);
-  if (!isUpToMe(group, table)) return tellOutsider(group, message.leader); // it then contacts our leader
+  if (!isUpToMe(group, table)) return notifyOutsider(group, message.leader); // it then contacts our leader
   if (message.purpose === 'offer') takeOffer(group, table, from, message);
   else if (message.purpose === 'accept') acceptEnd(group, table, message);
   else compareWith(group, table, from, message);
@@ -89,8 +89,8 @@ function compareWith(group: GroupState, table: ViewTable, from: Address, message
   // If the other group took itself for the weaker one, its offer would have arrived by now.
   const isTieLost = losesTie(own, message) && now - (meeting.tiedSince ??= now) >= commitmentMs;
   if (compareGroups(own, message) > 0 && !isTieLost) {
-    tellOutsider(group, from);
-    if (message.leader !== from) tellOutsider(group, message.leader);
+    notifyOutsider(group, from);
+    if (message.leader !== from) notifyOutsider(group, message.leader);
     return;
   }
   const isInGracePeriod = own.state === 'minority' && now - (noteMinority(group) ?? now) < minorityTimeoutMs;

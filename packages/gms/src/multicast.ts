@@ -141,7 +141,7 @@ export function queueView(group: GroupState, table: ViewTable, change: ViewChang
   for (const key of ['ack', 'stable', 'slow'] as const) group.deadlines.delete(key);
 }
 
-/** Tells the leader, and the sender of the view, that it is installed. */
+/** Notifies the leader, and the sender of the view, that it is installed. */
 export function confirmView(group: GroupState, table: ViewTable, broughtBy: Address | undefined): void {
   const { log } = group;
   const message: AckMessage = { kind: 'ack', ...table.stamp, received: log.received };
@@ -177,7 +177,7 @@ export function onMulticastDeadline(group: GroupState, key: 'ack' | 'stable' | '
   const { table, blockedAt, deadlines, now, config } = group;
   if (table === undefined || blockedAt !== undefined) return;
   if (key === 'ack') sendAck(group, table);
-  else tellStable(group, table);
+  else sendStable(group, table);
   if (key === 'heartbeat') deadlines.set('heartbeat', now + config.heartbeatMs);
 }
 
@@ -212,7 +212,7 @@ function order(group: GroupState, table: ViewTable, sequencer: Sequencer): void 
   }
   free(group, sequencer.takeOrdered());
   if (multicast.hasOrdered) {
-    multicast.toldStable = log.stable;
+    multicast.announcedStable = log.stable;
     if (!multicast.isOrdering) logEvent(group, 'gms.orders', { view: table.view.id });
     multicast.isOrdering = true;
   }
@@ -255,8 +255,8 @@ function acknowledge(group: GroupState, table: ViewTable): void {
   const { log, options, config, deadlines, now, multicast } = group;
   const isSafe = options.delivery === 'safe';
   if (multicast.sequencer !== undefined) {
-    if (log.stable <= multicast.toldStable || table.others.length === 0) return;
-    if (isSafe) tellStable(group, table);
+    if (log.stable <= multicast.announcedStable || table.others.length === 0) return;
+    if (isSafe) sendStable(group, table);
     else if (deadlines.get('stable') === undefined) deadlines.set('stable', now + config.stableDelayMs);
   } else if (log.received > multicast.ackedAt) {
     if (isSafe || multicast.unackedBytes >= config.ackBytes) sendAck(group, table);
@@ -279,10 +279,10 @@ function noteAcknowledged(group: GroupState): void {
   group.deadlines.delete('ack');
 }
 
-function tellStable(group: GroupState, table: ViewTable): void {
+function sendStable(group: GroupState, table: ViewTable): void {
   const { log, deadlines } = group;
   deadlines.delete('stable');
-  group.multicast.toldStable = log.stable;
+  group.multicast.announcedStable = log.stable;
   const message: StableMessage = { kind: 'stable', ...table.stamp, stable: log.stable, last: log.received };
   if (table.others.length > 0) emit(group, { type: 'fan-out', to: table.others, message });
 }

@@ -178,7 +178,7 @@ class MulticastState {
   ackedAt = 0;
   unackedBytes = 0;
   /** The last stable message that the leader has announced. */
-  toldStable = 0;
+  announcedStable = 0;
   /** The last stable message that the application knows. */
   emittedStable = 0;
   /** In this step, the leader has put messages into the log. */
@@ -318,7 +318,7 @@ class OpeningState {
   /** The most members that were in one view. */
   largest = 0;
   /** The application was told that the group accepts no messages. */
-  hasToldBlocked = false;
+  hasReportedBlocked = false;
 }
 
 /** What this member knows about other groups of the same name: `meeting.ts`. */

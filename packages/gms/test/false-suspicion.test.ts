@@ -7,10 +7,10 @@ test.each([1, 2, 3, 4, 5, 6])('one member suspects the living leader (seed %i)',
   const { id } = ring.peer('n1').member;
   for (let round = 0; round < 5; round++) {
     for (const name of ring.peers.keys()) ring.post(name);
-    if (round === 2) ring.tell('n2', { type: 'suspect', member: id });
+    if (round === 2) ring.send('n2', { type: 'suspect', member: id });
     ring.runFor(2);
   }
-  ring.later(200, () => ring.tell('n2', { type: 'trust', member: id }));
+  ring.later(200, () => ring.send('n2', { type: 'trust', member: id }));
   ring.runFor(300);
   expect(ring.runUntil(() => ring.isWhole() && ring.peers.size === 5, 10_000)).toBe(true);
   expect(logs(ring).size).toBe(1);
@@ -27,7 +27,7 @@ test('in a partition the majority goes on, and the minority is blocked until the
   ring.cut(...sides);
   for (const [side, other] of [sides, [...sides].toReversed()] as const)
     for (const name of side ?? [])
-      for (const peer of other ?? []) ring.tell(name, { type: 'suspect', member: ids.get(peer) as never });
+      for (const peer of other ?? []) ring.send(name, { type: 'suspect', member: ids.get(peer) as never });
   expect(ring.runUntil(() => ring.peer('n3').machine.view?.members.length === 3, 5_000)).toBe(true);
   for (const name of sides[0]) {
     expect(ring.peer(name).machine.status).toBe('blocked');

@@ -60,7 +60,7 @@ test('a new proposer keeps the view that a majority has accepted, because the ol
   // Only n1 installs the view with n6. The others have accepted it, and now suspect n1.
   expect(ring.runUntil(() => ring.peer('n1').machine.view?.members.length === 6, 5_000)).toBe(true);
   const { id } = ring.peer('n1').member;
-  for (const name of others) ring.tell(name, { type: 'suspect', member: id });
+  for (const name of others) ring.send(name, { type: 'suspect', member: id });
   ring.runFor(1_000);
   ring.heal();
   ring.trustEverywhere(id);
@@ -76,7 +76,7 @@ test('neither half of a group goes on alone', () => {
   ring.cut(...sides);
   for (const [at, side] of sides.entries())
     for (const name of side)
-      for (const other of sides[1 - at] ?? []) ring.tell(name, { type: 'suspect', member: ring.idOf(other) });
+      for (const other of sides[1 - at] ?? []) ring.send(name, { type: 'suspect', member: ring.idOf(other) });
   ring.runFor(3_000);
   expect([...ring.peers.values()].map(({ machine }) => machine.status)).toEqual(Array(4).fill('blocked'));
 });
@@ -86,7 +86,7 @@ function proposing(count: number): {
   readonly proposal: Extract<GroupMessage, { kind: 'propose' }>;
   readonly others: readonly GroupMember[];
   readonly sent: readonly GroupMessage[];
-  readonly tell: (from: GroupMember | undefined, body: ControlBody) => void;
+  readonly send: (from: GroupMember | undefined, body: ControlBody) => void;
 } {
   const ring = wholeRing(count);
   const [, proposer, ...others] = ring.peer('n1').machine.view?.members ?? [];
@@ -101,43 +101,43 @@ function proposing(count: number): {
   const proposal = sent.find((message) => message.kind === 'propose');
   if (proposer === undefined || proposal === undefined) throw new Error('nobody proposes a view');
   const { lineage, epoch } = proposal;
-  const tell = (from: GroupMember | undefined, body: ControlBody): void => {
+  const send = (from: GroupMember | undefined, body: ControlBody): void => {
     if (from === undefined) throw new Error('there are not so many members');
-    ring.tell(proposer.name, { type: 'message', from: from.address, message: { ...body, lineage, epoch } });
+    ring.send(proposer.name, { type: 'message', from: from.address, message: { ...body, lineage, epoch } });
   };
-  return { proposal, others, sent, tell };
+  return { proposal, others, sent, send };
 }
 
 test('a proposer decides nothing while another member has messages that it lacks', () => {
-  const { proposal, others, sent, tell } = proposing(3);
+  const { proposal, others, sent, send } = proposing(3);
   const { ballot, received } = proposal;
   const promise = { kind: 'promise', ballot, accepted: undefined, isSettled: true } as const;
-  tell(others[0], { ...promise, received: received + 1 }); // usually, the messages come before the promise
+  send(others[0], { ...promise, received: received + 1 }); // usually, the messages come before the promise
   expect(sent.map(({ kind }) => kind)).not.toContain('sync');
-  tell(others[0], { ...promise, received });
+  send(others[0], { ...promise, received });
   expect(sent.map(({ kind }) => kind)).toContain('sync');
 });
 
 test('of two accepted views, a proposer takes the one with the higher ballot', () => {
-  const { proposal, others, sent, tell } = proposing(4);
+  const { proposal, others, sent, send } = proposing(4);
   const { ballot, received, current } = proposal;
   const next = { ...current, epoch: current.epoch + 1, cut: received };
   const promise = { kind: 'promise', ballot, received, isSettled: true } as const;
-  tell(others[0], { ...promise, accepted: { ballot: { round: 1, rank: 0 }, proposal: next } });
+  send(others[0], { ...promise, accepted: { ballot: { round: 1, rank: 0 }, proposal: next } });
   const earlier = { ...next, members: next.members.slice(1) };
-  tell(others[1], { ...promise, accepted: { ballot: { round: 0, rank: 3 }, proposal: earlier } });
+  send(others[1], { ...promise, accepted: { ballot: { round: 0, rank: 3 }, proposal: earlier } });
   expect(sent.findLast(({ kind }) => kind === 'sync')).toMatchObject({ proposal: next });
 });
 
 test('a member accepts no view of an older ballot, and none before it has all messages', () => {
-  const { proposal, others, sent, tell } = proposing(4);
+  const { proposal, others, sent, send } = proposing(4);
   const { ballot, received, current } = proposal;
   const next = { ...current, epoch: current.epoch + 1, cut: received };
-  tell(others[1], { kind: 'sync', ballot: { round: ballot.round - 1, rank: 3 }, proposal: next });
+  send(others[1], { kind: 'sync', ballot: { round: ballot.round - 1, rank: 3 }, proposal: next });
   expect(sent.at(-1)).toMatchObject({ kind: 'reject', promised: ballot });
   const newer = { round: ballot.round + 1, rank: 3 };
-  tell(others[1], { kind: 'sync', ballot: newer, proposal: { ...next, cut: received + 1 } });
+  send(others[1], { kind: 'sync', ballot: newer, proposal: { ...next, cut: received + 1 } });
   expect(sent.at(-1)).toMatchObject({ kind: 'need', received });
-  tell(others[1], { kind: 'sync', ballot: newer, proposal: next });
+  send(others[1], { kind: 'sync', ballot: newer, proposal: next });
   expect(sent.at(-1)).toMatchObject({ kind: 'accepted', ballot: newer });
 });

@@ -196,7 +196,7 @@ describe('two groups of one name', () => {
         ring.runFor(1_000);
       }
     ring.loses = (to, { kind }) => kind === 'excluded' && missing.includes(to.charAt(0));
-    ring.tell('a:1', { type: 'contacts', addresses: stronger });
+    ring.send('a:1', { type: 'contacts', addresses: stronger });
     expect(ring.runUntil(() => ring.peer('a:1').machine.status === 'excluded', 5_000)).toBe(true);
     if (other === 'crashes') for (const name of stronger) ring.crash(name);
     ring.runUntil(() => ring.isWhole(), 30_000);

@@ -62,7 +62,7 @@ test('silence alone does not shorten suspectMs', async () => {
 test.each(['a closed port', 'a hint of the program'])('%s shortens the wait to hintMs', async (cause) => {
   const world = await slowToSuspectPair();
   const { troubles, detector, suspects } = world.node('a');
-  if (cause === 'a closed port') for (const tell of troubles) tell(world.address('b', 1), 'refused');
+  if (cause === 'a closed port') for (const listener of troubles) listener(world.address('b', 1), 'refused');
   else detector.hint('b' as NodeId);
   await world.run(510);
   expect(suspects).toEqual(['b']);

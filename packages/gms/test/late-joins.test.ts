@@ -38,7 +38,7 @@ test.each([
   const { machine, member } = ring.peer('n4');
   const { view } = machine;
 
-  ring.tell(receiver, { type: 'message', from: member.address, message: delayed[0] as GroupMessage });
+  ring.send(receiver, { type: 'message', from: member.address, message: delayed[0] as GroupMessage });
   ring.runFor(2_000);
 
   expect(machine.view).toEqual(view);

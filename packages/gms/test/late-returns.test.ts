@@ -33,8 +33,8 @@ test.each([
 
   // Offers cross, because the speakers always hear of each other at the same moment.
   ring.loses = (_, message) => ring.now < 8_000 && message.kind === 'presence' && message.purpose === 'offer';
-  ring.tell(older, { type: 'contacts', addresses: [newer] });
-  ring.tell(newer, { type: 'contacts', addresses: [older] });
+  ring.send(older, { type: 'contacts', addresses: [newer] });
+  ring.send(newer, { type: 'contacts', addresses: [older] });
   for (let count = 0; count < 10; count++) {
     ring.cut([older], [newer]);
     ring.runFor(1_900);
@@ -56,7 +56,7 @@ test('a member returns to a leader of 0.3.0, which always adds it with an outdat
     if (message.kind === 'join') Object.assign(message, { nextRequest: 1 });
     return false;
   };
-  ring.tell(first, { type: 'contacts', addresses: [second] });
+  ring.send(first, { type: 'contacts', addresses: [second] });
   ring.runFor(10_000);
   expect(ring.isWhole()).toBe(true);
 });

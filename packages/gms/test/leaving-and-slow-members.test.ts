@@ -78,7 +78,7 @@ test('a leader that sends all the time does not delay the messages of others', (
 
 test('if many members leave at the same time, those who stay are always at least half of the last view', () => {
   const ring = wholeRing(5);
-  for (const name of ['n2', 'n3', 'n4', 'n5']) ring.tell(name, { type: 'leave' });
+  for (const name of ['n2', 'n3', 'n4', 'n5']) ring.send(name, { type: 'leave' });
   expect(ring.runUntil(() => ring.peers.size === 1 && ring.isWhole(), 10_000)).toBe(true);
   const node = ring.idOf('n1');
   const sizes = ring.events.flatMap((event) =>

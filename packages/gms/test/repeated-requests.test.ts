@@ -38,7 +38,7 @@ test('a request that arrives twice is delivered once', () => {
   ring.post('n2');
   ring.runFor(100);
   const from = ring.peer('n2').member.address;
-  for (const message of requests) ring.tell('n1', { type: 'message', from, message });
+  for (const message of requests) ring.send('n1', { type: 'message', from, message });
   ring.runFor(100);
   expect(requests).toHaveLength(1);
   expect(ring.peer('n3').state).toHaveLength(1);

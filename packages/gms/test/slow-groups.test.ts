@@ -28,7 +28,7 @@ test('a view change ends although each round takes longer than flushTimeoutMs', 
     if (!begunAt.has(round)) begunAt.set(round, ring.now);
     return ring.now - (begunAt.get(round) ?? 0) < 2_500;
   };
-  ring.tell('n3', { type: 'leave' });
+  ring.send('n3', { type: 'leave' });
   ring.runFor(9_000);
   expect(
     ring
@@ -66,7 +66,7 @@ test('a transfer starts again if the link to the donor is reset', () => {
   ring.loses = (_, { kind }) => kind === 'state-chunk' && ++chunkCount === 3;
   ring.start('n2', ['n1']);
   ring.runUntil(() => chunkCount >= 3, 1_000);
-  ring.tell('n2', { type: 'reset', peer: 'n1' as Address });
+  ring.send('n2', { type: 'reset', peer: 'n1' as Address });
   ring.runFor(1_000);
   expect(ring.peer('n2').state).toEqual(ring.peer('n1').state);
 });

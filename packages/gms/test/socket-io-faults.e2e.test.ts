@@ -156,10 +156,10 @@ test.for(rows)('after $fault at $who, each client has each message once, or has 
   await sleep(300);
   await row.cause(victim, others, nextId);
   const judged = hosts.filter(({ isOld }) => !isOld);
-  const told = (): string[][] =>
+  const reported = (): string[][] =>
     judged.map(({ status, disconnects }) => [...new Set([...status.errors, ...disconnects])]);
   const expected = judged.map((host) => (host === victim ? row.victim : row.others));
-  await expect.poll(told).toEqual(expected);
+  await expect.poll(reported).toEqual(expected);
   await untilWhole(running());
   await sleep(300);
   clearInterval(traffic);
@@ -172,7 +172,7 @@ test.for(rows)('after $fault at $who, each client has each message once, or has 
     await expect.poll(() => owed().filter((id) => !ids().includes(id)), { message: host.name }).toEqual([]);
     expect(host.isOld ? [] : ids().filter((id, index, all) => all.indexOf(id) < index)).toEqual([]);
   }
-  expect(told()).toEqual(expected);
+  expect(reported()).toEqual(expected);
 });
 
 test('all clients get the same JSON, and a value that Socket.IO cannot write fails only itself', async () => {

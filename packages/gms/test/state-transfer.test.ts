@@ -50,7 +50,7 @@ test('a joining member searches again if all members with the state crash', () =
   ring.crashAt = (_, effect) => effect.type === 'send' && effect.message.kind === 'state-head';
   ring.runFor(500);
   expect(ring.peers.has('n1')).toBe(false);
-  ring.tell('n2', { type: 'suspect', member: 'n1#1' as never });
+  ring.send('n2', { type: 'suspect', member: 'n1#1' as never });
   expect(ring.runUntil(() => (ring.counters['gms.start-over'] ?? 0) > 0, 30_000)).toBe(true);
   expect(ring.peer('n2').machine.status).toBe('joining');
 });

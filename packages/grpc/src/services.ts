@@ -40,7 +40,7 @@ export class Health {
     checkValue('health.set', 'isServing', isServing ?? false, is.flag);
     if (isServing === this.#isServing) return;
     this.#isServing = isServing;
-    for (const tell of this.#watching) tell();
+    for (const notify of this.#watching) notify();
   }
 
   #check(bytes: Uint8Array): Uint8Array {
@@ -56,16 +56,16 @@ export class Health {
   }
 
   #watch(call: GrpcCall) {
-    let tell = (): void => {};
+    let notify = (): void => {};
     return {
       onMessage: (bytes: Buffer) => {
         const asked = Buffer.from(bytes);
-        this.#watching.delete(tell);
-        tell = () => void call.send(encodeShape(response, { status: this.#stateOf(asked) }));
-        this.#watching.add(tell);
-        tell();
+        this.#watching.delete(notify);
+        notify = () => void call.send(encodeShape(response, { status: this.#stateOf(asked) }));
+        this.#watching.add(notify);
+        notify();
       },
-      onClose: () => void this.#watching.delete(tell),
+      onClose: () => void this.#watching.delete(notify),
     };
   }
 

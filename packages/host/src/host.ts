@@ -12,7 +12,7 @@ export interface HostOptions extends CommonOptions {
 
 /** How a node stops. */
 export interface StopOptions {
-  /** Tell the other nodes (default). False: stop like a crash. */
+  /** Notify the other nodes (default). False: stop like a crash. */
   readonly leave?: boolean | undefined;
   /** Longest time to leave (default `leaveTimeoutMs` of `hostConfig`). Closing takes up to three seconds longer. */
   readonly timeoutMs?: number | undefined;

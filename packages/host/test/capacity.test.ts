@@ -61,7 +61,7 @@ test('connections leave descriptors to the log, to other ports and to the other 
   expect(log.mock.calls).toMatchObject([1, 2, 3].map((port) => ['warn', 'node.connections-refused', { port }]));
 });
 
-test('the log tells of connections that a port closes at its own limit', () => {
+test('the log reports connections that a port closes at its own limit', () => {
   const log = vi.fn<Logger['log']>();
   const guard = new ConnectionGuard(
     256,

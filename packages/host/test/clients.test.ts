@@ -104,13 +104,13 @@ test('a node warns if allow leaves a port for clients open to other hosts', asyn
 });
 
 test("clients are told the node's name only if its certificate has it", async () => {
-  const told = async (given: Partial<HostOptions>) => (await clientsOf(given)).named('127.0.0.1:7951');
+  const reported = async (given: Partial<HostOptions>) => (await clientsOf(given)).named('127.0.0.1:7951');
   const advertise = 'localhost:7946';
-  expect(await told({ advertise, ...(await saved({})) })).toBe('localhost:7951');
-  expect(await told({ advertise, ...(await saved({ tlsCert: appPair.cert, tlsKey: appPair.key })) })).toBe(
+  expect(await reported({ advertise, ...(await saved({})) })).toBe('localhost:7951');
+  expect(await reported({ advertise, ...(await saved({ tlsCert: appPair.cert, tlsKey: appPair.key })) })).toBe(
     '127.0.0.1:7951',
   );
-  expect(await told({ advertise })).toBe('127.0.0.1:7951');
+  expect(await reported({ advertise })).toBe('127.0.0.1:7951');
 });
 
 test('all refusals are counted, and the log has each client once a minute and 20 lines at once', async () => {

@@ -19,7 +19,7 @@ function kv(voters: readonly string[], leader?: string): GroupReports {
   return { name: 'kv', reports: [absent, { node: 'b', id: 'b', ageMs: 0, state: 'member', leader, servers }] };
 }
 
-/** The node a. The node d tells of the same directory, and the others tell nothing. */
+/** The node a. The node d reports the same directory, and the others report nothing. */
 function nodeWith(groups: readonly GroupReports[], dataDir?: string): Departure {
   const diskOf = async (name: string) => (name === 'd' ? diskContents(dataDir) : undefined);
   const role = { groupReports: async () => groups, diskOf } as unknown as RunningRole;

@@ -87,14 +87,14 @@ test('messages, debug lines and very long lines are not kept, and a directory th
   await history.close();
 });
 
-test('figures are sampled every ten seconds, and older ones are told once a minute', async () => {
+test('figures are sampled every ten seconds, and older ones are reported once a minute', async () => {
   const clock = new ManualClock();
   const history = await History.open({ clock, bytesMax, folder: undefined });
   history.sample(async () => ({ figures: { memory: 7, 'writes chat': clock.now() } }));
   await clock.advance(figuresMs * 120);
-  const told = lines(history.since('figures', 0, bytesMax));
-  expect(told.at(-1)).toMatchObject({ figures: { memory: 7, 'writes chat': expect.any(Number) as number } });
-  expect(told.length).toBeGreaterThanOrEqual(60 + 9);
-  expect(told.length).toBeLessThanOrEqual(60 + 11);
+  const reported = lines(history.since('figures', 0, bytesMax));
+  expect(reported.at(-1)).toMatchObject({ figures: { memory: 7, 'writes chat': expect.any(Number) as number } });
+  expect(reported.length).toBeGreaterThanOrEqual(60 + 9);
+  expect(reported.length).toBeLessThanOrEqual(60 + 11);
   await history.close();
 });

@@ -46,32 +46,32 @@ test('it is running before it is ready, and ready when a role says so', async ()
   const { cycle } = lifecycle({ started: () => joined });
   await cycle.start();
   expect(cycle.state).toBe('running');
-  let told = false;
-  void cycle.ready().then(() => (told = true));
+  let reported = false;
+  void cycle.ready().then(() => (reported = true));
   cycle.noteStarted();
   await settle();
-  expect(told).toBe(false);
+  expect(reported).toBe(false);
   joined = true;
   cycle.noteStarted();
   await settle();
-  expect(told).toBe(true);
+  expect(reported).toBe(true);
 });
 
 test('a node that has met another one has joined, and notices without a report when its roles have started', async () => {
   const facts = { joined: false, started: false };
   const { cycle, clock } = lifecycle({ started: () => facts.started, joined: () => facts.joined });
-  const told: string[] = [];
-  void cycle.joined().then(() => told.push('joined'));
-  void cycle.ready().then(() => told.push('ready'));
+  const reported: string[] = [];
+  void cycle.joined().then(() => reported.push('joined'));
+  void cycle.ready().then(() => reported.push('ready'));
   await cycle.start();
   await clock.advance(60_000);
-  expect(told).toEqual([]);
+  expect(reported).toEqual([]);
   facts.joined = true;
   await clock.advance(1_000);
-  expect(told).toEqual(['joined']);
+  expect(reported).toEqual(['joined']);
   facts.started = true;
   await clock.advance(1_000);
-  expect(told).toEqual(['joined', 'ready']);
+  expect(reported).toEqual(['joined', 'ready']);
   expect(clock.pendingCount).toBe(0);
 });
 
@@ -96,7 +96,7 @@ test('a stop in the middle of the start ends both waits with NODE_STOPPED', asyn
   expect(done).toEqual(['stopping', 'leave', 'http', 'network']);
 });
 
-test('a node that was never started has nobody to tell, and cannot be started any more', async () => {
+test('a node that was never started has nobody to notify, and cannot be started any more', async () => {
   const { cycle, done } = lifecycle();
   await cycle.stop();
   expect(done).toEqual(['stopping', 'vanish', 'http', 'network']);
@@ -201,15 +201,15 @@ test('whoever waits for both hears of the stop before its wait is refused', asyn
 
 test('onStopped frees a cancelled listener, and calls each other one once, also after the stop', async () => {
   const { cycle } = lifecycle();
-  const told: string[] = [];
-  const cancelled = new WeakRef(() => void told.push('cancelled'));
+  const reported: string[] = [];
+  const cancelled = new WeakRef(() => void reported.push('cancelled'));
   cycle.onStopped(cancelled.deref()!)();
-  cycle.onStopped(() => void told.push('early'));
+  cycle.onStopped(() => void reported.push('early'));
   await collectGarbage();
   expect(cancelled.deref()).toBeUndefined();
 
   await cycle.stop();
-  cycle.onStopped(() => void told.push('late'));
+  cycle.onStopped(() => void reported.push('late'));
   await settle();
-  expect(told).toEqual(['early', 'late']);
+  expect(reported).toEqual(['early', 'late']);
 });

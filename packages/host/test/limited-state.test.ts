@@ -78,11 +78,11 @@ test('an entry with limits that are out of range changes nothing', () => {
 
 test('a server that has used other limits than the leader learns of it, and takes no snapshot', () => {
   const { state, run } = counter();
-  const told: unknown[] = [];
+  const reported: unknown[] = [];
   state.beginWith({ itemsMax: 1, slots: 8 });
-  state.onDiverged = (leaders) => told.push(leaders);
+  state.onDiverged = (leaders) => reported.push(leaders);
   run(add, add, raised);
-  expect(told).toEqual([table.defaults]);
+  expect(reported).toEqual([table.defaults]);
   expect(() => state.snapshot()).toThrow('other limits than the leader');
 });
 

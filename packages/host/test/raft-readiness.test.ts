@@ -39,13 +39,13 @@ test('a server that is no member is not ready, and says what to do', () => {
 
 test('that nobody leads is news once; the next news says how often it was repeated', () => {
   const repeatedBefore = roleNews();
-  const told = (role: 'follower' | 'pre-candidate' | 'leader', term: number, leader?: string) =>
+  const reported = (role: 'follower' | 'pre-candidate' | 'leader', term: number, leader?: string) =>
     repeatedBefore({ role, term, leader });
-  expect(told('follower', 1, 'b')).toBe(0);
-  expect(told('pre-candidate', 1)).toBe(0);
-  for (let term = 2; term < 200; term++) expect(told('follower', term)).toBeUndefined();
-  expect(told('follower', 200, 'b')).toBe(198);
-  expect(told('follower', 201, 'b')).toBe(0);
+  expect(reported('follower', 1, 'b')).toBe(0);
+  expect(reported('pre-candidate', 1)).toBe(0);
+  for (let term = 2; term < 200; term++) expect(reported('follower', term)).toBeUndefined();
+  expect(reported('follower', 200, 'b')).toBe(198);
+  expect(reported('follower', 201, 'b')).toBe(0);
 });
 
 test.each<[cause: GroupConflict['cause'], action: GroupAdvice['action'], end: string]>([
@@ -65,11 +65,12 @@ test.each(['superseded', 'other-group'] as const)(
   (cause) => {
     const place = { group: 'kv', dataDir: '/data', label: '', hasFiles: false };
     const conflict = { cause, other: 'b', advice: { action: 'set-aside', node: 'a' } } as const;
-    const told = (isFinal: boolean): string => conflictReason({ ...conflict, isFinal }, place).reason;
-    expect(told(true)).toMatch(
+    const reported = (isFinal: boolean): string => conflictReason({ ...conflict, isFinal }, place).reason;
+    expect(reported(true)).toMatch(
       /if b and its group are gone permanently, .*"grp raft recover --data-dir \/data --group kv"/,
     );
-    expect(told(false)).not.toContain('recover');
-    for (const isFinal of [true, false]) expect(told(isFinal)).toContain('may hold writes that the other side lacks');
+    expect(reported(false)).not.toContain('recover');
+    for (const isFinal of [true, false])
+      expect(reported(isFinal)).toContain('may hold writes that the other side lacks');
   },
 );

@@ -71,7 +71,7 @@ test.each(['starting', 'stopping', 'stopped'] as const)('a node that is %s is no
   expect(ready.missing()).toMatchObject([{ role: 'node' }]);
 });
 
-test('the log has one line for each change that lasts, also when a role does not tell of it', async () => {
+test('the log has one line for each change that lasts, also when a role does not report it', async () => {
   const { ready, world, clock, logger } = readiness();
   ready.watch();
   await clock.advance(5_000);

@@ -165,7 +165,7 @@ test('a URL that cannot be decoded is 400 in our form', async () => {
   expect([response.statusCode, response.json().error.code]).toEqual([400, 'NODE_REQUEST_INVALID']);
 });
 
-test('a failure of our own tells nothing to the client and everything to the log', async () => {
+test('a failure of our own reports nothing to the client and everything to the log', async () => {
   const api = testApi();
   api.swim.health = () => {
     throw new TypeError('secret detail');

@@ -232,7 +232,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     await Promise.race([this.#allWritten(), late]);
     this.#closed.abort();
     this.#cancelTimer();
-    for (const tell of this.#onStep.splice(0)) tell();
+    for (const notify of this.#onStep.splice(0)) notify();
     await Promise.race([this.#lease?.revoke(), late]);
     isDone.abort();
     this.#reporter.events.close();
@@ -278,7 +278,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     this.#cancelTimer();
     const idleMs = Math.min(this.#machine.idleMs(time), checkIntervalMs);
     this.#cancelTimer = this.#clock.wakeAt(time.now + idleMs, () => this.#step());
-    for (const tell of this.#onStep.splice(0)) tell();
+    for (const notify of this.#onStep.splice(0)) notify();
   }
 
   #perform(effect: JobsEffect): void {

@@ -144,7 +144,7 @@ interface Job {
   /** How its times differ from those of an earlier release. Calculated when it is first needed. */
   change: { readonly text: string | undefined } | undefined;
   /** Whether the store has had this program's schedule. */
-  isTold: boolean;
+  isScheduleStored: boolean;
   isWriting: boolean;
   record: { readonly value: JobRecord | undefined; readonly revision: number; readonly seenAt: number } | undefined;
   hold: { readonly value: JobHold | undefined; readonly seenAt: number };
@@ -190,7 +190,7 @@ export class JobsMachine {
   #clocks: Map<string, Millis> | undefined;
   #session: string | undefined;
   #phase: 'open' | 'draining' | 'closing' = 'open';
-  #hasToldOfClock = false;
+  #hasReportedClock = false;
   /** The jobs that the next step looks at. */
   #changed = new Set<Job>();
   readonly #deadlines = new Deadlines<Job>();
@@ -228,8 +228,8 @@ export class JobsMachine {
     for (const input of inputs) this.#take(input, time);
     const effects: JobsEffect[] = [];
     const wall = this.clusterTime(time);
-    if (this.#clocks !== undefined && wall < clockMinMs && !this.#hasToldOfClock) {
-      this.#hasToldOfClock = true;
+    if (this.#clocks !== undefined && wall < clockMinMs && !this.#hasReportedClock) {
+      this.#hasReportedClock = true;
       effects.push({ type: 'notice', notice: { type: 'clock-unset', wall } });
     }
 
@@ -496,7 +496,7 @@ export class JobsMachine {
       const until = job.aheadSince + setBackMs;
       return now < until ? { type: 'wait', until } : replaceWith({ ...record, through: now });
     }
-    if (hasSchedule(record, job)) job.isTold = true;
+    if (hasSchedule(record, job)) job.isScheduleStored = true;
     const step =
       only === undefined ? this.#nextOfSchedule(job, record, now) : this.#nextOfStart(job, record, only, now);
     if (step.type === 'write') return step;
@@ -516,7 +516,7 @@ export class JobsMachine {
   #nextOfSchedule(job: Job, record: JobRecord, now: Millis): JobStep {
     const schedule = timesOf(job, record);
     const step = this.#apply(job, { record, schedule, now, mayRun: job.definition.mayRun });
-    if (job.isTold) return step;
+    if (job.isScheduleStored) return step;
     if (step.type === 'write') return step.takes ? { ...step, record: withSchedule(step.record, job, now) } : step;
     const isDue = record.paused !== true && dueRun(schedule, record, now, job.definition).at !== undefined;
     return isDue ? step : replaceWith(withSchedule(record, job, now));
@@ -539,7 +539,7 @@ export class JobsMachine {
     const isWanted = isOpen(run) ? run.at === at || (run.at < at && takesOlder) : isPending;
     const step = this.#apply(job, { record, schedule, now, mayRun: definition.mayRun && isWanted });
     if (step.type === 'write') return step;
-    if (!job.isTold && !isPending) return replaceWith(own);
+    if (!job.isScheduleStored && !isPending) return replaceWith(own);
     // A later run is for the hosts that cron starts later.
     return isPending || isWanted ? step : { type: 'wait', until: step.until };
   }
@@ -554,7 +554,7 @@ function newJob(definition: JobDefinition): Job {
     definition,
     schedule: parseSchedule(definition),
     change: undefined,
-    isTold: false,
+    isScheduleStored: false,
     isWriting: false,
     record: undefined,
     hold: { value: undefined, seenAt: 0 },

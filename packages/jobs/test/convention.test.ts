@@ -59,7 +59,7 @@ test('a wrong value is refused at the call, and no job is stored', async () => {
   expect(await listJobs(kv)).toEqual([]);
 });
 
-test('the durations of a job and of close take effect, and events tell of each attempt', async () => {
+test('the durations of a job and of close take effect, and events report each attempt', async () => {
   const { clock, kv, open, errors } = start();
   const jobs = open({ host: 'a' });
   const all = Readable.from(jobs.events()).toArray();

@@ -120,7 +120,7 @@ export class Watchers {
     this.#machine = machine;
     this.#max = max;
     this.seenRevision = machine.state.store.revision;
-    machine.onApplied(({ changes }) => this.#tell(changes));
+    machine.onApplied(({ changes }) => this.#notify(changes));
     machine.onRestored(() => this.#restored());
   }
 
@@ -145,7 +145,7 @@ export class Watchers {
     if (ranges?.size === 0) this.#ranges.delete(prefix.length);
   }
 
-  #tell(changes: readonly Version[]): void {
+  #notify(changes: readonly Version[]): void {
     const [first] = changes;
     if (first === undefined) return;
     const { revision } = first;

@@ -241,7 +241,7 @@ test('without a majority, each request ends with its timeoutMs or its signal', a
   }
 });
 
-test('a lost lock is told to its listeners, its store and its logger, and closed says why', async () => {
+test('a lost lock is reported to its listeners, its store and its logger, and closed says why', async () => {
   const lines: string[] = [];
   const { kv, errors } = start({ logger: { log: (_, event) => void lines.push(event) } });
   const [lost, released] = [await kv.lock('lost'), await kv.lock('released')];

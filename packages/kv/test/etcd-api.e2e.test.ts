@@ -247,7 +247,7 @@ test('a client that needs a leader is refused without one, and its open stream e
 test.each([
   ['packed', [42, 1, 0]],
   ['unpacked', [40, 0]],
-])('a watch without puts only tells of deletions, if its filters are %s', async (_, filters) => {
+])('a watch without puts only reports deletions, if its filters are %s', async (_, filters) => {
   const { port, service } = await start();
   const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure());
   onTestFinished(() => client.close());

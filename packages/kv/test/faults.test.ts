@@ -27,7 +27,7 @@ async function run({ seed, mistakes = {}, fastLeader = 1, resumesBehind = 1 }: R
   const problems: string[] = [];
   const counts: Record<string, number> = { locked: 0, written: 0, restarts: 0, watched: 0 };
   const count = (what: string): void => void (counts[what] = (counts[what] ?? 0) + 1);
-  const seen = new Map<string, { next: number; told: string[] }>();
+  const seen = new Map<string, { next: number; received: string[] }>();
   const history = new OperationHistory(() => group.world.now);
   let tokenMax = 0;
 
@@ -75,12 +75,12 @@ async function run({ seed, mistakes = {}, fastLeader = 1, resumesBehind = 1 }: R
   };
 
   const watch = async ({ kv, host }: Process): Promise<void> => {
-    const own = seen.get(host.name) ?? { next: 1, told: [] };
+    const own = seen.get(host.name) ?? { next: 1, received: [] };
     seen.set(host.name, own);
     for (;;) {
       try {
         for await (const { revision, changes } of kv.watch({ prefix: 'r/' }, { fromRevision: own.next })) {
-          own.told.push(
+          own.received.push(
             ...changes.map(
               (change) => `${change.type} ${change.key} ${change.type === 'put' ? change.entry.value : ''}`,
             ),
@@ -131,10 +131,10 @@ async function run({ seed, mistakes = {}, fastLeader = 1, resumesBehind = 1 }: R
 
   for (const { message } of checkLinearizability(history.all(), registerModel).violations) problems.push(message);
   const wanted = changesOf(group.log);
-  for (const [name, { told }] of seen) {
-    const at = told.findIndex((one, position) => one !== wanted[position]);
-    if (at >= 0) problems.push(`the watch of ${name} tells ${told[at]} as change ${at}, which was ${wanted[at]}`);
-    if (told.length < wanted.length - 20) problems.push(`the watch of ${name} ends early`);
+  for (const [name, { received }] of seen) {
+    const at = received.findIndex((one, position) => one !== wanted[position]);
+    if (at >= 0) problems.push(`the watch of ${name} tells ${received[at]} as change ${at}, which was ${wanted[at]}`);
+    if (received.length < wanted.length - 20) problems.push(`the watch of ${name} ends early`);
   }
   return { problems, counts };
 }

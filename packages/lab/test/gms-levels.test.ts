@@ -86,7 +86,7 @@ describe('the first difference, in one sentence', () => {
   });
 });
 
-test('the page tells about every scenario', () => {
+test('the page describes every scenario', () => {
   for (const { name } of labScenarios) expect(page).toContain(`### ${name}: `);
 });
 

@@ -258,12 +258,12 @@ describe('gossip', () => {
 
   test.each(['broadcast', 'g-set'] as const)('%s: what was said is everywhere after a partition', (workload) => {
     const network = new MaelstromNetwork({ workload, seed: 5, nodeCount: 5, loss: 0.1 });
-    const told = network.names.map((name) =>
+    const reported = network.names.map((name) =>
       workload === 'broadcast'
         ? network.askNow(name, { type: 'topology', topology: chainOf(network.names) }).type
         : 'topology_ok',
     );
-    expect(new Set(told)).toEqual(new Set(['topology_ok']));
+    expect(new Set(reported)).toEqual(new Set(['topology_ok']));
     const until = network.now + seconds(10);
     const said: number[] = [];
     network.disturb(1_000, until);

@@ -66,8 +66,8 @@ test('who is not there is no fault, and a group has no disks', async () => {
     'gms1',
     1,
   );
-  const told = events.flatMap((event) => (event.type === 'mark' && event.mark === 'trouble' ? [event.label] : []));
-  expect(told).toEqual(['no restart of n2: a group keeps nothing on disks']);
+  const reported = events.flatMap((event) => (event.type === 'mark' && event.mark === 'trouble' ? [event.label] : []));
+  expect(reported).toEqual(['no restart of n2: a group keeps nothing on disks']);
 });
 
 test.each<[Step | object, boolean]>([
@@ -128,7 +128,7 @@ test.each(labStudies)('$name: what a reader guesses is among the options, and so
   expect(new Set(answers).size).toBeGreaterThan(1);
 });
 
-test('the page tells of every step of a plan', () => {
+test('the page describes every step of a plan', () => {
   const page = readFileSync(new URL('../../../docs/lab/gms.md', import.meta.url), 'utf8');
   for (const type of ['cut', 'mend', 'link-loss', 'link-delay', 'restart', 'slow-disk'])
     expect(page).toContain(`\`${type}\``);

@@ -225,7 +225,7 @@ export class Peer {
 
   /**
    * Ends the session. If the peer never used it, it has delivered nothing, so the queued messages go into the next
-   * session. Otherwise, they are lost, and the user is told.
+   * session. Otherwise, they are lost, and the user is notified.
    */
   leave(now: Millis): void {
     const wasProven = this.isProven;

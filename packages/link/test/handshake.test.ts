@@ -116,7 +116,7 @@ describe('a restart', () => {
 });
 
 describe('forgetting', () => {
-  test('is told to the other side, and both can begin again', () => {
+  test('is reported to the other side, and both can begin again', () => {
     const pair = new Pair();
     pair.meet();
     pair.step('a', { type: 'forget', peer: address('b') });

@@ -21,7 +21,7 @@ test('a full queue takes no more, says when there is room, and loses nothing', (
   expect(heard(pair)).toBe(40 - refused);
 });
 
-test('the longest message passes a queue that is shorter, alone, and room is told when it has', () => {
+test('the longest message passes a queue that is shorter, alone, and room is reported when it has', () => {
   const pair = new Pair({ queueBytesMax: 10_000, maxPayloadBytes: 500_000 });
   pair.meet();
   pair.say('a', 'small', new Uint8Array(500_000));

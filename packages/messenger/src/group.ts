@@ -239,7 +239,7 @@ export function pacedQueue(
   let cancel: Cancel | undefined;
 
   const pay = ({ length }: Uint8Array): boolean => bucket.take(clock.now(), rate, length + overheadBytes) === 0;
-  const tellEmpty = (): void => {
+  const notifyEmpty = (): void => {
     for (const resolve of onEmpty.splice(0)) resolve();
   };
 
@@ -264,7 +264,7 @@ export function pacedQueue(
       count++;
     }
     waiting.splice(0, count);
-    if (waiting.length === 0) tellEmpty();
+    if (waiting.length === 0) notifyEmpty();
     arm();
   }
 
@@ -296,7 +296,7 @@ export function pacedQueue(
       cancel?.();
       waiting = [];
       waitingBytes = 0;
-      tellEmpty();
+      notifyEmpty();
       return dropped;
     },
   };
@@ -505,7 +505,7 @@ export function checkPaths(group: GroupState): void {
     checkPeer(group, peer, now);
     if (peer.channels.direct === undefined && peer.since < Infinity) isSearching = true;
   }
-  tellSuspects(group);
+  reportSuspects(group);
   if (group.peers.size === 0) return;
   const waitMs = isSearching ? Math.min(config.helloMs, config.pingMs) : config.pingMs;
   group.checkAt = now + waitMs;
@@ -550,7 +550,7 @@ function greet(group: GroupState, peer: Peer, kind: ChannelKind, now: Millis): v
   for (const to of new Set(addresses)) channels.greet(kind, to, { group: folded, isAnew });
 }
 
-function tellSuspects(group: GroupState): void {
+function reportSuspects(group: GroupState): void {
   const { clock, config } = group.shared;
   const limit = clock.now() - config.silentMs * paceOf(group);
   const silent = [...group.peers.values()].filter(({ heardAt, since }) => Math.max(heardAt ?? since, since) <= limit);

@@ -1,4 +1,4 @@
-// Each accepted message arrives, or its sender is told. A member with a gap is told, too.
+// Each accepted message arrives, or its sender is notified. A member with a gap is notified, too.
 import { describe, expect, test } from 'vitest';
 import { openRoom, screen, viewOf, type Chatter } from './support/world.ts';
 

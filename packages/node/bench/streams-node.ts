@@ -1,4 +1,4 @@
-// A node with default settings that tells its memory; forked by `streams.ts`.
+// A node with default settings that reports its memory; forked by `streams.ts`.
 import { respondWith } from '@grp/testkit/bench/measuring';
 import { createNode } from '../src/node.ts';
 

@@ -80,7 +80,7 @@ export function hostOptions(options: NodeOptions): HostOptions {
     throw invalidOption('s3', 'only a node with the role dfs has files');
   for (const { definition } of extraRoles) names.delete(definition.name);
   const roles = [...available.filter((name) => names.has(name)).map(made), ...frontEnds(given)];
-  tellUnused(given, roles);
+  reportUnused(given, roles);
   return {
     ...picked(given, Object.keys(commonChecks)),
     config: settingsOf(config, hostConfig),
@@ -118,7 +118,7 @@ function frontEnds(given: NodeOptions): readonly Role[] {
 }
 
 /** Nodes with different roles can share their options, so this is no error. The console uses `replicas` on every node. */
-function tellUnused(given: NodeOptions, roles: readonly Role[]): void {
+function reportUnused(given: NodeOptions, roles: readonly Role[]): void {
   for (const role of configurable) {
     if (roles.some(({ definition }) => definition === role.definition)) continue;
     const unused = Object.entries(optionsOf(role, given))

@@ -16,7 +16,7 @@ export interface NodeStatus extends Omit<HostStatus, 'roles' | 'ports' | 'notRea
   readonly s3?: S3Summary;
   /** The reasons while `ready` is false. */
   readonly notReady: readonly NodeFinding<NotReadyCode>[];
-  /** Problems of a node that still works. Nodes of earlier versions do not tell this. */
+  /** Problems of a node that still works. Nodes of earlier versions do not report this. */
   readonly warnings?: readonly NodeFinding<(typeof warningCodes)[number]>[];
 }
 

@@ -57,9 +57,9 @@ async function measureGroup(plans: readonly Plan[], seconds: number): Promise<{ 
   const members = plans.map((plan) => new BenchProcess<Responses>(new URL(import.meta.url), plan));
   await Promise.all(members.map((member) => member.response('ready')));
   await Promise.all(members.map((member) => member.ask('installed')));
-  for (const member of members) member.tell('go');
+  for (const member of members) member.send('go');
   await pause(1_500); // the compiler and the windows of the links warm up
-  for (const member of members) member.tell('measure');
+  for (const member of members) member.send('measure');
   await pause(seconds * 1_000);
   const { perSecond, perCpuSecond } = ratesOf(await Promise.all(members.map((member) => member.ask('figures'))));
   await Promise.all(members.map((member) => member.end()));

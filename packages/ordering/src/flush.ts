@@ -5,7 +5,7 @@ import type { FlushMessage, MessageOf, PrepareMessage, RoundBody, SenderCut } fr
 import { holdRound, type HeldRound, type SenderLog } from './orders.ts';
 import { fits } from './receiving.ts';
 import { FlushState, paceMembers, refuse, transmit, type Epoch, type MemberState } from './state.ts';
-import { tellTerms } from './terms.ts';
+import { sendTerms } from './terms.ts';
 import { install } from './views.ts';
 import { baseOf, computeCut } from './cut.ts';
 
@@ -25,7 +25,7 @@ export function beginFlush(state: MemberState, target: OrderingView): void {
   state.flush.startedAt = earlier === undefined ? state.now : startedAt;
   state.effects.push({ type: 'flush', number: target.number });
   retryFlush(state);
-  tellState(state, target);
+  sendState(state, target);
 }
 
 /** Whether this member leads the change to this view. */
@@ -61,8 +61,8 @@ export function retryFlush(state: MemberState): void {
   askAgain(state);
   // Sends the terms after 1, 2, 4, … retries. If members disagree about the view and each takes itself for the leader,
   // no other message would show that.
-  if (Number.isInteger(Math.log2(state.flush.retryCount++))) tellTerms(state, target, awaited(state, target));
-  if (stored?.view.number === target.number) tellReady(state, target, stored.position);
+  if (Number.isInteger(Math.log2(state.flush.retryCount++))) sendTerms(state, target, awaited(state, target));
+  if (stored?.view.number === target.number) sendReady(state, target, stored.position);
   else if (prepare !== undefined) fetchMissing(state, target, prepare);
 }
 
@@ -95,14 +95,14 @@ export function onFlushMessage(state: MemberState, from: Address, message: Flush
   if (type === 'refill') return onRefill(state, target, rank, message);
   if (type === 'able' || type === 'state' || type === 'ready') return onResponse(state, target, rank, message);
   if (rank !== 0) return refuse(state, 'not-coordinator');
-  if (type === 'request') tellState(state, target);
+  if (type === 'request') sendState(state, target);
   else if (type === 'prepare') onPrepare(state, target, message);
   else onInstall(state, target, message.position);
 }
 
 type FlushResponse = MessageOf<'able' | 'state' | 'ready'>;
 
-function tellLeader(state: MemberState, response: FlushResponse): void {
+function sendToLeader(state: MemberState, response: FlushResponse): void {
   const { target } = state.flush;
   if (target === undefined) return;
   if (leads(state, target)) onResponse(state, target, 0, response);
@@ -114,18 +114,18 @@ function tellLeader(state: MemberState, response: FlushResponse): void {
     );
 }
 
-function tellReady(state: MemberState, { number: view }: OrderingView, position: number): void {
-  tellLeader(state, { type: 'ready', view, position });
+function sendReady(state: MemberState, { number: view }: OrderingView, position: number): void {
+  sendToLeader(state, { type: 'ready', view, position });
 }
 
-function tellState(state: MemberState, target: OrderingView): void {
+function sendState(state: MemberState, target: OrderingView): void {
   const { number: view } = target;
-  if (!leads(state, target)) tellTerms(state, target, awaited(state, target));
+  if (!leads(state, target)) sendTerms(state, target, awaited(state, target));
   const { epoch, order, flush, isAble } = state;
   // In a large group, most members have sent nothing, so the list ends at the last sender.
   const heard = (epoch?.logs.findLastIndex(({ have }) => have > 0) ?? -1) + 1;
-  if (isAble) tellLeader(state, { type: 'able', view });
-  tellLeader(state, {
+  if (isAble) sendToLeader(state, { type: 'able', view });
+  sendToLeader(state, {
     type: 'state',
     view,
     base: epoch?.view.number ?? 0,
@@ -149,7 +149,9 @@ function onResponse(state: MemberState, target: OrderingView, rank: number, resp
     states.set(rank, response);
     if (states.size < members.length) return;
     // By rank, and not by arrival: the same states give the same cut.
-    const given = [...states].map(([of, told]) => ({ rank: of, state: told })).toSorted((a, b) => a.rank - b.rank);
+    const given = [...states]
+      .map(([of, reported]) => ({ rank: of, state: reported }))
+      .toSorted((a, b) => a.rank - b.rank);
     const computed = decideCut(state, target, given);
     const prepare = able.size === members.length ? { ...computed, isSequenced: true } : computed;
     state.flush.cut = prepare;
@@ -180,7 +182,7 @@ function isWellFormed({ order }: MemberState, { senders }: MessageOf<'state'>): 
 function onPrepare(state: MemberState, target: OrderingView, message: PrepareMessage): void {
   const { flush } = state;
   const { stored } = flush;
-  if (stored?.view.number === target.number) return tellReady(state, target, stored.position);
+  if (stored?.view.number === target.number) return sendReady(state, target, stored.position);
   if (flush.prepare !== undefined) return;
   if (stored !== undefined && message.base === stored.view.number) {
     flush.stored = undefined;
@@ -229,7 +231,7 @@ function fetchMissing(state: MemberState, target: OrderingView, prepare: Prepare
   const isFresh = epoch === undefined;
   const position = isFresh ? 0 : plan.reduce((sum, { payloads }) => sum + payloads.length, state.position);
   state.flush.stored = { view: target, prepare, plan, position, isFresh };
-  tellReady(state, target, position);
+  sendReady(state, target, position);
 }
 
 function onFetch(state: MemberState, from: Address, { view, base, sender, from: first, to }: MessageOf<'fetch'>): void {

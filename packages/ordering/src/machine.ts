@@ -3,8 +3,8 @@ import type { Order, OrderingMember, OrderingStatistics, OrderingStatus, Orderin
 import { orderingConfig, type OrderingConfig } from './config.ts';
 import { askAgain, beginFlush, endFlush, onFlushMessage, retryFlush, waitingFor } from './flush.ts';
 import { tagOf } from './merge.ts';
-import { acknowledge, askForGaps, remind, tellAgain } from './receiving.ts';
-import { catchUp, onFull, onWritable, resendDue, tellStable } from './sending.ts';
+import { acknowledge, askForGaps, remind, resend } from './receiving.ts';
+import { catchUp, onFull, onWritable, resendDue, sendStable } from './sending.ts';
 import { hasRoom, submitAgain } from './sequencer.ts';
 import {
   MemberState,
@@ -119,7 +119,7 @@ function take(state: MemberState, input: Input | Wake): void {
       const peer = epoch?.peers.get(input.peer);
       if (epoch === undefined || peer === undefined) return;
       onWritable(state, epoch, peer, input.type === 'reset');
-      tellAgain(state, epoch, peer.rank);
+      resend(state, epoch, peer.rank);
     }
   }
 }
@@ -176,7 +176,7 @@ function onTimer(state: MemberState, timer: TimerName): void {
     submitAgain(state, epoch);
   } else if (timer === 'catch-up') catchUp(state, epoch);
   else if (timer === 'resend') resendDue(state, epoch);
-  else if (timer === 'stable') tellStable(state, epoch);
+  else if (timer === 'stable') sendStable(state, epoch);
   else if (timer === 'ack') acknowledge(state, epoch);
   else if (timer === 'floor') remind(state, epoch);
   else if (timer === 'gap') askForGaps(state, epoch);

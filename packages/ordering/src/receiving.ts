@@ -73,7 +73,7 @@ function propose(state: MemberState, epoch: Epoch, sender: number): void {
   const { proposed } = debt;
   if (proposed === undefined) return;
   debt.proposed = undefined;
-  debt.untold = 0;
+  debt.unackedRounds = 0;
   const { marks } = epoch.logs[sender] as SenderLog;
   transmit(state, [addressOf(epoch, sender)], { type: 'propose', view: epoch.view.number, ...marks, ...proposed });
 }
@@ -104,7 +104,7 @@ function onDuplicate(state: MemberState, epoch: Epoch, sender: number, round: nu
 
 /** Sends the marks to this sender at once. */
 function acknowledgeNow(state: MemberState, epoch: Epoch, sender: number): void {
-  (epoch.debts[sender] as Debt).untold = Infinity;
+  (epoch.debts[sender] as Debt).unackedRounds = Infinity;
   state.timers.set('ack', state.now);
 }
 
@@ -148,14 +148,14 @@ function decide(state: MemberState, { logs, debts, total }: Epoch, sender: numbe
 export function onDelivered(state: MemberState, epoch: Epoch, sender: number): void {
   if (sender === epoch.rank) return;
   const debt = epoch.debts[sender] as Debt;
-  debt.untold++;
-  if (debt.untold >= epoch.ackRounds) state.timers.set('ack', state.now);
+  debt.unackedRounds++;
+  if (debt.unackedRounds >= epoch.ackRounds) state.timers.set('ack', state.now);
   else arm(state, 'ack', state.now + epoch.ackDelayMs);
   arm(state, 'floor', state.now + state.config.resendMs);
 }
 
 /** The link to this sender may have lost proposals or marks, so they are sent again. */
-export function tellAgain(state: MemberState, epoch: Epoch, sender: number): void {
+export function resend(state: MemberState, epoch: Epoch, sender: number): void {
   const log = epoch.logs[sender] as SenderLog;
   for (let round = log.decided + 1; round <= log.proposed; round++)
     offer(state, epoch, sender, log.get(round) as HeldRound);
@@ -164,11 +164,12 @@ export function tellAgain(state: MemberState, epoch: Epoch, sender: number): voi
 
 /** The `ack` timer. */
 export function acknowledge(state: MemberState, epoch: Epoch): void {
-  for (const [sender, { untold }] of epoch.debts.entries()) if (untold > 0) tell(state, epoch, sender, 0);
+  for (const [sender, { unackedRounds }] of epoch.debts.entries())
+    if (unackedRounds > 0) sendMarks(state, epoch, sender, 0);
 }
 
-function tell(state: MemberState, epoch: Epoch, sender: number, ask: number): void {
-  (epoch.debts[sender] as Debt).untold = 0;
+function sendMarks(state: MemberState, epoch: Epoch, sender: number, ask: number): void {
+  (epoch.debts[sender] as Debt).unackedRounds = 0;
   const { marks } = epoch.logs[sender] as SenderLog;
   transmit(state, [addressOf(epoch, sender)], { type: 'ack', view: epoch.view.number, ...marks, ask });
 }
@@ -179,7 +180,7 @@ export function remind(state: MemberState, epoch: Epoch): void {
     const { floor, delivered } = epoch.logs[sender] as SenderLog;
     return sender !== epoch.rank && floor !== delivered;
   });
-  for (const sender of kept) tell(state, epoch, sender, 0);
+  for (const sender of kept) sendMarks(state, epoch, sender, 0);
   epoch.floorAttempts = kept.length > 0 ? Math.min(epoch.floorAttempts + 1, resendDoublingsMax) : 0;
   if (kept.length > 0) state.timers.set('floor', state.now + state.config.resendMs * 2 ** epoch.floorAttempts);
 }
@@ -209,7 +210,7 @@ export function askForGaps(state: MemberState, epoch: Epoch): void {
     const dueAt = (): Millis => gapSince + config.gapMs * 2 ** debt.askedCount;
     if (dueAt() <= now) {
       debt.askedCount = Math.min(debt.askedCount + 1, gapDoublingsMax);
-      tell(state, epoch, sender, (epoch.logs[sender] as SenderLog).firstAhead() - 1);
+      sendMarks(state, epoch, sender, (epoch.logs[sender] as SenderLog).firstAhead() - 1);
     }
     if (now - gapSince >= config.gapReportMs && !debt.isReported) {
       debt.isReported = true;

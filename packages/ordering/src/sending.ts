@@ -63,7 +63,7 @@ function sendRound(state: MemberState, epoch: Epoch): void {
   if (total !== undefined) epoch.polls.push({ round, heard: new Set([rank]), greatest: { counter, proposer: rank } });
   transmit(state, epoch.others, dataOf(epoch, held));
   for (const receiver of epoch.receivers) {
-    receiver.told = epoch.stable;
+    receiver.sentStable = epoch.stable;
     receiver.handed = round;
   }
   state.timers.delete('stable'); // the round carries the stable mark
@@ -145,7 +145,7 @@ export function decide(state: MemberState, epoch: Epoch): void {
   }
   if (keys.length === 0 || isPair) return;
   transmit(state, epoch.others, { type: 'final', view: view.number, stable, round, keys });
-  for (const receiver of epoch.receivers) receiver.told = stable;
+  for (const receiver of epoch.receivers) receiver.sentStable = stable;
   awaitProgress(state, epoch);
 }
 
@@ -165,8 +165,8 @@ export function onMarks(state: MemberState, epoch: Epoch, receiver: Receiver, ma
     floor: Math.max(floor, marks.floor),
   };
   if (marks.floor < epoch.stable) {
-    receiver.told = Math.min(receiver.told, marks.floor);
-    tellStableLater(state, epoch);
+    receiver.sentStable = Math.min(receiver.sentStable, marks.floor);
+    scheduleStable(state, epoch);
   }
   if (delivered <= epoch.stable) settleRounds(state, epoch); // only a receiver at the stable mark can raise it
 }
@@ -192,19 +192,19 @@ export function settleRounds(state: MemberState, epoch: Epoch): void {
   epoch.agreedKeys.splice(0, stable - epoch.stable);
   epoch.stable = stable;
   own.raiseFloor(stable);
-  tellStableLater(state, epoch);
+  scheduleStable(state, epoch);
   if (!epoch.isSequenced && state.outbox.length === 0 && stable === own.have)
     state.effects.push({ type: 'settled', sequence: epoch.lastSequence });
 }
 
-function tellStableLater(state: MemberState, { receivers, stable, ackDelayMs }: Epoch): void {
-  if (receivers.some(({ told }) => told < stable)) arm(state, 'stable', state.now + ackDelayMs);
+function scheduleStable(state: MemberState, { receivers, stable, ackDelayMs }: Epoch): void {
+  if (receivers.some(({ sentStable }) => sentStable < stable)) arm(state, 'stable', state.now + ackDelayMs);
 }
 
 /** The `stable` timer. */
-export function tellStable(state: MemberState, { receivers, stable, view }: Epoch): void {
-  const late = receivers.filter(({ told }) => told < stable);
-  for (const receiver of late) receiver.told = stable;
+export function sendStable(state: MemberState, { receivers, stable, view }: Epoch): void {
+  const late = receivers.filter(({ sentStable }) => sentStable < stable);
+  for (const receiver of late) receiver.sentStable = stable;
   const to = late.map(({ address }) => address);
   transmit(state, to, { type: 'stable', view: view.number, stable });
 }

@@ -185,7 +185,7 @@ export class Receiver {
   isFull = false;
   marks: Marks = { have: 0, decided: 0, delivered: 0, floor: 0 };
   /** The last stable mark that was sent to it. */
-  told = 0;
+  sentStable = 0;
   /** When it last received a missing round or proposal. */
   progressAt: Millis = 0;
   /** Resends since then. */
@@ -209,7 +209,7 @@ export interface Poll {
 /** What this member still has to send to one sender (acks, proposals), and what it is missing from it. */
 export class Debt {
   /** Rounds received since marks were last sent to the sender. Infinity: send them at once. */
-  untold = 0;
+  unackedRounds = 0;
   /** Proposals of this step, for consecutive rounds. */
   proposed: { readonly round: number; readonly counters: number[] } | undefined;
   /** Agreed numbers that arrived before those of earlier rounds. */

@@ -21,7 +21,7 @@ const sharedSettings = [
 ] as const;
 
 /** Tells these members what this one has for the view. */
-export function tellTerms(state: MemberState, view: OrderingView, to: readonly Address[]): void {
+export function sendTerms(state: MemberState, view: OrderingView, to: readonly Address[]): void {
   if (to.length > 0) transmit(state, to, termsOf(state, view));
 }
 

@@ -117,7 +117,7 @@ test.each<[string, Partial<MessageOf<'state'>>[], number]>([
     5,
   ],
 ])('the view that ends: %s', (_, states, base) => {
-  const given = states.map((told, rank) => state(rank, { senders: [sender({})], ...told }));
+  const given = states.map((reported, rank) => state(rank, { senders: [sender({})], ...reported }));
   expect(computeCut(9, given, true).base).toBe(base);
 });
 

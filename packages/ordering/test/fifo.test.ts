@@ -38,7 +38,7 @@ test('a gap is asked for once reordering can no longer explain it, and filled', 
   expect(group.machine('b').statistics().gaps).toEqual({ open: 0, filled: 1, unfilled: 0 });
 });
 
-test('a gap that stays open is told, and told again when it is filled', () => {
+test('a gap that stays open is reported, and reported again when it is filled', () => {
   const group = new Hand('fifo', 'ab', { gapMs: 50, gapReportMs: 500, resendMs: 60_000 });
   group.found('ab');
   group.send('a', 'one');
@@ -58,7 +58,7 @@ test('a gap that stays open is told, and told again when it is filled', () => {
   expect(gaps()[1]).toMatchObject({ state: 'filled' });
 });
 
-test('a gap that nobody can fill any longer is told, and what came after it is dropped by all', () => {
+test('a gap that nobody can fill any longer is reported, and what came after it is dropped by all', () => {
   const group = new Hand('fifo', 'abc');
   group.found('abc');
   group.send('c', 'lost');

@@ -80,13 +80,13 @@ describe.each([
     ['abdc', 'abdc'],
     ['cabd', 'abd'],
     ['cabd', 'abdc'],
-  ])('a member that was only away causes no gap at the others: view %s, exclusion known to %s', (names, told) => {
+  ])('a member that was only away causes no gap at the others: view %s, exclusion known to %s', (names, reported) => {
     const hand = new Hand(order, 'abcd', {}, able);
     hand.found('abc');
     hand.view(2, 'abc');
     hand.flow((packet) => !of('install', '>c')(packet));
     hand.lose();
-    hand.view(3, 'abd', told);
+    hand.view(3, 'abd', reported);
     hand.flow();
     hand.found(names, 4);
     expect(freshIn(hand, 4)).toEqual(['c4']);

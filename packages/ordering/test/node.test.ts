@@ -100,7 +100,7 @@ test('a peer whose link is full stops the sender, until there is room', async ()
   expect(group.statistics().outbox.messages).toBe(1);
 });
 
-test('a full outbox is told by false, a payload beyond the limit by an error', () => {
+test('a full outbox is reported by false, a payload beyond the limit by an error', () => {
   const world = createWorld<App>({
     seed: 5,
     nodes: ['a'],

@@ -31,9 +31,9 @@ describe.each([
     const a = world.node('a');
     const reported: string[] = [];
     a.on('unsettled', ({ messages }) => reported.push(...textsOf(messages)));
-    const view = async (number: number, names: string, told = names): Promise<void> => {
+    const view = async (number: number, names: string, received = names): Promise<void> => {
       const members = Array.from(names, (name) => world.node(name).self);
-      for (const name of told) world.node(name).setView({ number, members });
+      for (const name of received) world.node(name).setView({ number, members });
       await world.run(3_000);
     };
     const send = async (text: string): Promise<void> => {

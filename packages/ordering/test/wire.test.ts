@@ -52,10 +52,10 @@ const message: fc.Arbitrary<Message> = fc.oneof(
     .map(([number, body]): Message => ({ type: 'data', view: number, stable: body.round - 1, ...body })),
   fc
     .tuple(view, marks, positive, fc.array(number, { minLength: 1, maxLength: 9 }))
-    .map(([number, told, first, counters]): Message => ({
+    .map(([number, reported, first, counters]): Message => ({
       type: 'propose',
       view: number,
-      ...told,
+      ...reported,
       round: first,
       counters,
     })),
@@ -66,7 +66,9 @@ const message: fc.Arbitrary<Message> = fc.oneof(
     round: positive,
     keys: fc.array(key, { minLength: 1, maxLength: 9 }),
   }),
-  fc.tuple(view, marks, number).map(([number, told, ask]): Message => ({ type: 'ack', view: number, ...told, ask })),
+  fc
+    .tuple(view, marks, number)
+    .map(([number, reported, ask]): Message => ({ type: 'ack', view: number, ...reported, ask })),
   fc.record({ type: constant('stable'), view, stable: number }),
   fc.record({
     type: constant('state'),

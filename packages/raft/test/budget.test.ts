@@ -159,7 +159,7 @@ test('the limit names the node that runs a moved server now', () => {
   expect(budget.status.server).toBe('moved');
 });
 
-test('each loss of history is told with its size, and a server without peers keeps more', async () => {
+test('each loss of history is reported with its size, and a server without peers keeps more', async () => {
   const rooms: number[] = [];
   const { budget, clock, log } = leaderWith({ heapBytes: 0, memoryBytes: 0 }, (_, heapBytes = 0) => {
     return rooms.push(heapBytes / mebibyte) > 3 ? undefined : longCommand;

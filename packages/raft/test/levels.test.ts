@@ -189,7 +189,7 @@ describe('a server', () => {
     expect(await after()).toEqual(['send b']);
   });
 
-  test('tells its level on open connections before it sends anything more', async () => {
+  test('reports its level on open connections before it sends anything more', async () => {
     const { level, network, send, after } = serverWith({ b: 'today' });
     network.connected('b');
     expect(level.follow(2)).toBe(true);

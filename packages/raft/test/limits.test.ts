@@ -58,10 +58,10 @@ test('requests that are too many for one turn are refused as too many, and the r
 test('corrupt entries are removed before others are added, also if the disk is full at first', () => {
   const calls: string[] = [];
   let isFull = true;
-  let tell: (event: { type: 'room' }) => void = () => {};
+  let notify: (event: { type: 'room' }) => void = () => {};
   const log = {
-    on: (listener: typeof tell) => {
-      tell = listener;
+    on: (listener: typeof notify) => {
+      notify = listener;
       return () => {};
     },
     hintCommit: () => {},
@@ -78,7 +78,7 @@ test('corrupt entries are removed before others are added, also if the disk is f
   storage.persist({ number: 1, entries, commit: 0 }, () => {});
   expect(calls).toEqual([]);
   isFull = false;
-  tell({ type: 'room' });
+  notify({ type: 'room' });
   expect(calls).toEqual(['truncate 6', 'append']);
 });
 

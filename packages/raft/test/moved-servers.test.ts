@@ -33,11 +33,11 @@ function movingServers({ isTold = false, isNoted = false, seed = 1 }): World<App
       const port = basePort + incarnation;
       places.set(name, world.address(name, port));
       const network = new RaftNetwork({ streams: host.streams(port), clock, logger });
-      const tell = (): Cancel => {
+      const notify = (): Cancel => {
         for (const [id, address] of places) if (id !== name) network.learn('raft', id, [address]);
-        return clock.wakeAt(clock.now() + 1_000, tell);
+        return clock.wakeAt(clock.now() + 1_000, notify);
       };
-      if (isTold) tell();
+      if (isTold) notify();
       const map = new MapStateMachine();
       const addresses = Object.fromEntries(names.map((id) => [id, world.address(id, basePort + 1)]));
       const raft = createRaft(

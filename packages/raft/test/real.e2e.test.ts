@@ -45,7 +45,7 @@ async function begin(id: string, network: Network, addresses: Readonly<Record<st
   running.set(id, { id, raft, map, network, disk, log });
 }
 
-/** As a crash: nobody is told. */
+/** As a crash: nobody is notified. */
 async function end(id: string): Promise<void> {
   const { network, log, disk } = running.get(id) as Server;
   running.delete(id);

@@ -352,7 +352,7 @@ test('a server has caught up when it has what the leader had committed at first,
   expect(script.status('n1').isCaughtUp).toBe(false);
 });
 
-test('a committed change is told with its place, one that is under way is not', () => {
+test('a committed change is reported with its place, one that is under way is not', () => {
   const script = new Script({ voters: three });
   elected(script);
   script.crash('n1');

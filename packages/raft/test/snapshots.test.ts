@@ -75,9 +75,9 @@ test('a chunk gets a response when it is on disk, and the snapshot begins anew w
       bytes: new Uint8Array(2),
     });
   const offsets = (): unknown[] => {
-    const told = script.flying.map(({ message }) => message.type === 'snapshot-response' && message.nextOffset);
+    const reported = script.flying.map(({ message }) => message.type === 'snapshot-response' && message.nextOffset);
     script.lose();
-    return told.filter((offset) => offset !== false);
+    return reported.filter((offset) => offset !== false);
   };
   script.areChunksHeld = true;
   send(0);

@@ -108,7 +108,7 @@ const isHost = is.such('a host name or an IP address', (host) => typeof host ===
 /** Programs take it from the environment as digits. */
 const isPort = is.such('a port from 0 to 65535', (value) => /^\d{1,5}$/.test(String(value)) && Number(value) <= 65_535);
 
-/** What an S3 server tells. */
+/** What an S3 server reports. */
 export interface S3Event {
   /** A request has ended. */
   readonly type: 'request';

@@ -379,8 +379,8 @@ test('pages of other origins may do what the rules of the bucket allow', async (
   const headers = { origin: page };
   for (const link of [ann.link('PUT', `${bucket}/a`), url]) {
     const put = await fetch(link, { method: 'PUT', headers, body: 'x' });
-    const told = ['allow-origin', 'expose-headers'].map((name) => put.headers.get(`access-control-${name}`));
-    expect([put.status, ...told]).toEqual([link === url ? 403 : 200, page, 'ETag']);
+    const reported = ['allow-origin', 'expose-headers'].map((name) => put.headers.get(`access-control-${name}`));
+    expect([put.status, ...reported]).toEqual([link === url ? 403 : 200, page, 'ETag']);
   }
   expect((await ann.send('DELETE', bucket, { query })).status).toBe(204);
   expect(await ask(page, 'PUT')).toEqual([403, null]);
@@ -504,7 +504,7 @@ test('a server that stops finishes what was begun, and sends clients to other se
   expect((await ann.send('GET', `${bucket}/a`)).text).toBe('beef');
 });
 
-test('a server tells of requests and of errors of its store, also if a listener throws', async () => {
+test('a server reports requests and errors of its store, also if a listener throws', async () => {
   const own = new MemoryStore();
   const errors: Error[] = [];
   const other = new S3Server({ store: own, onError: (error) => errors.push(error) });

@@ -131,7 +131,7 @@ export class SimDisk implements DiskControl {
     }
     const { promise, resolve, reject } = withResolvers<Result>();
     // The process learns the result when it is not paused or busy.
-    const tell = (settle: () => void): void => {
+    const notify = (settle: () => void): void => {
       const perform = (): void => {
         engine.settled = true;
         engine.diskSettled = true;
@@ -142,9 +142,9 @@ export class SimDisk implements DiskControl {
     const finish = (): void => {
       try {
         const result = this.#complete(operation);
-        tell(() => resolve(result));
+        notify(() => resolve(result));
       } catch (cause) {
-        tell(() => reject(cause));
+        notify(() => reject(cause));
       }
     };
     this.#running.add(finish);

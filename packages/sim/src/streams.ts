@@ -227,7 +227,7 @@ class StreamSocket implements ByteStream, Job {
   resume(): void {
     if (!this.#paused) return;
     this.#paused = false;
-    this.#tellLater();
+    this.#scheduleDispatch();
   }
 
   end(): void {
@@ -239,7 +239,7 @@ class StreamSocket implements ByteStream, Job {
   abort(): void {
     if (this.state === 'closed' || !this.proc.alive) return;
     this.break('aborted', true);
-    this.#tellLater();
+    this.#scheduleDispatch();
   }
 
   /** Its process has ended, or does not want it. The kernel informs the peer, unless the power was cut. */
@@ -250,7 +250,7 @@ class StreamSocket implements ByteStream, Job {
   /** Sets the handlers, and then passes on the events so far. */
   adopt(handlers: StreamHandlers): void {
     this.#handlers = handlers;
-    this.#tellLater();
+    this.#scheduleDispatch();
   }
 
   /** Accepts the connection. From now on this side can send. */
@@ -265,7 +265,7 @@ class StreamSocket implements ByteStream, Job {
   fail(reason: StreamEnd): void {
     if (this.state === 'closed') return;
     this.break(reason, false);
-    this.#tell();
+    this.#dispatch();
   }
 
   /** Tells the peer that no process listens here. */
@@ -278,7 +278,7 @@ class StreamSocket implements ByteStream, Job {
     if (this.#isGone() || this.state !== 'connecting') return;
     this.#openDue = true;
     this.#open();
-    this.#tell();
+    this.#dispatch();
   }
 
   #open(): void {
@@ -294,7 +294,7 @@ class StreamSocket implements ByteStream, Job {
     if (this.#isGone()) return;
     this.#received.push(bytes);
     this.#ackBytes += bytes.length;
-    this.#tell();
+    this.#dispatch();
     this.#acknowledge();
   }
 
@@ -302,7 +302,7 @@ class StreamSocket implements ByteStream, Job {
     if (this.#isGone()) return;
     this.#peerEnd = 'received';
     this.#ackBytes++; // the end counts as one byte, as in TCP
-    this.#tell();
+    this.#dispatch();
     this.#acknowledge();
   }
 
@@ -318,9 +318,9 @@ class StreamSocket implements ByteStream, Job {
   perform(): void {
     this.#posted = false;
     const { proc } = this;
-    while (proc.alive && this.#tellOne()) {
+    while (proc.alive && this.#dispatchOne()) {
       if (!proc.blocked) continue;
-      this.#tell();
+      this.#dispatch();
       break;
     }
     this.#acknowledge();
@@ -336,7 +336,7 @@ class StreamSocket implements ByteStream, Job {
     return this.state === 'closed';
   }
 
-  /** Ends the stream at once, without telling the process yet. */
+  /** Ends the stream at once, without notifying the process yet. */
   break(reason: StreamEnd | undefined, resets: boolean): void {
     this.#close(reason);
     this.#broken = true;
@@ -357,19 +357,19 @@ class StreamSocket implements ByteStream, Job {
     this.#onGone();
   }
 
-  #tell(): void {
+  #dispatch(): void {
     if (this.#posted) return;
     this.#posted = true;
     this.proc.post(this);
   }
 
-  #tellLater(): void {
+  #scheduleDispatch(): void {
     const { engine } = this.proc;
-    engine.schedule(engine.now, { run: () => this.#tell() });
+    engine.schedule(engine.now, { run: () => this.#dispatch() });
   }
 
   // Calls one handler; false if no event can be passed on now.
-  #tellOne(): boolean {
+  #dispatchOne(): boolean {
     const handlers = this.#handlers;
     if (this.#closeDue !== undefined) {
       const reason = this.#closeDue;
@@ -386,7 +386,7 @@ class StreamSocket implements ByteStream, Job {
       this.#drainDue = false;
       handlers.onDrain?.();
     } else if (this.#paused) return false;
-    else if (this.#received.length > 0) this.#tellData(handlers);
+    else if (this.#received.length > 0) this.#dispatchData(handlers);
     else if (this.#peerEnd === 'received') {
       this.#peerEnd = 'told';
       handlers.onEnd?.();
@@ -395,7 +395,7 @@ class StreamSocket implements ByteStream, Job {
     return true;
   }
 
-  #tellData(handlers: StreamHandlers): void {
+  #dispatchData(handlers: StreamHandlers): void {
     const bytes = this.#received.shift() as Uint8Array;
     const { engine, owner } = this.proc;
     engine.trace.bytes('stream.data', engine.now, owner, bytes);
@@ -425,12 +425,12 @@ class StreamSocket implements ByteStream, Job {
       if (this.#drainWanted) {
         this.#drainWanted = false;
         this.#drainDue = true;
-        this.#tellLater();
+        this.#scheduleDispatch();
       }
       if (this.#ending === 'queued') {
         this.#ending = 'sent';
         this.#sendCounted(1, { sizeBytes: 1, land: () => other.onEnd() });
-        if (this.#isEnded) this.#tellLater();
+        if (this.#isEnded) this.#scheduleDispatch();
       }
     }
     this.#watch();

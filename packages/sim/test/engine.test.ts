@@ -50,9 +50,9 @@ test.each<[string, Macrotasks]>([
 
 test('the trace hash depends on every field and on the order', () => {
   const host = (name: string, index: number) => ({ name, index });
-  const hash = (tell: (trace: Trace) => void): string => {
+  const hash = (notify: (trace: Trace) => void): string => {
     const trace = new Trace(() => 0);
-    tell(trace);
+    notify(trace);
     return trace.digest();
   };
   const stories: ((trace: Trace) => void)[] = [

@@ -152,7 +152,7 @@ export class OpenLog implements Log, LogOwner {
   #commitHint: number;
   /** Whether an append was refused, so that its caller waits for `room`. */
   #isRefused = false;
-  #isToldFull = false;
+  #hasReportedFull = false;
   #settledBy: Ticket | undefined;
   #repairedBy = 0;
   /** Segments up to an id that are not needed after a ticket is synced. Ascending. */
@@ -352,14 +352,14 @@ export class OpenLog implements Log, LogOwner {
 
   onFull(): void {
     const isFull = this.#isFull;
-    if (this.#state !== 'open' || isFull === this.#isToldFull) return;
-    this.#isToldFull = isFull;
+    if (this.#state !== 'open' || isFull === this.#hasReportedFull) return;
+    this.#hasReportedFull = isFull;
     if (isFull) this.#events.emit({ type: 'full' });
-    else this.#tellRoom();
+    else this.#emitRoom();
   }
 
   onReady(): void {
-    if (this.#isRefused && this.#state === 'open') this.#tellRoom();
+    if (this.#isRefused && this.#state === 'open') this.#emitRoom();
   }
 
   onSegment(segment: SegmentFile): void {
@@ -400,7 +400,7 @@ export class OpenLog implements Log, LogOwner {
     this.#ended.resolve(this.#failure);
   }
 
-  #tellRoom(): void {
+  #emitRoom(): void {
     this.#isRefused = false;
     this.#events.emit({ type: 'room' });
   }

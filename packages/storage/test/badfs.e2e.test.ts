@@ -24,7 +24,7 @@ if (reason !== undefined) process.stderr.write(`failing disk calls are not teste
 /** `npm test` tries the first rule of each kind. */
 const some = (...rules: readonly string[]): readonly string[] => (isLong ? rules : rules.slice(0, 1));
 
-interface Told {
+interface Reported {
   readonly lines: readonly string[];
   readonly status: number | null;
   readonly signal: string | null;
@@ -46,7 +46,7 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
   let count = 0;
   const freshFolder = (): string => join(folder, `data-${++count}`);
 
-  function run(data: string, entries: number, rules?: string): Told {
+  function run(data: string, entries: number, rules?: string): Reported {
     const { stdout, status, signal } = spawnSync(
       process.execPath,
       ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning', child, data, String(entries)],
@@ -75,19 +75,19 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
 
   test('without rules all is well', async () => {
     const data = freshFolder();
-    const told = run(data, 200, 'none:eio:1');
-    expect([told.status, told.durable, told.lines.at(-1)]).toEqual([0, 200, 'closed']);
+    const reported = run(data, 200, 'none:eio:1');
+    expect([reported.status, reported.durable, reported.lines.at(-1)]).toEqual([0, 200, 'closed']);
     await expectAll(data, 200);
   });
 
   // A part of a batch that is durable when the rest is refused: all of it is written again, or the log stops. (After a short
-  // write libuv asks once more by itself, and tells of an error there as of a short write: the rest is then written anew.)
+  // write libuv asks once more by itself, and reports an error there as of a short write: the rest is then written anew.)
   test.each(some('write:enospc:45', 'write:short:45,write:enospc:46,write:enospc:47'))(
     '%s: full once, and it goes on by itself',
     async (rules) => {
       const data = freshFolder();
-      const told = run(data, 200, rules);
-      expect([told.status, told.durable, told.lines.at(-1)]).toEqual([0, 200, 'closed']);
+      const reported = run(data, 200, rules);
+      expect([reported.status, reported.durable, reported.lines.at(-1)]).toEqual([0, 200, 'closed']);
       await expectAll(data, 200);
       expect(run(data, 20).lines[0]).toBe('opened 200 null');
     },
@@ -97,13 +97,13 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
     '%s: the log stops, and what was durable is there',
     async (rules) => {
       const data = freshFolder();
-      const told = run(data, 400, rules);
-      expect([told.status, told.lines.at(-1)]).toEqual([3, 'failed']);
-      expect(told.durable).toBeGreaterThan(0);
-      await expectAll(data, told.durable);
+      const reported = run(data, 400, rules);
+      expect([reported.status, reported.lines.at(-1)]).toEqual([3, 'failed']);
+      expect(reported.durable).toBeGreaterThan(0);
+      await expectAll(data, reported.durable);
       const again = run(data, 20);
       expect(again.lines[0]).toMatch(/^opened \d+ null$/);
-      await expectAll(data, told.durable + 20);
+      await expectAll(data, reported.durable + 20);
     },
   );
 
@@ -111,29 +111,29 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
     some('write:torn:40', 'write:torn:41', 'write:torn:47', 'write:kill:44', 'fsync:kill:33', 'write:short:40'),
   )('%s: nothing durable is lost', async (rules) => {
     const data = freshFolder();
-    const told = run(data, 100, rules);
-    expect(told.signal).toBe(rules.includes('short') ? null : 'SIGKILL');
-    expect(told.durable).toBeGreaterThan(0);
-    await expectAll(data, told.durable);
+    const reported = run(data, 100, rules);
+    expect(reported.signal).toBe(rules.includes('short') ? null : 'SIGKILL');
+    expect(reported.durable).toBeGreaterThan(0);
+    await expectAll(data, reported.durable);
     // A torn batch is reported, and stays reported: nobody has settled it.
     const again = run(data, 20);
     expect(again.lines[0]).toMatch(/^opened \d+ (null|\{"corrupt":\[\],"uncertainFrom":\d+,.*\})$/);
-    await expectAll(data, told.durable);
+    await expectAll(data, reported.durable);
   });
 
   test('write:enospc permanently: nothing is acknowledged that is not written', async () => {
     const data = freshFolder();
-    const told = run(data, 2_000, 'write:enospc:60+');
-    expect(told.status).toBe(5);
-    expect(told.lines).toContain('full');
-    await expectAll(data, told.durable);
+    const reported = run(data, 2_000, 'write:enospc:60+');
+    expect(reported.status).toBe(5);
+    expect(reported.lines).toContain('full');
+    await expectAll(data, reported.durable);
     expect(run(data, 10).status).toBe(0);
   });
 
   test.runIf(isLong)('a slow disk only makes it slow', async () => {
     const data = freshFolder();
-    const told = run(data, 40, 'fsync:slow:25+');
-    expect([told.status, told.durable]).toEqual([0, 40]);
+    const reported = run(data, 40, 'fsync:slow:25+');
+    expect([reported.status, reported.durable]).toEqual([0, 40]);
     await expectAll(data, 40);
   });
 

@@ -30,7 +30,7 @@ for await (const line of createInterface(process.stdin)) {
 
 interface Locker {
   readonly child: ChildProcess;
-  tell(command: 'lock' | 'release'): Promise<unknown>;
+  send(command: 'lock' | 'release'): Promise<unknown>;
 }
 
 function start(version: Version, folder: string): Locker {
@@ -39,7 +39,7 @@ function start(version: Version, folder: string): Locker {
   const responses = createInterface(child.stdout)[Symbol.asyncIterator]();
   return {
     child,
-    async tell(command) {
+    async send(command) {
       child.stdin.write(`${command}\n`);
       return (await responses.next()).value;
     },
@@ -53,7 +53,7 @@ async function newFolder(): Promise<string> {
 
 async function holder(version: Version, folder: string): Promise<Locker> {
   const locker = start(version, folder);
-  expect(await locker.tell('lock')).toBe('done');
+  expect(await locker.send('lock')).toBe('done');
   return locker;
 }
 
@@ -93,13 +93,13 @@ describe.skipIf(process.platform !== 'linux')('the lock of a directory', () => {
     const folder = await newFolder();
     const one = await holder(first, folder);
     const other = start(second, folder);
-    expect(await other.tell('lock')).toBe('DISK_LOCKED');
-    await one.tell('release');
-    expect(await other.tell('lock')).toBe('done');
-    expect(await one.tell('lock')).toBe('DISK_LOCKED');
+    expect(await other.send('lock')).toBe('DISK_LOCKED');
+    await one.send('release');
+    expect(await other.send('lock')).toBe('done');
+    expect(await one.send('lock')).toBe('DISK_LOCKED');
     await kill(other);
-    expect(await one.tell('lock')).toBe('done');
-    await one.tell('release');
+    expect(await one.send('lock')).toBe('done');
+    await one.send('release');
     expect((await readdir(folder)).filter((name) => name !== '.lock.kernel')).toEqual([]);
   });
 
@@ -110,11 +110,11 @@ describe.skipIf(process.platform !== 'linux')('the lock of a directory', () => {
       const container = await holder('old', folder);
       await moveToContainer(folder);
       const other = start(next, folder);
-      expect(await other.tell('lock')).toBe('DISK_LOCKED');
+      expect(await other.send('lock')).toBe('DISK_LOCKED');
       container.child.kill('SIGSTOP');
-      expect(await other.tell('lock'), 'paused').toBe('DISK_LOCKED');
+      expect(await other.send('lock'), 'paused').toBe('DISK_LOCKED');
       await kill(container);
-      expect(await other.tell('lock')).toBe('done');
+      expect(await other.send('lock')).toBe('done');
     },
   );
 
@@ -124,22 +124,22 @@ describe.skipIf(process.platform !== 'linux')('the lock of a directory', () => {
     await moveToContainer(folder);
     child.stdin?.end();
     await once(child, 'exit');
-    expect(await start('old', folder).tell('lock')).toBe('done');
+    expect(await start('old', folder).send('lock')).toBe('done');
   });
 
   test('of a container with the new Node.js keeps the old one out', async () => {
     const folder = await newFolder();
     await holder('new', folder);
     await moveToContainer(folder);
-    expect(await start('old', folder).tell('lock')).toBe('DISK_LOCKED');
+    expect(await start('old', folder).send('lock')).toBe('DISK_LOCKED');
   });
 
   test.each(['old', 'new'] as const)('of a killed process of the %s Node.js goes to one of many', async (first) => {
     const folder = await newFolder();
     await kill(await holder(first, folder));
     const rivals = (['old', 'new', 'old', 'new', 'old'] as const).map((version) => start(version, folder));
-    await Promise.all(rivals.map((rival) => rival.tell('release'))); // all have started
-    const responses = await Promise.all(rivals.map((rival) => rival.tell('lock')));
+    await Promise.all(rivals.map((rival) => rival.send('release'))); // all have started
+    const responses = await Promise.all(rivals.map((rival) => rival.send('lock')));
     expect(responses.filter((response) => response !== 'DISK_LOCKED')).toEqual(['done']);
   });
 });

@@ -19,7 +19,7 @@ export async function silentLosses(expected: Expected, found: Found): Promise<re
   const losses: string[] = [];
   const held = await readable(found);
   const floor = Math.max(expected.compactedTo, recovered.compacted.index);
-  // A snapshot may be there although its writer was not told.
+  // A snapshot may be there although its writer was not notified.
   const coveredTo = Math.max(expected.compactedTo, expected.snapshotIndex, recovered.snapshot?.index ?? 0);
   if (recovered.compacted.index > coveredTo) losses.push(`compacted to ${recovered.compacted.index}`);
   for (const [index, entry] of expected.entries) {

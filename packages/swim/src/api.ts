@@ -150,9 +150,9 @@ export interface Swim {
   join(seeds: readonly string[], options?: { timeoutMs?: number; signal?: AbortSignal }): Promise<JoinResult>;
   /** Tells all members that this one leaves, waits until they know (at most `timeoutMs`, default 5 s), then stops. */
   leave(options?: { readonly timeoutMs?: number }): Promise<void>;
-  /** Stops without telling the others, like a crash. Further calls do nothing. Close the transport yourself. */
+  /** Stops without notifying the others, like a crash. Further calls do nothing. Close the transport yourself. */
   stop(): void;
-  /** Replaces this node's tags and tells everyone. @throws GrpError SWIM_TAGS_TOO_LONG (512 bytes encoded) */
+  /** Replaces this node's tags and notifies everyone. @throws GrpError SWIM_TAGS_TOO_LONG (512 bytes encoded) */
   setTags(tags: Tags): void;
   /**
    * Sends an event to every member, in no particular order. In a burst, some can be lost.
@@ -205,7 +205,7 @@ export interface OpenedSwim extends Swim, AsyncDisposable {
     use(key: Uint8Array | string, options?: WaitOptions): Promise<KeyReport>;
     remove(key: Uint8Array | string, options?: WaitOptions): Promise<KeyReport>;
   };
-  /** Stops without telling the others, like a crash. Resolves when the sockets are closed. */
+  /** Stops without notifying the others, like a crash. Resolves when the sockets are closed. */
   close(): Promise<void>;
   /** Resolves when this member has stopped: with SWIM_NAME_TAKEN or SWIM_BUG, or else with `undefined`. */
   readonly closed: Closable['closed'];

@@ -19,7 +19,7 @@ type Accusation = Omit<Extract<Message, { type: 'suspect' | 'dead' }>, 'type'>;
 
 /** How a claim came here. */
 interface ClaimSource {
-  /** This node found it first, so it tells all members at once. */
+  /** This node found it first, so it notifies all members at once. */
   readonly origin?: boolean;
   /** The other members know it already, because this node learned it from them. */
   readonly known?: boolean;
@@ -43,7 +43,7 @@ const nameLengthMax = 128;
 export function onAlive(
   swim: SwimState,
   facts: MemberFacts,
-  { origin = false, known: told = false, sender }: ClaimSource = {},
+  { origin = false, known: isKnown = false, sender }: ClaimSource = {},
 ): void {
   const { list, self, now } = swim;
   if (facts.name.length > nameLengthMax || facts.meta.length > metaBytesMax) return drop(swim, 'member-size');
@@ -55,7 +55,7 @@ export function onAlive(
   if (facts.name === self.name) return onOwnName(swim, facts);
   if (record === undefined) {
     if (list.size >= swim.config.membersMax) return drop(swim, 'members-limit');
-    announceMember(swim, list.add(facts, 'alive', now), origin, told);
+    announceMember(swim, list.add(facts, 'alive', now), origin, isKnown);
     return;
   }
   if (facts.incarnation <= record.incarnation) {
@@ -268,12 +268,12 @@ function endSuspicion(swim: SwimState, record: MemberRecord): void {
 }
 
 /** Tells the application and the other members of a new member, or of a new run of a known one. */
-function announceMember(swim: SwimState, record: MemberRecord, origin: boolean, told = false): void {
+function announceMember(swim: SwimState, record: MemberRecord, origin: boolean, isKnown = false): void {
   swim.changedAt = swim.now;
   swim.claims.leaveIntents.delete(record.name);
   swim.claims.pruned.delete(record);
   emitMember(swim, 'join', record);
-  spreadJoin(swim, record, { urgent: origin, told });
+  spreadJoin(swim, record, { urgent: origin, isKnown });
   afterJoin(swim, record);
 }
 
@@ -339,7 +339,7 @@ function replaceFacts(swim: SwimState, record: MemberRecord, facts: MemberFacts,
 }
 
 /**
- * Corrects a member that still believes a failed member to be alive or suspect. The failed member itself is told,
+ * Corrects a member that still believes a failed member to be alive or suspect. The failed member itself is notified,
  * too: a Serf agent restarts with incarnation 1 and must exceed its old one.
  */
 function correctSender(swim: SwimState, record: MemberRecord, sender: Address | undefined): void {

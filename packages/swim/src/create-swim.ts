@@ -107,7 +107,7 @@ export class SwimNode implements OpenedSwim {
   readonly #joins: LastingJoins;
   readonly #startedAt: number;
   #phase: 'new' | 'running' | 'leaving' | 'stopped' = 'new';
-  #told: Promise<void> | undefined;
+  #announced: Promise<void> | undefined;
   readonly #release: () => Promise<void>;
   #cancelReceive: () => void = () => {};
 
@@ -198,10 +198,10 @@ export class SwimNode implements OpenedSwim {
     if (this.#phase === 'running') {
       this.#phase = 'leaving';
       this.#joins.stop(swimError('SWIM_STOPPED'));
-      this.#told = this.#requests.leave(timeoutMs, signal);
+      this.#announced = this.#requests.leave(timeoutMs, signal);
       this.#push({ type: 'leave' });
     }
-    await this.#told; // a second call waits for the first
+    await this.#announced; // a second call waits for the first
     await this.close();
   }
 

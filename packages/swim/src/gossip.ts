@@ -40,13 +40,13 @@ export function spread(
 }
 
 /**
- * Tells the others of a member that has joined or returned, unless they have told this one. In a rush, single messages
+ * Notifies the others of a member that has joined or returned, unless they have told this one. In a rush, single messages
  * would need a minute to reach all members of a large cluster. So this member compares its list with others instead.
  */
 export function spreadJoin(
   swim: SwimState,
   record: MemberRecord,
-  { urgent, told = false }: { urgent: boolean; told?: boolean },
+  { urgent, isKnown = false }: { urgent: boolean; isKnown?: boolean },
 ): void {
   const { now, list, deadlines, config } = swim;
   const { liveCount } = list;
@@ -56,7 +56,7 @@ export function spreadJoin(
   }
   const canCompare = liveCount > config.broadcastMembersMax && liveCount <= hashesMax && !list.hasSerfAgents;
   const isRush = ++swim.gossip.joins > joinsMax && canCompare;
-  if (!told && !(isRush && liveCount > gossipMembersMax)) spread(swim, record.name, encodeAlive(record), { urgent });
+  if (!isKnown && !(isRush && liveCount > gossipMembersMax)) spread(swim, record.name, encodeAlive(record), { urgent });
   if (!isRush) return;
   swim.gossip.rushAt = now;
   if (deadlines.get('compare') === undefined)

@@ -27,7 +27,7 @@ export interface MemberRecord {
   changedAt: Millis;
   /** When its last datagram or response arrived here. Kept up to date only up to `sweepMembersMax` members. */
   heardAt: Millis;
-  /** It was declared down in a wide outage. This node may be cut off itself, so it tells nobody. */
+  /** It was declared down in a wide outage. This node may be cut off itself, so it notifies nobody. */
   isUnconfirmed: boolean;
   /** Its last direct ack shows that it does not know the source address of this node's datagrams. */
   doesNotKnowUs: boolean;

@@ -104,14 +104,14 @@ function mergeList(swim: SwimState, { nodes, userState, join }: PushPull, exchan
   // If a peer joins through this node, or this node through the peer, all members should hear of it at once.
   const origin = join || exchange?.join === true;
   // A new member must not send the received list back as gossip, and what a comparison brings is known to many.
-  const told = exchange?.compares === true || (asked !== undefined && list.live().length === 0);
+  const isKnown = exchange?.compares === true || (asked !== undefined && list.live().length === 0);
   const sender = asked === undefined ? undefined : list.at(asked);
   for (const node of nodes) {
     const { name: member, incarnation, state } = node;
     if (state === 'alive' && isKnownAlive(swim, member, incarnation)) continue; // most entries of long lists
     const isAccused = state === 'suspect' || state === 'dead';
     if (asked !== undefined && isAccused && isOwnRun(swim, node) && isRightlyAccused(swim)) continue;
-    if (isLiveState(state)) onAlive(swim, node, { origin, known: told });
+    if (isLiveState(state)) onAlive(swim, node, { origin, known: isKnown });
     if (state === 'alive') continue;
     const known = list.get(member) !== undefined;
     const accusation = { node: member, incarnation, from: sender?.name ?? self.name };

@@ -30,7 +30,7 @@ function saidOf(solo: Solo, name: string): string[] {
 }
 
 describe('a suspicion', () => {
-  test('is told to everyone, the suspect is probed at once, and it is told of the accusation along with the ping', () => {
+  test('is reported to everyone, the suspect is probed at once, and it is told of the accusation along with the ping', () => {
     const solo = five();
     solo.datagram('c', accuse('suspect', 'b', 10, 'c'));
     expect(solo.status('b')).toBe('suspect@10');
@@ -101,7 +101,7 @@ describe('a suspicion', () => {
     expect(saidOf(solo, 'b')).toContain('alive@11');
   });
 
-  test('ends in a failure that is told to members that still repeat an earlier message', () => {
+  test('ends in a failure that is reported to members that still repeat an earlier message', () => {
     const solo = five();
     const message = alive('b', { incarnation: 11 });
     for (let times = 0; times < 3; times++) solo.datagram('c', message);
@@ -148,8 +148,8 @@ test.each<[string, Message, { readonly type: string; readonly node: string; read
   solo.take();
   solo.datagram('c', news);
   solo.run(1_000);
-  const told = solo.sent().flatMap(({ to, messages }) => (to === 'c' || to === wanted.node ? [] : messages));
-  expect(told).toContainEqual(expect.objectContaining(wanted));
+  const reported = solo.sent().flatMap(({ to, messages }) => (to === 'c' || to === wanted.node ? [] : messages));
+  expect(reported).toContainEqual(expect.objectContaining(wanted));
 });
 
 /** The sequences of the pings that went to a member. */
@@ -299,12 +299,12 @@ describe('messages of an earlier run', () => {
     for (const message of [alive('b'), accuse('suspect', 'b', 10, 'c'), accuse('dead', 'b', 10, 'c')])
       solo.datagram('c', message);
     expect(solo.status('b')).toBe('left@10');
-    // Whoever still holds it for a member is told, and nobody else.
-    const told = solo
+    // Whoever still holds it for a member is notified, and nobody else.
+    const reported = solo
       .sent()
       .filter(({ to }) => to === 'c')
       .flatMap(({ messages }) => messages);
-    expect(told).toContainEqual(accuse('dead', 'b', 10, 'b'));
+    expect(reported).toContainEqual(accuse('dead', 'b', 10, 'b'));
     solo.datagram('b', alive('b', { incarnation: 11 }));
     expect(solo.events()).toEqual(['leave b@10', 'join b@11']);
   });

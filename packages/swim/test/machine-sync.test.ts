@@ -97,7 +97,7 @@ describe('a newcomer', () => {
     solo.give(reply(solo.dialled().at(-1)?.ticket ?? 0, list));
     return solo;
   }
-  const told = (solo: Solo): string[] =>
+  const reported = (solo: Solo): string[] =>
     solo
       .sent()
       .flatMap(({ messages }) => messages)
@@ -107,32 +107,32 @@ describe('a newcomer', () => {
     const solo = joined(['b', 'c', 'd']);
     expect(solo.events()).toEqual(['join b@10', 'join c@10', 'join d@10']);
     solo.run(10_000);
-    expect(told(solo)).toEqual([]);
+    expect(reported(solo)).toEqual([]);
     expect(solo.machine.broadcastsQueued).toBe(0);
     // What it hears afterwards it passes on like anyone.
     solo.datagram('b', alive('e'));
     solo.run(1_000);
-    expect(new Set(told(solo))).toEqual(new Set(['e']));
+    expect(new Set(reported(solo))).toEqual(new Set(['e']));
   });
 
   test('that brings others along tells both sides of each other', () => {
     const solo = joined(['b', 'c'], (one) => one.know('d'));
     solo.run(2_000);
-    expect(new Set(told(solo))).toEqual(new Set(['b', 'c']));
+    expect(new Set(reported(solo))).toEqual(new Set(['b', 'c']));
   });
 
   test('that is asked, and asks nobody, passes on what it was told', () => {
     const solo = new Solo();
     solo.give({ type: 'request', ticket: 9, from: addressOf('b'), message: pushPull([node('b'), node('c')], true) });
-    expect(new Set(told(solo))).toEqual(new Set(['b', 'c']));
+    expect(new Set(reported(solo))).toEqual(new Set(['b', 'c']));
   });
 });
 
 describe('an exchange', () => {
   test('a death in it is a suspicion only: this node looks for itself; a leave is a leave', () => {
     const solo = five();
-    const told = [node('b', { state: 'dead' }), node('c', { state: 'left' }), node('z', { state: 'dead' })];
-    solo.give({ type: 'request', ticket: 9, from: addressOf('d'), message: pushPull(told) });
+    const reported = [node('b', { state: 'dead' }), node('c', { state: 'left' }), node('z', { state: 'dead' })];
+    solo.give({ type: 'request', ticket: 9, from: addressOf('d'), message: pushPull(reported) });
     expect(solo.events()).toEqual(['suspect b@10', 'leave c@10']);
     expect(
       solo
@@ -416,9 +416,9 @@ describe('healing', () => {
     solo.take();
     solo.datagram('c', alive('f'));
     solo.run(1_000);
-    const told = solo.sent().filter(({ messages }) => messages.some(({ type }) => type === 'alive'));
-    expect(told.length).toBeGreaterThan(3);
-    expect(told.filter(({ to }) => to === 'b')).toEqual([]);
+    const reported = solo.sent().filter(({ messages }) => messages.some(({ type }) => type === 'alive'));
+    expect(reported.length).toBeGreaterThan(3);
+    expect(reported.filter(({ to }) => to === 'b')).toEqual([]);
   });
 });
 

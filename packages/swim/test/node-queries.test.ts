@@ -138,7 +138,7 @@ describe('keys', () => {
     }
   });
 
-  test('rotate everywhere without a member lost; what cannot be done is told by member', async () => {
+  test('rotate everywhere without a member lost; what cannot be done is reported by member', async () => {
     const all = cluster({ key: key(7) });
     const { keys } = all.node('n1');
     const report = async <Value>(request: Promise<Value>): Promise<Value> => {

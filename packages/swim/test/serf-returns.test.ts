@@ -46,7 +46,7 @@ describe('a Serf agent that comes back', () => {
     expect(solo.status('b')).toBe('alive@4');
   });
 
-  test('is told by someone who had taken it in and learns of its leave only now', () => {
+  test('is reported by someone who had taken it in and learns of its leave only now', () => {
     const solo = withAgent();
     solo.datagram('c', accuse('dead', 'b', 5, 'b'));
     expect(saidOfAgent(solo)).toContain('b: dead@5');
@@ -67,7 +67,7 @@ describe('a Serf agent that comes back', () => {
 
   test('does not inherit the leave of its last run from the time of its join', () => {
     const node = new SerfCluster({ count: 3 }).node(0);
-    const timeToldOf = (): number | undefined => {
+    const reportedTimeOf = (): number | undefined => {
       const state = decodeSerf(localSerfState(node.swim));
       return isMalformed(state) || state.type !== 'push-pull' ? undefined : state.statusTimes.get('n2');
     };
@@ -76,10 +76,10 @@ describe('a Serf agent that comes back', () => {
     afterDeparture(node.swim, recordOf(node, 'n2'));
     // The intent comes before the message alive.
     receiveSerf(node.swim, encodeSerf({ type: 'join', time: 40, node: 'n2' }), node.address);
-    expect(timeToldOf()).toBe(30);
+    expect(reportedTimeOf()).toBe(30);
     setStatus(node, 'n2', 'alive');
     applyEarlyIntent(node.swim, 'n2');
-    expect(timeToldOf()).toBe(40);
+    expect(reportedTimeOf()).toBe(40);
   });
 });
 

@@ -81,7 +81,7 @@ interface Lead {
 }
 
 /** A decision is sent at most this many times to members that do not confirm it. */
-const tellMax = 20;
+const sendsMax = 20;
 /** Decisions that are kept for members that have missed them. */
 const historyMax = 8;
 const roundMsDefault = 500;
@@ -114,7 +114,7 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
   #status: AgreementStatus = 'idle';
   /** Members that have not confirmed the last decision. */
   #unaware = new Set<NodeId>();
-  #told = 0;
+  #sendCount = 0;
 
   constructor(options: AgreementMachineOptions) {
     this.#options = options;
@@ -131,7 +131,7 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
     for (let due = this.#deadlines.takeDue(now); due !== undefined; due = this.#deadlines.takeDue(now)) {
       if (due === 'round') this.#prepare();
       else if (due === 'resend') this.#resend();
-      else this.#tell();
+      else this.#sendDecision();
     }
     const effects = this.#effects;
     this.#effects = [];
@@ -306,17 +306,17 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
     const gone = new Set(succession.removed);
     const others = this.#view.members.filter(({ id }) => id !== self && !gone.has(id));
     this.#unaware = new Set(others.map(({ id }) => id));
-    this.#told = 0;
+    this.#sendCount = 0;
     this.#effects.push({ type: 'decided', succession });
-    this.#tell();
+    this.#sendDecision();
   }
 
   /** Each member that knows the decision sends it to others, because the one that decided may have crashed. */
-  #tell(): void {
+  #sendDecision(): void {
     const succession = this.#history.at(-1);
-    if (succession === undefined || this.#unaware.size === 0 || this.#told >= tellMax) return;
+    if (succession === undefined || this.#unaware.size === 0 || this.#sendCount >= sendsMax) return;
     for (const to of this.#unaware) this.#send(to, { type: 'decided', base: succession.base, succession });
-    this.#told++;
+    this.#sendCount++;
     this.#deadlines.set('tell', this.#now + this.#roundMs);
   }
 

@@ -67,10 +67,10 @@ test('escape, OSC 52 and bidi sequences in topic, reason, away, message of the d
   await party.settle(party.tracker().execute({ do: 'motd', text: evil }));
   await party.settle(client.request('leave', { group: 'tea', reason: evil }));
   await party.world.run(500);
-  const told = JSON.stringify([party.chatter('ann').events, party.tracker().groups()]);
-  expect(told).toContain('tea time');
+  const reported = JSON.stringify([party.chatter('ann').events, party.tracker().groups()]);
+  expect(reported).toContain('tea time');
   // oxlint-disable-next-line no-control-regex -- control characters are what it looks for
-  expect(told).not.toMatch(/[\u0000-\u001f\u007f-\u009f]|\\u00|\p{Bidi_Control}|\u200b|\u{e0041}/u);
+  expect(reported).not.toMatch(/[\u0000-\u001f\u007f-\u009f]|\\u00|\p{Bidi_Control}|\u200b|\u{e0041}/u);
 });
 
 test('a tracker that sends escape sequences does not reach the screen of its clients', async () => {
@@ -78,13 +78,13 @@ test('a tracker that sends escape sequences does not reach the screen of its cli
   const { expectGroup, onGroupNotice } = await import('../src/client/groups.ts');
   const groups = new Map();
   expectGroup(groups, { group: 'tea' });
-  const told = onGroupNotice(groups, {
+  const reported = onGroupNotice(groups, {
     on: 'topic',
     group: 'tea',
     text: '\u001b[2Jx\u202e',
     by: '\u001b]0;pwned\u0007m',
   });
-  expect(told).toMatchObject({ text: 'x', by: 'm' });
+  expect(reported).toMatchObject({ text: 'x', by: 'm' });
 });
 
 test('a forged view: without a majority, with foreign signatures, doubled, of another group or number', async () => {

@@ -215,24 +215,24 @@ test('bytes that are no message are none', () => {
 
 /** Ann's machine in a view of three, without the tracker. */
 function annOfThree(...suspects: readonly string[]): {
-  readonly tell: (from: string, message: AgreementMessage) => readonly AgreementEffect[];
+  readonly send: (from: string, message: AgreementMessage) => readonly AgreementEffect[];
   readonly wake: () => readonly AgreementEffect[];
 } {
   const room = new Room(['ann', 'bob', 'eve'], seededRandom(1), 0);
   const ann = room.machines.get('ann' as NodeId) as AgreementMachine;
   ann.step([{ type: 'suspects', members: suspects as NodeId[] }], 0);
   return {
-    tell: (from, message) => ann.step([{ type: 'message', from: from as NodeId, message }], 0),
+    send: (from, message) => ann.step([{ type: 'message', from: from as NodeId, message }], 0),
     wake: () => ann.step([], ann.nextDeadline() ?? 0),
   };
 }
 
 test('a member proposes again what another one has accepted, although it suspects somebody else', () => {
-  const { tell, wake } = annOfThree('eve');
+  const { send, wake } = annOfThree('eve');
   const [prepare] = wake();
   const round = prepare?.type === 'send' && prepare.message.type === 'prepare' ? prepare.message.round : 0;
   const removed = ['ann' as NodeId];
-  const proposed = tell('bob', { type: 'promise', base, round, accepted: { round: 1, removed } });
+  const proposed = send('bob', { type: 'promise', base, round, accepted: { round: 1, removed } });
   expect(proposed).toEqual([{ type: 'send', to: 'bob', message: { type: 'accept', base, round, removed } }]);
 });
 
@@ -258,39 +258,39 @@ test('of several accepted removals, a member proposes those of the highest round
 });
 
 test('a member that has accepted removals tells later proposers, and refuses earlier ones', () => {
-  const { tell } = annOfThree();
+  const { send } = annOfThree();
   const accepted = { round: 5, removed: ['eve' as NodeId] };
-  expect(tell('bob', { type: 'accept', base, ...accepted })).toMatchObject([{ message: { type: 'accepted' } }]);
-  expect(tell('eve', { type: 'prepare', base, round: 4 })).toMatchObject([{ message: { type: 'refuse' } }]);
-  expect(tell('eve', { type: 'prepare', base, round: 7 })).toMatchObject([{ message: { type: 'promise', accepted } }]);
+  expect(send('bob', { type: 'accept', base, ...accepted })).toMatchObject([{ message: { type: 'accepted' } }]);
+  expect(send('eve', { type: 'prepare', base, round: 4 })).toMatchObject([{ message: { type: 'refuse' } }]);
+  expect(send('eve', { type: 'prepare', base, round: 7 })).toMatchObject([{ message: { type: 'promise', accepted } }]);
 });
 
 test('a member responds only to members, and signs only removals that all understand in the same way', () => {
-  const { tell } = annOfThree();
-  expect(tell('mallory', { type: 'prepare', base, round: 7 })).toEqual([]);
+  const { send } = annOfThree();
+  expect(send('mallory', { type: 'prepare', base, round: 7 })).toEqual([]);
   for (const removed of [[], ['mallory'], ['eve', 'bob'], ['eve', 'eve']])
-    expect(tell('bob', { type: 'accept', base, round: 7, removed: removed as NodeId[] })).toEqual([]);
+    expect(send('bob', { type: 'accept', base, round: 7, removed: removed as NodeId[] })).toEqual([]);
 });
 
 test('a decision of another group changes nothing', () => {
-  const { tell } = annOfThree();
+  const { send } = annOfThree();
   const said = { base, number: base + 1, removed: ['eve' as NodeId], round: 3 };
   const decided = (group: string): readonly AgreementEffect[] => {
     const signatures = ['ann', 'bob'].map(
       (name) => [name as NodeId, signSuccession({ group, ...said }, signerOf(name))] as const,
     );
-    return tell('bob', { type: 'decided', base, succession: { group, ...said, signatures } });
+    return send('bob', { type: 'decided', base, succession: { group, ...said, signatures } });
   };
   expect(decided('coffee')).toEqual([]);
   expect(decided('tea')).toContainEqual(expect.objectContaining({ type: 'decided' }));
 });
 
 test('a member that has promised a round refuses earlier ones', () => {
-  const { tell } = annOfThree();
-  expect(tell('bob', { type: 'prepare', base, round: 7 })).toMatchObject([{ message: { type: 'promise' } }]);
+  const { send } = annOfThree();
+  expect(send('bob', { type: 'prepare', base, round: 7 })).toMatchObject([{ message: { type: 'promise' } }]);
   const refusal = { message: { type: 'refuse', promised: 7 } };
-  expect(tell('eve', { type: 'prepare', base, round: 5 })).toMatchObject([refusal]);
-  expect(tell('eve', { type: 'accept', base, round: 5, removed: ['bob' as NodeId] })).toMatchObject([refusal]);
+  expect(send('eve', { type: 'prepare', base, round: 5 })).toMatchObject([refusal]);
+  expect(send('eve', { type: 'accept', base, round: 5, removed: ['bob' as NodeId] })).toMatchObject([refusal]);
 });
 
 test('a succession counts only with signatures of different members that fit it', () => {

@@ -57,7 +57,7 @@ test('a clean goodbye is announced within 100 ms', async () => {
 });
 
 describe('a connection that breaks', () => {
-  test('for a few seconds costs nothing: no leave, no join, and what was missed is told', async () => {
+  test('for a few seconds costs nothing: no leave, no join, and what was missed is reported', async () => {
     const { world, chatter, settle, add } = await teaParty('ann', 'bob');
     const { id } = chatter('bob').client.session ?? {};
     world.network.partition(['bob']);

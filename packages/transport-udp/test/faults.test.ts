@@ -107,7 +107,7 @@ describe('datagrams', () => {
 });
 
 describe('settings', () => {
-  test('have bounds, and every problem is told at once', () => {
+  test('have bounds, and every problem is reported at once', () => {
     expect(() => rig({ loss: 2, delayMs: -1 })).toThrow(/loss must be .*; delayMs must be/);
     const { network } = rig({ loss: 0.1 });
     expect(() => network.faults.set({ duplicate: -1 })).toThrow(/duplicate/);

@@ -180,9 +180,9 @@ describe('closing', () => {
     const done = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 30_000 });
     expect(done.stderr).toBe('');
     expect(done.status).toBe(0);
-    const told = JSON.parse(done.stdout) as { closeMs: number; resources: string[] };
-    expect(told.closeMs).toBeLessThan(1_000 + busyMs);
-    expect(told.resources).toEqual([]);
+    const reported = JSON.parse(done.stdout) as { closeMs: number; resources: string[] };
+    expect(reported.closeMs).toBeLessThan(1_000 + busyMs);
+    expect(reported.resources).toEqual([]);
     expect(systemClock().now() - startedAt).toBeLessThan(25_000);
   });
 

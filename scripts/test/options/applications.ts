@@ -111,9 +111,11 @@ function blockLimit(value: number): Effect<Jobs> {
 /** The function hears of a job that fails. */
 function hearsOfFailure(first: object): Effect<Jobs> {
   return async ({ name, open, scene }) => {
-    const told = vi.fn<(first: unknown) => void>();
-    await runJob(await open({ onError: nothing, [name]: told }), scene, () => Promise.reject(new Error('no paper')));
-    await soon(() => told.mock.calls[0]?.[0]).toMatchObject(first);
+    const reported = vi.fn<(first: unknown) => void>();
+    await runJob(await open({ onError: nothing, [name]: reported }), scene, () =>
+      Promise.reject(new Error('no paper')),
+    );
+    await soon(() => reported.mock.calls[0]?.[0]).toMatchObject(first);
   };
 }
 

@@ -145,7 +145,7 @@ async function runSeed(name: string, seed: number): Promise<Outcome> {
 
 async function work(name: string, shard: number): Promise<Outcome> {
   const sum: Outcome = { runs: 0, figures: {}, counts: {}, violations: [] };
-  let toldAt = performance.now();
+  let reportedAt = performance.now();
   for (
     let seed = first + shard;
     seed < first + seedsOf(name) && sum.violations.length < violationsMax;
@@ -153,8 +153,8 @@ async function work(name: string, shard: number): Promise<Outcome> {
   ) {
     add(sum, await runSeed(name, seed));
     await setImmediate(); // frees what promises still hold of a world, and notices the end of the parent
-    if (performance.now() - toldAt < 10_000) continue;
-    toldAt = performance.now();
+    if (performance.now() - reportedAt < 10_000) continue;
+    reportedAt = performance.now();
     process.stderr.write(`${name}, seed ${seed}: ${sum.runs} runs here, ${sum.violations.length} violations\n`);
   }
   return sum;

@@ -64,8 +64,8 @@ interface Attempt {
  */
 export async function explainFailure(attempt: Attempt, cause: Error): Promise<GrpError | undefined> {
   const { url, protocol, tls, timeoutMs } = attempt;
-  const told = tlsTrouble(`${systemErrorCode(cause)} ${cause.message}`);
-  if (told !== undefined) return running(url, told, cause);
+  const known = tlsTrouble(`${systemErrorCode(cause)} ${cause.message}`);
+  if (known !== undefined) return running(url, known, cause);
   const place = placeOf(url);
   const found = await listenerAt(place);
   if (found instanceof Error) return absent(attempt, found);

@@ -146,9 +146,9 @@ export class GroupClient {
         // The response of a running node says more than the silence of those that are down.
         // The leader's reason says more than a follower that only points to it.
         const isPointer = last instanceof GrpError && last.code === 'RAFT_NOT_LEADER';
-        const told = (reason === 'no-quorum' && noLeader) || (isPointer && exhausted) || last;
-        return told instanceof Error
-          ? told
+        const cause = (reason === 'no-quorum' && noLeader) || (isPointer && exhausted) || last;
+        return cause instanceof Error
+          ? cause
           : cliError('CLI_NODE_TIMEOUT', { context: { url: this.#first.url, timeoutMs } });
       },
     });

@@ -13,7 +13,7 @@ export function waitingText(what: string, timeoutMs: number): string {
 const slowMs = 1_000;
 
 /**
- * Waits for the work of a client that does not tell of its attempts. If that is slow because none of the servers accepts
+ * Waits for the work of a client that does not report its attempts. If that is slow because none of the servers accepts
  * a connection, a person at a terminal gets a note.
  * @param what such as `a tracker`
  */

@@ -26,7 +26,7 @@ import {
 } from '../support/operations-page.ts';
 import { Servers } from '../support/servers.ts';
 import type { ClientOrder } from './histories/client.ts';
-import { History, type Told } from './histories/judge.ts';
+import { History, type ClientReport } from './histories/judge.ts';
 import { checkNeeds } from '@grp/testkit/needs';
 
 checkNeeds({ root: true, commands: ['ip', 'nft', 'unshare'] });
@@ -77,7 +77,7 @@ async function whileWriting(
       if (signal !== 'SIGKILL') problems.push(`the clients on host ${host} have ended: ${lastWords}`);
     });
     const lines = createInterface({ input: child.stdout as NodeJS.ReadableStream });
-    lines.on('line', (text) => history.hear(JSON.parse(text) as Told));
+    lines.on('line', (text) => history.hear(JSON.parse(text) as ClientReport));
     return child;
   });
   await sleep(restMs);

@@ -10,7 +10,7 @@ const [bind = '', join = '', dataDir = '', log = ''] = process.argv.slice(2);
 const kv = await openKv({ bind, join: join.split(','), expect: 3, dataDir });
 const jobs = openJobs(kv, { host: bind, logger: console });
 
-function tell({ name, at, token, attempt }: JobContext['run'], what: 'begin' | 'end'): void {
+function report({ name, at, token, attempt }: JobContext['run'], what: 'begin' | 'end'): void {
   appendFileSync(
     log,
     `${[name, new Date(at).toISOString(), token, attempt, what, Date.now(), process.pid].join(' ')}\n`,
@@ -18,15 +18,15 @@ function tell({ name, at, token, attempt }: JobContext['run'], what: 'begin' | '
 }
 
 jobs.schedule('dump', { cron: 'every 40 seconds' }, async ({ run, signal }) => {
-  tell(run, 'begin');
+  report(run, 'begin');
   execSync('sleep 15');
   await sleep(100);
-  if (!signal.aborted) tell(run, 'end');
+  if (!signal.aborted) report(run, 'end');
 });
 jobs.schedule('invoices', { cron: 'every 10 seconds', missed: 'all' }, async ({ run, signal }) => {
-  tell(run, 'begin');
+  report(run, 'begin');
   for (let invoice = 0; invoice < 20 && !signal.aborted; invoice++) await sleep(200);
-  if (!signal.aborted) tell(run, 'end');
+  if (!signal.aborted) report(run, 'end');
 });
 process.once('SIGTERM', () => void jobs.close({ wait: 25 }).then(() => kv.close()));
 process.once('SIGINT', () => void jobs.close({ wait: 1 }).then(() => kv.close()));

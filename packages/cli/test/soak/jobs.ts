@@ -45,9 +45,9 @@ interface Line {
 }
 
 function commandOf(seconds: number): string {
-  const tell = (what: string): string =>
+  const report = (what: string): string =>
     `echo "$GRP_JOB_NAME $GRP_JOB_AT $GRP_JOB_TOKEN $GRP_JOB_ATTEMPT ${what} $(date +%s%3N)" >> ${log}`;
-  return `${tell('begin')}; sleep ${seconds}; ${tell('end')}`;
+  return `${report('begin')}; sleep ${seconds}; ${report('end')}`;
 }
 
 const addresses = nodes.map((one) => `127.0.0.1:${Number(values.port) + one * 20}`);

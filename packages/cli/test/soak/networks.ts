@@ -106,9 +106,9 @@ async function tryNetwork(servers: Servers, { flags, advertised, fails, oldHost,
     await until(async () => fails.says.test(await complaints(servers, fails.host)), '', startMs).catch(() => {});
     row[`server${fails.host}`] = judged(await complaints(servers, fails.host), fails.says);
   }
-  const told = await Promise.all(all.map(async (host) => (await statusOf(servers, host))?.advertised?.address));
-  const isRight = told.every((address, index) => address === advertised[index] || index + 1 === oldHost);
-  row['addresses'] = isRight ? 'works' : failure(told.join());
+  const reported = await Promise.all(all.map(async (host) => (await statusOf(servers, host))?.advertised?.address));
+  const isRight = reported.every((address, index) => address === advertised[index] || index + 1 === oldHost);
+  row['addresses'] = isRight ? 'works' : failure(reported.join());
   const addresses = hosts.map((host) => advertised[host - 1] ?? '');
   const blamed = await doctor(servers, addresses.join(), key);
   row['doctor'] = blamed === '' ? 'works' : failure(blamed);
@@ -158,16 +158,16 @@ async function tryClosed(servers: Servers, { role, protocol, port }: (typeof clo
     await until(async () => Boolean(await statusOf(servers, host)), `server${host} runs`, startMs);
   const found = await doctor(servers, 'server1');
   const cause = new RegExp(`\\b${port}\\b`);
-  const told = async (): Promise<string> => {
+  const reported = async (): Promise<string> => {
     const warnings = readFileSync(servers.logOf(2), 'utf8')
       .split('\n')
       .filter((line) => /\bwarn\b/i.test(line) && !line.includes('unprotected'));
     return [await complaints(servers, 2), ...warnings].join('\n');
   };
-  await until(async () => (await servers.isReady(2)) || cause.test(await told()), '', 15_000).catch(() => {});
+  await until(async () => (await servers.isReady(2)) || cause.test(await reported()), '', 15_000).catch(() => {});
   const error = await roleChecks[role]?.({ servers, hosts, addresses }).catch((thrown: Error) => thrown.message);
   return {
-    [role]: error === undefined ? 'works' : judged(`${error}\n${await told()}`, cause),
+    [role]: error === undefined ? 'works' : judged(`${error}\n${await reported()}`, cause),
     doctor: judged(found, new RegExp(`${protocol}.*\\b${port}\\b`, 'i')),
   };
 }

@@ -54,7 +54,7 @@ export class Machines {
       writeFileSync(join(this.#etc(host), 'host.conf'), 'multi on\n');
       writeFileSync(join(this.#etc(host), 'passwd'), 'root:x:0:0:root:/var/lib:/bin/sh\n');
     }
-    this.#tellNames();
+    this.#publishNames();
   }
 
   /** What is /var/lib/grp on that server. */
@@ -78,7 +78,7 @@ export class Machines {
       await this.#hosts.setAddress(host, address);
       this.#addresses.set(host, address);
     }
-    this.#tellNames();
+    this.#publishNames();
   }
 
   /** What one host sends to the other vanishes. */
@@ -141,7 +141,7 @@ export class Machines {
   }
 
   /** The files keep their place on the disk, so that servers that run see the change. */
-  #tellNames(): void {
+  #publishNames(): void {
     for (const own of this.numbers) {
       const lines = this.numbers.flatMap((host) => {
         const address = this.#addresses.get(host) ?? '';

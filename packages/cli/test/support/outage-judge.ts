@@ -59,11 +59,11 @@ export function judgeHeadlines(
 
 /** Each moment of an outage that one side knows must lie within 2 s of an outage that the other side knows. */
 export function judgeHistory(spans: readonly Span[], gaps: readonly Stretch[], end: number) {
-  const told = spans.map(({ from, to = end }) => ({ from, to }));
+  const reported = spans.map(({ from, to = end }) => ({ from, to }));
   const long = (all: readonly Stretch[]) => all.filter(({ from, to }) => to - from > toleranceMs);
   const found = [
-    ...long(gaps).map((gap) => ({ ...gap, what: 'missed', byMs: distance(gap, told) })),
-    ...long(told).map((span) => ({ ...span, what: 'invented', byMs: distance(span, gaps) })),
+    ...long(gaps).map((gap) => ({ ...gap, what: 'missed', byMs: distance(gap, reported) })),
+    ...long(reported).map((span) => ({ ...span, what: 'invented', byMs: distance(span, gaps) })),
   ];
   const problems = found
     .filter(({ byMs }) => byMs > toleranceMs)

@@ -355,7 +355,7 @@ export class LabStore {
       const { diagram, until } = shown;
       const { name, hidden } = this.lesson.value;
       const step = recording === '' ? this.#stepOfRun() : undefined;
-      const asks = step !== undefined || (this.asksFirst.value && this.#isUntold(recording));
+      const asks = step !== undefined || (this.asksFirst.value && this.#isUnseen(recording));
       batch(() => {
         this.problem.value = '';
         this.recording.value = recording;
@@ -377,7 +377,7 @@ export class LabStore {
   }
 
   /** A reader who opens a certain instant, or has changed the plan, has seen the run before. */
-  #isUntold(recording: string): boolean {
+  #isUnseen(recording: string): boolean {
     return recording === '' && this.#wantedAt === undefined && this.isOwnPlan.value && this.beside.value === undefined;
   }
 

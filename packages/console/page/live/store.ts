@@ -15,7 +15,7 @@ export interface LogLine {
   readonly fields?: Readonly<Record<string, unknown>>;
 }
 
-/** A run of a job, as `/v1/jobs/NAME` tells it. Times are in wall-clock ms. */
+/** A run of a job, as `/v1/jobs/NAME` reports it. Times are in wall-clock ms. */
 export interface Run {
   readonly number: number;
   readonly by: 'schedule' | 'hand';
@@ -121,7 +121,7 @@ export class LiveStore {
     return this.#figures.distributions(from);
   }
 
-  /** The last runs of a job, the newest first. Undefined: the node does not tell them. */
+  /** The last runs of a job, the newest first. Undefined: the node does not report them. */
   async runsOf(job: string): Promise<readonly Run[] | undefined> {
     const response = await this.#fetch(`/v1/jobs/${job}`).catch(() => undefined);
     return response?.ok === true ? ((await response.json()) as { readonly runs: readonly Run[] }).runs : undefined;

@@ -394,7 +394,7 @@ export class ChatStore {
     }
   }
 
-  /** Tells about direct messages and mentions that have arrived since the last poll. */
+  /** Reports direct messages and mentions that have arrived since the last poll. */
   async #notify(before: readonly Room[], rooms: readonly Room[]): Promise<void> {
     const self = this.#self;
     for (const { name: room, joined, lastSequence } of rooms) {
@@ -407,7 +407,7 @@ export class ChatStore {
       });
       this.#noteMentions(wanted);
       const last = wanted.at(-1);
-      if (last !== undefined && this.notifier.isOn) this.notifier.tell(last);
+      if (last !== undefined && this.notifier.isOn) this.notifier.notify(last);
     }
   }
 

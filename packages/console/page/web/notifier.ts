@@ -24,7 +24,7 @@ export class Notifier {
     for (const notification of this.#shown.values()) notification.close();
   }
 
-  tell({ room, from, text }: Message): void {
+  notify({ room, from, text }: Message): void {
     try {
       const title = room.startsWith('@') ? from : `${from} in ${room}`;
       const notification = new Notification(title, { body: plainText(text).slice(0, 200), tag: room });

@@ -218,17 +218,17 @@ function bandsOf(events: readonly SpaceTimeEvent[], laneOf: (name: string) => nu
       open.delete(lane);
     }
     if (event.mark !== 'view') continue;
-    const told = bandTold(event);
-    if (told === undefined) continue;
+    const band = bandBegunBy(event);
+    if (band === undefined) continue;
     close(lane, event.at);
-    open.set(lane, { lane, from: Math.max(0, event.at), ...told });
+    open.set(lane, { lane, from: Math.max(0, event.at), ...band });
   }
   for (const lane of open.keys()) close(lane, endsAt);
   return bands.toSorted((a, b) => a.from - b.from);
 }
 
 /** The view or the term that begins with a mark. */
-function bandTold({ lane, label, view }: Mark): Pick<Band, 'number' | 'word' | 'leads' | 'members'> | undefined {
+function bandBegunBy({ lane, label, view }: Mark): Pick<Band, 'number' | 'word' | 'leads' | 'members'> | undefined {
   if (view !== undefined)
     return { number: view.id, word: 'view', leads: view.members[0] === lane, members: view.members };
   const role = /^(\S+) t(\d+)$/.exec(label);
@@ -284,12 +284,12 @@ type Arrived = MessageLine & { readonly receivedAt: number };
  * The instant at which a run stops for the question: at the first fault, but between a quarter and a half of the
  * interesting part, and always before the diagram shows the answer.
  */
-export function askAt(diagram: Diagram, toldAt: number): number {
+export function askAt(diagram: Diagram, revealedAt: number): number {
   const until = interestingUntil(diagram);
   const faults = diagram.points.filter(({ kind }) => kind === 'crash' || kind === 'suspect' || kind === 'trouble');
   const wanted = Math.min(until / 2, Math.max(until / 4, faults[0]?.at ?? 0));
-  if (wanted < toldAt) return wanted;
-  return Math.max(toldAt * 0.6, faults.findLast(({ at }) => at < toldAt)?.at ?? 0);
+  if (wanted < revealedAt) return wanted;
+  return Math.max(revealedAt * 0.6, faults.findLast(({ at }) => at < revealedAt)?.at ?? 0);
 }
 
 /** The answer to a guess. */

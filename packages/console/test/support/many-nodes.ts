@@ -17,9 +17,9 @@ export interface NodesProcess {
 /** Starts nodes in one process. With a seed, they join its cluster. */
 export async function startNodes(names: readonly string[], seed = ''): Promise<NodesProcess> {
   const child = fork(script, [seed, ...names], { execArgv });
-  const told = await new Promise<Pick<NodesProcess, 'seed' | 'http'>>((resolve, reject) => {
+  const reported = await new Promise<Pick<NodesProcess, 'seed' | 'http'>>((resolve, reject) => {
     child.once('message', (message) => resolve(message as Pick<NodesProcess, 'seed' | 'http'>));
     child.once('exit', (code) => reject(new Error(`the nodes ended with code ${code}`)));
   });
-  return { ...told, child, crash: (name) => void child.send({ crash: name }) };
+  return { ...reported, child, crash: (name) => void child.send({ crash: name }) };
 }

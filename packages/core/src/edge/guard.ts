@@ -18,10 +18,10 @@ export function reporterOf(
   { onError, logger }: { readonly onError?: ((error: GrpError) => unknown) | undefined; readonly logger?: Logger },
   event = 'callback-failed',
 ): Report {
-  const tell = onError === undefined ? warn : detached(() => guarded(warn, 'onError', onError));
+  const report = onError === undefined ? warn : detached(() => guarded(warn, 'onError', onError));
   return (error) => {
     logger?.log('error', event, { code: error.code, cause: error.message });
-    tell(error);
+    report(error);
   };
 }
 

@@ -115,12 +115,12 @@ function waitFor(promise: Promise<unknown>, waiter: Waiter): Cancel {
 
 function beginWaiting(promise: Promise<unknown>): Set<Waiter> {
   const waiters = new Set<Waiter>();
-  const tell = (how: keyof Waiter) => (outcome: unknown) => {
+  const settle = (how: keyof Waiter) => (outcome: unknown) => {
     waitersOf.delete(promise);
     for (const waiter of waiters) waiter[how](outcome as never);
   };
   waitersOf.set(promise, waiters);
-  promise.then(tell('resolve'), tell('reject'));
+  promise.then(settle('resolve'), settle('reject'));
   return waiters;
 }
 

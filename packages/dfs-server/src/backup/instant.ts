@@ -43,7 +43,7 @@ export interface Instant {
 export async function holdInstant(part: DfsPart, clock: Clock, over: AbortSignal): Promise<Instant | undefined> {
   const { group, meta } = part;
   const reader = randomBytes(16).toString('hex');
-  const tell = async (epoch: number | undefined): Promise<ReadonlyMap<string, MetaReply | undefined>> => {
+  const notifyServers = async (epoch: number | undefined): Promise<ReadonlyMap<string, MetaReply | undefined>> => {
     const replies = new Map<string, MetaReply | undefined>();
     const asked = runningServers(meta).map(async ({ id, address }) =>
       replies.set(id, await part.askAt(address, { kind: 'keep-all', reader, epoch })),
@@ -52,12 +52,12 @@ export async function holdInstant(part: DfsPart, clock: Clock, over: AbortSignal
     return replies;
   };
   const renew = async (epoch: number | undefined): Promise<void> => {
-    for (; !over.aborted; await sleep(clock, keptMs / 4, over)) await tell(epoch);
-    if (part.hasStarted) await tell(undefined);
+    for (; !over.aborted; await sleep(clock, keptMs / 4, over)) await notifyServers(epoch);
+    if (part.hasStarted) await notifyServers(undefined);
   };
 
   await readCurrent(group, clock, () => undefined); // now this replica knows all servers
-  const replies = await tell(Number.MAX_SAFE_INTEGER);
+  const replies = await notifyServers(Number.MAX_SAFE_INTEGER);
   const refuses = (id: string, code: string): boolean => {
     const reply = replies.get(id);
     return reply?.kind === 'failed' && reply.code === code;

@@ -84,7 +84,7 @@ export class Repair {
 
   work(context: MasterContext): void {
     this.#busyMs += context.now - (this.#busyAt ?? context.now);
-    this.#tellAll(context);
+    this.#reportAll(context);
     this.#expire(context);
     this.#refill(context);
     for (const { deadline, ack } of this.#copies.values()) if (ack === undefined) context.wakeAt(deadline);
@@ -142,19 +142,19 @@ export class Repair {
     // The servers can make the next copy while the log records this one.
     if (this.#copies.has(copy) && active.ack === undefined) this.#unload(active);
     [active.ack, active.ackedAt] = [ack, context.now];
-    this.#tell(context, copy, active);
+    this.#report(context, copy, active);
   }
 
   /**
    * Reports finished copies to the log, and repeats this until the log responds. So a busy log does not cause another
    * copy.
    */
-  #tellAll(context: MasterContext): void {
+  #reportAll(context: MasterContext): void {
     for (const copies of [this.#copies, this.#late])
-      for (const [copy, active] of copies) if (active.ack !== undefined) this.#tell(context, copy, active);
+      for (const [copy, active] of copies) if (active.ack !== undefined) this.#report(context, copy, active);
   }
 
-  #tell(context: MasterContext, copy: number, active: ActiveCopy): void {
+  #report(context: MasterContext, copy: number, active: ActiveCopy): void {
     const { ack, ackedAt: at = 0, leaving } = active;
     if (ack === undefined) return;
     const { blob, bytes, epoch } = active.order;

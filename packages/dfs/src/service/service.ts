@@ -154,13 +154,13 @@ export function createMetaService(given: MetaServiceOptions): MetaService {
     { ...options, ...(retiring && { retiring }), onFatal },
     machinePorts(log, { ...ports, failureOf, onFailed: leadershipChanged }),
   );
-  const tellUp = (): void => machines.up(ports.up());
-  const ignoreMembership = guarded(report, 'The result of membership.onChange', membership.onChange(tellUp));
+  const notifyUp = (): void => machines.up(ports.up());
+  const ignoreMembership = guarded(report, 'The result of membership.onChange', membership.onChange(notifyUp));
   function release(): void {
     ignoreMembership();
     machines.stop();
   }
-  tellUp();
+  notifyUp();
   leadershipChanged();
   const respond = (request: MetaRequest): Promise<MetaReply> =>
     new Promise((resolve) => machines.answer(request, ports.isCurrent() === true, resolve));

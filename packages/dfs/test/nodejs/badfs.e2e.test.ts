@@ -18,7 +18,7 @@ function whyNot(): string | undefined {
 
 const reason = whyNot();
 
-interface Told {
+interface Reported {
   readonly lines: readonly string[];
   readonly stored: ReadonlyMap<string, number>;
   readonly removing: ReadonlySet<string>;
@@ -37,7 +37,7 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
   });
   afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-  function run(data: string, count: number, rules?: string): Told {
+  function run(data: string, count: number, rules?: string): Reported {
     const { stdout } = spawnSync(
       process.execPath,
       ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning', child, data, String(count)],
@@ -60,14 +60,14 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
   }
 
   /** What was acknowledged is there, what was removed is not, and nothing that is there is less than whole. */
-  async function expectAll(data: string, told: Told): Promise<void> {
+  async function expectAll(data: string, reported: Reported): Promise<void> {
     const opened = await openBlobStore({ dir: data, config: { reserveBytes: 0 } });
     const wrong: string[] = [];
-    for (const [blob, bytes] of told.stored) {
+    for (const [blob, bytes] of reported.stored) {
       const isHere = opened.find(blob) !== undefined;
-      if (told.removed.has(blob) && isHere) wrong.push(`${blob} is back`);
+      if (reported.removed.has(blob) && isHere) wrong.push(`${blob} is back`);
       // Whether a removal that was not acknowledged happened is not known.
-      if (!told.removing.has(blob) && !isHere) wrong.push(`${blob} of ${bytes} is gone`);
+      if (!reported.removing.has(blob) && !isHere) wrong.push(`${blob} of ${bytes} is gone`);
     }
     for (const { blob, bytes } of opened.list(10_000))
       if (!(await isIntact(opened, blob, bytes))) wrong.push(`${blob} is altered`);
@@ -79,22 +79,22 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
   const rulesOfFailure = ['fsync:eio:14+', 'write:eio:19'];
   test.each(rulesOfFailure)('%s: the store stops, and what was acknowledged is there', async (rules) => {
     const data = join(folder, rules.replaceAll(':', '-'));
-    const told = run(data, 400, rules);
-    expect([told.problem, told.lines.includes('failed')]).toEqual(['DFS_STORE_FAILED', true]);
-    await expectAll(data, told);
+    const reported = run(data, 400, rules);
+    expect([reported.problem, reported.lines.includes('failed')]).toEqual(['DFS_STORE_FAILED', true]);
+    await expectAll(data, reported);
   });
 
   test.each(['write:kill:22', 'write:torn:27'])('%s: nothing acknowledged is lost', async (rules) => {
     const data = join(folder, rules.replaceAll(':', '-'));
-    const told = run(data, 24, rules);
-    expect(told.stored.size).toBeGreaterThan(0);
-    await expectAll(data, told);
+    const reported = run(data, 24, rules);
+    expect(reported.stored.size).toBeGreaterThan(0);
+    await expectAll(data, reported);
   });
 
-  test('write:enospc permanently: it is told, and removals still go on', async () => {
+  test('write:enospc permanently: it is reported, and removals still go on', async () => {
     const data = join(folder, 'full');
-    const told = run(data, 400, 'write:enospc:30+');
-    expect([told.problem, told.lines.includes('failed')]).toEqual(['DFS_DISK_FULL', false]);
-    await expectAll(data, told);
+    const reported = run(data, 400, 'write:enospc:30+');
+    expect([reported.problem, reported.lines.includes('failed')]).toEqual(['DFS_DISK_FULL', false]);
+    await expectAll(data, reported);
   });
 });

@@ -130,7 +130,7 @@ test('small blobs that were read last are read from memory, until they are remov
   await expect(first.readSmall(removed)).rejects.toMatchObject({ code: 'DFS_BLOB_NOT_FOUND' });
 });
 
-test('a write past the cache that the disk refuses is told as such, and the file takes it through the cache', async () => {
+test('a write past the cache that the disk refuses is reported as such, and the file takes it through the cache', async () => {
   mkdirSync(folder.path);
   const file = await systemFolder(folder.path).open('file', 'direct');
   const odd = Buffer.alloc(100, 1); // no block: some file systems take it all the same
@@ -199,7 +199,7 @@ describe('flipped bits', () => {
     expect(found).toBeGreaterThan(bytes < 1_000 ? -1 : 0);
   });
 
-  test('in an unsealed segment, a rotten blob before good ones is told, and the good ones are there', async () => {
+  test('in an unsealed segment, a rotten blob before good ones is reported, and the good ones are there', async () => {
     const first = await open();
     const blobs = [await store(first, 1_000), await store(first, 1_000), await store(first, 1_000)];
     const copy = crashCopy('rot');
@@ -365,7 +365,7 @@ test('without room beside the reserve it takes no blob, and still gives and remo
   expect(await full.remove(blob)).toBe(true);
 });
 
-test('a directory that cannot be is told clearly', async () => {
+test('a directory that cannot be is reported clearly', async () => {
   closeSync(openSync(join(folder.above, 'file'), 'w'));
   await expect(openBlobStore({ dir: join(folder.above, 'file', 'below') })).rejects.toMatchObject({
     code: 'DFS_STORE_UNUSABLE',

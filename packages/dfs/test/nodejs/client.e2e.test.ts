@@ -171,17 +171,17 @@ describe('a client inside a file server', () => {
   });
 });
 
-test('a stream is put with flat memory, and its progress is told', async () => {
+test('a stream is put with flat memory, and its progress is reported', async () => {
   const client = cluster.client();
   const block = randomBytes(100_000);
   const blocks = function* (): Generator<Buffer> {
     for (let count = 0; count < 120; count++) yield block;
   };
-  const told: number[] = [];
-  const put = await client.put('stream', Readable.from(blocks()), { onProgress: (bytes) => told.push(bytes) });
+  const reported: number[] = [];
+  const put = await client.put('stream', Readable.from(blocks()), { onProgress: (bytes) => reported.push(bytes) });
   expect(put.bytes).toBe(12_000_000);
-  expect(told.at(-1)).toBe(12_000_000);
-  expect(told.every((bytes, index) => bytes >= (told[index - 1] ?? 0))).toBe(true);
+  expect(reported.at(-1)).toBe(12_000_000);
+  expect(reported.every((bytes, index) => bytes >= (reported[index - 1] ?? 0))).toBe(true);
   const { stream } = client.get('stream', { range: { offset: 11_999_990, length: 100 } });
   expect((await bytesOf(stream)).equals(block.subarray(-10))).toBe(true);
 });
@@ -339,8 +339,8 @@ describe('what goes wrong with a get', () => {
       expect((await bytesOf(client.get('rotten').stream)).equals(content)).toBe(true);
     // Reading finds what it reads; the scrub finds the rest.
     for (const { id, store, incarnation } of cluster.nodes) {
-      const tell = (blob: string): void => void client.request({ kind: 'rot-report', node: id, incarnation, blob });
-      await scrub(store, { bytesPerSecond: 2 ** 30, onDamaged: tell });
+      const notify = (blob: string): void => void client.request({ kind: 'rot-report', node: id, incarnation, blob });
+      await scrub(store, { bytesPerSecond: 2 ** 30, onDamaged: notify });
     }
     const holders = async (): Promise<number> => (await client.stat('rotten')).manifest.holders.length;
     const areGood = async (): Promise<boolean> => {

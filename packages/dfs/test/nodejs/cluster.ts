@@ -60,7 +60,7 @@ export async function startCluster(
 ): Promise<Cluster> {
   const meta = new DfsMeta();
   let up: readonly string[] = Array.from({ length: count }, (_, index) => `n${index + 1}`);
-  let tellUp: () => void = () => {};
+  let notifyUp: () => void = () => {};
   const peers = new Peers({ streams: sealed(dialStreams(), keyring), config: transferConfig.defaults });
   const service = createMetaService({
     meta,
@@ -68,7 +68,7 @@ export async function startCluster(
     membership: {
       up: () => up,
       onChange(listener) {
-        tellUp = listener;
+        notifyUp = listener;
         return () => {};
       },
     },
@@ -103,7 +103,7 @@ export async function startCluster(
     stop: (id) => stop(nodes.find((node) => node.id === id) as Node),
     setUp(ids) {
       up = ids;
-      tellUp();
+      notifyUp();
     },
     async close() {
       for (const client of clients) await client.close();

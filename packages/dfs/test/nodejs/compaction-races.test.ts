@@ -47,12 +47,12 @@ async function race(changes: readonly (readonly [step: number, change: Change])[
   const run = async <Result>(story: (opened: BlobStore) => Promise<Result>): Promise<Result> => {
     await world.runUntil(() => world.everyNode(() => true));
     let isDone = false;
-    const told = story(world.node('n')).finally(() => (isDone = true));
-    await Promise.all([told, world.runUntil(() => isDone)]);
+    const reported = story(world.node('n')).finally(() => (isDone = true));
+    await Promise.all([reported, world.runUntil(() => isDone)]);
     onStep = () => {};
     world.crash('n', 'host');
     world.restart('n');
-    return told;
+    return reported;
   };
   const isThere = async (opened: BlobStore): Promise<boolean> => opened.has(blob) && isIntact(opened, blob, bytes);
 

@@ -283,7 +283,7 @@ test('the error of a get goes to onError only if the program cannot learn of it 
     expect(errors).toMatchObject([{ code: 'DFS_NOT_FOUND' }]);
   }));
 
-test('a client tells of changes of the servers, and of its end', () =>
+test('a client reports changes of the servers, and of its end', () =>
   inStore(async (scene) => {
     const { client, errors } = reporting(scene);
     const heard: number[] = [];

@@ -36,11 +36,11 @@ afterEach(async () => {
 test.each([0, 1, 16_384])('a file of %i bytes is read at once, and soon from each server', async (bytes) => {
   const client = cluster.client();
   const content = Buffer.alloc(bytes, 'x');
-  const told: number[] = [];
-  const put = await client.put('a', content, { onProgress: (done) => told.push(done) });
+  const reported: number[] = [];
+  const put = await client.put('a', content, { onProgress: (done) => reported.push(done) });
   expect(put).toMatchObject({ bytes, sha256: sha256Of(content), replicas: [{}, {}, {}].map(() => expect.any(String)) });
   expect(cluster.meta.state.inline.size).toBe(1);
-  expect(told).toEqual([bytes]);
+  expect(reported).toEqual([bytes]);
   expect(content.equals(await client.read('a'))).toBe(true);
   await until(() => cluster.meta.state.inline.size === 0);
   const [blob = ''] = cluster.meta.state.blobs.keys();

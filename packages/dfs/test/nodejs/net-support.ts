@@ -70,7 +70,7 @@ export interface PutOptions {
   readonly epoch?: number;
   readonly hint?: number;
   /** What to tell at the end, if not the truth. */
-  readonly toldBytes?: number;
+  readonly announcedBytes?: number;
   readonly spoil?: boolean;
 }
 
@@ -80,7 +80,7 @@ export function put(
   bytes: number,
   options: PutOptions = {},
 ): Promise<{ readonly blob: string; readonly ack: Ack }> {
-  const { blob = newBlobId(), epoch = 1, hint = bytes, toldBytes = bytes, spoil = false } = options;
+  const { blob = newBlobId(), epoch = 1, hint = bytes, announcedBytes = bytes, spoil = false } = options;
   const content = contentOf(blob, bytes);
   return new Promise((resolve, reject) => {
     const outgoing = new OutgoingPut(peer, { blob, epoch, bytesHint: hint }, 8_388_608, {
@@ -90,7 +90,7 @@ export function put(
     });
     for (const frame of framesOf(blob, content))
       outgoing.write(spoil ? { ...frame, crc: (frame.crc ^ 1) >>> 0 } : frame);
-    outgoing.finish(toldBytes, sha256Of(content));
+    outgoing.finish(announcedBytes, sha256Of(content));
   });
 }
 

@@ -17,14 +17,14 @@ const rejecter = async (): Promise<never> => thrower();
 async function onHost(story: (host: Host, errors: GrpError[], onError: (error: GrpError) => void) => Promise<void>) {
   const world = createWorld({ seed: 1 });
   const errors: GrpError[] = [];
-  let told: Promise<void> | undefined;
+  let reported: Promise<void> | undefined;
   let isOver = false;
   world.addNode('n1', (host) => {
-    told = story(host, errors, (error) => errors.push(error)).finally(() => (isOver = true));
-    told.catch(() => {});
+    reported = story(host, errors, (error) => errors.push(error)).finally(() => (isOver = true));
+    reported.catch(() => {});
   });
   await world.runUntil(() => isOver, { withinMs: 600_000 });
-  await told;
+  await reported;
 }
 
 function serviceOf({ clock, random }: Host, options: Partial<MetaServiceOptions>) {

@@ -46,15 +46,15 @@ export async function clusterRun(seed: number, durationMs = 4_000): Promise<Seed
       config: transferConfig.resolve(transfer),
       clock: host.clock,
     });
-    let told = '';
-    let tell: () => void = () => {};
+    let reported = '';
+    let notify: () => void = () => {};
     service = createMetaService({
       meta,
       log: memoryLog(meta),
       membership: {
         up: () => servers.filter(isUp),
         onChange(listener) {
-          tell = listener;
+          notify = listener;
           return () => {};
         },
       },
@@ -66,8 +66,8 @@ export async function clusterRun(seed: number, durationMs = 4_000): Promise<Seed
     });
     const check = (): void => {
       const now = servers.filter(isUp).join();
-      if (now !== told) tell();
-      told = now;
+      if (now !== reported) notify();
+      reported = now;
       host.clock.wakeAt(host.clock.now() + 100, check);
     };
     check();

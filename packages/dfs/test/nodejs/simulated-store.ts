@@ -87,16 +87,16 @@ export async function inStore(
     const opened = await Promise.allSettled(stores.flatMap((store) => blobs.map((blob) => store.open(blob))));
     return opened.flatMap((one) => (one.status === 'fulfilled' ? [one.value.close()] : [])).length;
   };
-  let told: Promise<void> | undefined;
+  let reported: Promise<void> | undefined;
   let isOver = false;
   world.addNode('client', ({ streams, clock, random }) => {
     const servers = names.map((name) => world.address(name, port));
     const own = clientStreams(streams(0), clock);
     const open: Scene['open'] = (options) =>
       new DfsClient({ servers, streams: own, clock, random, replicas: 2, anyNames: true, ...options });
-    told = story({ client: open({}), open, service, clock, stores, readable }).finally(() => (isOver = true));
-    told.catch(() => {});
+    reported = story({ client: open({}), open, service, clock, stores, readable }).finally(() => (isOver = true));
+    reported.catch(() => {});
   });
   await world.runUntil(() => isOver, { withinMs: 7_200_000 });
-  await told;
+  await reported;
 }

@@ -156,7 +156,7 @@ function spoil(dir: string): void {
 describe('a peer that', () => {
   test('lies about the length is refused', async () => {
     world = await serve(folder.above, 1);
-    await expect(put(world.peer(0), 5_000, { toldBytes: 5_001 })).rejects.toMatchObject({ code: 'DFS_CORRUPT' });
+    await expect(put(world.peer(0), 5_000, { announcedBytes: 5_001 })).rejects.toMatchObject({ code: 'DFS_CORRUPT' });
     expect(counters(world)).toMatchObject({ 'put-wrong-length': 1 });
     expect(world.servers[0]?.store.status()).toMatchObject({ blobs: 0, writing: 0 });
   });
@@ -245,7 +245,7 @@ describe('a peer that', () => {
   });
 });
 
-test('a server that is not there is told soon', async () => {
+test('a server that is not there is reported soon', async () => {
   world = await serve(folder.above, 1);
   await expect(put(world.peers.at('127.0.0.1:1'), 10)).rejects.toThrow('refused');
   await expect(world.peers.at('nonsense').meta(new Uint8Array(0))).rejects.toMatchObject({

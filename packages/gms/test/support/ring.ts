@@ -140,15 +140,15 @@ export class Ring {
   suspectEverywhere(id: NodeId, withinMs: number): void {
     for (const { name, member } of this.peers.values())
       if (member.id !== id)
-        this.later(below(this.random, withinMs + 1), () => this.tell(name, { type: 'suspect', member: id }));
+        this.later(below(this.random, withinMs + 1), () => this.send(name, { type: 'suspect', member: id }));
   }
 
   trustEverywhere(id: NodeId): void {
     for (const { name, member } of this.peers.values())
-      if (member.id !== id) this.tell(name, { type: 'trust', member: id });
+      if (member.id !== id) this.send(name, { type: 'trust', member: id });
   }
 
-  tell(name: string, input: Input): void {
+  send(name: string, input: Input): void {
     if (this.peers.has(name)) this.push(name, input);
   }
 
@@ -165,8 +165,8 @@ export class Ring {
   /** The links between two begin anew: what is under way is lost, and both are told. */
   resetLinks(a: string, b: string): void {
     for (const pair of [`${a}>${b}`, `${b}>${a}`]) this.#flights.get(pair)?.splice(0);
-    this.tell(a, { type: 'reset', peer: b as Address });
-    this.tell(b, { type: 'reset', peer: a as Address });
+    this.send(a, { type: 'reset', peer: b as Address });
+    this.send(b, { type: 'reset', peer: a as Address });
   }
 
   heal(): void {

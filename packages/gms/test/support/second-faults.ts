@@ -83,10 +83,10 @@ function start({ lists, random, expect, violations }: Run, name: string, signal?
   void lists.join(name, seeds, { expect, nodes: names.length, ...(signal && { signal }) });
 
   const process = lists.process(name);
-  let toldCount: number | undefined;
-  lists.world.node(name).on('view', () => (toldCount = process.exclusions));
+  let reportedCount: number | undefined;
+  lists.world.node(name).on('view', () => (reportedCount = process.exclusions));
   process.onRestore = () => {
-    if (process.exclusions === toldCount) violations.push(`The state of ${name} was replaced without an event.`);
+    if (process.exclusions === reportedCount) violations.push(`The state of ${name} was replaced without an event.`);
   };
 }
 
@@ -168,8 +168,8 @@ const faults = {
     await pass(run, 5_100);
     for (const name of others) world.crash(name);
 
-    const isTold = others.some((name) => lists.process(name).errors.includes('GMS_TRANSFER_UNFINISHED'));
-    if (isSeen && !isTold && !lists.process(subject).items.includes('milk'))
+    const isReported = others.some((name) => lists.process(name).errors.includes('GMS_TRANSFER_UNFINISHED'));
+    if (isSeen && !isReported && !lists.process(subject).items.includes('milk'))
       run.violations.push('The last member with the state has left, and has reported nothing.');
   },
   async cancel(run: Run): Promise<void> {

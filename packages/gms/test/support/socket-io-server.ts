@@ -45,7 +45,7 @@ const onError = (error: Error): void => void errors.push((error as Partial<GrpEr
 const io = new Server(http, { adapter: gmsAdapter(group, { onError }) });
 io.on('connection', (socket) => void socket.join(name));
 
-async function tell(): Promise<void> {
+async function send(): Promise<void> {
   const serverCount = await io.of('/').adapter.serverCount();
   process.send?.({ address: group.self.address, port, serverCount, errors } satisfies Status);
 }
@@ -55,11 +55,11 @@ async function stop(ids: readonly string[]): Promise<void> {
   for (const id of ids) io.emit('line', id, Buffer.alloc(200_000));
   await io.close();
   await group.leave();
-  await tell();
+  await send();
   process.channel?.unref();
 }
 
-setInterval(() => void tell(), 100).unref();
+setInterval(() => void send(), 100).unref();
 process.on('disconnect', () => process.exit());
 process.on('message', (order: Order) => {
   if (order.type === 'emit') io.emit('line', order.id, order.value);

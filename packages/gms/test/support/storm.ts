@@ -151,8 +151,8 @@ function strike(ring: Ring, names: readonly string[], kind: StormKind, crashAfte
     const by = ring.anyone() as string;
     const id = ring.peer(name).member.id;
     if (by === name) return;
-    ring.tell(by, { type: 'suspect', member: id });
-    ring.later(below(random, 200), () => ring.tell(by, { type: 'trust', member: id }));
+    ring.send(by, { type: 'suspect', member: id });
+    ring.later(below(random, 200), () => ring.send(by, { type: 'trust', member: id }));
   } else if (kind === 'pause') {
     ring.pause(name, true);
     const id = ring.peer(name).member.id;
@@ -179,7 +179,7 @@ function partition(ring: Ring): void {
     ] as const)
       for (const name of from)
         for (const peer of to)
-          ring.later(below(random, 100), () => ring.tell(name, { type: input, member: ids.get(peer) as NodeId }));
+          ring.later(below(random, 100), () => ring.send(name, { type: input, member: ids.get(peer) as NodeId }));
   };
   if (chance(random, 0.8)) across('suspect');
   ring.later(below(random, 500), () => {

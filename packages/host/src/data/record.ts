@@ -111,14 +111,15 @@ export class Recorder {
     const call = this.#now();
     const { process, f, key, value } = request;
     const asked = { process: cut(process), f: cut(f), key: cut(key), value: bounded(value), call };
-    const told = (outcome: object): void => this.#event({ type: 'operation', operation: { ...asked, ...outcome } });
+    const recordOutcome = (outcome: object): void =>
+      this.#event({ type: 'operation', operation: { ...asked, ...outcome } });
     try {
       const result = await run();
-      told({ return: this.#now(), out: bounded(out(result)), type: 'ok' });
+      recordOutcome({ return: this.#now(), out: bounded(out(result)), type: 'ok' });
       return result;
     } catch (cause) {
-      if (isUndone(f, cause)) told({ return: this.#now(), out: null, type: 'fail' });
-      else told({ return: null, out: null, type: 'info' });
+      if (isUndone(f, cause)) recordOutcome({ return: this.#now(), out: null, type: 'fail' });
+      else recordOutcome({ return: null, out: null, type: 'info' });
       throw cause;
     }
   }

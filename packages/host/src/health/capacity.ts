@@ -83,7 +83,7 @@ export class CapacityLog {
   }
 }
 
-/** The limit of open files. Undefined: the system does not tell, or there is no limit. */
+/** The limit of open files. Undefined: the system does not report it, or there is no limit. */
 export function descriptorsMax(): number | undefined {
   try {
     return Number(/^Max open files\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1]) || undefined;

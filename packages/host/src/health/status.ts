@@ -29,11 +29,11 @@ export interface HostStatus {
   readonly http?: string;
   /** The ports of the roles and of their front ends. */
   readonly ports: Readonly<Record<string, number>>;
-  /** The names of its raft groups. Requests that name no group mean the first one. Nodes of 0.2.0 do not tell. */
+  /** The names of its raft groups. Requests that name no group mean the first one. Nodes of 0.2.0 do not report it. */
   readonly raftGroups?: readonly string[];
   /** Until the node has joined: its seeds, such as `10.0.0.1:7946 (connection refused)`. Empty in the first second. */
   readonly silentSeeds?: readonly string[];
-  /** The address that the node tells other nodes, and why. Nodes of earlier versions do not tell it. */
+  /** The address that the node tells other nodes, and why. Nodes of earlier versions do not report it. */
   readonly advertised?: Advertised;
   /** What roles say about themselves for the console, by role. */
   readonly summaries?: Readonly<Record<string, string>>;
@@ -41,7 +41,7 @@ export interface HostStatus {
   readonly ready: boolean;
   /** The reasons while `ready` is false. */
   readonly notReady: readonly NotReady[];
-  /** Problems of a node that still works. Nodes of earlier versions do not tell this and the fields below. */
+  /** Problems of a node that still works. Nodes of earlier versions do not report this and the fields below. */
   readonly warnings?: readonly NodeWarning[];
   /** The disk of the data directory; null without a data directory. */
   readonly disk: DiskStatus | null;
@@ -201,7 +201,7 @@ export function serviceCommand(): string | undefined {
 export class Readiness {
   readonly #parts: ReadinessParts;
   /** The roles that were not ready in the last event, and in the last log line. */
-  #told: string | undefined;
+  #reported: string | undefined;
   #logged: { readonly roles: string; readonly level: 'info' | 'warn' } | undefined;
   /** For each problem: since when, in ISO 8601. */
   readonly #since = { missing: new Map<string, string>(), warnings: new Map<string, string>() };
@@ -295,8 +295,8 @@ export class Readiness {
     const isReady = missing.length === 0;
     const roles = missing.map(({ role }) => role).join(',');
     const reasons = missing.map(({ role, code, reason }) => ({ role, code, reason }));
-    if (roles !== this.#told) onChange({ noun: 'node', type: isReady ? 'ready' : 'not-ready', reasons });
-    this.#told = roles;
+    if (roles !== this.#reported) onChange({ noun: 'node', type: isReady ? 'ready' : 'not-ready', reasons });
+    this.#reported = roles;
     const isBrief = ({ code, since }: NotReady): boolean =>
       code === 'no-leader' && clock.wallMs() - Date.parse(since) < electionMs;
     if (roles === this.#logged?.roles || (!isReady && missing.every(isBrief))) return;

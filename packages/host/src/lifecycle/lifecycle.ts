@@ -40,7 +40,7 @@ export class Lifecycle {
   readonly #options: LifecycleOptions;
   readonly #ready = withResolvers<void>();
   readonly #joined = withResolvers<void>();
-  /** Rejects after `#stopped` has told its listeners. */
+  /** Rejects after `#stopped` has notified its listeners. */
   readonly #ended = withResolvers<never>();
   readonly #stopped = withResolvers<GrpError | undefined>();
   readonly #stopListeners = new Set<{ readonly listener: (cause: GrpError | undefined) => void }>();
@@ -52,7 +52,7 @@ export class Lifecycle {
 
   constructor(options: LifecycleOptions) {
     this.#options = options;
-    this.#tellWhenStopped();
+    this.#notifyWhenStopped();
     for (const waiting of [this.#ready, this.#joined]) {
       this.#ended.promise.catch((cause: unknown) => waiting.reject(cause));
       waiting.promise.catch(() => {}); // nobody may be waiting for it
@@ -110,18 +110,18 @@ export class Lifecycle {
   onStopped(listener: (cause: GrpError | undefined) => void): Cancel {
     const entry = { listener };
     this.#stopListeners.add(entry);
-    if (this.state === 'stopped') this.#tellWhenStopped();
+    if (this.state === 'stopped') this.#notifyWhenStopped();
     return () => void this.#stopListeners.delete(entry);
   }
 
-  #tellWhenStopped(): void {
-    const tell = (cause: GrpError | undefined): void => {
+  #notifyWhenStopped(): void {
+    const notify = (cause: GrpError | undefined): void => {
       for (const entry of this.#stopListeners) {
         this.#stopListeners.delete(entry);
         entry.listener(cause);
       }
     };
-    void this.#stopped.promise.then(tell);
+    void this.#stopped.promise.then(notify);
   }
 
   async #start(): Promise<void> {

@@ -454,12 +454,12 @@ export class OpenHost {
     return this.#departure;
   }
 
-  #publish(event: NodeEventBody, told: HostEvent = { type: 'published', event }): void {
+  #publish(event: NodeEventBody, hostEvent: HostEvent = { type: 'published', event }): void {
     const { recorder, history } = this.#resources;
     if (recorder !== undefined) noteEvent(recorder, event);
     history.note(event);
     this.#events.publish(event);
-    if (this.#listeners.listenerCount > 0) queueMicrotask(() => this.#listeners.emit(told));
+    if (this.#listeners.listenerCount > 0) queueMicrotask(() => this.#listeners.emit(hostEvent));
   }
 
   /** The URLs of the endpoints that have one, by name. */

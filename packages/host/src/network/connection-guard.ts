@@ -9,7 +9,7 @@ const accepted = 'net.server.socket';
 const reserveMax = 1_024;
 /** One port gets at most this share, so that the others still respond. */
 const portShare = 0.75;
-/** The log tells of closed connections once in this time for each port. */
+/** The log reports closed connections once in this time for each port. */
 const logMs = 60_000;
 const wayOut = 'close unused connections, or raise the limit of open files: ulimit -n, or LimitNOFILE';
 

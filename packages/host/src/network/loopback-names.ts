@@ -96,10 +96,10 @@ export async function reachableAddresses(
     return asGiven;
   }
   const isLooping = (address: string | undefined): boolean => looping.includes(hostIn(address) ?? '');
-  const told = [advertise, bind]
+  const configured = [advertise, bind]
     .map((one) => hostIn(one) ?? '')
     .find((host) => isIP(host) === 4 && host !== everywhere);
-  const real = told ?? (await reachable(others, given.dataDir));
+  const real = configured ?? (await reachable(others, given.dataDir));
   if (real === undefined) throw nodeError('NODE_ADDRESS_LOOPBACK', { context: { name } });
   const because = `${name} is a loopback address on this host`;
   logger.log('info', 'node.advertised', { address: real, because, hint });

@@ -66,7 +66,7 @@ export interface HostParts {
 
 /** How a role stops. */
 export interface RoleStop {
-  /** True: tell the other nodes. False: stop like a crash. */
+  /** True: notify the other nodes. False: stop like a crash. */
   readonly leave: boolean;
   readonly timeoutMs: number;
   /** Aborts when the caller no longer wants to wait for the leave. */

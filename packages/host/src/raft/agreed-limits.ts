@@ -125,7 +125,7 @@ export class AgreedLimits {
     return !this.#state.isInLog && differing(this.#state.limits, this.#options.table.defaults).length > 0;
   }
 
-  /** Whether a server may apply entries with other limits. One of release 0.1.0, which tells no time, has its options. */
+  /** Whether a server may apply entries with other limits. One of release 0.1.0, which reports no time, has its options. */
   #hasOtherServer(limits: Limits): boolean {
     const { manager } = this.group;
     return manager.servers().some((id) => {
@@ -138,10 +138,10 @@ export class AgreedLimits {
   }
 
   /** A new server takes the first limits of the group before it gets any entry. */
-  #adopt(told: unknown): void {
+  #adopt(reported: unknown): void {
     const isEmpty = this.group.isEmpty && (this.#isNew || this.group.serving);
     if (!isEmpty || this.#isStopped || this.#isOutsideLog) return;
-    const theirs = this.#resolved(told);
+    const theirs = this.#resolved(reported);
     if (theirs === undefined || differing(theirs, this.#state.first).length === 0) return;
     this.#state.beginWith(theirs);
     this.#writing = this.#keepFirst(theirs).catch(this.#context.fail);
@@ -151,10 +151,10 @@ export class AgreedLimits {
     return Object.fromEntries(differing(limits, this.#options.table.defaults).map((name) => [name, limits[name]]));
   }
 
-  /** Undefined: another server has told no limits, or some that this release does not know. */
-  #resolved(told: unknown): Limits | undefined {
+  /** Undefined: another server has reported no limits, or some that this release does not know. */
+  #resolved(reported: unknown): Limits | undefined {
     try {
-      return isRecord(told) ? this.#options.table.resolve(told) : undefined;
+      return isRecord(reported) ? this.#options.table.resolve(reported) : undefined;
     } catch {
       return undefined;
     }

@@ -27,7 +27,7 @@ interface Verdicts {
   readonly checked?: readonly string[];
 }
 
-/** The directories with data that is set aside on the node's disk. Absent: it tells of none. */
+/** The directories with data that is set aside on the node's disk. Absent: it reports none. */
 function namedIn(disk: DiskContents | undefined): { readonly setAside?: readonly string[] } {
   const setAside = disk?.setAside ?? [];
   return setAside.length === 0 ? {} : { setAside: setAside.map(({ folder }) => folder) };

@@ -130,17 +130,17 @@ export function strangerWarning(group: string, nodes: readonly string[]): Impair
 
 /** Returns a function to call regularly. It logs each server of another group once. */
 export function strangerWatch(group: string, dataDir: string, logger: Logger) {
-  let told = new Set<string>();
+  let reported = new Set<string>();
   /** `refusal`: why this server is fenced. */
   return (strangers: readonly PeerFacts[], refusal: string | undefined): void => {
     const keyOf = ({ node, id }: PeerFacts): string => `${node} ${id} ${refusal}`;
-    for (const stranger of strangers.filter((one) => !told.has(keyOf(one)))) {
+    for (const stranger of strangers.filter((one) => !reported.has(keyOf(one)))) {
       const hint =
         refusal ??
         `Its data directory has another Raft group ${group} than ${dataDir}, so it is refused. It ${mayHoldWrites}. To let it join, stop it, and run there: ${setAsideCommand(group, 'DIR')}`;
       logger.log(refusal === undefined ? 'warn' : 'error', 'raft.other-group', { group, node: stranger.node, hint });
     }
-    told = new Set(strangers.map(keyOf));
+    reported = new Set(strangers.map(keyOf));
   };
 }
 
@@ -186,19 +186,19 @@ const graceMs = 60_000;
  */
 export function majorityWatch(group: string, folder: string, logger: Logger) {
   let aloneSince: Millis | undefined;
-  let hasTold = false;
+  let hasReported = false;
   /** `running`: the ids of the running servers, including this one. */
   return (now: Millis, status: RaftStatus | undefined, running: readonly string[]): void => {
     const voters = status?.configuration.voters ?? [];
     const missing = voters.filter((id) => !running.includes(id));
     if (status?.leader !== undefined || missing.length * 2 < voters.length || missing.length === 0) {
       aloneSince = undefined;
-      hasTold = false;
+      hasReported = false;
       return;
     }
     aloneSince ??= now;
-    if (hasTold || now - aloneSince < graceMs) return;
-    hasTold = true;
+    if (hasReported || now - aloneSince < graceMs) return;
+    hasReported = true;
     const recover = recoverCommand(group, folder);
     const hint = `Start these servers with their disks: then nothing is lost. If their disks are lost permanently, stop all remaining servers and continue from one of them: ${recover}`;
     logger.log('error', 'raft.majority-away', { group, missing: missing.join(' '), hint });

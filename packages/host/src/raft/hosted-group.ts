@@ -157,8 +157,8 @@ export class HostedGroup extends ServerShortcuts {
     const { id, configuration } = this.raft.status();
     const others = configuration.voters.filter((voter) => voter !== id).map((voter) => this.manager.peer(voter));
     const aheadMs = others.map((peer) => {
-      const told = (peer?.facts as ServerFacts | undefined)?.wallMs;
-      return peer && (told === undefined ? 0 : told + clock.now() - peer.heardAt - clock.wallMs());
+      const reported = (peer?.facts as ServerFacts | undefined)?.wallMs;
+      return peer && (reported === undefined ? 0 : reported + clock.now() - peer.heardAt - clock.wallMs());
     });
     return clockDoubt(aheadMs);
   }

@@ -33,15 +33,15 @@ export interface ServerFacts extends PeerFacts, Verdict, LevelFacts {
   readonly client: string | null;
   /** The address of its HTTP API, if hosts that reach `peer` can reach it. */
   readonly http: string | null;
-  /** Behind NAT: the ports to try if those of `client` and `http` are closed. Releases up to 0.3.0 do not tell. */
+  /** Behind NAT: the ports to try if those of `client` and `http` are closed. Releases up to 0.3.0 do not report it. */
   readonly otherPorts?: { readonly client?: number; readonly http?: number };
   /** False: its node does not run the membership, so it responds at no seed address. */
   readonly hasSwim?: boolean;
-  /** The size of the group's state that its memory can hold, beside its other states. Release 0.1.0 does not tell. */
+  /** The size of the group's state that its memory can hold, beside its other states. Release 0.1.0 does not report it. */
   readonly budgetBytes?: number;
-  /** Its clock when it sent these facts, in Unix ms. Release 0.1.0 does not tell. */
+  /** Its clock when it sent these facts, in Unix ms. Release 0.1.0 does not report it. */
   readonly wallMs?: number;
-  /** Of the limits for entries before the first one with limits, those that are no defaults. 0.2.0 does not tell. */
+  /** Of the limits for entries before the first one with limits, those that are no defaults. 0.2.0 does not report it. */
   readonly firstLimits?: unknown;
 }
 

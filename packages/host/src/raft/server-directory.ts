@@ -106,7 +106,7 @@ export class ServerDirectory {
   /** The addresses that servers have sent about themselves, by id. */
   readonly #heard = new Map<string, string>();
   /** What the network knows, by id. */
-  readonly #told = new Map<string, string>();
+  readonly #published = new Map<string, string>();
   /** For servers behind NAT that offer two ports, by id. */
   readonly #forwarded = new Map<string, Partial<Record<Kind, PeerForwarding>>>();
 
@@ -118,25 +118,25 @@ export class ServerDirectory {
   heard(id: string, address: string): void {
     if (this.#heard.get(id) === address) return;
     this.#heard.set(id, address);
-    this.tellNetwork();
+    this.updateNetwork();
   }
 
   /** Call it from time to time, so that the addresses are known before a client asks for them. */
   poll(): void {
-    this.tellNetwork();
-    for (const id of this.#told.keys()) for (const kind of kinds) this.#outerAddress(id, kind);
+    this.updateNetwork();
+    for (const id of this.#published.keys()) for (const kind of kinds) this.#outerAddress(id, kind);
   }
 
   /** Passes the possible addresses of each server to the network, the most likely one first. */
-  tellNetwork(): void {
+  updateNetwork(): void {
     const { status, network, group, cluster, membership } = this.#options;
     const { configuration, id: self } = status() ?? {};
     if (configuration === undefined) return;
     const members = addressesOfRole(membership, 'raft');
     const ids = idsOf(configuration);
-    for (const id of this.#told.keys()) {
+    for (const id of this.#published.keys()) {
       if (ids.includes(id)) continue;
-      this.#told.delete(id);
+      this.#published.delete(id);
       this.#heard.delete(id);
       this.#forwarded.delete(id);
       network.learn(group(), id, []);
@@ -148,8 +148,8 @@ export class ServerDirectory {
       const candidates = [file, members.get(node), this.#heard.get(id), configuration.addresses[id]];
       const addresses = [...new Set(candidates.filter((address) => address !== undefined))];
       const key = [group(), ...addresses].join(' ');
-      if (this.#told.get(id) === key || addresses.length === 0) continue;
-      this.#told.set(id, key);
+      if (this.#published.get(id) === key || addresses.length === 0) continue;
+      this.#published.set(id, key);
       network.learn(group(), id, addresses);
     }
   }
@@ -203,7 +203,7 @@ export class ServerDirectory {
 
     // Several servers may share an outer host, where only one has the usual ports.
     const found = forwarding.address();
-    const all = [self(), ...Array.from(this.#told.keys(), (one) => peerOf(one)?.facts)];
+    const all = [self(), ...Array.from(this.#published.keys(), (one) => peerOf(one)?.facts)];
     return all.some((one) => one?.[kind] === found) ? undefined : found;
   }
 

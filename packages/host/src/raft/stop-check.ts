@@ -37,8 +37,9 @@ export interface Survey {
 const judged = (facts: GroupReports): JudgedGroup => ({ ...facts, ...judgeGroup(facts) });
 
 /** A group takes a server for caught up while it lacks few entries. Only the console notices that it stays behind. */
-function withLagging(own: GroupReports, told: readonly GroupReports[] = []): GroupReports {
-  const behind = told.find(({ name }) => name === own.name)?.reports.filter((one) => one.isCaughtUp === false) ?? [];
+function withLagging(own: GroupReports, reported: readonly GroupReports[] = []): GroupReports {
+  const behind =
+    reported.find(({ name }) => name === own.name)?.reports.filter((one) => one.isCaughtUp === false) ?? [];
   const reports = own.reports.map((one) =>
     behind.some(({ id }) => id === one.id) ? { ...one, isCaughtUp: false } : one,
   );
@@ -48,9 +49,12 @@ function withLagging(own: GroupReports, told: readonly GroupReports[] = []): Gro
 /** Asks all nodes now. Takes about a second if one is silent. */
 export async function survey({ groups, roles }: Witnesses): Promise<Survey> {
   const reporter = [...roles.values()].find((role) => role.groupReports !== undefined);
-  const [told] = await Promise.all([reporter?.groupReports?.(), ...groups().map(({ manager }) => manager.survey())]);
-  const own = groups().map(({ manager }) => judged(withLagging(manager.reports(), told)));
-  return { own, others: told?.filter(({ name }) => !own.some((group) => group.name === name)).map(judged) };
+  const [reported] = await Promise.all([
+    reporter?.groupReports?.(),
+    ...groups().map(({ manager }) => manager.survey()),
+  ]);
+  const own = groups().map(({ manager }) => judged(withLagging(manager.reports(), reported)));
+  return { own, others: reported?.filter(({ name }) => !own.some((group) => group.name === name)).map(judged) };
 }
 
 /** What a node has in its data directory. Undefined: it is silent, or no role of this node can ask it. */

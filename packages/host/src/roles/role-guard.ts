@@ -123,21 +123,21 @@ export function guardRole(name: string, given: RunningRole, report: Report): Run
 
 function guardHook(role: string, hook: string, run: AnyHook, guard: (typeof guards)[Hook], report: Report): AnyHook {
   const what = `The function ${hook} of the role ${role}`;
-  const tell = (cause: unknown): void => report(callbackError(what, cause));
+  const reportError = (cause: unknown): void => report(callbackError(what, cause));
   if (guard === 'told') return guarded(report, what, run);
   if (guard === 'called') return (...args) => blamed(role, () => run(...args));
   if (guard === 'added')
     return (...args) => {
       // A router has a method `then`, too, and `routes` often returns one.
       const [result] = blamed(role, () => [run(...args)]);
-      if (types.isPromise(result)) result.catch(tell);
+      if (types.isPromise(result)) result.catch(reportError);
     };
   if (guard === 'ending')
     return async (...args) => {
       try {
         await run(...args);
       } catch (cause) {
-        tell(cause);
+        reportError(cause);
         throw cause;
       }
     };
@@ -147,7 +147,7 @@ function guardHook(role: string, hook: string, run: AnyHook, guard: (typeof guar
       return read(callNow(what, run));
     } catch (cause) {
       if (cause instanceof GrpError && cause.code === 'CALLBACK_ASYNC') report(cause);
-      else tell(cause);
+      else reportError(cause);
       return instead(cause);
     }
   };

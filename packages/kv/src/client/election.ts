@@ -119,12 +119,12 @@ export class KvElection {
   async *#observe(options: WatchOptions, orReturn: OrReturn): AsyncGenerator<KvEntry | undefined, void, void> {
     const signal = orReturn(checkOptions('election.observe', options, signalChecks).signal);
     const states = observed(this.#client, { read: () => this.#read({ signal }), isSame: () => false }, signal);
-    let told: string | undefined;
+    let reported: string | undefined;
     try {
       for await (const { leader } of states) {
         const mark = `${leader?.revision} ${leader?.key}`;
-        if (told !== mark) yield leader;
-        told = mark;
+        if (reported !== mark) yield leader;
+        reported = mark;
       }
     } catch (cause) {
       await failIteration('kv.election.observe', options, cause);

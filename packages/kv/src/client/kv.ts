@@ -144,7 +144,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     } = checkOptions('new Kv', options, kvChecks);
     const logger = guardedLogger(rest.logger);
     const report = reporterOf({ onError: rest.onError, logger });
-    const tell = (event: KvEvent): void => {
+    const notify = (event: KvEvent): void => {
       logger.log('warn', 'kv.lost', { cause: event.error.message });
       this.#events.emit(event);
     };
@@ -153,7 +153,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     this.#calls = new Calls(clock);
     this.#clock = clock;
     const watchDelayMs = backend.revision === undefined ? remoteWatchDelayMs : 0;
-    this.#client = { backend: this.#backend, calls: this.#calls, clock, watchDelayMs, logger, report, tell };
+    this.#client = { backend: this.#backend, calls: this.#calls, clock, watchDelayMs, logger, report, tell: notify };
     this.#queues = new Queues(this.#backend, clock);
     this.#events = newEvents(report);
     this.#onClose = onClose;

@@ -45,7 +45,7 @@ const commands: Readonly<Partial<Record<string, Method>>> = {
 };
 const noBytes = new Uint8Array(0);
 const memberListCall = { method: 'Cluster/MemberList', request: noBytes, isRepeatable: true, needsLeader: false };
-/** A server that has not told its status by then counts as down. */
+/** A server that has not reported its status by then counts as down. */
 const statusMs: Millis = 2_000;
 
 export class EtcdBackend implements KvBackend {
@@ -129,9 +129,9 @@ export class EtcdBackend implements KvBackend {
         }
         position.seen = Math.min(position.reported, now);
         let isResumed = hasBegun;
-        for await (const told of watches.watch(range, position, over)) {
+        for await (const received of watches.watch(range, position, over)) {
           hasBegun = true;
-          yield isResumed ? { ...told, isResumed } : told;
+          yield isResumed ? { ...received, isResumed } : received;
           isResumed = false;
         }
       } catch (cause) {
@@ -153,9 +153,13 @@ export class EtcdBackend implements KvBackend {
   /** The id of the server at an endpoint, and that of its leader if the user may know it. Undefined: it does not respond. */
   async #stateOf(server: string, signal: AbortSignal): Promise<{ id: bigint; leader?: bigint } | undefined> {
     try {
-      const told = await this.#endpoints.askOne(server, { ...memberListCall, method: 'Maintenance/Status' }, signal);
-      if (!Buffer.isBuffer(told)) return undefined;
-      return { id: headerOf(told).memberId, leader: decodeResponse(etcd.StatusResponse, told).leader };
+      const received = await this.#endpoints.askOne(
+        server,
+        { ...memberListCall, method: 'Maintenance/Status' },
+        signal,
+      );
+      if (!Buffer.isBuffer(received)) return undefined;
+      return { id: headerOf(received).memberId, leader: decodeResponse(etcd.StatusResponse, received).leader };
     } catch (cause) {
       if (!isDenial(cause)) throw cause;
       const list = await this.#endpoints.askOne(server, memberListCall, signal);

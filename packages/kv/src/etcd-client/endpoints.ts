@@ -226,7 +226,7 @@ export class Endpoints {
       supportsProgress: async (signal) => {
         const local = { request: new Uint8Array(0), isRepeatable: true };
         const isExact = await this.#send(endpoint, { ...local, method: 'Maintenance/Status' }, signal).then(
-          (told) => Buffer.isBuffer(told) && hasExactProgress(decodeResponse(StatusResponse, told).version),
+          (response) => Buffer.isBuffer(response) && hasExactProgress(decodeResponse(StatusResponse, response).version),
           isDenial, // only versions with exact progress refuse this
         );
         if (!isExact) return false;

@@ -57,7 +57,7 @@ export function refusalOf(details: string): GrpError {
   });
 }
 
-/** Whether etcd has refused a request to this user. Some versions from 3.5.28 on tell their status only to the role root. */
+/** Whether etcd has refused a request to this user. Some versions from 3.5.28 on report their status only to the role root. */
 export function isDenial(cause: unknown): boolean {
   return cause instanceof GrpError && cause.code === 'KV_DENIED';
 }

@@ -114,7 +114,7 @@ export class Watches {
         const { queue } = watch;
         watch.queue = [];
         watch.queuedBytes = 0;
-        for (const told of queue) if (!signal.aborted) yield told;
+        for (const batch of queue) if (!signal.aborted) yield batch;
         if (watch.queue.length > 0) continue;
         if (watch.end?.error !== undefined) throw watch.end.error;
         if (watch.end !== undefined) return;
@@ -167,7 +167,7 @@ export class Watches {
     const { watchId, created, canceled, compactRevision, cancelReason } = decodeResponse(WatchResponse, response);
     if (watchId === allWatches && !created && !canceled) {
       // The response may be to a request from before the last one, and then says nothing of newer watches.
-      for (const watch of this.#byId.values()) if (watch.checks >= 2) this.#tell(watch, headerOf(response).revision);
+      for (const watch of this.#byId.values()) if (watch.checks >= 2) this.#deliver(watch, headerOf(response).revision);
       return;
     }
     const watch = created ? this.#uncreated.shift() : this.#byId.get(watchId);
@@ -188,10 +188,10 @@ export class Watches {
     if (events.length > 0) watch.passed = [];
     // While a watch catches up, the header has the newest revision of the store, not that of the events.
     const reached = events.at(-1)?.kv?.modRevision ?? (created ? 0n : headerOf(response).revision);
-    return this.#tell(watch, reached, events, response.length);
+    return this.#deliver(watch, reached, events, response.length);
   }
 
-  #tell(watch: Watch, reached: bigint, events: readonly Event[] = [], bytes = 0): void {
+  #deliver(watch: Watch, reached: bigint, events: readonly Event[] = [], bytes = 0): void {
     const { position } = watch;
     if (watch.queuedBytes > queuedBytesMax) return this.#drop(watch);
     position.reported = Math.max(position.reported, Number(reached));

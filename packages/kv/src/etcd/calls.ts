@@ -352,13 +352,13 @@ export function lockCalls({ service }: CallParts): Readonly<Record<'lock' | 'ele
 export function observeCall({ service }: CallParts): StreamedCall {
   return async function* observe(bytes, signal): AsyncGenerator<Response, void, void> {
     const name = textOf(decode(etcd.LeaderRequest, bytes).name);
-    let told: KeyValue | undefined;
+    let lastSent: KeyValue | undefined;
     let { revision, kv, range } = await leaderOf(service, name, { signal });
     const changes = service.watch({ ...range, fromRevision: revision + 1 }, { signal });
     for await (const { events } of changes) {
       if (events.length > 0) ({ revision, kv } = await leaderOf(service, name, { signal }));
-      if (kv === undefined || kv.modRevision === told?.modRevision) continue;
-      told = kv;
+      if (kv === undefined || kv.modRevision === lastSent?.modRevision) continue;
+      lastSent = kv;
       yield responseOf(revision, etcd.LeaderResponse, { kv });
     }
   };

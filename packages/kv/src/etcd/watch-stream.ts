@@ -132,7 +132,7 @@ export class WatchStream {
     } catch (cause) {
       return this.#refuse(etcdStatusOf(cause).details);
     }
-    return this.#tell({ watchId: id, created: true });
+    return this.#sendControl({ watchId: id, created: true });
   }
 
   #newId(): bigint {
@@ -141,11 +141,11 @@ export class WatchStream {
   }
 
   #refuse(cancelReason: string): void {
-    this.#tell({ watchId: noId, created: true, canceled: true, cancelReason });
+    this.#sendControl({ watchId: noId, created: true, canceled: true, cancelReason });
   }
 
   #cancel(watchId: bigint): void {
-    if (this.#drop(watchId)) this.#tell({ watchId, canceled: true });
+    if (this.#drop(watchId)) this.#sendControl({ watchId, canceled: true });
   }
 
   #drop(id: bigint): boolean {
@@ -177,7 +177,7 @@ export class WatchStream {
     }
     if (!this.#wantsReport || this.#isBlocked || this.#isClosed) return;
     this.#wantsReport = false;
-    this.#tell({ watchId: noId });
+    this.#sendControl({ watchId: noId });
   }
 
   /** False: the watch has nothing more to tell now. */
@@ -193,7 +193,7 @@ export class WatchStream {
         return false;
       }
       this.#drop(id);
-      this.#tell({ watchId: id, canceled: true, compactRevision: BigInt(oldest) });
+      this.#sendControl({ watchId: id, canceled: true, compactRevision: BigInt(oldest) });
       return false;
     }
     if (batch === undefined) return false;
@@ -223,7 +223,7 @@ export class WatchStream {
     this.#write(head, revision, events);
   }
 
-  #tell(control: Control): void {
+  #sendControl(control: Control): void {
     this.#write(encoded(control), this.#options.service.revision, []);
   }
 
@@ -236,7 +236,7 @@ export class WatchStream {
     const { clock } = this.#options;
     return clock.wakeAt(clock.now() + reportMs, () => {
       for (const watch of this.#watches.values())
-        if (watch.reports && !this.#ready.has(watch) && !this.#isBlocked) this.#tell({ watchId: watch.id });
+        if (watch.reports && !this.#ready.has(watch) && !this.#isBlocked) this.#sendControl({ watchId: watch.id });
       this.#cancelReport = this.#armReport();
     });
   }

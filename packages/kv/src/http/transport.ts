@@ -104,8 +104,8 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
       });
       sent.on('error', reject);
       if (onConnect !== undefined) {
-        const tell = guarded(warn, 'onConnect', onConnect);
-        sent.once('socket', (socket) => (socket.connecting ? socket.once('connect', tell) : tell()));
+        const notify = guarded(warn, 'onConnect', onConnect);
+        sent.once('socket', (socket) => (socket.connecting ? socket.once('connect', notify) : notify()));
       }
       sent.end(body === undefined ? undefined : JSON.stringify(body));
     });

@@ -117,7 +117,7 @@ async function* unencodedLines(
     yield first;
 
     let reported = isList ? -1 : (first.head.revision ?? 0);
-    let [ledAt, toldAt] = [clock.now(), -Infinity];
+    let [ledAt, reportedAt] = [clock.now(), -Infinity];
     /** The store's revision at the last check. The changes of other backends take some time to reach their feed. */
     let passed: number | undefined;
     scheduleCheck();
@@ -130,8 +130,8 @@ async function* unencodedLines(
 
         const revision = backend instanceof KvService ? backend.revision : passed;
         passed = backend.revision;
-        if (now - toldAt < signOfLifeMs) continue;
-        toldAt = now;
+        if (now - reportedAt < signOfLifeMs) continue;
+        reportedAt = now;
         const behind = Array.from(stream.ready, ({ id }) => id);
         if (isList) yield { head: { revision, behind }, changes: [] };
         else if (behind.length === 0) {

@@ -57,7 +57,7 @@ interface Watch {
   stream: Stream | undefined;
   /** Its position in the stream's request. */
   id: number;
-  readonly queue: { readonly told: WatchedEvents; readonly bytes: number }[];
+  readonly queue: { readonly batch: WatchedEvents; readonly bytes: number }[];
   queuedBytes: number;
   /** Its reader is behind, so it is on no stream until its queue is empty. */
   isPaused: boolean;
@@ -172,18 +172,18 @@ export class WatchStreams {
     }
   }
 
-  #enqueue(watch: Watch, told: WatchedEvents, bytes: number): void {
-    watch.queue.push({ told, bytes });
+  #enqueue(watch: Watch, batch: WatchedEvents, bytes: number): void {
+    watch.queue.push({ batch, bytes });
     watch.queuedBytes += bytes;
     this.#queuedBytes += bytes;
     wake(watch);
   }
 
   #dequeue(watch: Watch): WatchedEvents {
-    const { told, bytes } = watch.queue.shift() as Watch['queue'][number];
+    const { batch, bytes } = watch.queue.shift() as Watch['queue'][number];
     watch.queuedBytes -= bytes;
     this.#queuedBytes -= bytes;
-    return told;
+    return batch;
   }
 
   #end(watch: Watch): void {
@@ -333,7 +333,7 @@ export class WatchStreams {
       watch.next ??= next;
       watch.seen = Math.max(watch.seen, Math.min(watch.next - 1, newest ?? 0));
       // A watch that nobody reads must not collect one such note for each failover.
-      if (watch.queue.at(-1)?.told.isResumed !== true)
+      if (watch.queue.at(-1)?.batch.isResumed !== true)
         this.#enqueue(watch, { revision: watch.next - 1, events: [], ...(watch.hasBegun && { isResumed: true }) }, 0);
       watch.hasBegun = true;
     }
@@ -379,28 +379,28 @@ export class WatchStreams {
     } else if (events.length === 0) {
       const behind = new Set(line.behind);
       stream.hasCaughtUp = behind.size === 0;
-      const told = { revision, events: [] };
-      for (const watch of stream.watches.values()) if (!behind.has(watch.id)) this.#deliver(watch, told, 0);
+      const batch = { revision, events: [] };
+      for (const watch of stream.watches.values()) if (!behind.has(watch.id)) this.#deliver(watch, batch, 0);
     } else {
-      const told = { revision, events: events.map((event) => messageOf(Event, event, true)) };
+      const batch = { revision, events: events.map((event) => messageOf(Event, event, true)) };
       const bytes = Math.ceil(length / ids.length);
       for (const id of ids) {
         const watch = stream.watches.get(id);
         if (watch === undefined) stream.wastedBytes += bytes;
-        else this.#deliver(watch, told, bytes);
+        else this.#deliver(watch, batch, bytes);
       }
     }
   }
 
-  #deliver(watch: Watch, told: WatchedEvents, bytes: number): void {
+  #deliver(watch: Watch, batch: WatchedEvents, bytes: number): void {
     const { next = 0, queue } = watch;
-    const { revision } = told;
+    const { revision } = batch;
     if (revision < next) return;
 
     // Example: a watch asks a new stream for revision 7, and its old one delivers 7 and 8 meanwhile. Of a line with 7
     // to 9, only 9 is new.
     const isOld = (event: Event | undefined): boolean => (event?.kv?.modRevision || Infinity) < next;
-    const fresh = isOld(told.events[0]) ? { revision, events: told.events.filter((one) => !isOld(one)) } : told;
+    const fresh = isOld(batch.events[0]) ? { revision, events: batch.events.filter((one) => !isOld(one)) } : batch;
     const hasChanges = fresh.events.length > 0;
     const isFull = watch.queuedBytes >= queueBytesMax || (watch.queuedBytes > 0 && this.#queuedBytes >= queuesBytesMax);
     if (hasChanges && isFull) {

@@ -45,7 +45,7 @@ const ttl = 8;
 
 const running = new Map<string, ChildProcess>();
 /** Watcher → the changes that it was told: `put KEY` or `delete KEY`. */
-const told = new Map<string, string[]>();
+const reported = new Map<string, string[]>();
 /** Watcher → fault → the longest time without a change, in ms. There is one each 200 ms. */
 const silences = new Map<string, Record<string, number>>();
 const heardAt = new Map<string, number>();
@@ -105,7 +105,7 @@ function watcher(
   linesOf: (line: string) => readonly string[] = (line) => [line],
 ): ChildProcess {
   const changes: string[] = [];
-  told.set(name, changes);
+  reported.set(name, changes);
   const child = client(name, argv);
   createInterface({ input: child.stdout as NodeJS.ReadableStream }).on('line', (line) => {
     const now = performance.now();
@@ -216,7 +216,7 @@ async function disturb(kind: string, server: number): Promise<void> {
 /** Resolves when all watchers hear changes again. */
 async function allHear(withinMs: number): Promise<void> {
   const since = performance.now();
-  for (const name of told.keys())
+  for (const name of reported.keys())
     while (!ended.has(name) && (heardAt.get(name) ?? 0) < since) {
       if (performance.now() > since + withinMs) return void problems.push(`${name} hears nothing after "${fault}"`);
       await sleep(200);
@@ -224,8 +224,8 @@ async function allHear(withinMs: number): Promise<void> {
 }
 
 function judge(): void {
-  const wanted = [...told.values()].reduce((longest, one) => (one.length > longest.length ? one : longest), []);
-  for (const [name, changes] of told) {
+  const wanted = [...reported.values()].reduce((longest, one) => (one.length > longest.length ? one : longest), []);
+  for (const [name, changes] of reported) {
     const at = changes.findIndex((change, index) => change !== wanted[index]);
     if (at >= 0) problems.push(`${name}: change ${at} is "${changes[at]}" instead of "${wanted[at]}"`);
     else if (changes.length < wanted.length) problems.push(`${name}: ${changes.length} of ${wanted.length} changes`);
@@ -270,7 +270,7 @@ try {
   await hosts.tearDown();
 }
 const clients = Object.fromEntries(
-  [...told].map(([name, { length }]) => [name, { changes: length, ...silences.get(name) }]),
+  [...reported].map(([name, { length }]) => [name, { changes: length, ...silences.get(name) }]),
 );
 const report = {
   schema: 'grp.soak.clients/1',
@@ -282,7 +282,7 @@ const report = {
 process.stdout.write(`${JSON.stringify(report, null, 1)}\n`);
 if (problems.length === 0) rmSync(dir, { recursive: true, force: true });
 else {
-  writeFileSync(join(dir, 'told.json'), JSON.stringify(Object.fromEntries(told)));
+  writeFileSync(join(dir, 'told.json'), JSON.stringify(Object.fromEntries(reported)));
   process.stderr.write(`Logs, data and history: ${dir}\n`);
 }
 process.exitCode = problems.length === 0 ? 0 : 8;

@@ -42,7 +42,7 @@ export interface Talk {
 
 /** Responds to requests of each kind, some of them with several messages. */
 export type Handlers = {
-  readonly [Kind in keyof Talk]?: (asked: Talk[Kind]['asked'], tell: (told: Talk[Kind]['told']) => void) => void;
+  readonly [Kind in keyof Talk]?: (asked: Talk[Kind]['asked'], respond: (response: Talk[Kind]['told']) => void) => void;
 };
 
 /** A request, or without a kind a response, which has the number of its request. */
@@ -125,7 +125,7 @@ export class Calls {
   readonly #host: Host;
   readonly #store: Store;
   readonly #transport: TypedTransport<DfsMessage>;
-  readonly #waiting = new Map<number, (told: never) => void>();
+  readonly #waiting = new Map<number, (response: never) => void>();
   #number: number;
   /** The node that is asked for metadata. */
   #target: string | undefined;
@@ -139,7 +139,7 @@ export class Calls {
     this.#number = host.incarnation * 1_000_000;
     this.#transport.onReceive((from, { number, kind, value }) => {
       if (kind === undefined) this.#waiting.get(number)?.(value as never);
-      else handlers()[kind]?.(value as never, (told) => this.#transport.send(from, { number, value: told }));
+      else handlers()[kind]?.(value as never, (response) => this.#transport.send(from, { number, value: response }));
     });
   }
 
@@ -148,7 +148,7 @@ export class Calls {
     to: string,
     kind: Kind,
     value: Talk[Kind]['asked'],
-    listener: (told: Talk[Kind]['told']) => void,
+    listener: (response: Talk[Kind]['told']) => void,
   ): Call {
     const number = ++this.#number;
     this.#waiting.set(number, listener);
@@ -175,8 +175,8 @@ export class Calls {
       this.#target = target;
       clock.wakeAt(clock.now() + ms, () => this.#attempt(request, count + 1, done));
     };
-    const call = this.ask(address(this.#target as string), 'meta', request, (told) => {
-      const reply = decodeReply(told);
+    const call = this.ask(address(this.#target as string), 'meta', request, (response) => {
+      const reply = decodeReply(response);
       if (reply === undefined) return;
       call.end();
       stopWaiting();

@@ -170,10 +170,10 @@ export class DfsClient {
     const { clock, random, name } = this.#host;
     const streams = new Map<number, Call>();
     const open = ({ stream, to, blob, epoch }: Extract<PutEffect, { type: 'open-stream' }>): void => {
-      const call = this.#calls.ask(to.address, 'put', { blob, epoch, content }, (told) => {
-        if (typeof told === 'string') driver.push({ type: 'stream-failed', stream, problem: told });
-        else if ('bytes' in told) driver.push({ type: 'moved', stream, bytes: told.bytes });
-        else driver.push({ type: 'stored', stream, ack: told });
+      const call = this.#calls.ask(to.address, 'put', { blob, epoch, content }, (response) => {
+        if (typeof response === 'string') driver.push({ type: 'stream-failed', stream, problem: response });
+        else if ('bytes' in response) driver.push({ type: 'moved', stream, bytes: response.bytes });
+        else driver.push({ type: 'stored', stream, ack: response });
       });
       streams.set(stream, call);
       const wait = (sends: number): void =>
@@ -221,20 +221,20 @@ export class DfsClient {
     const calls = new Map<number, Call>();
     const read = ({ read, from, blob, offset, length }: Extract<GetEffect, { type: 'read' }>): void => {
       let received = 0;
-      const call = this.#calls.ask(from.address, 'read', { blob, offset, length, pieces }, (told) => {
-        if (typeof told === 'string') driver.push({ type: 'read-failed', read, problem: told });
-        else if (told.offset === offset + received) {
-          received += told.content.length;
-          content += told.content;
+      const call = this.#calls.ask(from.address, 'read', { blob, offset, length, pieces }, (response) => {
+        if (typeof response === 'string') driver.push({ type: 'read-failed', read, problem: response });
+        else if (response.offset === offset + received) {
+          received += response.content.length;
+          content += response.content;
           driver.push({ type: 'data', read, bytes: received });
         }
       });
       calls.set(read, call);
     };
     const check = ({ check, at, blob }: Extract<GetEffect, { type: 'check' }>): void => {
-      const call = this.#calls.ask(at.address, 'check', blob, (told) => {
-        if (typeof told === 'string') driver.push({ type: 'check-failed', check, problem: told });
-        else driver.push({ type: 'checked', check, sha256: told.sha256 });
+      const call = this.#calls.ask(at.address, 'check', blob, (response) => {
+        if (typeof response === 'string') driver.push({ type: 'check-failed', check, problem: response });
+        else driver.push({ type: 'checked', check, sha256: response.sha256 });
       });
       calls.set(check, call);
     };

@@ -51,7 +51,7 @@ export class DfsNode {
     );
     this.#calls = new Calls(host, store, () => handlers);
     const files = serveFiles(host, store, this.meta, this.#calls);
-    const handlers: Handlers = { ...files, meta: (asked, tell) => this.#onRequest(asked, tell) };
+    const handlers: Handlers = { ...files, meta: (asked, respond) => this.#onRequest(asked, respond) };
     this.raft = store.startRaft(host, this.#stateMachine(), (effect) => {
       if (effect.type !== 'role') return;
       this.#machines.lead({ leading: effect.role === 'leader', serving: true, leader: effect.leader });
@@ -82,10 +82,10 @@ export class DfsNode {
     };
   }
 
-  #onRequest(asked: Uint8Array, tell: (told: Uint8Array) => void): void {
+  #onRequest(asked: Uint8Array, respond: (response: Uint8Array) => void): void {
     const request = decodeRequest(asked);
     const isCurrent = this.#store.settings.reads === 'lease' && this.raft.replica.isLeased();
-    if (request !== undefined) this.#machines.answer(request, isCurrent, (reply) => tell(encodeReply(reply)));
+    if (request !== undefined) this.#machines.answer(request, isCurrent, (reply) => respond(encodeReply(reply)));
   }
 
   #ports(): MetaPorts {
@@ -107,9 +107,9 @@ export class DfsNode {
       },
       verify: ({ at, blob, sha256 }, done) => {
         count('copies-verified');
-        this.#order('check', at, blob, (told) => {
-          const isIntact = typeof told === 'object' && told.sha256 === sha256;
-          done(isIntact ? 'intact' : told === 'unreachable' ? 'unknown' : 'bad');
+        this.#order('check', at, blob, (response) => {
+          const isIntact = typeof response === 'object' && response.sha256 === sha256;
+          done(isIntact ? 'intact' : response === 'unreachable' ? 'unknown' : 'bad');
         });
       },
       remove: (order, done) => {
@@ -134,11 +134,11 @@ export class DfsNode {
     kind: Kind,
     { address }: { readonly address: string },
     asked: Talk[Kind]['asked'],
-    done: (told: Talk[Kind]['told']) => void,
+    done: (response: Talk[Kind]['told']) => void,
   ): Call {
-    const call = this.#calls.ask(address, kind, asked, (told) => {
+    const call = this.#calls.ask(address, kind, asked, (response) => {
       call.end();
-      done(told);
+      done(response);
     });
     return call;
   }
@@ -260,17 +260,17 @@ function serveFiles(host: Host, store: Store, meta: DfsMeta, calls: Calls): Hand
     return server.incarnation === undefined ? 'unreachable' : (disk.blobs.get(blob) ?? 'missing');
   }
 
-  function copy(order: CopyOrder, tell: (told: Ack | CopyProblem) => void): void {
+  function copy(order: CopyOrder, respond: (response: Ack | CopyProblem) => void): void {
     const { blob, epoch, bytes, sha256, from, to } = order;
-    if (fences && to.incarnation !== server.incarnation) return tell('target-unreachable');
+    if (fences && to.incarnation !== server.incarnation) return respond('target-unreachable');
     const part = { blob, offset: 0, length: bytes, pieces: 1 };
-    const call = calls.ask(from.address, 'read', part, (told) => {
+    const call = calls.ask(from.address, 'read', part, (response) => {
       call.end();
-      if (told === 'unreachable') return tell('source-unreachable');
-      if (typeof told === 'string' || digestOf(told.content) !== sha256) return tell('source-bad');
-      save({ blob, epoch, content: told.content }, (stored) => {
+      if (response === 'unreachable') return respond('source-unreachable');
+      if (typeof response === 'string' || digestOf(response.content) !== sha256) return respond('source-bad');
+      save({ blob, epoch, content: response.content }, (stored) => {
         if (typeof stored !== 'string') store.onVerified?.(host.name, blob);
-        tell(stored === 'full' ? 'target-full' : stored === 'refused' ? 'target-unreachable' : stored);
+        respond(stored === 'full' ? 'target-full' : stored === 'refused' ? 'target-unreachable' : stored);
       });
     });
   }
@@ -293,37 +293,37 @@ function serveFiles(host: Host, store: Store, meta: DfsMeta, calls: Calls): Hand
     if (incarnation === undefined) return;
     const epoch = meta.state.position;
     for (const { blob, content } of inlineFor(meta.state, host.name)) {
-      const tell = (ack: Stored): unknown =>
+      const respond = (ack: Stored): unknown =>
         typeof ack !== 'string' && calls.request({ kind: 'add-holders', items: [{ blob, ack }] });
       store.count('inline-stored');
-      if (disk.hasGood(blob)) tell({ node: host.name, incarnation, epoch });
-      else save({ blob, epoch, content: fromUtf8(content) ?? '' }, tell);
+      if (disk.hasGood(blob)) respond({ node: host.name, incarnation, epoch });
+      else save({ blob, epoch, content: fromUtf8(content) ?? '' }, respond);
     }
   }
 
   every(host, inlineMs, storeInline);
   return {
-    put: (write, tell) => {
-      if (server.incarnation === undefined) return tell('refused');
-      tell({ bytes: write.content.length });
-      save(write, tell);
+    put: (write, respond) => {
+      if (server.incarnation === undefined) return respond('refused');
+      respond({ bytes: write.content.length });
+      save(write, respond);
     },
-    read(part, tell) {
-      for (const piece of piecesOf(find(part.blob), part)) tell(piece);
+    read(part, respond) {
+      for (const piece of piecesOf(find(part.blob), part)) respond(piece);
     },
-    check: (blob, tell) => {
+    check: (blob, respond) => {
       const stored = find(blob);
       if (disk.hasGood(blob)) store.onVerified?.(host.name, blob);
-      tell(typeof stored === 'string' ? stored : { sha256: stored.isBad ? '' : digestOf(stored.content) });
+      respond(typeof stored === 'string' ? stored : { sha256: stored.isBad ? '' : digestOf(stored.content) });
     },
     copy,
-    delete: ({ at, items }, tell) => {
-      if (fences && at.incarnation !== server.incarnation) return tell(false);
+    delete: ({ at, items }, respond) => {
+      if (fences && at.incarnation !== server.incarnation) return respond(false);
       for (const { blob, epoch } of items) {
         if ((disk.blobs.get(blob)?.epoch ?? 0) > epoch) store.count('late-deletions');
         if (disk.delete(blob, fences ? epoch : Infinity)) store.count('blobs-deleted');
       }
-      tell(true);
+      respond(true);
     },
   };
 }

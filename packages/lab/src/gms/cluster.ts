@@ -46,13 +46,13 @@ export class GmsMember {
   #sent = 0;
   /** A received state. It is reported after the next view, because it belongs to that view. */
   #received: GroupEvent | undefined;
-  readonly #tell: (event: GroupEvent) => void;
+  readonly #notify: (event: GroupEvent) => void;
   readonly #now: () => number;
 
   constructor(host: Host, options: GmsClusterOptions, now: () => number) {
     const { delivery = 'agreed', config, heartbeat, links: linkSettings, onEvent = () => {} } = options;
     this.id = `${host.name}#${host.incarnation}` as NodeId;
-    this.#tell = onEvent;
+    this.#notify = onEvent;
     this.#now = now;
     const { clock, random } = host;
     const transport = host.transport(gmsPort);
@@ -64,7 +64,7 @@ export class GmsMember {
     const state = this.#state();
     this.group = createGroup(ports, { name: host.name, id: this.id, delivery, state, ...(config && { config }) });
     this.#listen();
-    this.#tell({ type: 'start', at: now(), node: this.id });
+    this.#notify({ type: 'start', at: now(), node: this.id });
   }
 
   /** The messages so far, including those in a received state. */
@@ -85,12 +85,12 @@ export class GmsMember {
       return false; // not in the group, or cut off
     }
     this.#sent++;
-    this.#tell({ type: 'send', at: this.#now(), node: this.id, message });
+    this.#notify({ type: 'send', at: this.#now(), node: this.id, message });
     return true;
   }
 
   leave(): void {
-    this.#tell({ type: 'leave', at: this.#now(), node: this.id });
+    this.#notify({ type: 'leave', at: this.#now(), node: this.id });
     this.group.leave().catch(() => {});
   }
 
@@ -99,23 +99,23 @@ export class GmsMember {
     group.on('message', (delivery) => this.#deliver(delivery));
     group.on('view', ({ view }) => {
       const members = view.members.map(({ id }) => id as string);
-      this.#tell({
+      this.#notify({
         type: 'install',
         at: this.#now(),
         node,
         view: { id: view.id, members, leader: members[0] as string },
       });
-      if (this.#received !== undefined) this.#tell(this.#received);
+      if (this.#received !== undefined) this.#notify(this.#received);
       this.#received = undefined;
     });
-    group.on('excluded', () => this.#tell({ type: 'exclude', at: this.#now(), node }));
+    group.on('excluded', () => this.#notify({ type: 'exclude', at: this.#now(), node }));
   }
 
   #deliver({ sequence, view, sender, payload }: Delivery): void {
     const message = new TextDecoder().decode(payload);
     this.#take(message);
     const digest = `${this.#row.length}:${this.#digest}`;
-    this.#tell({ type: 'deliver', at: this.#now(), node: this.id, message, sender, view, sequence, digest });
+    this.#notify({ type: 'deliver', at: this.#now(), node: this.id, message, sender, view, sequence, digest });
   }
 
   #take(message: string): void {
@@ -152,7 +152,7 @@ export class GmsMember {
     return {
       log: (level, event, fields) => {
         if (event === 'gms.orders')
-          this.#tell({ type: 'order', at: this.#now(), node: this.id, view: Number(fields?.['view']) });
+          this.#notify({ type: 'order', at: this.#now(), node: this.id, view: Number(fields?.['view']) });
         logger.log(level, event, fields);
       },
     };

@@ -44,12 +44,12 @@ function startGossip<Value>(
   let cancel: Cancel | undefined;
 
   /** Tells the neighbours what they may not have, until they have confirmed everything. */
-  function tellSoon(): void {
+  function scheduleGossip(): void {
     cancel ??= clock.wakeAt(clock.now() + gatherMs, () => {
       cancel = undefined;
       for (const [name, neighbour] of neighbours) {
         if (neighbour.due.size === 0) continue;
-        tellSoon();
+        scheduleGossip();
         if (neighbour.sent !== undefined && clock.now() - neighbour.sent.at < retryMs) continue;
         const some = [...neighbour.due].slice(0, entriesPerMessage);
         neighbour.sent = { sequence: ++lastSequence, at: clock.now(), entries: some };
@@ -61,7 +61,7 @@ function startGossip<Value>(
   /** Replaces the neighbours. Each of them receives the whole state. */
   function connect(names: readonly string[]): void {
     neighbours = new Map(names.map((name) => [name, { due: new Map(entries) }]));
-    if (entries.size > 0) tellSoon();
+    if (entries.size > 0) scheduleGossip();
   }
 
   /** Takes a change of this node, or of a neighbour. False: there is no room. */
@@ -72,19 +72,19 @@ function startGossip<Value>(
     if (joined === undefined) return true;
     entries.set(key, joined);
     for (const [name, { due }] of neighbours) if (name !== from) due.set(key, joined);
-    tellSoon();
+    scheduleGossip();
     return true;
   }
 
-  function receive(from: string, { type, sequence, entries: told }: MaelstromBody): void {
+  function receive(from: string, { type, sequence, entries: reported }: MaelstromBody): void {
     const neighbour = neighbours.get(from);
     if (type === 'gossip_ok' && neighbour?.sent !== undefined && neighbour.sent.sequence === sequence) {
       for (const [key, value] of neighbour.sent.entries)
         if (neighbour.due.get(key) === value) neighbour.due.delete(key);
       delete neighbour.sent;
     }
-    if (type !== 'gossip' || !Array.isArray(told)) return;
-    for (const entry of told as readonly unknown[]) {
+    if (type !== 'gossip' || !Array.isArray(reported)) return;
+    for (const entry of reported as readonly unknown[]) {
       const [key, sent] = Array.isArray(entry) ? (entry as readonly unknown[]) : [];
       const value = read(sent);
       // A change that cannot be stored is not confirmed.

@@ -248,17 +248,17 @@ export function authorityOf(world: World<OrderingSubject>, random: Random) {
   const has = (id: string): boolean => members.some((member) => member.id === id);
 
   // Uses the member's own clock, so that a stopped process gets nothing.
-  function tell(name: string, withinMs: number): void {
+  function sendView(name: string, withinMs: number): void {
     if (world.state(name) === 'crashed' || !isReachable(name)) return;
     const { clock } = world.host(name);
     const subject = world.node(name);
     const view = { number, members };
-    clock.wakeAt(clock.now() + below(random, withinMs), () => subject.tell(view));
+    clock.wakeAt(clock.now() + below(random, withinMs), () => subject.receiveView(view));
   }
 
   function repeat(): void {
     world.at(world.now + 400, () => {
-      if (number > 0) for (const name of world.names) tell(name, 50);
+      if (number > 0) for (const name of world.names) sendView(name, 50);
       repeat();
     });
   }
@@ -284,12 +284,12 @@ export function authorityOf(world: World<OrderingSubject>, random: Random) {
       const addresses = new Set(add.map(({ address }) => address));
       const stay = members.filter(({ id, address }) => !remove.includes(id) && !addresses.has(address));
       if (stay.length + add.length === 0 || isFrozen) return;
-      const told = new Set([...members, ...add].map(({ id }) => id.split('#')[0] as string));
+      const notified = new Set([...members, ...add].map(({ id }) => id.split('#')[0] as string));
       members = [...stay, ...add];
       number++;
       for (const { id } of add) since.set(id, number);
       world.note('view', { number, members: members.map(({ id }) => id).join(' ') });
-      for (const name of told) tell(name, chance(random, 0.1) ? 200 : 20);
+      for (const name of notified) sendView(name, chance(random, 0.1) ? 200 : 20);
     },
   };
 }
@@ -367,7 +367,7 @@ export class OrderingSubject {
   }
 
   /** The authority sends it a view. */
-  tell(view: OrderingView): void {
+  receiveView(view: OrderingView): void {
     if (this.isAlive) this.group.setView(view);
   }
 

@@ -29,10 +29,10 @@ export function watchRaft({ showsValues = false, ...options }: WatchedRaftOption
 
 /** As `describe`, but shows the values that entries write. */
 function withValue(message: Message): Described {
-  const told = describe(message);
-  if (message.type !== 'append-request' || message.entries.length === 0) return told;
+  const described = describe(message);
+  if (message.type !== 'append-request' || message.entries.length === 0) return described;
   const values = message.entries.flatMap((entry) => valueOf(entry) ?? []);
-  return values.length === 0 ? told : { kind: told.kind, label: values.join(' ') };
+  return values.length === 0 ? described : { kind: described.kind, label: values.join(' ') };
 }
 
 /** The value that an entry writes. */

@@ -193,7 +193,7 @@ function run(variant: string, seed: number, plan = copiesPlan): StudyReport {
   world.runFor(2_000);
   const operations = history.all();
   // Says what was read, with the times of the diagram.
-  const told = (violation: StudyReport['violations'][number]): StudyReport['violations'][number] => {
+  const explain = (violation: StudyReport['violations'][number]): StudyReport['violations'][number] => {
     const read = operations.find((one) => one.return !== null && one.return - startsAt === violation.at);
     if (read === undefined) return violation;
     const from = Math.round(read.call - startsAt);
@@ -206,7 +206,7 @@ function run(variant: string, seed: number, plan = copiesPlan): StudyReport {
     variant,
     seed,
     traceHash: world.traceHash(),
-    violations: sinceStart(violations, startsAt).map(told),
+    violations: sinceStart(violations, startsAt).map(explain),
     facts,
     trace: { ...tap.trace(`quorum, ${variant}, seed ${seed}`, startsAt), operations },
   };

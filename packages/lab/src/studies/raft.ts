@@ -385,7 +385,7 @@ function factsOf(
   kept: ReadonlySet<string> | undefined,
 ): readonly StudyFact[] {
   const lost = writes.filter(({ value, outcome }) => outcome.startsWith('confirmed') && !kept?.has(value));
-  const told = writes.slice(0, factsMax).map(({ value, askedAt, node, outcome }) => ({
+  const writeFacts = writes.slice(0, factsMax).map(({ value, askedAt, node, outcome }) => ({
     what: `${value}, asked of ${node} at ${(askedAt - startsAt).toFixed(0)} ms`,
     value: outcome,
   }));
@@ -393,6 +393,6 @@ function factsOf(
   return [
     { what: 'leads at the end', value: leader ?? 'nobody' },
     { what: 'confirmed and lost', value: words === '' ? 'none' : words },
-    ...told,
+    ...writeFacts,
   ];
 }

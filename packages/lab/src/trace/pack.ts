@@ -29,8 +29,8 @@ export function packTrace({ title, origin, lanes, events, omittedCount }: LabTra
   const arrivals = new Map<number, number>();
   for (const event of events)
     if (event.type === 'arrival' && !arrivals.has(event.serial)) arrivals.set(event.serial, units(event.at));
-  const told = events.filter((event) => event.type !== 'arrival');
-  const kept = told.slice(0, eventsMax);
+  const shown = events.filter((event) => event.type !== 'arrival');
+  const kept = shown.slice(0, eventsMax);
   const departures = kept.filter((event) => event.type === 'departure');
   const marks = kept.filter((event) => event.type === 'mark');
   const sinceLast = (all: readonly SpaceTimeEvent[]): number[] =>
@@ -40,7 +40,7 @@ export function packTrace({ title, origin, lanes, events, omittedCount }: LabTra
     origin,
     lanes,
     strings: strings.all,
-    omitted: omittedCount + told.length - kept.length,
+    omitted: omittedCount + shown.length - kept.length,
     messages: {
       at: sinceLast(departures),
       took: departures.map(({ serial, at }) => (arrivals.has(serial) ? (arrivals.get(serial) ?? 0) - units(at) : -1)),

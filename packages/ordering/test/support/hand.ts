@@ -50,10 +50,10 @@ export class Hand {
     return this.#machines.get(name) as OrderingMachine;
   }
 
-  /** A view of these members, told to all of them or to some. */
-  view(number: number, names: string, told: string = names): void {
+  /** A view of these members, reported to all of them or to some. */
+  view(number: number, names: string, reported: string = names): void {
     const view = { number, members: Array.from(names, (name) => member(name)) };
-    for (const name of told) this.step(name, { type: 'view', view });
+    for (const name of reported) this.step(name, { type: 'view', view });
   }
 
   /** A view, and everything that it takes to install it. */

@@ -334,7 +334,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     return raftError('RAFT_CLIENT_CLOSED', { context: { group: this.#group } });
   }
 
-  #tell(type: RaftClientEvent['type'], address: Address): void {
+  #emit(type: RaftClientEvent['type'], address: Address): void {
     this.#logger.log('info', `raft.client-${type}`, { group: this.#group, address });
     this.#events.emit({ type, address });
   }
@@ -395,14 +395,14 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
         settle: (asked, response) => this.#settle(asked, response, address),
         learn: (servers) => this.#servers.learn(servers),
         named: (connection) => this.#checkStore(connection),
-        opened: () => this.#tell('connected', address),
+        opened: () => this.#emit('connected', address),
         gone: (connection, wasOpen) => {
           this.#old.delete(connection);
           this.#servers.failed(address);
           if (this.#current === connection) this.#current = undefined;
           if (connection.size > 0)
             this.#failovers.retry(address, `${address} ${wasOpen ? 'has closed the connection' : 'cannot be reached'}`);
-          if (wasOpen) this.#tell('disconnected', address);
+          if (wasOpen) this.#emit('disconnected', address);
         },
       },
     );

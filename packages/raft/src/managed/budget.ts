@@ -72,7 +72,7 @@ const warnShare = 0.8;
 const historyFactors = { withPeers: 9 / 8, alone: 2 };
 /** A learner that has been silent for this time is down. */
 const downMs: Millis = 5_000;
-/** Later losses of history are added up, and told after this time. */
+/** Later losses of history are added up, and reported after this time. */
 const quietMs: Millis = 600_000;
 const pollMs: Millis = 5;
 const noBytes = new Uint8Array(0);
@@ -105,7 +105,7 @@ interface Peers {
   ): { readonly facts: object | undefined; readonly reach?: string; readonly heardAt?: Millis } | undefined;
 }
 
-/** What a server tells the others. Release 0.1.0 tells nothing, and 0.2.0 knows only `budgetBytes`. */
+/** What a server tells the others. Release 0.1.0 reports nothing, and 0.2.0 knows only `budgetBytes`. */
 export interface BudgetFacts {
   /** The size at which the state is full if it grows in the heap. */
   readonly budgetBytes: number;
@@ -122,9 +122,10 @@ interface Smallest {
 const unlimited: Smallest = { server: '', maxBytes: Infinity };
 const nothing: MemorySize = { heapBytes: 0, memoryBytes: 0 };
 
-function smallerOf(known: Smallest, server: string, told: unknown): Smallest {
-  const isSmaller = Number.isSafeInteger(told) && (told as number) >= 0 && (told as number) < known.maxBytes;
-  return isSmaller ? { server, maxBytes: told as number } : known;
+function smallerOf(known: Smallest, server: string, reported: unknown): Smallest {
+  const isSmaller =
+    Number.isSafeInteger(reported) && (reported as number) >= 0 && (reported as number) < known.maxBytes;
+  return isSmaller ? { server, maxBytes: reported as number } : known;
 }
 
 /** The server whose proposals a budget judges. */
@@ -190,7 +191,7 @@ export class Budget {
     this.#server = server;
   }
 
-  /** Call it about once a second. A server that tells no budget, as those of 0.1.0 do, is taken to be like the others. */
+  /** Call it about once a second. A server that reports no budget, as those of 0.1.0 do, is taken to be like the others. */
   look(peers: Peers): void {
     const { clock, logger, group } = this.#ports;
     const others = peers.servers().filter((id) => id !== this.#server?.id);
@@ -201,11 +202,11 @@ export class Budget {
       const isDown =
         peer === undefined || (peer.reach !== 'answers' && clock.now() - (peer.heardAt ?? Infinity) > downMs);
       if (isDown && learners.includes(id)) continue;
-      const told = (peer?.facts ?? {}) as Partial<Record<keyof BudgetFacts | 'node', unknown>>;
+      const reported = (peer?.facts ?? {}) as Partial<Record<keyof BudgetFacts | 'node', unknown>>;
       // The directory of the server may have moved to another node.
-      const node = typeof told.node === 'string' ? told.node : firstNodeOf(id);
-      heap = smallerOf(heap, node, told.heapBudgetBytes ?? told.budgetBytes);
-      memory = smallerOf(memory, node, told.memoryBudgetBytes ?? told.budgetBytes);
+      const node = typeof reported.node === 'string' ? reported.node : firstNodeOf(id);
+      heap = smallerOf(heap, node, reported.heapBudgetBytes ?? reported.budgetBytes);
+      memory = smallerOf(memory, node, reported.memoryBudgetBytes ?? reported.budgetBytes);
     }
     this.#smallestPeers = { heap, memory };
     this.#isAlone = others.length === 0;
@@ -217,7 +218,7 @@ export class Budget {
     }
     this.#hasWarned = isNear;
     this.#tidy();
-    this.#tellDropped();
+    this.#reportDropped();
   }
 
   /** Proposes as much of a command as fits. */
@@ -331,11 +332,11 @@ export class Budget {
       this.#isTidying = false;
       if (type !== 'done') return;
       this.#dropped = { freedBytes: freedBytes + (this.#dropped?.freedBytes ?? 0), what };
-      this.#tellDropped();
+      this.#reportDropped();
     });
   }
 
-  #tellDropped(): void {
+  #reportDropped(): void {
     const { clock, logger, isUnread } = this.#ports;
     if (this.#dropped === undefined || clock.now() < this.#quietUntil) return;
     const context = { server: this.status.server, what: this.#dropped.what, size: sizeText(this.#dropped.freedBytes) };

@@ -124,10 +124,10 @@ async function changeOnce(server: ChangingServer, change: Change): Promise<Chang
   const found = leaderElsewhere(server);
   if (found === undefined) return changeHere(server, change);
   const facts = server.manager.peer(found.leader)?.facts;
-  const { tellsView, pinsLearners } = abilitiesOf(facts?.view);
+  const { reportsView, pinsLearners } = abilitiesOf(facts?.view);
   const isOlder = facts !== undefined && !pinsLearners;
   const steps = isOlder ? await server.manager.withIds(change.steps) : change.steps;
-  if (isOlder && tellsView && steps.some(({ type }) => type === 'demote'))
+  if (isOlder && reportsView && steps.some(({ type }) => type === 'demote'))
     throw raftError('RAFT_LEADER_OLDER', { context: { leader: found.leader } });
   const request = { ask: 'change', group: found.wireName, ...change, steps } as const;
   return askLeader(server, found, request, (change.timeoutMs ?? changeTimeoutMs) + requestTimeoutMs);

@@ -62,7 +62,7 @@ export class ReplicaConsistency implements ReplicaGuard {
   readonly #ports: ConsistencyPorts;
   readonly #known: number;
   #server: GuardedServer | undefined;
-  #told: ReplicaDifference | undefined;
+  #reported: ReplicaDifference | undefined;
   /** How many snapshots of this server have failed, and why the last one has. */
   snapshotFailures: { readonly count: number; readonly cause?: unknown } = { count: 0 };
 
@@ -157,8 +157,8 @@ export class ReplicaConsistency implements ReplicaGuard {
     const { logger, group, onError } = this.#ports;
     const { problem, check } = this;
     const { difference, isAside } = check;
-    const isNews = difference !== this.#told;
-    this.#told = difference;
+    const isNews = difference !== this.#reported;
+    this.#reported = difference;
     this.#server?.standAside(isAside ? problem : undefined);
     if (difference === undefined || problem === undefined) {
       logger.log('info', 'raft.replicas-agree', { group: group().name });

@@ -4,19 +4,19 @@ import type { Configuration, ServerId } from '../protocol/types.ts';
 import type { GroupFacts, PeerAnswer } from './group/facts.ts';
 import type { GroupState } from './group/state.ts';
 
-/** What a server does and tells, as far as releases differ. */
+/** What a server does and reports, as far as releases differ. */
 interface Abilities {
-  /** It tells its view of the group, asks to be added again, and as leader moves votes. Since 0.1.0. */
-  readonly tellsView: boolean;
+  /** It reports its view of the group, asks to be added again, and as leader moves votes. Since 0.1.0. */
+  readonly reportsView: boolean;
   /** Its view says whom it follows, for how long it has had no leader, and whether it has data. Since 0.2.0. */
-  readonly tellsQuorum: boolean;
+  readonly reportsQuorum: boolean;
   /** As leader, it takes the names of nodes in a change, and does not promote pinned learners. Since 0.2.0. */
   readonly pinsLearners: boolean;
 }
 
-const preview: Abilities = { tellsView: false, tellsQuorum: false, pinsLearners: false };
-const first: Abilities = { ...preview, tellsView: true };
-const current: Abilities = { tellsView: true, tellsQuorum: true, pinsLearners: true };
+const preview: Abilities = { reportsView: false, reportsQuorum: false, pinsLearners: false };
+const first: Abilities = { ...preview, reportsView: true };
+const current: Abilities = { reportsView: true, reportsQuorum: true, pinsLearners: true };
 
 /** The abilities of the server that has sent this view. */
 export function abilitiesOf(view: GroupFacts | undefined): Abilities {

@@ -295,9 +295,9 @@ export function storeNameIn(ticket: number, response: ClientResponse): string | 
  * queries.
  */
 export function writeServers(writer: ByteWriter, servers: readonly string[]): void {
-  const told = servers.slice(0, serversMax);
-  writer.varint(keepaliveTicket).varint(serversType).varint(told.length);
-  for (const server of told) writer.text(server);
+  const sent = servers.slice(0, serversMax);
+  writer.varint(keepaliveTicket).varint(serversType).varint(sent.length);
+  for (const server of sent) writer.text(server);
 }
 
 /** Undefined: the bytes are another message, such as a response. */

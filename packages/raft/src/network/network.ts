@@ -416,7 +416,7 @@ class Group {
     if (serveClient === undefined || this.#isOtherLabel(label)) return undefined;
     const client = serveStream(stream, payloads, serveClient, wantsServers ? groupId?.storeName : undefined);
     this.#clients.set(stream, wantsServers ? client : undefined);
-    if (wantsServers) client.tellServers(this.#servers());
+    if (wantsServers) client.sendServers(this.#servers());
     return { ...client, close: () => this.#clients.delete(stream) };
   }
 
@@ -437,7 +437,7 @@ class Group {
       if (accepted.sendsKeepalives && ++accepted.silentTicks > silentTicksMax) stream.abort();
     }
     const servers = this.#clients.size === 0 ? [] : this.#servers();
-    for (const client of this.#clients.values()) client?.tellServers(servers);
+    for (const client of this.#clients.values()) client?.sendServers(servers);
     for (const [id, link] of this.#links) {
       if (this.#configured.has(id) || calling.has(id)) continue;
       // This server was removed from the group, or never belonged to it, and is silent now.
@@ -567,7 +567,7 @@ function serveStream(
   let openCount = 0;
   // The list that was sent last. Even an empty one is sent, because a client holds its queries back until it has a
   // list.
-  let toldServers: string | undefined;
+  let sentServers: string | undefined;
   let sentStore: string | undefined;
   const announceStore = (): void => {
     const name = storeName?.();
@@ -601,11 +601,11 @@ function serveStream(
       responses.drained();
     },
     /** Sends the name of the store and then the addresses of the servers to the client, unless it has them. */
-    tellServers(servers: readonly string[]): void {
+    sendServers(servers: readonly string[]): void {
       announceStore();
-      const told = servers.join(' ');
-      if (told === toldServers) return;
-      toldServers = told;
+      const sent = servers.join(' ');
+      if (sent === sentServers) return;
+      sentServers = sent;
       responses.frame((writer) => frames.writeServers(writer, servers));
     },
   };

@@ -37,7 +37,7 @@ export interface ServerPorts {
   readonly ask: AskServer;
   /** The default of `members` is where the network reaches the servers of the configuration. */
   readonly surroundings: () => Pick<Surroundings, 'contacts'> & Partial<Surroundings>;
-  /** Another server of the group has told its address. */
+  /** Another server of the group has reported its address. */
   readonly learn: (id: ServerId, address: string) => void;
   /** Further facts for the other servers. */
   readonly facts?: () => object;
@@ -222,8 +222,8 @@ export class ManagedServer {
 
   /** Where another server of the group is reached. */
   addressOf(id: ServerId): string | undefined {
-    const told = this.manager.peer(id)?.facts.peer;
-    return this.#ports.network.addressOf(this.wireName, id) ?? told ?? this.status()?.configuration.addresses[id];
+    const reported = this.manager.peer(id)?.facts.peer;
+    return this.#ports.network.addressOf(this.wireName, id) ?? reported ?? this.status()?.configuration.addresses[id];
   }
 
   document(): object {

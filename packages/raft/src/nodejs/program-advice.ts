@@ -108,7 +108,7 @@ export function adviceWatch(options: Advised, clock: Clock, logger: Logger): (se
   const [watchReadiness, watchList] = [lasting('raft.not-ready'), lasting('raft.servers-differ')];
   const watchVoters = lasting('raft.voters-missing');
   const listed = Object.keys(servers).toSorted();
-  const toldStrangers = new Set<string>();
+  const reportedPeers = new Set<string>();
   return (server) => {
     const { code, reason = '' } = advisedNotReady(server, options) ?? {};
     const hasLostDisk = code === 'not-added' && autopilot !== true && hasLostVoter(server, options);
@@ -131,11 +131,11 @@ export function adviceWatch(options: Advised, clock: Clock, logger: Logger): (se
     const missing = isKeptByList ? voters.filter((voter) => !server.manager.running().includes(voter)) : [];
     watchVoters(missing.join(' ') || undefined, () => votersMissing(group, voters, missing), absenceLimits.shrinkMs);
 
-    for (const { node } of server.manager.strangers().filter((one) => !toldStrangers.has(one.node))) {
-      toldStrangers.add(node);
+    for (const { node } of server.manager.strangers().filter((one) => !reportedPeers.has(one.node))) {
+      reportedPeers.add(node);
       const refused = `${node} has another group than the directory ${dataDir}, so it is refused.`;
-      const told = otherGroupError(server, dataDir)?.hint ?? refused;
-      logger.log('warn', 'raft.other-group', { group, server: node, hint: told });
+      const advice = otherGroupError(server, dataDir)?.hint ?? refused;
+      logger.log('warn', 'raft.other-group', { group, server: node, hint: advice });
     }
   };
 }

@@ -156,7 +156,7 @@ export class ServerFolder {
     });
   }
 
-  /** A corrupt file counts as none, because the other servers tell their alerts. */
+  /** A corrupt file counts as none, because the other servers report their alerts. */
   async readAlarm(): Promise<Alarm | undefined> {
     const alarm = this.#format.decode((await this.#read(alarmFile)) ?? '');
     return isAlarm(alarm) ? alarm : undefined;

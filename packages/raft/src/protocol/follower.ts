@@ -17,7 +17,7 @@ import {
 } from './state.ts';
 
 export function onAppend(state: RaftState, from: ServerId, request: AppendRequest): void {
-  if (!follow(state, from, request.term)) return tellTerm(state, from);
+  if (!follow(state, from, request.term)) return sendTerm(state, from);
   hearLeader(state, from, request.rank);
   heedSetBack(state, from, request);
   learnGoal(state, request);
@@ -83,20 +83,20 @@ function storeEntries(state: RaftState, entries: AppendRequest['entries']): LogI
 
 export function onSnapshot(state: RaftState, from: ServerId, request: SnapshotRequest): void {
   const { following, rules } = state;
-  if (!follow(state, from, request.term)) return tellTerm(state, from);
+  if (!follow(state, from, request.term)) return sendTerm(state, from);
   hearLeader(state, from);
   hearRound(state, request.round);
   const { snapshot, offset, bytes } = request;
-  if (state.installing?.id === snapshot.id) return tellOffset(state, from, snapshot.id, snapshot.sizeBytes);
+  if (state.installing?.id === snapshot.id) return sendOffset(state, from, snapshot.id, snapshot.sizeBytes);
   if (state.installing !== undefined) return;
   // This server already has these entries: its committed entries equal the leader's.
   if (!rules.isSnapshotNews(snapshot.index, state.commit)) return verifyThrough(state, state.commit);
   if (following.staging?.snapshot.id !== snapshot.id) {
-    if (offset !== 0) return tellOffset(state, from, snapshot.id, 0);
+    if (offset !== 0) return sendOffset(state, from, snapshot.id, 0);
     following.staging = { snapshot, offset: 0 };
   }
   if (following.staging.saving !== undefined) return; // the response follows when the current chunk is stored
-  if (following.staging.offset !== offset) return tellOffset(state, from, snapshot.id, following.staging.offset);
+  if (following.staging.offset !== offset) return sendOffset(state, from, snapshot.id, following.staging.offset);
   const saving = offset + bytes.length;
   if (saving > snapshot.sizeBytes || (bytes.length === 0 && saving < snapshot.sizeBytes))
     return drop(state, 'snapshot-chunk-beyond-end');
@@ -117,7 +117,7 @@ export function onChunkSaved(state: RaftState, id: string, isSaved: boolean): vo
     return drop(state, 'snapshot-chunk-not-kept');
   }
   following.staging = { snapshot, offset: saving };
-  if (state.role === 'follower' && state.leader !== undefined) tellOffset(state, state.leader, id, saving);
+  if (state.role === 'follower' && state.leader !== undefined) sendOffset(state, state.leader, id, saving);
   if (saving < snapshot.sizeBytes) return;
   following.staging = undefined;
   if (!rules.isSnapshotNews(snapshot.index, state.commit)) return; // meanwhile, it has received these entries
@@ -175,12 +175,12 @@ function hearRound({ following }: RaftState, round: number): void {
   following.mustRespond = true;
 }
 
-function tellTerm(state: RaftState, to: ServerId): void {
+function sendTerm(state: RaftState, to: ServerId): void {
   const { term, isLowOnSpace, priority } = state;
   send(state, to, { type: 'append-response', term, match: 0, round: 0, isLowOnSpace, priority });
 }
 
-function tellOffset(state: RaftState, to: ServerId, id: string, nextOffset: number): void {
+function sendOffset(state: RaftState, to: ServerId, id: string, nextOffset: number): void {
   const { term, following } = state;
   send(state, to, { type: 'snapshot-response', term, id, nextOffset, round: following.round });
 }

@@ -320,11 +320,12 @@ function onMatch(state: RaftState, progress: Progress, match: LogIndex): void {
 export function replicate(state: RaftState): void {
   const { deadlines, now, config, leading } = state;
   const isBeat = leading.mustBeat;
-  const mustTell = leading.mustTell || config.commitNewsMs === 0;
+  const mustSendCommit = leading.mustSendCommit || config.commitNewsMs === 0;
   leading.mustBeat = false;
-  leading.mustTell = false;
+  leading.mustSendCommit = false;
   let isBehind = false;
-  for (const progress of leading.followers.values()) isBehind = feed(state, progress, isBeat, mustTell) || isBehind;
+  for (const progress of leading.followers.values())
+    isBehind = feed(state, progress, isBeat, mustSendCommit) || isBehind;
   // The next entries usually follow at once and carry the new commit index. This saves a message to each follower.
   if (!isBehind) deadlines.delete('news');
   else if (deadlines.get('news') === undefined) deadlines.set('news', now + config.commitNewsMs);
@@ -333,7 +334,7 @@ export function replicate(state: RaftState): void {
 /**
  * Sends a follower its next entries, snapshot chunk or heartbeat. True: it still has to learn the newest commit index.
  */
-function feed(state: RaftState, progress: Progress, isBeat: boolean, mustTell: boolean): boolean {
+function feed(state: RaftState, progress: Progress, isBeat: boolean, mustSendCommit: boolean): boolean {
   const { log, config, commit, snapshot } = state;
   let isSent = false;
   const isCompacted = progress.mode !== 'snapshot' && log.term(progress.next - 1) === undefined;
@@ -357,8 +358,9 @@ function feed(state: RaftState, progress: Progress, isBeat: boolean, mustTell: b
     }
   }
   const isNews = (): boolean =>
-    progress.mode === 'replicate' && progress.toldCommit < Math.min(commit, progress.next - 1);
-  if (!isSent && ((isBeat && needsBeat(state, progress)) || (mustTell && isNews()))) sendEntries(state, progress, []);
+    progress.mode === 'replicate' && progress.sentCommit < Math.min(commit, progress.next - 1);
+  if (!isSent && ((isBeat && needsBeat(state, progress)) || (mustSendCommit && isNews())))
+    sendEntries(state, progress, []);
   return isNews();
 }
 
@@ -407,7 +409,7 @@ function sendEntries(state: RaftState, progress: Progress, entries: readonly Ent
     ...(recovery !== undefined && { recovery }),
     ...(handover.target?.id === progress.id && handover.target.isLasting && { isChosen: true }),
   });
-  progress.toldCommit = commit;
+  progress.sentCommit = commit;
   const last = entries.at(-1)?.index;
   if (last === undefined) progress.isProbeSent ||= progress.mode === 'probe';
   else progress.sent(last, bytesOf(entries));
@@ -510,13 +512,13 @@ export function continueHandover(state: RaftState): void {
   const isChanging = configurations.newest.index > commit || configuration.outgoing.length > 0;
   if (!isChanging && now >= handover.handoverCheckAt) considerTakeover(state);
   const { target } = handover;
-  if (target === undefined || target.isTold) return;
+  if (target === undefined || target.isNotified) return;
   // The entry that ends the joint configuration follows soon. A server without this entry could not win an election.
   if (isChanging && !target.isUrgent) return;
   const progress = leading.followers.get(target.id);
   if (progress === undefined) return endHandover(state, false);
   if (progress.match !== log.lastIndex) return;
-  target.isTold = true;
+  target.isNotified = true;
   // From now on, another leader can be elected before this leader's lease has ended.
   leading.hasAbdicated = true;
   // A heartbeat tells the next leader that it is chosen. Older releases would refuse a `timeout-now` with a flag.
@@ -529,7 +531,7 @@ function begin(
   id: ServerId,
   { ticket, isUrgent = false, isLasting = false }: { ticket?: Ticket; isUrgent?: boolean; isLasting?: boolean } = {},
 ): void {
-  handover.target = { id, ticket, isUrgent, isLasting, isTold: false };
+  handover.target = { id, ticket, isUrgent, isLasting, isNotified: false };
   deadlines.set('transfer', now + config.transferTimeoutMs);
 }
 

@@ -79,7 +79,7 @@ export interface FollowerStatus {
  */
 export class RaftMachine implements Machine<Input, Effect> {
   readonly #state: RaftState;
-  #told: { readonly role: RoleName; readonly term: Term; readonly leader: ServerId | undefined } | undefined;
+  #reported: { readonly role: RoleName; readonly term: Term; readonly leader: ServerId | undefined } | undefined;
 
   constructor(options: RaftMachineOptions) {
     this.#state = new RaftState(options);
@@ -97,7 +97,7 @@ export class RaftMachine implements Machine<Input, Effect> {
         leader.postponeStepDown(state, now - due);
       }
       runDeadlines(state);
-      this.#tellRole();
+      this.#emitRole();
       endStep(state);
     }
     const { effects } = state;
@@ -154,11 +154,11 @@ export class RaftMachine implements Machine<Input, Effect> {
     return this.#state.log.term(index);
   }
 
-  #tellRole(): void {
+  #emitRole(): void {
     const { role, term, leader } = this.#state;
-    const told = this.#told;
-    if (told?.role === role && told.term === term && told.leader === leader) return;
-    this.#told = { role, term, leader };
+    const reported = this.#reported;
+    if (reported?.role === role && reported.term === term && reported.leader === leader) return;
+    this.#reported = { role, term, leader };
     emit(this.#state, { type: 'role', role, term, leader });
   }
 }
@@ -278,7 +278,7 @@ function runDeadlines(state: RaftState): void {
     if (name === 'election') election.onElectionTimeout(state);
     else if (name === 'heartbeat') leader.onHeartbeat(state);
     // No entries followed that could have carried the commit index, so it is sent alone.
-    else if (name === 'news') state.leading.mustTell = true;
+    else if (name === 'news') state.leading.mustSendCommit = true;
     else if (name === 'transfer') leader.onHandoverTimeout(state);
     else if (name === 'recovery') {
       recovery.askForRecovery(state);

@@ -38,7 +38,7 @@ export class Progress {
   isProbeSent = false;
   round = 0;
   /** The last commit index that was sent to it. */
-  toldCommit: LogIndex = 0;
+  sentCommit: LogIndex = 0;
   /** Entries for it are being read from disk. */
   reading: Ticket | undefined;
   transfer: SnapshotTransfer | undefined;

@@ -11,7 +11,7 @@ import { allServers, allVoters } from './configurations.ts';
 import type { AppendRequest, RecoveryResponse } from './messages.ts';
 import { unnoticedLife } from './progress.ts';
 import { becomeFollower } from './roles.ts';
-import { emit, knownConfiguration, send, setVote, tellConfiguration, type RaftState } from './state.ts';
+import { emit, knownConfiguration, send, setVote, emitConfiguration, type RaftState } from './state.ts';
 import { comparePositions, type LogIndex, type LogPosition, type ServerId } from './types.ts';
 
 /** A voter counts as recovering for so many intervals after its last request. */
@@ -118,7 +118,7 @@ export function endRecovery(state: RaftState): void {
   recovery.reports.clear();
   deadlines.delete('recovery');
   emit(state, { type: 'recovered' });
-  if (isLoss) tellConfiguration(state); // a lost configuration may never have been committed
+  if (isLoss) emitConfiguration(state); // a lost configuration may never have been committed
 }
 
 /** The least up-to-date log that may get this server's vote; undefined: none may yet. */

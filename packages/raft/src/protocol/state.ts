@@ -239,7 +239,7 @@ export class LeadingState {
   confirmedAt: Millis;
   mustBeat = false;
   /** Whether to send the commit index to the followers even without entries. */
-  mustTell = false;
+  mustSendCommit = false;
   /** The results of `rankOf` for each follower; empty after a change of voters or priorities. */
   readonly ranks = new Map<ServerId, number>();
   uncommittedBytes = 0;
@@ -274,7 +274,7 @@ interface HandoverTarget {
   readonly isUrgent: boolean;
   /** The next leader keeps the leadership although another server has a higher id. */
   readonly isLasting: boolean;
-  isTold: boolean;
+  isNotified: boolean;
 }
 
 /** Pending reads: `reads.ts`. */
@@ -449,7 +449,7 @@ export function appendToLog(state: RaftState, entries: readonly Entry[]): void {
   log.append(entries);
   const before = configurations.newest;
   configurations.append(entries);
-  if (configurations.newest !== before) tellConfiguration(state);
+  if (configurations.newest !== before) emitConfiguration(state);
 }
 
 export function truncateFrom(state: RaftState, index: LogIndex): void {
@@ -460,7 +460,7 @@ export function truncateFrom(state: RaftState, index: LogIndex): void {
   log.truncateFrom(index);
   configurations.truncateFrom(index);
   disk.truncated(index);
-  if (configurations.newest !== before) tellConfiguration(state);
+  if (configurations.newest !== before) emitConfiguration(state);
 }
 
 /** A snapshot has replaced the log. */
@@ -474,7 +474,7 @@ export function installed(state: RaftState, snapshot: SnapshotInfo, isOnDisk = t
   state.commit = index;
   state.applying = index;
   state.applied = index;
-  tellConfiguration(state);
+  emitConfiguration(state);
 }
 
 /** The newest configuration of the log, or a later one that a corrupt log has lost and not got back yet. */
@@ -483,7 +483,7 @@ export function knownConfiguration({ recovery, log, configurations }: RaftState)
   return lost !== undefined && lost.index > log.lastIndex ? lost : configurations.newest;
 }
 
-export function tellConfiguration(state: RaftState): void {
+export function emitConfiguration(state: RaftState): void {
   emit(state, { type: 'configuration', ...knownConfiguration(state) });
 }
 

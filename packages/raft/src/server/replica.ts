@@ -119,7 +119,7 @@ export class Replica {
     const accepted = [...this.#accepted.values()];
     this.#callers.clear();
     this.#accepted.clear();
-    for (const waiting of accepted) tell(waiting, () => ({ type: 'unknown' }));
+    for (const waiting of accepted) notifyCallers(waiting, () => ({ type: 'unknown' }));
     for (const caller of callers)
       caller.done(
         caller.query === undefined ? { type: 'unknown' } : { type: 'not-done', reason: 'stopped', leader: undefined },
@@ -279,7 +279,7 @@ export class Replica {
     for (const [at, waiting] of this.#accepted) {
       if (at > index) continue;
       this.#accepted.delete(at);
-      tell(waiting, () => ({ type: 'unknown' }));
+      notifyCallers(waiting, () => ({ type: 'unknown' }));
     }
     this.#push({ type: 'snapshot-installed', id, isWhole: true });
   }
@@ -299,7 +299,7 @@ export class Replica {
       const waiting = this.#accepted.get(entry.index);
       if (waiting === undefined) continue;
       this.#accepted.delete(entry.index);
-      tell(waiting, (term) =>
+      notifyCallers(waiting, (term) =>
         term === entry.term ? outcome : { type: 'not-done', reason: 'overwritten', leader: undefined },
       );
     }
@@ -343,7 +343,7 @@ export class Replica {
   }
 }
 
-function tell(waiting: AcceptedProposal, ended: (term: Term) => Ended): void {
+function notifyCallers(waiting: AcceptedProposal, ended: (term: Term) => Ended): void {
   for (let one: AcceptedProposal | undefined = waiting; one !== undefined; one = one.other)
     one.caller.done(ended(one.term));
 }

@@ -112,10 +112,10 @@ export function valueMachine<Command, Answer, Query, Result>(
   const declared = levels === undefined ? undefined : declaredVersion(machine, report);
   const numbers: Numbers = { level: 1, version: 1, known: declared ?? 1 };
   // The functions of a released program may have further parameters with defaults.
-  const told = (): number => (declared === undefined ? undefined : numbers.version) as number;
+  const versionArgument = (): number => (declared === undefined ? undefined : numbers.version) as number;
   const neededBy = (command: Command): number => (declared === undefined ? 1 : (machine.versionOf?.(command) ?? 1));
 
-  const { calls, onDisk, isFatal } = guardedCalls(machine, { ...options, answers, told, numbers });
+  const { calls, onDisk, isFatal } = guardedCalls(machine, { ...options, answers, versionArgument, numbers });
   const { query, digest } = calls;
   const state = (): unknown => callNow('snapshot', calls.snapshot);
   const restore = (saved: unknown): unknown =>
@@ -174,11 +174,11 @@ function guardedCalls<Command, Answer, Query, Result>(
   machine: VersionedStateMachine<Command, Answer, Query, Result>,
   ports: ValueMachineOptions & {
     readonly answers: AnswerFormat;
-    readonly told: () => number;
+    readonly versionArgument: () => number;
     readonly numbers: Numbers;
   },
 ) {
-  const { report, onCorrupt = report, levels, answers, told, numbers } = ports;
+  const { report, onCorrupt = report, levels, answers, versionArgument, numbers } = ports;
   const { appliedIndex, isFatal, isCorruption, digest } = databaseMembers(machine, report, levels !== undefined);
   const guard: CorruptionGuard = new CorruptionGuard(isCorruption, (error) => {
     onDisk?.markCorrupt();
@@ -187,12 +187,12 @@ function guardedCalls<Command, Answer, Query, Result>(
   const onDisk = appliedIndex && diskStateOf(guard.wrap(appliedIndex), answers, numbers);
 
   const calls = {
-    apply: guard.wrap((command: Command, index: number) => machine.apply(command, index, told())),
-    query: guard.wrap((asked: Query) => machine.query?.(asked, told())),
+    apply: guard.wrap((command: Command, index: number) => machine.apply(command, index, versionArgument())),
+    query: guard.wrap((asked: Query) => machine.query?.(asked, versionArgument())),
     migrate: guard.wrap((...step: [version: number, index?: number]) => machine.migrate?.(...step)),
-    snapshot: guard.wrapParts(() => machine.snapshot(told())),
-    restore: guard.wrap((saved: unknown): unknown => machine.restore(saved, told())),
-    digest: digest && guard.wrapParts(() => digest(told())),
+    snapshot: guard.wrapParts(() => machine.snapshot(versionArgument())),
+    restore: guard.wrap((saved: unknown): unknown => machine.restore(saved, versionArgument())),
+    digest: digest && guard.wrapParts(() => digest(versionArgument())),
   };
   return { calls, onDisk, isFatal: (error: unknown) => guard.error !== undefined || isFatal?.(error) === true };
 }
@@ -329,15 +329,16 @@ async function* digestsOf(state: unknown, codec: Codec): AsyncGenerator<number> 
 
 /** The digests of the program's `digest`, which do not pass through its codec. A failure is reported once, until it works again. */
 function ownDigests(digest: () => unknown, report: Report): () => AsyncGenerator<number> {
-  let hasTold = false;
+  let hasReported = false;
   return async function* () {
     try {
       const given = digest();
       yield* digestsOf(isThenable(given) ? await given : given, jsonCodec);
-      hasTold = false;
+      hasReported = false;
     } catch (cause) {
-      if (!hasTold) report(callbackError('The digest of the state machine, by which replicas are compared,', cause));
-      hasTold = true;
+      if (!hasReported)
+        report(callbackError('The digest of the state machine, by which replicas are compared,', cause));
+      hasReported = true;
       throw cause;
     }
   };
@@ -366,7 +367,7 @@ function declaredVersion({ version }: { readonly version?: unknown }, report: Re
 
 /** `apply: (key) => map.set(key, 1)` returns a `Map` that nobody wants, so such a response must not fail the call. */
 function lenientJson(report: Report): (value: unknown) => Uint8Array {
-  let hasTold = false;
+  let hasReported = false;
   return (value) => {
     try {
       return jsonCodec.encode(value);
@@ -377,8 +378,8 @@ function lenientJson(report: Report): (value: unknown) => Uint8Array {
       } catch {
         throw cause;
       }
-      if (!hasTold) report(raftError('RAFT_ANSWER_CHANGED', { context: { reason: causeText(cause) }, cause }));
-      hasTold = true;
+      if (!hasReported) report(raftError('RAFT_ANSWER_CHANGED', { context: { reason: causeText(cause) }, cause }));
+      hasReported = true;
       return encoder.encode(text ?? '');
     }
   };

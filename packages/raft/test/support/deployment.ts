@@ -51,7 +51,7 @@ export class Deployment {
   readonly errors: GrpError[] = [];
   /** Servers that respond as release 0.1.0 does. */
   readonly old = new Set<string>();
-  /** The memory of servers, for code that tells its size. */
+  /** The memory of servers, for code that reports its size. */
   readonly budgets = new Map<string, number>();
   /** Servers whose state on disk is being restored. */
   readonly unfinished = new Set<string>();

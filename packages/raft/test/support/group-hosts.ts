@@ -271,7 +271,7 @@ export class Platform {
     };
     let closeLog = async (): Promise<void> => {};
     let wireName = group;
-    const told = new Map<string, string>();
+    const reported = new Map<string, string>();
     const reopen = (kept: Kept, origin: 'stored' | 'new'): void => {
       const { raft } = app;
       app.raft = undefined;
@@ -332,8 +332,8 @@ export class Platform {
         save: (memory) => save(host, 'group.json', memory),
         // As a node does, it passes on only news, because each call makes the network begin again at its first address.
         learn: (id, learned) => {
-          if (told.get(`${wireName} ${id}`) !== learned) network.learn(wireName, id, [learned]);
-          told.set(`${wireName} ${id}`, learned);
+          if (reported.get(`${wireName} ${id}`) !== learned) network.learn(wireName, id, [learned]);
+          reported.set(`${wireName} ${id}`, learned);
         },
         startOver: () => reopen(newcomer(), 'new'),
         onPoll: () => {

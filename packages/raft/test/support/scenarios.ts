@@ -5,7 +5,7 @@ import { bare, Script, type Flying } from './script.ts';
 
 export type Scenario = (rules?: Partial<Rules>) => readonly string[];
 
-function told(body: (problems: string[]) => Script): readonly string[] {
+function reported(body: (problems: string[]) => Script): readonly string[] {
   const problems: string[] = [];
   try {
     const script = body(problems);
@@ -22,7 +22,7 @@ const carries =
 
 /** Figure 8: a majority stores an entry of an earlier term, and it is overwritten all the same. */
 export const figure8: Scenario = (rules = {}) =>
-  told(() => {
+  reported(() => {
     const voters = ['s1', 's2', 's3', 's4', 's5'];
     const script = new Script({ voters, rules, config: { ...bare, appendBytesMax: 1 } });
     script.elect('s2');
@@ -57,7 +57,7 @@ function involves({ from, to }: Flying, a: string, b: string): boolean {
 
 /** A voter responds, loses power, and votes again in the same term. */
 export const forgottenVote: Scenario = (rules = {}) =>
-  told(() => {
+  reported(() => {
     const script = new Script({ voters: ['a', 'b', 'c'], rules, config: bare });
     script.stick('a');
     script.elect('b');
@@ -71,7 +71,7 @@ export const forgottenVote: Scenario = (rules = {}) =>
 
 /** A follower acknowledges entries, loses power, and elects a leader without them. */
 export const forgottenEntries: Scenario = (rules = {}) =>
-  told(() => {
+  reported(() => {
     const script = new Script({ voters: ['a', 'b', 'c'], rules, config: bare });
     script.elect('a');
     script.deliver();
@@ -88,7 +88,7 @@ export const forgottenEntries: Scenario = (rules = {}) =>
 
 /** The disk confirms a write of entries that were replaced since, and the confirmation is taken for the new ones. */
 export const confirmationOfReplacedEntries: Scenario = (rules = {}) =>
-  told(() => {
+  reported(() => {
     const voters = ['a', 'b', 'c', 'd', 'e'];
     const script = new Script({ voters, rules, config: bare });
     script.elect('a');
@@ -120,7 +120,7 @@ export const confirmationOfReplacedEntries: Scenario = (rules = {}) =>
 
 /** The log is cut at every append that repeats what is there: an old one takes away what a newer one brought. */
 export const repeatedAppend: Scenario = (rules = {}) =>
-  told(() => {
+  reported(() => {
     const script = new Script({ voters: ['a', 'b', 'c'], rules, config: bare });
     script.elect('a');
     script.deliver();
@@ -140,7 +140,7 @@ export const repeatedAppend: Scenario = (rules = {}) =>
 
 /** Ongaro's correction of 2015: two leaders change the configuration by one server each, and their majorities miss. */
 export const changeBeforeOwnCommit: Scenario = (rules = {}) =>
-  told(() => {
+  reported(() => {
     const voters = ['s1', 's2', 's3', 's4'];
     const script = new Script({ voters, learners: ['s5'], rules, config: bare });
     const change = (id: string, ...steps: MembershipStep[]): void =>
@@ -163,7 +163,7 @@ export const changeBeforeOwnCommit: Scenario = (rules = {}) =>
 
 /** While a snapshot is being put in the place of the log, entries arrive, and are committed beyond it. */
 export const appendDuringInstallation: Scenario = (rules = {}) =>
-  told(() => {
+  reported(() => {
     const script = new Script({ voters: ['a', 'b', 'c'], rules, config: bare });
     const configuration = { voters: ['a', 'b', 'c'], outgoing: [], learners: [], addresses: {} };
     const snapshot = { id: 'x', index: 2, term: 1, configuration, sizeBytes: 4 };
@@ -185,7 +185,7 @@ export const appendDuringInstallation: Scenario = (rules = {}) =>
 
 /** A snapshot arrives that ends before what is committed. */
 export const oldSnapshot: Scenario = (rules = {}) =>
-  told(() => {
+  reported(() => {
     const script = new Script({ voters: ['a', 'b', 'c'], rules, config: bare });
     script.elect('a');
     script.deliver();
@@ -205,7 +205,7 @@ export const oldSnapshot: Scenario = (rules = {}) =>
 
 /** A leader that was deposed serves a read by a round that was over before it was asked. */
 export const roundReused: Scenario = (rules = {}) =>
-  told((problems) => {
+  reported((problems) => {
     const script = new Script({ voters: ['a', 'b', 'c'], rules, config: bare });
     script.elect('a');
     script.deliver();
@@ -223,7 +223,7 @@ export const roundReused: Scenario = (rules = {}) =>
 
 /** A new leader serves a read before it knows what its predecessor committed. */
 export const readBeforeOwnCommit: Scenario = (rules = {}) =>
-  told((problems) => {
+  reported((problems) => {
     const script = new Script({ voters: ['a', 'b', 'c'], rules, config: bare });
     script.elect('a');
     script.deliver();
@@ -253,7 +253,7 @@ export const readBeforeOwnCommit: Scenario = (rules = {}) =>
 
 /** A process stands still between reading under its lease and responding; meanwhile others elect and write. */
 export const pauseDuringLeaseRead: Scenario = (rules = {}) =>
-  told((problems) => {
+  reported((problems) => {
     const script = new Script({ voters: ['a', 'b', 'c'], rules, config: {} });
     script.elect('a');
     script.deliver();
@@ -273,7 +273,7 @@ export const pauseDuringLeaseRead: Scenario = (rules = {}) =>
 
 /** A write fails; the next one seems to work, for the kernel has forgotten what it could not write. */
 export const failedSync: Scenario = (rules = {}) =>
-  told(() => {
+  reported(() => {
     const script = new Script({ voters: ['a', 'b', 'c'], rules, config: bare });
     script.elect('a');
     script.deliver();
@@ -294,7 +294,7 @@ export const failedSync: Scenario = (rules = {}) =>
 
 /** An acknowledged entry rots while its server is down; the server comes back and votes as if it had never been. */
 export const rottenEntry: Scenario = (rules = {}) =>
-  told(() => {
+  reported(() => {
     const script = new Script({ voters: ['a', 'b', 'c'], rules, config: bare });
     script.elect('a');
     script.deliver();

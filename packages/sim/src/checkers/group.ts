@@ -135,16 +135,16 @@ function virtualSynchrony(): Checker<GroupEvent> {
     }
     const { participant: other, union } = known;
     const how = next === 'end' ? 'were in' : `went together from view ${inView.view} to view ${next}, and in`;
-    const tell = (has: Participant<ProcessViews>, lacks: Participant<ProcessViews>, event: DeliverEvent): void =>
+    const report = (has: Participant<ProcessViews>, lacks: Participant<ProcessViews>, event: DeliverEvent): void =>
       findings.add(
         `${other.node} and ${participant.node} ${how} view ${inView.view}${next === 'end' ? ' at the end, and' : ''} only ` +
           `${has.node} delivered ${event.message}; ${lacks.node} never did there.`,
         { at: event.at, node: lacks.node },
       );
     const missing = firstMissing(participant, inView, union);
-    if (missing !== undefined) tell(other, participant, missing);
+    if (missing !== undefined) report(other, participant, missing);
     const extra = firstMissing(other, { view: inView.view, delivered: union }, inView.delivered);
-    if (extra !== undefined) tell(participant, other, extra);
+    if (extra !== undefined) report(participant, other, extra);
     for (const [message, event] of inView.delivered) union.set(message, event);
   }
 
@@ -488,7 +488,7 @@ function singleLeader(): Checker<GroupEvent> {
   const findings = new Findings('single leader per view');
   const orderers = new Map<number, string>();
   const leaders = new Map<number, string>();
-  const told = new Set<string>();
+  const reported = new Set<string>();
   return findings.checker((event) => {
     if (event.type === 'install' && event.view.leader !== undefined) leaders.set(event.view.id, event.view.leader);
     if (event.type !== 'order') return;
@@ -497,8 +497,8 @@ function singleLeader(): Checker<GroupEvent> {
     orderers.set(view, first);
     const leader = leaders.get(view) ?? node;
     const key = `${node} ${view}`;
-    if ((first === node && leader === node) || told.has(key)) return;
-    told.add(key);
+    if ((first === node && leader === node) || reported.has(key)) return;
+    reported.add(key);
     findings.add(
       first === node
         ? `${node} ordered messages in view ${view}, which ${leader} leads.`

@@ -64,9 +64,9 @@ const optionalCases: CasesByFeature<LoggerFeature, OpenLogger> = {
       for (const [index, level] of levels.entries()) logger.log(level, `sim.event${index}`, { index });
       const mine = (): readonly LoggedLine[] => lines().slice(before);
       await until(opened, () => mine().length >= levels.length, 'each line is kept');
-      const told = levels.map((level, index) => ({ level, event: `sim.event${index}`, index }));
+      const logged = levels.map((level, index) => ({ level, event: `sim.event${index}`, index }));
       const kept = mine().map(({ level, event, fields }) => ({ level, event, index: fields['index'] }));
-      checkEqual(kept, told, 'level, event and fields are kept');
+      checkEqual(kept, logged, 'level, event and fields are kept');
     },
   },
 };

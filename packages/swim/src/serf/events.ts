@@ -17,7 +17,7 @@ export function userEventBytes(name: string, payload: Uint8Array): number {
   return encodeSerf({ type: 'user-event', time: 0xffff_ffff, name, payload, coalesce: false }).length;
 }
 
-/** Tells everyone, this node's own application too. What is too long is refused and counted. */
+/** Notifies everyone, this node's own application too. What is too long is refused and counted. */
 export function sendEvent(swim: SwimState, name: string, payload: Uint8Array, coalesce: boolean): void {
   if (userEventBytes(name, payload) > eventBytesMax) {
     refuse(swim, 'event-too-long');

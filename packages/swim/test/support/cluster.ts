@@ -31,7 +31,7 @@ export class Cluster {
   /** Whole messages as they were written to streams, the last 200. */
   readonly streamed: Uint8Array[] = [];
   readonly events: { readonly observer: string; readonly at: number; readonly event: SwimEvent }[] = [];
-  /** Anything that should never happen: a fault event, a log line that tells of a bug. */
+  /** Anything that should never happen: a fault event, a log line that reports a bug. */
   readonly faults: string[] = [];
   /** One for each member; hosts that are none have none. */
   readonly meters = new Map<string, BandwidthMeter>();

@@ -31,13 +31,13 @@ export class BenchProcess<Responses extends object> {
     return this.#child.pid ?? 0;
   }
 
-  tell(type: string, fields: object = {}): void {
+  send(type: string, fields: object = {}): void {
     if (this.#child.connected) this.#child.send({ type, ...fields });
   }
 
   ask<Type extends keyof Responses & string>(type: Type, fields?: object): Promise<Responses[Type]> {
     const response = this.response(type);
-    this.tell(type, fields);
+    this.send(type, fields);
     return response;
   }
 
@@ -57,7 +57,7 @@ export class BenchProcess<Responses extends object> {
 
   /** In good order, so that a profiler writes its file, or by force. */
   end(): Promise<void> {
-    return over(this.#child, () => this.tell('end'));
+    return over(this.#child, () => this.send('end'));
   }
 }
 

@@ -426,9 +426,9 @@ function onNotice(state: ClientMachine, notice: Notice, n: number | undefined): 
     return event(state, { type: 'relay', group, from: notice.from, payload });
   }
   if (!state.groups.has(foldName(notice.group)) && !isWanted(state, notice)) return;
-  const told = groups.onGroupNotice(state.groups, notice);
-  if (told === 'resync') ask(state, { do: 'view', group: notice.group });
-  else if (told !== undefined) event(state, told);
+  const reported = groups.onGroupNotice(state.groups, notice);
+  if (reported === 'resync') ask(state, { do: 'view', group: notice.group });
+  else if (reported !== undefined) event(state, reported);
 }
 
 /** Whether the client wants to be in this group. If not, a cancelled join has succeeded or a `leave` was lost. */

@@ -127,8 +127,8 @@ export function joinOrCreate(tracker: TrackerState, actor: MemberActor, command:
   } catch (cause) {
     // A refusal must not reveal that a secret group exists.
     const isHidden = group.policy.secret && !knows(group, actor.session);
-    const tells = cause instanceof GrpError && cause.code !== 'TRACKER_RATE';
-    throw isHidden && tells ? unknownGroup(command.group) : cause;
+    const revealsGroup = cause instanceof GrpError && cause.code !== 'TRACKER_RATE';
+    throw isHidden && revealsGroup ? unknownGroup(command.group) : cause;
   }
 }
 

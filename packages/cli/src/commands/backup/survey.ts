@@ -17,7 +17,7 @@ interface ClusterNodes {
   }[];
 }
 
-/** What the other nodes know of a node that has not told its status. */
+/** What the other nodes know of a node that has not reported its status. */
 export interface SilentNode {
   readonly name: string;
   /** The names of its ports in the membership, such as `raft` and `kv`; undefined: it is not listed there. */
@@ -29,7 +29,7 @@ export interface SilentNode {
 
 /** The nodes of a cluster at the start of a run. */
 export interface Census {
-  /** Those that have told their status, to this command or to another node. */
+  /** Those that have reported their status, to this command or to another node. */
   readonly known: readonly SavedNode[];
   readonly silent: readonly SilentNode[];
   /** The entries of `--node` that have not responded. `name`: the node that the others know at this address. */
@@ -52,7 +52,7 @@ function unlessNoRoute(cause: unknown): undefined {
   throw cause;
 }
 
-/** Undefined: the server does not tell it now. If the group cannot be saved either, that error says why. */
+/** Undefined: the server does not report it now. If the group cannot be saved either, that error says why. */
 export function groupStatus(client: NodeClient, group: string): Promise<RaftStatusDocument | undefined> {
   return client.get<RaftStatusDocument>(withQuery('/v1/raft/status', { group })).catch(() => undefined);
 }
@@ -76,11 +76,11 @@ export async function survey(clients: readonly NodeClient[]) {
   if (asked.length === 0) throw (results[0] as PromiseRejectedResult).reason;
 
   const peers = asked.flatMap((node) => node.peers);
-  const told = [
+  const reported = [
     ...peers.flatMap(({ documents }) => documents['node.status'] ?? []),
     ...asked.map(({ status }) => status),
   ];
-  const statuses = [...new Map(told.map((status) => [status.name, status])).values()];
+  const statuses = [...new Map(reported.map((status) => [status.name, status])).values()];
   const known = statuses.map((status) => {
     const url = asked.find((node) => node.status.name === status.name)?.client.url;
     return { name: status.name, ...defined({ url }), groups: raftGroupsOf(status) };

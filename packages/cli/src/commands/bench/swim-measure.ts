@@ -298,12 +298,12 @@ class Cluster {
     return at;
   }
 
-  /** Waits until each observer has told this of a member, and measures when the first and the last one did. */
+  /** Waits until each observer has reported this of a member, and measures when the first and the last one did. */
   async spread(kind: News['kind'], about: Member, observers: readonly Member[], since: number): Promise<Spread> {
     const { plan, signal } = this.options;
     const times = (): readonly number[] => {
-      const told = this.news.filter((news) => news.at >= since && news.kind === kind && news.about === about.name);
-      return observers.flatMap(({ name }) => told.find(({ observer }) => observer === name)?.at ?? []);
+      const reported = this.news.filter((news) => news.at >= since && news.kind === kind && news.about === about.name);
+      return observers.flatMap(({ name }) => reported.find(({ observer }) => observer === name)?.at ?? []);
     };
     await waitFor(() => times().length === observers.length, { timeoutMs: plan.missedMs, signal });
     return spreadOf(times(), since, observers.length);
@@ -557,7 +557,7 @@ async function openCapture(ports: readonly number[]) {
   };
 }
 
-/** The memory of processes. NaN: the system does not tell it, or one of them has ended. */
+/** The memory of processes. NaN: the system does not report it, or one of them has ended. */
 function residentBytesOf(pids: readonly number[]): number {
   try {
     const statuses = pids.map((pid) => readFileSync(`/proc/${pid}/status`, 'latin1'));

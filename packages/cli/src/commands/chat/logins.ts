@@ -90,7 +90,7 @@ export async function loggedInNames(dir: string): Promise<readonly string[]> {
  */
 export async function keepLogins(dir: string | undefined, login: Login, servers: readonly string[]): Promise<void> {
   if (dir !== undefined) return keepLogin(dir, login);
-  // Elsewhere, the local cluster does not tell its addresses.
+  // Elsewhere, the local cluster does not report its addresses.
   const own = async (): Promise<void> => keepLogin(userDir(), { ...login, servers: login.servers ?? servers });
   const [here, there] = await Promise.allSettled([keepLogin(dirOf({ dir }), login), own()]);
   if (here.status === 'rejected' && there.status === 'rejected') throw here.reason;

@@ -78,7 +78,7 @@ export async function observe(dir: string, node: ClusterNode): Promise<ObservedN
   return { ...seen, state: status.state, ...defined({ alive }) };
 }
 
-/** Without /proc, the system does not tell, so the last command counts. */
+/** Without /proc, the system does not report it, so the last command counts. */
 function isPaused({ pid, intended }: ClusterNode): boolean {
   const running = lookUp(pid);
   return running !== undefined && (running.startTicks === null ? intended === 'paused' : running.paused);
@@ -347,8 +347,8 @@ async function block(state: ClusterState, addresses: (id: string) => readonly st
   await Promise.all(
     reachable.map(({ id, http }) => NodeClient.local(http, 5_000).post('/v1/node/faults', { block: addresses(id) })),
   );
-  const told = new Set(reachable.map(({ id }) => id));
-  return state.nodes.map(({ id }) => id).filter((id) => !told.has(id));
+  const notified = new Set(reachable.map(({ id }) => id));
+  return state.nodes.map(({ id }) => id).filter((id) => !notified.has(id));
 }
 
 /** All addresses that a node uses for other nodes, without those for clients. */

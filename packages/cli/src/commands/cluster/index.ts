@@ -192,12 +192,12 @@ async function pagesText({ nodes }: ClusterDocument, hint: string): Promise<stri
 /** Watches the cluster. Reports nodes that end by themselves, and stops all nodes when it is interrupted. */
 async function attend(grp: GrpCommand, dir: string, { signal }: Interruption, hint: string): Promise<void> {
   grp.say(`Up. Ctrl-C stops it. In another terminal: ${invocation()} swim members --watch${hint}`);
-  const told = new Set<number>();
+  const reported = new Set<number>();
   while (!signal.aborted) {
     const { nodes } = await requireState(dir);
     if (!nodes.some((node) => isAlive(node) || node.intended === 'killed')) return grp.say('No node is left.');
-    for (const node of nodes.filter((one) => !isAlive(one) && one.intended === 'up' && !told.has(one.pid))) {
-      told.add(node.pid);
+    for (const node of nodes.filter((one) => !isAlive(one) && one.intended === 'up' && !reported.has(one.pid))) {
+      reported.add(node.pid);
       const { exitCode } = await observe(dir, node);
       if (exitCode !== undefined)
         grp.say(`${node.id} ended by itself (${exitCode ?? 'no code'}); its log: ${nodeFiles(dir, node.id).log}`);

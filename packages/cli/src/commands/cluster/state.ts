@@ -57,7 +57,7 @@ export function isAlive(mark: ProcessMark): boolean {
   return /^grp node n\d+\b|[/\\]node-main\.[jt]s"? .*options\.json/.test(commandLineOf(mark.pid));
 }
 
-/** The command line of a process; empty if the system does not tell it. */
+/** The command line of a process; empty if the system does not report it. */
 function commandLineOf(pid: number): string {
   const query = `(Get-CimInstance Win32_Process -Filter 'ProcessId=${pid}').CommandLine`;
   const [program, ...args]: [string, ...string[]] =

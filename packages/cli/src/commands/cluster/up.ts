@@ -227,15 +227,15 @@ async function until(
   holds: (node: ListTarget) => Promise<boolean>,
 ): Promise<void> {
   let missing = nodes;
-  let told = -1;
+  let reported = -1;
   const poll = async (): Promise<boolean> => {
     const asked = nodes.length <= askedAtOnceMax ? nodes : missing.slice(0, askedAtOnceMax);
     const done = await Promise.all(asked.map((node) => holds(node).catch(() => false)));
     const rest = missing.filter((node) => !asked.includes(node));
     missing = [...rest, ...asked.filter((_, index) => done[index] !== true)];
     const complete = nodes.length - missing.length;
-    if (complete !== told) onProgress?.(complete);
-    told = complete;
+    if (complete !== reported) onProgress?.(complete);
+    reported = complete;
     return missing.length === 0;
   };
   if (await waitFor(poll, { timeoutMs, everyMs: 100, signal })) return;

@@ -129,9 +129,9 @@ If the nodes have a token, name its file in --token-file.`,
     const body = { url: page, node: status.name, readOnly: token === undefined };
     const interruption = this.armSignals();
     if (!flags['no-open'] && !this.jsonEnabled()) openBrowser(page);
-    const told = document('grp.console.open/1', body);
-    if (relay === undefined) return this.show(told, () => page);
-    if (this.jsonEnabled()) this.emit(told);
+    const result = document('grp.console.open/1', body);
+    if (relay === undefined) return this.show(result, () => page);
+    if (this.jsonEnabled()) this.emit(result);
     this.print(page);
     this.say('Ctrl-C ends.');
     await interruption.wait();

@@ -7,7 +7,7 @@ import { Flags } from '../../frame/oclif.ts';
 import { command, GrpCommand } from '../../frame/base.ts';
 import { bringDown, killClusterNow } from '../cluster/control.ts';
 import { readState } from '../cluster/state.ts';
-import { type Judgement, actNames, fitted, tellerOf } from './stage.ts';
+import { type Judgement, actNames, fitted, narratorOf } from './stage.ts';
 import type { Story } from './story.ts';
 import { cliError, invocation } from '../../frame/errors.ts';
 import { toggle } from '../../frame/flags.ts';
@@ -35,12 +35,12 @@ export const Demo = command(GrpCommand, {
     const began = performance.now();
     let keep = false;
     try {
-      const { tellStory } = await import('./story.ts');
-      const story = await tellStory({
+      const { runStory } = await import('./story.ts');
+      const story = await runStory({
         dir,
         count,
         signal: interruption.signal,
-        tell: tellerOf(this, progress),
+        narrator: narratorOf(this, progress),
         only: flags.act ?? [],
       });
       keep = flags.keep;

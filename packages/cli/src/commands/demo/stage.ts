@@ -69,7 +69,7 @@ export function fitted(text: string, width: number | undefined, first = '', furt
 }
 
 /** Shows the story as it happens. */
-export function tellerOf(grp: Pick<GrpCommand, 'colours' | 'terminal' | 'print'>, progress: Progress) {
+export function narratorOf(grp: Pick<GrpCommand, 'colours' | 'terminal' | 'print'>, progress: Progress) {
   const { bold } = grp.colours;
   const depth = depthOf(process.stdout, !grp.colours.isColorSupported);
   let chapters = 0;
@@ -101,4 +101,4 @@ export function tellerOf(grp: Pick<GrpCommand, 'colours' | 'terminal' | 'print'>
   };
 }
 
-export type Teller = ReturnType<typeof tellerOf>;
+export type Narrator = ReturnType<typeof narratorOf>;

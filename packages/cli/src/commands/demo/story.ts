@@ -16,7 +16,7 @@ import { getBytes, putBytes, statOf, untilRepaired } from '../dfs/files.ts';
 import { cliError } from '../../frame/errors.ts';
 import { repeat, waitFor } from '../../frame/wait.ts';
 import { cliEntry } from '../../entry.ts';
-import { type actNames, type Fact, holds, type Judgement, none, spreadOf, type Teller, within } from './stage.ts';
+import { type actNames, type Fact, holds, type Judgement, none, spreadOf, type Narrator, within } from './stage.ts';
 
 /** All roles. Each node runs them in one process. */
 const roles = ['swim', 'gms', 'kv', 'chat', 'dfs', 'tracker'] as const;
@@ -32,7 +32,7 @@ interface Stage {
   /** When each node has reported a member as down, by the monotonic clock of this process. */
   readonly downs: readonly { readonly observer: string; readonly member: string; readonly at: number }[];
   readonly signal: AbortSignal;
-  readonly tell: Teller;
+  readonly narrator: Narrator;
 }
 
 /** The result of an act. */
@@ -45,7 +45,7 @@ interface StoryOptions {
   readonly dir: string;
   readonly count: number;
   readonly signal: AbortSignal;
-  readonly tell: Teller;
+  readonly narrator: Narrator;
   /** The names of the acts to run. Empty: all. */
   readonly only: readonly string[];
 }
@@ -56,7 +56,7 @@ export interface Story extends Act {
 }
 
 /** Runs the whole demo, act by act. @throws GrpError if the cluster cannot start, or a step takes too long */
-export async function tellStory(options: StoryOptions): Promise<Story> {
+export async function runStory(options: StoryOptions): Promise<Story> {
   const { only, signal } = options;
   const { stage, facts } = await form(options);
   const acts: Readonly<Record<(typeof actNames)[number], (stage: Stage) => Promise<Act>>> = {
@@ -84,8 +84,8 @@ function secondsText(ms: number): string {
 }
 
 /** Act one: the nodes find each other. @throws GrpError if the cluster cannot start */
-async function form({ dir, count, signal, tell }: StoryOptions) {
-  tell.chapter(`Starting ${count} nodes on this machine, with the roles ${roles.join(', ')}.`);
+async function form({ dir, count, signal, narrator }: StoryOptions) {
+  narrator.chapter(`Starting ${count} nodes on this machine, with the roles ${roles.join(', ')}.`);
   const began = performance.now();
   const { nodes } = await bringUp({
     dir,
@@ -96,13 +96,13 @@ async function form({ dir, count, signal, tell }: StoryOptions) {
     timeoutMs: upTimeoutMs,
     signal,
     onProgress: (event) =>
-      tell.progress(
+      narrator.progress(
         event.type === 'lists' ? `${event.complete} of ${count} lists complete` : `${event.id} ${event.type}`,
       ),
   });
   const formed = secondsText(performance.now() - began);
-  tell.line(`The cluster was ready after ${formed}, including the start of the processes.`);
-  tell.line(`Every node knows all ${count} nodes, and the groups have leaders. This is the list of n1:`);
+  narrator.line(`The cluster was ready after ${formed}, including the start of the processes.`);
+  narrator.line(`Every node knows all ${count} nodes, and the groups have leaders. This is the list of n1:`);
   const downs: { observer: string; member: string; at: number }[] = [];
   const follow = async (observer: string, events: AsyncIterable<NodeEvent>): Promise<void> => {
     for await (const { member } of events) downs.push({ observer, member: member?.name ?? '?', at: performance.now() });
@@ -111,9 +111,9 @@ async function form({ dir, count, signal, tell }: StoryOptions) {
     const events = await NodeClient.local(http, 30_000).events({ kinds: ['down'], signal });
     follow(id, events).catch(() => {}); // the node has ended, so its list no longer matters
   }
-  tell.members(await NodeClient.local(nodes[0]?.http ?? '', 30_000).get<MembersDocument>('/v1/swim/members'));
+  narrator.members(await NodeClient.local(nodes[0]?.http ?? '', 30_000).get<MembersDocument>('/v1/swim/members'));
   return {
-    stage: { dir, nodes, downs, signal, tell },
+    stage: { dir, nodes, downs, signal, narrator },
     facts: [{ what: 'all lists complete after the start', measured: formed }],
   };
 }
@@ -125,8 +125,8 @@ const coloursShown = 24;
 
 /** Act two: all nodes multicast, and the leader crashes while it sends a message. */
 async function groupAct(stage: Stage): Promise<Act> {
-  const { dir, nodes, downs, tell, signal } = stage;
-  tell.chapter(
+  const { dir, nodes, downs, narrator, signal } = stage;
+  narrator.chapter(
     'Every node sends messages to the multicast group. Each delivered message changes the colour of the node.',
   );
   const ids = nodes.map(({ id }) => id);
@@ -138,21 +138,21 @@ async function groupAct(stage: Stage): Promise<Act> {
   const senders = nodes.map((node) => multicastAlways(record, node, anySignal([signal, sending.signal]), 5));
   try {
     await sleep(groupPhaseMs, undefined, { signal });
-    tell.line(`The last ${coloursShown} colours of each node:`);
-    tell.colours(record.commonColours(ids, coloursShown));
+    narrator.line(`The last ${coloursShown} colours of each node:`);
+    narrator.colours(record.commonColours(ids, coloursShown));
 
     const { crash, gapMs } = await crashLeader(stage, leader, record);
     sending.abort();
     const acknowledged = (await Promise.all(senders)).reduce((sum, count) => sum + count, 0);
 
-    tell.progress(`${leader} starts again`);
+    narrator.progress(`${leader} starts again`);
     await restartNode(dir, leader, { empty: false, timeoutMs: stepTimeoutMs });
     const marks = await settledMarks(nodes, 60_000);
     const expected = marks.find(({ mark }) => mark !== '')?.mark;
     listening.abort();
     await Promise.all(followers);
-    tell.line(`All five nodes have delivered the same ${record.bySequence.size} messages in the same order.`);
-    tell.line(
+    narrator.line(`All five nodes have delivered the same ${record.bySequence.size} messages in the same order.`);
+    narrator.line(
       `${acknowledged} messages were acknowledged, and none of them was lost. ${leader} is back with the same state.`,
     );
     return {
@@ -182,11 +182,11 @@ async function groupAct(stage: Stage): Promise<Act> {
 }
 
 /** Measures how long the group pauses, and how soon the other nodes know of the crash. */
-async function crashLeader({ nodes, downs, tell, signal }: Stage, leader: string, record: GroupRecord) {
+async function crashLeader({ nodes, downs, narrator, signal }: Stage, leader: string, record: GroupRecord) {
   const others = nodes.filter(({ id }) => id !== leader);
   const dead = nodes.find(({ id }) => id === leader);
   if (dead === undefined) throw cliError('DEMO_FAILED', { context: { reason: `${leader} is missing.` } });
-  tell.chapter(`The leader, ${leader}, crashes while it sends a message.`);
+  narrator.chapter(`The leader, ${leader}, crashes while it sends a message.`);
   const killedAt = performance.now();
   await NodeClient.local(dead.http, 30_000).post('/v1/gms/kill', { afterSends: sendsBeforeCrash });
   const noticed = () => downs.filter(({ member, at }) => member === leader && at >= killedAt);
@@ -203,10 +203,10 @@ async function crashLeader({ nodes, downs, tell, signal }: Stage, leader: string
   const heir = (await waitFor(next, { timeoutMs: 15_000, signal })) ?? 'nobody';
   await sleep(groupPhaseMs, undefined, { signal });
   const gapMs = record.longestGapMs(killedAt);
-  tell.line(
+  narrator.line(
     `After a pause of ${secondsText(gapMs)}, ${heir} is the new leader and sends the unfinished message to all.`,
   );
-  tell.line(
+  narrator.line(
     crash.lastMs === null
       ? `Not every node noticed that ${leader} is down.`
       : `Every node knew after ${secondsText(crash.lastMs)} that ${leader} is down.`,
@@ -338,9 +338,9 @@ interface Tick {
 }
 
 /** Act three: three programs want to run a job, one of them does, and its node crashes. */
-async function jobAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
+async function jobAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
   const hosts = nodes.slice(0, 3);
-  tell.chapter(
+  narrator.chapter(
     `Programs on ${hosts.map(({ id }) => id).join(', ')} want to run the same job. A lock allows only one of them to run it. Then its node crashes.`,
   );
   const ticks: Tick[] = [];
@@ -357,12 +357,12 @@ async function jobAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
   try {
     const first = await tickOf(() => true);
     await sleep(jobPhaseMs, undefined, { signal });
-    tell.line(`${first.node} runs the job. Now ${first.node} crashes.`);
+    narrator.line(`${first.node} runs the job. Now ${first.node} crashes.`);
     const killedAt = performance.now();
     await killNode(dir, first.node);
     const next = await tickOf(({ node }) => node !== first.node);
     const takenOver = secondsText(next.at - killedAt);
-    tell.line(
+    narrator.line(
       `${next.node} continues the job ${takenOver} later. A lock that is not renewed ends after ${leaseTtlMs / 1_000} s.`,
     );
     await sleep(jobPhaseMs, undefined, { signal });
@@ -457,11 +457,11 @@ const writerCount = 4;
 const chatPhaseMs = 1_500;
 
 /** Act four: people talk while two of five servers crash, including the leader. */
-async function chatAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
+async function chatAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
   const servers = nodes.map(({ id, http }) => ({ id, http, roles: ['chat'] }));
   const leader = await untilLed(servers, { timeoutMs: 60_000, signal });
   const dead = [leader, ...nodes.map(({ id }) => id).filter((id) => id !== leader)].slice(0, 2);
-  tell.chapter(
+  narrator.chapter(
     `${writerCount} people write in the chat. Two of the five servers crash: ${dead.join(', the leader, and ')}.`,
   );
   const ann = await chatClient(dir);
@@ -480,7 +480,7 @@ async function chatAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
     await Promise.all(dead.map((id) => killNode(dir, id)));
     await sleep(chatPhaseMs, undefined, { signal });
     for (const id of dead) {
-      tell.progress(`${id} starts again`);
+      narrator.progress(`${id} starts again`);
       await restartNode(dir, id, { empty: false, timeoutMs: stepTimeoutMs });
     }
     stop.abort();
@@ -495,8 +495,8 @@ async function chatAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
     await waitFor(areEqual, { timeoutMs: 60_000, everyMs: 100, signal });
     const acknowledged = writers.reduce((sum, one) => sum + one.acknowledged.length, 0);
     const waitMs = Math.max(...writers.map(({ gapMs }) => gapMs));
-    tell.line(`${acknowledged} messages were acknowledged. The longest wait was ${secondsText(waitMs)}.`);
-    tell.line(`Both servers are running again. All five servers have the same ${history.length} messages.`);
+    narrator.line(`${acknowledged} messages were acknowledged. The longest wait was ${secondsText(waitMs)}.`);
+    narrator.line(`Both servers are running again. All five servers have the same ${history.length} messages.`);
     return {
       facts: [{ what: 'chat messages acknowledged', measured: String(acknowledged) }],
       promises: [
@@ -531,32 +531,34 @@ const fileBytes = 8 * 1_048_576;
 const repairTimeoutMs = 180_000;
 
 /** Act five: a file survives the crash of one of its three holders, and gets a third replica again. */
-async function filesAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
+async function filesAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
   const clients = new Map(nodes.map(({ id, http }) => [id, NodeClient.local(http, 40_000)]));
   const all = [...clients.values()];
   const content = randomBytes(fileBytes);
-  tell.chapter(`A file of ${bytesText(fileBytes)} is stored on three of the five nodes. One of them crashes.`);
+  narrator.chapter(`A file of ${bytesText(fileBytes)} is stored on three of the five nodes. One of them crashes.`);
   const began = performance.now();
   await putBytes(all, fileName, content, { signal });
   const put = secondsText(performance.now() - began);
   await untilRepaired(all, { timeoutMs: repairTimeoutMs, signal });
   const { replicas } = await statOf(all, fileName);
   const dead = replicas.at(-1)?.node ?? 'n1';
-  tell.line(`The file was stored in ${put}, on ${replicas.map(({ node }) => node).join(', ')}. Now ${dead} crashes.`);
+  narrator.line(
+    `The file was stored in ${put}, on ${replicas.map(({ node }) => node).join(', ')}. Now ${dead} crashes.`,
+  );
   const killedAt = performance.now();
   await killNode(dir, dead);
   const others = [...clients].filter(([id]) => id !== dead).map(([, client]) => client);
   const read = await getBytes(others, fileName);
   const readMs = performance.now() - killedAt;
-  tell.progress('the lost replica exists on another node');
+  narrator.progress('the lost replica exists on another node');
   const isUp = ({ servers }: RepairDocument): boolean => servers.some(({ node, up }) => node === dead && up);
   // The replica only counts as missing after the log has declared its server lost.
   await untilRepaired(others, { timeoutMs: repairTimeoutMs, signal, also: (status) => !isUp(status) });
   const repairMs = performance.now() - killedAt;
   const after = await statOf(others, fileName);
   const live = after.replicas.filter(({ state }) => state === 'live').map(({ node }) => node);
-  tell.line(`The file can still be read. ${secondsText(repairMs)} after the crash, it has three replicas again:`);
-  tell.line(`${live.join(', ')}. Then ${dead} starts again.`);
+  narrator.line(`The file can still be read. ${secondsText(repairMs)} after the crash, it has three replicas again:`);
+  narrator.line(`${live.join(', ')}. Then ${dead} starts again.`);
   await restartNode(dir, dead, { empty: false, timeoutMs: repairTimeoutMs });
   await untilRepaired(all, { timeoutMs: repairTimeoutMs, signal, also: isUp });
   const again = await getBytes(all, fileName);
@@ -581,8 +583,8 @@ const linesEach = rounds * linesPerRound;
 const lastRound = 10;
 
 /** Act six: three messengers in total order, of which one crashes. */
-async function talkAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
-  tell.chapter(
+async function talkAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
+  narrator.chapter(
     'Three messengers send messages to each other, in the same order for all. One of them is killed while it sends.',
   );
   const home = nodes.at(-1) as ObservedNode;
@@ -612,8 +614,8 @@ async function talkAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
     const afterMs = performance.now() - killedAt;
     for (const { say } of survivors) say(['!q']);
     const exits = await Promise.all(survivors.map(({ ended }) => ended));
-    tell.line(`ann and bob have received the same ${ann.transcript.length} messages in the same order:`);
-    tell.line(`all of their own, and the first ${countOfCid()} of cid, which was killed.`);
+    narrator.line(`ann and bob have received the same ${ann.transcript.length} messages in the same order:`);
+    narrator.line(`all of their own, and the first ${countOfCid()} of cid, which was killed.`);
     const length = Math.max(ann.transcript.length, bob.transcript.length);
     const pairs = Array.from({ length }, (_, index) => [ann.transcript[index], bob.transcript[index]] as const);
     return {

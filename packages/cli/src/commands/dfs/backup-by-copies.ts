@@ -77,7 +77,7 @@ async function copyFiles(
   report: Report,
 ): Promise<boolean> {
   const { write } = options;
-  const tell = (part: StoreRecord): Promise<void> => write(encoder.facts(part));
+  const writeFacts = (part: StoreRecord): Promise<void> => write(encoder.facts(part));
   const writePiece = async (bytes: Uint8Array): Promise<void> => {
     await write(encoder.headOf(bytes));
     await write(bytes);
@@ -85,27 +85,27 @@ async function copyFiles(
 
   let isAnyGone = false;
   for await (const { file, early } of readAhead(lines, options)) {
-    await tell(file);
+    await writeFacts(file);
     for (const [index, { version, deleted }] of file.versions.entries()) {
-      await tell({ type: 'version', index });
+      await writeFacts({ type: 'version', index });
       if (deleted === true) continue;
       const { pieces = [], ...read } =
         early === undefined ? { problem: await copy(options, writePiece, { name: file.name, version }) } : await early;
       for (const piece of pieces) await writePiece(piece);
       let { problem } = read;
       if (problem === undefined) continue;
-      await tell({ type: 'discard' });
+      await writeFacts({ type: 'discard' });
       const isNewest = index === file.versions.length - 1;
       if (problem.code === 'DFS_NOT_FOUND' || (isNewest && problem.code === 'DFS_CUT_SHORT')) {
         report.replaced++;
-        if (isNewest) problem = await copyNewest(options, writePiece, file, tell);
+        if (isNewest) problem = await copyNewest(options, writePiece, file, writeFacts);
         isAnyGone ||= isNewest && problem?.code === 'DFS_NOT_FOUND';
         if (problem === undefined || problem.code === 'DFS_NOT_FOUND') continue;
-        await tell({ type: 'discard' });
+        await writeFacts({ type: 'discard' });
       }
       const lost = { name: file.name, version, problem: problem.message };
       report.missing.push(lost);
-      await tell({ type: 'missing', ...lost });
+      await writeFacts({ type: 'missing', ...lost });
     }
   }
   return isAnyGone;
@@ -119,7 +119,7 @@ async function copyNewest(
   options: StoreBackupOptions,
   write: FetchOptions['write'],
   { name, keep, versions }: FileFacts,
-  tell: (part: StoreRecord) => Promise<void>,
+  writeFacts: (part: StoreRecord) => Promise<void>,
 ): Promise<GrpError | undefined> {
   const { replicas = 3 } = versions.at(-1) ?? {};
   return copy(options, write, {
@@ -127,8 +127,8 @@ async function copyNewest(
     wantsFacts: true,
     async onFound({ version, bytes, sha256 }, facts) {
       const newest = { version, bytes, sha256, replicas, at: null, ...facts };
-      await tell({ type: 'file', name, keep, versions: [newest], continues: true });
-      await tell({ type: 'version', index: 0 });
+      await writeFacts({ type: 'file', name, keep, versions: [newest], continues: true });
+      await writeFacts({ type: 'version', index: 0 });
     },
   });
 }

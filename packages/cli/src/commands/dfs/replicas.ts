@@ -112,10 +112,10 @@ Exit code 1: replicas are still missing, and the store makes no progress or has 
   async run({ args, flags }) {
     const { prefix = '' } = args;
     const replicas = parseWhole(args.replicas, 1, 16);
-    let toldAt = performance.now();
-    const tell = (line: string): void => {
-      if (performance.now() - toldAt < progressMs) return;
-      toldAt = performance.now();
+    let reportedAt = performance.now();
+    const report = (line: string): void => {
+      if (performance.now() - reportedAt < progressMs) return;
+      reportedAt = performance.now();
       this.say(line);
     };
     const counts = { found: 0, changed: 0, higher: 0 };
@@ -130,7 +130,7 @@ Exit code 1: replicas are still missing, and the store makes no progress or has 
         const page = await this.ask(flags, (client) => client.ask(dfsApi.setrep, input));
         for (const count of ['found', 'changed', 'higher'] as const) counts[count] += page[count];
         place = page.next;
-        tell(`${plural(counts.changed, 'version')} changed so far.`);
+        report(`${plural(counts.changed, 'version')} changed so far.`);
       }
     const { found, changed, higher } = counts;
     if (found === 0 && prefix !== '')
@@ -139,8 +139,8 @@ Exit code 1: replicas are still missing, and the store makes no progress or has 
         hint: `No name begins with this prefix. To list the files: ${invocation()} dfs ls`,
       });
     const onStatus = ({ underReplicated, overReplicated }: RepairDocument): void => {
-      if (underReplicated > 0) tell(`Replicas are missing for ${plural(underReplicated, 'version')}.`);
-      else if (overReplicated) tell(`Surplus replicas remain for ${plural(overReplicated, 'version')}.`);
+      if (underReplicated > 0) report(`Replicas are missing for ${plural(underReplicated, 'version')}.`);
+      else if (overReplicated) report(`Surplus replicas remain for ${plural(overReplicated, 'version')}.`);
     };
     const end = flags['no-wait']
       ? undefined

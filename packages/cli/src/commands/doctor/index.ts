@@ -240,15 +240,17 @@ async function clusterFindings(
   flags: GlobalFlags,
 ): Promise<{ readonly findings: readonly Finding[]; readonly isServing: boolean }> {
   try {
-    const { findings: told } = await (await grp.client(flags, overviewMs)).get<ClusterOverview>('/v1/cluster/overview');
-    const findings = told.flatMap(({ level, what, why, effect, todo, commands = [] }) => {
+    const { findings: reported } = await (
+      await grp.client(flags, overviewMs)
+    ).get<ClusterOverview>('/v1/cluster/overview');
+    const findings = reported.flatMap(({ level, what, why, effect, todo, commands = [] }) => {
       const message = `${what}${why === undefined ? '' : `: ${why}`}. ${effect ?? ''}`.trim();
       if (level === 'well') return [ok('cluster', message)];
       // A notice without advice passes by itself.
       if (level === 'notice' && todo === undefined) return [];
       return [warning('cluster', message, `${todo ?? ''} ${commands.join('; ')}`.trim() || 'See more: grp top')];
     });
-    return { findings, isServing: !told.some((one) => one.loses === 'service') };
+    return { findings, isServing: !reported.some((one) => one.loses === 'service') };
   } catch (cause) {
     if (cause instanceof GrpError && cause.kind === 'not-found') return { findings: [], isServing: true };
     const findings = [warning('cluster', 'The node does not tell the state of its cluster.', 'See more: grp top')];

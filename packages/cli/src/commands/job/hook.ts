@@ -47,7 +47,7 @@ export class Hook {
   }
 
   /** An older message that has not been delivered gets one more try. */
-  tell(news: JobNews): void {
+  notify(news: JobNews): void {
     this.#waiting = [...this.#waiting.filter(({ state }) => state !== news.state), news];
     if (this.#isCalling) this.#hurry.abort();
     else this.#calls = this.#callAll();

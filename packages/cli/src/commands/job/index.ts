@@ -120,7 +120,7 @@ If this host loses the run, COMMAND and all that it has started get SIGTERM and 
           blockLimitMs: 0, // the command runs in a process of its own
           logger: { log: (_level, _event, { text } = {}) => typeof text === 'string' && warn(text) },
           onError() {}, // `work` notes its failure
-          onChange: (news) => hook?.tell(news),
+          onChange: (news) => hook?.notify(news),
         });
         signal.addEventListener('abort', () => void jobs.close({ waitMs: flags['shutdown-wait'] }));
         try {
@@ -203,8 +203,8 @@ If this host loses the run, COMMAND and all that it has started get SIGTERM and 
           this.terminal,
         );
         const { output = '', error = '' } = runs.find(({ result }) => result !== undefined) ?? {};
-        const told = [output.trimEnd(), error].filter((text) => text !== '').flatMap((text) => text.split('\n'));
-        return told.length === 0 ? lines : [lines, '', ...told.map(shownText)].join('\n');
+        const outputLines = [output.trimEnd(), error].filter((text) => text !== '').flatMap((text) => text.split('\n'));
+        return outputLines.length === 0 ? lines : [lines, '', ...outputLines.map(shownText)].join('\n');
       });
     },
   }),

@@ -34,7 +34,7 @@ export function startJobs(jobs: readonly CommandJob[], { node, logger, tags }: J
     logger,
     blockLimitMs: 0, // commands run in processes of their own
     onError: (error, job) => logger.log('warn', 'job.failed', { job: job ?? '', error: causeText(error) }),
-    onChange: (news) => hooks.get(news.name)?.tell(news),
+    onChange: (news) => hooks.get(news.name)?.notify(news),
   });
   for (const { name, command, options, hook } of jobs) {
     const onFailure = (error: string): void => logger.log('warn', 'job.hook-failed', { job: name, error });

@@ -64,7 +64,7 @@ export class TerminalView {
   #hasSwim = false;
   #phase: 'starting' | 'shown' | 'stopping' = 'starting';
   /** The reasons why the node is not ready, as the screen has named them. Empty: it is ready. */
-  #told: readonly string[] = [];
+  #reported: readonly string[] = [];
   /** Since when the reasons are others than those. */
   #changedAt: number | undefined;
   #cancelPoll: Cancel = () => {};
@@ -99,8 +99,8 @@ export class TerminalView {
     this.#showNews([...trackerNews(event, fields), ...(this.#hasSwim ? [] : serverNews(event, fields))]);
     if (level === 'debug' || (level === 'info' && isOwnEvent(event)) || repeatedEvents.test(event)) return;
     // While the node is not ready, it has said what it waits for.
-    if (event === 'gms.stalled' && (this.#phase === 'starting' || this.#told.length > 0)) return;
-    if (event === 'node.join-failed' && this.#told.length > 0) return;
+    if (event === 'gms.stalled' && (this.#phase === 'starting' || this.#reported.length > 0)) return;
+    if (event === 'node.join-failed' && this.#reported.length > 0) return;
 
     const label = { info: '', warn: 'Warning: ', error: 'Error: ' }[level];
     const text = this.#stamped(label + (level === 'info' ? logText : warningText)(event, fields), toneOf[level]);
@@ -129,11 +129,11 @@ export class TerminalView {
     }
 
     const now = this.#options.clock.now();
-    const isTold = String(status.notReady.map(keyOf)) === String(this.#told);
-    this.#changedAt = isTold ? undefined : (this.#changedAt ?? now);
+    const isReported = String(status.notReady.map(keyOf)) === String(this.#reported);
+    this.#changedAt = isReported ? undefined : (this.#changedAt ?? now);
     if (this.#changedAt === undefined || (!status.ready && now - this.#changedAt < briefMs)) return;
     this.#changedAt = undefined;
-    this.#tellReasons(status);
+    this.#reportReasons(status);
     if (status.ready) this.#line(`${this.#name} is ready.`, 'green');
   }
 
@@ -145,14 +145,14 @@ export class TerminalView {
 
     this.#release();
     for (const text of this.#servers.values()) this.#line(text);
-    for (const [group, leader] of this.#leaders) this.#tellLeader(group, leader);
-    this.#tellReasons(status);
+    for (const [group, leader] of this.#leaders) this.#reportLeader(group, leader);
+    this.#reportReasons(status);
   }
 
   /** Names the new reasons. Roles with the same one share a line. */
-  #tellReasons({ notReady }: Pick<NodeStatus, 'notReady'>): void {
-    const news = notReady.filter((one) => !this.#told.includes(keyOf(one)));
-    this.#told = notReady.map(keyOf);
+  #reportReasons({ notReady }: Pick<NodeStatus, 'notReady'>): void {
+    const news = notReady.filter((one) => !this.#reported.includes(keyOf(one)));
+    this.#reported = notReady.map(keyOf);
     for (const reason of new Set(news.map((one) => one.reason))) {
       const roles = news.filter((one) => one.reason === reason).map(({ role }) => role);
       this.#line(`Not ready (${roles.join(', ')}): ${safe(reason)}`, 'yellow');
@@ -188,10 +188,10 @@ export class TerminalView {
   #onLeader(group: string, leader: unknown): void {
     if (typeof leader !== 'string' || this.#leaders.get(group) === leader) return;
     this.#leaders.set(group, leader);
-    if (this.#phase === 'shown') this.#tellLeader(group, leader);
+    if (this.#phase === 'shown') this.#reportLeader(group, leader);
   }
 
-  #tellLeader(group: string, leader: string): void {
+  #reportLeader(group: string, leader: string): void {
     this.#line(`${safe(leader)} leads ${safe(group)}.`);
   }
 

@@ -72,7 +72,7 @@ export abstract class RaftCommand extends GrpCommand {
   }
 }
 
-/** The Raft groups of a node, the default one first. Nodes of 0.2.0 only tell their roles. */
+/** The Raft groups of a node, the default one first. Nodes of 0.2.0 only report their roles. */
 export function raftGroupsOf({ raftGroups, roles }: NodeStatusDocument): readonly string[] {
   return raftGroups ?? roles.flatMap((role) => groupOfRole(role) ?? []);
 }

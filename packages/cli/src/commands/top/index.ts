@@ -44,7 +44,7 @@ export interface TopNode {
   readonly raft: readonly RaftFigures[];
   /** The traffic of the membership since its counters were last reset. */
   readonly traffic: { readonly since: string; readonly bytesIn: number; readonly bytesOut: number } | null;
-  /** Why this node has not told its status. Only the membership knows its state then. */
+  /** Why this node has not reported its status. Only the membership knows its state then. */
   readonly unseen?: string;
 }
 
@@ -73,9 +73,9 @@ async function sampleCluster(dir: string, ask: () => Promise<TopSample>): Promis
   const lateCount = seen.length - sample.nodes.filter(({ uptimeMs }) => uptimeMs !== null).length;
   const rows = seen.map(async (node): Promise<TopNode> => {
     const { id: name, http, roles, state: found } = node;
-    const told = sample.nodes.find((one) => one.name === name);
+    const reported = sample.nodes.find((one) => one.name === name);
     if (found !== 'running' && found !== 'stopping') return silent({ name, http, roles, state: found });
-    if (told?.uptimeMs != null) return told;
+    if (reported?.uptimeMs != null) return reported;
     const documents = await documentsAt(NodeClient.local(http, localTimeoutMs(lateCount)));
     const status = documents?.['node.status'];
     return documents && status
@@ -83,9 +83,9 @@ async function sampleCluster(dir: string, ask: () => Promise<TopSample>): Promis
       : silent({ name, http, roles: [], state: 'unreachable' });
   });
   const nodes = await Promise.all(rows);
-  // The findings of a node that cannot tell of the others would contradict these rows.
-  const isToldOfAll = nodes.every((node) => node.uptimeMs === null || sample.nodes.includes(node));
-  return { ...sample, nodes, ...(!isToldOfAll && { findings: [] }) };
+  // The findings of a node that cannot report on the others would contradict these rows.
+  const reportsOnAll = nodes.every((node) => node.uptimeMs === null || sample.nodes.includes(node));
+  return { ...sample, nodes, ...(!reportsOnAll && { findings: [] }) };
 }
 
 /** The documents of one node, as in `/v1/cluster/nodes`. Only for roles that it runs. */
@@ -102,10 +102,12 @@ const raftPrefix = 'raft.status ';
 /** Converts the documents of a node to a row. */
 function topNodeOf(documents: NodeDocuments, status: NodeStatusDocument, http: string): TopNode {
   const { 'swim.members': members, 'swim.bandwidth': traffic, 'gms.view': view } = documents;
-  const told = Object.keys(documents).flatMap((key) =>
+  const reported = Object.keys(documents).flatMap((key) =>
     key.startsWith(raftPrefix) ? key.slice(raftPrefix.length) : [],
   );
-  const raft = [...new Set([...builtInGroups, ...told])].flatMap((group) => documents[`raft.status ${group}`] ?? []);
+  const raft = [...new Set([...builtInGroups, ...reported])].flatMap(
+    (group) => documents[`raft.status ${group}`] ?? [],
+  );
   return {
     name: status.name,
     state: status.state,
@@ -219,7 +221,7 @@ interface Endpoint {
 
 const path = '/v1/cluster/nodes';
 
-/** Asks a node for all nodes. Some older releases cannot tell of the others, so those are only known as members. */
+/** Asks a node for all nodes. Some older releases cannot report on the others, so those are only known as members. */
 async function nodesAt(client: NodeClient): Promise<NodesDocument> {
   try {
     return await client.get<NodesDocument>(path);
@@ -287,7 +289,7 @@ export function clusterSource(clients: readonly [NodeClient, ...NodeClient[]], t
     });
 }
 
-/** With these, a node may run although it tells nothing. */
+/** With these, a node may run although it reports nothing. */
 const unseenReaches: readonly string[] = ['unseen', 'denied', 'failed', 'skipped'];
 
 function sampleOf(nodes: NodesDocument['nodes'], url: string, findings: readonly Finding[]): TopSample {
@@ -368,8 +370,8 @@ function whyNotReady({
 /** The reasons of nodes that no finding on the screen names, for example because they have just started. */
 function reasonLines({ nodes, findings = [] }: TopSample, { yellow }: Colours, width = 100): readonly string[] {
   const named = new Set(findings.slice(0, findingsMax).flatMap(({ what }) => what.split(/,? /)));
-  const untold = nodes.filter((node) => node.whyNotReady !== undefined && !named.has(node.name));
-  return [...groupBy(untold, (node) => node.whyNotReady)].slice(0, findingsMax).flatMap(([why, same]) => {
+  const unreported = nodes.filter((node) => node.whyNotReady !== undefined && !named.has(node.name));
+  return [...groupBy(unreported, (node) => node.whyNotReady)].slice(0, findingsMax).flatMap(([why, same]) => {
     const who = `${listText(same.map(({ name }) => name))} ${same.length === 1 ? 'is' : 'are'}`;
     return wrap(sanitizeText(`${who} not ready: ${why}`), width - 1)
       .split('\n')
@@ -386,9 +388,9 @@ function headline({ at, nodes, through }: TopSample, { bold, green, yellow }: Co
   const paint = ready === nodes.length ? green : yellow;
   const line = `${bold('grp top')}  ${at.slice(11, 19)} UTC  ${paint(whole)}`;
   if (through === undefined) return line;
-  const teller = `as ${sanitizeText(through.name)} sees them`;
-  const fits = stripVTControlCharacters(`${line}  ${teller}`).length < width;
-  return `${line}${fits ? '  ' : '\n'}${teller}`;
+  const source = `as ${sanitizeText(through.name)} sees them`;
+  const fits = stripVTControlCharacters(`${line}  ${source}`).length < width;
+  return `${line}${fits ? '  ' : '\n'}${source}`;
 }
 
 type TopColumn = TableColumn<Row>;
@@ -425,7 +427,7 @@ function isThere(state: string): boolean {
   return ['running', 'alive', 'suspect', 'unknown'].includes(state);
 }
 
-/** Whether the node may run, but has not told its status. */
+/** Whether the node may run, but has not reported its status. */
 function isUnknown({ state, unseen }: TopNode): boolean {
   return unseen !== undefined && (state === 'alive' || state === 'unknown');
 }

@@ -4,7 +4,7 @@ import { writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ChatClient } from '@grp/chat';
 import { connectKv } from '@grp/kv';
-import type { Place, Told } from './judge.ts';
+import type { Place, ClientReport } from './judge.ts';
 
 export interface ClientOrder {
   /** Different for each process. */
@@ -25,8 +25,8 @@ const writeMs = 3_000;
 /** Shorter than most pauses. */
 const lockTtl = 2;
 
-function tell(told: Told): void {
-  writeSync(1, `${JSON.stringify(told)}\n`);
+function report(reported: ClientReport): void {
+  writeSync(1, `${JSON.stringify(reported)}\n`);
 }
 
 /** Monotonic, and the same for all processes of the machine. */
@@ -86,13 +86,13 @@ async function use(kind: string, register: Register, client: string): Promise<ne
     const id = `${client}:${number}`;
     const key = `${kind}${Math.floor(Math.random() * 3)}`;
     const isRead = Math.random() < 0.7;
-    tell({ type: 'begin', id, f: isRead ? 'read' : 'write', key, value: isRead ? null : id, at: now() });
+    report({ type: 'begin', id, f: isRead ? 'read' : 'write', key, value: isRead ? null : id, at: now() });
     try {
       const out = isRead ? await register.read(key) : ((await register.write(key, id)) ?? null);
-      tell({ type: 'end', id, outcome: 'ok', out, at: now() });
+      report({ type: 'end', id, outcome: 'ok', out, at: now() });
     } catch (cause) {
       writeSync(2, `${id} ${String(cause).slice(0, 200)}\n`);
-      tell({ type: 'end', id, outcome: isRead ? 'fail' : 'info', out: null, at: now() });
+      report({ type: 'end', id, outcome: isRead ? 'fail' : 'info', out: null, at: now() });
     }
   }
 }
@@ -105,7 +105,7 @@ async function lock(): Promise<never> {
       for (const until = now() + Math.random() * 3_000; now() < until;) {
         const at = now();
         if (!held.isHeld) break;
-        tell({ type: 'held', at, client: `${name}:${number}`, token: held.token });
+        report({ type: 'held', at, client: `${name}:${number}`, token: held.token });
         await sleep(20);
       }
       await held.release();
@@ -125,7 +125,7 @@ async function watchKeys(): Promise<never> {
         const texts = changes.map((change) =>
           change.type === 'put' ? `${change.entry.revision} ${change.key} ${change.entry.value}` : change.key,
         );
-        tell({ type: 'watched', client: name, changes: texts });
+        report({ type: 'watched', client: name, changes: texts });
         next = revision + 1;
       }
     } catch {
@@ -140,7 +140,7 @@ async function send(url: string, client: string): Promise<never> {
     const payload = `${client}:${number}`;
     try {
       const { sequence, view } = await post(url, '/v1/gms/mcast', { payload }, writeMs);
-      tell({ type: 'acknowledged', of: 'group', at: now(), payload, sequence: Number(sequence), view: Number(view) });
+      report({ type: 'acknowledged', of: 'group', at: now(), payload, sequence: Number(sequence), view: Number(view) });
     } catch {
       await sleep(200);
     }
@@ -158,7 +158,7 @@ async function follow(url: string): Promise<never> {
         for (const line of lines) {
           const { payload, sequence, view } = JSON.parse(line || '{}') as Partial<Place>;
           if (payload !== undefined && sequence !== undefined && view !== undefined)
-            tell({ type: 'delivered', of: 'group', node: `${name} ${url}`, payload, sequence, view });
+            report({ type: 'delivered', of: 'group', node: `${name} ${url}`, payload, sequence, view });
         }
       }
     } catch {
@@ -179,7 +179,7 @@ async function chat(): Promise<never> {
   }
   const follow = async (): Promise<void> => {
     for await (const { text: payload, sequence } of client.watch('storm'))
-      tell({ type: 'delivered', of: 'chat', node: name, payload, sequence, view: 1 });
+      report({ type: 'delivered', of: 'chat', node: name, payload, sequence, view: 1 });
   };
   void follow();
   for (let number = 0; ; number++) {
@@ -187,7 +187,7 @@ async function chat(): Promise<never> {
     const payload = `${name}:${number}`;
     const sent = await client.send('storm', payload, { timeoutMs: writeMs }).catch(() => undefined);
     if (sent !== undefined)
-      tell({ type: 'acknowledged', of: 'chat', at: now(), payload, sequence: sent.sequence, view: 1 });
+      report({ type: 'acknowledged', of: 'chat', at: now(), payload, sequence: sent.sequence, view: 1 });
   }
 }
 
@@ -199,7 +199,7 @@ async function watchNodes(): Promise<never> {
         .then(({ ok }) => ok)
         .catch(() => false),
     );
-    tell({ type: 'ready', count: (await Promise.all(asked)).filter(Boolean).length });
+    report({ type: 'ready', count: (await Promise.all(asked)).filter(Boolean).length });
     await sleep(500);
   }
 }

@@ -10,7 +10,7 @@ import { Hosts } from '@grp/testkit/namespaces';
 import { until } from '@grp/testkit/until';
 import { preloadSickDisk, whyNoSickDisk } from '../../support/sick-disk.ts';
 import type { ClientOrder } from './client.ts';
-import { History, type Told } from './judge.ts';
+import { History, type ClientReport } from './judge.ts';
 import type { OperatorReport, OperatorTask } from './operator.ts';
 
 export const nodes = [1, 2, 3];
@@ -152,7 +152,7 @@ export class Cluster {
       const order: ClientOrder = { name, token, urls: nodes.map((node) => this.urlOf(node)), roles, pauseMs: 1_000 };
       const child = this.#start(name, clientHost, [client, JSON.stringify(order)]);
       const lines = createInterface({ input: child.stdout as NodeJS.ReadableStream });
-      lines.on('line', (line) => this.history.hear(JSON.parse(line) as Told));
+      lines.on('line', (line) => this.history.hear(JSON.parse(line) as ClientReport));
     }
   }
 

@@ -16,7 +16,7 @@ export interface Hold {
 }
 
 /** What a process of clients tells on its stdout, one step a line. */
-export type Told =
+export type ClientReport =
   | {
       readonly type: 'begin';
       readonly id: string;
@@ -35,7 +35,7 @@ export type Told =
   /** The number of nodes that are ready. */
   | { readonly type: 'ready'; readonly count: number }
   | ({ readonly type: 'held' } & Hold)
-  /** Changes that a watch has told, as texts. */
+  /** Changes that a watch has reported, as texts. */
   | { readonly type: 'watched'; readonly client: string; readonly changes: readonly string[] }
   /** Messages of the group, and of a room of the chat. */
   | ({ readonly type: 'acknowledged'; readonly of: 'group' | 'chat'; readonly at: number } & Place)
@@ -46,7 +46,7 @@ export interface GroupHistory {
   readonly delivered: (Place & { readonly node: string })[];
 }
 
-/** All that clients have told. */
+/** All that clients have reported. */
 export class History {
   readonly operations = new Map<string, Operation>();
   readonly holds: Hold[] = [];
@@ -57,23 +57,23 @@ export class History {
   readonly #acknowledgedAt = new Map<string, number[]>();
   readonly #problems: string[] = [];
 
-  hear(told: Told): void {
-    if (told.type === 'begin') {
-      const { id, f, key, value, at } = told;
+  hear(reported: ClientReport): void {
+    if (reported.type === 'begin') {
+      const { id, f, key, value, at } = reported;
       this.operations.set(id, { process: id, f, key, value, call: at, return: null, out: null, type: 'info' });
-    } else if (told.type === 'end') {
-      const { id, outcome, out, at } = told;
+    } else if (reported.type === 'end') {
+      const { id, outcome, out, at } = reported;
       const begun = this.operations.get(id) as Operation;
       this.operations.set(id, { ...begun, type: outcome, out, return: outcome === 'ok' ? at : null });
       if (outcome === 'ok' && begun.f === 'write') this.#note(begun.key.replace(/\d+$/, ''), at);
-    } else if (told.type === 'ready') this.readyCount = told.count;
-    else if (told.type === 'held') this.holds.push(told);
-    else if (told.type === 'watched')
-      this.watches.set(told.client, [...(this.watches.get(told.client) ?? []), ...told.changes]);
-    else if (told.type === 'delivered') this.messages[told.of].delivered.push(told);
+    } else if (reported.type === 'ready') this.readyCount = reported.count;
+    else if (reported.type === 'held') this.holds.push(reported);
+    else if (reported.type === 'watched')
+      this.watches.set(reported.client, [...(this.watches.get(reported.client) ?? []), ...reported.changes]);
+    else if (reported.type === 'delivered') this.messages[reported.of].delivered.push(reported);
     else {
-      this.messages[told.of].acknowledged.push(told);
-      this.#note(told.of, told.at);
+      this.messages[reported.of].acknowledged.push(reported);
+      this.#note(reported.of, reported.at);
     }
   }
 
@@ -203,14 +203,17 @@ export function lockProblems(holds: readonly Hold[]): readonly string[] {
   return problems;
 }
 
-/** By client, the changes that its watch has told: each one once, in the same order for all. */
+/** By client, the changes that its watch has reported: each one once, in the same order for all. */
 type Watches = ReadonlyMap<string, readonly string[]>;
 
 export function watchProblems(watches: Watches): readonly string[] {
-  const longest = [...watches.values()].reduce((most, told) => (told.length > most.length ? told : most), []);
-  return [...watches].flatMap(([client, told]) => {
-    const at = told.findIndex((change, index) => change !== longest[index]);
-    return at === -1 ? [] : [`${client} was told "${told[at]}" as change ${at}, another client "${longest[at]}"`];
+  const longest = [...watches.values()].reduce(
+    (most, reported) => (reported.length > most.length ? reported : most),
+    [],
+  );
+  return [...watches].flatMap(([client, reported]) => {
+    const at = reported.findIndex((change, index) => change !== longest[index]);
+    return at === -1 ? [] : [`${client} was told "${reported[at]}" as change ${at}, another client "${longest[at]}"`];
   });
 }
 

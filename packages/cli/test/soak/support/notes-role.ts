@@ -1,4 +1,4 @@
-// A role with a state machine of its own, which tells its size.
+// A role with a state machine of its own, which reports its size.
 import { defineRole, post, serve, text, type Replicated } from '@grp/host';
 
 interface Notes {

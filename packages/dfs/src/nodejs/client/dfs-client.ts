@@ -194,7 +194,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   async #put(
     name: string,
     from: Uint8Array | Readable | AsyncIterable<Uint8Array>,
-    { signal: cancel, timeoutMs: _timeoutMs, freesPieces = false, onProgress: tell, ...asked }: PutFileOptions,
+    { signal: cancel, timeoutMs: _timeoutMs, freesPieces = false, onProgress: notify, ...asked }: PutFileOptions,
     signal: Signal,
   ): Promise<PutFileResult> {
     const { clock, config, random } = this.#context;
@@ -208,7 +208,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     const inline = isInline ? { content: bytes, sha256: hash('sha256', bytes, 'hex') } : undefined;
     const crcs = given === undefined || isCopied || freesPieces ? undefined : await crcsOf(given, clock);
     const source = sourceOf(bytes ?? from, { name, frees: freesPieces, signal: cancel, crcs });
-    const onProgress = tell && guarded(this.#report, 'onProgress', tell);
+    const onProgress = notify && guarded(this.#report, 'onProgress', notify);
     const common = this.#common(signal);
     const view = await this.#viewFor(name, replicas, common.signal).catch((cause: unknown) => {
       source.stop();
@@ -229,7 +229,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
       replayable: bytes !== undefined,
       reserveBytes: serviceConfig.defaults.reserveBytes,
     };
-    const onLate = (blob: BlobId, ack: Ack): void => this.#tellLate(blob, ack);
+    const onLate = (blob: BlobId, ack: Ack): void => this.#reportLate(blob, ack);
     const run = new PutRun(this.#context, { put, source, onProgress, onLate, ...common });
     const { serversChangedAt, holders, hasStreamed, ...done } = await run.done;
     if (isInline && hasStreamed) this.#refusedUntil = clock.now() + refusedMs;
@@ -522,7 +522,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   }
 
   /** Reports replicas that were stored after the commit, several at a time. */
-  #tellLate(blob: BlobId, ack: Ack): void {
+  #reportLate(blob: BlobId, ack: Ack): void {
     this.#late.push({ blob, ack });
     if (this.#late.length >= lateMax) this.#flushLate();
     else {
@@ -574,8 +574,8 @@ function fileStreamOf(run: GetRun, report: Report): FileStream {
   const { stream } = run;
   let found: Promise<GetFound> | undefined;
   stream.on('error', (cause) => {
-    const isTold = stream.listenerCount('error') > 1 || (found !== undefined && !run.isFound);
-    if (!isTold) report(cause instanceof GrpError ? cause : callbackError('The stream of a get', cause));
+    const isReported = stream.listenerCount('error') > 1 || (found !== undefined && !run.isFound);
+    if (!isReported) report(cause instanceof GrpError ? cause : callbackError('The stream of a get', cause));
   });
   return {
     stream,

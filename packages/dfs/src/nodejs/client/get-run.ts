@@ -252,7 +252,7 @@ export class GetRun {
     try {
       for (const content of await this.#openParts(manifest, parts, { offset, length }, over))
         for await (const piece of content()) {
-          this.#tellFound();
+          this.#notifyFound();
           const room = new Promise<void>((resolve) => (this.#onRoom = resolve));
           if (!this.#push(piece as Uint8Array)) await room;
         }
@@ -314,7 +314,7 @@ export class GetRun {
   #end(): void {
     this.#isOver = true;
     this.#over?.abort();
-    this.#tellFound();
+    this.#notifyFound();
     this.stream.push(null);
   }
 
@@ -350,7 +350,7 @@ export class GetRun {
     const read = this.#read;
     if (read?.number !== number) return;
     read.bytes += frame.bytes;
-    this.#tellFound();
+    this.#notifyFound();
     let wantsMore = true;
     for (const part of frame.parts) {
       this.#digest?.update(part);
@@ -394,7 +394,7 @@ export class GetRun {
   }
 
   /** Resolves `found`. From now on, the version does not change. */
-  #tellFound(): void {
+  #notifyFound(): void {
     if (this.#found === undefined || this.stream.destroyed) return;
     this.isFound = true;
     this.#begun.resolve(this.#found);

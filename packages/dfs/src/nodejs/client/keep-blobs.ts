@@ -25,19 +25,19 @@ export async function keepBlobs(
       if (manifest.blob !== undefined) blobs.push(manifest.blob);
     }
   const reader = blobIdFrom(random);
-  const tell = (isReading: boolean): Promise<unknown> =>
+  const notify = (isReading: boolean): Promise<unknown> =>
     Promise.allSettled(
       Array.from(byAddress, ([address, blobs]) =>
         peers.at(address).meta(encodeRequest({ kind: 'keep-blobs', reader, blobs: isReading ? blobs : [] })),
       ),
     );
   const renew = async (): Promise<void> => {
-    for (await sleep(clock, keptMs / 4, over); !over.aborted; await sleep(clock, keptMs / 4, over)) void tell(true);
+    for (await sleep(clock, keptMs / 4, over); !over.aborted; await sleep(clock, keptMs / 4, over)) void notify(true);
     // A closed client opens no more connections. The servers then forget it after `keptMs`.
-    if (!peers.isClosed) await tell(false);
+    if (!peers.isClosed) await notify(false);
   };
   const settled = new AbortController();
-  void tell(true).then(() => settled.abort());
+  void notify(true).then(() => settled.abort());
   void renew();
   await sleep(clock, keepTimeoutMs, settled.signal);
 }

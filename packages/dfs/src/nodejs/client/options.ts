@@ -153,7 +153,7 @@ export interface FileStream {
   readonly found: Promise<GetFound>;
 }
 
-/** What a client tells. */
+/** What a client reports. */
 export type DfsClientEvent = {
   /** The client has learnt of the file servers, or that one has joined, restarted or failed. It asks every 10 s. */
   readonly type: 'servers';

@@ -67,7 +67,7 @@ const serverChecks: OptionChecks<FileServerOptions> = {
   clock: isClock,
 };
 
-/** What a file server tells. */
+/** What a file server reports. */
 export interface FileServerEvent {
   /** A reader has found a corrupt blob. The program should send a `rot-report`. */
   readonly type: 'damaged';
@@ -101,7 +101,7 @@ export function createFileServer(given: FileServerOptions): FileServer {
   const options = checkOptions('createFileServer', given, serverChecks);
   options.signal?.throwIfAborted();
   const { node, store, streams, clock = systemClock() } = options;
-  const { logger, incarnation, ask, tellDamaged, events } = guardedParts(options);
+  const { logger, incarnation, ask, reportDamaged, events } = guardedParts(options);
   const config = transferConfig.resolve(options.config);
   const counters = new Map<string, number>();
   const count = (name: string, by = 1): void => void counters.set(name, (counters.get(name) ?? 0) + by);
@@ -112,7 +112,7 @@ export function createFileServer(given: FileServerOptions): FileServer {
   const onDamaged = (blob: string): void => {
     count('damaged');
     logger.log('warn', 'dfs.blob-damaged', { blob });
-    tellDamaged?.(blob);
+    reportDamaged?.(blob);
     events.emit({ type: 'damaged', blob });
   };
   const readers = new Readers(store, clock, config.keptBlobsMax);
@@ -174,9 +174,9 @@ function guardedParts(options: FileServerOptions) {
   const report = reporterOf({ onError: options.onError, logger });
   const incarnation = guardSync({ what: 'incarnation', gives: is.whole(), otherwise: 0, report }, options.incarnation);
   const ask = resolving({ what: 'answer', gives: isReply, otherwise: serviceFailed, report }, options.answer);
-  const tellDamaged = options.onDamaged && guarded(report, 'onDamaged', options.onDamaged);
+  const reportDamaged = options.onDamaged && guarded(report, 'onDamaged', options.onDamaged);
   const events = new Events<FileServerEvent>((cause) => report(callbackError('A listener', cause)), ['damaged']);
-  return { logger, incarnation, ask, tellDamaged, events };
+  return { logger, incarnation, ask, reportDamaged, events };
 }
 
 /** Adds new connections, until it is cancelled. */

@@ -32,7 +32,7 @@ export class ServerConnection implements TransferLine {
   #heardAt: Millis = -Infinity;
 
   constructor(parts: TransferParts, cluster: ClusterCheck | undefined, onGone: (why: string | undefined) => void) {
-    const { promise: gone, resolve: tellGone } = withResolvers<void>();
+    const { promise: gone, resolve: notifyGone } = withResolvers<void>();
     this.parts = parts;
     this.gone = gone;
     this.#openedAt = parts.clock.now();
@@ -46,7 +46,7 @@ export class ServerConnection implements TransferLine {
       onClose: (_end, why) => {
         for (const transfer of this.transfers.values()) transfer.end('gone');
         onGone(why);
-        tellGone();
+        notifyGone();
       },
     });
   }
@@ -78,7 +78,7 @@ export class ServerConnection implements TransferLine {
     }
   }
 
-  tell(request: number, { code, message }: { readonly code: string; readonly message: string }): void {
+  sendError(request: number, { code, message }: { readonly code: string; readonly message: string }): void {
     this.session.send(kinds.error, request, [bodies.error.encode({ code, message })]);
   }
 
@@ -96,7 +96,7 @@ export class ServerConnection implements TransferLine {
 
   #begin(frame: WireFrame): void {
     const { kind, request } = frame;
-    if (this.transfers.size >= this.parts.config.transfersMax) return this.tell(request, busy);
+    if (this.transfers.size >= this.parts.config.transfersMax) return this.sendError(request, busy);
     const body = joined(frame);
     const put = kind === kinds.put ? bodies.put.decode(body) : undefined;
     const get = kind === kinds.get ? bodies.get.decode(body) : undefined;
@@ -109,13 +109,13 @@ export class ServerConnection implements TransferLine {
 
   async #respond(frame: WireFrame): Promise<void> {
     const { request } = frame;
-    if (this.#requests >= 16 * this.parts.config.transfersMax) return this.tell(request, busy);
+    if (this.#requests >= 16 * this.parts.config.transfersMax) return this.sendError(request, busy);
     this.#requests++;
     try {
       await this.#respondNow(frame, joined(frame));
     } catch (cause) {
       if (!(cause instanceof GrpError)) throw cause;
-      this.tell(request, cause);
+      this.sendError(request, cause);
     } finally {
       this.#requests--;
     }

@@ -403,8 +403,8 @@ export function keepAlive(session: Watched, after: After): () => void {
 
 /** Shows a client that the server is alive while it does not read. The returned function ends this. */
 export function sendKeepalives(session: Pick<Session, 'send'>, clock: Clock): () => void {
-  const wait = (): (() => void) => clock.wakeAt(clock.now() + 2 * tickMs, tell);
-  const tell = (): void => {
+  const wait = (): (() => void) => clock.wakeAt(clock.now() + 2 * tickMs, sendKeepAlive);
+  const sendKeepAlive = (): void => {
     session.send(kinds.listed, noRequest, [bodies.listed.encode([])]);
     cancel = wait();
   };

@@ -34,7 +34,7 @@ export interface TransferLine {
   readonly session: Session;
   readonly transfers: Map<number, Transfer>;
   heedBudget(): void;
-  tell(request: number, error: { readonly code: string; readonly message: string }): void;
+  sendError(request: number, error: { readonly code: string; readonly message: string }): void;
 }
 
 /** A put or a get in progress. */
@@ -266,14 +266,14 @@ export class PutTransfer extends Transfer<PutOrder> {
 
   /** The content is not what the peer has announced. */
   #refuse(reason: string): void {
-    this.connection.tell(this.request, { code: 'DFS_CORRUPT', message: `put-${reason}` });
+    this.connection.sendError(this.request, { code: 'DFS_CORRUPT', message: `put-${reason}` });
     this.end(reason);
   }
 
   #fail(cause: unknown): void {
     if (this.isEnded) return;
     if (!(cause instanceof GrpError)) throw cause;
-    this.connection.tell(this.request, cause);
+    this.connection.sendError(this.request, cause);
     this.end('failed');
   }
 
@@ -320,7 +320,7 @@ export class FeedTransfer extends Transfer<RelayOrder> {
   }
 
   refuse(reason: string): void {
-    this.connection.tell(this.request, { code: 'DFS_BLOB_ABORTED', message: `feed-${reason}` });
+    this.connection.sendError(this.request, { code: 'DFS_BLOB_ABORTED', message: `feed-${reason}` });
     this.end(reason);
   }
 
@@ -368,7 +368,7 @@ export class GetTransfer extends Transfer<GetOrder> {
     } catch (cause) {
       if (!(cause instanceof GrpError)) throw cause;
       if (cause.code === 'DFS_BLOB_DAMAGED') this.parts.onDamaged(blob);
-      this.connection.tell(this.request, cause);
+      this.connection.sendError(this.request, cause);
       this.end('failed');
     } finally {
       reader?.close();

@@ -75,7 +75,7 @@ class Connection {
     );
     group.on('view', (change) => this.#onView(change));
     group.on('stable', () => {
-      if (this.#publisher.hasUntoldDrops) this.#announce();
+      if (this.#publisher.hasUnreportedDrops) this.#announce();
     });
     group.on('excluded', () => {
       this.#isExcluded = true;

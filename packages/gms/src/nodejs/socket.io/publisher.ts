@@ -48,7 +48,7 @@ export class Publisher {
   }
 
   /** The queue has dropped messages and is empty again, and nothing was sent since. */
-  get hasUntoldDrops(): boolean {
+  get hasUnreportedDrops(): boolean {
     return this.#hasDropped && this.#waiting.length === 0;
   }
 

@@ -3,7 +3,14 @@ import type { Host, TypedMessages } from '@grp/sim';
 import type { GroupDelivery } from '@grp/sim/checkers';
 import type { TraceTap } from '../../trace/tap.ts';
 import { createLevelMachine, type ClassicLevel } from './machines.ts';
-import { labelOf, type ColourChange, type LevelEffect, type LevelInput, type Told, type Wire } from './messages.ts';
+import {
+  labelOf,
+  type ColourChange,
+  type LevelEffect,
+  type LevelInput,
+  type MemberReport,
+  type Wire,
+} from './messages.ts';
 
 export const levelPort = 7_947;
 
@@ -18,7 +25,7 @@ export interface MemberEnvironment {
   /** Shared by all members of the run. */
   readonly messages: TypedMessages<Wire>;
   readonly tap: TraceTap;
-  readonly tell: (told: Told) => void;
+  readonly tell: (report: MemberReport) => void;
   /** Call it after each send of a multicast, because the plan may crash the process there. */
   readonly sent: () => void;
   readonly isAlive: () => boolean;

@@ -60,7 +60,7 @@ export type LevelInput =
   | { readonly type: 'join'; readonly contact: string };
 
 /** An event that a member reports. The run adds the time and the name. */
-export type Told =
+export type MemberReport =
   | { readonly type: 'send'; readonly message: ColourChange }
   | { readonly type: 'order'; readonly message: ColourChange; readonly view: number }
   | {
@@ -77,7 +77,7 @@ export type Told =
 
 /** What a member does: it sends a message, or tells its program something. */
 export type LevelEffect =
-  | Exclude<Told, { readonly type: 'send' }>
+  | Exclude<MemberReport, { readonly type: 'send' }>
   /** `inMulticast`: one of several, and the leader may be made to crash after it. */
   | { readonly type: 'send'; readonly to: string; readonly wire: Wire; readonly inMulticast: boolean };
 

@@ -8,7 +8,7 @@ import { nodeNames } from '../../engine/run.ts';
 import { TraceTap } from '../../trace/tap.ts';
 import { firstDivergence, type LabReport, type WorkerReport } from './divergence.ts';
 import { levelPort, type LevelMember, type MemberEnvironment, type StartMember } from './member.ts';
-import { freshWorker, type ColourChange, type Told, type Wire, type WorkerState } from './messages.ts';
+import { freshWorker, type ColourChange, type MemberReport, type Wire, type WorkerState } from './messages.ts';
 
 export interface LabRunOptions {
   readonly plan: Plan;
@@ -196,8 +196,8 @@ export class LabRun implements PlannedSystem {
       tap: this.#tap,
       addressOf: (other) => world().address(other, levelPort),
       nameOf: (address) => this.#names.get(address) ?? '?',
-      tell: (told) => {
-        if (!this.#log.crashed.has(name)) this.#log.tell(name, this.#now, told);
+      tell: (report) => {
+        if (!this.#log.crashed.has(name)) this.#log.tell(name, this.#now, report);
       },
       sent: () => this.#afterSend(name),
       isAlive: () => !this.#log.crashed.has(name),
@@ -291,51 +291,56 @@ export class RunLog {
     this.#tap.mark(node, 'view', `view ${id}`, { view: { id, members } });
   }
 
-  tell(node: string, at: number, told: Told): void {
+  tell(node: string, at: number, report: MemberReport): void {
     const member = this.of(node);
-    switch (told.type) {
+    switch (report.type) {
       case 'exclude':
         this.history.record({ type: 'exclude', at, node });
         this.#tap.mark(node, 'trouble', 'excluded');
         return;
       case 'send':
         this.sent++;
-        member.waiting.add(told.message.id);
-        this.#tap.mark(node, 'send', told.message.id);
-        this.history.record({ type: 'send', at, node, message: told.message.id, payload: told.message.change });
+        member.waiting.add(report.message.id);
+        this.#tap.mark(node, 'send', report.message.id);
+        this.history.record({ type: 'send', at, node, message: report.message.id, payload: report.message.change });
         return;
       case 'order':
-        this.orders.push({ node, message: told.message.id });
-        this.history.record({ type: 'order', at, node, view: told.view });
+        this.orders.push({ node, message: report.message.id });
+        this.history.record({ type: 'order', at, node, view: report.view });
         return;
       default:
-        this.#advance(member, node, at, told);
+        this.#advance(member, node, at, report);
     }
   }
 
-  #advance(member: MemberLog, node: string, at: number, told: Told & { type: 'deliver' | 'install' | 'state' }): void {
-    const position = told.sequence === undefined ? {} : { sequence: told.sequence };
-    if (told.sequence !== undefined) this.reached.set(node, told.sequence);
-    if (told.type === 'install') {
-      member.view = told.view;
-      this.history.record({ type: 'install', at, node, view: told.view, ...position });
-      this.#showView(node, told.view);
-      this.#note(`${node} view ${told.view.id} ${told.view.members.join()}`);
+  #advance(
+    member: MemberLog,
+    node: string,
+    at: number,
+    report: MemberReport & { type: 'deliver' | 'install' | 'state' },
+  ): void {
+    const position = report.sequence === undefined ? {} : { sequence: report.sequence };
+    if (report.sequence !== undefined) this.reached.set(node, report.sequence);
+    if (report.type === 'install') {
+      member.view = report.view;
+      this.history.record({ type: 'install', at, node, view: report.view, ...position });
+      this.#showView(node, report.view);
+      this.#note(`${node} view ${report.view.id} ${report.view.members.join()}`);
       return;
     }
-    member.worker = told.worker;
-    const shown = { colour: hexOf(told.worker), count: told.worker.count };
+    member.worker = report.worker;
+    const shown = { colour: hexOf(report.worker), count: report.worker.count };
     const digest = `${shown.colour}@${shown.count}`;
-    if (told.type === 'state') {
-      member.base = told.worker.count;
+    if (report.type === 'state') {
+      member.base = report.worker.count;
       member.row.length = 0;
-      if (told.sequence !== undefined)
-        this.history.record({ type: 'state', at, node, view: told.view, sequence: told.sequence, digest });
-      this.#tap.mark(node, 'state', `state ${told.worker.count}`, { worker: shown });
+      if (report.sequence !== undefined)
+        this.history.record({ type: 'state', at, node, view: report.view, sequence: report.sequence, digest });
+      this.#tap.mark(node, 'state', `state ${report.worker.count}`, { worker: shown });
       this.#note(`${node} state ${digest}`);
       return;
     }
-    const { message, view } = told;
+    const { message, view } = report;
     member.row.push(message);
     if (message.sender === node) member.waiting.delete(message.id);
     const { id, sender, change: payload } = message;

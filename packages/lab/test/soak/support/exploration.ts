@@ -164,9 +164,9 @@ export interface Found {
 /**
  * Goes through the states of three servers under these rules, those with the shortest stories first, until something is
  * wrong with one.
- * @param tellsStory remembers how it came to each state, which takes memory
+ * @param recordsStory remembers how it came to each state, which takes memory
  */
-export function explore(bounds: Bounds, rules: Partial<Rules>, tellsStory: boolean): Found {
+export function explore(bounds: Bounds, rules: Partial<Rules>, recordsStory: boolean): Found {
   const space = new Space(rules);
   const seen = new Seen();
   const untouched = servers.map((id) => space.beginning(id));
@@ -185,7 +185,7 @@ export function explore(bounds: Bounds, rules: Partial<Rules>, tellsStory: boole
         }
         const after = follow(space, state, move, result);
         if (after === undefined || !seen.add(after)) continue;
-        next.push(tellsStory ? after : { ...after, before: undefined });
+        next.push(recordsStory ? after : { ...after, before: undefined });
         const problem = judge(space, after, move.index);
         if (problem !== undefined) wrong ??= { problem, last: after };
       }
@@ -194,7 +194,7 @@ export function explore(bounds: Bounds, rules: Partial<Rules>, tellsStory: boole
   }
   return {
     problem: wrong?.problem,
-    ...told(space, wrong?.last, rules),
+    ...reported(space, wrong?.last, rules),
     statesSeen: seen.size,
     serverStates: space.locals.length,
     messages: space.messages.length,
@@ -203,7 +203,7 @@ export function explore(bounds: Bounds, rules: Partial<Rules>, tellsStory: boole
 }
 
 /** The moves that led to a state, in words, and whether fresh servers can make them. */
-function told(space: Space, last: Global | undefined, rules: Partial<Rules>): Pick<Found, 'story' | 'isReal'> {
+function reported(space: Space, last: Global | undefined, rules: Partial<Rules>): Pick<Found, 'story' | 'isReal'> {
   const path: Move[] = [];
   for (let at = last?.before; at !== undefined; at = at.state.before) path.unshift(at.move);
   const story = path.map(({ index, action }) => {

@@ -340,12 +340,12 @@ export class ReplicaCheck {
   }
 
   /** Takes over what a peer has found, for example before this server was started again. */
-  #adopt(told: ReplicaDifference | undefined, self: ServerId): void {
+  #adopt(reported: ReplicaDifference | undefined, self: ServerId): void {
     const known = this.#difference;
-    if (told === undefined || this.#isSettled(told)) return;
-    if (!isOpen(told, this.#ports.raft().status().configuration)) return;
-    if (known === undefined || (known.odd.length === 0 && told.odd.length > 0))
-      this.#set(told, this.#isOdd(told, self));
+    if (reported === undefined || this.#isSettled(reported)) return;
+    if (!isOpen(reported, this.#ports.raft().status().configuration)) return;
+    if (known === undefined || (known.odd.length === 0 && reported.odd.length > 0))
+      this.#set(reported, this.#isOdd(reported, self));
   }
 
   #isSettled({ kind, index }: Pick<ReplicaDifference, 'kind' | 'index'>): boolean {

@@ -92,7 +92,7 @@ function hasCleared(state: GroupState, id: ServerId): boolean {
   if (peer === undefined) return hasMutePeer(state);
   const { verdict } = peer;
   if (verdict === undefined || countsAsVoter(verdict, state.options.address)) return false;
-  return !abilitiesOf(verdict.view).tellsQuorum || verdict.view?.leader === id;
+  return !abilitiesOf(verdict.view).reportsQuorum || verdict.view?.leader === id;
 }
 
 /** Whether another server counts the id under which this one has asked as a voter. */
@@ -204,7 +204,7 @@ export function compareGroups(a: GroupFacts, b: GroupFacts): number {
   const one = a.groupId?.value ?? '';
   const other = b.groupId?.value ?? '';
   // Both sides must reach the same result.
-  const known = abilitiesOf(a).tellsQuorum && abilitiesOf(b).tellsQuorum ? merits : [];
+  const known = abilitiesOf(a).reportsQuorum && abilitiesOf(b).reportsQuorum ? merits : [];
   return (
     known.reduce((order, has) => order || Number(has(b, a)) - Number(has(a, b)), 0) ||
     b.runningCount - a.runningCount ||

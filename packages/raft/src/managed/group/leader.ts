@@ -52,7 +52,7 @@ function hasPreview(state: GroupState, status: RaftStatus): boolean {
   return allServers(status.configuration).some((id) => {
     if (id === status.id || !isRunning(state, status, id)) return false;
     const peer = peerOf(state, id);
-    return peer === undefined ? hasMutePeer(state) : !abilitiesOf(peer.facts.view).tellsView;
+    return peer === undefined ? hasMutePeer(state) : !abilitiesOf(peer.facts.view).reportsView;
   });
 }
 
@@ -130,7 +130,7 @@ function newServers(state: GroupState, status: RaftStatus): readonly RunningServ
     const peer = state.peers.get(address);
     return (
       peer !== undefined &&
-      (peer.refusals > 0 || (peer.reach === 'answers' && !abilitiesOf(peer.facts?.view).tellsView))
+      (peer.refusals > 0 || (peer.reach === 'answers' && !abilitiesOf(peer.facts?.view).reportsView))
     );
   };
   const removed = state.memory.removals?.ids ?? [];

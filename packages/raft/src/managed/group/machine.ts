@@ -161,7 +161,7 @@ function take(state: GroupState, input: GroupInput | Wake): void {
       state.openedAt = undefined;
       state.search = undefined;
       state.status = undefined;
-      tellAll(state, needsMemory);
+      notifyPeers(state, needsMemory);
       break;
     case 'observed':
       observe(state, input.status);
@@ -182,7 +182,7 @@ function take(state: GroupState, input: GroupInput | Wake): void {
         for (const peer of state.peers.values()) peer.unconfirmedSince = state.now;
       state.memory = input.memory;
       state.isSaving = false;
-      tellAll(state, needsMemory);
+      notifyPeers(state, needsMemory);
       break;
     case 'changed':
       state.isChanging = false;
@@ -190,10 +190,10 @@ function take(state: GroupState, input: GroupInput | Wake): void {
       break;
     case 'leave':
       state.leavingSince = input.isLeaving ? (state.leavingSince ?? state.now) : undefined;
-      tellAll(state);
+      notifyPeers(state);
       break;
     case 'survey':
-      tellAll(state);
+      notifyPeers(state);
   }
 }
 
@@ -206,7 +206,7 @@ function observe(state: GroupState, status: RaftStatus | undefined): void {
   if (status?.leader !== undefined) state.ledAt = state.now;
   // A leader sends only to servers of the group, so this server was added again, or the verdict was outdated.
   if (status?.leader !== undefined && hasServer(state, status.id)) state.isRemoved = false;
-  if (status?.leader !== before?.leader || status?.isCaughtUp !== before?.isCaughtUp) tellAll(state, needsProgress);
+  if (status?.leader !== before?.leader || status?.isCaughtUp !== before?.isCaughtUp) notifyPeers(state, needsProgress);
 }
 
 function noteDropped(state: GroupState, before: RaftStatus, status: RaftStatus): void {
@@ -217,13 +217,13 @@ function noteDropped(state: GroupState, before: RaftStatus, status: RaftStatus):
   const outside = (ids: readonly ServerId[]): readonly ServerId[] =>
     [...new Set(ids)].filter((id) => !hasServer(state, id)).slice(-removalsMax);
   const isRelease = (id: ServerId | undefined): boolean =>
-    id !== undefined && (id === status.id || abilitiesOf(peerOf(state, id)?.facts.view).tellsView);
+    id !== undefined && (id === status.id || abilitiesOf(peerOf(state, id)?.facts.view).reportsView);
   state.dropped = outside([...state.dropped, ...gone]);
   state.forgotten = outside([...state.forgotten, ...(isRelease(status.leader) ? gone.filter(isRelease) : [])]);
 }
 
 /** The facts of this server have changed, so each peer is asked as soon as its last request has ended. */
-function tellAll(state: GroupState, needsIt: typeof needsProgress = () => true): void {
+function notifyPeers(state: GroupState, needsIt: typeof needsProgress = () => true): void {
   for (const peer of state.peers.values()) if (needsIt(state, peer)) peer.hasNews = peer.refusals === 0;
 }
 
@@ -358,7 +358,7 @@ function searchForOriginal(state: GroupState): void {
     return;
   }
   state.original = { node: original.node, hasOtherLabel: false };
-  tellAll(state);
+  notifyPeers(state);
 }
 
 /** Notes the addresses that are worth asking, and forgets the others after some time. */
@@ -528,6 +528,6 @@ export function hasLeft(state: GroupState): boolean {
   // A leader of an older release does not know that this server stops.
   if (leader === undefined) return now - leavingSince >= electionMs || knownPeers(state).length === 0;
   return (
-    !abilitiesOf(leader.facts.view).tellsView || (leader.heardAt >= leavingSince && leader.verdict?.mayLeave === true)
+    !abilitiesOf(leader.facts.view).reportsView || (leader.heardAt >= leavingSince && leader.verdict?.mayLeave === true)
   );
 }

@@ -51,10 +51,10 @@ function peerReport(state: GroupState, { facts, reach, heardAt }: KnownPeer): Se
   const { node, id, view, wantsIn } = facts;
   const ageMs = reach === 'answers' ? state.now - heardAt : Infinity;
   if (view !== undefined) {
-    const leader = abilitiesOf(view).tellsQuorum ? view.leader : state.status?.leader;
+    const leader = abilitiesOf(view).reportsQuorum ? view.leader : state.status?.leader;
     return { node, id, ageMs, ...factsIn(view), leader };
   }
-  // A server older than 0.1.0 tells no more than its id.
+  // A server older than 0.1.0 reports no more than its id.
   return {
     node,
     id,

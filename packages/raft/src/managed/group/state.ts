@@ -167,7 +167,7 @@ export interface GroupState {
   surroundings: Surroundings;
   /** When they last said `isLookingUp`. */
   lookingUpAt?: Millis;
-  /** What is on disk. Nothing else is told to others. */
+  /** What is on disk. Nothing else is reported to others. */
   memory: GroupMemory;
   isSaving: boolean;
   readonly peers: Map<string, Peer>;

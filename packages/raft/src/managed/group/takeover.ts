@@ -11,7 +11,7 @@ import { knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts
 function candidatesOf(state: GroupState, own: GroupFacts): readonly KnownPeer[] {
   return strangersOf(state).filter((peer) => {
     const view = viewNow(state, peer);
-    return abilitiesOf(view).tellsQuorum && maySucceed(own, view) && !hasQuorum(view);
+    return abilitiesOf(view).reportsQuorum && maySucceed(own, view) && !hasQuorum(view);
   });
 }
 

@@ -26,7 +26,7 @@ interface GatePorts {
 
 /** An open connection to a peer. */
 interface Connection {
-  response: { readonly reads: number; readonly told: number } | undefined;
+  response: { readonly reads: number; readonly sentLevel: number } | undefined;
   /** A request is on its way, or waits to be repeated. */
   isAsking: boolean;
   refusals: number;
@@ -90,13 +90,13 @@ export class LevelGate {
 
   async #ask(peer: ServerId, connection: Connection, timeoutMs: Millis): Promise<void> {
     const { level, ask, onRefused, clock } = this.#ports;
-    const told = level();
+    const sentLevel = level();
     connection.isAsking = true;
-    const reads = await ask(peer, told, timeoutMs);
+    const reads = await ask(peer, sentLevel, timeoutMs);
     if (this.#connections.get(peer) !== connection) return;
     const held = connection.held.splice(0);
-    if (reads !== undefined) connection.response = { reads, told };
-    if (reads !== undefined && reads >= told) {
+    if (reads !== undefined) connection.response = { reads, sentLevel };
+    if (reads !== undefined && reads >= sentLevel) {
       connection.isAsking = false;
       for (const message of held) this.send(peer, message);
       return;

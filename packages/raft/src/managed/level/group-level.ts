@@ -310,10 +310,10 @@ export class GroupLevel {
   }
 
   /** Asks a server for the newest level that it accepts. */
-  async #requestLevel(id: ServerId, told: LevelQuestion, timeoutMs: Millis): Promise<LevelResponse> {
+  async #requestLevel(id: ServerId, request: LevelQuestion, timeoutMs: Millis): Promise<LevelResponse> {
     const { ask, group } = this.#ports;
     try {
-      const facts = await ask(id, { ask: 'server', group: group().wireName, ...told }, timeoutMs);
+      const facts = await ask(id, { ask: 'server', group: group().wireName, ...request }, timeoutMs);
       return { id, reads: facts?.id === id ? levelReadBy(facts) : undefined, isHeld: facts?.isLevelHeld === true };
     } catch (cause) {
       return { id, reads: wasConnected(cause) ? 1 : undefined }; // the oldest release does not respond to requests

@@ -100,10 +100,10 @@ export function refusalToRise(
  */
 export function passage(
   level: number,
-  peer: { readonly reads: number; readonly told: number } | undefined,
+  peer: { readonly reads: number; readonly sentLevel: number } | undefined,
 ): 'send' | 'hold' | 'refuse' {
   if (level === 1) return 'send';
-  if (peer === undefined || peer.told < level) return 'hold';
+  if (peer === undefined || peer.sentLevel < level) return 'hold';
   return peer.reads >= level ? 'send' : 'refuse';
 }
 

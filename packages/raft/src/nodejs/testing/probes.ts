@@ -170,12 +170,12 @@ const storesIndex: Probe = async (bench, steps) => {
 
   for (const step of steps)
     for (const name of ['migrate', 'apply']) {
-      const [before, told, last] = [await server.state(), onDisk.appliedIndex(), server.index];
+      const [before, reported, last] = [await server.state(), onDisk.appliedIndex(), server.index];
       if (name === 'migrate') server.prepare(step);
       else server.apply(step);
       const now = onDisk.appliedIndex();
       const isRight =
-        (now > last && now <= server.index) || (now === told && (await server.state()).digest === before.digest);
+        (now > last && now <= server.index) || (now === reported && (await server.state()).digest === before.digest);
       if (!isRight)
         return `${name} has got the index ${server.index} for ${show(step)}, but appliedIndex is ${now}. Store the index with each change.`;
     }
