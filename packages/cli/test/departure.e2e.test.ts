@@ -108,9 +108,9 @@ test('a node that was tried alone is refused with a command that lets it join, a
   await stray.stop();
   await expect.poll(strangers).toEqual([]);
 
-  const [{ folder: aside } = {}] = (await setAside()).documents;
+  const [{ folder: setAsideFolder } = {}] = (await setAside()).documents;
   expect(await (await start(joining)).kv?.get('whose')).toMatchObject({ value: 'cluster' });
-  const old = await start({ bind: '127.0.0.1:0', dataDir: aside as string });
+  const old = await start({ bind: '127.0.0.1:0', dataDir: setAsideFolder as string });
   expect(await old.kv?.get('whose')).toMatchObject({ value: 'trial' });
 });
 

@@ -30,7 +30,7 @@ const statusOf = (node: Node, group: string) => ask(node, `/v1/raft/status?group
 const verify = (node: Node, group: string) => grp('raft', 'verify', '--group', group, '--node', node.http, '--json');
 const alarms = async (node: Node) => (await textOf(node, '/metrics')).match(/^grp_raft_replicas_differ.* 1$/gm)?.length;
 
-test('a node whose copies differ stands aside, is reported, and is refilled by an operator', async () => {
+test('a node whose copies differ is quarantined, is reported, and is refilled by an operator', async () => {
   const folder = await temporaryFolder();
   const errors: string[] = [];
   const start = async (name: string, others: readonly Node[]): Promise<Node> => {

@@ -6,7 +6,7 @@ import type { GroupReports, ServerReport } from '@grp/core/judgement';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
-import { asideFoldersMax, diskContents } from '../src/data/disk-contents.ts';
+import { setAsideFoldersMax, diskContents } from '../src/data/disk-contents.ts';
 import { Departure } from '../src/raft/departure.ts';
 import { groupFolder, logFolder } from '../src/raft/identity.ts';
 import { forkGroups } from '../src/raft/recovery.ts';
@@ -97,7 +97,7 @@ test.each([
 test('too many directories that are set aside count as one', async () => {
   const dataDir = await temporaryFolder();
   const folder = join(dataDir, 'set-aside');
-  for (let index = 0; index <= asideFoldersMax; index++) await mkdir(join(folder, `${index}`), { recursive: true });
+  for (let index = 0; index <= setAsideFoldersMax; index++) await mkdir(join(folder, `${index}`), { recursive: true });
   expect((await diskContents(dataDir)).setAside).toEqual([{ folder, copyOf: [] }]);
 });
 

@@ -5,7 +5,7 @@ import {
   goOnFromSurvivor as goOn,
   readRaftLog as readLog,
   restoreGroup as restore,
-  setAside as moveAside,
+  setAside as setGroupsAside,
   type ContinuedGroup,
   type ForkedGroups,
   type ForkOptions,
@@ -76,5 +76,5 @@ export async function setAside(options: {
   /** Leaves the stored files in place, for a recovered group that still has their names (default false). */
   readonly keepFiles?: boolean | undefined;
 }): Promise<{ readonly groups: readonly string[]; readonly folder: string }> {
-  return moveAside(checkOptions('setAside', options, { ...inFolder, keepFiles: is.flag }), all);
+  return setGroupsAside(checkOptions('setAside', options, { ...inFolder, keepFiles: is.flag }), all);
 }

@@ -23,7 +23,7 @@ function sum(errorOf: (name: string, chance: number) => number, declared: { vers
   };
 }
 const onC = (name: string): number => Number(name === 'c');
-const asides = (group: Deployment): boolean[] => group.each(({ overseer }) => overseer.check.isAside);
+const quarantined = (group: Deployment): boolean[] => group.each(({ overseer }) => overseer.check.isAside);
 
 test('an odd leader is named with the first command, stops reading and leading, and still votes', async () => {
   const group = new Deployment(1, sum(onC));
@@ -36,7 +36,7 @@ test('an odd leader is named with the first command, stops reading and leading, 
   await world.run(10_000);
   const difference = { kind: 'outcome', index: lastIndex + 3, sides: [['a', 'b'], ['c']], odd: ['c'] };
   expect(group.each(({ overseer }) => overseer.check.difference)).toMatchObject(names.map(() => difference));
-  expect(asides(group)).toEqual([false, false, true]);
+  expect(quarantined(group)).toEqual([false, false, true]);
   const odd = () => world.node('c').raft;
   expect(await group.outcome(odd()?.read(() => 1) as Promise<1>)).toMatchObject({ code: 'RAFT_REPLICAS_DIFFER' });
   odd()?.snapshot();
@@ -59,7 +59,7 @@ test('a difference that no response shows is found in the state, on request and 
     if (isAsked) await group.outcome(check.verify());
     await group.world.run(isAsked ? 3_000 : 610_000);
     expect(check.difference).toMatchObject({ kind: 'state', since: index + 1, odd: ['c'] });
-    expect(asides(group)).toEqual([false, false, true]);
+    expect(quarantined(group)).toEqual([false, false, true]);
   }
 });
 
@@ -71,7 +71,7 @@ test.each([
   await group.propose('odd');
   await group.world.run(4_000);
   expect(group.errors.map(({ code: name }) => name)).toEqual(names.map(() => 'RAFT_REPLICAS_DIFFER'));
-  expect(asides(group)).toEqual([false, false, false]);
+  expect(quarantined(group)).toEqual([false, false, false]);
 });
 
 test.each(isLong ? [1, 2, 3, 4] : [1])('chance in apply never takes a majority out (seed %i)', async (seed) => {
@@ -86,7 +86,7 @@ test.each(isLong ? [1, 2, 3, 4] : [1])('chance in apply never takes a majority o
   }
   await group.world.run(4_000);
   expect(group.errors).not.toEqual([]);
-  expect(asides(group).filter(Boolean).length).toBeLessThan(2);
+  expect(quarantined(group).filter(Boolean).length).toBeLessThan(2);
   expect(await group.propose('plain')).toBeNull();
 });
 
@@ -138,7 +138,7 @@ test('a server whose state has differed returns when it is equal again', async (
   await group.propose('silent');
   await group.outcome(group.world.node('a').overseer.check.verify());
   await group.world.run(3_000);
-  expect(asides(group)).toEqual([false, false, true]);
+  expect(quarantined(group)).toEqual([false, false, true]);
   group.deploy(
     'c',
     sum(() => 0),
@@ -160,7 +160,7 @@ test('an alarm about outcomes outlasts equal states and restarts, until an opera
   await world.run(3_000);
   expect(await group.outcome(world.node('a').overseer.check.verify())).toMatchObject({ isEqual: true });
   await world.run(3_000);
-  expect(asides(group)).toEqual([false, false, true]);
+  expect(quarantined(group)).toEqual([false, false, true]);
   world.crash('c');
   await group.outcome(world.node('a').overseer.check.clear());
   expect(world.node('b').overseer.check.difference).toBeUndefined();
@@ -169,7 +169,7 @@ test('an alarm about outcomes outlasts equal states and restarts, until an opera
   expect(group.each(({ overseer }) => overseer.check.difference)).toEqual([undefined, undefined, undefined]);
   await group.propose('odd');
   await world.run(3_000);
-  expect(asides(group)).toEqual([false, false, true]);
+  expect(quarantined(group)).toEqual([false, false, true]);
 });
 
 // Seed 460 of the soak store-replicas.

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { unlessMissing } from '@grp/core';
 
 /** A directory below `set-aside`. */
-interface AsideFolder {
+interface SetAsideFolder {
   readonly folder: string;
   /** It has only earlier states of these groups, to which the node still belongs. Empty: it has other data. */
   readonly copyOf: readonly string[];
@@ -14,11 +14,11 @@ interface AsideFolder {
 export interface DiskContents {
   /** Also those of roles that do not run. */
   readonly groups: readonly string[];
-  readonly setAside: readonly AsideFolder[];
+  readonly setAside: readonly SetAsideFolder[];
 }
 
 /** More directories below `set-aside` are not looked into, and count as one with other data. */
-export const asideFoldersMax = 16;
+export const setAsideFoldersMax = 16;
 
 /** Reads what a data directory has. Data that cannot be read does not count as a replica. */
 export async function diskContents(dataDir: string | undefined): Promise<DiskContents> {
@@ -29,7 +29,7 @@ export async function diskContents(dataDir: string | undefined): Promise<DiskCon
     const [{ groupId }, identity] = await Promise.all([files.readMemory(), files.readIdentity()]);
     return groupId && `${groupId.value} ${identity?.lineage ?? ''}`;
   };
-  const scanFolder = async (folder: string): Promise<readonly AsideFolder[]> => {
+  const scanFolder = async (folder: string): Promise<readonly SetAsideFolder[]> => {
     const [entries, groups] = await Promise.all([readdir(folder), groupsIn(folder)]);
     const others = entries.filter((name) => name !== 'raft');
     if (groups.length + others.length === 0) return [];
@@ -49,7 +49,7 @@ export async function diskContents(dataDir: string | undefined): Promise<DiskCon
       () => undefined,
     );
   const groups = await groupsIn(dataDir);
-  if (names === undefined || names.length > asideFoldersMax)
+  if (names === undefined || names.length > setAsideFoldersMax)
     return { groups, setAside: [{ folder: root, copyOf: [] }] };
   const folders = names.toSorted().map((name) => join(root, name));
   const found = await Promise.all(folders.map((folder) => scanFolder(folder).catch(() => [{ folder, copyOf: [] }])));

@@ -63,7 +63,7 @@ export function onElectionTimeout(state: RaftState): void {
   if (!isElectable(state)) {
     if (leader !== undefined && election.connected.has(leader) && wantsSlowBeats(state)) election.doubted.add(leader);
     // A learner starts no election, but must not report a leader that it no longer hears.
-    if (role !== 'follower' || !state.isVoter || state.isAside || state.recovery.isNeeded) stepDown(state);
+    if (role !== 'follower' || !state.isVoter || state.isQuarantined || state.recovery.isNeeded) stepDown(state);
     return waitForElection(state, state.now + electionTimeoutMs(state));
   }
   if (role !== 'follower') election.failedRounds++;
@@ -80,7 +80,7 @@ function isElectable(state: RaftState): boolean {
     state.installing === undefined &&
     !state.isLowOnSpace &&
     !state.isStalled &&
-    !state.isAside &&
+    !state.isQuarantined &&
     mayVoteFor(state, state.log.last)
   );
 }

@@ -5,7 +5,7 @@ import type { LogIndex, ServerId, Term } from './types.ts';
 import { checkGoal, heedSetBack, learnGoal } from './recovery.ts';
 import { becomeFollower, hearLeader, wantsSlowBeats } from './roles.ts';
 import {
-  asidePriority,
+  quarantinePriority,
   appendToLog,
   drop,
   emit,
@@ -137,7 +137,7 @@ export function onInstalled(state: RaftState, id: string, isWhole: boolean): voi
 /** Acknowledges what is on disk, once per step. */
 export function acknowledge(state: RaftState): void {
   const { leader, log, rules, disk, following, term, recovery, isLowOnSpace } = state;
-  const priority = state.isAside ? asidePriority : state.priority;
+  const priority = state.isQuarantined ? quarantinePriority : state.priority;
   if (state.role !== 'follower' || leader === undefined || following.verifiedTerm !== term) return;
   const verified = Math.min(following.verified, log.lastIndex);
   const stored = rules.appendsWaitForDisk ? Math.min(verified, log.durable) : verified;

@@ -8,7 +8,7 @@ import { allVoters, comparePriorities, isVoter, quorumValue, targetOf, transitio
 import { Progress, unnoticedLife } from './progress.ts';
 import { endHandover, slowBeatMs, stepDown } from './roles.ts';
 import {
-  asidePriority,
+  quarantinePriority,
   appendToLog,
   drop,
   emit,
@@ -125,7 +125,7 @@ function successors({ configuration, log, now, config, leading }: RaftState): Pr
   return allVoters(configuration)
     .flatMap((id) => leading.followers.get(id) ?? [])
     .filter((progress) => now - progress.heardAt <= config.electionTimeoutMs && !progress.isLowOnSpace)
-    .filter((progress) => progress.priority !== asidePriority)
+    .filter((progress) => progress.priority !== quarantinePriority)
     .filter((progress) => progress.mode === 'replicate' && progress.recovery === undefined)
     .toSorted(
       (a, b) => Number(b.match === log.lastIndex) - Number(a.match === log.lastIndex) || comparePriorities(a, b),
@@ -494,7 +494,7 @@ export function requestHandover(state: RaftState, ticket: Ticket, to: ServerId |
 /** The disk has failed or does not respond, so another server should lead at once. */
 export function escape(state: RaftState): void {
   if (state.role !== 'leader') return;
-  if (isSoleVoter(state) && !state.isLowOnSpace && !state.isAside) return;
+  if (isSoleVoter(state) && !state.isLowOnSpace && !state.isQuarantined) return;
   const target = successors(state)[0];
   if (target === undefined) stepDown(state);
   else if (state.handover.target === undefined) begin(state, target.id, { isUrgent: true });
@@ -503,7 +503,7 @@ export function escape(state: RaftState): void {
 export function onHandoverTimeout(state: RaftState): void {
   endHandover(state, false);
   // This server cannot lead while its disk does not respond, or its state is in doubt.
-  if (state.isStalled || state.isAside) stepDown(state);
+  if (state.isStalled || state.isQuarantined) stepDown(state);
 }
 
 /** Tells the next leader to start an election, as soon as it has all entries. */

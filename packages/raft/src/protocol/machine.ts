@@ -204,7 +204,7 @@ const inputHandlers: {
     if (isLow) leader.escape(state);
   },
   aside(state, { isAside }) {
-    state.isAside = isAside;
+    state.isQuarantined = isAside;
     if (isAside) leader.escape(state);
   },
   snapshot: (state, { damaged }) => applier.wantSnapshot(state, damaged),

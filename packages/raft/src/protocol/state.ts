@@ -58,7 +58,7 @@ export class RaftState {
   catchUpIndex: LogIndex | undefined;
   isLowOnSpace = false;
   /** Its state differs from that of the majority, so it must not lead. */
-  isAside = false;
+  isQuarantined = false;
   /** The disk has not responded for too long. */
   isStalled = false;
   /** After entries could not be read, the next attempt waits, because the disk may be corrupt. */
@@ -491,4 +491,4 @@ export function emitConfiguration(state: RaftState): void {
  * The priority that a quarantined server reports. It is below any that a program can set, so no leader hands over to
  * it.
  */
-export const asidePriority = -(2 ** 51) - 1;
+export const quarantinePriority = -(2 ** 51) - 1;

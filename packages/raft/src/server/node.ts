@@ -154,7 +154,7 @@ class RaftNode implements Raft {
   #parts: RunningParts | undefined;
   #endedFor: string | undefined;
   #faultCause: unknown;
-  #asideFor: GrpError | undefined;
+  #quarantineReason: GrpError | undefined;
   /** From the first call of the state machine's `restore` until the snapshot is restored. */
   #isRestoring = false;
   #starting: Promise<void> | undefined;
@@ -283,7 +283,7 @@ class RaftNode implements Raft {
   #attachGuard(replica: Replica): void {
     this.#options.overseer?.attach({
       standAside: (why) => {
-        this.#asideFor = why;
+        this.#quarantineReason = why;
         replica.standAside(why !== undefined);
       },
       emit: (event) => this.#events.emit(event),
@@ -359,7 +359,7 @@ class RaftNode implements Raft {
   async read<Value>(query: () => Value, options?: ReadOptions): Promise<Value> {
     checkValue('raft.read', 'query', query, is.function);
     const { mode = 'read-index', ...wait } = checkOptions('raft.read', options, readChecks);
-    if (this.#asideFor !== undefined) throw this.#asideFor;
+    if (this.#quarantineReason !== undefined) throw this.#quarantineReason;
     const ended = await this.#ended<ReadEnded>(
       wait,
       (replica, done) => replica.read(mode, (respond) => respond(attempt(query)), done),
@@ -371,7 +371,9 @@ class RaftNode implements Raft {
   }
 
   isLeased(): boolean {
-    return this.#endedFor === undefined && this.#asideFor === undefined && this.#parts?.replica.isLeased() === true;
+    return (
+      this.#endedFor === undefined && this.#quarantineReason === undefined && this.#parts?.replica.isLeased() === true
+    );
   }
 
   async transfer(to?: ServerId, options?: TransferOptions): Promise<boolean> {
@@ -465,7 +467,7 @@ class RaftNode implements Raft {
     let hasGroup = false;
     // A server that waits to be added serves no reads: its empty state is not even a stale state of the group.
     const mayRead = (): boolean =>
-      this.#asideFor === undefined &&
+      this.#quarantineReason === undefined &&
       !this.#isRestoring &&
       this.#options.onDisk?.unconfirmed === undefined &&
       (hasGroup ||= replica.status().configuration.voters.length > 0);

@@ -58,7 +58,7 @@ function ignoring(response: StopCheckDocument, names: readonly string[] = []): S
 }
 
 /** For a yes: what is lost with the disk. */
-function asideLines({ setAside = [] }: Pick<StopCheckDocument, 'setAside'>): readonly string[] {
+function setAsideLines({ setAside = [] }: Pick<StopCheckDocument, 'setAside'>): readonly string[] {
   return setAside.map((folder) => safe(`  The data that was set aside in ${folder} goes with the disk.`));
 }
 
@@ -70,7 +70,7 @@ function checkText(response: StopCheckDocument): string {
   );
   return [
     ...[verdictText(response), ...reasons].map(safe),
-    ...(response.mayDiscardDisk ? asideLines(response) : []),
+    ...(response.mayDiscardDisk ? setAsideLines(response) : []),
   ].join('\n');
 }
 
@@ -170,7 +170,7 @@ Exit code 7: --timeout has passed. Without that flag: it has been unknown for 15
     }
     if (response.state === 'retiring') process.exitCode = exitCodes['no-quorum'];
     const texts = {
-      retired: [`${name} has retired. You can stop it, and give up its disk.`, ...asideLines(response)].join('\n'),
+      retired: [`${name} has retired. You can stop it, and give up its disk.`, ...setAsideLines(response)].join('\n'),
       retiring: `${name} has not retired yet: ${leftText(response)}.`,
       cancelled: `${name} takes votes and files again.`,
     };

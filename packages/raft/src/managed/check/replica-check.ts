@@ -70,7 +70,7 @@ export class ReplicaCheck {
   /** The last entry after which the states were equal. */
   #equalAt: LogIndex = 0;
   #difference: ReplicaDifference | undefined;
-  #isAside = false;
+  #isQuarantined = false;
   #cleared: LogIndex = 0;
   #saving: Promise<void> = Promise.resolve();
   /** Undefined: the server does not run. */
@@ -86,7 +86,7 @@ export class ReplicaCheck {
 
   /** Whether this server is quarantined: it must neither serve reads nor lead. */
   get isAside(): boolean {
-    return this.#isAside;
+    return this.#isQuarantined;
   }
 
   /** Returns the state machine for the log. It tells this object about each outcome. */
@@ -112,7 +112,7 @@ export class ReplicaCheck {
   /** Continues with what `save` has stored last. Call it before the log is opened. */
   resume(alarm: Alarm | undefined): void {
     this.#difference = alarm?.difference;
-    this.#isAside = alarm?.isAside === true && this.#ports.state.isStrict;
+    this.#isQuarantined = alarm?.isAside === true && this.#ports.state.isStrict;
     this.#cleared = alarm?.cleared ?? 0;
   }
 
@@ -143,11 +143,11 @@ export class ReplicaCheck {
   answer({ term, leader, outcomes, state, begin, cleared }: CheckRequest): CheckResponse {
     const status = this.#status();
     if (status?.leader === undefined || status.leader !== leader || status.term !== term)
-      return { isAside: this.#isAside };
+      return { isAside: this.#isQuarantined };
     this.#clearThrough(cleared);
     if (begin === true && status.role === 'leader') this.#begin(status).catch(() => {}); // the peer asks again
     return {
-      isAside: this.#isAside,
+      isAside: this.#isQuarantined,
       applied: status.appliedIndex,
       ...defined({
         difference: this.#difference,
@@ -226,7 +226,7 @@ export class ReplicaCheck {
     else if (known !== undefined && status.leader !== undefined && status.role !== 'leader')
       await this.#ask(status.leader, {});
     if (status.isCaughtUp) await this.#compareOutcomes(status);
-    await this.#decideAside(status);
+    await this.#decideQuarantine(status);
     if (!status.isCaughtUp || state.digests === undefined || allServers(status.configuration).length < 2) return;
     const mark = this.#mark;
     if (!mark.isJudged) mark.isJudged = (await this.#compareStates(mark.index)) !== undefined;
@@ -336,7 +336,7 @@ export class ReplicaCheck {
     if (known !== undefined && verdict.odd.every((id) => known.odd.includes(id))) return;
     const odd = [...new Set([...(known?.odd ?? []), ...verdict.odd])];
     const kind = known?.kind === 'outcome' ? known.kind : found.kind;
-    this.#set({ ...found, kind, sides: verdict.sides, odd }, this.#isAside || this.#isOdd(verdict, self));
+    this.#set({ ...found, kind, sides: verdict.sides, odd }, this.#isQuarantined || this.#isOdd(verdict, self));
   }
 
   /** Takes over what a peer has found, for example before this server was started again. */
@@ -360,7 +360,11 @@ export class ReplicaCheck {
   }
 
   #save(): void {
-    this.#saving = this.#ports.save({ difference: this.#difference, isAside: this.#isAside, cleared: this.#cleared });
+    this.#saving = this.#ports.save({
+      difference: this.#difference,
+      isAside: this.#isQuarantined,
+      cleared: this.#cleared,
+    });
   }
 
   #isOdd({ odd }: Pick<ReplicaDifference, 'odd'>, self: ServerId): boolean {
@@ -371,20 +375,21 @@ export class ReplicaCheck {
    * If chance decides the outcomes, several servers can each find themselves odd. A majority must continue all the
    * same.
    */
-  async #decideAside({ id: self, configuration }: RaftStatus): Promise<void> {
+  async #decideQuarantine({ id: self, configuration }: RaftStatus): Promise<void> {
     const known = this.#difference;
     if (known === undefined || !this.#isOdd(known, self) || !configuration.voters.includes(self)) return;
     const responses = await Promise.all(
       configuration.voters.filter((id) => id < self).map((id) => this.#askAble(id, {})),
     );
-    const asideCount = responses.filter((response) => response?.isAside === true).length;
-    if (this.#difference === known) this.#set(known, asideCount < sparesOf(configuration));
+    const quarantinedCount = responses.filter((response) => response?.isAside === true).length;
+    if (this.#difference === known) this.#set(known, quarantinedCount < sparesOf(configuration));
   }
 
-  #set(difference: ReplicaDifference | undefined, isAside: boolean): void {
-    if (this.#cancelRound === undefined || (difference === this.#difference && isAside === this.#isAside)) return;
+  #set(difference: ReplicaDifference | undefined, isQuarantined: boolean): void {
+    if (this.#cancelRound === undefined || (difference === this.#difference && isQuarantined === this.#isQuarantined))
+      return;
     this.#difference = difference;
-    this.#isAside = isAside;
+    this.#isQuarantined = isQuarantined;
     this.#save();
     this.#ports.onChange();
   }
