@@ -31,7 +31,7 @@ test.each([
   expect([await start(failure, 0), await start(failure, 30_000)]).toEqual(['open', 5]);
 });
 
-test('a node does not wait for what a person must mend, or after a signal', async () => {
+test('a node does not wait for what a person must repair, or after a signal', async () => {
   expect(await start(error('NODE_ADDRESS_UNUSABLE', 'EACCES'), 0)).toBe(2);
   expect(await start(error('NODE_FILE_UNREADABLE', 'ENOENT'), 0)).toBe(2);
   expect(await start(error('NETWORK_HOST_UNKNOWN'), 0, AbortSignal.abort())).toBeUndefined();

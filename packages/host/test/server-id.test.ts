@@ -25,7 +25,7 @@ test('a server stays who it was, whatever it is called now', async () => {
   expect(await identityIn(folder, 'other')).toEqual(first);
 });
 
-test.each(['server.json', 'server-copy.json'])('rot in %s is seen, and mended from the other', async (name) => {
+test.each(['server.json', 'server-copy.json'])('rot in %s is seen, and repaired from the other', async (name) => {
   const folder = await temporaryFolder();
   const first = await identityIn(folder, 'n1');
   const file = join(folder, name);

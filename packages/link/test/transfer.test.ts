@@ -119,7 +119,7 @@ describe('acknowledgements', () => {
 });
 
 describe('loss', () => {
-  test('is mended after three later packets have arrived, without waiting for a timeout', () => {
+  test('is repaired after three later packets have arrived, without waiting for a timeout', () => {
     const pair = new Pair();
     pair.meet();
     sayEach(pair, words(6));

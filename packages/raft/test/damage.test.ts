@@ -238,7 +238,7 @@ describe('a running server', () => {
   test.each([
     ['.seg', 'key-120'],
     ['.snapshot', 'key-101'],
-  ])('finds and mends damage in a %s file that nobody reads', async (ending, key) => {
+  ])('finds and repairs damage in a %s file that nobody reads', async (ending, key) => {
     const cluster = await new Cluster(['a'], { config: calm }).fill();
     const raft = await cluster.leader();
     // No entry follows this snapshot, so the next one has the same index.
@@ -305,7 +305,7 @@ describe('a running server', () => {
     expect(cluster.missing('b')).toEqual([]);
   });
 
-  test('that leads mends an entry which a new server needs', async () => {
+  test('that leads repairs an entry which a new server needs', async () => {
     const cluster = new Cluster(['a', 'b']);
     for (const id of ['a', 'b']) await cluster.start(id, { voters: ['a'] });
     await cluster.write(keys);

@@ -219,8 +219,8 @@ describe('a snapshot', () => {
       },
     ],
   ])('that %s keeps the log, is reported once, and is tried again', async (_, mistake) => {
-    let isMended = false;
-    const machine = plain({ snapshot: () => (isMended ? noBytes : mistake()) });
+    let isRepaired = false;
+    const machine = plain({ snapshot: () => (isRepaired ? noBytes : mistake()) });
     const { world, raft, errors, settle } = await serverWith(machine, {
       config: { snapshotEntries: 5, trailingEntries: 0 },
     });
@@ -228,7 +228,7 @@ describe('a snapshot', () => {
     await world.run(6_000);
     expect(errors).toMatchObject([{ code: 'RAFT_SNAPSHOT_FAILED' }]);
     expect(raft.status()).toMatchObject({ snapshotIndex: 0, firstIndex: 1 });
-    isMended = true;
+    isRepaired = true;
     await world.runUntil(() => raft.status().firstIndex > 1, { withinMs: 6_000 });
   });
 

@@ -167,7 +167,7 @@ describe('a bad disk', () => {
     await done(world, disk.write('f', 0, filled(1_000, 1)));
   });
 
-  test('is slow, or hangs until it is mended', async () => {
+  test('is slow, or hangs until it is repaired', async () => {
     const world = one();
     const disk = world.node('a');
     world.disk('a').setFaults({ slowMs: 500 });

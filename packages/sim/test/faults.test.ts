@@ -180,7 +180,7 @@ describe('buggify', () => {
   });
 });
 
-test('one cut is mended, and another one and a split stay', () => {
+test('one cut is repaired, and another one and a split stay', () => {
   const { network } = createWorld<Talker>({
     seed: 1,
     nodes: ['a', 'b', 'c'],

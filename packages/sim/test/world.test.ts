@@ -190,7 +190,7 @@ describe('who reaches whom', () => {
   };
   const ip = (...numbers: number[]): string[] => numbers.map((number) => `10.0.0.${number}`);
 
-  test('a partition splits, also what is on its way, and a heal mends', () => {
+  test('a partition splits, also what is on its way, and a heal repairs', () => {
     const world = talking({ network: { delay: 50 } });
     world.runFor(100);
     world.network.partition(['a', 'b', 'c'], ['d', 'e']);

@@ -137,12 +137,12 @@ export class SnapshotStore implements Snapshots {
       commit: () =>
         this.#step(async () => {
           const held = this.#held;
-          const isMending = held?.file === file && held.state !== undefined;
-          if (isMending) held.state = 'overwritten';
+          const isRepairing = held?.file === file && held.state !== undefined;
+          if (isRepairing) held.state = 'overwritten';
           else if (index <= (held?.info.index ?? 0)) return writer.abort();
           await writer.commit();
           const next = { file, info: { index, term, metadata, sizeBytes: writer.sizeBytes }, readerCount: 0 };
-          if (isMending && this.#held === held) this.#held = next;
+          if (isRepairing && this.#held === held) this.#held = next;
           else await this.#replace(next);
         }),
     };

@@ -91,7 +91,7 @@ describe('the journal', () => {
   });
 
   test.each(['removed', 'cut', 'flipped'] as const)(
-    'that is %s is mended while it is open, and refused later',
+    'that is %s is repaired while it is open, and refused later',
     async (how) => {
       const world = desk(1);
       const { disk } = world.node('a');

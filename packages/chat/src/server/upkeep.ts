@@ -32,7 +32,7 @@ export class Upkeep {
   readonly #options: UpkeepOptions;
   #cancel: Cancel | undefined;
   #refusedAt = -Infinity;
-  #mending: Promise<void> | undefined;
+  #repairing: Promise<void> | undefined;
   #freeing: Promise<boolean> | undefined;
   /** The deleted messages that were left when space was last freed. */
   #deletedLeft = 0;
@@ -105,13 +105,13 @@ export class Upkeep {
   /** Lets the time of the log go back, unless a server has an older release. */
   mendTime(): Promise<void> {
     const { view, clock, logger } = this.#options;
-    const mend = async (): Promise<void> => {
+    const repair = async (): Promise<void> => {
       const aheadMs = Math.round(view().nowMs - clock.wallMs());
       if (!(await this.#reachNewest())) return;
       await this.#upkeep({});
       logger.log('warn', 'chat.time-set-back', { aheadMs, hint: 'The clock of a server is or was wrong.' });
     };
-    return (this.#mending ??= mend().finally(() => (this.#mending = undefined)));
+    return (this.#repairing ??= repair().finally(() => (this.#repairing = undefined)));
   }
 
   /** Frees the space of deleted messages in a full chat. False: there is none to free. */

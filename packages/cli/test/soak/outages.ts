@@ -125,9 +125,9 @@ async function plantFaults(): Promise<void> {
     const order = shuffle(random, hosts).toSorted((a, b) => rank(a) - rank(b));
     planted.push(`${new Date().toISOString()} ${name}: hosts ${order.join()}, leader ${leader}`);
     process.stderr.write(`${planted.at(-1)}\n`);
-    const mend = await faults[name]?.(order);
+    const repair = await faults[name]?.(order);
     await sleep(lastsMs);
-    await mend?.();
+    await repair?.();
     await allWell();
   }
 }

@@ -52,7 +52,7 @@ export const quickFaults: Readonly<Record<string, Fault>> = {
   async 'a broken connection changes nothing'({ program, relay, other }) {
     const mine = await program([relay.address]);
     relay.cut();
-    relay.mend();
+    relay.repair();
     await goesOn(mine, other);
   },
   async 'changes that were compacted during an absence are noticed'({ program, relay, other }) {
@@ -60,7 +60,7 @@ export const quickFaults: Readonly<Record<string, Fault>> = {
     relay.cut();
     await Promise.all([other.delete(mine.lock.key), other.put(mine.key, 'missed')]);
     await other.compact(await writeMany(other));
-    relay.mend();
+    relay.repair();
     await noticesLoss(mine, 'missed');
   },
   async 'many watches through a proxy hold up neither each other nor a renewal'({ program, store, other }) {
@@ -99,7 +99,7 @@ export const slowFaults: Readonly<Record<string, Fault>> = {
     await other.compact(await writeMany(other));
     await sleep(12_000);
     relay.cut();
-    relay.mend();
+    relay.repair();
     await goesOn(mine, other);
   },
   async 'a lock behind a proxy outlasts its time to live'({ program, store, other }) {

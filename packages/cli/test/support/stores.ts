@@ -125,9 +125,9 @@ async function leaderOf(client: Kv, processes: readonly ChildProcess[]): Promise
 /** A load balancer in front of one server. */
 export interface Relay {
   readonly address: string;
-  /** Closes all connections, and refuses new ones until `mend`. */
+  /** Closes all connections, and refuses new ones until `repair`. */
   cut(): void;
-  mend(): void;
+  repair(): void;
   /** The present connections stay open, but carry nothing any more. New ones work. */
   silence(): void;
   close(): void;
@@ -156,7 +156,7 @@ export async function startRelay(target: string): Promise<Relay> {
   return {
     address: `127.0.0.1:${(server.address() as AddressInfo).port}`,
     cut,
-    mend: () => void (isCut = false),
+    repair: () => void (isCut = false),
     silence() {
       for (const pair of pairs) pair.isSilent = true;
     },

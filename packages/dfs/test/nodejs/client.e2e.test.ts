@@ -324,7 +324,7 @@ describe('what goes wrong with a get', () => {
     expect(Buffer.concat(parts).equals(content)).toBe(true);
   });
 
-  test('a replica has rotted: its bytes are not handed over, and it is mended', async () => {
+  test('a replica has rotted: its bytes are not handed over, and it is repaired', async () => {
     const client = cluster.client();
     const content = randomBytes(4_300_000);
     await client.put('rotten', content);

@@ -100,7 +100,7 @@ export function wantSnapshot({ applier, snapshot }: RaftState, damaged: LogIndex
 }
 
 /** Removes corrupt entries that the snapshot has. True: only a new snapshot can replace what is corrupt. */
-function mend(state: RaftState): boolean {
+function repair(state: RaftState): boolean {
   const { applier, snapshot, applied, log } = state;
   const { damagedIndex, damagedSnapshot } = applier;
   if (damagedSnapshot !== undefined && damagedSnapshot === snapshot?.id) return true;
@@ -114,9 +114,9 @@ export function considerSnapshot(state: RaftState): void {
   const { applied, applying, config, log, snapshot, applier, now } = state;
   if (applier.isTakingSnapshot || state.installing !== undefined || applied !== applying) return;
   if (applied < (applier.onDiskThrough ?? 0)) return; // the state has later entries than the snapshot would say
-  const isMending = mend(state) && now >= applier.noSnapshotBefore;
-  applier.isSnapshotWanted ||= isMending;
-  const count = Math.max(applied - (snapshot?.index ?? 0), Number(isMending));
+  const isRepairing = repair(state) && now >= applier.noSnapshotBefore;
+  applier.isSnapshotWanted ||= isRepairing;
+  const count = Math.max(applied - (snapshot?.index ?? 0), Number(isRepairing));
   const share = shareOfPeriod(state);
   // A large state is not written again because of a few entries. The entries must have at least half of the
   // snapshot's size.

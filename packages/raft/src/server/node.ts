@@ -298,7 +298,7 @@ class RaftNode implements Raft {
     storage.onDamage = (error, index) => {
       // The state machine lacks such an entry. The next start fetches it from another server.
       if (index !== undefined && index > replica.status().appliedIndex) this.#fault(error.message, error);
-      else scrubber.mend(error, index);
+      else scrubber.repair(error, index);
     };
     scrubber.run().catch((cause: unknown) => this.#fault(causeText(cause), cause));
     const loss = lossOf(log);

@@ -73,7 +73,7 @@ export class Scrubber {
   }
 
   /** A read of this entry has failed; without an index, a read of the newest snapshot. */
-  mend(cause: GrpError, index?: LogIndex): void {
+  repair(cause: GrpError, index?: LogIndex): void {
     if (this.#stopping.signal.aborted) return;
     this.#report(cause.message);
     this.#parts.replica.mend(index);
@@ -112,7 +112,7 @@ export class Scrubber {
         reader.close();
       }
     } catch (cause) {
-      if (isUnreadable(cause) && snapshots.latest === latest) this.mend(cause);
+      if (isUnreadable(cause) && snapshots.latest === latest) this.repair(cause);
     }
   }
 
@@ -126,7 +126,7 @@ export class Scrubber {
         next += (await log.entries.readStored(next, last, stepBytes)).length;
       } catch (cause) {
         // All entries go, because more of them may be corrupt.
-        if (isUnreadable(cause)) this.mend(cause, last);
+        if (isUnreadable(cause)) this.repair(cause, last);
         return;
       }
     }
