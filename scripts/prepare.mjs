@@ -31,7 +31,7 @@ function removeOwnLink() {
   const link = join(prefix, process.platform === 'win32' ? '' : 'lib', 'node_modules', 'grp');
   if (!existsSync(link) || !lstatSync(link).isSymbolicLink() || realpathSync(link) !== realpathSync(root)) return;
   unlinkSync(link);
-  mkdirSync(link); // npm had made this directory, and goes on to write into it
+  mkdirSync(link); // npm had made this directory, and continues to write into it
 }
 
 function build() {

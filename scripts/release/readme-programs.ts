@@ -18,7 +18,7 @@ interface ReadmeProgram {
 }
 
 /**
- * The programs of a README: each block of `ts` or `js` is one. A block that says `ts continued` goes on with the program
+ * The programs of a README: each block of `ts` or `js` is one. A block that says `ts continued` continues with the program
  * before it, so that a program can be explained part by part.
  */
 export function programsOf(file: string): readonly ReadmeProgram[] {

@@ -62,7 +62,7 @@ test('each slow export has a table', () => {
 });
 
 test.for(titled(subjects))(
-  '%s reports each mistake, and goes on working',
+  '%s reports each mistake, and continues working',
   { timeout: 300_000 },
   async ([title, subject]) => expect(await sweep(subject, !isLong && slow.includes(title))).toEqual([]),
 );

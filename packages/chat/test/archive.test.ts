@@ -63,7 +63,7 @@ describe('an export of the chat', () => {
     expect([linesOf(machine.view), index]).toEqual([before, 1]);
   });
 
-  test('goes on after an import where the old chat ended', () => {
+  test('continues after an import where the old chat ended', () => {
     const { machine, index } = imported(linesOf(story()));
     const script = new Script(new ChatState());
     const entry = script.do({ case: 'register', value: { name: 'eve', passwordHash: '$x' } });

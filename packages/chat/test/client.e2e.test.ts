@@ -45,7 +45,7 @@ describe('a client of three servers', () => {
     for (const position of [0, 1]) logs[position]?.accept();
   });
 
-  test('goes on when servers vanish, and sees every message once', async () => {
+  test('continues when servers vanish, and sees every message once', async () => {
     const ended = new AbortController();
     const seen: string[] = [];
     const watching = (async () => {

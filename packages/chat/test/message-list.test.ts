@@ -95,7 +95,7 @@ describe('a list of messages', () => {
     expect(list.at(301)).toMatchObject({ text: 'after', from: 'bob', atMs: 0 });
   });
 
-  test.each([1, 127, 128, 129, 299, 300])('forgets the first %i, and goes on with the next sequence', (count) => {
+  test.each([1, 127, 128, 129, 299, 300])('forgets the first %i, and continues with the next sequence', (count) => {
     const texts = numbered(600);
     const list = filled(texts.slice(0, 300));
     const before = list.capture();

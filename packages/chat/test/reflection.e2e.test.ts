@@ -62,7 +62,7 @@ test('the schema of the health service is complete', async () => {
   expect(registry.getEnum('grpc.health.v1.HealthCheckResponse.ServingStatus')?.value[1]?.name).toBe('SERVING');
 });
 
-test('what the schema does not have is a response, and the stream goes on', async () => {
+test('what the schema does not have is a response, and the stream continues', async () => {
   const response = await ask('v1', field(4, 'grp.chat.v1.Dance'));
   expect(response.toString()).toContain('this server does not know grp.chat.v1.Dance');
 });

@@ -12,7 +12,7 @@ function copyOf(state: ChatState): ChatState {
   return restoreState([...captureState(state)]);
 }
 
-test('a state that was written and read goes on as the one it is a copy of', () => {
+test('a state that was written and read continues as the one it is a copy of', () => {
   fc.assert(
     fc.property(fc.array(change, { maxLength: 60 }), fc.array(change, { maxLength: 20 }), (before, after) => {
       const script = new Script(new ChatState());

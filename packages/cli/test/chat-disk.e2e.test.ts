@@ -43,7 +43,7 @@ describe.skipIf(why !== undefined)(`the leader's disk${reason}`, () => {
   }
 
   test.each(['hang', 'full', ...(isLong ? (['fail'] as const) : [])] as const)(
-    '%s: writes go on elsewhere within a second, and it needs a restart only after a failed sync',
+    '%s: writes continue elsewhere within a second, and it needs a restart only after a failed sync',
     async (trouble) => {
       const sick = await leader();
       const pulse = new Pulse();

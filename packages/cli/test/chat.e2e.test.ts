@@ -202,7 +202,7 @@ describe('a chat of five processes', () => {
     },
   );
 
-  test('a minority refuses to write and to read, and says why; the majority goes on; afterwards all are equal', async () => {
+  test('a minority refuses to write and to read, and says why; the majority continues; afterwards all are equal', async () => {
     expect((await runGrp('cluster', 'partition', 'n1,n2/n3,n4,n5', ...here)).code).toBe(0);
     await led(['n3', 'n4', 'n5']);
     await expect.poll(async () => [(await statusOf('n1')).leader, (await statusOf('n2')).leader]).toEqual([null, null]);

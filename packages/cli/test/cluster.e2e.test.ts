@@ -85,7 +85,7 @@ describe('a detached cluster', () => {
     expect((await nodes())[2]?.pid).not.toBe(before?.pid);
   });
 
-  test('a paused node can go on', async () => {
+  test('a paused node can continue', async () => {
     expect((await runGrp('cluster', 'pause', 'n2', ...here)).documents[0]).toMatchObject({ state: 'paused' });
     expect((await nodes())[1]?.state).toBe('paused');
     expect((await runGrp('cluster', 'resume', 'n2', ...here)).code).toBe(0);

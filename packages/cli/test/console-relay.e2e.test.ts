@@ -27,7 +27,7 @@ async function relayed() {
   return { ann, bob, relay, moves };
 }
 
-test('the console goes on through the next node, and says so once', async () => {
+test('the console continues through the next node, and says so once', async () => {
   const { ann, bob, relay, moves } = await relayed();
   const ask = async (): Promise<string | null> => (await fetch(`${relay.url}/v1/cluster/nodes`)).headers.get('x-node');
   expect(await ask()).toBe('ann');

@@ -1,4 +1,4 @@
-// A file store of three processes: what one survivor has is read, exported, and goes on as a store of its own.
+// A file store of three processes: what one survivor has is read, exported, and continues as a store of its own.
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -106,7 +106,7 @@ test('a file whose copies are all gone is listed, and the exit code says so', as
   });
 });
 
-test('a survivor goes on with all files that it has, and takes new ones', async () => {
+test('a survivor continues with all files that it has, and takes new ones', async () => {
   const recovered = ['raft', 'recover', '--data-dir', nodeFiles(dir, 'n2').data, '--accept-data-loss'];
   expect(await runGrp(...recovered)).toMatchObject({ code: 0, documents: [{ group: 'dfs-meta', id: 'n2' }] });
   await killNode(dir, 'n1');

@@ -323,7 +323,7 @@ test.runIf(isLong)(
   },
 );
 
-test('the master dies: puts go on within a second', async () => {
+test('the master dies: puts continue within a second', async () => {
   const master = await masterOf(cluster);
   const others = await clientsOf(
     cluster,

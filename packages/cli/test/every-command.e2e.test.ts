@@ -9,7 +9,7 @@ import { COMMANDS } from '../src/commands.ts';
 import { foreignOutput, installed, type Installed, type InstalledProcess } from './support/installed.ts';
 
 /**
- * Lines of the shell, in order. After `#`, `until: TEXT` says that a command goes on, and what it prints first; it is
+ * Lines of the shell, in order. After `#`, `until: TEXT` says that a command continues, and what it prints first; it is
  * then ended, unless the line ends with `&`. `again` allows for an election or a slow peer. The paragraphs between two
  * lines `---` run at the same time. The first one needs no cluster, and has a directory of its own.
  */

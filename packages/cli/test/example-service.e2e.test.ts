@@ -144,7 +144,7 @@ async function platform(hostCount: number, { env, probe, preStop = 'true', grace
       running.delete(host);
     },
     move: (host: number) => machines.move(new Map([[host, `10.98.0.${100 + host}`]])),
-    /** Writes and the job go on, and nothing was refused, lost, left out or done twice. */
+    /** Writes and the job continue, and nothing was refused, lost, left out or done twice. */
     async check(): Promise<void> {
       const [writeCount, runCount] = [written.length, runs().length];
       await expect.poll(() => written.length > writeCount && runs().length > runCount).toBe(true);

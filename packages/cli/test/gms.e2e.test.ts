@@ -87,7 +87,7 @@ describe('a group of five processes', () => {
     expect(await untilEqual(['n1', 'n2', 'n5'])).toBe(1);
   });
 
-  test('the leader crashes in the middle of a multicast: the others go on without it', async () => {
+  test('the leader crashes in the middle of a multicast: the others continue without it', async () => {
     const heir = (await viewAt('n2')).view?.members[1]?.id;
     expect((await runGrp('gms', 'kill', 'n1', '--after-sends', '3', ...here)).documents[0]).toMatchObject({
       state: 'armed',
@@ -137,7 +137,7 @@ describe('a group of five processes', () => {
     expect(last.workers).toHaveLength(5);
   });
 
-  test('a partition: three go on, two are blocked and say so, and all are equal after healing', async () => {
+  test('a partition: three continue, two are blocked and say so, and all are equal after healing', async () => {
     expect((await runGrp('cluster', 'partition', 'n1,n2/n3,n4,n5', ...here)).code).toBe(0);
     await expect.poll(async () => (await viewAt('n3')).view?.members.length).toBe(3);
     expect((await runGrp('gms', 'mcast', 'majority', '--count', '10', '--node', 'n3', ...here)).code).toBe(0);

@@ -91,7 +91,7 @@ describe('an acknowledged message', () => {
   const first = place('first', 1, 1);
   const problems = (...delivered: ReturnType<typeof place>[]) => groupProblems({ acknowledged: [first], delivered });
 
-  test('is there if one node delivered it, and the next view goes on after it', () => {
+  test('is there if one node delivered it, and the next view continues after it', () => {
     expect(problems(first, place('second', 2, 2))).toEqual([]);
   });
 

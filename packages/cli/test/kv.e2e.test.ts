@@ -80,7 +80,7 @@ describe.skipIf(!hasEtcdctl)("etcdctl of Debian's package etcd-client", () => {
     return output.trim();
   };
 
-  /** Of a command that goes on: its lines may come one by one. */
+  /** Of a command that continues: its lines may come one by one. */
   const firstLines = async ({ stdout }: ReturnType<typeof start>, count: number) => {
     let output = '';
     while (output.split('\n').length <= count) output += String(await once(stdout, 'data'));

@@ -27,7 +27,7 @@ afterAll(async () => {
   await tracker.kill();
 });
 
-test('a peer is killed while the tracker is down: a majority goes on in total order, a minority says that it is blocked', async () => {
+test('a peer is killed while the tracker is down: a majority continues in total order, a minority says that it is blocked', async () => {
   const all = ['ann', 'bob', 'eve'].map(start) as [Talker, Talker, Talker];
   const [ann, bob, eve] = all;
   await until(() => all.every((talker) => membersOf(talker).length === 3), 'a view of three');

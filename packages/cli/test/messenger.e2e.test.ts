@@ -58,7 +58,7 @@ describe('five messengers in total order, each with many lines as fast as it can
     expect(places).toEqual(places.map((_, index) => index + 1));
   }, 180_000);
 
-  test('the tracker is killed: they go on; it is back within five seconds, and so are group and members', async () => {
+  test('the tracker is killed: they continue; it is back within five seconds, and so are group and members', async () => {
     await tracker.kill();
     await until(() => living.every((talker) => hasReported(talker, 'tracker-lost')), 'everybody has noticed');
     for (const talker of living) talker.type(`${talker.nick} without a tracker`);

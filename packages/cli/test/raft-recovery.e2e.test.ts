@@ -1,4 +1,4 @@
-// A chat of three processes is backed up while people write, restored under another name, and goes on from one survivor.
+// A chat of three processes is backed up while people write, restored under another name, and continues from one survivor.
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -118,7 +118,7 @@ describe('a running chat', () => {
 });
 
 describe('a chat whose majority is gone permanently', () => {
-  test('goes on from the survivor; the servers of the old group come back and stay outside', async () => {
+  test('continues from the survivor; the servers of the old group come back and stay outside', async () => {
     const all = ['n1', 'n2', 'n3'];
     await client.send('general', 'everybody has this');
     for (const id of all) await expect.poll(() => copyOf(id)).toContain('everybody has this');

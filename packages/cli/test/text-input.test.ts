@@ -38,8 +38,8 @@ describe('piped lines', () => {
   });
 
   test('of a slow input do not wait for its end', async () => {
-    let goOn = (): void => {};
-    const isRead = new Promise<void>((resolve) => (goOn = resolve));
+    let resume = (): void => {};
+    const isRead = new Promise<void>((resolve) => (resume = resolve));
     async function* slow(): AsyncGenerator<Buffer> {
       yield Buffer.from('a\n');
       await isRead;
@@ -48,7 +48,7 @@ describe('piped lines', () => {
     const lines: string[] = [];
     for await (const { text } of pipedLines(slow(), { lineBytesMax: 100 })) {
       lines.push(text);
-      goOn();
+      resume();
     }
     expect(lines).toEqual(['a', 'b']);
   });

@@ -67,7 +67,7 @@ test.concurrent('with lost messages, a worker of gms3 is stuck', async (context)
   await expect.poll(() => wall.state.stuckAt).toBeDefined();
 });
 
-test.concurrent('with lost messages, the workers of gms4 go on and stay equal', async (context) => {
+test.concurrent('with lost messages, the workers of gms4 continue and stay equal', async (context) => {
   const { expect } = context;
   const { wall, progress } = await running(context, 'gms4', 0.2);
   for (let turn = 0; turn < 3; turn++) await progress('n1', 'n2', 'n3');

@@ -89,7 +89,7 @@ test('the old server of a node with a new disk is a problem, and the command has
   ]);
 });
 
-test('writes do not "go on" while too few file servers can store a file', () => {
+test('writes do not "continue" while too few file servers can store a file', () => {
   const full = { roles: ['dfs'], notReady: [{ role: 'disk', code: 'disk', reason: 'it is full' }] };
   const first = leading('dfs-meta', { 'node.settings': { keyFile: '/key' }, 'swim.members': members({ n2: 'down' }) });
   const nodes = [first, { name: 'n2', reach: 'silent' }, node('n10', {}, { 'node.status': full })];

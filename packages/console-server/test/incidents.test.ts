@@ -160,7 +160,7 @@ test.each([
   ['the leader', 'a', 'outage', 9_000, '2.2 s'],
   ['another member', 'd', 'election', 11_000, '0.2 s'],
 ])(
-  'when %s freezes, the wait of the group counts from the last sign that messages could go on',
+  'when %s freezes, the wait of the group counts from the last sign that messages could continue',
   (_, frozen, kind, fromMs, length) => {
     const log = logOf(
       ...['b', 'c'].flatMap((name): Event[] => [
@@ -274,12 +274,12 @@ test('when all nodes are back, each card says how long writes waited because of 
   ]);
 });
 
-test('a partition names its two sides, and the side with the leader goes on', () => {
-  const wentOn = 'Writes to the log raft continued.';
-  expect(cardsOf(partition, 'n5', 8)).toEqual([['n1 and n2 are cut off from n3, n4 and n5', false, wentOn]]);
+test('a partition names its two sides, and the side with the leader continues', () => {
+  const continued = 'Writes to the log raft continued.';
+  expect(cardsOf(partition, 'n5', 8)).toEqual([['n1 and n2 are cut off from n3, n4 and n5', false, continued]]);
   const healed = `${partition}\n${['n1', 'n2'].map((node) => `44:51.24 n5 alive ${node}`).join('\n')}
 ${['n3', 'n4', 'n5'].map((node) => `44:51.35 n1 alive ${node}`).join('\n')}`;
-  expect(cardsOf(healed, 'n5', 8)).toEqual([['n1 and n2 were cut off from n3, n4 and n5', true, wentOn]]);
+  expect(cardsOf(healed, 'n5', 8)).toEqual([['n1 and n2 were cut off from n3, n4 and n5', true, continued]]);
 });
 
 test('an outage whose end the page has missed ends with the next state of the cluster', () => {
@@ -322,7 +322,7 @@ test('a node that is stopped has a card only if writes stop, and an earlier card
   ]);
 });
 
-test('a leader on the smaller side of a partition goes on if it has the majority of the servers', () => {
+test('a leader on the smaller side of a partition continues if it has the majority of the servers', () => {
   const [near, far] = [
     ['n2', 'n3'],
     ['n1', 'n4', 'n5'],

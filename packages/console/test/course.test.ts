@@ -31,7 +31,7 @@ const firstTimer = (states: Readonly<Record<string, ServerState>>): string | und
     .toSorted((a, b) => Number(a.timerAt) - Number(b.timerAt))[0]?.node;
 
 test.each(course.map((step, index) => [step.title, index] as const))(
-  '%s: the run breaks no rule, goes on after the question, and has a URL',
+  '%s: the run breaks no rule, continues after the question, and has a URL',
   async (title, index) => {
     const { violations, servers, askAt, options, answer, explanation, question } = await run(title);
     expect(violations).toEqual([]);

@@ -4,7 +4,7 @@ import { parseRoute, takeToken } from '../src/route.ts';
 
 const failover = { from: 'n1 & <b>', since: 1_700_000_000_000 };
 
-test('the page goes on only at nodes that responded last time', () => {
+test('the page continues only at nodes that responded last time', () => {
   const node = (name: string, more: object = {}) => ({
     name,
     isSelf: false,

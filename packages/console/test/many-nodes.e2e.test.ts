@@ -92,7 +92,7 @@ describe.runIf(noBrowser === undefined && isLong)(`the console of 50 nodes (npm 
     });
   });
 
-  test('when its own node is killed, the page says so at once and goes on at another node', async () => {
+  test('when its own node is killed, the page says so at once and continues at another node', async () => {
     if (server.child.killed) await serveAgain(); // an earlier attempt of this case has killed it
     server.child.kill('SIGKILL');
     const began = performance.now();

@@ -52,7 +52,7 @@ test('a page whose session has ended elsewhere shows nothing more, and loads aga
   expect(page.restart).toHaveBeenCalledOnce();
 });
 
-test('a page never goes on with the account that has logged in at another tab', async () => {
+test('a page never continues with the account that has logged in at another tab', async () => {
   const { node, openAsAnn } = browser();
   const page = await openAsAnn();
   node.account = 'cleo';

@@ -54,7 +54,7 @@ test.each([1, 2, 3, 4, 5])(
     const { clock, ask } = group(seed);
     expect(await ask(async (server) => (server === 'c:1' ? 'led' : refused({ leader: 'c:1' })))).toBe('led');
     const since = clock.now();
-    // The others go on naming it until d is elected after 450 ms.
+    // The others continue naming it until d is elected after 450 ms.
     const done = await ask(async (server) => {
       if (server === 'c:1') return silence;
       const leader = clock.now() < since + 450 ? 'c:1' : 'd:1';

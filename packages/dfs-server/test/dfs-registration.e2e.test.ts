@@ -86,7 +86,7 @@ test('a server that joins reads only the blobs that are large or unknown, and al
 });
 
 // An error that nobody handled ended the process.
-test('a server goes on if its disk is too full to delete what the master tells it to', async () => {
+test('a server continues if its disk is too full to delete what the master tells it to', async () => {
   const store = {
     list: () => [],
     status: () => ({ blobs: 0, freeBytes: 0 }),

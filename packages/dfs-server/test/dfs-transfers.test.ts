@@ -28,7 +28,7 @@ function begin(transfers: Transfers, clock = new ManualClock()) {
   return { socket, request, clock, end: () => raw.emit('close') };
 }
 
-test('a client that stalls in the middle of a put or get is cut off; one that goes on, or is done, is not', () => {
+test('a client that stalls in the middle of a put or get is cut off; one that continues, or is done, is not', () => {
   const transfers = new Transfers({ transfersMax: 8, transferStallMs: 30_000 });
   const stalled = begin(transfers);
   expect([stalled.socket.stallMs, stalled.socket.isDestroyed]).toEqual([30_000, false]);
@@ -41,7 +41,7 @@ test('a client that stalls in the middle of a put or get is cut off; one that go
   expect([done.socket.isDestroyed, done.socket.stallMs, transfers.count]).toEqual([false, 0, 0]);
 });
 
-test('more files at a time than a node carries: one more is told so, and how to go on', () => {
+test('more files at a time than a node carries: one more is told so, and how to continue', () => {
   const transfers = new Transfers({ transfersMax: 2, transferStallMs: 1 });
   const [first] = [begin(transfers), begin(transfers)];
   expect(() => begin(transfers)).toThrow(
@@ -63,7 +63,7 @@ test('an upload of one byte a second is refused with 408, and loses its connecti
   expect(socket.isDestroyed).toBe(true);
 });
 
-test('an upload goes on at 600 bytes a second, while the store is the slower one, and once it is whole', async () => {
+test('an upload continues at 600 bytes a second, while the store is the slower one, and once it is whole', async () => {
   const { socket, request, clock, end } = begin(new Transfers({ transfersMax: 1, transferStallMs: 30_000 }));
   for (let minute = 0; minute < 5; minute++) {
     socket.bytesRead += 36_000;

@@ -81,7 +81,7 @@ describe('a get', () => {
     expect(get.give({ type: 'checked', check, sha256 })).toEqual([{ type: 'closed' }]);
   });
 
-  test('goes on with another holder where the first one failed or stood still', () => {
+  test('continues with another holder where the first one failed or stood still', () => {
     const get = new Get();
     get.find();
     get.give({ type: 'data', read: get.last('read').read, bytes: 40 });

@@ -283,7 +283,7 @@ describe('a snapshot', () => {
     return log;
   }
 
-  test('makes an equal copy, which goes on in the same way', () => {
+  test('makes an equal copy, which continues in the same way', () => {
     const log = busyLog();
     const copy = new Log({ requestsMax: 16 });
     copy.meta.restore(log.meta.snapshot());

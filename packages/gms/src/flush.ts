@@ -147,9 +147,9 @@ export function onSync(group: GroupState, from: Address, { ballot, proposal }: M
   if (flush.promised !== undefined && compareBallots(ballot, flush.promised) < 0)
     return send(group, from, { kind: 'reject', promised: flush.promised });
   follow(group, ballot);
-  const goesOn = proposal.members.some(({ id }) => id === group.self.id);
+  const continues = proposal.members.some(({ id }) => id === group.self.id);
   // A member of the next view must have all messages before the cut, so that all members deliver the same ones.
-  if (goesOn && group.log.received < proposal.cut)
+  if (continues && group.log.received < proposal.cut)
     return send(group, from, { kind: 'need', received: group.log.received });
   flush.accepted = { ballot, proposal };
   send(group, from, { kind: 'accepted', ballot });
@@ -163,8 +163,8 @@ export function onAccepted(group: GroupState, rank: number, { ballot }: Message<
 export function onInstall(group: GroupState, from: Address, proposal: Proposal): void {
   const { log, table, self } = group;
   if (table === undefined || proposal.epoch !== table.view.id + 1) return;
-  const goesOn = proposal.members.some(({ id, isJoiner }) => id === self.id && !isJoiner);
-  if (!goesOn || log.received >= proposal.cut) return install(group, proposal, from);
+  const continues = proposal.members.some(({ id, isJoiner }) => id === self.id && !isJoiner);
+  if (!continues || log.received >= proposal.cut) return install(group, proposal, from);
   block(group);
   group.flush.pending = { proposal, from };
   send(group, from, { kind: 'need', received: log.received });
@@ -288,22 +288,22 @@ function askAgain(group: GroupState, table: ViewTable, own: Proposing, isRetry: 
 function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): void {
   const { log, options } = group;
   if (missing(group, table, own).length > 0) return;
-  let goingOn = continuingRanks(group, table, own);
-  if (!isQuorum(goingOn.length, table.size, options.quorum)) {
+  let survivors = continuingRanks(group, table, own);
+  if (!isQuorum(survivors.length, table.size, options.quorum)) {
     // There is no quorum without the members that were marked as slow or silent. Those that have promised count again.
     for (const rank of own.promises.keys()) unmarkFailed(group, table.memberAt(rank).id);
-    goingOn = continuingRanks(group, table, own);
-    if (!isQuorum(goingOn.length, table.size, options.quorum)) return;
+    survivors = continuingRanks(group, table, own);
+    if (!isQuorum(survivors.length, table.size, options.quorum)) return;
   }
   own.promises.set(table.selfRank, ownPromise(group));
   const responses = [...own.promises.values()];
-  own.awaitsTransfer = !goingOn.some((rank) => own.promises.get(rank)?.isSettled);
+  own.awaitsTransfer = !survivors.some((rank) => own.promises.get(rank)?.isSettled);
   if (own.awaitsTransfer) return; // no member here has the state
   if (responses.some(({ received }) => received > log.received)) return; // another member has more
   const { deadlines, now } = group;
   if (now < own.since + applicantsMs && silentApplicants(group, own.since).length > 0)
     return deadlines.set('retry', own.since + applicantsMs);
-  const continuing = goingOn.map((rank) => table.proposal.members[rank] as ProposedMember);
+  const continuing = survivors.map((rank) => table.proposal.members[rank] as ProposedMember);
   own.proposal = highestAccepted(responses)?.proposal ?? proposalWithState(group, table, continuing, own);
   own.awaitsTransfer = own.proposal === undefined;
   if (own.proposal === undefined) return;
@@ -387,8 +387,8 @@ function decide(group: GroupState, table: ViewTable, own: Proposing, proposal: P
     return rank !== undefined && !own.accepts.has(rank) && !isOut(group, id);
   });
   if (waited) return;
-  const goingOn = proposal.members.filter(({ id }) => id !== group.self.id);
-  for (const { address } of goingOn) send(group, address, { kind: 'install', proposal });
+  const continuing = proposal.members.filter(({ id }) => id !== group.self.id);
+  for (const { address } of continuing) send(group, address, { kind: 'install', proposal });
   for (const rank of own.promises.keys()) {
     const { id, address } = table.memberAt(rank);
     if (rank === table.selfRank || proposal.members.some((member) => member.id === id)) continue;

@@ -169,7 +169,7 @@ export function foundGroup(group: GroupState): void {
 }
 
 /** The majority of the view is lost permanently. Continues the group with the state of this member. */
-export function goOnAlone(group: GroupState): void {
+export function continueAlone(group: GroupState): void {
   const { table, self } = group;
   if (table === undefined) return;
   logEvent(group, 'gms.recovered', { view: table.view.id, lost: table.size - 1 });

@@ -1,7 +1,7 @@
 import { defined, type Address, type Millis } from '@grp/core';
 import { keptPosition, noteHeard, noteSending, onGroupFound } from './founding.ts';
 import { compareGroups, hasPriorMessages, losesTie, type GroupStrength } from './history.ts';
-import { foundGroup, giveWay, goOnAlone } from './lifecycle.ts';
+import { foundGroup, giveWay, continueAlone } from './lifecycle.ts';
 import { askIfGone, isOut, isUpToMe, noteLater, speaker } from './membership.ts';
 import type { PresenceState, PresenceBody } from './messages.ts';
 import type { Stamp } from './frames.ts';
@@ -171,7 +171,7 @@ export function continueAfterLoss(group: GroupState): void {
   const dueAt = unknown === 0 ? now : meeting.lostSince + config.recoverMs;
   if (now < dueAt) return deadlines.set('recover', dueAt);
   meeting.lostSince = undefined;
-  goOnAlone(group);
+  continueAlone(group);
 }
 
 /**

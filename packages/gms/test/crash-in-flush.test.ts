@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { judge, logs, wholeRing } from './support/small.ts';
 
 // Any member can start the flush again with a higher ballot. It adopts what the crashed proposer may have decided.
-test('the group goes on if the proposer of a flush crashes at any of its sends', () => {
+test('the group continues if the proposer of a flush crashes at any of its sends', () => {
   for (let sends = 1; sends <= 24; sends++) {
     const ring = wholeRing(7, { seed: sends });
     for (let round = 0; round < 3; round++) for (const name of ring.peers.keys()) ring.post(name);

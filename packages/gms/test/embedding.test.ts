@@ -46,7 +46,7 @@ describe('values', () => {
     expect(() => open(['a'], () => options)).toThrow(/createGroup: \w+ must be/);
   });
 
-  test('wrong arguments fail at the call, and the group goes on', async () => {
+  test('wrong arguments fail at the call, and the group continues', async () => {
     const { world, node } = open(['a', 'b']);
     const a = node('a');
     await expect(a.join('b:7947' as never)).rejects.toMatchObject(invalid);

@@ -17,7 +17,7 @@ test.each([1, 2, 3, 4, 5, 6])('one member suspects the living leader (seed %i)',
   expect(judge(ring)).toEqual([]);
 });
 
-test('in a partition the majority goes on, and the minority is blocked until the network heals', () => {
+test('in a partition the majority continues, and the minority is blocked until the network heals', () => {
   const ring = wholeRing(5, { seed: 9 });
   const ids = new Map([...ring.peers.values()].map(({ name, member }) => [name, member.id]));
   const sides = [

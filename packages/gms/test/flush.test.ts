@@ -11,7 +11,7 @@ test('a view change takes a few message delays after the suspicion', () => {
   expect(ring.now - startedAt).toBeLessThan(30); // five delays, of which one in twenty is forty times as long
 });
 
-test('members that were judged too silent count again when they respond, or nobody could go on', () => {
+test('members that were judged too silent count again when they respond, or nobody could continue', () => {
   const ring = wholeRing(5, { config: { silentExcludeMs: 500, flushTimeoutMs: 400 } });
   ring.pause('n3', true);
   ring.pause('n4', true);
@@ -36,7 +36,7 @@ test('a member that responds to no flush is left out in the end, though nobody s
   expect(judge(ring)).toEqual([]);
 });
 
-test('without a quorum rule a lone survivor goes on', () => {
+test('without a quorum rule a lone survivor continues', () => {
   const ring = wholeRing(3, { quorum: 'none' });
   crashNoticed(ring, 'n1');
   crashNoticed(ring, 'n2');
@@ -67,7 +67,7 @@ test('a new proposer keeps the view that a majority has accepted, because the ol
   expect(judge(ring)).toEqual([]);
 });
 
-test('neither half of a group goes on alone', () => {
+test('neither half of a group continues alone', () => {
   const ring = wholeRing(4);
   const sides = [
     ['n1', 'n2'],

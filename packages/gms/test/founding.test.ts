@@ -301,7 +301,7 @@ describe('the rules', () => {
     expect(compareGroups({ ...group, ...other }, blocked) < 0).toBe(wins);
   });
 
-  test('a group that goes on and one that is founded always have a node in common', () => {
+  test('a group that continues and one that is founded always have a node in common', () => {
     for (let nodes = 1; nodes <= 12; nodes++)
       for (let expected = Math.floor(nodes / 2) + 1; expected <= nodes; expected++)
         expect(membersNeeded(expected, nodes) + expected).toBeGreaterThan(nodes);

@@ -8,7 +8,7 @@ test('every member that crashes is removed from the view', () => {
   expect(ring.peer('n1').machine.view?.members.map(({ name }) => name)).not.toContain('n4');
 });
 
-test('if the leader leaves, its messages are delivered and the others go on at once', () => {
+test('if the leader leaves, its messages are delivered and the others continue at once', () => {
   const ring = wholeRing(4);
   for (const name of ring.peers.keys()) for (let count = 0; count < 10; count++) ring.post(name);
   ring.events.push({ type: 'leave', at: ring.now, node: ring.peer('n1').member.id });

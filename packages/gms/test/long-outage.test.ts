@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { wholeRing } from './support/small.ts';
 
-test.each([1, 2, 3])('members that were all cut off from each other for long go on together (seed %i)', (seed) => {
+test.each([1, 2, 3])('members that were all cut off from each other for long continue together (seed %i)', (seed) => {
   const ring = wholeRing(3, { seed });
   const peers = [...ring.peers.values()].map(({ name, member }) => ({ name, id: member.id }));
   const names = peers.map(({ name }) => name);

@@ -271,7 +271,7 @@ test('with TLS, a client that sends nothing does not delay the end of the server
   await expect(isClosed).resolves.toBeDefined();
 });
 
-test('an error with a very long text arrives, and the connection goes on', async () => {
+test('an error with a very long text arrives, and the connection continues', async () => {
   const { port } = await open();
   const client = grpcClient(port);
   const refused = ask(client, `/${'x'.repeat(17_000)}`, Buffer.alloc(0));

@@ -6,7 +6,7 @@ export {
   beginGroup,
   checkBackup,
   forkGroups,
-  goOnFromSurvivor,
+  continueFromSurvivor,
   restoreGroup,
   type ContinuedGroup,
   type ForkedGroups,

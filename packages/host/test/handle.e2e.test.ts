@@ -35,7 +35,7 @@ test('closed and onError tell why it has ended', async () => {
   expect(errors).toMatchObject([{ code: 'NODE_FAILED' }]);
 });
 
-test('a wait ends with its time or its signal, and the node goes on', async () => {
+test('a wait ends with its time or its signal, and the node continues', async () => {
   const { host, errors } = await open({ notReady: () => ({ code: 'cold', reason: 'it is cold' }) });
   await host.start({ timeoutMs: 60_000 });
   await expect(host.ready({ timeoutMs: 1 })).rejects.toThrow('oven: it is cold');

@@ -93,7 +93,7 @@ const burn = (): never => {
   throw new Error('disk on fire');
 };
 
-test('a finding that throws is shown, and the node goes on', async () => {
+test('a finding that throws is shown, and the node continues', async () => {
   const host = await open([made('oven', () => ({ notReady: burn, summary: burn }))()]);
   await host.start();
   const reason = 'its code has failed: disk on fire';
@@ -104,7 +104,7 @@ test('a finding that throws is shown, and the node goes on', async () => {
   });
 });
 
-test('a role that cannot go on ends the node, and the other roles stop although one fails to', async () => {
+test('a role that cannot continue ends the node, and the other roles stop although one fails to', async () => {
   let fail: (cause: unknown) => void = burn;
   const stops: boolean[] = [];
   const first = made('first', () => ({ stop: async ({ leave }) => void stops.push(leave) }));

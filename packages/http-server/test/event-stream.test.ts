@@ -91,7 +91,7 @@ test('a reader gets the kinds it asked for, by noun or type', () => {
   expect(node.events().map(({ type }) => type)).toEqual(['stopping']);
 });
 
-test('a slow reader loses the oldest events, is told how many, and goes on in order', () => {
+test('a slow reader loses the oldest events, is told how many, and continues in order', () => {
   const { hub } = openHub({ eventBufferMax: 3 });
   const sink = slowSink(1);
   const reader = hub.subscribe(sink, undefined);

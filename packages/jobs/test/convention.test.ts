@@ -133,7 +133,7 @@ test('jobs say that their store has ended them, and a job that comes too late is
   expect(errors).toMatchObject([{ code: 'JOB_STOPPED' }]);
 });
 
-test('jobs go on in a new store, whose revisions are smaller', async () => {
+test('jobs continue in a new store, whose revisions are smaller', async () => {
   const { clock, kv, open } = start();
   for (let count = 0; count < 200; count++) await kv.put('other', '');
   let store = kv;

@@ -80,7 +80,7 @@ describe('a schedule', () => {
     expect(changeOfTimes({ cron, timeZone }, Date.UTC(2027, 0, 15)) ?? 'nothing').toContain(change);
   });
 
-  test.runIf(isLong)('goes on in every time zone', () => {
+  test.runIf(isLong)('continues in every time zone', () => {
     for (const timeZone of Intl.supportedValuesOf('timeZone')) {
       const times = timesOf(parseSchedule({ cron: '30 2 * * 0', timeZone }), Date.UTC(2026, 0), Date.UTC(2027, 0));
       expect([timeZone, times.length]).toEqual([timeZone, 52]);

@@ -19,7 +19,7 @@ function isRunning(pid: number): boolean {
 }
 
 test.runIf(isLong)(
-  'workers of node:cluster go on writing when the one with the server is killed, and when it is replaced',
+  'workers of node:cluster continue writing when the one with the server is killed, and when it is replaced',
   { timeout: 240_000 },
   async () => {
     const [port] = await freePorts(1, 10);

@@ -11,7 +11,7 @@ async function open(options: Partial<OpenKvOptions>) {
   return kv;
 }
 
-test('three processes open one store, each can write, and a lock goes on when its holder is closed', async () => {
+test('three processes open one store, each can write, and a lock continues when its holder is closed', async () => {
   // Each must know the others' ports before they are open.
   const ports = await freePorts(3, 20);
   // Also as the URLs that nodes print, whose port is that of the HTTP API.

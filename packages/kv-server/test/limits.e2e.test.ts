@@ -2,7 +2,7 @@
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createHost, defineRole } from '@grp/host';
-import { goOnFromSurvivor, restoreGroup } from '@grp/host/recovery';
+import { continueFromSurvivor, restoreGroup } from '@grp/host/recovery';
 import { httpApi } from '@grp/http-server';
 import { levelMark } from '@grp/storage/node';
 import { swim } from '@grp/swim-server';
@@ -98,7 +98,7 @@ test('the limits enter the log if a server has applied entries with other ones, 
 test('a recovery applies the entries with limits that are not in the log', async () => {
   const at = await releasedStore();
   await (await openKv({ ...at, limits })).close();
-  await goOnFromSurvivor({ dataDir: at.dataDir, confirm: async () => {} }, [kv]);
+  await continueFromSurvivor({ dataDir: at.dataDir, confirm: async () => {} }, [kv]);
   await using store = await openKv(at);
   expect(await store.get('refused')).toBeUndefined();
 });

@@ -215,7 +215,7 @@ describe.skipIf(!hasEtcd)('a client of etcd', () => {
   });
 
   test.runIf(isLong)(
-    'goes on without a gap or a double write when a server freezes, and when one is killed',
+    'continues without a gap or a double write when a server freezes, and when one is killed',
     async () => {
       const cluster = await startEtcd(3);
       onTestFinished(() => cluster.stop());

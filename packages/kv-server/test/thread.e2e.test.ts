@@ -65,7 +65,7 @@ test('while the program is blocked, its server responds, its log lines wait, and
   await expect(kv.get('a')).rejects.toMatchObject({ code: 'KV_CLOSED' });
 });
 
-test.runIf(isLong)('work that may block keeps its lease, although the server goes on', async () => {
+test.runIf(isLong)('work that may block keeps its lease, although the server continues', async () => {
   await using kv = await openKv(await place());
   const lease = await kv.lease({ ttlMs: 6_000 });
   await lease.keepWhileBlocked({ name: 'the test', limitMs: 60_000 });

@@ -8,7 +8,7 @@ import { apply, clone, del, op, put, range, snapshotBytes, txn } from './support
 
 const today = Date.UTC(2027, 0, 1);
 
-test('a restored store goes on above all lost revisions, keeps its keys, and tells watchers of the gap', () => {
+test('a restored store continues above all lost revisions, keeps its keys, and tells watchers of the gap', () => {
   const machine = new KvMachine();
   for (const command of [put('a', '1'), put('a', '2'), put('b', ''), del('b')]) apply(machine, command);
   skipLostRevisions(machine.state.store, today);
@@ -117,7 +117,7 @@ test('a server that has dropped its last writes skips their revisions once, and 
   expect(await refused.put()).toBe(2);
 });
 
-test('a store that has counted from 1 goes on while its servers get the option', async () => {
+test('a store that has counted from 1 continues while its servers get the option', async () => {
   const machine = new KvMachine();
   apply(machine, put('a', ''));
   const server = open(today, machine);

@@ -413,8 +413,8 @@ test('a lock whose request was cancelled before its response is free', async () 
   const reach = service.reach.bind(service);
   let arrived = (): void => {};
   const isEntered = new Promise<void>((resolve) => (arrived = resolve));
-  let goOn = (): void => {};
-  const isGone = new Promise<void>((resolve) => (goOn = resolve));
+  let resume = (): void => {};
+  const isGone = new Promise<void>((resolve) => (resume = resolve));
   service.reach = async (...args) => {
     arrived();
     await isGone;
@@ -426,6 +426,6 @@ test('a lock whose request was cancelled before its response is free', async () 
   expect(service.store.keyCount).toBe(1);
   call.cancel();
   await ask(client, '/etcdserverpb.KV/Range', [RangeRequestSchema, { key: utf8('a') }]); // the cancellation came before
-  goOn();
+  resume();
   await expect.poll(() => service.store.keyCount).toBe(0);
 });

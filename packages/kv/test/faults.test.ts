@@ -12,7 +12,7 @@ interface RunOptions {
   readonly mistakes?: Mistakes;
   /** The clock of the server that ends leases runs this much faster. */
   readonly fastLeader?: number;
-  /** A watcher goes on so many revisions behind the last that it has seen. */
+  /** A watcher continues so many revisions behind the last that it has seen. */
   readonly resumesBehind?: number;
 }
 

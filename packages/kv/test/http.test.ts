@@ -152,7 +152,7 @@ test('a client cannot end leases, or hide a command in another one', async () =>
   await expect(service.batch(put)).rejects.toMatchObject({ code: 'KV_REQUEST_INVALID' });
 });
 
-test('a watch goes on without a gap or a double when its connection breaks', async () => {
+test('a watch continues without a gap or a double when its connection breaks', async () => {
   const { service, clock } = oneServer();
   let connections = 0;
   const transport: KvTransport = {

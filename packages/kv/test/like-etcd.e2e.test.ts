@@ -146,7 +146,7 @@ describe.skipIf(!hasEtcd)(`grp responds like etcd${why}`, () => {
     }
   }, 60_000);
 
-  test('to watches, which go on when the client has sent its last request', async () => {
+  test('to watches, which continue when the client has sent its last request', async () => {
     for (const [title, createRequest] of watches) {
       const [etcd, grp] = await Promise.all(clients.map((client) => watch(client, createRequest)));
       expect({ title, answer: grp }).toEqual({ title, answer: etcd });

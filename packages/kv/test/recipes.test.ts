@@ -113,7 +113,7 @@ test('locks, elections and barriers do not mind other keys below their names', a
   expect(passed).toBe(0);
 });
 
-test('who waits for a lock or follows an election goes on after missing many changes', async () => {
+test('who waits for a lock or follows an election continues after missing many changes', async () => {
   const { group, kvs } = start(18);
   const [a, b] = kvs as [Kv, Kv];
   const { service } = group.world.node('b');

@@ -58,14 +58,14 @@ export const groupGuesses: Readonly<Record<string, GroupGuess>> = {
     question: 'After the crash, the members ask for more changes. Who delivers them?',
     options: ['n2, n3, n4 and the new n5', 'only some of these four', 'nobody'],
     answer(report) {
-      const { length } = goingOn(report);
+      const { length } = continuing(report);
       return length === livingOf(report).length ? 0 : length > 0 ? 1 : 2;
     },
   },
   'gms4-second-crash': {
     question: 'n3, n4 and n5 ask for one change each. How many of these three deliver any change?',
     options: ['none', 'one', 'two', 'all three'],
-    answer: (report) => goingOn(report).filter(({ node }) => ['n3', 'n4', 'n5'].includes(node)).length,
+    answer: (report) => continuing(report).filter(({ node }) => ['n3', 'n4', 'n5'].includes(node)).length,
   },
   'gms4-suspicion': {
     question: 'The wrong report is long over. How many members believe that they lead?',
@@ -94,13 +94,13 @@ function coloursOf(report: LabReport): number {
 }
 
 /** The living workers that have more changes than the first leader. */
-function goingOn(report: LabReport): readonly WorkerReport[] {
+function continuing(report: LabReport): readonly WorkerReport[] {
   return livingOf(report).filter(({ count }) => count > (report.workers[0]?.count ?? 0));
 }
 
 /** 0: the living get all that they ask for; 1: some of it; 2: nothing after the first leader's end. */
 function fateOfRequests(report: LabReport): number {
-  return report.figures.lostOwn === 0 ? 0 : goingOn(report).length > 0 ? 1 : 2;
+  return report.figures.lostOwn === 0 ? 0 : continuing(report).length > 0 ? 1 : 2;
 }
 
 /** For each living worker, the messages in the order of its deliveries. */

@@ -54,7 +54,7 @@ function operate(method: Method, { seed, nodeCount, replicas }: { seed: number; 
       stages.set(name, 'moving');
       world.at(world.now + below(random, 300), () => stages.set(name, 'closed'));
       untilAllowed(name, method, ({ versions, isClosed }) => versions === 0 && isClosed);
-      // Puts go on until the platform stops the server.
+      // Puts continue until the platform stops the server.
       world.runFor(below(random, 300));
     } else if (method === 'discard-disk') untilAllowed(name, method, ({ versions }) => versions === 0);
     for (const blob of run.truth.state.blobs.keys()) fewestCopies = Math.min(fewestCopies, copiesWithout(name, blob));

@@ -18,7 +18,7 @@ async function between(steps: readonly Step[], one: string, other: string, level
 
 const link = { node: 'n1', peer: 'n2' } as const;
 
-test('a link that is cut carries nothing either way until it is repaired, and all others go on', async () => {
+test('a link that is cut carries nothing either way until it is repaired, and all others continue', async () => {
   const steps: readonly Step[] = [
     { type: 'cut', at: 10, ...link },
     { type: 'mend', at: 400, ...link },

@@ -128,7 +128,7 @@ describe('priority', () => {
 });
 
 describe('partition', () => {
-  test('swim: both sides go on with lists of their own, and find each other again', async () => {
+  test('swim: both sides continue with lists of their own, and find each other again', async () => {
     const { fact, durationMs } = await run('partition', 'swim');
     expect([fact('living in the list of n1, while cut'), fact('living in the list of n3, while cut')]).toEqual([
       'n1 n2',
@@ -138,7 +138,7 @@ describe('partition', () => {
     expect(durationMs('one list again after')).toBeLessThan(10_000);
   });
 
-  test.each([1, 2])('gms, seed %i: the two deliver nothing, the three go on, and all end alike', async (seed) => {
+  test.each([1, 2])('gms, seed %i: the two deliver nothing, the three continue, and all end alike', async (seed) => {
     const { fact } = await run('partition', 'gms', seed);
     expect([fact('delivered by n1 while cut'), fact('delivered by n3 while cut')]).toEqual(['0', '3']);
     expect(fact('members of the last view').split(' ').toSorted().join()).toBe('n1,n2,n3,n4,n5');

@@ -481,7 +481,7 @@ export class ReceiveWindow {
       const to = from + readU16(packet, at);
       const isLast = to === end;
       if (continues && at === dataHeaderBytes) {
-        if (!this.#goOn(packet.subarray(from, to), isLast && more)) return 'broken';
+        if (!this.#appendFragment(packet.subarray(from, to), isLast && more)) return 'broken';
       } else if (isLast && more) {
         this.#reassembly.begin(readI32(packet, from) >>> 0);
         this.#reassembly.append(packet.subarray(from + totalBytes, to));
@@ -492,9 +492,9 @@ export class ReceiveWindow {
   }
 
   /** Adds a fragment to the open message. False: the message has another length than announced. */
-  #goOn(fragment: Uint8Array, goesOnAfter: boolean): boolean {
+  #appendFragment(fragment: Uint8Array, hasMore: boolean): boolean {
     if (!this.#reassembly.append(fragment)) return false;
-    if (goesOnAfter) return true;
+    if (hasMore) return true;
     const whole = this.#reassembly.finish();
     if (whole === undefined) return false;
     this.#deliver(whole);

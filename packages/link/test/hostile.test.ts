@@ -1,4 +1,4 @@
-// Bytes from anyone and anywhere: nothing throws, nothing grows, and honest peers go on.
+// Bytes from anyone and anywhere: nothing throws, nothing grows, and honest peers continue.
 import { wake } from '@grp/core';
 import { LinkMachine } from '@grp/link/protocol';
 import { seededRandom } from '@grp/sim';
@@ -81,7 +81,7 @@ test('a proven peer that contradicts itself loses its session, on both sides, an
   pair.meet();
   pair.say('a', 'x');
   const [packet] = pair.wire as [Packet];
-  (packet.payload[1] as number) |= 1; // goes on with a message that nobody began
+  (packet.payload[1] as number) |= 1; // continues with a message that nobody began
   pair.settle();
   pair.say('a', 'y');
   pair.settle();

@@ -157,7 +157,7 @@ test.each([
 ])('%s that announces too much is refused before it comes', (_, hex, keyHex?: string) => {
   const reader = new StreamReader({ keyring: keyHex === undefined ? undefined : keyringOf(keyHex) });
   const first = reader.push(fromHex(hex));
-  // The map must be seen to be long: it goes on until its limit.
+  // The map must be seen to be long: it continues until its limit.
   const result = first ?? reader.push(new Uint8Array(70_000));
   expect(result).toEqual({ malformed: 'too-long' });
   expect(reader.push(Uint8Array.of(0))).toEqual({ malformed: 'too-long' });

@@ -5,7 +5,7 @@ import { openRoom, screen } from './support/world.ts';
 
 const invalid = expect.objectContaining({ code: 'ARGUMENT_INVALID' });
 
-test('wrong values fail at the call, errors of listeners reach onError, and the messenger goes on', async () => {
+test('wrong values fail at the call, errors of listeners reach onError, and the messenger continues', async () => {
   const room = await openRoom();
   const causes: unknown[] = [];
   const ann = await room.add('ann', { onError: ({ cause }) => void causes.push(cause) });

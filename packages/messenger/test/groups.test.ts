@@ -153,7 +153,7 @@ describe('a large group', () => {
     await room.until(() => many.every((name) => reached(name) === others), 'everybody reaches everybody', 5_000);
   });
 
-  test('it goes on without the tracker and its oldest members, even if few members know each other yet', async () => {
+  test('it continues without the tracker and its oldest members, even if few members know each other yet', async () => {
     const room = await openLarge(12);
     const [first = ''] = many;
     const elders = room.chatter(first).messenger.group('tea').state.members.slice(0, 3);

@@ -40,7 +40,7 @@ test.each(seeds)('seed %i: one broken path changes no view, because the tracker 
 });
 
 test.each(seeds)(
-  'seed %i: without the tracker, a majority goes on without the broken path, and stays',
+  'seed %i: without the tracker, a majority continues without the broken path, and stays',
   async (seed) => {
     const room = await withBrokenPath(seed);
     room.world.crash('tracker');

@@ -16,7 +16,7 @@ function everybodyRead(room: Room, who: readonly string[], text: string): () => 
   return () => who.every((name) => screen(room.chatter(name), 'tea').some((line) => line.endsWith(text)));
 }
 
-test('while the tracker is away the members go on; it comes back with groups and members as they were', async () => {
+test('while the tracker is away the members continue; it comes back with groups and members as they were', async () => {
   const room = await openRoom();
   await room.gather('tea', names, { order: 'total' });
   room.world.crash('tracker');
@@ -33,7 +33,7 @@ test('while the tracker is away the members go on; it comes back with groups and
   expect(names.flatMap((name) => room.chatter(name).events.filter(({ type }) => type === 'left'))).toEqual([]);
 });
 
-test('a member that dies while the tracker is away: a majority goes on without it, and the tracker adopts that', async () => {
+test('a member that dies while the tracker is away: a majority continues without it, and the tracker adopts that', async () => {
   const room = await openRoom({ seed: 2 });
   await room.gather('tea', names, { order: 'total' });
   room.world.crash('tracker');
@@ -141,7 +141,7 @@ test('two members behind address translations find each other: a third one tells
   expect(room.chatter('bob').messenger.metrics().refused).toEqual({});
 });
 
-test('a member whose address changes in the middle of a conversation goes on', async () => {
+test('a member whose address changes in the middle of a conversation continues', async () => {
   const room = await openRoom({ seed: 8 });
   let move: () => void = () => {};
   // A NAT that forgets: what this host sends comes from another port from then on, and nothing comes in on the old one.
@@ -190,7 +190,7 @@ test('a member whose address changes in the middle of a conversation goes on', a
   expect(viewOf(room.chatter('ann'), 'tea')).toEqual(few);
 });
 
-test('a session that is gone is replaced: the group goes on with a new id, and the history tells what was missed', async () => {
+test('a session that is gone is replaced: the group continues with a new id, and the history tells what was missed', async () => {
   const room = await openRoom({ seed: 9, tracker: { sessionKeepMs: 10_000 } });
   const few = ['ann', 'bob', 'eve'];
   await room.gather('tea', few, { order: 'total' });

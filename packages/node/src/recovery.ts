@@ -2,7 +2,7 @@
 import { checkOptions, checkValue, is, required } from '@grp/core/edge';
 import {
   forkGroups as fork,
-  goOnFromSurvivor as goOn,
+  continueFromSurvivor,
   readRaftLog as readLog,
   restoreGroup as restore,
   setAside as setGroupsAside,
@@ -50,7 +50,7 @@ export async function restoreGroup(options: RestoreOptions): Promise<RestoredGro
  * RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE
  */
 export async function goOnFromSurvivor(options: GoOnOptions): Promise<ContinuedGroup> {
-  return goOn(
+  return continueFromSurvivor(
     checkOptions('goOnFromSurvivor', options, { ...inFolder, keyFile: is.name, confirm: required(is.function) }),
     all,
   );

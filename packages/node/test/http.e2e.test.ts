@@ -104,7 +104,7 @@ test('a client that is too slow with its request is cut off', async () => {
   expect(await readAll(socket)).toMatch(/^HTTP\/1\.1 408 .*NODE_REQUEST_INVALID/s);
 });
 
-test('one connection too many is closed, and the others go on', async () => {
+test('one connection too many is closed, and the others continue', async () => {
   // Each stream makes room for two more connections.
   const node = await openBareNode({ config: { connectionsMax: 4, streamsMax: 1 } });
   const others = Array.from({ length: 6 }, () => connect(Number(new URL(node.http).port), '127.0.0.1'));

@@ -67,7 +67,7 @@ test('colours only when asked for', () => {
   expect(coloured.lines.join('')).toContain('\u001B[');
 });
 
-test('a log file is for its owner alone, and goes on by its name after it was renamed', async () => {
+test('a log file is for its owner alone, and continues by its name after it was renamed', async () => {
   const folder = await temporaryFolder();
   const file = join(folder, 'node.log');
   const logger = createLogger({ format: 'json', file, level: 'warn' });

@@ -21,7 +21,7 @@ async function foundedByThree(folder: string): Promise<readonly Node[]> {
 }
 
 test.runIf(isLong)(
-  'three nodes found one group of three voters, and go on when all come back at new addresses',
+  'three nodes found one group of three voters, and continue when all come back at new addresses',
   async () => {
     const folder = await temporaryFolder();
     const nodes = await foundedByThree(folder);

@@ -25,7 +25,7 @@ function pair(options: Partial<OrderingOptions> = {}) {
 
 const invalid = expect.objectContaining({ code: 'ARGUMENT_INVALID' });
 
-test('wrong values fail at the call, and the member goes on', async () => {
+test('wrong values fail at the call, and the member continues', async () => {
   const { world, a, b } = pair();
   const wrong = a as unknown as Record<string, (...values: unknown[]) => unknown>;
   for (const payload of ['tea', undefined, [1], Promise.resolve()])

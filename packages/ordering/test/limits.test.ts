@@ -6,7 +6,7 @@ import { Hand, of } from './support/hand.ts';
 const digits = Array.from('0123456789');
 const small = { roundMessagesMax: 1, windowRoundsMax: 4, holdBackRoundsMax: 8, ackRounds: 1, outboxMessagesMax: 10 };
 
-test('a sender stops at its window, and goes on when everybody has delivered', () => {
+test('a sender stops at its window, and continues when everybody has delivered', () => {
   const group = new Hand('fifo', 'abc', small);
   group.found('abc');
   group.send('a', ...digits);

@@ -95,7 +95,7 @@ test('messages that were lost on the way to the sequencer are sent again, and ar
   for (const name of 'ab') expect(group.delivered[name]).toEqual(['one', 'two']);
 });
 
-test('a sequencer without a majority orders nothing more after a while, and goes on when the majority is back', () => {
+test('a sequencer without a majority orders nothing more after a while, and continues when the majority is back', () => {
   const group = withSequencer('abc', { resendMs: 100 });
   group.send('a', 'one');
   group.lose();

@@ -90,12 +90,12 @@ class Group {
   }
 
   /** Inserts rows while `goesOn` holds, and returns their number. */
-  async insert(clients: number, bytes: number, goesOn: (count: number) => boolean, pauseMs = 0): Promise<number> {
+  async insert(clients: number, bytes: number, continues: (count: number) => boolean, pauseMs = 0): Promise<number> {
     const client = connectRaft({ servers: Object.values(this.#addresses).slice(0, 3), timeoutMs: 60_000 });
     const text = randomBytes(bytes / 2).toString('hex');
     let count = 0;
     const work = async (): Promise<void> => {
-      while (goesOn(count)) {
+      while (continues(count)) {
         await client.propose(['add', text, Date.now()]);
         count++;
         if (pauseMs > 0) await pause(pauseMs);

@@ -71,7 +71,7 @@ test('a leader that is cut off does not say that nothing was stored', async () =
   expect(await group.outcome(leader.propose(jsonCodec.encode(note)))).toMatchObject({ code: 'RAFT_NO_LEADER' });
 });
 
-test('a size that is no number is reported once on each server, and the group goes on', async () => {
+test('a size that is no number is reported once on each server, and the group continues', async () => {
   const { group } = await open((host) => ({ ...notes(host), memory: { usedBytes: () => NaN, grows: () => true } }));
   expect(await group.propose(note)).toBe(1);
   expect(group.errors.map(({ message }) => message)).toEqual(

@@ -34,7 +34,7 @@ const conflictsOf = ({ nodes, platform }: Operator) =>
   });
 
 describe('a copy of a directory', () => {
-  test('stops beside its original, and joins as a new server; if it goes on, the checks notice', async () => {
+  test('stops beside its original, and joins as a new server; if it continues, the checks notice', async () => {
     expect((await playOperator(1, { names: ['clone'], count: 1 })).violations).toEqual([]);
     const { violations } = await playOperator(1, { mistakes: { ignoresOriginal: true }, names: ['clone'], count: 1 });
     expect(violations.map(({ checker }) => checker)).toContain('one group');
@@ -218,7 +218,7 @@ describe.runIf(isLong)('when two groups meet', () => {
     expect(await findingsOf(operator)).toEqual([]);
   });
 
-  test('a working group of three with data goes on, also beside a larger one', async () => {
+  test('a working group of three with data continues, also beside a larger one', async () => {
     const operator = await three();
     const strangers = [1, 2, 3, 4].map(() => operator.add({ cluster: 'staging', expect: 3 }));
     await operator.untilReady();
@@ -271,7 +271,7 @@ describe.runIf(isLong)('when two groups meet', () => {
     expect(await findingsOf(operator)).toEqual([]);
   });
 
-  test('of two recovered servers one goes on, and a server of the former group stops', async () => {
+  test('of two recovered servers one continues, and a server of the former group stops', async () => {
     const operator = await three();
     for (const name of operator.nodes) operator.world.crash(name);
     for (const name of ['n1', 'n2']) await operator.platform.recover(name);
@@ -329,7 +329,7 @@ describe.runIf(isLong)('a group that was replaced', () => {
     },
   );
 
-  test('goes on by a recovery of its own, if the recovered server is gone permanently', async () => {
+  test('continues by a recovery of its own, if the recovered server is gone permanently', async () => {
     const operator = await recovered('n2', 'n3');
     const { platform } = operator;
     operator.nodes = ['n2', 'n3'];

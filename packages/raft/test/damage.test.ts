@@ -101,7 +101,7 @@ describe('a server that runs alone', () => {
   });
 
   test.each(['a corrupt entry', 'a removed newest file'])(
-    'goes on after %s only when a person agrees',
+    'continues after %s only when a person agrees',
     async (kind) => {
       const cluster = await new Cluster(['a']).fill();
       const { lastIndex } = (await cluster.leader()).status();

@@ -95,7 +95,7 @@ describe('a command', () => {
     [() => fail(undefined), { message: 'undefined' }],
     [() => fail(Object.create(null)), { message: 'a value that has no text' }],
     [() => fail('x'.repeat(9_000)), { message: 'x'.repeat(4_096) }],
-  ])('for which apply throws is refused with the cause, and the server goes on (%#)', async (mistake, cause) => {
+  ])('for which apply throws is refused with the cause, and the server continues (%#)', async (mistake, cause) => {
     const { client, settle, errorOf } = await serverWith(
       typed({ apply: (command) => (command === 'bad' ? mistake() : command) }),
     );
@@ -275,7 +275,7 @@ describe('a snapshot', () => {
   });
 });
 
-test('wrong values fail at the call, and the server goes on', async () => {
+test('wrong values fail at the call, and the server continues', async () => {
   const { raft, client, settle } = await serverWith(typed({}));
   const calls: (() => unknown)[] = [
     () => raft.propose(noBytes, { timeoutMs: 'soon' as never }),

@@ -144,7 +144,7 @@ describe('identity', () => {
     expect(await findingsOf(operator)).toEqual([]);
   });
 
-  test('of three servers that each ran alone, one goes on, and the others join it with empty directories', async () => {
+  test('of three servers that each ran alone, one continues, and the others join it with empty directories', async () => {
     const operator = new Operator(1);
     for (const trial of ['main', 'second', 'third']) await operator.untilReady([operator.add({ cluster: trial })]);
     await operator.world.run(1_000);

@@ -100,7 +100,7 @@ test('in a large group, the streams of a learner rest, and a message wakes them'
   expect(a.links.at(-1)).toBe('-b');
 });
 
-test('a stopped process keeps its connections, and goes on with them', async () => {
+test('a stopped process keeps its connections, and continues with them', async () => {
   const world = hosts('a', 'b');
   const a = server(world.host('a'), { peers: { b: world.address('b', port) } });
   const b = server(world.host('b'));

@@ -1,4 +1,4 @@
-// Whole servers on the simulator's disks and network: one of three goes on alone, and the other two come back.
+// Whole servers on the simulator's disks and network: one of three continues alone, and the other two come back.
 import { createWorld, type World } from '@grp/sim';
 import { openLog, type Log } from '@grp/storage';
 import { describe, expect, test } from 'vitest';
@@ -101,7 +101,7 @@ class Cluster {
   }
 }
 
-/** n1 goes on alone while the others are away; then those come back and write, too. */
+/** n1 continues alone while the others are away; then those come back and write, too. */
 async function survive(
   seed: number,
   lineage: string,
@@ -141,7 +141,7 @@ function mixed(cluster: Cluster): readonly string[] {
   ];
 }
 
-describe('a survivor that goes on alone', () => {
+describe('a survivor that continues alone', () => {
   test('keeps what it has, accepts writes, and shares nothing with the servers of the old group', async () => {
     for (let seed = 1; seed <= 8; seed++) {
       const { cluster, survival } = await survive(seed, '+0a1b2c3d');
@@ -224,7 +224,7 @@ describe('a survivor that goes on alone', () => {
 });
 
 describe('a group that begins from a snapshot', () => {
-  test('has its state, and goes on after it', async () => {
+  test('has its state, and continues after it', async () => {
     const cluster = new Cluster(1);
     const { world, before, groups } = cluster;
     const held = new SessionedStateMachine(new MapStateMachine());

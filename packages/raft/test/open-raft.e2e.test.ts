@@ -91,7 +91,7 @@ test('a server that starts again has its state', async () => {
   expect(await second.read({ name: 'visits' })).toBe(5);
 });
 
-test('a command that the state machine refuses says why, and the group goes on', async () => {
+test('a command that the state machine refuses says why, and the group continues', async () => {
   const addresses = await freeAddresses(['a']);
   const server = await open('a', addresses);
   const refused = { code: 'RAFT_COMMAND_REFUSED', message: expect.stringContaining('milk would fall below zero') };

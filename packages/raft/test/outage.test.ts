@@ -115,7 +115,7 @@ test('without keep-alives the same outage costs about as much time again', async
 });
 
 test.each(names)(
-  '%s is cut off for a minute, and in one direction only for another: the others go on, and it comes back',
+  '%s is cut off for a minute, and in one direction only for another: the others continue, and it comes back',
   async (name) => {
     const world = cluster(7);
     await world.run(2_000);

@@ -124,7 +124,7 @@ test('power cuts of everyone, one after the other and at once: everything acknow
   expect(size).toBe(40);
 });
 
-test('snapshots, and a server that was away for long: it gets one, in chunks, and goes on', async () => {
+test('snapshots, and a server that was away for long: it gets one, in chunks, and continues', async () => {
   const world = cluster(3, { snapshotEntries: 20, trailingEntries: 0, chunkBytes: 64 });
   await led(world);
   world.crash('n1', 'host');

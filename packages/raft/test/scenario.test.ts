@@ -211,7 +211,7 @@ test('all torn at once by a power cut: nobody is whole, all are there, and the b
   for (const id of three) expect(script.status(id)).toMatchObject({ isRecovering: false, lastIndex: 4 });
 });
 
-test('two of five rotten: the other three go on, and heal them', () => {
+test('two of five rotten: the other three continue, and heal them', () => {
   const script = new Script({ voters: five });
   elected(script);
   for (let count = 0; count < 5; count++) script.propose('n5');
@@ -227,7 +227,7 @@ test('two of five rotten: the other three go on, and heal them', () => {
   expect(script.violations()).toEqual([]);
 });
 
-test('alone and torn: nobody else can know, so it goes on with what it can read', () => {
+test('alone and torn: nobody else can know, so it continues with what it can read', () => {
   const script = new Script({ voters: ['n1'], logs: { n1: { terms: [1, 1], term: 3 } } });
   script.restart('n1', { log: true, hardState: false });
   script.live(500);

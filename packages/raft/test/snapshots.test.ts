@@ -4,7 +4,7 @@ import { bare, Script } from './support/script.ts';
 
 const three = ['n1', 'n2', 'n3'];
 
-test('a snapshot in chunks: lost chunks are sent again, and it goes on where it stopped', () => {
+test('a snapshot in chunks: lost chunks are sent again, and it continues where it stopped', () => {
   const config = { snapshotEntries: 5, trailingEntries: 0, chunkBytes: 1 };
   const script = new Script({ voters: three, config });
   script.live(1_000);

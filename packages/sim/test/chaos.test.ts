@@ -151,7 +151,7 @@ describe('checkers', () => {
     expect([history.count, history.events.length, history.finish().length]).toEqual([5, 2, 1]);
   });
 
-  test('operations: a client whose result is unknown goes on under another name', () => {
+  test('operations: a client whose result is unknown continues under another name', () => {
     let now = 0;
     const operations = new OperationHistory<number>(() => now++);
     const write = operations.begin({ process: 'c1', f: 'write', key: 'x', value: 5 });

@@ -127,7 +127,7 @@ describe('the transport suite refuses', () => {
     expect(report).toContain('keeps order and sends each datagram once');
   });
 
-  test('one that goes on after close, or whose close hangs', async () => {
+  test('one that continues after close, or whose close hangs', async () => {
     expect(await run(() => ({ close: async () => {} }))).toContain('is silent once closed');
     expect(await run(() => ({ close: () => new Promise(() => {}) }))).toContain('closes within a second');
   });

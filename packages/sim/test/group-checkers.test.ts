@@ -315,7 +315,7 @@ test('what only the dead and the excluded delivered binds nobody under `agreed`'
   expect(judge(events)).toEqual({});
 });
 
-test('a group may go on with a minority where detectors are perfect, and half of it may leave in good order', () => {
+test('a group may continue with a minority where detectors are perfect, and half of it may leave in good order', () => {
   const alone = [...opening, end('crash', 'n2'), end('crash', 'n3'), install('n1', 2, 'n1'), calm];
   expect(judge(alone, { quorum: 'none' })).toEqual({});
   const left = [...opening, end('leave', 'n2'), end('leave', 'n3'), install('n1', 2, 'n1'), calm];

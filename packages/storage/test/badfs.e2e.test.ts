@@ -83,7 +83,7 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
   // A part of a batch that is durable when the rest is refused: all of it is written again, or the log stops. (After a short
   // write libuv asks once more by itself, and reports an error there as of a short write: the rest is then written anew.)
   test.each(some('write:enospc:45', 'write:short:45,write:enospc:46,write:enospc:47'))(
-    '%s: full once, and it goes on by itself',
+    '%s: full once, and it continues by itself',
     async (rules) => {
       const data = freshFolder();
       const reported = run(data, 200, rules);

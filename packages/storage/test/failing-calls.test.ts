@@ -93,7 +93,7 @@ test.each(isLong ? ['ENOSPC', 'EIO', 'EMFILE'] : ['ENOSPC'])(
     for (let number = 1; number <= callCount; number++) {
       const outcome = await run(number, problem);
       if (!outcome.isOpen) continue;
-      // The log goes on, or says that it has failed. A lack of descriptors only makes it wait.
+      // The log continues, or says that it has failed. A lack of descriptors only makes it wait.
       expect(outcome.hasFailed || outcome.acknowledged === entryCount, `call ${number}`).toBe(true);
       expect(outcome.hasFailed && problem === 'EMFILE', `call ${number}`).toBe(false);
     }

@@ -88,7 +88,7 @@ describe('a full disk', () => {
     }
   });
 
-  test('goes on by itself when there is room again', async () => {
+  test('continues by itself when there is room again', async () => {
     const world = oneHost();
     const log = await open(world);
     await world.run(1_000);
@@ -105,7 +105,7 @@ describe('a full disk', () => {
     expect((await readAll(world, log)).size).toBe(last);
   });
 
-  test('goes on when a compaction has given a segment free', async () => {
+  test('continues when a compaction has given a segment free', async () => {
     const world = oneHost();
     const log = await open(world);
     await world.run(1_000);

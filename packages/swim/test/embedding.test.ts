@@ -37,7 +37,7 @@ test.each<object>([{ preset: 'WAN' }, { name: 7 }, { tags: new Map() }, { tags: 
   },
 );
 
-test('wrong arguments fail at the call, and the member goes on', async () => {
+test('wrong arguments fail at the call, and the member continues', async () => {
   const { world, ann, bob } = await pair();
   const invalid = { code: 'ARGUMENT_INVALID' };
   await expect(ann.join('bob:7946' as never)).rejects.toMatchObject(invalid);

@@ -143,7 +143,7 @@ test('a join by hand makes the node ready and ends the retries', async () => {
 
 const asWritten = async (seeds: readonly string[]) => ({ addresses: seeds as Address[] });
 
-test('a node whose seeds name itself, too, is ready alone after five seconds, and goes on asking the others', async () => {
+test('a node whose seeds name itself, too, is ready alone after five seconds, and continues asking the others', async () => {
   const seeds = ['127.0.0.1:7946', 'b:2'];
   const { joiner, swim, clock, heard, attempts, logger } = setUp(seeds, [], { resolve: asWritten });
   swim.onJoin = () => Promise.reject(unreachable);

@@ -393,7 +393,7 @@ describe('healing', () => {
     expect(solo.take().filter((line) => line.includes('ping'))).toEqual([]);
   });
 
-  test('goes on until the member is forgotten, and not for one that left', () => {
+  test('continues until the member is forgotten, and not for one that left', () => {
     const solo = five({ config: { healIntervalMs: 2_000, forgetDownMs: 10_000 } });
     solo.datagram('c', accuse('dead', 'b', 10, 'c'), accuse('dead', 'd', 10, 'd'));
     solo.run(30_000);

@@ -98,7 +98,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   },
 );
 
-test('whatever arrives is handled or counted, never thrown, and the node goes on working', () => {
+test('whatever arrives is handled or counted, never thrown, and the node continues working', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const cluster = new SerfCluster({ count: 3, tags: () => ({ role: 'web' }) });

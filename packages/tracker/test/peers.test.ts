@@ -202,7 +202,7 @@ function agreement(
 }
 
 describe('while the tracker is away', () => {
-  test('a majority goes on without the dead, and the tracker adopts its view when it is back', async () => {
+  test('a majority continues without the dead, and the tracker adopts its view when it is back', async () => {
     const party = await teaParty('ann', 'bob', 'eve');
     const { world, chatter, tracker } = party;
     const before = viewOf(chatter('ann')).number;
@@ -220,7 +220,7 @@ describe('while the tracker is away', () => {
     expect(tracker().metrics().health.counts.adopted).toBe(1);
     expect(tracker().metrics().groups[0]).toMatchObject({ members: 2, view: before + 1 });
     expect(story(chatter('ann')).slice(-3)).toEqual(['tracker lost', 'agreed eve', 'tracker back']);
-    // The tracker goes on from there, in its own steps.
+    // The tracker continues from there, in its own steps.
     const zoe = await party.add('zoe');
     await party.settle(zoe.client.join('tea'));
     await world.run(200);

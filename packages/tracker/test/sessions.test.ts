@@ -143,7 +143,7 @@ describe('a tracker that restarts', () => {
     world.crash('tracker', 'host');
     await world.run(1_000);
     expect(chatter('bob').client.state).not.toBe('stopped');
-    expect(nicks(chatter('bob'), 'tea')).toHaveLength(3); // they go on talking to each other
+    expect(nicks(chatter('bob'), 'tea')).toHaveLength(3); // they continue talking to each other
     world.restart('tracker');
     const start = world.now;
     const isBack = (): boolean => ['ann', 'bob', 'eve'].every((name) => chatter(name).client.state === 'ready');

@@ -64,7 +64,7 @@ function rig(grantedBytes?: number): {
 }
 
 describe('sending', () => {
-  test('stops at a full queue, and goes on when the system has taken it', () => {
+  test('stops at a full queue, and continues when the system has taken it', () => {
     const { socket, meter, transport } = rig();
     socket.queueBytes = networkConfig.defaults.sendQueueBytesMax + 1;
     transport.send(to, bytesOf('x'));

@@ -212,7 +212,7 @@ describe('streams', () => {
     expect(built.clock.now() - start).toBeGreaterThan(200);
   });
 
-  test('hold the writer back at 64 KiB of delayed bytes, tell when it may go on, and cut off one that does not heed', async () => {
+  test('hold the writer back at 64 KiB of delayed bytes, tell when it may continue, and cut off one that does not heed', async () => {
     const built = rig({ delayMs: 10 });
     const { heard, end } = dialled(built);
     await built.clock.run(10);

@@ -43,7 +43,7 @@ const allRoles = values.role.split(',');
 const hosts = [1, 2, 3];
 /** Longest pause of writes while a majority runs, and after a network outage. */
 const pauseMsMax = 5_000;
-/** How long clients go on after a step, so that a late pause is part of it. */
+/** How long clients continue after a step, so that a late pause is part of it. */
 const restMs = 5_000;
 /** In which all servers get what one has confirmed. */
 const settleMs = 2_000;

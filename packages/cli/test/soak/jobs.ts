@@ -234,7 +234,7 @@ async function soakPrograms() {
   const endOf = ({ job, at }: Line) => lines.find((line) => line.job === job && line.at === at && line.what === 'end');
   const notFinished = interrupted.finishing.filter((attempt) => endOf(attempt)?.token !== attempt.token).length;
   const notRepeated = interrupted.cutOff.filter((attempt) => endOf(attempt) === undefined).length;
-  // No host is frozen here, so not even an attempt with an older token may go on. Only a kill costs a blocking attempt.
+  // No host is frozen here, so not even an attempt with an older token may continue. Only a kill costs a blocking attempt.
   const wrong = [
     invoices.missed,
     invoices.doubled,

@@ -22,7 +22,7 @@ export function blockOf(name: string): string {
   return lines.replaceAll(new RegExp(`^${indent}`, 'gm'), '');
 }
 
-/** The commands of a block, one for each line that does not go on. */
+/** The commands of a block, one for each line that does not continue. */
 export function commandsOf(name: string): readonly string[] {
   const lines = blockOf(name)
     .replaceAll(/\\\n\s*/g, '')

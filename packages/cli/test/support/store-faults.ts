@@ -33,7 +33,7 @@ async function writeMany(kv: Kv): Promise<number> {
   return Math.max(...(await Promise.all(Array.from({ length: 30 }, (_, at) => kv.put(`other/${at}`, '')))));
 }
 
-async function goesOn({ key, lock, observed, watched }: Program, other: Kv): Promise<void> {
+async function expectToContinue({ key, lock, observed, watched }: Program, other: Kv): Promise<void> {
   await other.put(key, 'last');
   await until(() => observed.at(-1) === 'last' && watched.length > 1, 'the last value arrives');
   assert.deepEqual({ observed, watched }, { observed: ['first', 'last'], watched: ['first', 'last'] });
@@ -53,7 +53,7 @@ export const quickFaults: Readonly<Record<string, Fault>> = {
     const mine = await program([relay.address]);
     relay.cut();
     relay.repair();
-    await goesOn(mine, other);
+    await expectToContinue(mine, other);
   },
   async 'changes that were compacted during an absence are noticed'({ program, relay, other }) {
     const mine = await program([relay.address]);
@@ -75,7 +75,7 @@ export const quickFaults: Readonly<Record<string, Fault>> = {
       (await Promise.all(changes)).map(({ value }) => value?.changes[0]?.key),
       keys,
     );
-    await goesOn(mine, other);
+    await expectToContinue(mine, other);
   },
   async 'a new store is noticed'({ program, store, other }) {
     await writeMany(other);
@@ -92,7 +92,7 @@ export const slowFaults: Readonly<Record<string, Fault>> = {
     await sleep(2_500);
     relay.silence();
     await sleep(10_000);
-    await goesOn(mine, other);
+    await expectToContinue(mine, other);
   },
   async 'a quiet watch survives a compaction and a new connection'({ program, relay, other }) {
     const mine = await program([relay.address]);
@@ -100,12 +100,12 @@ export const slowFaults: Readonly<Record<string, Fault>> = {
     await sleep(12_000);
     relay.cut();
     relay.repair();
-    await goesOn(mine, other);
+    await expectToContinue(mine, other);
   },
   async 'a lock behind a proxy outlasts its time to live'({ program, store, other }) {
     const mine = await program([await store.proxy()], 5_000);
     await sleep(12_000);
-    await goesOn(mine, other);
+    await expectToContinue(mine, other);
   },
   async 'a restore is noticed, also behind a proxy'({ program, store, other }) {
     const restore = await store.backUp();
@@ -126,7 +126,7 @@ export const frozenLeader: Fault = async ({ program, store, other }) => {
   try {
     await sleep(12_000);
     await other.get('other'); // a write would wait at the frozen server
-    await Promise.all(programs.map((mine) => goesOn(mine, other)));
+    await Promise.all(programs.map((mine) => expectToContinue(mine, other)));
   } finally {
     leader.kill('SIGCONT');
   }

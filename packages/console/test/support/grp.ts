@@ -22,7 +22,7 @@ export async function startNode(
   return { http: String(document['http']), stop };
 }
 
-/** Starts a command that goes on until it is stopped; resolves with its first document. */
+/** Starts a command that continues until it is stopped; resolves with its first document. */
 export async function start(
   ...argv: readonly string[]
 ): Promise<{ readonly document: Readonly<Record<string, unknown>>; readonly stop: () => void }> {

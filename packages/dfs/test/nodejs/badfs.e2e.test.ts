@@ -91,7 +91,7 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
     await expectAll(data, reported);
   });
 
-  test('write:enospc permanently: it is reported, and removals still go on', async () => {
+  test('write:enospc permanently: it is reported, and removals still continue', async () => {
     const data = join(folder, 'full');
     const reported = run(data, 400, 'write:enospc:30+');
     expect([reported.problem, reported.lines.includes('failed')]).toEqual(['DFS_DISK_FULL', false]);

@@ -354,7 +354,7 @@ describe('what goes wrong with a get', () => {
     expect([await holders(), await areGood()]).toEqual([3, true]);
   });
 
-  test('the consumer takes nothing for a while, and then goes on', async () => {
+  test('the consumer takes nothing for a while, and then continues', async () => {
     const client = cluster.client({ config: { stallMs: 50 } });
     const content = randomBytes(12_000_000);
     await client.put('slow', content);

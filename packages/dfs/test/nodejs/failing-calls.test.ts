@@ -87,7 +87,7 @@ test.each(codes)('%s at any call loses nothing that was acknowledged', async (co
   expect(whole).toEqual({ failure: undefined, compactions: 1, isDone: true });
   for (let number = 1; number <= callCount; number++) {
     const { failure, isDone } = await run(number, code);
-    // The store goes on, or says that it has failed. A lack of descriptors only fails one request.
+    // The store continues, or says that it has failed. A lack of descriptors only fails one request.
     expect(isDone || (failure !== undefined && code !== 'EMFILE'), `call ${number}`).toBe(true);
   }
 });

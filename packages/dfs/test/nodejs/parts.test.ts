@@ -44,7 +44,7 @@ function serviceOf({ clock, random }: Host, options: Partial<MetaServiceOptions>
 const join = (node: string) =>
   ({ kind: 'join', node, life: node, address: `${node}:1`, zone: '', freeBytes: 1e12 }) as const;
 
-test('the metadata service reports the errors of its ports, and goes on', () =>
+test('the metadata service reports the errors of its ports, and continues', () =>
   onHost(async (host, errors, onError) => {
     const meta = new DfsMeta();
     const log = { ...memoryLog(meta), leader: thrower, isCurrent: thrower };

@@ -265,7 +265,7 @@ export class Ring {
         this.events.push({ type: 'exclude', at, node: member.id });
         return;
       case 'state':
-        // Told after the view in which it came: what happens in a view counts for those who go on from it.
+        // Told after the view in which it came: what happens in a view counts for those who continue from it.
         peer.stateEvent = {
           type: 'state',
           at,

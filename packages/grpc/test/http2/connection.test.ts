@@ -46,7 +46,7 @@ test('a response waits for the windows of its stream and of the connection', () 
   expect(connection.isOver).toBe(true);
 });
 
-test('a blocked socket stops responses, and a stream hears when it may go on', () => {
+test('a blocked socket stops responses, and a stream hears when it may continue', () => {
   const { connection, streams, heard, receive, sent } = open();
   receive(frame(types.headers, 4, 1, block));
   connection.setBlocked(true);
@@ -148,7 +148,7 @@ describe('a client that breaks the rules of RFC 9113 is told so, and its connect
   });
 });
 
-describe('a request that breaks the rules of RFC 9113 is reset, and the connection goes on', () => {
+describe('a request that breaks the rules of RFC 9113 is reset, and the connection continues', () => {
   const withLength = (length: string): Buffer => Buffer.concat([block, literalHeader('content-length', length)]);
   const hello = (flags: number): Buffer => frame(types.data, flags, 1, Buffer.from('hello'));
   test.each([

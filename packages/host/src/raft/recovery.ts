@@ -154,7 +154,7 @@ export interface ContinuedGroup extends SurvivorFacts {
  * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RECOVERY_NO_SERVER, RECOVERY_GROUP_NEEDED, NODE_DATA_DIR_LOCKED, RAFT_LOG_EMPTY,
  * RAFT_SURVIVOR_INCOMPLETE, RAFT_SNAPSHOT_UNSAVED, RAFT_RECOVERY_UNFINISHED. The call can be repeated after each of them
  */
-export async function goOnFromSurvivor(
+export async function continueFromSurvivor(
   { dataDir: path, group: given, keyFile, confirm }: GoOnOptions,
   roles: RecoveredRoles,
 ): Promise<ContinuedGroup> {

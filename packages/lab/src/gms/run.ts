@@ -307,10 +307,10 @@ export function gmsPathRun(options: GmsRunOptions): RunReport {
   const isLossy = (options.network?.loss ?? 0) > 0; // then members are sometimes suspected, and come back
   if (count > (isLossy ? 6 : 0))
     run.violate('settles', `${count} more views without the path from ${from} to ${to}: ${statusesOf(world)}`);
-  const goesOn = (): boolean =>
+  const continues = (): boolean =>
     world.names.filter((name) => world.node(name).group.status === 'joined').length >= members.length - 1;
-  if (members.length > 2) run.wait(goesOn, pathSettleMs, 20);
-  if (members.length > 2 && !goesOn()) run.violate('goes on', statusesOf(world));
+  if (members.length > 2) run.wait(continues, pathSettleMs, 20);
+  if (members.length > 2 && !continues()) run.violate('goes on', statusesOf(world));
   run.settle();
   return run.finish();
 }

@@ -182,10 +182,10 @@ export function brokenPathRun(options: OrderingScenarioOptions): RunReport {
   authority.change({ remove: [world.node(removed).id] });
   const rest = world.names.filter((name) => name !== removed).map((name) => world.node(name).group);
   const position = Math.max(...rest.map((group) => group.statistics().position));
-  const goesOn = (): boolean =>
+  const continues = (): boolean =>
     rest.every((group) => group.view?.number === authority.view.number && group.statistics().position > position);
-  run.wait(goesOn, 20_000, 50);
-  if (goesOn()) run.count('path.bypassed');
+  run.wait(continues, 20_000, 50);
+  if (continues()) run.count('path.bypassed');
   else
     run.violate(
       'progress',

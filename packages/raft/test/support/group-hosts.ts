@@ -45,7 +45,7 @@ export interface Flags {
 export interface Mistakes {
   admitsAll?: boolean;
   ignoresRival?: boolean;
-  /** A copy of a directory goes on beside its original. */
+  /** A copy of a directory continues beside its original. */
   ignoresOriginal?: boolean;
   stopsAtOnce?: boolean;
   votersMax?: number;

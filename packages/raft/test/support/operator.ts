@@ -354,7 +354,7 @@ const adviceStepsMax = 20;
 
 /**
  * Asks any node whether `target` may stop or lose its disk, or how many may fail, and follows its advice until it says
- * yes. Then does it, and checks that writes go on.
+ * yes. Then does it, and checks that writes continue.
  */
 export async function actOnVerdict(operator: Operator, action: 'stop' | 'discard-disk' | 'fail', target: string) {
   const { platform, world } = operator;

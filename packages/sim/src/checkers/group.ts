@@ -424,7 +424,7 @@ function primaryUniqueness(): Checker<GroupEvent> {
   const formerMembers = new Set<string>();
   const judged = new Set<string>();
   let founding: InstallEvent | undefined;
-  function goOn({ id, members }: GroupView, event: InstallEvent): void {
+  function enterView({ id, members }: GroupView, event: InstallEvent): void {
     const { node, view } = event;
     const step = `${id} ${view.id}`;
     if (id === view.id || judged.has(step)) return;
@@ -453,7 +453,7 @@ function primaryUniqueness(): Checker<GroupEvent> {
     if (event.type === 'install') {
       const { view: before } = participants.of(event.node);
       if (before === undefined) found(event);
-      else goOn(before, event);
+      else enterView(before, event);
       formerMembers.add(event.node);
     }
     participants.note(event);

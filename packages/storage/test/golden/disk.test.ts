@@ -94,7 +94,7 @@ test('a directory of format 1 opens, with everything that was durable', async ()
   expect(text(snapshot.info.metadata)).toBe('who votes');
   expect(text(await snapshot.read(0, 100))).toBe('the state at 10');
   snapshot.close();
-  // And it goes on being a log.
+  // And it continues being a log.
   await durable(log, log.append([{ index: 42, term: 3, payload: bytes('new') }]));
   await log.close();
   disk.close();

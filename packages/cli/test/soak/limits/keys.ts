@@ -221,7 +221,7 @@ async function watches(rig: Rig, countMax: number): Promise<void> {
   await putKeys(kv, 'watched/', [0, countMax]);
   await until(() => seen === countMax, 'each watch has its change', 120_000);
 
-  // A client goes on to another server by itself, so the refusal shows only in a request of its own.
+  // A client moves on to another server by itself, so the refusal shows only in a request of its own.
   const further = async (): Promise<void> => {
     const body = JSON.stringify({ key: btoa('further') });
     const reply = await fetch(`http://${cluster.addresses('http')[0]}/v1/kv/watch`, { ...postJson, body });

@@ -327,7 +327,7 @@ export class Lane {
     while (isLeft(this.#current) || isLeft(this.#ready)) {
       this.#prepareNext();
       const next = await this.#next;
-      if (next !== undefined && next === this.#ready) this.#goOnIn(next);
+      if (next !== undefined && next === this.#ready) this.#continueIn(next);
     }
     await Promise.all(this.#sealing);
   }
@@ -344,11 +344,11 @@ export class Lane {
     const fullness = Math.max((writer.tail + bytes) / segmentBytes, writer.entries.count / recordsMax);
     if (fullness > prepareNextAt) this.#prepareNext();
     // If the next segment is not ready, this one grows beyond its size, so that no writer has to wait.
-    if (fullness > 1 && this.#ready !== undefined) this.#goOnIn(this.#ready);
+    if (fullness > 1 && this.#ready !== undefined) this.#continueIn(this.#ready);
     return this.#current as SegmentWriter;
   }
 
-  #goOnIn(next: SegmentWriter): void {
+  #continueIn(next: SegmentWriter): void {
     const sealing = this.#seal(this.#current as SegmentWriter);
     this.#current = next;
     this.#ready = undefined;
