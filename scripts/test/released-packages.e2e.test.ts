@@ -42,7 +42,7 @@ beforeAll(async () => {
 afterAll(() => rm(folder, { recursive: true, force: true, maxRetries: 3 }));
 
 /** Without the settings of the npm that runs the tests, and without conditions that lead to the sources. */
-function strangersEnvironment(): NodeJS.ProcessEnv {
+function cleanEnvironment(): NodeJS.ProcessEnv {
   const kept = Object.entries(process.env).filter(([name]) => !/^npm_|^NODE_OPTIONS$/i.test(name));
   return Object.fromEntries(kept);
 }
@@ -54,7 +54,7 @@ test('there are examples, and each says how it is run', () => {
 
 // Two apps that start quickly stand for all in `npm test`.
 test.each(isLong ? apps : ['service', 'workers'])('%s works with the packages that are released', async (app) => {
-  const { stdout } = await run('npm', ['test'], { cwd: join(folder, app), env: strangersEnvironment() });
+  const { stdout } = await run('npm', ['test'], { cwd: join(folder, app), env: cleanEnvironment() });
   expect(stdout, 'it says what it did').toMatch(/node test\.js\s+\S/);
 });
 
@@ -68,7 +68,7 @@ test.each([
     ${use}
     const require = createRequire(process.cwd() + '/');
     console.log(require.resolve('${dependency}') in require.cache);`;
-  const options = { cwd: folder, env: strangersEnvironment() };
+  const options = { cwd: folder, env: cleanEnvironment() };
   expect((await run('node', ['--input-type=module', '-e', program], options)).stdout).toBe('true\n');
 });
 
@@ -127,6 +127,6 @@ test.each([
     outfile,
     logLevel: 'error',
   });
-  const { stdout } = await run('node', [outfile], { cwd: work, env: strangersEnvironment() });
+  const { stdout } = await run('node', [outfile], { cwd: work, env: cleanEnvironment() });
   expect(stdout).toBe(`blue\n${readManifest(join(root, 'packages/node')).version}\n`);
 });

@@ -7,7 +7,7 @@ import { Forwarding, type GroupLevel, type HostedGroup } from '@grp/host/raft';
 /** A leader that takes no commands from followers, such as one of 0.2.0, is not asked again for this time. */
 const refusedMs: Millis = 60_000;
 
-/** A forwarded command has passed the check of the password, so a leader takes none on a port that is open to strangers. */
+/** A forwarded command has passed the check of the password, so a leader takes none on a port that is open to anybody. */
 export function takesForwarded({ keyring, hostOf }: Pick<RoleContext['options'], 'keyring' | 'hostOf'>): boolean {
   return keyring !== undefined || isLoopback(hostOf('raft'));
 }

@@ -80,10 +80,10 @@ describe('a client of three servers', () => {
 
   test('what is refused is thrown with its code, at once', async () => {
     await expect(client.send('general', '')).rejects.toMatchObject({ code: 'CHAT_TEXT_EMPTY', kind: 'usage' });
-    const stranger = newClient();
-    await expect(stranger.rooms()).rejects.toMatchObject({ code: 'CHAT_NOT_LOGGED_IN', kind: 'denied' });
-    await expect(stranger.watch('general').next()).rejects.toMatchObject({ code: 'CHAT_NOT_LOGGED_IN' });
-    stranger.close();
+    const anonymous = newClient();
+    await expect(anonymous.rooms()).rejects.toMatchObject({ code: 'CHAT_NOT_LOGGED_IN', kind: 'denied' });
+    await expect(anonymous.watch('general').next()).rejects.toMatchObject({ code: 'CHAT_NOT_LOGGED_IN' });
+    anonymous.close();
   });
 
   test('a history longer than a page comes whole', async () => {

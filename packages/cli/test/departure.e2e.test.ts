@@ -95,9 +95,9 @@ test('a node that was tried alone is refused with a command that lets it join, a
   await expect.poll(() => stray.status().notReady).toMatchObject([{ code: 'other-group', reason }]);
   await expect(stray.kv?.put('whose', 'nobody', { timeoutMs: 300 })).rejects.toThrow('set-aside');
   await untilReady(cluster);
-  const strangers = () => cluster.status().warnings?.filter(({ code }) => code === 'other-group');
+  const otherGroupWarnings = () => cluster.status().warnings?.filter(({ code }) => code === 'other-group');
   await expect
-    .poll(strangers)
+    .poll(otherGroupWarnings)
     .toMatchObject([{ reason: expect.stringContaining(`${stray.name} has another Raft group`) }]);
   expect(await grp('node', 'check-stop', '--disk', '--node', stray.http)).toMatchObject({
     code: 7,
@@ -106,7 +106,7 @@ test('a node that was tried alone is refused with a command that lets it join, a
   const setAside = () => runGrp('node', 'set-aside', '--data-dir', dataDir, '--group', 'kv');
   expect(await setAside()).toMatchObject({ code: 6 });
   await stray.stop();
-  await expect.poll(strangers).toEqual([]);
+  await expect.poll(otherGroupWarnings).toEqual([]);
 
   const [{ folder: setAsideFolder } = {}] = (await setAside()).documents;
   expect(await (await start(joining)).kv?.get('whose')).toMatchObject({ value: 'cluster' });

@@ -70,7 +70,7 @@ describe('processes', () => {
     expect(marks.map(({ pid }) => lookUp(pid) !== undefined)).toEqual([true, false]);
   });
 
-  test('a signal never goes to a group or a stranger', () => {
+  test('a signal never goes to a group or another process', () => {
     for (const pid of [0, -1, nobody]) expect(sendSignal({ pid, startTicks: null }, 'SIGCONT')).toBe(false);
   });
 });

@@ -104,14 +104,14 @@ function summaryOf(row: NodeRow): NodeSummary {
 export function healthOf(model: ClusterModel): readonly Finding[] {
   const { rows } = model;
   if (rows.length === 0) return [{ level: 'notice', what: 'Waiting for the first response' }];
-  const strangers = strangersIn(rows);
-  const others = rows.filter(({ name }) => !strangers.some((row) => row.name === name));
+  const withOtherKey = nodesWithOtherKey(rows);
+  const others = rows.filter(({ name }) => !withOtherKey.some((row) => row.name === name));
   const found = [
     ...leaderFindings(model),
     ...leaderPortFindings(model),
     ...stuckMemberFindings(model),
     ...ownFindings(model),
-    ...keyFindings(strangers, others, model),
+    ...keyFindings(withOtherKey, others, model),
     ...memberFindings(others, model),
     ...reasonFindings(others, model),
     ...progressFindings(model),
@@ -375,7 +375,7 @@ function reasonFindings(rows: Rows, model: ClusterModel): readonly Finding[] {
 }
 
 /** Nodes that run with another cluster key than most, so that the others refuse their messages. */
-function strangersIn(rows: Rows): Rows {
+function nodesWithOtherKey(rows: Rows): Rows {
   const keyed = rows.filter(({ key }) => key !== undefined);
   const counts = [...groupBy(keyed, ({ key }) => key)].toSorted(([, a], [, b]) => b.length - a.length);
   const usual = counts[0]?.[0];
@@ -384,15 +384,15 @@ function strangersIn(rows: Rows): Rows {
   return isApart ? keyed.filter(({ key }) => key !== usual) : [];
 }
 
-function keyFindings(strangers: Rows, others: Rows, model: ClusterModel): readonly Finding[] {
-  if (strangers.length === 0) return [];
-  const names = namesOf(strangers);
+function keyFindings(withOtherKey: Rows, others: Rows, model: ClusterModel): readonly Finding[] {
+  if (withOtherKey.length === 0) return [];
+  const names = namesOf(withOtherKey);
   const own = names.length === 1 ? 'has' : 'have';
-  const what = `${listText(names)} ${own} ${strangers.every(({ key }) => key === 'none') ? 'no' : 'another'} cluster key`;
+  const what = `${listText(names)} ${own} ${withOtherKey.every(({ key }) => key === 'none') ? 'no' : 'another'} cluster key`;
   const source = others.find(isThere)?.name ?? 'another node';
-  const { commands } = startAdvice(model.rows, strangers);
+  const { commands } = startAdvice(model.rows, withOtherKey);
   const todo = `Copy the key file of ${source} to ${listText(names)}, and restart there:`;
-  const since = earliest(strangers.map(({ startedAt }) => startedAt));
+  const since = earliest(withOtherKey.map(({ startedAt }) => startedAt));
   const effect = [`The others refuse ${names.length === 1 ? 'its' : 'their'} messages.`, spareText(model)]
     .filter(Boolean)
     .join(' ');

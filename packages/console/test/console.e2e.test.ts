@@ -213,19 +213,19 @@ describe.skipIf(noBrowser !== undefined)(`the page in a browser${why}`, () => {
     const rebound = await browser.newPage();
     const reply = await rebound.goto(`http://evil.example:${port}/v1/swim/members`);
     expect([reply?.status(), await rebound.content()]).toEqual([403, expect.stringContaining('NODE_HOST_REFUSED')]);
-    const stranger = createServer((_request, response) => {
+    const otherServer = createServer((_request, response) => {
       response.setHeader('content-type', 'text/html');
       response.end('<title>another origin</title>');
     });
-    await new Promise<void>((resolve) => stranger.listen(0, '127.0.0.1', resolve));
-    await rebound.goto(`http://127.0.0.1:${(stranger.address() as AddressInfo).port}/`);
+    await new Promise<void>((resolve) => otherServer.listen(0, '127.0.0.1', resolve));
+    await rebound.goto(`http://127.0.0.1:${(otherServer.address() as AddressInfo).port}/`);
     const read = `fetch('${urls[0]}/v1/swim/members').then((a) => a.text(), (error) => 'refused: ' + error.message)`;
     expect(await rebound.evaluate(read)).toMatch(/^refused/);
     const write = `fetch('${urls[0]}/v1/node/stop', { method: 'POST', mode: 'no-cors', body: '{}' }).then((a) => a.type)`;
     expect(await rebound.evaluate(write)).toBe('opaque');
     expect((await fetch(`${urls[0]}/readyz`)).status).toBe(200);
     await rebound.close();
-    stranger.close();
+    otherServer.close();
   });
 
   // Late in this file, because the charts need figures of two moments, which nodes take every ten seconds.

@@ -81,7 +81,7 @@ test('with a key the group is sealed: who has another key finds nobody', async (
   expect(ann.service(gms)?.view?.members.map(({ name }) => name)).toEqual(['ann', 'bob']);
 });
 
-test('members of another group are strangers, and nobody is disturbed', async () => {
+test('members of another group are unknown peers, and nobody is disturbed', async () => {
   const ann = await open({ roles: [gms({ group: 'red' })], name: 'ann' });
   const bob = await createHost({
     bind: '127.0.0.1:0',

@@ -141,8 +141,8 @@ test('with an authority, clients need a certificate that it has signed', async (
   const request = Buffer.from('secret');
   const known = grpcClient(port, credentials.createSsl(cert, key, cert));
   expect(await ask(known, '/test.Test/Echo', request)).toEqual(request);
-  const stranger = ask(grpcClient(port, credentials.createSsl(cert)), '/test.Test/Echo', request);
-  await expect(stranger).rejects.toMatchObject({ code: status.UNAVAILABLE });
+  const unknownClient = ask(grpcClient(port, credentials.createSsl(cert)), '/test.Test/Echo', request);
+  await expect(unknownClient).rejects.toMatchObject({ code: status.UNAVAILABLE });
 });
 
 test('a client that does not speak HTTP/2 is cut off', async () => {

@@ -24,7 +24,7 @@ describe('recordings of nodes', () => {
     ],
   };
 
-  test('are one trace: a message is found by its key, what did not arrive was lost, strangers have lanes', () => {
+  test('are one trace: a message is found by its key, what did not arrive was lost, unknown peers have lanes', () => {
     const n2: NodeRecording = {
       head: head('n2', 1_005),
       omittedCount: 0,

@@ -128,7 +128,7 @@ describe('forgetting', () => {
     expect(pair.log.slice(1).toSorted()).toEqual(['a < b x', 'b < a y']);
   });
 
-  test('a stranger changes nothing', () => {
+  test('an unknown peer changes nothing', () => {
     const pair = new Pair();
     pair.step('a', { type: 'forget', peer: address('b') });
     expect(pair.wire).toEqual([]);

@@ -33,5 +33,5 @@ const opened = openDatagram(datagram, wrapping);
 if (isMalformed(opened)) throw new Error(`refused: ${opened.malformed}`);
 for (const { message, malformed } of opened) console.log(message?.type ?? `refused: ${malformed}`);
 
-const stranger = openDatagram(datagram, { label: 'green' });
-console.log(isMalformed(stranger) ? `a stranger: ${stranger.malformed}` : 'a stranger reads it');
+const unknownPeer = openDatagram(datagram, { label: 'green' });
+console.log(isMalformed(unknownPeer) ? `a stranger: ${unknownPeer.malformed}` : 'a stranger reads it');

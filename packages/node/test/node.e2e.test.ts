@@ -180,13 +180,13 @@ test('with a key file only those who have the key come in; keys are managed over
   await chmod(keyFile, 0o600);
   const ann = await openNode({ name: 'ann', keyFile });
   const bob = await openNode({ name: 'bob', keyFile });
-  const stranger = await openNode({ name: 'stranger' });
-  await Promise.all([ann.start(), bob.start(), stranger.start()]);
+  const unknownPeer = await openNode({ name: 'stranger' });
+  await Promise.all([ann.start(), bob.start(), unknownPeer.start()]);
   await post(bob, '/v1/swim/join', { seeds: [seedOf(ann)] });
-  const refused = await post(stranger, '/v1/swim/join', { seeds: [seedOf(ann)], timeoutMs: 500 });
+  const refused = await post(unknownPeer, '/v1/swim/join', { seeds: [seedOf(ann)], timeoutMs: 500 });
   expect([refused.status, refused.body['error']]).toEqual([504, expect.objectContaining({ code: 'SWIM_JOIN_FAILED' })]);
   await untilAllSee([ann, bob], ['ann', 'bob']);
-  expect((await get(stranger, '/v1/swim/keys')).body['error']).toMatchObject({ code: 'SWIM_NO_KEYRING' });
+  expect((await get(unknownPeer, '/v1/swim/keys')).body['error']).toMatchObject({ code: 'SWIM_NO_KEYRING' });
   expect((await get(ann, '/v1/swim/keys')).body).toMatchObject({
     answered: 2,
     members: 2,

@@ -3,7 +3,7 @@ import { get, post } from './support/http-client.ts';
 import { alive, openNode, seedOf, untilAllSee } from './support/real-nodes.ts';
 
 // Agents of Serf 0.9.4 know no labels (memberlist has them from 0.3.0 on), so this is among grp nodes.
-test('members with another label, or with none, are strangers: joins fail and what they send is counted', async () => {
+test('members with another label, or with none, are unknown peers: joins fail and what they send is counted', async () => {
   const ann = await openNode({ name: 'ann', label: 'blue' });
   const bob = await openNode({ name: 'bob', label: 'blue' });
   const red = await openNode({ name: 'red', label: 'red' });

@@ -15,7 +15,7 @@ const data = (given: object = {}): Message => ({
 });
 const marks = { have: 1, decided: 0, delivered: 0, floor: 0 };
 
-/** Total order among a, b and c; d is a stranger. */
+/** Total order among a, b and c; d is an unknown peer. */
 function group(): Hand {
   const hand = new Hand('total', 'abc');
   hand.found('abc');

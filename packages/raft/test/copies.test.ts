@@ -220,13 +220,13 @@ describe.runIf(isLong)('when two groups meet', () => {
 
   test('a working group of three with data continues, also beside a larger one', async () => {
     const operator = await three();
-    const strangers = [1, 2, 3, 4].map(() => operator.add({ cluster: 'staging', expect: 3 }));
+    const foreignServers = [1, 2, 3, 4].map(() => operator.add({ cluster: 'staging', expect: 3 }));
     await operator.untilReady();
     await operator.world.run(1_000);
     operator.platform.start('n1', { ...operator.flags, listed: [...operator.nodes] });
     await operator.world.run(3_000);
     const { keeper } = operator.platform.host('n1');
-    expect([keeper.strangers().length, keeper.conflict()]).toEqual([strangers.length, undefined]);
+    expect([keeper.strangers().length, keeper.conflict()]).toEqual([foreignServers.length, undefined]);
   });
 
   test('a restored group waits, and then beats a survivor without a quorum', async () => {

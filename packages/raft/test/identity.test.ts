@@ -3,7 +3,7 @@ import { judgeGroup } from '@grp/core/judgement';
 import { createWorld } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
 import type { GroupFacts, GroupId } from '../src/managed/group/facts.ts';
-import { admits, mustStartOver, nextGroupId, rivalOf, strangersOf } from '../src/managed/group/identity.ts';
+import { admits, mustStartOver, nextGroupId, rivalOf, foreignServersOf } from '../src/managed/group/identity.ts';
 import { nextSteps } from '../src/managed/group/leader.ts';
 import { ManagerMachine, verdictOn, viewOf, type GroupInput } from '../src/managed/group/machine.ts';
 import { reportsOf } from '../src/managed/group/reports.ts';
@@ -84,27 +84,27 @@ describe('a server', () => {
     expect([admits(state, 'b', '=x'), mustStartOver(state)]).toEqual([isAdmitted, startsOver]);
   });
 
-  test('takes a server of another lineage for a stranger, also with the same id of the group', () => {
+  test('takes a server of another lineage for a foreign server, also with the same id of the group', () => {
     const state = stateOf({ peers: { b: { lineage: 'forked' }, c: {} } });
-    expect(strangersOf(state).map(({ facts }) => facts.node)).toEqual(['b']);
+    expect(foreignServersOf(state).map(({ facts }) => facts.node)).toEqual(['b']);
   });
 
-  test('whose id has become final takes another proposal for a stranger, unless that may be outdated', () => {
+  test('whose id has become final takes another proposal for a foreign server, unless that may be outdated', () => {
     const groupId: GroupId = { value: 'y', state: 'founded' };
     const machine = machineOf({ groupId: { value: 'x', state: 'founded' }, peers: { b: { groupId } } });
     const { verdict: response, facts } = machine.state.peers.get('b:1') as KnownPeer;
-    const strangersAfter = (input: GroupInput, now: number) => {
+    const foreignServersAfter = (input: GroupInput, now: number) => {
       machine.step([input], now);
-      return strangersOf(machine.state).map(({ address }) => address);
+      return foreignServersOf(machine.state).map(({ address }) => address);
     };
     const input = { type: 'answered', from: 'b:1', response } as GroupInput;
 
-    expect(strangersAfter({ type: 'survey' }, 1)).toEqual([]);
-    expect(strangersAfter({ type: 'saved', memory: { groupId: final } }, 2)).toEqual([]);
-    expect(strangersAfter(input, 3)).toEqual([]); // to the request of the survey
+    expect(foreignServersAfter({ type: 'survey' }, 1)).toEqual([]);
+    expect(foreignServersAfter({ type: 'saved', memory: { groupId: final } }, 2)).toEqual([]);
+    expect(foreignServersAfter(input, 3)).toEqual([]); // to the request of the survey
     const request = { from: { ...facts, peer: 'new:1' }, isInvited: true };
-    expect(strangersAfter({ type: 'asked', request }, 4)).toEqual(['new:1']);
-    expect(strangersAfter(input, 5)).toEqual(['b:1', 'new:1']);
+    expect(foreignServersAfter({ type: 'asked', request }, 4)).toEqual(['new:1']);
+    expect(foreignServersAfter(input, 5)).toEqual(['b:1', 'new:1']);
   });
 
   test('takes no id from a server of another lineage', () => {

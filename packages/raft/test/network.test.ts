@@ -125,7 +125,7 @@ test('an earlier version gets no frame that it does not know, and its silence is
   expect(b.frames.map((frame) => decodeHello(frame)?.from ?? frame.length)).toEqual(['a', 2]);
 });
 
-test('strangers get a response, a few at a time, seldom, and only while they are there', async () => {
+test('unknown peers get a response, a few at a time, seldom, and only while they are there', async () => {
   const world = hosts('a', 'b');
   const a = server(world.host('a'));
   const streams = world.host('b').streams(1);

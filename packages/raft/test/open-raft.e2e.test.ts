@@ -97,12 +97,12 @@ test('a command that the state machine refuses says why, and the group continues
   const refused = { code: 'RAFT_COMMAND_REFUSED', message: expect.stringContaining('milk would fall below zero') };
   await expect(server.propose({ name: 'milk', add: -1 })).rejects.toMatchObject(refused);
   // A client with another codec writes bytes that are no JSON.
-  const stranger = connectRaft({
+  const unknownClient = connectRaft({
     servers: [server.raft.status().configuration.addresses['a'] as string],
     codec: bytes,
   });
-  await expect(stranger.propose(Uint8Array.of(0xff))).rejects.toMatchObject({ code: 'RAFT_COMMAND_REFUSED' });
-  await stranger.close();
+  await expect(unknownClient.propose(Uint8Array.of(0xff))).rejects.toMatchObject({ code: 'RAFT_COMMAND_REFUSED' });
+  await unknownClient.close();
   expect(await server.propose({ name: 'milk', add: 1 })).toBe(1);
 });
 
@@ -174,9 +174,9 @@ test('servers with a key serve only those who have it', async () => {
   const server = await open('a', addresses, { key });
   expect(await server.propose({ name: 'n', add: 1 })).toBe(1);
   expect(await connect(addresses, key).propose({ name: 'n', add: 1 })).toBe(2);
-  const stranger = connectRaft({ servers: Object.values(addresses), timeoutMs: 300 });
-  await expect(stranger.propose({ name: 'n', add: 1 })).rejects.toMatchObject({ code: 'RAFT_NO_LEADER' });
-  await stranger.close();
+  const unknownClient = connectRaft({ servers: Object.values(addresses), timeoutMs: 300 });
+  await expect(unknownClient.propose({ name: 'n', add: 1 })).rejects.toMatchObject({ code: 'RAFT_NO_LEADER' });
+  await unknownClient.close();
 });
 
 test.each([

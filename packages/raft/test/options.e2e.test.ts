@@ -69,8 +69,8 @@ test('keys, group, codec, config, logger and onError take effect', async () => {
   await expect.poll(() => server.raft.status().snapshotIndex, longWait).toBeGreaterThan(0);
   expect(new Set(errors.map(({ message }) => message.split(' failed')[0])).size).toBe(2);
   expect(logger.events()).toEqual(expect.arrayContaining(['raft.client-connected', 'raft.error']));
-  const strangers = [connect({ ...common, timeoutMs: 100 }), connect({ keys: [first], timeoutMs: 100 })];
-  for (const one of strangers) await expect(one.propose(1)).rejects.toMatchObject({ code: 'RAFT_NO_LEADER' });
+  const unknownClients = [connect({ ...common, timeoutMs: 100 }), connect({ keys: [first], timeoutMs: 100 })];
+  for (const one of unknownClients) await expect(one.propose(1)).rejects.toMatchObject({ code: 'RAFT_NO_LEADER' });
 });
 
 test('bind, onFault and closed take effect', async () => {

@@ -251,7 +251,7 @@ test('a commit index beyond a log that lost its end is no reason to fail', () =>
 });
 
 test('changes: a learner, a voter, one less, and three at once in joint consensus', () => {
-  const script = new Script({ voters: three, strangers: ['n4', 'n5', 'n6'] });
+  const script = new Script({ voters: three, unknownPeers: ['n4', 'n5', 'n6'] });
   elected(script);
   change(script, 'n3', { type: 'add-voter', id: 'n4' });
   expect(script.take('n3', 'refused')).toMatchObject([{ reason: 'not-caught-up' }]);

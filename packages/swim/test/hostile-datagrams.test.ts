@@ -7,7 +7,7 @@ import { bombs, forge, mutate } from './support/mutate.ts';
 
 const key = new Uint8Array(32).fill(7);
 const config = { membersMax: 300, broadcastsMax: 128 };
-const stranger = '203.0.113.9:4000' as Address;
+const unknownPeer = '203.0.113.9:4000' as Address;
 
 interface Attack {
   readonly cluster: Cluster;
@@ -15,12 +15,12 @@ interface Attack {
   readonly payload: (random: Random) => Uint8Array;
 }
 
-/** Datagrams rain on every member, from strangers and as if from members, while the cluster goes about its work. */
+/** Datagrams rain on every member, from unknown peers and as if from members, while the cluster goes about its work. */
 function attack({ cluster, count, payload }: Attack): void {
   const { world, names } = cluster;
   const { random } = world;
   for (let sent = 0; sent < count; sent++) {
-    const from = chance(random, 0.5) ? stranger : cluster.address(pick(random, names) as string);
+    const from = chance(random, 0.5) ? unknownPeer : cluster.address(pick(random, names) as string);
     cluster.inject(pick(random, names) as string, from, payload(random));
     if (sent % 100 === 99) {
       cluster.sent.length = 0;

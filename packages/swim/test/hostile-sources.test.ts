@@ -7,7 +7,7 @@ import { Cluster, port, type ClusterOptions } from './support/cluster.ts';
 import { noise } from './support/mutate.ts';
 
 const key = new Uint8Array(32).fill(7);
-const stranger = '203.0.113.9:4000' as Address;
+const unknownPeer = '203.0.113.9:4000' as Address;
 const victim = '203.0.113.66:53' as Address;
 const source = { address: victim, name: 'victim' };
 const versions = Uint8Array.of(1, 5, 2, 2, 5, 5);
@@ -79,12 +79,12 @@ function quietCluster(options: ClusterOptions = {}): Cluster {
 /** Bytes that n1 sends to the sender because of this datagram; fails when anything goes to the victim. */
 function responseBytes(cluster: Cluster, datagram: Uint8Array): number {
   cluster.sent.length = 0;
-  cluster.inject('n1', stranger, datagram);
+  cluster.inject('n1', unknownPeer, datagram);
   const atOnce = cluster.sent.filter(({ from }) => from === 'n1');
-  expect(atOnce.filter(({ to }) => to !== stranger)).toEqual([]);
+  expect(atOnce.filter(({ to }) => to !== unknownPeer)).toEqual([]);
   cluster.world.runFor(5_000);
   expect(cluster.sent.filter(({ to }) => to === victim)).toEqual([]);
-  const back = cluster.sent.filter(({ to }) => to === stranger);
+  const back = cluster.sent.filter(({ to }) => to === unknownPeer);
   cluster.sent.length = 0;
   return back.reduce((sum, { payload }) => sum + payload.length, 0);
 }
@@ -106,7 +106,7 @@ describe('nobody can be flooded by way of a member', () => {
       type: 'ping',
       sequence: 1,
       node: 'n1',
-      source: { address: stranger, name: 'someone' },
+      source: { address: unknownPeer, name: 'someone' },
     });
     expect(responseBytes(quietCluster(), ping)).toBeGreaterThan(10);
   });
@@ -150,7 +150,7 @@ describe('without a key', () => {
   test.each(all.filter(([, { type }]) => type !== 'ping'))(
     '%s from no member’s address is dropped and counted',
     (_, message) => {
-      expect(drop(stranger, message)).toEqual({ 'unknown-source': 1 });
+      expect(drop(unknownPeer, message)).toEqual({ 'unknown-source': 1 });
       // The right host is not enough: a member is where it says, port and all.
       expect(drop('10.0.0.2:7947' as Address, message)).toEqual({ 'unknown-source': 1 });
     },

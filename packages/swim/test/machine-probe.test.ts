@@ -150,7 +150,7 @@ describe('a probe', () => {
     expect(solo.status('b')).toBe('down@10');
   });
 
-  test('one probe of a member at a time, and none of oneself, of strangers and of the gone', () => {
+  test('one probe of a member at a time, and none of oneself, of unknown peers and of the gone', () => {
     const solo = five();
     for (const name of ['b', 'b', 'a', 'nobody']) solo.probe(name);
     expect(solo.take()).toEqual(['10000 send b: ping b #1']);

@@ -74,8 +74,8 @@ describe('a join', () => {
 
   test('by a list with a member that does not understand us is answered with the reason', () => {
     const solo = five();
-    const stranger = node('z', { versions: Uint8Array.of(3, 5, 4, 0, 0, 0) });
-    solo.give({ type: 'request', ticket: 9, from: addressOf('z'), message: pushPull([stranger], true) });
+    const unknownPeer = node('z', { versions: Uint8Array.of(3, 5, 4, 0, 0, 0) });
+    solo.give({ type: 'request', ticket: 9, from: addressOf('z'), message: pushPull([unknownPeer], true) });
     expect(solo.take()).toEqual([
       '10000 drop push-pull-versions',
       '10000 answer error "z speaks no protocol 2 (10.0.0.26:7946)"',
@@ -140,7 +140,7 @@ describe('an exchange', () => {
         .filter(({ messages }) => messages.some(({ type }) => type === 'ping'))
         .map(({ to }) => to),
     ).toEqual(['b']);
-    expect(solo.status('z')).toBe('unknown'); // the end of a stranger is no news
+    expect(solo.status('z')).toBe('unknown'); // the end of an unknown peer is no news
   });
 
   test('what is suspect or down here goes out as that', () => {
@@ -296,13 +296,13 @@ describe('digests', () => {
     ['of 40 members spare three periodic exchanges of four', 40, [], 3],
     ['of 30 members spare none, for they are cheap', 30, [], 12],
     ['with a Serf agent among the members spare none', 40, [node('s', { meta: new Uint8Array(0) })], 12],
-  ])('that agree %s', (_, count, strangers, wanted) => {
+  ])('that agree %s', (_, count, unknownPeers, wanted) => {
     const interval = count > 32 ? 20_000 : 10_000; // stretched
     const others = Array.from({ length: count - 2 }, (__, index) =>
       node(`m${index}`, { address: `10.1.0.${index}:7946` as Address }),
     );
     const solo = new Solo({ config: { pushPullIntervalMs: 10_000, probeIntervalMs: 60_000 } });
-    solo.know('b', ...others, ...strangers);
+    solo.know('b', ...others, ...unknownPeers);
     solo.give({ type: 'start' });
     for (let second = 0; second < (12 * interval) / 1_000; second++) {
       for (const { to, messages } of sentIn(solo.run(1_000))) {

@@ -200,7 +200,7 @@ describe('a response', () => {
     expect(dropsOf(asker)).toEqual({ 'no-such-query': 2 });
   });
 
-  test('goes to members only, or straight back, so that nobody turns the cluster on a stranger', () => {
+  test('goes to members only, or straight back, so that nobody turns the cluster on an unknown peer', () => {
     const node = new SerfCluster({ count: 2 }).node(1);
     const source = { address: '203.0.113.9:53' as Address, name: 'n0' };
     receiveSerf(node.swim, query({ source, flags: 1 }), node.address);

@@ -76,12 +76,12 @@ test('a forged heartbeat, leave, kick or goodbye of somebody else changes nothin
   const { world, chatter } = party;
   const { connect, host } = await attacker(party);
   const { id } = chatter('bob').client.session ?? {};
-  const stranger = await connect();
-  const asStranger = [
-    stranger.send({ do: 'beat', seen: 9e15, session: id }),
-    stranger.send({ do: 'leave', group: 'tea', session: id, from: id }),
-    stranger.send({ do: 'bye', session: id }),
-    stranger.send({ do: 'relay', group: 'tea', to: id, payload: 'AAAA', from: chatter('ann').client.session?.id }),
+  const unknownPeer = await connect();
+  const asUnknownPeer = [
+    unknownPeer.send({ do: 'beat', seen: 9e15, session: id }),
+    unknownPeer.send({ do: 'leave', group: 'tea', session: id, from: id }),
+    unknownPeer.send({ do: 'bye', session: id }),
+    unknownPeer.send({ do: 'relay', group: 'tea', to: id, payload: 'AAAA', from: chatter('ann').client.session?.id }),
   ];
   const raw = await connect();
   raw.hello('mallory', signerOf('mallory'), `${host.ip}:1`);
@@ -94,7 +94,7 @@ test('a forged heartbeat, leave, kick or goodbye of somebody else changes nothin
   ];
   const before = JSON.stringify(chatter('ann').client.group('tea')?.view);
   await world.run(500);
-  expect(asStranger.map((line) => stranger.errorCode(line))).toEqual(Array(4).fill('TRACKER_NOT_REGISTERED'));
+  expect(asUnknownPeer.map((line) => unknownPeer.errorCode(line))).toEqual(Array(4).fill('TRACKER_NOT_REGISTERED'));
   expect(asMember.map((line) => raw.errorCode(line))).toEqual(Array(4).fill('TRACKER_NOT_MEMBER'));
   expect(JSON.stringify(chatter('ann').client.group('tea')?.view)).toBe(before);
   // A forged heartbeat does not keep a dead member alive either.

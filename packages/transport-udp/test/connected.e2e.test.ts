@@ -102,11 +102,11 @@ describe.skipIf(!isLinux)('connected sockets', () => {
     const { self } = await networks.open(connect);
     for (const options of [{}, connect])
       await expect(openNetwork({ bind: self, ...options })).rejects.toMatchObject({ code: 'NETWORK_PORT_IN_USE' });
-    const stranger = createSocket('udp4').bind(0, '127.0.0.1');
-    await once(stranger, 'listening');
-    const taken = `127.0.0.1:${stranger.address().port}`;
+    const unknownPeer = createSocket('udp4').bind(0, '127.0.0.1');
+    await once(unknownPeer, 'listening');
+    const taken = `127.0.0.1:${unknownPeer.address().port}`;
     await expect(openNetwork({ bind: taken, ...connect })).rejects.toMatchObject({ code: 'NETWORK_PORT_IN_USE' });
-    stranger.close();
+    unknownPeer.close();
   });
 
   test.skipIf(!hasLoopbackRange)('heed the allow-list', async () => {

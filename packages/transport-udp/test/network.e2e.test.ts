@@ -128,11 +128,11 @@ describe('datagrams', () => {
   test.skipIf(!hasLoopbackRange)(`from outside the allow-list are dropped and counted${noLoopbackRange}`, async () => {
     await using networks = new Networks();
     const guarded = await networks.open({ allow: ['127.0.0.9', '127.0.0.16/28'] });
-    const [friend, stranger] = [await networks.open({ bind: '127.0.0.17:0' }), await networks.open()];
+    const [friend, unknownPeer] = [await networks.open({ bind: '127.0.0.17:0' }), await networks.open()];
     const heard: string[] = [];
     guarded.transport.onReceive((from) => heard.push(from));
-    stranger.transport.send(guarded.self, bytesOf('x'));
-    stranger.transport.send(guarded.self, bytesOf('x'));
+    unknownPeer.transport.send(guarded.self, bytesOf('x'));
+    unknownPeer.transport.send(guarded.self, bytesOf('x'));
     friend.transport.send(guarded.self, bytesOf('x'));
     await until(() => heard.length === 1 && guarded.meter.droppedCount('receive.not-allowed') === 2, 'one of three');
     expect(heard).toEqual([friend.self]);

@@ -69,10 +69,10 @@ describe('dialling', () => {
       const guarded = await networks.open({ allow: ['127.0.0.5/32'] });
       const { heard: accepted, accept } = accepting();
       guarded.streams.onAccept(accept);
-      const [friend, stranger] = [await networks.open({ bind: '127.0.0.5:0' }), await networks.open()];
+      const [friend, unknownPeer] = [await networks.open({ bind: '127.0.0.5:0' }), await networks.open()];
       const [first, second] = [new Heard(), new Heard()];
       friend.streams.dial(guarded.self, first);
-      stranger.streams.dial(guarded.self, second);
+      unknownPeer.streams.dial(guarded.self, second);
       await until(() => second.closed !== undefined && accepted.length === 1, 'one is let in, one is not');
       expect([second.closed, first.opened, first.closed]).toEqual(['reset', true, undefined]);
       expect(accepted[0]?.stream?.peer).toMatch(/^127\.0\.0\.5:/);

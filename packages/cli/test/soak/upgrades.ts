@@ -1,6 +1,6 @@
 // Three nodes with a chat and a file store go between two releases, for each pair of releases: up, with a node that is late,
 // down, and with an emptied node. After each step, every node that serves must give every message and byte, and refuse the
-// private room to a stranger. From 0.1.0 on, no node may find the replicas of two releases different.
+// private room to a non-member. From 0.1.0 on, no node may find the replicas of two releases different.
 //
 //   npm run soak -- upgrades [--pair OLDER,NEWER]… [--checkout NAME=FOLDER]… [--cache FOLDER] [--base-port N]
 //

@@ -20,8 +20,8 @@ test('with a key, files go in and out for who has it; without, nobody hears anyt
     expect((await buffer(client.get('secret').stream)).equals(content)).toBe(true);
     for (const keys of [[key], [key.toString('base64')]])
       expect(await cluster.client({ keys }).stat('secret')).toMatchObject({ kind: 'found' });
-    const stranger = cluster.client({ transfer: { requestMs: 300 } });
-    await expect(stranger.stat('secret')).rejects.toMatchObject({ code: 'DFS_META_UNREACHABLE' });
+    const unknownPeer = cluster.client({ transfer: { requestMs: 300 } });
+    await expect(unknownPeer.stat('secret')).rejects.toMatchObject({ code: 'DFS_META_UNREACHABLE' });
   } finally {
     await cluster.close();
     await streams.close();

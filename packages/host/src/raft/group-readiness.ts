@@ -11,7 +11,7 @@ import {
   conflictReason,
   majorityWatch,
   silenceWatch,
-  strangerWatch,
+  foreignServerWatch,
   withCommand,
   withRecoverAdvice,
 } from './group-reports.ts';
@@ -24,7 +24,7 @@ export interface Readiness {
   readonly address: Address;
   readonly watchMajority: ReturnType<typeof majorityWatch>;
   readonly watchSilence: ReturnType<typeof silenceWatch>;
-  readonly watchStrangers: ReturnType<typeof strangerWatch>;
+  readonly watchForeignServers: ReturnType<typeof foreignServerWatch>;
   founder?: GroupFounder;
   /** When the log was opened as that of a new server; undefined: it was not. */
   newSince?: Millis | undefined;
@@ -46,7 +46,7 @@ export function newReadiness(parts: GroupParts, server: ManagedServer, address: 
     address,
     watchMajority: majorityWatch(server.group, dataDir.folder, logger),
     watchSilence: silenceWatch(server.group, logger),
-    watchStrangers: strangerWatch(server.group, dataDir.folder, logger),
+    watchForeignServers: foreignServerWatch(server.group, dataDir.folder, logger),
     reported: { isReady: false, hasStarted: false, isRemoved: false },
   };
 }
@@ -103,7 +103,7 @@ export function updateRefusal(state: Readiness): void {
   const refusal = conflict === undefined ? server.refusal : conflictReason(conflict, place);
   state.refusal = refusal;
 
-  state.watchStrangers(manager.strangers(), conflict && refusal?.reason);
+  state.watchForeignServers(manager.strangers(), conflict && refusal?.reason);
   if (conflict !== undefined && before?.reason !== refusal?.reason) {
     const { cause, isFinal } = conflict;
     const fields = { group, reason: refusal?.reason ?? '' };

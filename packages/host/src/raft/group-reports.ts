@@ -118,7 +118,7 @@ export function conflictReason(
 }
 
 /** For a server that continues although these nodes have another group. Undefined: there are none. */
-export function strangerWarning(group: string, nodes: readonly string[]): Impaired | undefined {
+export function foreignServerWarning(group: string, nodes: readonly string[]): Impaired | undefined {
   if (nodes.length === 0) return undefined;
   const todo = `correct --join, or stop the nodes of one side, which ${mayHoldWrites}, and run there: ${setAsideCommand(group, 'DIR')}`;
   const have = nodes.length === 1 ? 'has' : 'have';
@@ -129,18 +129,18 @@ export function strangerWarning(group: string, nodes: readonly string[]): Impair
 }
 
 /** Returns a function to call regularly. It logs each server of another group once. */
-export function strangerWatch(group: string, dataDir: string, logger: Logger) {
+export function foreignServerWatch(group: string, dataDir: string, logger: Logger) {
   let reported = new Set<string>();
   /** `refusal`: why this server is fenced. */
-  return (strangers: readonly PeerFacts[], refusal: string | undefined): void => {
+  return (foreignServers: readonly PeerFacts[], refusal: string | undefined): void => {
     const keyOf = ({ node, id }: PeerFacts): string => `${node} ${id} ${refusal}`;
-    for (const stranger of strangers.filter((one) => !reported.has(keyOf(one)))) {
+    for (const server of foreignServers.filter((one) => !reported.has(keyOf(one)))) {
       const hint =
         refusal ??
         `Its data directory has another Raft group ${group} than ${dataDir}, so it is refused. It ${mayHoldWrites}. To let it join, stop it, and run there: ${setAsideCommand(group, 'DIR')}`;
-      logger.log(refusal === undefined ? 'warn' : 'error', 'raft.other-group', { group, node: stranger.node, hint });
+      logger.log(refusal === undefined ? 'warn' : 'error', 'raft.other-group', { group, node: server.node, hint });
     }
-    reported = new Set(strangers.map(keyOf));
+    reported = new Set(foreignServers.map(keyOf));
   };
 }
 

@@ -22,7 +22,7 @@ import {
   updateRefusal,
   type Readiness,
 } from './group-readiness.ts';
-import { strangerWarning } from './group-reports.ts';
+import { foreignServerWarning } from './group-reports.ts';
 import { logFolder, nodeFormat } from './identity.ts';
 import { askNode, type NodeRequest, type ServerFacts } from './rpc.ts';
 import { beginSealed } from './sealing.ts';
@@ -165,7 +165,9 @@ export class HostedGroup extends ServerShortcuts {
 
   /** Names the running nodes with another group, while this server continues. */
   get strangerWarning(): Impaired | undefined {
-    return this.#state.refusal === undefined ? strangerWarning(this.name, this.manager.runningStrangers()) : undefined;
+    return this.#state.refusal === undefined
+      ? foreignServerWarning(this.name, this.manager.runningStrangers())
+      : undefined;
   }
 
   /** The servers of the group with their addresses, the leader first. */

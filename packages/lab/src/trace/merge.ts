@@ -192,8 +192,8 @@ function draw({ located, pairs, resolve, known, gone, at }: Material): SpaceTime
     const from = resolve(event.from);
     const number = serials.get(event) ?? ++serial;
     const arrival = { type: 'arrival', at: when, lane, from, serial: number } as const;
-    const isStranger = !serials.has(event) && !known.has(from);
-    return isStranger
+    const isUnknownPeer = !serials.has(event) && !known.has(from);
+    return isUnknownPeer
       ? [{ type: 'departure', at: when, lane: from, to: lane, serial: number, label, kind }, arrival]
       : [arrival];
   });

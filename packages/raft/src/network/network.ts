@@ -261,7 +261,7 @@ export class RaftNetwork {
  * The most servers outside the configuration to which this server connects at a time. One of them may be the leader
  * that adds it.
  */
-const strangersMax = 8;
+const unknownPeersMax = 8;
 /** Servers outside the configuration whose addresses are kept. */
 const addressBooksMax = 256;
 /** Accepted streams are closed after this many ticks of silence: 3 s. */
@@ -462,8 +462,8 @@ class Group {
   #meet({ from, address }: Accepted): void {
     if (from === this.self || tryParseAddress(address) === undefined) return;
     const link = this.#links.get(from);
-    const strangerCount = [...this.#links.keys()].filter((id) => !this.#configured.has(id)).length;
-    if (link === undefined && !this.#configured.has(from) && strangerCount >= strangersMax) return;
+    const unknownPeerCount = [...this.#links.keys()].filter((id) => !this.#configured.has(id)).length;
+    if (link === undefined && !this.#configured.has(from) && unknownPeerCount >= unknownPeersMax) return;
     const news = this.#book(from).announce(address, link?.isOpen === true);
     (link ?? this.#link(from)).hurry(news === 'moved');
     if (news !== 'known') this.#options.heard?.(from, address);

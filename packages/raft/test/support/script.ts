@@ -31,7 +31,7 @@ export interface ScriptOptions {
   readonly voters: readonly string[];
   readonly learners?: readonly string[];
   /** Servers that know of no cluster yet. */
-  readonly strangers?: readonly string[];
+  readonly unknownPeers?: readonly string[];
   readonly config?: Partial<RaftConfig>;
   readonly random?: Random;
   readonly rules?: Partial<Rules>;
@@ -82,8 +82,8 @@ export class Script {
   constructor(options: ScriptOptions) {
     this.#options = options;
     this.#config = raftConfig.resolve({ takeoverStableMs: 3_600_000, ...options.config });
-    const { voters, learners = [], strangers = [] } = options;
-    for (const id of [...voters, ...learners, ...strangers]) {
+    const { voters, learners = [], unknownPeers = [] } = options;
+    for (const id of [...voters, ...learners, ...unknownPeers]) {
       const disk = new TableDisk();
       this.#disks.set(id, disk);
       const log = options.logs?.[id];
@@ -98,7 +98,7 @@ export class Script {
 
   start(id: string, damage: Restored['damage'] = { log: false, hardState: false }): void {
     const disk = this.#disk(id);
-    const { voters, learners = [], strangers = [], rules, priorities } = this.#options;
+    const { voters, learners = [], unknownPeers = [], rules, priorities } = this.#options;
     const known: Configuration = { voters, outgoing: [], learners, addresses: {} };
     const restored = disk.restored(damage);
     disk.hasRun = true;
@@ -108,7 +108,7 @@ export class Script {
       id,
       config: this.#config,
       random: this.#options.random?.fork(id) ?? middling,
-      ...(!strangers.includes(id) && { bootstrap: known }),
+      ...(!unknownPeers.includes(id) && { bootstrap: known }),
       ...(restored && { restored }),
       ...(rules && { rules }),
       ...(priority !== undefined && { priority }),

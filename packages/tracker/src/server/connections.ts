@@ -42,7 +42,7 @@ export class ConnectionEdge {
   readonly #push: (input: Input) => void;
   readonly #open = new Map<number, Open>();
   /** Connections without a hello, oldest first. */
-  readonly #strangers = new Set<Open>();
+  readonly #awaitingHello = new Set<Open>();
   readonly #hosts = new Map<string, number>();
   readonly #dropped = new Map<string, number>();
   #number = 0;
@@ -72,7 +72,7 @@ export class ConnectionEdge {
   counts() {
     return {
       connections: this.#open.size,
-      strangers: this.#strangers.size,
+      strangers: this.#awaitingHello.size,
       bytesIn: this.#bytesIn,
       bytesOut: this.#bytesOut,
       /** Refused and closed connections by reason, and lines that were dropped because the client read too slowly. */
@@ -108,7 +108,7 @@ export class ConnectionEdge {
   registered(number: number): void {
     const open = this.#open.get(number);
     if (open === undefined || open.isClosing) return;
-    this.#strangers.delete(open);
+    this.#awaitingHello.delete(open);
     open.cancelHello();
   }
 
@@ -129,9 +129,9 @@ export class ConnectionEdge {
     open.cancelHello = this.#after(helloTimeoutMs, () => this.#evict(open, 'hello'));
     this.#open.set(number, open);
     this.#hosts.set(host, fromHost + 1);
-    this.#strangers.add(open);
-    const [oldest] = this.#strangers;
-    if (this.#strangers.size > strangersMax && oldest !== undefined) this.#evict(oldest, 'hello');
+    this.#awaitingHello.add(open);
+    const [oldest] = this.#awaitingHello;
+    if (this.#awaitingHello.size > strangersMax && oldest !== undefined) this.#evict(oldest, 'hello');
     this.#push({ type: 'open', connection: number, peer: stream.peer });
     return {
       onData: (bytes) => this.#receive(open, bytes),
@@ -184,7 +184,7 @@ export class ConnectionEdge {
   #evict(open: Open, why: EvictReason): void {
     if (open.isClosing) return;
     this.#drop(why === 'hello' ? 'no-hello' : why);
-    this.#strangers.delete(open);
+    this.#awaitingHello.delete(open);
     this.#push({ type: 'evict', connection: open.number, why });
   }
 
@@ -192,7 +192,7 @@ export class ConnectionEdge {
     forgetTimers(open);
     open.isClosing = true;
     if (!this.#open.delete(open.number)) return;
-    this.#strangers.delete(open);
+    this.#awaitingHello.delete(open);
     if (this.#open.size === 0) this.#onEmpty();
     const left = (this.#hosts.get(open.host) ?? 1) - 1;
     if (left === 0) this.#hosts.delete(open.host);

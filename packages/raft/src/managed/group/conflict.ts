@@ -1,6 +1,6 @@
 // Why a server must not serve although its log is open, and what an operator can do. Hosts make sentences of this.
 import { successorOf } from './copies.ts';
-import { maySucceed, rivalOf, strangersOf, viewNow } from './identity.ts';
+import { maySucceed, rivalOf, foreignServersOf, viewNow } from './identity.ts';
 import { viewOf } from './machine.ts';
 import type { GroupState } from './state.ts';
 import { unreplacedRival } from './takeover.ts';
@@ -47,7 +47,7 @@ export function conflictOf(state: GroupState): GroupConflict | undefined {
   const copied = original ?? successorOf(state);
   if (copied !== undefined)
     return { cause: 'copy', other: copied.node, isFinal: original !== undefined, advice: to('set-aside') };
-  if (strangersOf(state).length === 0) return undefined;
+  if (foreignServersOf(state).length === 0) return undefined;
   const own = viewOf(state);
   const rival = rivalOf(state, own) ?? unreplacedRival(state, own);
   if (rival === undefined) return undefined;

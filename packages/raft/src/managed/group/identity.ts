@@ -160,7 +160,7 @@ export function supersedes(
 }
 
 /** The servers of other groups that claim to belong to this cluster. */
-export function strangersOf(state: GroupState): readonly KnownPeer[] {
+export function foreignServersOf(state: GroupState): readonly KnownPeer[] {
   return knownPeers(state).filter(
     (peer) =>
       peer.isInvited &&
@@ -227,10 +227,10 @@ function strongest(state: GroupState, peers: readonly KnownPeer[]): KnownPeer | 
 
 /** A server of the group that fences this one; undefined: this server's group continues. */
 export function rivalOf(state: GroupState, own: GroupFacts): KnownPeer | undefined {
-  const strangers = strangersOf(state);
+  const foreignServers = foreignServersOf(state);
   const groupOf = ({ facts }: KnownPeer): string | undefined => facts.view?.groupId?.value;
-  const responding = new Set(strangers.filter(({ reach }) => reach === 'answers').map(groupOf));
-  const stronger = strangers.filter((peer) => {
+  const responding = new Set(foreignServers.filter(({ reach }) => reach === 'answers').map(groupOf));
+  const stronger = foreignServers.filter((peer) => {
     // The last facts of a silent server may show its group stronger than its other servers do now.
     if (peer.reach !== 'answers' && responding.has(groupOf(peer))) return false;
     const view = viewNow(state, peer);

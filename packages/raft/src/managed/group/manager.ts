@@ -33,7 +33,7 @@ import {
   nodeOf,
   peerOf,
   rivalOf,
-  strangersOf,
+  foreignServersOf,
 } from './identity.ts';
 import { factsOf, ManagerMachine, hasLeft, runningServers, verdictOn, viewOf, type GroupInput } from './machine.ts';
 import { isPinned, listAfter, neverVotes, pinnedNodes, serversMeant } from './pinned.ts';
@@ -179,17 +179,17 @@ export class GroupManager {
 
   /** The servers of other groups with this name in the same cluster. */
   strangers(): readonly PeerFacts[] {
-    return strangersOf(this.#state).map(({ facts }) => facts);
+    return foreignServersOf(this.#state).map(({ facts }) => facts);
   }
 
   /** The nodes of those `strangers` that respond. */
   runningStrangers(): readonly string[] {
-    return strangersOf(this.#state).flatMap(({ reach, facts }) => (reach === 'answers' ? facts.node : []));
+    return foreignServersOf(this.#state).flatMap(({ reach, facts }) => (reach === 'answers' ? facts.node : []));
   }
 
   /** A server of the other group that fences this one. Then this server must not serve. */
   rival(): PeerFacts | undefined {
-    return strangersOf(this.#state).length === 0 ? undefined : rivalOf(this.#state, viewOf(this.#state))?.facts;
+    return foreignServersOf(this.#state).length === 0 ? undefined : rivalOf(this.#state, viewOf(this.#state))?.facts;
   }
 
   /** Why this server must not serve, with what to do; undefined: nothing is known against it. */

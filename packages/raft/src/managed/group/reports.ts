@@ -6,7 +6,7 @@ import { abilitiesOf } from '../older-releases.ts';
 import { conflictOf } from './conflict.ts';
 import { isCheckingMove } from './copies.ts';
 import type { GroupFacts } from './facts.ts';
-import { isChecking, nodeOf, peerOf, strangersOf } from './identity.ts';
+import { isChecking, nodeOf, peerOf, foreignServersOf } from './identity.ts';
 import { healthIn } from './leader.ts';
 import { viewOf } from './machine.ts';
 import { hasServer, knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
@@ -28,10 +28,10 @@ function factsIn(view: GroupFacts) {
 function isDropped(state: GroupState): boolean {
   const { status, leavingSince, memory } = state;
   if (leavingSince === undefined || status?.leader !== undefined || memory.groupId === undefined) return false;
-  const strangers = strangersOf(state);
+  const foreignServers = foreignServersOf(state);
   return knownPeers(state).some((peer) => {
     const { reach, verdict, facts } = peer;
-    const isOwn = facts.view?.groupId?.value === memory.groupId?.value && !strangers.includes(peer);
+    const isOwn = facts.view?.groupId?.value === memory.groupId?.value && !foreignServers.includes(peer);
     // Only a leader without a pending change says `mayLeave`.
     return isOwn && reach === 'answers' && verdict?.hasYou === false && verdict.mayLeave === true;
   });
@@ -88,12 +88,12 @@ function serverReports(state: GroupState): readonly ServerReport[] {
 export function reportsOf(state: GroupState): readonly ServerReport[] {
   const servers = serverReports(state);
   const heard = new Set(servers.flatMap(({ node, ageMs }) => (ageMs === Infinity ? [] : node)));
-  const strangers = strangersOf(state);
+  const foreignServers = foreignServersOf(state);
   const isForeign = (peer: KnownPeer): boolean => {
     const { id, view } = peer.facts;
     if (view?.phase !== 'member' || phaseOf(state) !== 'member') return false;
     const isTwin = id !== null && hasServer(state, id) && peerOf(state, id) !== peer;
-    return isTwin || strangers.includes(peer) || view.lineage !== state.identity?.lineage;
+    return isTwin || foreignServers.includes(peer) || view.lineage !== state.identity?.lineage;
   };
   const nodes = new Set(
     state.status === undefined ? [] : allServers(state.status.configuration).map((id) => nodeOf(state, id)),
@@ -101,7 +101,7 @@ export function reportsOf(state: GroupState): readonly ServerReport[] {
   const outside = knownPeers(state).filter((peer) => {
     const { node, id } = peer.facts;
     // An old address of a server of the group says nothing new.
-    const isOutdated = peer.reach !== 'answers' && hasServer(state, id) && !strangers.includes(peer);
+    const isOutdated = peer.reach !== 'answers' && hasServer(state, id) && !foreignServers.includes(peer);
     return !heard.has(node) && !isOutdated && (peer.isInvited || nodes.has(node));
   });
   return [

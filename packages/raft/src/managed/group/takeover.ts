@@ -4,12 +4,12 @@
 // decides, stores that before it serves, and says it in its facts. The losers store it too, and tell each other.
 import { abilitiesOf } from '../older-releases.ts';
 import { replacedMax, type GroupFacts, type PeerFacts, type Replacement } from './facts.ts';
-import { compareGroups, groupKey, hasQuorum, maySucceed, rivalOf, strangersOf, viewNow } from './identity.ts';
+import { compareGroups, groupKey, hasQuorum, maySucceed, rivalOf, foreignServersOf, viewNow } from './identity.ts';
 import { knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
 
 /** The servers of other groups that seem to have no quorum, while this group may succeed them. */
 function candidatesOf(state: GroupState, own: GroupFacts): readonly KnownPeer[] {
-  return strangersOf(state).filter((peer) => {
+  return foreignServersOf(state).filter((peer) => {
     const view = viewNow(state, peer);
     return abilitiesOf(view).reportsQuorum && maySucceed(own, view) && !hasQuorum(view);
   });
@@ -18,7 +18,7 @@ function candidatesOf(state: GroupState, own: GroupFacts): readonly KnownPeer[] 
 /** The voters of the groups that this one may replace. One of them may still have a leader. */
 export function voterAddressesOfRivalGroups(state: GroupState): readonly string[] {
   if (state.identity?.lineage === undefined) return [];
-  return strangersOf(state).flatMap(({ facts }) => facts.view?.voters ?? []);
+  return foreignServersOf(state).flatMap(({ facts }) => facts.view?.voters ?? []);
 }
 
 /** Whether a group's servers have said that it has no quorum. Silence proves nothing: this server may be cut off. */
@@ -39,7 +39,7 @@ function hasLostQuorum(state: GroupState, view: GroupFacts): boolean {
 /** The list `replaced` with the groups from which this one takes over now; undefined: there are none. */
 export function nextReplaced(state: GroupState, ownView: () => GroupFacts): readonly string[] | undefined {
   if (state.identity?.lineage === undefined || state.status?.leader === undefined) return undefined;
-  if (strangersOf(state).length === 0) return undefined;
+  if (foreignServersOf(state).length === 0) return undefined;
   const own = ownView();
   if (rivalOf(state, own) !== undefined) return undefined;
   const views = candidatesOf(state, own).map(({ facts }) => facts.view as GroupFacts);
