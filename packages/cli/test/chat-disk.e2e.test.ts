@@ -44,27 +44,27 @@ describe.skipIf(why !== undefined)(`the leader's disk${reason}`, () => {
 
   test.each(['hang', 'full', ...(isLong ? (['fail'] as const) : [])] as const)(
     '%s: writes continue elsewhere within a second, and it needs a restart only after a failed sync',
-    async (trouble) => {
+    async (fault) => {
       const sick = await leader();
       const pulse = new Pulse();
       const stop = new AbortController();
       const clients = await Promise.all([1, 2, 3].map(() => chatClient(dir, reader.token)));
-      const writing = clients.map((one, index) => write(feltBy(pulse, one), trouble, `w${index}`, stop.signal));
+      const writing = clients.map((one, index) => write(feltBy(pulse, one), fault, `w${index}`, stop.signal));
       expect(await untilBeats(pulse, 50, 20_000)).toBe(true);
       pulse.restart();
-      makeSick(dir, sick, trouble);
+      makeSick(dir, sick, fault);
       expect(await untilBeats(pulse, 200, 20_000)).toBe(true);
       const { gapMs } = pulse;
       expect(await leader(sick)).not.toBe(sick);
       makeWell(dir, sick);
-      if (trouble === 'fail') await restartNode(dir, sick, { empty: false, timeoutMs: 60_000 });
+      if (fault === 'fail') await restartNode(dir, sick, { empty: false, timeoutMs: 60_000 });
       stop.abort();
       const writers = await Promise.all(writing);
       for (const one of clients) one.close();
       expect(writers.flatMap(({ failed }) => failed)).toEqual([]);
-      expect(judge(await reader.history(trouble), writers)).toEqual([]);
-      expect(await unequal({ dir, ids, reader, room: trouble, withinMs: 30_000 })).toEqual([]);
-      process.stderr.write(`${trouble}: ${gapMs} ms without a write\n`);
+      expect(judge(await reader.history(fault), writers)).toEqual([]);
+      expect(await unequal({ dir, ids, reader, room: fault, withinMs: 30_000 })).toEqual([]);
+      process.stderr.write(`${fault}: ${gapMs} ms without a write\n`);
       expect(gapMs).toBeLessThan(isLong ? 1_000 : 5_000);
     },
     90_000,

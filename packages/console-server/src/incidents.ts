@@ -249,7 +249,7 @@ export class IncidentLog {
         // A node knows best when it did not run.
         .filter((span) => !own.some((one) => one.name === span.name && overlap(one, span))),
     );
-    const unready = troublesIn(facts).map(
+    const unready = problemsIn(facts).map(
       ({ nodes: [name = ''], startedAt: from, backAt: to }) => ({ name, kind: 'unready', from, to }) as const,
     );
     const nodes = lanesOf('node', [...own, ...reported, ...unready]);
@@ -279,7 +279,7 @@ export class IncidentLog {
       };
     });
     const alone = outages.filter((outage) => outage.cause === undefined && isLong(outage)).map(outageIncident);
-    return [...incidents, ...alone, ...troublesIn(facts)].toSorted((a, b) => b.startedAt - a.startedAt);
+    return [...incidents, ...alone, ...problemsIn(facts)].toSorted((a, b) => b.startedAt - a.startedAt);
   }
 }
 
@@ -354,7 +354,7 @@ function lastingReasons(event: Json): readonly string[] {
 }
 
 /** Times in which a node ran, but could not work, for instance because its disk was full. */
-function troublesIn(facts: readonly Fact[]): readonly Incident[] {
+function problemsIn(facts: readonly Fact[]): readonly Incident[] {
   const found: Incident[] = [];
   const open = new Map<string, Incident>();
   for (const fact of facts) {

@@ -130,7 +130,7 @@ export class TextLines {
     const number = ++this.#number;
     const text = tryDecode(bytes, this.#encoding ?? 'utf-8');
     if (text === undefined || text.includes('\0')) {
-      const problem = `line ${number} ${text === undefined ? troubleOf(bytes, this.#encoding) : 'has a NUL character'}`;
+      const problem = `line ${number} ${text === undefined ? problemOf(bytes, this.#encoding) : 'has a NUL character'}`;
       throw textError('TEXT_ENCODING', { context: { source: this.#source, line: number, problem } });
     }
     if (text.length * 3 > this.#lineBytesMax && new TextEncoder().encode(text).length > this.#lineBytesMax)
@@ -143,7 +143,7 @@ export class TextLines {
   }
 }
 
-function troubleOf(bytes: Uint8Array, encoding: Encoding | undefined): string {
+function problemOf(bytes: Uint8Array, encoding: Encoding | undefined): string {
   if (encoding !== 'utf-8') return 'is corrupt UTF-16';
   let good = 0; // the number of valid bytes
   for (let bad = bytes.length + 1; bad - good > 1;) {

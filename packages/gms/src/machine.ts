@@ -100,7 +100,7 @@ import {
   shortageOf,
   stallOf,
   statusOf,
-  troubleOf,
+  problemOf,
   type Shortage,
 } from './status.ts';
 
@@ -151,7 +151,7 @@ export class GroupMachine implements Machine<Input, Effect> {
 
   /** Why this member accepts no messages now. Undefined if it does. */
   get trouble(): string | undefined {
-    return troubleOf(this.#group);
+    return problemOf(this.#group);
   }
 
   /** Why this member stays behind, although it is joined. Undefined if it does not. */

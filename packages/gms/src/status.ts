@@ -28,7 +28,7 @@ export function shortageOf(group: GroupState): Shortage | undefined {
   return missing === 0 ? undefined : { members: table.size, needed: table.size + missing };
 }
 
-export function troubleOf(group: GroupState): string | undefined {
+export function problemOf(group: GroupState): string | undefined {
   const { phase, isSettled, flush, opening } = group;
   if (statusOf(group) === 'joined') return undefined;
   if (phase === 'idle') return 'it has not joined yet';
@@ -158,7 +158,7 @@ function memberStall(group: GroupState, table: ViewTable): Wait | undefined {
   if (!group.opening.isOpen)
     return missingMembers(group) === 0
       ? undefined
-      : { waitsFor: `more members: ${troubleOf(group)}`, hint: 'Start the other nodes.' };
+      : { waitsFor: `more members: ${problemOf(group)}`, hint: 'Start the other nodes.' };
   if (group.blockedAt !== undefined) {
     const { proposing } = flush;
     const silent = others.filter(({ id }) =>

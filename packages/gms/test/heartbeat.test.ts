@@ -32,15 +32,15 @@ async function slowToSuspectPair() {
     start({ name: id, transport, clock, random }) {
       const links = createLinks({ transport: transport(1), clock, random });
       const detector = createHeartbeatDetector({ links, id, clock, config: { suspectMs: 30_000 } });
-      const troubles: Parameters<Links['onTrouble']>[0][] = [];
+      const problems: Parameters<Links['onTrouble']>[0][] = [];
       const onTrouble: Links['onTrouble'] = (listener) => {
-        troubles.push(listener);
+        problems.push(listener);
         return links.onTrouble(listener);
       };
       const ports = { links: { ...detector.links, onTrouble }, detector, clock, random };
       const suspects: string[] = [];
       detector.onSuspect((member) => void suspects.push(member));
-      return { detector, troubles, suspects, group: createGroup(ports, { id }) };
+      return { detector, problems, suspects, group: createGroup(ports, { id }) };
     },
   });
   void world.node('a').group.join();
@@ -61,8 +61,8 @@ test('silence alone does not shorten suspectMs', async () => {
 
 test.each(['a closed port', 'a hint of the program'])('%s shortens the wait to hintMs', async (cause) => {
   const world = await slowToSuspectPair();
-  const { troubles, detector, suspects } = world.node('a');
-  if (cause === 'a closed port') for (const listener of troubles) listener(world.address('b', 1), 'refused');
+  const { problems, detector, suspects } = world.node('a');
+  if (cause === 'a closed port') for (const listener of problems) listener(world.address('b', 1), 'refused');
   else detector.hint('b' as NodeId);
   await world.run(510);
   expect(suspects).toEqual(['b']);

@@ -19,7 +19,7 @@ test.each<[delivery: NonNullable<GroupOptions['delivery']>, from: string, to: st
   ],
 ])(
   'with %s delivery and a stuck link from %s to %s, those who stay behind say so',
-  async (delivery, from, to, troubles) => {
+  async (delivery, from, to, problems) => {
     const world = createWorld<GroupHandle>({
       seed: 1,
       nodes: ['a', 'b', 'c'],
@@ -29,18 +29,18 @@ test.each<[delivery: NonNullable<GroupOptions['delivery']>, from: string, to: st
         return createGroup({ links, detector: trusting, clock, random, logger, defer }, { name, delivery });
       },
     });
-    const troublesAfter = async (ms: number) => {
+    const problemsAfter = async (ms: number) => {
       await world.run(ms);
       return world.names.map((name) => world.node(name).trouble);
     };
     const none = [undefined, undefined, undefined];
     await joinAll(world);
-    expect(await troublesAfter(20_000)).toEqual(none);
+    expect(await problemsAfter(20_000)).toEqual(none);
     world.network.set({ mtuBytes: 500 }, { from, to });
     world.node(from).post(new Uint8Array(2_000));
-    expect(await troublesAfter(3_000)).toEqual(none);
-    expect(await troublesAfter(3_000)).toEqual(troubles);
+    expect(await problemsAfter(3_000)).toEqual(none);
+    expect(await problemsAfter(3_000)).toEqual(problems);
     world.network.reset();
-    expect(await troublesAfter(10_000)).toEqual(none);
+    expect(await problemsAfter(10_000)).toEqual(none);
   },
 );

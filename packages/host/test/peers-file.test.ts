@@ -99,7 +99,7 @@ test.each(['', 'nonsense', '{}', '[]', 'null', '{"schema":"grp.node.peers/2","pe
   },
 );
 
-test('unusable entries are left out, and a missing file is no trouble', async () => {
+test('unusable entries are left out, and a missing file is no problem', async () => {
   const { load, file, logger } = await setUp();
   expect(await load()).toEqual([]);
   const entries = [

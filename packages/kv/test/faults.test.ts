@@ -108,16 +108,16 @@ async function run({ seed, mistakes = {}, fastLeader = 1, resumesBehind = 1 }: R
   while (world.now < durationMs) {
     await world.run(200 + below(random, 800));
     const name = group.names[below(random, 3)] as string;
-    const trouble = below(random, 6);
-    if (trouble === 0) group.cut(name);
-    else if (trouble === 1) group.heal();
-    else if (trouble === 2 && world.state(name) === 'running') {
+    const fault = below(random, 6);
+    if (fault === 0) group.cut(name);
+    else if (fault === 1) group.heal();
+    else if (fault === 2 && world.state(name) === 'running') {
       world.pause(name);
       world.at(world.now + below(random, 4_000), () => world.resume(name));
-    } else if (trouble === 3 && world.state(name) === 'running') {
+    } else if (fault === 3 && world.state(name) === 'running') {
       world.restart(name);
       count('restarts');
-    } else if (trouble === 4) {
+    } else if (fault === 4) {
       const jumpMs = ([-8_760, -5, 5, 8_760][below(random, 4)] as number) * 3_600_000;
       world.setClock(name, { jumpMs });
       world.at(world.now + 2_000, () => world.setClock(name, { jumpMs: -jumpMs }));

@@ -29,7 +29,7 @@ export interface GroupOptions {
 }
 
 const names = ['a', 'b', 'c'];
-const troubleMs: Millis = 300;
+const faultMs: Millis = 300;
 
 export class Group {
   readonly world: World<Process>;
@@ -59,7 +59,7 @@ export class Group {
   /** The host can neither write, nor hear what others write. */
   cut(name: string): void {
     this.#cut.add(name);
-    if (this.#leader === name) this.world.at(this.world.now + troubleMs, () => this.elect());
+    if (this.#leader === name) this.world.at(this.world.now + faultMs, () => this.elect());
   }
 
   heal(): void {
@@ -125,7 +125,7 @@ export class Group {
     const { mistakes = {} } = this.#options;
     const isLeading = (): boolean => this.#leader === host.name;
     const later = (ms: Millis, act: () => void): void => void host.clock.wakeAt(host.clock.now() + ms, act);
-    const fail = (reject: (cause: unknown) => void): void => later(troubleMs, () => reject(unreachable()));
+    const fail = (reject: (cause: unknown) => void): void => later(faultMs, () => reject(unreachable()));
     const waitFor = (index: number, resolve: (result: Uint8Array) => void): void =>
       void waiting.push({ index, done: resolve });
     return {

@@ -10,7 +10,7 @@ type Method = 'retire' | 'discard-disk' | 'new-disk' | 'joined';
 
 /** The repair is slow, as in every large store. */
 const master = { copiesMax: 1, retryMs: 200 };
-const diskTrouble = { slowMs: 25 };
+const diskFaults = { slowMs: 25 };
 
 function operate(method: Method, { seed, nodeCount, replicas }: { seed: number; nodeCount: number; replicas: number }) {
   const stages = new Map<string, 'moving' | 'closed'>();
@@ -47,7 +47,7 @@ function operate(method: Method, { seed, nodeCount, replicas }: { seed: number; 
       : replicas;
 
   world.runFor(2_000);
-  for (const name of servers) run.disk(name).trouble = diskTrouble;
+  for (const name of servers) run.disk(name).trouble = diskFaults;
   let fewestCopies = Infinity;
   for (const name of servers.slice(0, 3)) {
     if (method === 'retire') {

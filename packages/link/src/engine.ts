@@ -118,7 +118,7 @@ export class Engine {
 
   /** Whether all peers that respond have acknowledged everything. */
   get isFlushed(): boolean {
-    for (const peer of this.peers.values()) if (peer.send.heldBytes > 0 && peer.troubleCount < 2) return false;
+    for (const peer of this.peers.values()) if (peer.send.heldBytes > 0 && peer.problemCount < 2) return false;
     return true;
   }
 

@@ -142,7 +142,7 @@ class LinkDriver implements OpenedLinks {
   readonly #events: Events<LinkEvent>;
   readonly #resets: Events<Address>;
   readonly #writables: Events<Address>;
-  readonly #troubles: Events<{ readonly peer: Address; readonly reason: Trouble }>;
+  readonly #problems: Events<{ readonly peer: Address; readonly reason: Trouble }>;
   readonly #onListenerError: (cause: unknown) => void;
   /** For events of the engine, which concern the streams of a peer, too. */
   readonly #listeners: LinkListeners;
@@ -172,7 +172,7 @@ class LinkDriver implements OpenedLinks {
     this.on = this.#events.on.bind(this.#events);
     this.#resets = new Events(this.#onListenerError);
     this.#writables = new Events(this.#onListenerError);
-    this.#troubles = new Events(this.#onListenerError);
+    this.#problems = new Events(this.#onListenerError);
     this.#engine = new Engine({
       settings: this.#settings,
       self: transport.self,
@@ -188,7 +188,7 @@ class LinkDriver implements OpenedLinks {
       },
       reset: (peer) => this.#resets.emit(peer),
       writable: (peer) => this.#writables.emit(peer),
-      trouble: (peer, reason) => this.#troubles.emit({ peer, reason }),
+      trouble: (peer, reason) => this.#problems.emit({ peer, reason }),
     };
     this.onReset((peer) => this.#events.emit({ type: 'reset', peer }));
     this.onWritable((peer) => this.#events.emit({ type: 'writable', peer }));
@@ -247,7 +247,7 @@ class LinkDriver implements OpenedLinks {
 
   onTrouble(listener: (peer: Address, reason: Trouble) => void): Cancel {
     checkValue('links.onTrouble', 'the listener', listener, is.function);
-    return this.#troubles.on(({ peer, reason }) => listener(peer, reason));
+    return this.#problems.on(({ peer, reason }) => listener(peer, reason));
   }
 
   events(options?: IterateOptions): AsyncIterableIterator<LinkEvent> {
@@ -276,7 +276,7 @@ class LinkDriver implements OpenedLinks {
   async #close(): Promise<void> {
     this.#state = 'closing';
     this.#receiver = undefined;
-    for (const events of [this.#events, this.#resets, this.#writables, this.#troubles]) events.close();
+    for (const events of [this.#events, this.#resets, this.#writables, this.#problems]) events.close();
     this.flush();
     if (!this.#isFlushed)
       await new Promise<void>((resolve) => {

@@ -98,8 +98,8 @@ export class Peer {
   greetCount = 0;
   heardAt: Millis;
   #keepaliveAt: Millis = never;
-  #troubleAt: Millis = never;
-  troubleCount = 0;
+  #problemAt: Millis = never;
+  problemCount = 0;
   refusedAt: Millis = -Infinity;
   /** The length of the message that `send` refused last. Undefined: nobody waits for room. */
   wantedBytes: number | undefined;
@@ -130,7 +130,7 @@ export class Peer {
 
   /** The earliest time at which this peer needs something. */
   nextDeadline(): Millis {
-    return Math.min(this.greetAt, this.#keepaliveAt, this.#troubleAt, this.send.retransmitAt, this.receive.ackAt);
+    return Math.min(this.greetAt, this.#keepaliveAt, this.#problemAt, this.send.retransmitAt, this.receive.ackAt);
   }
 
   /**
@@ -148,17 +148,17 @@ export class Peer {
   watch(now: Millis): void {
     const owes = this.state === 'greeting' || this.send.heldBytes > 0;
     if (!owes) {
-      this.#troubleAt = never;
-      this.troubleCount = 0;
-    } else if (this.#troubleAt === never) this.#troubleAt = now + this.#node.settings.silentMs;
+      this.#problemAt = never;
+      this.problemCount = 0;
+    } else if (this.#problemAt === never) this.#problemAt = now + this.#node.settings.silentMs;
   }
 
   /** The peer has sent a packet. */
   heard(now: Millis): void {
     this.heardAt = now;
-    this.troubleCount = 0;
+    this.problemCount = 0;
     const { keepaliveMs, silentMs } = this.#node.settings;
-    this.#troubleAt = this.send.heldBytes > 0 ? now + silentMs : never;
+    this.#problemAt = this.send.heldBytes > 0 ? now + silentMs : never;
     if (keepaliveMs > 0) this.#keepaliveAt = now + keepaliveMs;
   }
 
@@ -208,12 +208,12 @@ export class Peer {
     if (this.#keepaliveAt <= now) {
       this.#keepaliveAt = now + keepaliveMs;
       if (session !== undefined) this.#acknowledge(session.outgoing, packetFlags.ackNow);
-      if (this.#troubleAt === Infinity) this.#troubleAt = now + silentMs;
+      if (this.#problemAt === Infinity) this.#problemAt = now + silentMs;
     }
-    if (this.#troubleAt <= now) {
+    if (this.#problemAt <= now) {
       // Each hint doubles the time until the next one, so that a long outage causes few hints.
-      this.troubleCount++;
-      this.#troubleAt = now + silentMs * 2 ** Math.min(this.troubleCount, 10);
+      this.problemCount++;
+      this.#problemAt = now + silentMs * 2 ** Math.min(this.problemCount, 10);
       this.#node.events.add('silent', this.address);
     }
   }

@@ -1,9 +1,9 @@
-// The suite of the transport port, over the simulated network: calm, in trouble, and with the longest messages.
+// The suite of the transport port, over the simulated network: calm, with faults, and with the longest messages.
 import { createWorld, transportConformance, type Host } from '@grp/sim';
 import { createLinks, type Links, type LinkSettings } from '@grp/link';
 import { test } from 'vitest';
 
-const trouble = { loss: 0.3, duplication: 0.2, reorder: 0.3, delay: { medianMs: 3, sigma: 1 } };
+const faults = { loss: 0.3, duplication: 0.2, reorder: 0.3, delay: { medianMs: 3, sigma: 1 } };
 
 function open(host: Host, config: Partial<LinkSettings>): Links {
   const { clock } = host;
@@ -20,7 +20,7 @@ function open(host: Host, config: Partial<LinkSettings>): Links {
 for (const [name, network, config] of [
   ['links', {}, {}],
   ['links that do not coalesce, small', {}, { maxPayloadBytes: 200_000 }],
-  ['links in trouble', trouble, { maxPayloadBytes: 20_000, rtoInitialMs: 60, rtoMinMs: 20 }],
+  ['links in trouble', faults, { maxPayloadBytes: 20_000, rtoInitialMs: 60, rtoMinMs: 20 }],
 ] as const)
   transportConformance({
     name,

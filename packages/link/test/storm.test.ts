@@ -22,7 +22,7 @@ async function storm(seed: number): Promise<SeedOutcome> {
     start: linkNode({ config, eager: seed % 3 === 0 }),
     network: { loss: 0.3 * ((seed % 4) / 3), duplication: 0.1, reorder: 0.2 },
   });
-  const trouble = chaos(world, {
+  const faults = chaos(world, {
     kinds: ['loss', 'duplication', 'reorder', 'delay', 'partition', 'cut', 'crash', 'pause', 'cpu'],
     everyMs: 400,
     lastsMs: 600,
@@ -67,7 +67,7 @@ async function storm(seed: number): Promise<SeedOutcome> {
     await world.run(40);
     talk();
   }
-  const counts = trouble.report();
+  const counts = faults.report();
   world.calm();
   stage = 'calm';
   await world.run(1_500);

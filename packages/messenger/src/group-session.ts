@@ -80,7 +80,7 @@ export function openGroup(shared: Shared, joined: JoinedGroup, self: NodeId, pas
   ordering.on('view', (installed) => onInstalled(group, installed));
   ordering.on('unsettled', ({ messages }) => reportUnknownFate(group, takeUnreported(group, messages)));
   ordering.on('flush', () => setStatus(group, 'flushing'));
-  ordering.on('failed', ({ cause }) => trouble(group, 'MESSENGER_ORDERING', String(cause)));
+  ordering.on('failed', ({ cause }) => reportProblem(group, 'MESSENGER_ORDERING', String(cause)));
   group.ordering = ordering;
   const rate = {
     perSecond: rateShare * config.receiveBytesPerSecond,
@@ -175,7 +175,7 @@ function setStatus(group: GroupState, status: GroupStatus): void {
   group.shared.emit({ type: 'status', group: group.group, status });
 }
 
-function trouble({ shared, group }: GroupState, code: string, text: string): void {
+function reportProblem({ shared, group }: GroupState, code: string, text: string): void {
   shared.emit({ type: 'trouble', group, code, text });
 }
 
@@ -238,7 +238,7 @@ export function setView(group: GroupState, event?: Extract<TrackerEvent, { type:
     group.ordering.setView({ number, members: members.map(({ id }) => ({ id, address: addressOf(id) })) });
   } catch (cause) {
     shared.logger.log('warn', 'messenger.view', { group: group.group, number, cause: String(cause) });
-    trouble(group, 'MESSENGER_VIEW', causeText(cause));
+    reportProblem(group, 'MESSENGER_VIEW', causeText(cause));
   }
 }
 
@@ -361,7 +361,7 @@ function onInstalled(group: GroupState, { view, isFresh, isMerged = false }: Ins
 
   const cause = isMerged ? 'the channel was split, and you' : 'you were out of the channel, and';
   if (group.past.hasGap || isMerged || (isFresh && group.installed > 0))
-    trouble(group, 'MESSENGER_GAP', `${cause} may have missed messages`);
+    reportProblem(group, 'MESSENGER_GAP', `${cause} may have missed messages`);
   group.past.hasGap = group.hasMissedViews = false;
 
   group.installed = number;

@@ -6,7 +6,7 @@ import { messagesOf, openRoom, viewOf, type Room } from './support/world.ts';
 
 const names = ['ann', 'bob', 'eve', 'joe', 'kim'];
 
-/** Trouble from a seed: deaths of at most two members, of the tracker, cuts between members, while everybody talks. */
+/** Faults from a seed: deaths of at most two members, of the tracker, cuts between members, while everybody talks. */
 async function badDay(seed: number): Promise<{ room: Room; living: readonly string[] }> {
   const random = seededRandom(seed).fork('day');
   const room = await openRoom({ seed, network: { loss: below(random, 20) / 100, duplication: 0.05 } });

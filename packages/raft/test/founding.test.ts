@@ -186,11 +186,11 @@ async function storm(seed: number) {
   const checker = oneGroup();
   const world = wantingNodes({ seed, count: 5, expect: 3 }, checker);
   const kinds = ['partition', 'cut', 'crash', 'host-crash', 'delay', 'pause'] as const;
-  const troubles = chaos(world, { kinds, everyMs: 150, lastsMs: 800, downMax: 2 });
+  const faults = chaos(world, { kinds, everyMs: 150, lastsMs: 800, downMax: 2 });
   await world.run(5_000);
   world.calm();
   await world.runUntil(() => world.everyNode(hasEnded), { withinMs: 30_000, what: 'an end of the founding' });
-  return { traceHash: world.traceHash(), violations: checker.finish(), counts: troubles.report() };
+  return { traceHash: world.traceHash(), violations: checker.finish(), counts: faults.report() };
 }
 
 test('from many seeds: never two groups, and always one in the end', async () => {

@@ -3,7 +3,7 @@ import { assertSeeds, runSeeds } from '@grp/sim';
 import { isLong, scaled } from '@grp/testkit/long';
 import { expect, test, vi } from 'vitest';
 import type { Mistakes } from './support/group-hosts.ts';
-import { actOnVerdict, Operator, playOperator, troubles } from './support/operator.ts';
+import { actOnVerdict, Operator, playOperator, faults } from './support/operator.ts';
 
 test('verdicts are true, and advice leads to a yes', async () => {
   const run = (seed: number) => playOperator(seed, { names: ['verdict'], count: 2 });
@@ -11,34 +11,26 @@ test('verdicts are true, and advice leads to a yes', async () => {
   expect(() => assertSeeds(report)).not.toThrow();
 });
 
-test
-  .runIf(isLong)
-  .each<[string, keyof typeof troubles, Parameters<typeof actOnVerdict>[1], checker: string, Mistakes]>([
-    ['a full disk counts', 'full disk', 'stop', 'verdict', { report: (one) => ({ ...one, isFull: false }) }],
-    ['old facts count', 'crash', 'discard-disk', 'verdict', { report: (one) => ({ ...one, ageMs: 0 }) }],
-    [
-      'a node without the role counts',
-      'no role',
-      'fail',
-      'verdict',
-      { report: (one) => (one.state === 'absent' ? { ...one, id: one.node as string, state: 'member' } : one) },
-    ],
-    [
-      'the advice is to wait',
-      'interrupted retire',
-      'stop',
-      'advice',
-      { advice: () => ({ action: 'wait', node: null }) },
-    ],
-    ['the advice gives up a disk', 'stop', 'stop', 'advice', { advice: (one) => ({ ...one, action: 'set-aside' }) }],
-  ])('the checks notice it if %s, and only then', async (_, trouble, action, checker, planted) => {
+test.runIf(isLong).each<[string, keyof typeof faults, Parameters<typeof actOnVerdict>[1], checker: string, Mistakes]>([
+  ['a full disk counts', 'full disk', 'stop', 'verdict', { report: (one) => ({ ...one, isFull: false }) }],
+  ['old facts count', 'crash', 'discard-disk', 'verdict', { report: (one) => ({ ...one, ageMs: 0 }) }],
+  [
+    'a node without the role counts',
+    'no role',
+    'fail',
+    'verdict',
+    { report: (one) => (one.state === 'absent' ? { ...one, id: one.node as string, state: 'member' } : one) },
+  ],
+  ['the advice is to wait', 'interrupted retire', 'stop', 'advice', { advice: () => ({ action: 'wait', node: null }) }],
+  ['the advice gives up a disk', 'stop', 'stop', 'advice', { advice: (one) => ({ ...one, action: 'set-aside' }) }],
+])('the checks notice it if %s, and only then', async (_, fault, action, checker, planted) => {
   const checkersWith = async (mistakes: Mistakes): Promise<readonly string[]> => {
     const operator = new Operator(2, mistakes);
     await operator.found('expect');
     // The last facts of n3 must say that it has caught up.
     await operator.untilWritten();
     await operator.world.run(2_000);
-    await troubles[trouble](operator, 'n3');
+    await faults[fault](operator, 'n3');
     await actOnVerdict(operator, action, 'n2');
     return operator.violations.map((violation) => violation.checker);
   };
@@ -73,9 +65,9 @@ test.each([
   const voters = operator.nodes.map((voter) => operator.platform.host(voter));
   const name = operator.add();
   await operator.untilReady();
-  await troubles['interrupted retire'](operator, name);
+  await faults['interrupted retire'](operator, name);
   await operator.world.run(1_000);
-  await troubles['cut off'](operator, name);
+  await faults['cut off'](operator, name);
   await operator.until('it is dropped', () => operator.configuration?.learners.length === 0);
   if (expected.isOlder) for (const { raft } of voters) vi.spyOn(raft!, 'change').mockRejectedValue(new Error('older'));
   await operator.world.run(3_000);

@@ -14,11 +14,11 @@ function world(options: Partial<WorldOptions<unknown>> = {}): World<unknown> {
   return createWorld({ seed: 1, nodes: ['a', 'b', 'c'], ...options });
 }
 
-const trouble = { loss: 0.02, duplication: 0.2, reorder: 0.3, delay: { medianMs: 3, sigma: 1 } };
+const faults = { loss: 0.02, duplication: 0.2, reorder: 0.3, delay: { medianMs: 3, sigma: 1 } };
 
 for (const [name, network] of [
   ['simulated transport', {}],
-  ['simulated transport in trouble', trouble],
+  ['simulated transport in trouble', faults],
 ] as const)
   transportConformance({
     name,

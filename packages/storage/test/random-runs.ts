@@ -1,4 +1,4 @@
-// One log through many runs of random work and random trouble, checked against a model after each.
+// One log through many runs of random work and random faults, checked against a model after each.
 import { below, chance, type Disk, type Random } from '@grp/core';
 import type { Host, World } from '@grp/sim';
 import type { Entry, Log, LogConfig } from '../src/index.ts';
@@ -42,7 +42,7 @@ export class RandomRuns {
   isSyncLying: boolean;
 
   readonly #wrap: (disk: Disk, random: Random) => Disk;
-  /** Trouble is due: the log is open, and what the last run left is settled. */
+  /** A fault is due: the log is open, and what the last run left is settled. */
   isWorking = false;
 
   constructor(

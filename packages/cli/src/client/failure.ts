@@ -4,7 +4,7 @@ import { GrpError, parseAddress, sanitizeText, systemErrorCode, type HostPort } 
 import { healthTraits } from '@grp/host/api';
 import type { NodeStatus } from '@grp/node';
 import { cliError, startCommandOf } from '../frame/errors.ts';
-import { refusalOf, speaksTls, tlsNeeded, tlsTrouble, type TlsMaterial, type TlsTrouble } from './tls.ts';
+import { refusalOf, speaksTls, tlsNeeded, tlsProblem, type TlsMaterial, type TlsProblem } from './tls.ts';
 
 /** The protocols of a node's ports for clients, each with the first bytes that its server sends, in hexadecimal. */
 const greetings = { http: /^485454502f31/, chat: /^0000..04/, tracker: /^7b/ } as const;
@@ -64,15 +64,15 @@ interface Attempt {
  */
 export async function explainFailure(attempt: Attempt, cause: Error): Promise<GrpError | undefined> {
   const { url, protocol, tls, timeoutMs } = attempt;
-  const known = tlsTrouble(`${systemErrorCode(cause)} ${cause.message}`);
+  const known = tlsProblem(`${systemErrorCode(cause)} ${cause.message}`);
   if (known !== undefined) return running(url, known, cause);
   const place = placeOf(url);
   const found = await listenerAt(place);
   if (found instanceof Error) return absent(attempt, found);
   if (found === 'silent') return cliError('CLI_NODE_TIMEOUT', { context: { url, timeoutMs }, cause });
   if (found === 'other' && (await speaksTls(place.host, place.port))) {
-    const trouble = tls === undefined ? tlsNeeded : await refusalOf(place, tls);
-    return trouble && running(url, trouble, cause);
+    const problem = tls === undefined ? tlsNeeded : await refusalOf(place, tls);
+    return problem && running(url, problem, cause);
   }
   if (found === protocol) return tls && running(url, noTls, cause);
   const reason =
@@ -166,9 +166,9 @@ export function reasonOf({ code, message }: NodeJS.ErrnoException): string {
   return reasons[code ?? ''] ?? code ?? message;
 }
 
-const noTls: TlsTrouble = { reason: 'it does not use TLS', hint: 'Leave out --tls-ca and the other flags for TLS.' };
+const noTls: TlsProblem = { reason: 'it does not use TLS', hint: 'Leave out --tls-ca and the other flags for TLS.' };
 
-function running(url: string, { reason, hint }: TlsTrouble, cause: Error): GrpError {
+function running(url: string, { reason, hint }: TlsProblem, cause: Error): GrpError {
   const message = `The node at ${url} is running, but the connection failed: ${reason}.`;
   const context = { url, reason, isConnected: false, isTls: true };
   return new GrpError({ code: 'CLI_NODE_UNREACHABLE', kind: 'unreachable', message, hint, context, cause });

@@ -9,7 +9,7 @@ import { httpModule, readWhole, type Fields, type Given, type Route } from '@grp
 import { cliError, errorFromResponse } from '../frame/errors.ts';
 import { tokenFileOf } from '../frame/input.ts';
 import { explainFailure, unreachable } from './failure.ts';
-import { readTls, secured, tlsTrouble, type TlsFiles, type TlsMaterial } from './tls.ts';
+import { readTls, secured, tlsProblem, type TlsFiles, type TlsMaterial } from './tls.ts';
 
 /** The response to `GET /v1/node/status`. Earlier versions do not send all fields. */
 export type NodeStatusDocument = Omit<NodeStatus, 'notReady' | 'disk'> & Partial<Pick<NodeStatus, 'notReady' | 'disk'>>;
@@ -347,7 +347,7 @@ export class NodeClient {
     const { url, tls = {} } = this.#connection;
     const isCutOff = isConnected && /^(?:ECONNRESET|EPIPE|HPE_)/.test(cause.code ?? '');
     const attempt = { url, protocol: 'http', tls: url.startsWith('https:') ? tls : undefined, timeoutMs } as const;
-    const isOpen = isCutOff || tlsTrouble(`${cause.code} ${cause.message}`) !== undefined;
+    const isOpen = isCutOff || tlsProblem(`${cause.code} ${cause.message}`) !== undefined;
     return (isOpen ? await explainFailure(attempt, cause) : undefined) ?? unreachable(url, cause, isConnected);
   }
 }

@@ -48,13 +48,13 @@ async function readCertificates(file: string, flag: string): Promise<string> {
 }
 
 /** A problem with TLS, in words for people, and its solution. */
-export interface TlsTrouble {
+export interface TlsProblem {
   readonly reason: string;
   readonly hint: string;
 }
 
 /** By the code or text of an error from OpenSSL, Node.js or gRPC. */
-const troubles: readonly (readonly [RegExp, TlsTrouble])[] = [
+const problems: readonly (readonly [RegExp, TlsProblem])[] = [
   [
     /self[- ]signed certificate|SELF_SIGNED|unable to (?:verify|get)|UNABLE_TO_(?:VERIFY|GET)/i,
     { reason: 'its certificate is not trusted', hint: 'Give the CA that signed it: --tls-ca FILE.' },
@@ -78,14 +78,14 @@ const troubles: readonly (readonly [RegExp, TlsTrouble])[] = [
 ];
 
 /** The server requires TLS, but the request did not use it. */
-export const tlsNeeded: TlsTrouble = {
+export const tlsNeeded: TlsProblem = {
   reason: 'it speaks TLS only',
   hint: 'Give the CA that signed its certificate: --tls-ca FILE.',
 };
 
 /** Undefined: the text is not about TLS. */
-export function tlsTrouble(text: string): TlsTrouble | undefined {
-  return troubles.find(([pattern]) => pattern.test(text))?.[1];
+export function tlsProblem(text: string): TlsProblem | undefined {
+  return problems.find(([pattern]) => pattern.test(text))?.[1];
 }
 
 const handshakeMs = 1_000;
@@ -118,16 +118,16 @@ const refusalMs = 1_000;
 export function refusalOf(
   { host, port }: { readonly host: string; readonly port: number },
   tls: TlsMaterial,
-): Promise<TlsTrouble | undefined> {
+): Promise<TlsProblem | undefined> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, ...tls, ALPNProtocols: ['h2'] });
-    const end = (trouble?: TlsTrouble): void => {
+    const end = (problem?: TlsProblem): void => {
       clearTimeout(timer);
       socket.destroy();
-      resolve(trouble);
+      resolve(problem);
     };
     const timer = setTimeout(end, refusalMs);
-    socket.once('error', (cause: NodeJS.ErrnoException) => end(tlsTrouble(`${cause.code ?? ''} ${cause.message}`)));
+    socket.once('error', (cause: NodeJS.ErrnoException) => end(tlsProblem(`${cause.code ?? ''} ${cause.message}`)));
     socket.once('close', () => end());
     socket.resume(); // without reading, the alert would not arrive
   });

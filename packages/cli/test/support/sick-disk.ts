@@ -9,7 +9,7 @@ import { nodeFiles } from '../../src/commands/cluster/state.ts';
 const source = fileURLToPath(new URL('sick-disk.c', import.meta.url));
 
 /** What a disk may do for a while. */
-export type Trouble = 'hang' | 'full' | 'fail';
+export type DiskFault = 'hang' | 'full' | 'fail';
 
 /** Why it cannot be done here; undefined: it can. */
 export function whyNoSickDisk(): string | undefined {
@@ -34,8 +34,8 @@ export function preloadSickDisk(folder: string): () => void {
   };
 }
 
-export function makeSick(dir: string, id: string, trouble: Trouble): void {
-  writeFileSync(join(nodeFiles(dir, id).folder, 'trouble'), trouble);
+export function makeSick(dir: string, id: string, fault: DiskFault): void {
+  writeFileSync(join(nodeFiles(dir, id).folder, 'trouble'), fault);
 }
 
 export function makeWell(dir: string, id: string): void {

@@ -86,7 +86,7 @@ function Seats({ seats }: { readonly seats: readonly Seat[] }): JSX.Element {
 const byName = new Intl.Collator('en', { numeric: true }).compare;
 const partWords = { leader: 'leads', voter: 'votes', learner: 'no vote', member: 'member' } as const;
 /** The sign of a state, and what is said instead of the part. */
-const troubles: Readonly<Record<Seat['state'], readonly [sign: string, words?: string]>> = {
+const problems: Readonly<Record<Seat['state'], readonly [sign: string, words?: string]>> = {
   works: ['alive'],
   waits: ['unready', 'waits'],
   cut: ['silent', 'cut off'],
@@ -96,7 +96,7 @@ const troubles: Readonly<Record<Seat['state'], readonly [sign: string, words?: s
 };
 
 function SeatBox({ seat: { node, part, state } }: { readonly seat: Seat }): JSX.Element {
-  const [sign, words = partWords[part]] = troubles[state];
+  const [sign, words = partWords[part]] = problems[state];
   return (
     <div class="seat" data-seat={node} data-part={part} data-state={state} title={`${node}, ${part}`}>
       <b>{node}</b>{' '}

@@ -23,7 +23,7 @@ export function newestView(ring: Ring): { readonly members: readonly NodeId[]; r
   return { members, live: members.filter((id) => running.has(id)) };
 }
 
-/** Random trouble from one seed under all checkers, then calm. */
+/** Random faults from one seed under all checkers, then calm. */
 export function storm(options: StormOptions): { readonly ring: Ring; readonly violations: readonly Violation[] } {
   const { nodeCount = 5, steps = 60 } = options;
   const ring = new Ring(options);

@@ -90,7 +90,7 @@ export interface Store {
   readonly address: (name: string) => Address;
   readonly transport: (host: Host) => TypedTransport<DfsMessage>;
   readonly startRaft: (host: Host, state: StateMachine, onEffect: (effect: Effect) => void) => RaftServer<StateMachine>;
-  readonly trouble: () => LogTrouble;
+  readonly trouble: () => LogFaults;
   /** Above 0: the network repeats each deletion after at most this time. */
   readonly echoMs: () => Millis;
   readonly disk: (name: string) => BlobDisk;
@@ -109,7 +109,7 @@ export interface Store {
 }
 
 /** Responses of the log that get lost on their way to the service. */
-export interface LogTrouble {
+export interface LogFaults {
   /** Share of the proposals and barriers that return an error, although the entry may be committed. */
   readonly errors: number;
   /** Share that never gets a response. */

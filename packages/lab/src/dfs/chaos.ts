@@ -45,9 +45,9 @@ const faults = {
     if (app instanceof DfsNode) app.raft.storage.setTrouble({ slowMs: below(random, 30) });
   },
   disk(run, name) {
-    const trouble = pick(run.random, [{ slowMs: 150 }, { slowMs: 20 }, { fails: true }, { full: true }, {}, {}]) ?? {};
-    run.disk(name).trouble = trouble;
-    for (const what of Object.keys(trouble)) run.count(`disk-${what}`);
+    const fault = pick(run.random, [{ slowMs: 150 }, { slowMs: 20 }, { fails: true }, { full: true }, {}, {}]) ?? {};
+    run.disk(name).trouble = fault;
+    for (const what of Object.keys(fault)) run.count(`disk-${what}`);
   },
   rot,
   client: restartClient,

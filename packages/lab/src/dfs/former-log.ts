@@ -1,6 +1,6 @@
 import type { DfsMeta } from '@grp/dfs';
 import type { LogFailure } from '@grp/dfs/protocol';
-import type { LogTrouble } from './calls.ts';
+import type { LogFaults } from './calls.ts';
 import type { DfsNode } from './node.ts';
 
 /** What `DfsRun.log` offers, for programs that were written when the log was no raft group. */
@@ -10,7 +10,7 @@ export interface FormerLog {
   /** The last entry that a server has applied. */
   readonly lastIndex: number;
   /** `delayMs` has no effect, because the delays are those of the simulated network and disks. */
-  trouble: LogTrouble & { readonly delayMs?: number };
+  trouble: LogFaults & { readonly delayMs?: number };
   elect(name: string | undefined): void;
   propose(name: string, entry: Uint8Array, done: (result: Uint8Array | LogFailure) => void): void;
   barrier(name: string, done: (failure: LogFailure | undefined) => void): void;
@@ -27,7 +27,7 @@ export interface FormerLog {
 
 interface RunParts {
   readonly truth: DfsMeta;
-  logTrouble: LogTrouble;
+  logTrouble: LogFaults;
   leader(): string | undefined;
   handOver(to: string): void;
   electSoon(): void;
@@ -49,8 +49,8 @@ export function formerLog(
     get trouble() {
       return run.logTrouble;
     },
-    set trouble(trouble) {
-      run.logTrouble = trouble;
+    set trouble(faults) {
+      run.logTrouble = faults;
     },
     elect: (name) => (name === undefined ? run.electSoon() : run.handOver(name)),
     propose(name, entry, done) {

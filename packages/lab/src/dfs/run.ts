@@ -9,7 +9,7 @@ import { leaseExcludesOthers, type LeaseEvent } from '../raft/lease-checker.ts';
 import { RaftGroup } from '../raft/server.ts';
 import { smallLimits } from '../raft/run.ts';
 import { BlobDisk } from './blob-disk.ts';
-import { dfsPort, type DfsMessage, type LogTrouble, type Store, type StoreSettings } from './calls.ts';
+import { dfsPort, type DfsMessage, type LogFaults, type Store, type StoreSettings } from './calls.ts';
 import { acknowledgedIsKept, oneDigestPerVersion, versionsOnlyGrow, type DfsObservation } from './checkers.ts';
 import { DfsClient } from './client.ts';
 import { formerLog, type FormerLog } from './former-log.ts';
@@ -42,7 +42,7 @@ const quickMaster: Partial<MasterConfig> = {
   rebalanceIntervalMs: 200,
 };
 
-const noTrouble: LogTrouble = { errors: 0, silence: 0 };
+const noFaults: LogFaults = { errors: 0, silence: 0 };
 
 /** Snapshots are taken often, and an entry or a snapshot of the metadata still fits into few messages. */
 const logConfig = raftConfig.resolve({
@@ -61,7 +61,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
   readonly servers: readonly string[];
   /** The metadata after every entry that a server has applied. All replicas must end with it. */
   readonly truth: DfsMeta;
-  logTrouble = noTrouble;
+  logTrouble = noFaults;
   readonly #random: Random;
   /** Servers that nodes wrongly believe to be down. */
   readonly suspected = new Set<string>();
@@ -234,7 +234,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
 
   override calm(): void {
     super.calm();
-    this.logTrouble = noTrouble;
+    this.logTrouble = noFaults;
     for (const name of this.servers) this.#running(name)?.raft.storage.setTrouble({});
   }
 

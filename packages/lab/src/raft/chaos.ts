@@ -100,9 +100,9 @@ function victim(run: RaftRun): string {
 function harmDisk(run: RaftRun, name: string): void {
   const { random, world } = run;
   if (world.state(name) !== 'running') return;
-  const trouble = pick(random, [{ slowMs: 100 }, { slowMs: 20 }, { hangs: true }, { fails: true }, {}, {}]) ?? {};
-  run.storage(name).setTrouble(trouble);
-  for (const kind of Object.keys(trouble)) run.count(`disk-${kind}`);
+  const fault = pick(random, [{ slowMs: 100 }, { slowMs: 20 }, { hangs: true }, { fails: true }, {}, {}]) ?? {};
+  run.storage(name).setTrouble(fault);
+  for (const kind of Object.keys(fault)) run.count(`disk-${kind}`);
 }
 
 function fillDisk(run: RaftRun, name: string): void {

@@ -158,7 +158,7 @@ export class SimDisk {
 }
 
 /** Faults of a disk. */
-export interface DiskTrouble {
+export interface DiskFaults {
   /** Each sync takes up to this much longer. */
   readonly slowMs?: Millis;
   /** Syncs never end. */
@@ -188,7 +188,7 @@ export class SimStorage implements RaftStorage {
   readonly #view = new DiskImage();
   #open: Open[] = [];
   #isSyncing = false;
-  #trouble: DiskTrouble = {};
+  #faults: DiskFaults = {};
   #snapshotNumber = 0;
   #staging: { readonly id: string; readonly bytes: Uint8Array; size: number } | undefined;
 
@@ -207,8 +207,8 @@ export class SimStorage implements RaftStorage {
     return this.#open.map(({ operation }) => operation);
   }
 
-  setTrouble(trouble: DiskTrouble): void {
-    this.#trouble = trouble;
+  setTrouble(faults: DiskFaults): void {
+    this.#faults = faults;
     this.#sync();
   }
 
@@ -305,18 +305,18 @@ export class SimStorage implements RaftStorage {
 
   #sync(): void {
     const { disk, random, diesAfterSync } = this.#options;
-    if (this.#isSyncing || this.#open.length === 0 || this.#trouble.hangs === true) return;
+    if (this.#isSyncing || this.#open.length === 0 || this.#faults.hangs === true) return;
     this.#isSyncing = true;
     const batch = this.#open.length;
-    this.#later(1 + (this.#trouble.slowMs ?? 0), () => {
+    this.#later(1 + (this.#faults.slowMs ?? 0), () => {
       this.#isSyncing = false;
-      if (this.#trouble.hangs === true) return;
+      if (this.#faults.hangs === true) return;
       const synced = this.#open.splice(0, batch);
-      const isFailed = this.#trouble.fails === true;
+      const isFailed = this.#faults.fails === true;
       // After a failed sync, any writes may be on the disk. Here, it is some of the first.
       const kept = isFailed ? below(random, synced.length + 1) : synced.length;
       for (const { operation } of synced.slice(0, kept)) disk.image.do(operation);
-      if (isFailed) this.#trouble = {};
+      if (isFailed) this.#faults = {};
       if (diesAfterSync?.() === true) return;
       for (const { done } of synced) done(isFailed ? 'the disk failed' : undefined);
       this.#sync();

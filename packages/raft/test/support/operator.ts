@@ -292,7 +292,7 @@ export class Operator {
 }
 
 /** What can be wrong with a node when an operator asks whether another one may go. */
-export const troubles = {
+export const faults = {
   crash: async ({ world }: Operator, name: string) => world.crash(name, 'host'),
   stop: ({ platform }: Operator, name: string) => platform.stop(name),
   async 'interrupted stop'(operator: Operator, name: string) {
@@ -467,14 +467,14 @@ export const deeds: Readonly<Record<string, (operator: Operator, hasFault: boole
     // An even number of voters stays as the operator has made it, until one of them goes.
     if (operator.nodes.length % 2 === 0) await operator.restart(name);
   },
-  /** Up to two nodes have a trouble. The operator acts on a verdict, and then ends the troubles. */
+  /** Up to two nodes have a fault. The operator acts on a verdict, and then ends the faults. */
   async verdict(operator) {
     const { platform, world } = operator;
-    const kinds = operator.shuffled(Object.keys(troubles) as (keyof typeof troubles)[]).slice(0, operator.below(3));
+    const kinds = operator.shuffled(Object.keys(faults) as (keyof typeof faults)[]).slice(0, operator.below(3));
     const victims = operator.shuffled(operator.nodes);
     // Only a cluster that works can fill a disk.
     for (const kind of kinds.toSorted((a, b) => Number(b === 'full disk') - Number(a === 'full disk')))
-      await troubles[kind](operator, victims.pop() as string);
+      await faults[kind](operator, victims.pop() as string);
     await world.run(operator.below(4_000));
     const action = (['stop', 'discard-disk', 'fail'] as const)[operator.below(3)] ?? 'stop';
     world.note(`${kinds.join(', ')}; ${action}`);

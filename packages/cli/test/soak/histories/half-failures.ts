@@ -27,13 +27,13 @@ export function neighbourOf(node: number): number {
   return (node % nodes.length) + 1;
 }
 
-/** @param trouble an order for `sick-disk.c` */
-function disk(trouble: string): HalfFailure {
+/** @param fault an order for `sick-disk.c` */
+function disk(fault: string): HalfFailure {
   return {
     needs: 'disk',
     begin({ dir }, node) {
       const file = join(dir, `n${node}`, 'trouble');
-      writeFileSync(file, trouble);
+      writeFileSync(file, fault);
       return () => rmSync(file);
     },
   };

@@ -115,13 +115,13 @@ function topOf(url: string) {
   const responses = new LastResponses();
   const top = {
     said: '',
-    troubles: [] as readonly Said[],
+    problems: [] as readonly Said[],
     wellSince: Infinity,
     async poll(): Promise<void> {
       const nodes = await ask(url, '/v1/cluster/nodes', undefined, 3_000).catch(() => '{}');
       const { findings } = summarize(responses.take(JSON.parse(nodes), Date.now()));
       top.said = findings.map(textOf).join('\n');
-      top.troubles = findings
+      top.problems = findings
         .filter(({ level }) => level !== 'well')
         .map((one) => ({ text: textOf(one), commands: one.commands ?? [] }));
       top.wellSince = findings[0]?.level === 'well' ? Math.min(top.wellSince, performance.now()) : Infinity;
@@ -187,7 +187,7 @@ async function progress(forMs: number, warmsUp: boolean): Promise<OperatorReport
   process.stdout.write('\n');
 
   const saidInPause = new Map<string, Said>();
-  const troubles = (): readonly Said[] => tops.flatMap((top) => top.troubles);
+  const problems = (): readonly Said[] => tops.flatMap((top) => top.problems);
   const pauseMs = (): number => Math.max(...users.map((user) => user.poll()));
   // A pause that begins late is followed until it is over, or too long.
   const endsAt = performance.now() + forMs;
@@ -196,11 +196,11 @@ async function progress(forMs: number, warmsUp: boolean): Promise<OperatorReport
   while (performance.now() < endsAt || isUndecided()) {
     await Promise.all([...tops.map((top) => top.poll()), sleep(500)]);
     // A look takes some time, so the one just before the limit counts, too.
-    if (pauseMs() > progressMs - 1_000) for (const said of troubles()) saidInPause.set(said.text, said);
+    if (pauseMs() > progressMs - 1_000) for (const said of problems()) saidInPause.set(said.text, said);
   }
 
   const pauses = users.map(({ longest }) => longest);
-  return { progress: { pauses, saidInPause: [...saidInPause.values()], saidLast: troubles() }, problems: [] };
+  return { progress: { pauses, saidInPause: [...saidInPause.values()], saidLast: problems() }, problems: [] };
 }
 
 async function gatherLeaders(): Promise<OperatorReport> {

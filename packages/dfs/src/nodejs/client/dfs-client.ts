@@ -501,11 +501,11 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
       meta: this.#meta,
       signal: signal === undefined ? this.#runs.signal : anySignal([signal, this.#runs.signal]),
       onFailed: (server: ServerId): void => {
-        this.#context.waits.noteTrouble(server);
+        this.#context.waits.noteProblem(server);
         this.#views.failed(server);
       },
       onStalled: (server: ServerId): void => {
-        this.#context.waits.noteTrouble(server);
+        this.#context.waits.noteProblem(server);
         this.#views.stalled(server);
       },
     };

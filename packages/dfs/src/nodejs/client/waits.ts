@@ -38,7 +38,7 @@ export class Waits {
     this.#setbacks.clear();
   }
 
-  noteTrouble(server: ServerId): void {
+  noteProblem(server: ServerId): void {
     if (this.#servers.size < namedMax) this.#servers.add(server);
   }
 
