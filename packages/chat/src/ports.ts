@@ -72,7 +72,7 @@ export interface StreamCall {
 
 /** A server, for clients in its own process. Requests and responses are encoded as on the network. */
 export interface LocalChat {
-  /** Whether it can carry out all requests now. */
+  /** Whether it can execute all requests now. */
   isReady(): boolean;
   unary(
     method: MethodName,

@@ -56,7 +56,7 @@ test('the other side keeps the conversation, and nobody can write into it any mo
   await expect(arrive('BOB')).rejects.toMatchObject({ code: 'CHAT_NAME_TAKEN' });
 });
 
-test('servers of the first release carry out a deletion in the same way: it consists of changes that they know', async () => {
+test('servers of the first release execute a deletion in the same way: it consists of changes that they know', async () => {
   const [ann] = (await open('ann')) as [ChatClient];
   const commands: string[] = [];
   const propose = server.log.propose.bind(server.log);

@@ -95,7 +95,7 @@ describe('a chat of five processes', () => {
     const bob = await chatClient(dir);
     await bob.register(name, 'forgotten');
     await bob.login(name, 'forgotten');
-    // The leader carries it out, whichever node is asked.
+    // The leader executes it, whichever node is asked.
     for (const node of ['n1', 'n2']) {
       const { code, documents } = await runGrp('chat', 'reset-password', name, '--node', node, ...here);
       expect(code).toBe(0);

@@ -6,7 +6,7 @@ import type { Cancel, Clock, Millis } from './ports.ts';
 export interface DriveOptions<Input, Effect> {
   readonly machine: Machine<Input, Effect>;
   readonly clock: Clock;
-  /** Carries out one effect. It can push inputs, which wait for the next step. */
+  /** Executes one effect. It can push inputs, which wait for the next step. */
   readonly perform: (effect: Effect) => void;
   /** Called if the machine or an effect has thrown an error, which is a bug. The driver has stopped then. */
   readonly onFatal: (cause: unknown) => void;

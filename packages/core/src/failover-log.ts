@@ -17,7 +17,7 @@ export class FailoverLog {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #prefix: string;
   readonly #limits = new Map<string, { readonly until: Millis; skipped: number }>();
-  /** The server that has carried out the last request. */
+  /** The server that has executed the last request. */
   #server: string | undefined;
   /** Whether an attempt has failed since. */
   #hasRetried = false;
@@ -35,7 +35,7 @@ export class FailoverLog {
     this.#log('info', 'client-retry', { server, problem });
   }
 
-  /** A server has carried out a request. */
+  /** A server has executed a request. */
   succeeded(server: string): void {
     const from = this.#server;
     if (from === server && !this.#hasRetried) return;

@@ -11,8 +11,8 @@ export interface Setback {
   /** A text about the problem, with the name of the server. */
   readonly problem: string;
   /**
-   * `unreached`: the server did not get the request. `refused`: it has responded that it did not carry it out.
-   * `unknown`: it may have carried it out.
+   * `unreached`: the server did not get the request. `refused`: it has responded that it did not execute it.
+   * `unknown`: it may have executed it.
    */
   readonly outcome: 'unreached' | 'refused' | 'unknown';
   /** The leader that the server named. */
@@ -71,13 +71,13 @@ export type FailoverInput =
   | { readonly type: 'start' }
   | { readonly type: 'setback'; readonly server: string; readonly setback: Setback };
 
-/** Why a client gives up. `unknown`: the request may have been carried out. */
+/** Why a client gives up. `unknown`: the request may have been executed. */
 export interface GivenUp {
   readonly reason: 'unreachable' | 'no-quorum' | 'unknown';
   readonly problem: string;
 }
 
-/** An effect that the caller carries out. */
+/** An effect that the caller executes. */
 export type FailoverEffect =
   | { readonly type: 'ask'; readonly server: string }
   | ({ readonly type: 'give-up' } & GivenUp);
@@ -451,7 +451,7 @@ export class FailoverServers {
     this.#leader = server !== undefined && tryParseAddress(server) !== undefined ? server : undefined;
   }
 
-  /** The server has carried out a request. */
+  /** The server has executed a request. */
   worked(server: string): void {
     this.#leader = server;
     this.#silentSince = undefined;

@@ -564,7 +564,7 @@ export interface ConditionalChange<Result> {
   readonly ifVersion: number | undefined;
   /** Whether `run` can be called again, because the content is still available. */
   readonly isRepeatable: boolean;
-  /** Whether the request has an id. Then it may already have been carried out, which only the log knows. */
+  /** Whether the request has an id. Then it may already have been executed, which only the log knows. */
   readonly isNamed: boolean;
 }
 
@@ -573,7 +573,7 @@ const triesMax = 10;
 const neverVersion = Number.MAX_SAFE_INTEGER;
 
 /**
- * Carries out a change under the conditions of its HTTP headers. They are evaluated against the newest version, and the
+ * Executes a change under the conditions of its HTTP headers. They are evaluated against the newest version, and the
  * log accepts the change only if that version is still the newest. Otherwise they are evaluated again.
  * @throws GrpError DFS_CONFLICT with `precondition` if they are not met; without it if they are met but the file has
  * changed meanwhile and the change cannot be repeated

@@ -183,7 +183,7 @@ describe('the leader', () => {
       service.reply(put(1));
       return service;
     };
-    const carryOut = (service: Service, [effect]: readonly RequestEffect[]): readonly RequestEffect[] => {
+    const execute = (service: Service, [effect]: readonly RequestEffect[]): readonly RequestEffect[] => {
       if (effect?.type === 'barrier') return service.machine.step([{ ...effect, failure: undefined }], 0);
       if (effect?.type !== 'propose') return expect.unreachable('nothing waits for the log');
       const answer = service.log.meta.apply(effect.bytes, ++service.log.index);
@@ -209,18 +209,18 @@ describe('the leader', () => {
 
     test('does not propose a duplicate while the refusal is on its way to the log', () => {
       const service = fullService();
-      const refusing = carryOut(service, service.ask(put(2)));
+      const refusing = execute(service, service.ask(put(2)));
       makeRoom(service);
       expect(service.reply(put(2))).toMatchObject({ code: 'DFS_BUSY' });
-      expect(carryOut(service, refusing)).toMatchObject([{ reply: { code: 'DFS_FULL' } }]);
+      expect(execute(service, refusing)).toMatchObject([{ reply: { code: 'DFS_FULL' } }]);
     });
 
     test('reports an earlier attempt that the log has committed before the refusal', () => {
       const service = fullService();
-      const refusing = carryOut(service, service.ask(put(2)));
+      const refusing = execute(service, service.ask(put(2)));
       makeRoom(service);
       service.log.put('f2', 2, ['n1', 'n2'], { requestId: 'r2' });
-      expect(carryOut(service, carryOut(service, refusing))).toMatchObject([{ reply: { kind: 'committed' } }]);
+      expect(execute(service, execute(service, refusing))).toMatchObject([{ reply: { kind: 'committed' } }]);
     });
   });
 

@@ -6,7 +6,7 @@ import { blobId, joinOf, Log } from './support.ts';
 
 export type Of<Type extends MasterEffect['type']> = Extract<MasterEffect, { type: Type }>;
 
-/** A master under test, whose proposals the log carries out at once. */
+/** A master under test, whose proposals the log executes at once. */
 export class Master {
   readonly log = new Log();
   readonly machine: MasterMachine;
@@ -83,13 +83,13 @@ export class Master {
     this.corrupt.add(`${blobId(blob)} n${server}`);
   }
 
-  /** Lets time pass while the servers carry out the orders. @param hanging no copy from this server ends */
+  /** Lets time pass while the servers execute the orders. @param hanging no copy from this server ends */
   serve(ms: number, hanging?: string): void {
     for (const until = this.now + ms; this.now < until; this.wait(50))
-      while (this.#served < this.effects.length) this.#carryOut(this.effects[this.#served++] as MasterEffect, hanging);
+      while (this.#served < this.effects.length) this.#execute(this.effects[this.#served++] as MasterEffect, hanging);
   }
 
-  #carryOut(effect: MasterEffect, hanging: string | undefined): void {
+  #execute(effect: MasterEffect, hanging: string | undefined): void {
     if (effect.type === 'verify') {
       const { verification, blob, at } = effect.order;
       this.give({ type: 'verified', verification, finding: this.corrupt.has(`${blob} ${at.id}`) ? 'bad' : 'intact' });

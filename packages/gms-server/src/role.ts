@@ -156,7 +156,7 @@ function peersFileOf({ own }: GmsContext): string {
 
 function createMember(context: GmsContext, worker: Worker) {
   const { name, id, own, clock, random, logger, recorder } = context;
-  const carried = createLinks({
+  const ownLinks = createLinks({
     ...carriersOf(context),
     clock,
     random: random.fork('gms-links'),
@@ -164,7 +164,7 @@ function createMember(context: GmsContext, worker: Worker) {
     defer: nextTurn,
     config: { announcesAddress: true, ...own.link },
   });
-  const judge = detectorOf(context, carried);
+  const judge = detectorOf(context, ownLinks);
   const { detector } = judge;
   const links = recorder === undefined ? judge.links : tapLinks(judge.links, recorder);
   const group = createGroup(
@@ -184,10 +184,10 @@ function createMember(context: GmsContext, worker: Worker) {
   );
   return {
     group,
-    hasHeardOthers: (): boolean => carried.stats().peers.some(({ messagesDelivered }) => messagesDelivered > 0),
+    hasHeardOthers: (): boolean => ownLinks.stats().peers.some(({ messagesDelivered }) => messagesDelivered > 0),
     /** The first few addresses that do not respond to the greeting of a link. */
     silentPeers: (): readonly Address[] =>
-      carried
+      ownLinks
         .stats()
         .peers.flatMap(({ peer, state }) => (state === 'greeting' ? peer : []))
         .toSorted()
@@ -195,7 +195,7 @@ function createMember(context: GmsContext, worker: Worker) {
     async close(): Promise<void> {
       await group.close();
       judge.stop();
-      await carried.close();
+      await ownLinks.close();
     },
   };
 }

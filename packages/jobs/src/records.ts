@@ -109,7 +109,7 @@ export async function readJob(store: JobStore, name: string, options?: JobStoreO
   return viewOf(name, await store.txn({ do: readOf(name) }, options));
 }
 
-/** Carries out a write, unless the job has changed. Returns the state after it. @throws as the store */
+/** Executes a write, unless the job has changed. Returns the state after it. @throws as the store */
 export async function writeJob(
   store: JobStore,
   { name, revision, held, hold, session, record, changesRun }: JobWrite,

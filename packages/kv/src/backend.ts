@@ -81,7 +81,7 @@ export interface LeaseRoute {
 /** The backend of `Kv`: a server in this process, or a client of other servers. */
 export interface KvBackend {
   execute<Request extends CommandRequest>(request: Request, options?: ExecuteOptions): Promise<Carried<Request>>;
-  /** Carries out several commands once, for clients that send them together. Commands and responses are encoded. */
+  /** Executes several commands once, for clients that send them together. Commands and responses are encoded. */
   batch?(commands: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
   range(request: RangeRequest, options?: ReadOptions): Promise<AtRevision<RangeResponse>>;
   watch(range: WatchedRange, options?: WatchOptions): AsyncIterable<WatchedEvents>;

@@ -41,7 +41,7 @@ const entriesPerStep = 32;
 const gatherShare = 0.25;
 /** Most additional bytes of a command in a batch. */
 const frameBytes = 8;
-/** Each server carries out an entry in one go, so more commands would hold up others for too long. */
+/** Each server executes an entry in one go, so more commands would hold up others for too long. */
 const batchMax = 2_000;
 
 /**
@@ -190,7 +190,7 @@ export function isReadOnly(txn: TxnRequest): boolean {
 }
 
 /** The response to a command. @throws GrpError if the command was refused */
-export function carriedOf<Request extends codec.CommandRequest>(bytes: Uint8Array): Carried<Request> {
+export function unwrapResult<Request extends codec.CommandRequest>(bytes: Uint8Array): Carried<Request> {
   const ofPut = codec.readPutResult(bytes);
   if (ofPut !== undefined) return { revision: ofPut, value: {} } as Carried<Request>;
   const { revision, answer } = codec.decodeResult(bytes);

@@ -60,10 +60,10 @@ export class KvMachine {
     const batch = codec.commandsOfBatch(command);
     if (batch === undefined) {
       const decoded = codec.decodeCommand(command);
-      return applyOnce(requests, decoded?.requestId, () => this.#carryOut(command, decoded));
+      return applyOnce(requests, decoded?.requestId, () => this.#execute(command, decoded));
     }
     return applyOnce(requests, codec.requestIdOf(command), () =>
-      codec.encodeBatchResult(batch.map((one) => this.#carryOutPart(one))),
+      codec.encodeBatchResult(batch.map((one) => this.#executePart(one))),
     );
   }
 
@@ -121,11 +121,11 @@ export class KvMachine {
     return codec.encodeResult(store.revision, { case: undefined });
   }
 
-  #carryOutPart(command: Buffer): Uint8Array {
+  #executePart(command: Buffer): Uint8Array {
     const { state } = this.#whole;
     const plain = codec.readPlainPuts(command);
     const changes = plain && state.putAll(plain.puts);
-    if (changes === undefined) return this.#carryOut(command, codec.decodeCommand(command));
+    if (changes === undefined) return this.#execute(command, codec.decodeCommand(command));
     this.#applied.emit({ changes, lease: undefined });
     const { revision } = state.store;
     return plain?.isTxn === true
@@ -133,7 +133,7 @@ export class KvMachine {
       : codec.encodePutResult(revision);
   }
 
-  #carryOut(encoded: Uint8Array, command: Command | undefined): Uint8Array {
+  #execute(encoded: Uint8Array, command: Command | undefined): Uint8Array {
     const { state } = this.#whole;
     const request = command?.request ?? { case: undefined };
     const { answer, changes } = state.apply(request, request.case === 'txn' && codec.countsReturned(encoded));
@@ -147,12 +147,12 @@ export class KvMachine {
 function applyOnce(
   requests: CompletedRequests,
   requestId: Uint8Array | undefined,
-  carryOut: () => Uint8Array,
+  execute: () => Uint8Array,
 ): Uint8Array {
   const id = requestId === undefined ? '' : keyOf(requestId);
   const known = id === '' ? undefined : requests.get(id);
   if (known !== undefined) return known;
-  const result = carryOut();
+  const result = execute();
   if (id !== '') requests.add(id, result);
   return result;
 }

@@ -14,7 +14,7 @@ import type {
   WatchedRange,
   WatchOptions,
 } from './backend.ts';
-import { Batcher, carriedOf, hasLongResult, isReadOnly, operationsOf, readsPartly } from './batcher.ts';
+import { Batcher, unwrapResult, hasLongResult, isReadOnly, operationsOf, readsPartly } from './batcher.ts';
 import { bytesOf, eventTypes } from './bytes.ts';
 import { clockCheck, randomCheck } from './client/options.ts';
 import { ClockStart, DroppedRevisions } from './clock-revisions.ts';
@@ -145,7 +145,7 @@ export class KvService implements KvBackend {
   }
 
   /**
-   * Carries out a command once. If it is sent again with the same `requestId`, also to another server, nothing changes.
+   * Executes a command once. If it is sent again with the same `requestId`, also to another server, nothing changes.
    * @throws GrpError KV_* if the store refuses it, KV_UNAVAILABLE
    */
   async execute<Request extends CommandRequest>(
@@ -163,10 +163,10 @@ export class KvService implements KvBackend {
     const bytes = isAlone
       ? await this.#propose(command, signal, timeoutMs)
       : await this.#batcher.add(command, hasLongResult(request));
-    return carriedOf(bytes);
+    return unwrapResult(bytes);
   }
 
-  /** Carries out the commands of a client once. They are encoded with `encodeBatch`, and so are the responses. */
+  /** Executes the commands of a client once. They are encoded with `encodeBatch`, and so are the responses. */
   async batch(commands: Uint8Array, { signal, timeoutMs }: ReadOptions = {}): Promise<Uint8Array> {
     if (!codec.isBatchOfClient(commands))
       throw kvError('KV_REQUEST_INVALID', { context: { problem: 'its commands cannot be read' } });

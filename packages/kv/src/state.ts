@@ -52,7 +52,7 @@ export class KvState {
   }
 
   /**
-   * Carries out a command, or refuses it and changes nothing.
+   * Executes a command, or refuses it and changes nothing.
    * @param countsReturned as `counts_returned` in `log.proto`
    */
   apply(
@@ -394,7 +394,7 @@ function changesOf(branch: readonly RequestOp[]): Changes {
       for (const put of puts) if (isWithin(range, put)) throw keyTwice(put);
       deletes.push(range);
     } else if (request.case === 'requestTxn') {
-      // Only one of the branches is carried out, so they can change the same keys.
+      // Only one of the branches is executed, so they can change the same keys.
       const one = changesOf(request.value.success);
       const other = changesOf(request.value.failure);
       const own = { puts: [...one.puts, ...other.puts], deletes: [...one.deletes, ...other.deletes] };

@@ -132,7 +132,7 @@ test('an entry has at most its size, and more than may wait is refused', async (
   ]);
 });
 
-test('an entry has no more commands than a server carries out quickly, and few that ask for values', async () => {
+test('an entry has no more commands than a server executes quickly, and few that ask for values', async () => {
   for (const [prevKv, most] of [
     [false, 2_000],
     [true, 16],

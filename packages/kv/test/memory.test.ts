@@ -1,7 +1,7 @@
 // What the leader makes of commands when the memory of a server is full.
 import type { Allowance } from '@grp/core/edge';
 import { expect, test } from 'vitest';
-import { carriedOf } from '../src/batcher.ts';
+import { unwrapResult } from '../src/batcher.ts';
 import { decodeBatchResults, encodeBatch, encodeCommand, type CommandRequest } from '../src/codec.ts';
 import { KvMachine } from '../src/index.ts';
 import { apply, del, grant, keepAlive, op, put, revoke, txn } from './support.ts';
@@ -22,7 +22,7 @@ function store(): KvMachine {
 
 function codeOf(result: Uint8Array): string {
   try {
-    carriedOf(result);
+    unwrapResult(result);
     return 'done';
   } catch (error) {
     return (error as { code: string }).code;
@@ -47,7 +47,7 @@ test.each([
 ])('%s is refused without an entry, and the error names the server', (_, request) => {
   const shortfall = store().sized.admit(encodeCommand(request, requestId), none);
   expect(shortfall?.rest).toBeUndefined();
-  expect(() => carriedOf(shortfall?.answer?.(new Uint8Array(0)) as Uint8Array)).toThrow(
+  expect(() => unwrapResult(shortfall?.answer?.(new Uint8Array(0)) as Uint8Array)).toThrow(
     expect.objectContaining({ code: 'KV_FULL', hint: expect.stringContaining('The memory of n2') }),
   );
 });

@@ -36,7 +36,7 @@ async function ask(command: Parameters<typeof encodeMapCommand>[0]): Promise<End
   for (;;) {
     const replica = await leader();
     const ended = await new Promise<Ended>((resolve) => replica.propose(payload, resolve));
-    if (ended.type !== 'not-done') return ended; // not carried out: ask the new leader
+    if (ended.type !== 'not-done') return ended; // not executed: ask the new leader
   }
 }
 

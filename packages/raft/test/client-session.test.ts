@@ -33,7 +33,7 @@ test('a command that was never sent before is sent in a new session when the ser
   expect(sent).toEqual(['1.1 (1)', '1.2 (2)', '2.1 (1)', '2.2 (2)']);
 });
 
-test('a command that may have been carried out in a closed session is not sent again', async () => {
+test('a command that may have been executed in a closed session is not sent again', async () => {
   const { sent, session } = forgetful(true);
   await session.propose(result, noTimeout);
   const failed = await session.propose(result, noTimeout).catch((cause: unknown) => cause);

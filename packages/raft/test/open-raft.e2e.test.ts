@@ -108,7 +108,7 @@ test('a command that the state machine refuses says why, and the group continues
 
 const bytes = { encode: (value: unknown) => value as Uint8Array, decode: (value: Uint8Array) => value };
 
-test('more commands at a time than a session takes are all carried out, each once', async () => {
+test('more commands at a time than a session takes are all executed, each once', async () => {
   const addresses = await freeAddresses(['a']);
   await open('a', addresses);
   const client = connect(addresses);

@@ -44,7 +44,7 @@ function cluster(seed: number, wrap = (streams: Streams, _clock: Clock): Streams
   return world;
 }
 
-/** Writes as a client that asks every server until one has carried it out; how long that took. */
+/** Writes as a client that asks every server until one has executed it; how long that took. */
 async function write(world: World<Raft>, except?: string): Promise<number> {
   const from = world.now;
   let isDone = false;

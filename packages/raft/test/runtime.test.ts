@@ -80,7 +80,7 @@ test('three servers: writes, reads everywhere, sessions, a refusal with the lead
   const session = await settle(world, raft.openSession());
   const options = { session: { id: session, sequence: 1, acknowledged: 1 } };
   await settle(world, raft.propose(put('b', '2'), options));
-  await settle(world, raft.propose(put('b', '3'), options)); // the same number: not carried out
+  await settle(world, raft.propose(put('b', '3'), options)); // the same number: not executed
   expect(
     await settle(
       world,

@@ -30,7 +30,7 @@ function run(machine: SessionedStateMachine, ...payloads: Entry['payload'][]) {
   return payloads.map((payload, index) => machine.apply({ index: index + 1, term: 1, payload }));
 }
 
-test('a command that is proposed three times is carried out once, and answered alike', () => {
+test('a command that is proposed three times is executed once, and answered alike', () => {
   const journal = new Journal();
   const outcomes = run(
     new SessionedStateMachine(journal),
@@ -43,7 +43,7 @@ test('a command that is proposed three times is carried out once, and answered a
   expect(outcomes.slice(1).map((outcome) => outcome.type === 'done' && outcome.answer[0])).toEqual([1, 1, 1]);
 });
 
-test('commands that overtook each other are all carried out: nobody is locked out', () => {
+test('commands that overtook each other are all executed: nobody is locked out', () => {
   const journal = new Journal();
   run(
     new SessionedStateMachine(journal),
@@ -62,7 +62,7 @@ test('a client that comes back after a crash has a session of its own, whatever 
   expect(journal.lines).toEqual(['1.1', '3.1']);
 });
 
-test('the same in a snapshot: a command from before is not carried out after', () => {
+test('the same in a snapshot: a command from before is not executed after', () => {
   const before = new SessionedStateMachine(new Journal());
   run(before, { type: 'register' }, command(1, 1), command(1, 2));
   const journal = new Journal();

@@ -52,7 +52,7 @@ export function checkRead(call: Call, version: StoredVersion, prefix = ''): bool
 const triesMax = 10;
 
 /**
- * Changes an object under the conditions of the request. They are checked with the newest version, and the store carries out
+ * Changes an object under the conditions of the request. They are checked with the newest version, and the store executes
  * the change only if it is still the newest then.
  * @param isRepeatable the change can be tried again, because its content is in memory
  * @throws S3Error PreconditionFailed, NoSuchKey, ConditionalRequestConflict

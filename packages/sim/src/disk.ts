@@ -12,7 +12,7 @@ interface Operation<Result> {
   /** For messages. */
   readonly name: string;
   readonly file: string;
-  /** Carries out the operation, at one instant. */
+  /** Executes the operation, at one instant. */
   readonly effect: () => Result;
   /** The additional bytes that it needs. */
   readonly growth?: (() => number) | undefined;
@@ -162,7 +162,7 @@ export class SimDisk implements DiskControl {
     finish();
   }
 
-  // Operations that a crashed process had started may have been carried out or not.
+  // Operations that a crashed process had started may have been executed or not.
   #abandon(): void {
     const { random } = this.#options;
     for (const finish of this.#running) if (chance(random, 0.5)) finish();

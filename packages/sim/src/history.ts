@@ -109,7 +109,7 @@ export interface Operation<Value = unknown> {
   /** Virtual ms of the response; null when there was none. */
   readonly return: Millis | null;
   readonly out: Value | null;
-  /** `ok`: carried out. `fail`: certainly not carried out. `info`: unknown; it may even be carried out later. */
+  /** `ok`: executed. `fail`: certainly not executed. `info`: unknown; it may even be executed later. */
   readonly type: 'ok' | 'fail' | 'info';
 }
 

@@ -115,7 +115,7 @@ export class SerfCluster {
       keyring: this.#options.keyring?.(name),
     });
     const node: TestNode = { name, address, swim, outputs: [], drops: {}, gossiped: [], sent: [] };
-    // There are no steps and no gossip rounds here, so effects and gossip are carried out at once.
+    // There are no steps and no gossip rounds here, so effects and gossip are executed at once.
     swim.effects.push = (...effects) => {
       for (const effect of effects) this.#perform(node, effect);
       return 0;

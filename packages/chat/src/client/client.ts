@@ -167,7 +167,7 @@ const pageMax = 1_000;
 
 /**
  * A client of a chat with several servers. It finds the leader and repeats unanswered requests. Each request has an id,
- * so it is carried out only once. Refusals of the servers are thrown as a GrpError with their code.
+ * so it is executed only once. Refusals of the servers are thrown as a GrpError with their code.
  */
 export class ChatClient {
   readonly #shared: ReturnType<typeof sharedParts>;
@@ -586,7 +586,7 @@ export class ChatClient {
         if (isSetback(response) && response.isCause === true) lackOfUpgrade = response.problem;
         return response;
       },
-      // Each request has an id, so that the servers carry it out once.
+      // Each request has an id, so that the servers execute it once.
       { ...parts, ...parts.timings, hedgeMs, timeoutMs, signal, isRepeatable: true, errorOf },
     );
   }

@@ -42,7 +42,7 @@ const pageMax = 256;
 const sendsAtOnceMax = 64;
 
 /**
- * One client's stream. It carries out the client's requests, and sends the messages of followed rooms, in order and
+ * One client's stream. It executes the client's requests, and sends the messages of followed rooms, in order and
  * without gaps. If a client reads slowly, nothing is buffered for it; only the position in each room is stored.
  */
 export class Conversation {

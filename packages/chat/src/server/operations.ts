@@ -317,7 +317,7 @@ export class ChatOperations {
     await this.#proposer.propose(requestId, { case: 'join', value }, caller);
   }
 
-  /** Carries out a command. @throws GrpError CHAT_UPGRADE_NEEDED if it is one of version 2, during an upgrade */
+  /** Executes a command. @throws GrpError CHAT_UPGRADE_NEEDED if it is one of version 2, during an upgrade */
   async change(requestId: Uint8Array, change: Change, caller: Caller): Promise<void> {
     if (newCases.some((one) => one === change.case)) await this.#requireInvited(caller);
     // The gate lets it pass for a closed account, because the closing needs it.

@@ -1,4 +1,4 @@
-// How a command chooses among several nodes: any that responds, or the one that can carry out a request to a group.
+// How a command chooses among several nodes: any that responds, or the one that can execute a request to a group.
 import {
   callServers,
   failoverDefaults,
@@ -23,7 +23,7 @@ export interface GroupRequest {
   /** The request may be repeated if its result is unknown, because it changes nothing or has an id. */
   readonly isRepeatable: boolean;
   readonly timeoutMs: number;
-  /** Raft group whose leader can carry it out (default: the first one of the node). */
+  /** Raft group whose leader can execute it (default: the first one of the node). */
   readonly group?: string | undefined;
 }
 

@@ -452,7 +452,7 @@ export function valueError(what: string, hint?: string): GrpError {
   return cliError('CLI_VALUE', { context: { what }, hint });
 }
 
-/** A command that cannot be carried out as it was given. */
+/** A command that cannot be executed as it was given. */
 export function usageError(what: string, hint?: string): GrpError {
   return cliError('CLI_USAGE', { context: { what }, hint });
 }

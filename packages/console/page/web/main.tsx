@@ -107,11 +107,11 @@ function Content(): JSX.Element {
   return <ChatPanel {...{ chat, room, at, searched, self: session.name }} files={storesFiles ? files : undefined} />;
 }
 
-const carried = luggageIn(location.hash);
+const luggage = luggageIn(location.hash);
 const place = signal(parsePlace(location.hash));
-if (carried !== undefined) history.replaceState(null, '', hashOf(place.value));
+if (luggage !== undefined) history.replaceState(null, '', hashOf(place.value));
 
-const outbox = new Outbox(carried);
+const outbox = new Outbox(luggage);
 function move(url: string): void {
   location.href = `${url}/${hashOf(place.value, outbox.pack())}`;
 }

@@ -15,9 +15,9 @@ export class Outbox {
   #session: Session | undefined;
   #luggage: Luggage | undefined;
 
-  /** @param carried what another node's page could not send */
-  constructor(carried: Luggage | undefined) {
-    this.#luggage = carried;
+  /** @param luggage what another node's page could not send */
+  constructor(luggage: Luggage | undefined) {
+    this.#luggage = luggage;
     // Another tab of the same account has changed it. If that tab has moved to another node, this one keeps its copy.
     addEventListener('storage', ({ key, newValue }) => {
       if (this.#session === undefined || key !== keyOf(this.#session.name) || newValue === null) return;

@@ -34,7 +34,7 @@ export interface Instant {
 /**
  * Takes an instant after all acknowledged changes, and keeps its content readable until `over` aborts.
  *
- * Invariant: a server holds its content before the instant is chosen. So each deletion that it has carried out without the
+ * Invariant: a server holds its content before the instant is chosen. So each deletion that it has executed without the
  * hold was ordered before the instant, and concerns no replica that counts there. If this node dies, it stops renewing the
  * hold, and the servers end it after `keptMs`.
  * @returns undefined: some content is only on servers of releases that cannot hold it

@@ -1,4 +1,4 @@
-// The one rule for the replicas of a version. The rest of the master collects its facts, or carries out its verdicts.
+// The one rule for the replicas of a version. The rest of the master collects its facts, or executes its verdicts.
 import type { ServerId } from '../model.ts';
 
 /** A running file server, as the master knows it. */

@@ -106,7 +106,7 @@ export class Recorder {
     this.#event({ type: 'mark', role, mark, label: cut(label) });
   }
 
-  /** Records a request of a client and its result: a response, not carried out, or unknown. */
+  /** Records a request of a client and its result: a response, not executed, or unknown. */
   async operation<Result>(request: RecordedRequest, run: () => Promise<Result>, out: (result: Result) => unknown) {
     const call = this.#now();
     const { process, f, key, value } = request;
@@ -189,8 +189,8 @@ const changeless = new Set(['read', 'get']);
 const refusals: ReadonlySet<string> = new Set(['usage', 'not-found', 'denied', 'conflict']);
 
 /**
- * Whether a failed request had no effect, because it was refused or only reads. Other requests may have been carried
- * out, or will be.
+ * Whether a failed request had no effect, because it was refused or only reads. Other requests may have been executed,
+ * or will be.
  */
 function isUndone(f: string, cause: unknown): boolean {
   return changeless.has(f) || (cause instanceof GrpError && refusals.has(cause.kind));

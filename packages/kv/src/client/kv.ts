@@ -262,7 +262,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     });
   }
 
-  /** Carries out a transaction. @throws GrpError KV_UNAVAILABLE, KV_TXN_TOO_LONG, KV_KEY_TWICE */
+  /** Executes a transaction. @throws GrpError KV_UNAVAILABLE, KV_TXN_TOO_LONG, KV_KEY_TWICE */
   txn(transaction: KvTransaction, options: ReadOptions = {}): Promise<KvTransactionResult> {
     return this.#calls.run('kv.txn', options, async () => {
       const request = txnRequestOf(transaction);

@@ -36,7 +36,7 @@ export type KvOperation =
   | { readonly delete: KvKeys };
 
 /**
- * A transaction. If all conditions are true, `do` is carried out, otherwise `else`. Other clients never see a part of
+ * A transaction. If all conditions are true, `do` is executed, otherwise `else`. Other clients never see a part of
  * it.
  */
 export interface KvTransaction {
@@ -56,7 +56,7 @@ export interface KvTransactionResult {
   /** Whether all conditions were true. */
   readonly succeeded: boolean;
   readonly revision: number;
-  /** The results of the steps that were carried out. */
+  /** The results of the steps that were executed. */
   readonly results: readonly KvOperationResult[];
 }
 

@@ -100,7 +100,7 @@ function checkSort({ sortOrder, sortTarget }: kv.RangeRequest): void {
   if (!isKnown) refuse(etcdErrors.invalidSortOption);
 }
 
-/** Checks both branches, as etcd does. The store itself checks only operations that it carries out. */
+/** Checks both branches, as etcd does. The store itself checks only operations that it executes. */
 function checkTxn({ compare, success, failure }: kv.TxnRequest): void {
   if (compare.some(({ key }) => key.length === 0)) refuse(etcdErrors.emptyKey);
   for (const { request } of [...success, ...failure]) {

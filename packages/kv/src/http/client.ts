@@ -33,14 +33,14 @@ import type {
   WatchedRange,
   WatchOptions,
 } from '../backend.ts';
-import { Batcher, carriedOf as unwrapResult, hasLongResult, isReadOnly, readsPartly } from '../batcher.ts';
+import { Batcher, unwrapResult, hasLongResult, isReadOnly, readsPartly } from '../batcher.ts';
 import { codeOf } from '../client/following.ts';
 import { lateError } from '../client/options.ts';
 import { encodeCommand, type CommandRequest } from '../codec.ts';
 import { kvError } from '../errors.ts';
 import { LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, RangeRequest, RangeResponse } from '../messages.ts';
 import {
-  carriedOf,
+  parseResult,
   commandDocument,
   messageOf,
   revisionOf,
@@ -228,7 +228,7 @@ export class KvHttpClient implements KvBackend {
       }
     }
     const [name, body] = commandDocument(request, requestId ?? this.#newId());
-    return this.#noted(carriedOf(request, await this.#ask(name, body, { signal, timeoutMs }, lane)));
+    return this.#noted(parseResult(request, await this.#ask(name, body, { signal, timeoutMs }, lane)));
   }
 
   async range(request: RangeRequest, options?: ReadOptions) {
@@ -408,7 +408,7 @@ export class KvHttpClient implements KvBackend {
       } catch (cause) {
         const code = cause instanceof GrpError ? cause.code : undefined;
         hint = code === 'NODE_ROLE_ABSENT' || code === 'KV_UNAVAILABLE' ? (cause as GrpError).hint : undefined;
-        // Another server may have carried it out.
+        // Another server may have executed it.
         if (code === unknownRoute && asked > 1)
           return { type: 'setback', outcome: 'refused', problem: `${server} has an earlier version` };
         failed = setbackOf(server, cause);

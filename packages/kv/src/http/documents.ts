@@ -34,7 +34,7 @@ export const leaderlessMs = 3_000;
 export const kvRequestNames: readonly string[] = [...Object.values(commands).map(([name]) => name), ...others];
 
 /**
- * Carries out a request that came as JSON, and gives the response as JSON.
+ * Executes a request that came as JSON, and gives the response as JSON.
  * @throws GrpError KV_REQUEST_INVALID, and as the store refuses it
  */
 export async function answerKvRequest(
@@ -71,7 +71,7 @@ export function commandDocument(request: CommandRequest, requestId: Uint8Array):
 }
 
 /** The response to a command, from its JSON. */
-export function carriedOf<Request extends CommandRequest>(request: Request, document: object): Carried<Request> {
+export function parseResult<Request extends CommandRequest>(request: Request, document: object): Carried<Request> {
   const [, , response] = commands[request.case as Case];
   const { schema: _, revision, ...rest } = document as JsonObject;
   return { revision: Number(revision), value: messageOf(response, rest, true) } as unknown as Carried<Request>;

@@ -21,7 +21,7 @@ export interface MaelstromMessage {
 
 /**
  * Maelstrom's own error codes (its doc/protocol.md, "Errors"). A definite error means that the request was certainly
- * not carried out.
+ * not executed.
  */
 export const maelstromErrors = {
   /** Indefinite: done, not done, or done later. */

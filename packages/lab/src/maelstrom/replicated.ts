@@ -21,11 +21,11 @@ import {
   type WorkloadContext,
 } from './protocol.ts';
 
-/** A request that was certainly not carried out is tried again after this time … */
+/** A request that was certainly not executed is tried again after this time … */
 const retryMs = 40;
 /** … for this long. After that, the client gets an error. */
 const retryForMs = 1_500;
-/** How long to wait if it is unknown whether a request was carried out. */
+/** How long to wait if it is unknown whether a request was executed. */
 const outcomeTimeoutMs = 4_000;
 /** How many requests may wait here. More are refused. */
 const requestsMax = 10_000;
@@ -171,7 +171,7 @@ class ReplicatedStore {
     else if (ended.type === 'not-done') this.#again(waiting);
   }
 
-  /** The request was certainly not carried out, because there is no leader or another one. */
+  /** The request was certainly not executed, because there is no leader or another one. */
   #again(waiting: Waiting): void {
     const { clock } = this.#context;
     if (clock.now() - waiting.since < retryForMs && !this.#isStopped)
@@ -246,7 +246,7 @@ class Store implements StateMachine {
     return this.#values.get(canonicalText(key));
   }
 
-  /** Carries out reads and appends in order, as one atomic step. */
+  /** Executes reads and appends in order, as one atomic step. */
   run(txn: readonly TransactionStep[]): readonly TransactionStep[] {
     return txn.map((step): TransactionStep => {
       const [f, key, element] = step;

@@ -33,7 +33,7 @@ interface Current {
   readonly operation: OngoingOperation<unknown>;
   sequence: number;
   attempts: number;
-  /** An earlier attempt may still be carried out. */
+  /** An earlier attempt may still be executed. */
   isUnsure: boolean;
 }
 

@@ -17,7 +17,7 @@ export function newKey(bytes: 16 | 24 | 32): string {
 }
 
 /**
- * A rotation begun by an agent, which every member carries out; then one begun by a grp node. Key commands are queries
+ * A rotation begun by an agent, which every member executes; then one begun by a grp node. Key commands are queries
  * and, like any query, miss a member now and then; they may be repeated. Gives how often that was needed.
  */
 export async function rotateKeys(cluster: MixedCluster): Promise<number> {

@@ -23,7 +23,7 @@ interface ClientSessionPorts {
   readonly generation: () => number;
 }
 
-/** Keeps a client's session, so that each of its commands is carried out once, however often it is sent. */
+/** Keeps a client's session, so that each of its commands is executed once, however often it is sent. */
 export class ClientSession {
   readonly #ports: ClientSessionPorts;
   #opening: Promise<CommandNumbers> | undefined;

@@ -94,12 +94,12 @@ export interface RaftClientOptions extends Pick<OpenOptions, 'logger' | 'onError
 /** How a client sends a command. */
 export interface RequestOptions {
   /**
-   * A session of `openSession`, with numbers of your own. The default is the client's session: each command is carried
-   * out once, however often it is sent. `none` is faster. If a connection breaks, such commands fail with
+   * A session of `openSession`, with numbers of your own. The default is the client's session: each command is executed
+   * once, however often it is sent. `none` is faster. If a connection breaks, such commands fail with
    * RAFT_OUTCOME_UNKNOWN, so use it for commands that may be repeated.
    */
   readonly session?: { readonly id: LogIndex; readonly sequence: number; readonly acknowledged: number } | 'none';
-  /** Stops waiting and throws the signal's reason. If the command was sent, it may still be carried out. */
+  /** Stops waiting and throws the signal's reason. If the command was sent, it may still be executed. */
   readonly signal?: AbortSignal;
   /** Longest time for the response (default: that of the client). */
   readonly timeoutMs?: Millis;
@@ -155,7 +155,7 @@ export function withoutTracing<Client extends object>(client: Client): Client {
 
 /**
  * Sends commands and queries to a group over one stream, many at the same time. It finds the leader, connects to each
- * new one, and repeats pending requests. Each command is carried out once.
+ * new one, and repeats pending requests. Each command is executed once.
  * @example
  * const client = new RaftClient<{ add: number }, number>(ports, {
  *   servers: ['127.0.0.1:7950'],
@@ -584,7 +584,7 @@ function sessionError(reason: string, { payload, isUncertain }: Asked): GrpError
 }
 
 /**
- * A command of a session is carried out once, even if it is sent again. Opening a session or sending a query twice
+ * A command of a session is executed once, even if it is sent again. Opening a session or sending a query twice
  * causes no harm.
  */
 function isRepeatable({ payload }: Asked): boolean {

@@ -16,7 +16,7 @@ export interface Asked {
   readonly payload: ClientRequest['payload'];
   /** After this time, the caller no longer waits. */
   deadline: Millis;
-  /** A server may have carried it out, but the response was lost. */
+  /** A server may have executed it, but the response was lost. */
   isUncertain: boolean;
   /** For a command of a session: the `generation` of the store that has the session. */
   readonly generation: number | undefined;
@@ -79,7 +79,7 @@ export class ClientConnection {
    */
   #hasDropped = false;
   #ticksIdle = 0;
-  /** Ticks since a request was carried out here, or none was open. */
+  /** Ticks since a request was executed here, or none was open. */
   #ticksFruitless = 0;
 
   constructor(
@@ -137,7 +137,7 @@ export class ClientConnection {
     return this.#ticksSilent >= silentTicks;
   }
 
-  /** The server may run, but has carried out nothing for too long. */
+  /** The server may run, but has executed nothing for too long. */
   get isFruitless(): boolean {
     return this.#ticksFruitless >= queryTicks;
   }

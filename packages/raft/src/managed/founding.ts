@@ -185,7 +185,7 @@ export type FoundingInput =
     }
   | { readonly type: 'saved'; readonly number: number };
 
-/** An effect that the caller carries out. */
+/** An effect that the caller executes. */
 export type FoundingEffect =
   | { readonly type: 'ask'; readonly to: FoundingPeer; readonly question: FoundingQuestion }
   | { readonly type: 'answer'; readonly ticket: number; readonly answer: FoundingAnswer }

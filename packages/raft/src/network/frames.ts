@@ -136,7 +136,7 @@ export interface ClientRequest {
 /** Marks a query. No payload kind has this number. */
 const queryKind = 64;
 
-/** Why a request was not carried out. The order must not change, because it gives the numbers on the wire. */
+/** Why a request was not executed. The order must not change, because it gives the numbers on the wire. */
 const clientRefusals = [
   'not-leader',
   'transferring',
@@ -163,7 +163,7 @@ export type ClientResponse =
   | { readonly type: 'done'; readonly index: LogIndex; readonly answer: Uint8Array }
   /** The session has refused the command, or the reason is one of `finalReasons`. */
   | { readonly type: 'session-refused'; readonly reason: string }
-  /** Not carried out. `leader` is the address of the leader; after `query-failed`, it describes the error. */
+  /** Not executed. `leader` is the address of the leader; after `query-failed`, it describes the error. */
   | { readonly type: 'not-done'; readonly reason: ClientRefusal; readonly leader: string }
   | { readonly type: 'unknown' };
 

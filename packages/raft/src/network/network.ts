@@ -544,7 +544,7 @@ class Group {
   }
 }
 
-/** Carries out a request of a client. It calls `respond` once, at once or later. */
+/** Executes a request of a client. It calls `respond` once, at once or later. */
 type ServeClient = (payload: ClientRequest['payload'], respond: (response: ClientResponse) => void) => void;
 
 /** Pending requests of one client. More are refused with `overloaded`. */

@@ -85,7 +85,7 @@ export interface RaftServer<Command, Answer, Query, Result = Answer> extends Lis
   verify(options?: WaitOptions): Promise<Verification>;
   /**
    * Returns the state machine's response. Works on every server, because followers forward to the leader. Each command
-   * is carried out once.
+   * is executed once.
    * @throws as `propose` of `RaftClient`; RAFT_OTHER_GROUP
    */
   propose(command: Command, options?: WaitOptions): Promise<Answer>;

@@ -127,7 +127,7 @@ export type Effect =
   /** Reads the entries from `from` to `to`, inclusive. At least one, and not more than `bytesMax`. */
   | ({ readonly type: 'read-log'; readonly ticket: Ticket } & LogRange)
   /**
-   * The proposal is in the log. It is carried out if this index is applied with this term, and not if with another one.
+   * The proposal is in the log. It is executed if this index is applied with this term, and not if with another one.
    */
   | { readonly type: 'accepted'; readonly ticket: Ticket; readonly index: LogIndex; readonly term: Term }
   | {
@@ -170,13 +170,13 @@ export type Effect =
   | { readonly type: 'drop'; readonly reason: string };
 
 /**
- * One write. Its parts are carried out in this order: truncate or reset the log, append entries, replace the hard
+ * One write. Its parts are executed in this order: truncate or reset the log, append entries, replace the hard
  * state.
  */
 export type PersistWrite = Omit<Extract<Effect, { type: 'persist' }>, 'type'>;
 
 /**
- * The storage of one server. Writes and installations are carried out one after the other, in the order of the calls.
+ * The storage of one server. Writes and installations are executed one after the other, in the order of the calls.
  * Callbacks are never called during the call itself.
  */
 export interface RaftStorage {

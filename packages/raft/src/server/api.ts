@@ -97,7 +97,7 @@ export interface ProposeOptions {
   readonly timeoutMs?: Millis;
   /** For exactly-once: the session's id, the command's number, and the first number without a response. */
   readonly session?: { readonly id: LogIndex; readonly sequence: number; readonly acknowledged: number };
-  /** Stops waiting and throws the signal's reason. The command may still be carried out. */
+  /** Stops waiting and throws the signal's reason. The command may still be executed. */
   readonly signal?: AbortSignal;
 }
 

@@ -498,7 +498,7 @@ class RaftNode implements Raft {
     return this.#parts;
   }
 
-  /** Waits until a request is carried out. @throws the error of a failure, a timeout or the signal */
+  /** Waits until a request is executed. @throws the error of a failure, a timeout or the signal */
   async #ended<Result extends Proposed | ReadEnded = Proposed>(
     { timeoutMs = responseTimeoutMs, signal }: WaitOptions,
     ask: (replica: Replica, done: (ended: Result) => void) => void,

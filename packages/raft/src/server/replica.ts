@@ -18,10 +18,10 @@ import type { Entry, LogIndex, ServerId, SnapshotInfo, Term } from '../protocol/
 /** How an operation ended. */
 export type Ended =
   | Outcome
-  /** It was not carried out. */
+  /** It was not executed. */
   | { readonly type: 'not-done'; readonly reason: Refusal | 'overwritten'; readonly leader: ServerId | undefined }
   /**
-   * It is unknown whether it was or will be carried out, because a snapshot replaced the entry or this server stopped.
+   * It is unknown whether it was or will be executed, because a snapshot replaced the entry or this server stopped.
    */
   | { readonly type: 'unknown' };
 

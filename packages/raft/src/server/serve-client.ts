@@ -27,7 +27,7 @@ export interface Serving {
   readonly logger: Logger;
 }
 
-/** Carries out a request, and calls `respond` once. */
+/** Executes a request, and calls `respond` once. */
 export function serveClient(
   server: Serving,
   payload: ClientRequest['payload'],

@@ -200,7 +200,7 @@ export function stateMachineSafety(): Checker<RaftEvent> {
 
 /** A command, named by its client. */
 export type CommandEvent =
-  /** A state machine carried it out, as part of the entry at `index`. */
+  /** A state machine executed it, as part of the entry at `index`. */
   | {
       readonly type: 'executed';
       readonly at: Millis;
@@ -210,12 +210,12 @@ export type CommandEvent =
     }
   /** Its client received a success. */
   | { readonly type: 'acknowledged'; readonly at: Millis; readonly command: string }
-  /** Its client received the response that it was not carried out and never will be. */
+  /** Its client received the response that it was not executed and never will be. */
   | { readonly type: 'denied'; readonly at: Millis; readonly command: string };
 
 /**
- * Exactly once: no command is carried out twice, that is, at two indexes of the log; each that was acknowledged was carried
- * out, and none that was denied.
+ * Exactly once: no command is executed twice, that is, at two indexes of the log; each that was acknowledged was executed,
+ * and none that was denied.
  */
 export function exactlyOnce(): Checker<CommandEvent | { readonly type: string }> {
   const findings = new Findings('exactly once');

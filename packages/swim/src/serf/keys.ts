@@ -12,7 +12,7 @@ export const keyQueries = { list: 'list-keys', install: 'install-key', use: 'use
 
 type KeyResponseFields = Omit<Extract<SerfMessage, { type: 'key-response' }>, 'type'>;
 
-/** Carries out a key request of another member. Always responds, also after a failure. */
+/** Executes a key request of another member. Always responds, also after a failure. */
 function changeKeyring(keyring: Keyring, action: Exclude<KeyAction, 'list'>, request: Uint8Array): Uint8Array {
   const decoded = decodeSerf(request);
   if (isMalformed(decoded) || decoded.type !== 'key-request') return failed('the key request cannot be read');

@@ -51,7 +51,7 @@ export function mergeSerfState(swim: SwimState, state: Uint8Array, join: boolean
   mergeEvents(swim, message, join);
 }
 
-/** Has every member, this one included, carry out a key action; `key-report` or `refused` with this ticket follows. */
+/** Has every member, this one included, execute a key action; `key-report` or `refused` with this ticket follows. */
 export function manageKeys(
   swim: SwimState,
   ticket: number,

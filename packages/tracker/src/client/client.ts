@@ -100,7 +100,7 @@ export interface TrackerClient extends Listenable<TrackerEvent>, Closable {
    */
   start(options?: RequestOptions): Promise<TrackerSession>;
   /**
-   * Sends any command. While the tracker cannot be reached, it waits. The tracker carries it out once, even if it is
+   * Sends any command. While the tracker cannot be reached, it waits. The tracker executes it once, even if it is
    * sent again.
    * @throws GrpError TRACKER_*, by `start` and PROTOCOL.md
    */

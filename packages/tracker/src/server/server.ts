@@ -102,7 +102,7 @@ export interface Tracker extends Listenable<TrackerFault>, Closable {
   stop(): Promise<void>;
   metrics(): TrackerMetrics;
   groups(): readonly GroupInfo[];
-  /** Carries out a command as an administrator: `kick`, `ban`, `policy`, `motd`, … @throws GrpError TRACKER_* */
+  /** Executes a command as an administrator: `kick`, `ban`, `policy`, `motd`, … @throws GrpError TRACKER_* */
   execute(command: Command, options?: WaitOptions): Promise<Readonly<Record<string, unknown>>>;
   /** @deprecated Use `on('fault', listener)`. */
   onFault(listener: (fault: TrackerFault) => void): Cancel;

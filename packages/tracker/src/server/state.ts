@@ -265,7 +265,7 @@ export class Session {
   /** The groups that it is in or will return to. */
   readonly groups = new Map<string, Group>();
   readonly notices: NoticeLog;
-  /** Responses to commands that change something, so that a repeated command is carried out only once. */
+  /** Responses to commands that change something, so that a repeated command is executed only once. */
   readonly answers = new Map<number, string>();
   /** The ids of such commands that are still running. */
   readonly pending = new Set<number>();

@@ -109,7 +109,7 @@ async function callUrl(hook: string, news: JobNews): Promise<string | undefined>
       } = response;
       if (status >= 200 && status < 300) return undefined;
       const isMoved = [301, 302, 307, 308].includes(status) && location !== undefined && redirects < redirectsMax;
-      // 303 means that the request was carried out, and its result is elsewhere.
+      // 303 means that the request was executed, and its result is elsewhere.
       if (!isMoved) return status === 303 ? undefined : `${url.host} responded with status ${status}`;
       url = new URL(location, url);
     }

@@ -84,7 +84,7 @@ interface ConversationOptions {
   readonly parse?: ((line: string) => Typed) | undefined;
 }
 
-/** Carries out the lines that a person or a program writes. */
+/** Executes the lines that a person or a program writes. */
 export class Conversation {
   /** The group that lines go to. Only a command changes it: after a kick, lines are refused and go nowhere else. */
   current: string | undefined;
@@ -124,7 +124,7 @@ export class Conversation {
     if (groups[0] !== undefined) this.#write(groups[0]);
   }
 
-  /** Carries out one line. Never rejects, but shows errors. */
+  /** Executes one line. Never rejects, but shows errors. */
   async line(text: string, entry?: Entry): Promise<void> {
     const typed = this.#options.parse?.(text) ?? parseLine(text, entry);
     if (entry?.isAhead === false) this.#meant = undefined;

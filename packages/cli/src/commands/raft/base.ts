@@ -1,4 +1,4 @@
-// What the raft commands have in common: the choice of a group, and requests that only its leader carries out.
+// What the raft commands have in common: the choice of a group, and requests that only its leader executes.
 import { sanitizeText } from '@grp/core';
 import { groupOfRole } from '@grp/core/judgement';
 import { raftApi, type Fields, type Given, type Route } from '@grp/node/api';

@@ -127,7 +127,7 @@ export interface VersionsOptions extends WaitOptions {
 export interface RemoveFileOptions extends WaitOptions {
   /** Removes the file only if this is its newest version. */
   readonly ifVersion?: number;
-  /** If you repeat a call with the same id, it is carried out once (default: a new one). */
+  /** If you repeat a call with the same id, it is executed once (default: a new one). */
   readonly requestId?: string;
   /** Of the deletion marker. With them, also a file that does not exist gets one. */
   readonly attributes?: string;

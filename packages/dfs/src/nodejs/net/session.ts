@@ -82,7 +82,7 @@ export class Session {
   peer: Hello | undefined;
   /** A hello that waits for the name of its cluster. */
   #hello: Hello | undefined;
-  /** A fork sends no request before the other side is known, because an older server would carry it out. */
+  /** A fork sends no request before the other side is known, because an older server would execute it. */
   #isHeld = false;
   /** What each side has last sent about the store. */
   #ownStore: string | undefined;
@@ -213,7 +213,7 @@ export class Session {
     return [encodeFrameHeader(kinds.cancel, noRequest, body.length), body];
   }
 
-  /** The frame of a client comes before its requests, so a server of another store carries out none. */
+  /** The frame of a client comes before its requests, so a server of another store executes none. */
   #compareStores(frame: WireFrame): void {
     const store = this.#options.cluster?.store;
     const theirs = bodies.store.decode(joined(frame));

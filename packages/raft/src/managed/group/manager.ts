@@ -392,7 +392,7 @@ export class GroupManager {
   }
 
   /**
-   * Carries out an operator's change on the leader. A step names a server or its node. The servers that it removes are
+   * Executes an operator's change on the leader. A step names a server or its node. The servers that it removes are
    * not added again by themselves, and the learners that it adds or demotes are pinned.
    * @throws as `change` of `Raft`, but a change that the group has already made by itself succeeds
    */

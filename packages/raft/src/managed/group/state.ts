@@ -135,7 +135,7 @@ export interface Peer {
   refusals: number;
 }
 
-/** An effect that the host carries out. */
+/** An effect that the host executes. */
 export type GroupEffect =
   /** Respond with the input `observed`. */
   | { readonly type: 'observe' }

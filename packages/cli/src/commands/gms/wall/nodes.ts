@@ -137,7 +137,7 @@ async function paintThrough({ id, client }: WallNode): Promise<void> {
   await client.post('/v1/gms/mcast', { payload: `colour ${Math.floor(Math.random() * 256)} from ${id}` }, 5_000);
 }
 
-/** Carries out the action of a key on one node of the local cluster. */
+/** Executes the action of a key on one node of the local cluster. */
 async function actOnNode(dir: string, { id, client }: WallNode, action: WorkerAction): Promise<string> {
   switch (action) {
     case 'crash':
