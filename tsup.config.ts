@@ -2,7 +2,7 @@
 import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { defineConfig, type Options } from 'tsup';
-import { compact, licencesIn, target } from './scripts/build/bundles.ts';
+import { compact, collectLicences, target } from './scripts/build/bundles.ts';
 import { settingReasons } from './scripts/build/setting-reasons.ts';
 
 interface Manifest {
@@ -80,5 +80,5 @@ function importBundles(build: Build): void {
 }
 
 function writeLicences(build: Build): void {
-  build.onEnd(({ metafile }) => writeFileSync('dist/LICENSES.txt', licencesIn(metafile)));
+  build.onEnd(({ metafile }) => writeFileSync('dist/LICENSES.txt', collectLicences(metafile)));
 }

@@ -22,7 +22,7 @@ export async function flushWhile(path, writing) {
  * A view is a second connection, whose transaction keeps the state of one moment while later commands are applied.
  * @param writer returns the connection that applies them
  */
-export function viewsOf(file, writer) {
+export function openViews(file, writer) {
   let closing = Promise.resolve();
 
   // The view has kept later commits in the write-ahead log. The next commit would copy them all on the event loop.

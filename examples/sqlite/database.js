@@ -4,7 +4,7 @@ import { createReadStream, mkdirSync, rmSync } from 'node:fs';
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { backup, DatabaseSync } from 'node:sqlite';
-import { checkIntegrity, flushWhile, viewsOf } from './background.js';
+import { checkIntegrity, flushWhile, openViews } from './background.js';
 
 // A commit needs no fsync. If the power fails, the database loses its newest commands, and the log has them.
 const settings = 'pragma journal_mode = wal; pragma synchronous = normal; pragma journal_size_limit = 8000000;';
@@ -34,7 +34,7 @@ export function openDatabase(directory) {
   const prepared = new Map();
   let db;
   const writer = () => (db ??= open());
-  const views = viewsOf(file, writer);
+  const views = openViews(file, writer);
 
   function open() {
     if (db === undefined) rmSync(drafts, { recursive: true, force: true });

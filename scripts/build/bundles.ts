@@ -36,19 +36,19 @@ export async function bundlePackage(folder: string, to: string, apart: readonly 
     metafile: true,
     logLevel: 'error',
   });
-  writeFileSync(join(to, 'LICENSES.txt'), licencesIn(metafile));
+  writeFileSync(join(to, 'LICENSES.txt'), collectLicences(metafile));
 }
 
 /** The licence texts of all packages that are in a bundle. */
-export function licencesIn(metafile: Metafile | undefined): string {
+export function collectLicences(metafile: Metafile | undefined): string {
   const folders = Object.keys(metafile?.inputs ?? {}).flatMap(
     (file) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? [],
   );
-  const texts = [...new Set(folders)].filter((folder) => existsSync(join(folder, 'package.json'))).map(licenceOf);
+  const texts = [...new Set(folders)].filter((folder) => existsSync(join(folder, 'package.json'))).map(readLicence);
   return texts.toSorted().join(`\n\n${'-'.repeat(80)}\n\n`);
 }
 
-function licenceOf(folder: string): string {
+function readLicence(folder: string): string {
   const { name, version, license } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Readonly<
     Record<string, string>
   >;

@@ -28,7 +28,7 @@ export async function runSet(set: SoakSet): Promise<number> {
   const results: string[] = [];
   let exitCode = 0;
   for (const [index, name] of set.names.entries()) {
-    const digest = digestOf(set.inputsOf(name));
+    const digest = computeDigest(set.inputsOf(name));
     if (passes[name] === digest) {
       results.push(`${name}: passed earlier with the same code`);
       continue;
@@ -50,7 +50,7 @@ export async function runSet(set: SoakSet): Promise<number> {
   return exitCode;
 }
 
-function digestOf(files: readonly string[]): string {
+function computeDigest(files: readonly string[]): string {
   const hash = createHash('sha256').update(process.version);
   for (const file of files.toSorted()) if (existsSync(file)) hash.update(`\0${file}\0`).update(readFileSync(file));
   return hash.digest('hex');

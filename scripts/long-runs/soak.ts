@@ -4,12 +4,12 @@ import { gitNames } from '../workspace/changes.ts';
 import { workspaceNeeds } from '../workspace/packages.ts';
 import { runProgram } from './run-program.ts';
 import { runSet } from './soak-set.ts';
-import { isInput, programOf, soakGroups, soaks, tools, type Soak } from './soaks.ts';
+import { isInput, findProgram, soakGroups, soaks, tools, type Soak } from './soaks.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const forRelease = [...soaks].filter(([, { onDemand }]) => onDemand === undefined);
 const [name, ...rest] = process.argv.slice(2);
-const fileOf = (one: string): string => programOf(root, one) as string;
+const fileOf = (one: string): string => findProgram(root, one) as string;
 
 if (name === undefined || name === '--help') process.stdout.write(list());
 else if (name === 'all') process.exitCode = await runAll(rest);

@@ -106,7 +106,7 @@ export const soaks: ReadonlyMap<string, Soak> = new Map(Object.values(soakGroups
 export const tools: readonly string[] = ['mutants', 'released-data'];
 
 /** The program of a soak or tool, relative to the root. */
-export function programOf(root: string, name: string): string | undefined {
+export function findProgram(root: string, name: string): string | undefined {
   return globSync(`{packages/*,scripts}/test/soak/${name}.ts`, { cwd: root })[0]?.replaceAll('\\', '/');
 }
 

@@ -1,7 +1,7 @@
 import { TypeScript as ts } from 'typedoc';
 import { publicPackages } from '../workspace/packages.ts';
 import { code, linkTo, number, plain, sentence, table } from './markdown.ts';
-import { commentOf, find, importPackage, parsed, root, stringOf, variablesOf, type Source } from './sources.ts';
+import { commentOf, find, importPackage, parsed, root, stringOf, loadVariables, type Source } from './sources.ts';
 
 interface Setting {
   readonly default: number | boolean;
@@ -38,13 +38,13 @@ export async function settingsTables(): Promise<readonly SettingsTable[]> {
     const variables = find(source.tree, ts.isVariableDeclaration);
     for (const { name, initializer } of variables)
       if (initializer && ts.isCallExpression(initializer) && initializer.expression.getText() === 'defineConfig')
-        tables.push(await tableOf(source, name.getText(), initializer));
+        tables.push(await loadTable(source, name.getText(), initializer));
   }
   return tables;
 }
 
-async function tableOf(source: Source, variable: string, call: ts.CallExpression): Promise<SettingsTable> {
-  const values = await variablesOf<Readonly<Record<string, Definition | undefined>>>(source, [variable]);
+async function loadTable(source: Source, variable: string, call: ts.CallExpression): Promise<SettingsTable> {
+  const values = await loadVariables<Readonly<Record<string, Definition | undefined>>>(source, [variable]);
   const settings = values[variable]?.table ?? {};
   // A package may export the table under another name, with further checks.
   const name = Object.keys(values).find((one) => one !== variable && values[one]?.table === settings) ?? variable;

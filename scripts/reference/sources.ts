@@ -91,7 +91,7 @@ export function commentOf(node: ts.Node): string {
 }
 
 /** Loads a source, and gives its exports and these private variables. Its settings have their comments, as in a build. */
-export async function variablesOf<Values>(source: Source, names: readonly string[]): Promise<Values> {
+export async function loadVariables<Values>(source: Source, names: readonly string[]): Promise<Values> {
   const url = `${pathToFileURL(source.path).href}?variables=${names.join()}`;
   const text = `${withReasons(source.text)}\nexport const variables = { ${names.join()} };`;
   const hooks = registerHooks({
@@ -115,7 +115,7 @@ export async function constant<Value>(name: string, packageName?: string): Promi
   const [source] = declaring;
   if (source === undefined || declaring.length > 1)
     throw new Error(`The reference needs one constant ${name} in the packages, but there are ${declaring.length}.`);
-  return (await variablesOf<Readonly<Record<string, Value>>>(source, [name]))[name] as Value;
+  return (await loadVariables<Readonly<Record<string, Value>>>(source, [name]))[name] as Value;
 }
 
 /** What users import as a package, or as one of its entries. */

@@ -105,11 +105,11 @@ async function writeStandalone(root: string, to: string, libraries: readonly str
   const scripts = [
     // Every built script, because workers and other programs are started by their path.
     ...folders.flatMap((folder) =>
-      filesIn(folder)
+      listFiles(folder)
         .filter((name) => name.startsWith(`dist${sep}`) && name.endsWith('.js') && !name.startsWith(page))
         .map((name) => join(folder, name)),
     ),
-    ...placed.filter(({ manifest }) => isLoadedByName(manifest.name)).flatMap(({ source }) => scriptsIn(source)),
+    ...placed.filter(({ manifest }) => isLoadedByName(manifest.name)).flatMap(({ source }) => listScripts(source)),
   ];
   const unbundled = placed.map(({ manifest }) => manifest.name).filter((name) => !bundled.includes(name));
   const needed = {
@@ -157,7 +157,7 @@ function exportedPaths(root: string): readonly ExportedPath[] {
   });
 }
 
-function scriptsIn(folder: string): readonly string[] {
+function listScripts(folder: string): readonly string[] {
   return globSync(join(folder, '{index,lib/**/*,src/**/*}.{js,cjs,mjs}'));
 }
 
@@ -176,7 +176,7 @@ function copyPackage({ source, path, manifest }: Placed, to: string, needed: Nee
     if (isOurs) return ownFiles.has(name) || name.startsWith(page);
     return /\.(json|proto)$/.test(name);
   };
-  const files = filesIn(source).filter(isNeeded);
+  const files = listFiles(source).filter(isNeeded);
   if (!bundled.includes(manifest.name) && !files.some((name) => /\.([cm]?js|d\.[cm]?ts)$/.test(name))) return;
   const licences = readdirSync(source).filter((name) => /^(licen[cs]e|notice|copying)/i.test(name));
   for (const name of [...files, ...licences].filter((one) => one !== 'package.json')) {
@@ -206,10 +206,10 @@ const ownFiles: ReadonlySet<string> = new Set([
 const page = join('dist', 'console') + sep;
 
 /** The files of a package. It does not enter the directories of other packages or of tools, which can change meanwhile. */
-function filesIn(folder: string, below = ''): readonly string[] {
+function listFiles(folder: string, below = ''): readonly string[] {
   return readdirSync(join(folder, below), { withFileTypes: true }).flatMap((entry) => {
     if (entry.name === 'node_modules' || entry.name === 'tsconfig.json' || entry.name.startsWith('.')) return [];
-    if (entry.isDirectory()) return filesIn(folder, join(below, entry.name));
+    if (entry.isDirectory()) return listFiles(folder, join(below, entry.name));
     return entry.isFile() ? [join(below, entry.name)] : [];
   });
 }
@@ -285,7 +285,7 @@ function declarationFiles(entries: readonly string[]): ReadonlySet<string> {
       const folder = installedFolder(scope === '' ? part : `${scope}/${part}`, dirname(file));
       if (folder === undefined) continue;
       if (scope === '@grp') waiting.push(exportedTypes(folder, path));
-      else if (!packages.has(folder)) waiting.push(...declarationsIn(folder));
+      else if (!packages.has(folder)) waiting.push(...listDeclarations(folder));
       packages.add(folder);
     }
   }
@@ -298,7 +298,7 @@ function exportedTypes(folder: string, path: readonly string[]): string {
   return join(folder, (entry as { readonly types: string }).types);
 }
 
-function declarationsIn(folder: string): readonly string[] {
+function listDeclarations(folder: string): readonly string[] {
   return readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .filter((name) => /\.d\.[cm]?ts$/.test(name) && !name.split(sep).includes('node_modules'))
     .map((name) => join(folder, name));

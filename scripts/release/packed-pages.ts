@@ -1,7 +1,7 @@
 // A packed README is read where the repository is not. So the pages that it links to are packed with it, in `manual/`.
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
-import { fragmentsIn, isFolder, root, targetOf } from '../site/pages.ts';
+import { fragmentsIn, isFolder, root, resolveTarget } from '../site/pages.ts';
 import { withPlaceInGrp } from '../site/tiers.ts';
 
 /** A block of code, or a relative link with its text, path and fragment. */
@@ -16,7 +16,7 @@ const linkPattern = /^```[\s\S]*?^```$|!?\[((?:[^[\]]|\[[^\]]*\])*)\]\((?![a-z]+
 export function writePages(folder: string, to: string): void {
   const readme = posix.join(folder, 'README.md');
   const links = [...read(readme).matchAll(linkPattern)].flatMap(([, , path = '', fragment]) =>
-    path === '' ? [] : [{ file: targetOf(readme, path), fragment }],
+    path === '' ? [] : [{ file: resolveTarget(readme, path), fragment }],
   );
   const places = new Map([
     [readme, 'README.md'],
@@ -37,7 +37,7 @@ export function writePages(folder: string, to: string): void {
     const place = places.get(file) ?? '';
     const relinked = text.replaceAll(linkPattern, (whole, words?: string, path = '', fragment?: string) => {
       if (words === undefined) return whole;
-      const target = path === '' ? file : targetOf(file, path as string);
+      const target = path === '' ? file : resolveTarget(file, path as string);
       const packed = places.get(target);
       if (packed === undefined || (fragment !== undefined && !fragmentsIn(pages.get(target) ?? '').includes(fragment)))
         return path === '' ? words : `${words} (\`${target}\` in the repository)`;

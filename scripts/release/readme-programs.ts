@@ -21,7 +21,7 @@ interface ReadmeProgram {
  * The programs of a README: each block of `ts` or `js` is one. A block that says `ts continued` continues with the program
  * before it, so that a program can be explained part by part.
  */
-export function programsOf(file: string): readonly ReadmeProgram[] {
+export function readPrograms(file: string): readonly ReadmeProgram[] {
   const programs: { readonly line: number; readonly lines: string[] }[] = [];
   let current: string[] | undefined;
   for (const [index, line] of readFileSync(file, 'utf8').split('\n').entries()) {

@@ -11,7 +11,7 @@ import type { ApiName, Searched } from './browser/searched.ts';
 import { layout, type Frame } from './layout.ts';
 import { amendMarkdown } from './markdown.ts';
 import { forwarding, movedPages } from './moved.ts';
-import { isFolder, isImage, readPages, root, targetOf, urlOf, type Page } from './pages.ts';
+import { isFolder, isImage, readPages, root, resolveTarget, urlOf, type Page } from './pages.ts';
 import { searchedPages } from './sections.ts';
 import { startPage } from './start.ts';
 
@@ -79,7 +79,7 @@ function linkedFiles(pages: readonly Page[]): readonly string[] {
   for (const file of files) {
     const markdown = file.endsWith('.md') ? readFileSync(join(root, file), 'utf8') : '';
     for (const [, link = ''] of markdown.matchAll(/\]\((?![a-z]+:)([^)\s#]+)/g))
-      if (existsSync(join(root, targetOf(file, link)))) files.add(targetOf(file, link));
+      if (existsSync(join(root, resolveTarget(file, link)))) files.add(resolveTarget(file, link));
   }
   return [...files].slice(pages.length);
 }

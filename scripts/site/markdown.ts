@@ -1,6 +1,6 @@
 // What the site adds to the Markdown that GitHub shows.
 import type { MarkdownIt, MarkdownState, Token } from '@11ty/eleventy';
-import { escaped, fragmentOf, relativeUrl, targetOf, urlOf } from './pages.ts';
+import { escaped, fragmentOf, relativeUrl, resolveTarget, urlOf } from './pages.ts';
 
 /** The highlighter does not escape the code of a language that it does not know. */
 const languages = new Set(['dockerfile', 'ini', 'js', 'json', 'protobuf', 'py', 'python', 'sh', 'sql', 'ts', 'yaml']);
@@ -36,7 +36,7 @@ function linkToSite({ tokens, env: { source } }: MarkdownState): void {
     const attribute = token.type === 'image' ? 'src' : 'href';
     const [path = '', fragment] = token.attrGet(attribute)?.split('#') ?? [];
     if (path === '' || /^[a-z]+:/.test(path)) continue;
-    const url = relativeUrl(urlOf(source), urlOf(targetOf(source, path)));
+    const url = relativeUrl(urlOf(source), urlOf(resolveTarget(source, path)));
     token.attrSet(attribute, fragment === undefined ? url : `${url}#${fragment}`);
   }
 }

@@ -63,7 +63,7 @@ export function movedTo(link: string): string {
   const place = moved[page];
   if (moved[link] !== undefined || place === undefined) return moved[link] ?? link;
   const [newPage = ''] = place.split('#');
-  return fragment !== undefined && fragmentsOf(newPage).includes(fragment) ? `${newPage}#${fragment}` : place;
+  return fragment !== undefined && readFragments(newPage).includes(fragment) ? `${newPage}#${fragment}` : place;
 }
 
 /** The script with which a page forwards to the new place of its section, or of itself. Empty if nothing has moved. */
@@ -71,7 +71,7 @@ export function forwarding(page: string): string {
   const [newPage] = moved[page]?.split('#') ?? [];
   const links = [
     ...Object.keys(moved).filter((link) => link.split('#')[0] === page),
-    ...(newPage === undefined ? [] : fragmentsOf(newPage).map((fragment) => `${page}#${fragment}`)),
+    ...(newPage === undefined ? [] : readFragments(newPage).map((fragment) => `${page}#${fragment}`)),
   ];
   if (links.length === 0) return '';
   const urls = links.map((link) => {
@@ -85,6 +85,6 @@ export function forwarding(page: string): string {
   return `<script>{ const places = ${places}, to = places[location.hash] ?? places['']; if (to) location.replace(to); }</script>`;
 }
 
-function fragmentsOf(page: string): readonly string[] {
+function readFragments(page: string): readonly string[] {
   return fragmentsIn(readFileSync(join(root, page), 'utf8'));
 }

@@ -69,7 +69,7 @@ export function isImage(path: string): boolean {
 }
 
 /** The file of the repository that a relative link leads to. For a directory, it is its README if it has one. */
-export function targetOf(from: string, link: string): string {
+export function resolveTarget(from: string, link: string): string {
   const path = posix.join(posix.dirname(from), decodeURI(link)).replace(/\/$/, '');
   return existsSync(join(root, path, 'README.md')) ? posix.join(path, 'README.md') : path;
 }

@@ -20,7 +20,7 @@ export function searchedPages(pages: readonly Page[], htmlOf: (page: Page) => st
   return pages.map((page) => {
     const { source, title, group } = page;
     const url = urlOf(source);
-    const sections = sectionsOf(htmlOf(page)).map(([fragment, heading, text]): Section => {
+    const sections = parseSections(htmlOf(page)).map(([fragment, heading, text]): Section => {
       const linkTexts = new Set(links.get(`${url}#${fragment}`)?.map(({ words }) => words));
       return [fragment, heading, text, [...linkTexts].join(' · ')];
     });
@@ -38,7 +38,7 @@ function linksIn(url: string, html: string): readonly { readonly target: string;
 }
 
 /** Splits the HTML of a page at each heading, and at each row that has an anchor. */
-function sectionsOf(html: string): readonly (readonly [fragment: string, heading: string, text: string])[] {
+function parseSections(html: string): readonly (readonly [fragment: string, heading: string, text: string])[] {
   const shown = html.replaceAll(/<(pre) class="mermaid".*?<\/\1>|<(details) class="lesson".*?<\/\2>|<!--.*?-->/gs, '');
   return shown.split(/(?=<(?:h[1-4]|tr) id=")/).flatMap((part) => {
     const start = /^<(?:h([1-4])|tr) id="([^"]*)">(.*?)<\/(?:h\d|td)>/s.exec(part);

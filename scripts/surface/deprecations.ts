@@ -17,7 +17,7 @@ export interface Replacement {
   readonly name: string;
 }
 
-export function deprecationsIn(root: string): readonly Deprecation[] {
+export function readDeprecations(root: string): readonly Deprecation[] {
   return globSync('packages/*/src/**/*.ts', { cwd: root }).flatMap((file) => {
     const tags = readFileSync(join(root, file), 'utf8').matchAll(
       /@deprecated\b([^]*?)\*\/\s*(?:type )?(?:\w+ as )?(\w*)/g,
@@ -36,5 +36,5 @@ export function replacementsOf({ file, note, name }: Deprecation): readonly Repl
 }
 
 export function replacementsIn(root: string): readonly Replacement[] {
-  return deprecationsIn(root).flatMap(replacementsOf);
+  return readDeprecations(root).flatMap(replacementsOf);
 }

@@ -10,7 +10,7 @@ import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { replacementsIn } from './deprecations.ts';
 import { isPromised, surfaceOf } from './surface.ts';
-import { packTypes, typesOf } from './types.ts';
+import { packTypes, readTypes } from './types.ts';
 
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { release: { type: 'boolean' } } });
 const checkout = resolve(positionals[0] ?? '.');
@@ -26,7 +26,7 @@ process.stdout.write(`${lines.length} entries, ${lines.length - known.length} of
 
 if (values.release === true) {
   const commit = execFileSync('git', ['rev-parse', '--short=7', 'HEAD'], { cwd: checkout, encoding: 'utf8' }).trim();
-  writeFileSync(join(import.meta.dirname, 'released', `${commit}.br`), packTypes(await typesOf(checkout)));
+  writeFileSync(join(import.meta.dirname, 'released', `${commit}.br`), packTypes(await readTypes(checkout)));
 }
 
 /** A program that follows a deprecation note must be as safe as before, so the name that the note gives lasts, too. */

@@ -65,16 +65,16 @@ export function exportedNames(root: string): readonly string[] {
     return Object.entries(exports).flatMap(([path, target]) => {
       const source = typeof target === 'string' ? undefined : target['@grp/source'];
       if (source === undefined) return [];
-      return namesIn(join(dirname(file), source)).map((one) => `export ${join(name, path)} ${one}`);
+      return readNames(join(dirname(file), source)).map((one) => `export ${join(name, path)} ${one}`);
     });
   });
 }
 
 /** What a module exports, as `value name` or `type name`; modules that it passes on whole are read too. */
-export function namesIn(file: string): readonly string[] {
+export function readNames(file: string): readonly string[] {
   const text = readFileSync(file, 'utf8').replaceAll(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '');
   const passedOn = [...text.matchAll(/^export \* from '(\.[^']+)'/gm)].flatMap(([, path = '']) =>
-    namesIn(join(dirname(file), path)),
+    readNames(join(dirname(file), path)),
   );
   const own = [...text.matchAll(/^export (type )?\{([^}]*)\}/gm)].flatMap(([, isType, names = '']) =>
     names

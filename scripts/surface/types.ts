@@ -27,9 +27,9 @@ export interface Types {
 }
 
 /** Reads the types of a checkout. */
-export async function typesOf(root: string): Promise<Types> {
+export async function readTypes(root: string): Promise<Types> {
   const folders = publicPackages(root).map(({ folder }) => folder);
-  const files = await declarationsOf(root, folders);
+  const files = await emitDeclarations(root, folders);
   for (const folder of folders)
     files[`@grp/${basename(folder)}/package.json`] = packageWithTypes(join(folder, 'package.json'));
   const isOurs = (line: string): boolean => `${line.split(/[ /]/).slice(1, 3).join('/')}/package.json` in files;
@@ -37,7 +37,7 @@ export async function typesOf(root: string): Promise<Types> {
 }
 
 /** The declarations of packages, made from the sources, which are not checked. */
-async function declarationsOf(root: string, folders: readonly string[]): Promise<Record<string, string>> {
+async function emitDeclarations(root: string, folders: readonly string[]): Promise<Record<string, string>> {
   const work = mkdtempSync(join(tmpdir(), 'grp-types-'));
   const out = join(work, 'out');
   try {

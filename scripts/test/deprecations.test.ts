@@ -1,10 +1,10 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
-import { deprecationsIn, replacementsOf } from '../surface/deprecations.ts';
+import { readDeprecations, replacementsOf } from '../surface/deprecations.ts';
 
 const root = resolve(import.meta.dirname, '..', '..');
-const deprecations = deprecationsIn(root);
+const deprecations = readDeprecations(root);
 
 test('each deprecation note sends programs to an export that the record protects', () => {
   const record = new Set(readFileSync(join(root, 'scripts/surface/record.txt'), 'utf8').split('\n'));

@@ -14,13 +14,13 @@ const documents = execFileSync('git', ['ls-files', '--cached', '--others', '--ex
   .filter((file) => existsSync(join(root, file)));
 
 /** The text without code blocks, whose lines are no headings and no links. */
-function proseOf(file: string): string {
+function readProse(file: string): string {
   return readFileSync(join(root, file), 'utf8').replaceAll(/^```[\s\S]*?^```$/gm, '');
 }
 
 /** The fragments by which GitHub links to the headings of a document. */
 function headingsOf(file: string): readonly string[] {
-  return [...proseOf(file).matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) =>
+  return [...readProse(file).matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) =>
     heading
       .toLowerCase()
       .replaceAll(/[^\p{L}\p{N}\s_-]/gu, '')
@@ -29,7 +29,7 @@ function headingsOf(file: string): readonly string[] {
 }
 
 test.each(documents)('%s links to files and headings that exist', (file) => {
-  const links = [...proseOf(file).matchAll(/\]\(([^)\s]+)\)/g)].map(([, link = '']) => link);
+  const links = [...readProse(file).matchAll(/\]\(([^)\s]+)\)/g)].map(([, link = '']) => link);
   const broken = links.filter((link) => {
     if (/^[a-z]+:/.test(link)) return false;
     const [path = '', heading] = link.split('#');
@@ -41,14 +41,14 @@ test.each(documents)('%s links to files and headings that exist', (file) => {
 });
 
 test.each(documents)('%s names source files that exist', (file) => {
-  const paths = [...proseOf(file).matchAll(/`((?:packages|docs|scripts)\/[\w./-]+\.\w+)`/g)].map(
+  const paths = [...readProse(file).matchAll(/`((?:packages|docs|scripts)\/[\w./-]+\.\w+)`/g)].map(
     ([, path = '']) => path,
   );
   expect(paths.filter((path) => !existsSync(join(root, path)))).toEqual([]);
 });
 
 test('the architecture page names source files that exist', () => {
-  const paths = [...proseOf('docs/ARCHITECTURE.md').matchAll(/`([a-z-]+\/src\/[a-z./-]+\.ts)`/g)].map(
+  const paths = [...readProse('docs/ARCHITECTURE.md').matchAll(/`([a-z-]+\/src\/[a-z./-]+\.ts)`/g)].map(
     ([, path = '']) => path,
   );
   expect(paths.length).toBeGreaterThan(40);

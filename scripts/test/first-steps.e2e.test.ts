@@ -5,8 +5,8 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { foreignOutput, installed } from '../../packages/cli/test/support/installed.ts';
-import { stepsOf, type Step } from '../../packages/cli/test/support/page-steps.ts';
-import { programsOf, projectForPrograms } from '../release/readme-programs.ts';
+import { parseSteps, type Step } from '../../packages/cli/test/support/page-steps.ts';
+import { readPrograms, projectForPrograms } from '../release/readme-programs.ts';
 import { root } from '../site/pages.ts';
 import { startPage } from '../site/start.ts';
 
@@ -29,7 +29,7 @@ async function follow(page: string, steps: readonly Step[]): Promise<string> {
   const [grp, cwd, file] = [await installed(), projectForPrograms(), join(root, page)];
   onTestFinished(() => rmSync(cwd, { recursive: true, force: true }));
   const [, name = ''] = /[Ss]ave (?:it|this) as `(.*?)`/.exec(readFileSync(file, 'utf8')) ?? [];
-  writeFileSync(join(cwd, name), programsOf(file)[0]?.code ?? '');
+  writeFileSync(join(cwd, name), readPrograms(file)[0]?.code ?? '');
   writeFileSync(
     join(cwd, 'steps'),
     ['set -e', 'unset GRP_BASE_PORT GRP_FREE_PORTS', 'ip link set lo up', ...steps.map(scriptOf)].join('\n'),
@@ -42,7 +42,7 @@ async function follow(page: string, steps: readonly Step[]): Promise<string> {
 
 describe.skipIf(!hasNamespaces)('the first steps (need unshare, ip and curl)', { timeout: 600_000 }, () => {
   test("the start page's program reports the other one's join, pause, return and crash", async () => {
-    const terminals = stepsOf(startPage().markdown).map((one) => ({ ...one, isBackground: true }));
+    const terminals = parseSteps(startPage().markdown).map((one) => ({ ...one, isBackground: true }));
     const [first, second] = terminals as [Step, Step];
     const problem = await follow('README.md', [
       first,
@@ -61,7 +61,7 @@ describe.skipIf(!hasNamespaces)('the first steps (need unshare, ip and curl)', {
 
   test("every command of the developer's tutorial does what the page says", async () => {
     const page = 'docs/tutorials/developer.md';
-    const steps = stepsOf(readFileSync(join(root, page), 'utf8'));
+    const steps = parseSteps(readFileSync(join(root, page), 'utf8'));
     const afterwards = [step('wait %2 %3'), step('cat *.log', 'the report is made')];
     const problem = await follow(page, [...steps, ...afterwards]);
     expect(problem).toBe('');

@@ -3,7 +3,7 @@ import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { publicPackages } from '../workspace/packages.ts';
-import { importsOf, installedBy, programsOf } from '../release/readme-programs.ts';
+import { importsOf, installedBy, readPrograms } from '../release/readme-programs.ts';
 
 const packages = publicPackages(fileURLToPath(new URL('../..', import.meta.url)));
 const isOwn = (name: string): boolean => name.startsWith('@grp/');
@@ -26,7 +26,7 @@ test.each(libraries.map((one) => [basename(one.folder), one] as const))(
   (_, { folder, manifest }) => {
     const file = join(folder, 'README.md');
     const [command = ''] = /^npm install .*$/m.exec(readFileSync(file, 'utf8')) ?? [];
-    const imported = programsOf(file).flatMap(({ code }) => importsOf(code).filter(isOwn));
+    const imported = readPrograms(file).flatMap(({ code }) => importsOf(code).filter(isOwn));
     expect(installedBy(command).filter(isOwn).toSorted()).toEqual(withDependencies([manifest.name, ...imported]));
     expect(command).toMatch(/^npm install \.\/tarballs\/grp-/);
     expect(command).toContain(`-${manifest.version}.tgz`);

@@ -50,7 +50,7 @@ async function see(
 }
 
 /** The options that the opener names when it meets an unknown one. */
-async function optionsOf(subject: Subject): Promise<readonly string[]> {
+async function loadOptions(subject: Subject): Promise<readonly string[]> {
   watchProcess();
   const scene = newScene();
   const args = await subject.args(scene);
@@ -68,7 +68,7 @@ describe.for(
   [...memberEffects, ...serviceEffects, ...applicationEffects].map((row) => [titleOf(row[0]), ...row] as const),
 )('%s', ([, subject, effects]) => {
   test('has an effect in the table for each option', async () =>
-    expect((await optionsOf(subject)).toSorted()).toEqual(Object.keys(effects).toSorted()));
+    expect((await loadOptions(subject)).toSorted()).toEqual(Object.keys(effects).toSorted()));
 
   test.for(Object.entries(effects))('%s takes effect', (row) => see(subject, row));
 });
@@ -102,7 +102,7 @@ const tableNames = ({ settings = {} }: DeclaredOptions): readonly string[] => Ob
 
 describe('createHost', () => {
   test('has an effect in the table for each option', async () =>
-    expect(without(await optionsOf(hostWithInsider), tableNames(hostSettings)).toSorted()).toEqual(
+    expect(without(await loadOptions(hostWithInsider), tableNames(hostSettings)).toSorted()).toEqual(
       Object.keys(hostEffects).toSorted(),
     ));
 
@@ -144,13 +144,13 @@ test('the table has all roles of a node', () => {
 describe.for(openerEffects.map((row) => [titleOf(row[0]), ...row] as const))('%s', ([, subject, effects, roles]) => {
   test('has an effect in the table for each option that is not one of the host or of a role', async () => {
     const passedOn = [...Object.keys(commonChecks), ...roles];
-    expect(without(await optionsOf(subject), passedOn).toSorted()).toEqual(Object.keys(effects).toSorted());
+    expect(without(await loadOptions(subject), passedOn).toSorted()).toEqual(Object.keys(effects).toSorted());
   });
 
   test.for(Object.entries(effects))('%s takes effect', (row) => see(subject, row));
 });
 
-async function tablesOf({ settings = {} }: DeclaredOptions): Promise<readonly (readonly [string, Table])[]> {
+async function loadTables({ settings = {} }: DeclaredOptions): Promise<readonly (readonly [string, Table])[]> {
   const load = async ([option, source]: [string, unknown]) =>
     [option, (typeof source === 'function' ? await source() : source) as Table] as const;
   return Promise.all(Object.entries(settings).map(load));
@@ -169,7 +169,7 @@ const withSettings: readonly Factory[] = roleEffects.map(([role]) => role).filte
 describe.for(withSettings.map((role) => [role.definition.name, role] as const))('each setting of %s', ([, role]) => {
   test.for(Object.entries(ways))('and of its host reaches its machine through %s', async ([, begin], { skip }) => {
     const follow = async (definition: DeclaredOptions) =>
-      (await tablesOf(definition)).map(([option, table]) => ({ option, values: unusualValues(table), table }));
+      (await loadTables(definition)).map(([option, table]) => ({ option, values: unusualValues(table), table }));
     const [own, ofHost] = [await follow(role.definition), await follow(hostSettings)];
     const needed = role.definition.replicated ? ofHost : ofHost.filter(({ option }) => !option.startsWith('raft'));
     const followed = [...own, ...needed].map((one) => ({ ...one, arrivals: arrivalsAt(one.table) }));

@@ -12,7 +12,7 @@ import {
   guides,
   importsOf,
   installedBy,
-  programsOf,
+  readPrograms,
   projectForPrograms,
   withFreePorts,
 } from '../release/readme-programs.ts';
@@ -25,7 +25,7 @@ const readmes = globSync(['packages/*/README.md', ...guides], { cwd: root })
   .map((page) => {
     const kind = page.startsWith('docs') ? 'guide' : 'README';
     const name = kind === 'guide' ? basename(page, '.md') : basename(dirname(page));
-    return { name, kind, file: join(root, page), programs: programsOf(join(root, page)) };
+    return { name, kind, file: join(root, page), programs: readPrograms(join(root, page)) };
   })
   .filter(({ programs }) => programs.length > 0)
   .toSorted((one, other) => one.name.localeCompare(other.name));

@@ -5,12 +5,12 @@ import { join, matchesGlob, relative } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { publicPackages, readManifest } from '../workspace/packages.ts';
 import { writePages } from '../release/packed-pages.ts';
-import { root, targetOf } from '../site/pages.ts';
+import { root, resolveTarget } from '../site/pages.ts';
 import { deadLinks } from './support/markdown-links.ts';
 
 const packages = publicPackages(root);
 
-function linksIn(file: string): readonly string[] {
+function readLinks(file: string): readonly string[] {
   return [...readFileSync(file, 'utf8').matchAll(/\]\((?![a-z]+:)([^)\s#]+)/g)].map(([, path = '']) => path);
 }
 
@@ -47,8 +47,8 @@ describe('a packed package', () => {
   test.each(packages.map(({ folder }) => relative(root, folder)))('of %s has no link that leads nowhere', (folder) => {
     const to = packPages(folder);
     expect(deadLinks(to)).toEqual([]);
-    const toFiles = linksIn(join(root, folder, 'README.md')).filter((path) => /\.\w+$/.test(path));
-    expect(linksIn(join(to, 'README.md')).length).toBeGreaterThanOrEqual(toFiles.length);
+    const toFiles = readLinks(join(root, folder, 'README.md')).filter((path) => /\.\w+$/.test(path));
+    expect(readLinks(join(to, 'README.md')).length).toBeGreaterThanOrEqual(toFiles.length);
   });
 
   test('has only its own part of the reference', () => {
@@ -60,7 +60,7 @@ describe('a packed package', () => {
 
   test('of the whole repository, which npm makes from a git URL, has the files that its README links to', () => {
     const patterns = [...(readManifest(root).files ?? []), 'LICENSE'];
-    const linked = linksIn(join(root, 'README.md')).map((path) => targetOf('README.md', path));
+    const linked = readLinks(join(root, 'README.md')).map((path) => resolveTarget('README.md', path));
     expect(
       linked.filter((file) => !patterns.some((one) => matchesGlob(file, one) || one.startsWith(`${file}/`))),
     ).toEqual([]);

@@ -6,7 +6,7 @@ import { projects } from '@grp/testkit/vitest/config';
 import { expect, onTestFinished, test } from 'vitest';
 import { workspaceNeeds } from '../workspace/packages.ts';
 import { runSet } from '../long-runs/soak-set.ts';
-import { isInput, programOf, soaks, tools, type Soak } from '../long-runs/soaks.ts';
+import { isInput, findProgram, soaks, tools, type Soak } from '../long-runs/soaks.ts';
 
 const root = join(import.meta.dirname, '../..');
 const needs = workspaceNeeds(root);
@@ -59,7 +59,7 @@ test.each([
   ['seeds', 'packages/cli/src/main.ts', false],
   ['release', 'scripts/release/pack.ts', true],
 ])('the soak %s depends on %s: %s', (name, file, expected) => {
-  expect(isInput(file, soaks.get(name) as Soak, programOf(root, name) as string, needs)).toBe(expected);
+  expect(isInput(file, soaks.get(name) as Soak, findProgram(root, name) as string, needs)).toBe(expected);
 });
 
 test('a set continues after an interruption, and repeats what has failed or changed', async () => {

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { exceptionsOf } from '../surface/exceptions.ts';
 import { isPromised, ownEntries } from '../surface/surface.ts';
-import { changedTypes, typesOf, unpackTypes, type Types } from '../surface/types.ts';
+import { changedTypes, readTypes, unpackTypes, type Types } from '../surface/types.ts';
 
 const root = resolve(import.meta.dirname, '..', '..');
 const released = join(root, 'scripts/surface/released');
@@ -43,7 +43,7 @@ test('programs that were written for the types and signatures of any release sti
     return [file.replace('.br', ''), { files, names: promised }] as const;
   });
 
-  const changed = changedTypes(root, Object.fromEntries(releases), await typesOf(root), exceptionsOf);
+  const changed = changedTypes(root, Object.fromEntries(releases), await readTypes(root), exceptionsOf);
 
   expect(
     Object.entries(changed).flatMap(([release, problems]) => problems.map((one) => `${release}: ${one}`)),

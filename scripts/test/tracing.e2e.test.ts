@@ -4,7 +4,7 @@ import { rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { programsOf, projectForPrograms } from '../release/readme-programs.ts';
+import { readPrograms, projectForPrograms } from '../release/readme-programs.ts';
 
 const root = join(import.meta.dirname, '../..');
 /** `npm test` has built the packages, which then load faster. */
@@ -48,7 +48,7 @@ test('the manual turns each call into a span below its request, without values',
   onTestFinished(() => rmSync(cwd, { recursive: true, force: true }));
   rmSync(join(cwd, 'node_modules/@opentelemetry'), { recursive: true, force: true });
   symlinkSync(join(root, 'node_modules/@opentelemetry'), join(cwd, 'node_modules/@opentelemetry'));
-  const lines = programsOf(join(root, 'docs/service.md')).find(({ code }) => code.includes('tracingChannel'));
+  const lines = readPrograms(join(root, 'docs/service.md')).find(({ code }) => code.includes('tracingChannel'));
   writeFileSync(join(cwd, 'tracing.js'), lines?.code ?? '');
   writeFileSync(join(cwd, 'service.js'), service);
 

@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url';
 import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { readManifest } from '../workspace/packages.ts';
-import { deprecationsIn } from '../surface/deprecations.ts';
+import { readDeprecations } from '../surface/deprecations.ts';
 import { subjects, titled } from './sweep/subjects.ts';
 import { sweep } from './sweep/sweep.ts';
 import { unswept } from './sweep/unswept.ts';
@@ -39,7 +39,7 @@ test('each function and class of a stable entry has a table, is deprecated, or h
   expect(listed.filter(({ value }) => value === undefined || swept.has(value))).toEqual([]);
 
   const known = new Set([...swept, ...listed.map(({ value }) => value)]);
-  const deprecated = new Set(deprecationsIn(root).map(({ file, name }) => `${file.split('/')[1]} ${name}`));
+  const deprecated = new Set(readDeprecations(root).map(({ file, name }) => `${file.split('/')[1]} ${name}`));
   const missing = [...entries].flatMap(([entry, exported]) =>
     Object.entries(exported)
       .filter(([, value]) => typeof value === 'function' && !known.has(value))

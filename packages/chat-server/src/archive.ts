@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { ArchiveOptions, ArchiveReader } from '@grp/chat';
 import { checkOptions, checkValue, is, required } from '@grp/core/edge';
-import { beginGroup, chunksOf, contentOf, firstPart, raftFactsOf, type RestoreOptions } from '@grp/host/recovery';
+import { beginGroup, readChunks, readContent, firstPart, raftFactsOf, type RestoreOptions } from '@grp/host/recovery';
 import type { BackupPart } from '@grp/storage';
 
 const chatGroup = 'chat';
@@ -21,7 +21,7 @@ export async function* chatLines(
   const { SessionedStateMachine } = await import('@grp/raft');
   raftFactsOf(file, await firstPart(parts));
   const machine = new ChatMachine();
-  await new SessionedStateMachine(new LimitedState({ machine, table: stateConfig })).restore(contentOf(parts));
+  await new SessionedStateMachine(new LimitedState({ machine, table: stateConfig })).restore(readContent(parts));
   yield* archiveLines(machine.view, options);
 }
 
@@ -40,29 +40,29 @@ export async function importChat(options: Omit<RestoreOptions, 'onProgress'>): P
   const reader = new ArchiveReader();
   const refused = (line: number, problem: string): Error =>
     archiveError('CHAT_ARCHIVE_INVALID', { context: { line, problem } });
-  for await (const line of linesOf(file, refused)) reader.push(line);
+  for await (const line of readLines(file, refused)) reader.push(line);
   const { machine, index } = reader.finish();
   const content = new SessionedStateMachine(machine).snapshot();
   const lineage = await beginGroup({ dataDir, name, group: chatGroup, position: { index, term: 1 }, content });
   return { ...reader.counts, lineage };
 }
 
-async function* linesOf(file: string, refused: (line: number, problem: string) => Error): AsyncGenerator<string> {
+async function* readLines(file: string, refused: (line: number, problem: string) => Error): AsyncGenerator<string> {
   const decoder = new TextDecoder();
   let rest: Buffer = Buffer.alloc(0);
   let number = 1;
-  const textOf = (line: Uint8Array): string => {
+  const decodeLine = (line: Uint8Array): string => {
     if (!isUtf8(line)) throw refused(number, 'it is not valid UTF-8');
     number++;
     return decoder.decode(line);
   };
-  for await (const bytes of chunksOf(file)) {
+  for await (const bytes of readChunks(file)) {
     rest = Buffer.concat([rest, bytes]);
     for (let end = rest.indexOf(10); end >= 0; end = rest.indexOf(10)) {
-      yield textOf(rest.subarray(0, end));
+      yield decodeLine(rest.subarray(0, end));
       rest = rest.subarray(end + 1);
     }
     if (rest.length > lineBytesMax) throw refused(number, `it is longer than ${lineBytesMax} bytes`);
   }
-  if (rest.length > 0) yield textOf(rest);
+  if (rest.length > 0) yield decodeLine(rest);
 }

@@ -24,7 +24,7 @@ export function admitForwarded(server: ChatServer, command: Uint8Array): Promise
 }
 
 /** The refusal of `admitForwarded` in an error of Raft. */
-function refusalIn({ context }: GrpError): GrpError | undefined {
+function parseRefusal({ context }: GrpError): GrpError | undefined {
   const [, message = '', code, kind] = /^(.+) \((CHAT_\w+), ([\w-]+)\)$/.exec(String(context['problem'])) ?? [];
   return code === undefined ? undefined : new GrpError({ code, kind: kind as ErrorKind, message });
 }
@@ -55,7 +55,7 @@ export function forwardingLog(
         return result;
       } catch (cause) {
         if (!(cause instanceof GrpError)) throw cause;
-        if (cause.code !== 'RAFT_CLIENTS_REFUSED') throw refusalIn(cause) ?? cause;
+        if (cause.code !== 'RAFT_CLIENTS_REFUSED') throw parseRefusal(cause) ?? cause;
         refused = { term: group.raft.status().term, until: clock.now() + refusedMs };
         return own.propose(command, options); // its error sends the caller to the leader
       }

@@ -8,7 +8,7 @@ import {
   type RoomFacts,
 } from '@grp/chat';
 import { asDocument, isoTime, type HttpReply, type HttpRequest, type Router } from '@grp/host/api';
-import { checkQuery, goneSignal, headerOf, invalid, switchOf, wholeOf, type Query } from '@grp/host/internal';
+import { checkQuery, goneSignal, headerOf, invalid, parseSwitch, parseWhole, type Query } from '@grp/host/internal';
 
 /** The header with the token of a chat session. `authorization` contains the token of the node. */
 const tokenHeader = 'grp-chat-token';
@@ -104,16 +104,16 @@ export function chatRoutes(app: Router, options: ChatRouteOptions): void {
   get('history', ['room', 'from', 'limit', 'local'], async (query, caller) => {
     const { room } = query;
     if (room === undefined) throw invalid('say which room with ?room=');
-    const limit = wholeOf(query, 'limit', 1, messagesMax) ?? messagesMax;
-    const from = wholeOf(query, 'from', 1, sequenceMax);
-    const wanted = { room, limit, from, local: switchOf(query, 'local') };
+    const limit = parseWhole(query, 'limit', 1, messagesMax) ?? messagesMax;
+    const from = parseWhole(query, 'from', 1, sequenceMax);
+    const wanted = { room, limit, from, local: parseSwitch(query, 'local') };
     const { messages, more } = await history(reads, wanted, caller);
     return { room, messages: messages.map(messageFields), more };
   });
   for (const what of ['rooms', 'unread'])
     get(what, ['limit', 'from'], async (query, caller) => {
-      const limit = wholeOf(query, 'limit', 1, roomsMax) ?? 0;
-      const from = wholeOf(query, 'from', 0, sequenceMax) ?? 0;
+      const limit = parseWhole(query, 'limit', 1, roomsMax) ?? 0;
+      const from = parseWhole(query, 'from', 0, sequenceMax) ?? 0;
       const { rooms, next } = await reads.roomPage({ from, limit, unread: what === 'unread' }, caller);
       return { rooms: rooms.map(roomFields), ...(next > 0 && { next }) };
     });

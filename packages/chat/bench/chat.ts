@@ -41,14 +41,14 @@ async function measureSize(servers: number, folder: string): Promise<void> {
   const { leader: target, token, pids } = stack.adopt(await startChat(servers, folder), (chat) => chat.stop());
   const etcd = stack.adopt(hasEtcd ? await startEtcd(servers, folder) : undefined, (cluster) => cluster?.stop());
   const chatLoadOf = (clients: number): Load => ({ script, plan: { clients, valueBytes: 256, target, token }, pids });
-  const loadsOf = async (clients: number): Promise<Loads> => ({
+  const openLoads = async (clients: number): Promise<Loads> => ({
     grp: chatLoadOf(clients),
     etcd: etcd && (await writesTo(etcd, 'etcd', clients)),
   });
   const what = servers === 3 ? 'Chat: message' : `Chat of ${servers} servers: message`;
   await warmUp(chatLoadOf);
   for (const clients of plan.clients) {
-    const turns = await measureLoads(plan, await loadsOf(clients));
+    const turns = await measureLoads(plan, await openLoads(clients));
     rows.push(...writeRowsOf({ servers, clients }, turns, { grp: 'chat' }));
     table.push(...writeFiguresOf(what, clients, turns));
   }

@@ -203,7 +203,10 @@ export class ArchiveReader {
   #retention(fields: Fields): void {
     const { retention } = this.#state;
     this.#state.raise(newestVersion);
-    retention.set(fields['room'] === undefined ? allRooms : this.#roomOf(fields).name, this.#whole(fields, 'ageMs', 1));
+    retention.set(
+      fields['room'] === undefined ? allRooms : this.#requireRoom(fields).name,
+      this.#whole(fields, 'ageMs', 1),
+    );
     retention.nowMs = this.#time(fields, 'at');
   }
 
@@ -215,7 +218,7 @@ export class ArchiveReader {
   }
 
   #member(fields: Fields): void {
-    const room = this.#roomOf(fields);
+    const room = this.#requireRoom(fields);
     const account = this.#whole(fields, 'account', 1, this.#index);
     const read = this.#whole(fields, 'read', 0);
     this.#counts.members++;
@@ -227,7 +230,7 @@ export class ArchiveReader {
 
   #message(fields: Fields): void {
     const { from, text, id, deleted = false } = fields;
-    const room = this.#roomOf(fields);
+    const room = this.#requireRoom(fields);
     this.#counts.messages++;
     const sequence = this.#whole(fields, 'sequence', 1);
     if (sequence !== room.messages.length + 1) throw this.#invalid(`sequence ${room.messages.length + 1} is missing`);
@@ -259,7 +262,7 @@ export class ArchiveReader {
     this.#isEnded = true;
   }
 
-  #roomOf({ room: name }: Fields): Room {
+  #requireRoom({ room: name }: Fields): Room {
     const room = typeof name === 'string' ? this.#state.room(name) : undefined;
     if (room === undefined) throw this.#invalid('its room does not stand before it');
     return room;

@@ -55,7 +55,7 @@ export function utf8(text: string): ByteRange {
 }
 
 /** Undefined: the bytes are not UTF-8. */
-export function textOf(range: ByteRange): string | undefined {
+export function decodeText(range: ByteRange): string | undefined {
   if (range.length <= shortMax && isAscii(range)) return keyOf(range);
   try {
     return decoder.decode(range.view());
@@ -66,7 +66,7 @@ export function textOf(range: ByteRange): string | undefined {
 
 /** Whether the bytes are UTF-8, usually without decoding them. */
 export function isText(range: ByteRange): boolean {
-  return isAscii(range) || textOf(range) !== undefined;
+  return isAscii(range) || decodeText(range) !== undefined;
 }
 
 function isAscii({ bytes, from, to }: ByteRange): boolean {
@@ -261,7 +261,7 @@ export class FieldReader {
   }
 
   text(tag: number): string {
-    const text = textOf(this.bytes(tag));
+    const text = decodeText(this.bytes(tag));
     if (text === undefined) this.#isBroken = true;
     return text ?? '';
   }

@@ -2,7 +2,7 @@ import { invariant, type Grants } from '@grp/core';
 import type { outcomeCodes } from './errors.ts';
 import {
   ByteRange,
-  textOf,
+  decodeText,
   utf8,
   bytesSize,
   field,
@@ -300,7 +300,7 @@ export class MessageList {
 
 /** Converts a record into a message with texts instead of bytes. */
 export function storedMessage({ sequence, index, id, from, text, atMs, deleted }: MessageRecord): StoredMessage {
-  const texts = { id: hex(id), from: textOf(from) ?? '', text: textOf(text) ?? '' };
+  const texts = { id: hex(id), from: decodeText(from) ?? '', text: decodeText(text) ?? '' };
   return { sequence, index, ...texts, atMs, deleted };
 }
 

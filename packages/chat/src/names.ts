@@ -1,4 +1,4 @@
-import { textOf, utf8 } from './fields.ts';
+import { decodeText, utf8 } from './fields.ts';
 import type { Account, MessageRecord } from './model.ts';
 
 /** 1 … 32 letters, digits, `.`, `_` or `-`. Only ASCII, so that different names do not look alike. */
@@ -106,7 +106,7 @@ export class FormerNames {
 
   /** Stores the author of a message from a snapshot. Call it after all accounts were restored. */
   note({ from, index }: MessageRecord): void {
-    const name = textOf(from) ?? '';
+    const name = decodeText(from) ?? '';
     if (this.#last?.name !== name) this.#last = { name, account: this.#accountOf(name) };
     const { account } = this.#last;
     if (account === undefined || account.index > index) this.add(name);
@@ -115,7 +115,7 @@ export class FormerNames {
   /** Returns the message. If its author's name may now belong to another account, the name is marked. */
   withAuthor(message: MessageRecord): MessageRecord {
     if (this.#names.size === 0) return message;
-    const name = textOf(message.from) ?? '';
+    const name = decodeText(message.from) ?? '';
     const owner = this.has(name) ? this.#accountOf(name) : undefined;
     const isFormer = owner !== undefined && owner.index > message.index;
     return isFormer ? { ...message, from: utf8(formerName(name)) } : message;

@@ -1,6 +1,6 @@
 import { defineErrors } from '@grp/core';
 import { chunksOf, decodeShape, encodeShape, FrameReader, frameOf } from '@grp/core/wire';
-import { ByteRange, bytesOfKey, isText, keyOf, textOf, utf8 } from './fields.ts';
+import { ByteRange, bytesOfKey, isText, keyOf, decodeText, utf8 } from './fields.ts';
 import { SnapshotRecord, outcomeOf, outcomeRecord } from './log-messages.ts';
 import { readMessageRecord, type MessageRecord, type Account, type Room } from './model.ts';
 import { ChatState, versions, type StateChanges } from './state.ts';
@@ -119,7 +119,7 @@ export class StateRestorer {
     for (const record of records) {
       const message = this.#begun ? readMessageRecord(record, 0, record.length) : undefined;
       if (message === undefined) this.#restore(readRecord(record));
-      else this.#message(textOf(message.room) ?? '', message);
+      else this.#message(decodeText(message.room) ?? '', message);
     }
   }
 

@@ -1,7 +1,7 @@
 import { stateConfig, type StateConfig } from './config.ts';
 import { foldName, FormerNames, isDeleted, isName, parseRoom } from './names.ts';
 import { RecentRooms } from './recent-rooms.ts';
-import { ByteRange, keyOf, textOf, utf8 } from './fields.ts';
+import { ByteRange, keyOf, decodeText, utf8 } from './fields.ts';
 import {
   grantsIn,
   MessageList,
@@ -623,7 +623,7 @@ export class ChatState implements ChatView {
 }
 
 function isFrom({ from }: MessageRecord, { name }: Account): boolean {
-  return foldName(textOf(from) ?? '') === foldName(name);
+  return foldName(decodeText(from) ?? '') === foldName(name);
 }
 
 function failed(error: OutcomeError): Outcome {

@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { ConverseRequestSchema } from './gen/grp/chat/v1/chat_pb.ts';
 import { Command, OutcomeRecord, outcomeRecord } from '../src/log-messages.ts';
 import { ConverseResponse } from '../src/messages.ts';
-import { ByteRange, keyOf, textOf, utf8 } from '../src/fields.ts';
+import { ByteRange, keyOf, decodeText, utf8 } from '../src/fields.ts';
 import {
   AskedSend,
   decodeAskedSend,
@@ -38,7 +38,7 @@ describe.each(texts)('a message %#', (text) => {
       const { change } = decodeShape(Command, bytes) as Command;
       const value = change.case === 'send' ? change.value : undefined;
       const read = decodeSend(bytes);
-      expect({ ...read, text: textOf(read?.text ?? utf8('')) }).toEqual({
+      expect({ ...read, text: decodeText(read?.text ?? utf8('')) }).toEqual({
         requestId: keyOf(idRange),
         atMs,
         tokenHash: tokenKey,
@@ -54,15 +54,15 @@ describe.each(texts)('a message %#', (text) => {
     const read = fromBinary(ConverseRequestSchema, bytes).request;
     const asked = decodeAskedSend(bytes);
     expect(asked?.requestId.view()).toEqual(requestId);
-    expect(textOf(asked?.room ?? utf8(''))).toBe('general');
-    expect(textOf(asked?.text ?? utf8(''))).toBe(read.case === 'send' ? read.value.text : undefined);
+    expect(decodeText(asked?.room ?? utf8(''))).toBe('general');
+    expect(decodeText(asked?.text ?? utf8(''))).toBe(read.case === 'send' ? read.value.text : undefined);
   });
 
   test.each([true, false])('as it gets a response (deleted: %s)', (deleted) => {
     const id = keyOf(new ByteRange(new Uint8Array(16).fill(0xab)));
     const common = { atMs: 7, index: 300, sequence: 1, deleted };
     const record: MessageRecord = { id, from: utf8('ann'), text: utf8(text), ...common };
-    const message = { id: hex(id), from: 'ann', text: textOf(record.text) ?? '', ...common };
+    const message = { id: hex(id), from: 'ann', text: decodeText(record.text) ?? '', ...common };
     const travelling = messageOf({ room: '@bob', message });
     const response = { case: 'message', value: travelling } as const;
     expect(new Uint8Array(encodeMessageResponse(utf8('@bob'), record))).toEqual(

@@ -1,7 +1,7 @@
 // The messages of a room, kept as the bytes of a snapshot: what goes in comes out, and what was captured stays as it was.
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ByteRange, bytesOfKey, FieldReader, isText, keyOf, textOf, utf8 } from '../src/fields.ts';
+import { ByteRange, bytesOfKey, FieldReader, isText, keyOf, decodeText, utf8 } from '../src/fields.ts';
 import { MessageList, hex, readMessageRecord, recordLengthBytes } from '../src/model.ts';
 
 function idOf(sequence: number): string {
@@ -33,7 +33,7 @@ function read(pages: readonly Uint8Array[]): readonly (string | undefined)[] {
     const from = at + recordLengthBytes;
     at = from + view.getUint32(from - recordLengthBytes);
     const record = readMessageRecord(bytes, from, at);
-    texts.push(record === undefined ? undefined : textOf(record.text));
+    texts.push(record === undefined ? undefined : decodeText(record.text));
   }
   return texts;
 }
@@ -153,9 +153,9 @@ describe('fields', () => {
   test('what is no UTF-8 is no text, however short', () => {
     for (const bytes of [[0xff], [0xc0, 0x80], [0xe2, 0x82], [...Buffer.alloc(100, 'x'), 0xff]]) {
       expect(isText(new ByteRange(Uint8Array.from(bytes)))).toBe(false);
-      expect(textOf(new ByteRange(Uint8Array.from(bytes)))).toBeUndefined();
+      expect(decodeText(new ByteRange(Uint8Array.from(bytes)))).toBeUndefined();
     }
-    for (const text of ['', 'a', 'é', '\uFEFFmark', 'x'.repeat(100), '👋']) expect(textOf(utf8(text))).toBe(text);
+    for (const text of ['', 'a', 'é', '\uFEFFmark', 'x'.repeat(100), '👋']) expect(decodeText(utf8(text))).toBe(text);
   });
 
   test('any bytes are read or broken, and never beyond their end', () => {

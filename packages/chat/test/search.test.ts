@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { textOf, utf8 } from '../src/fields.ts';
+import { decodeText, utf8 } from '../src/fields.ts';
 import { MessageList, type Account, type MessageRecord } from '../src/model.ts';
 import { readableRooms, searchRooms } from '../src/server/search.ts';
 import { ChatState } from '../src/state.ts';
@@ -43,7 +43,7 @@ function largeRoom() {
 test('a search reads the newest 300,000 messages of all rooms together', async () => {
   const team = roomOf('team', { 1_399_001: 'old invoice', 1_400_101: 'first invoice', 1_999_999: 'last invoice' });
   const { found, more } = await searchRooms([largeRoom(), team], { ...limits, text: 'invoice' });
-  expect([found.map(({ record }) => textOf(record.text)), more]).toEqual([['last invoice', 'first invoice'], true]);
+  expect([found.map(({ record }) => decodeText(record.text)), more]).toEqual([['last invoice', 'first invoice'], true]);
 });
 
 test('a search stops when it has enough', async () => {

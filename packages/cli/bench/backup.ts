@@ -44,7 +44,7 @@ interface Content {
   readonly pieceBytes: number;
 }
 
-type Cost = Awaited<ReturnType<typeof costOf>>;
+type Cost = Awaited<ReturnType<typeof measureCost>>;
 
 interface Turn {
   readonly restore: Cost;
@@ -59,7 +59,7 @@ async function peakMegabytes(pid: number | undefined): Promise<number> {
   return (Number(/VmHWM:\s*(\d+)/.exec(status)?.[1] ?? 0) * 1_024) / 1e6;
 }
 
-async function costOf(program: string, args: readonly string[], env = process.env) {
+async function measureCost(program: string, args: readonly string[], env = process.env) {
   const startedAt = performance.now();
   const running = run(program, args, { env });
   let megabytes = 0;
@@ -72,7 +72,7 @@ async function costOf(program: string, args: readonly string[], env = process.en
 /** Three new nodes. */
 async function openCluster({ folder, command }: Setup) {
   const dir = mkdtempSync(join(folder, 'cluster-'));
-  const grp = (...args: string[]) => costOf(process.execPath, [command, ...args, '--dir', dir]);
+  const grp = (...args: string[]) => measureCost(process.execPath, [command, ...args, '--dir', dir]);
   const kill = (): void => killClusterNow(dir);
   process.prependListener('exit', kill);
   await grp('cluster', 'up', '-n', '3', '--role', 'dfs', '--base-port', '0', '--detach');
@@ -154,8 +154,8 @@ async function rcloneTurn(setup: Setup, files: string): Promise<Turn> {
     RCLONE_S3_SECRET_ACCESS_KEY: key.secret,
   };
   return await cluster.turn(
-    () => costOf('rclone', ['sync', files, ':s3:bench'], env),
-    () => costOf('rclone', ['sync', ':s3:bench', join(cluster.dir, 'saved')], env),
+    () => measureCost('rclone', ['sync', files, ':s3:bench'], env),
+    () => measureCost('rclone', ['sync', ':s3:bench', join(cluster.dir, 'saved')], env),
   );
 }
 

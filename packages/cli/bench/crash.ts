@@ -19,7 +19,7 @@ const members = 5;
 const plan = { ...planOf({ quick: true, runs: 1, steadyMs: 0 }), moves: 0, quietMs: 500 };
 const serf = values.alone ? undefined : serfVersion();
 
-async function secondsOf(driver: Driver): Promise<number> {
+async function measureSeconds(driver: Driver): Promise<number> {
   const { signal } = new AbortController();
   const { kills } = await measureSize({ driver, members, plan, signal, onProgress: () => {} });
   const lastMs = kills[0]?.lastMs;
@@ -30,8 +30,8 @@ async function secondsOf(driver: Driver): Promise<number> {
 const folder = mkdtempSync(join(tmpdir(), 'grp-bench-crash-'));
 try {
   const turns = await inTurns(Number(values.turns), {
-    grp: (turn) => secondsOf(grpDriver(join(folder, `grp-${turn}`), 'sources')),
-    Serf: serf === undefined ? undefined : (turn) => secondsOf(serfDriver(join(folder, `serf-${turn}`), serf)),
+    grp: (turn) => measureSeconds(grpDriver(join(folder, `grp-${turn}`), 'sources')),
+    Serf: serf === undefined ? undefined : (turn) => measureSeconds(serfDriver(join(folder, `serf-${turn}`), serf)),
   });
   const what = `Membership: crash known to all of ${members} members`;
   const table = [figureOf({ what, unit: 's', isLessBetter: true }, turns, (seconds) => seconds)];

@@ -75,7 +75,7 @@ async function startGrp(folder: string): Promise<Servers> {
   };
   const nodes = startNodes(folder, bases.map(argsOf));
   try {
-    const { etcd: leader, http } = await leaderOf(bases);
+    const { etcd: leader, http } = await findLeader(bases);
     return { leader, http, ...nodes };
   } catch (cause) {
     await nodes.stop();
@@ -91,7 +91,7 @@ interface ServerDocument {
 }
 
 /** The server with the greatest id takes over once all are in good order; after that, nobody else does. */
-function leaderOf(bases: readonly number[]): Promise<ServerDocument> {
+function findLeader(bases: readonly number[]): Promise<ServerDocument> {
   const takeOverBy = performance.now() + takeOverMs;
   return until(
     async () => {
@@ -111,7 +111,7 @@ function leaderOf(bases: readonly number[]): Promise<ServerDocument> {
   );
 }
 
-function loadOf({ leader, http, pids }: Omit<Servers, 'stop'>, what: Cell['what'], clients: number): Load {
+function prepareLoad({ leader, http, pids }: Omit<Servers, 'stop'>, what: Cell['what'], clients: number): Load {
   const target = what === 'connectKv' || what === 'kv.watch' ? http : leader;
   const valueBytes = what === 'txn' ? 100 : 256; // a transaction must fit into a frame of HTTP/2
   return { script, plan: { what, clients, target, valueBytes, watchers: 1_000 }, pids };
@@ -125,25 +125,27 @@ await report({ name: 'kv', version: 3, isJson: values.json, dir: values.dir, pla
   const etcd = !values.alone && isInstalled('etcd') ? kept(await startEtcd(3, folder)) : undefined;
   const nats = !values.alone && hasNats() ? kept(await startNats(3, folder)) : undefined;
   await nats?.create('bucket');
-  const loadsOf = async (what: Cell['what'], clients: number): Promise<Loads> => {
-    const own = loadOf(grp, what, clients);
+  const openLoads = async (what: Cell['what'], clients: number): Promise<Loads> => {
+    const own = prepareLoad(grp, what, clients);
     if (what === 'connectKv')
-      return { grp: own, 'gRPC client': loadOf(grp, 'put', clients), NATS: await nats?.load('kv.put', clients) };
+      return { grp: own, 'gRPC client': prepareLoad(grp, 'put', clients), NATS: await nats?.load('kv.put', clients) };
     const theirs = what === 'kv.watch' ? 'etcd3.watch' : what;
     return {
       grp: own,
-      etcd: etcd && loadOf({ leader: etcd.endpoints[await etcd.leader()] as string, pids: etcd.pids }, theirs, clients),
+      etcd:
+        etcd &&
+        prepareLoad({ leader: etcd.endpoints[await etcd.leader()] as string, pids: etcd.pids }, theirs, clients),
       NATS: what === 'put' || what === 'get' ? await nats?.load(what, clients) : undefined,
     };
   };
-  await warmUp((clients) => loadOf(grp, 'put', clients));
+  await warmUp((clients) => prepareLoad(grp, 'put', clients));
   const rows = [];
   const table: Figure[] = [];
   for (const { what, clients, name } of cells) {
     // These run other code on the server than a put over gRPC does.
     if (what === 'connectKv' || what === 'kv.watch' || what === 'lock')
-      await measureLoads({ turns: 0, seconds: 4 }, { grp: loadOf(grp, what, 1) });
-    const turns = await measureLoads(plan, await loadsOf(what, clients));
+      await measureLoads({ turns: 0, seconds: 4 }, { grp: prepareLoad(grp, what, 1) });
+    const turns = await measureLoads(plan, await openLoads(what, clients));
     rows.push(...writeRowsOf({ servers: 3, clients }, turns, {}).map((row) => ({ what, ...row })));
     const title = `Key-value store: ${name}`;
     if (what === 'put') table.push(...writeFiguresOf(title, clients, turns));

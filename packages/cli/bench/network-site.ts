@@ -72,7 +72,7 @@ async function writes({ folder, turns, hasEtcd }: SitePlan) {
     hasEtcd ? startEtcd(folder) : undefined,
     hasEtcd ? startEtcd(folder, { hasTls: true }) : undefined,
   ]);
-  const loadOf = async (store: Store, clients: number): Promise<Load> => {
+  const prepareLoad = async (store: Store, clients: number): Promise<Load> => {
     return {
       script,
       plan: { target: await store.leader(), token: store.token, clients, valueBytes: 256 },
@@ -89,7 +89,7 @@ async function writes({ folder, turns, hasEtcd }: SitePlan) {
     const loads = new Map<string, Awaited<ReturnType<typeof openLoad>>>();
     for (const [name, store] of Object.entries(stores)) {
       if (store === undefined) continue;
-      const load = await openLoad(await loadOf(store, clients));
+      const load = await openLoad(await prepareLoad(store, clients));
       const { writesPerSecond, failures } = await load.turn(warmUpMs);
       if (writesPerSecond === 0) throw new Error(`No put to ${name} has succeeded; ${failures} have failed.`);
       loads.set(name, load);
@@ -100,7 +100,7 @@ async function writes({ folder, turns, hasEtcd }: SitePlan) {
     return results;
   };
   // As on loopback. With a delay, the entries that V8 needs would take minutes.
-  await warmUp((clients) => loadOf(grp, clients));
+  await warmUp((clients) => prepareLoad(grp, clients));
   const ones = await withEachLink(({ roundTripMs }) =>
     measure({ grp, etcd, 'etcd with TLS': roundTripMs <= tlsRoundTripMsMax ? etcdWithTls : undefined }, 1, 800, 800),
   );
@@ -251,7 +251,7 @@ async function startRelays(): Promise<void> {
 }
 
 /** The median round trip of a datagram. */
-async function roundTripOf(link: Link): Promise<number> {
+async function measureRoundTrip(link: Link): Promise<number> {
   reachHosts(isPlain(link) ? 'near' : 'far');
   const socket = createSocket('udp4');
   const times: number[] = [];
@@ -270,7 +270,7 @@ async function roundTripOf(link: Link): Promise<number> {
 const plan = JSON.parse(process.argv[2] ?? '') as SitePlan;
 const layout = await layOut(plan.megabits);
 await startRelays();
-const measuredLinks = await withEachLink(async (link) => ({ link, roundTripMs: await roundTripOf(link) }));
+const measuredLinks = await withEachLink(async (link) => ({ link, roundTripMs: await measureRoundTrip(link) }));
 const figures = await parts[plan.part](plan);
 const result = { delayer: layout.delayer, results: measuredLinks.map((one, index) => ({ ...one, ...figures[index] })) };
 // This is the first process of its namespace, so its end ends all others.

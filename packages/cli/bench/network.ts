@@ -153,7 +153,7 @@ function nameOf({ roundTripMs, lossPercent }: Link): string {
   return lossPercent === 0 ? delay : `${delay}, ${lossPercent} % loss`;
 }
 
-function linkOf(given: string): Link {
+function parseLink(given: string): Link {
   const [, roundTrip, loss = '0'] = /^(\d+)(?:\/(\d{1,2}(?:\.\d+)?))?$/.exec(given) ?? [];
   if (roundTrip === undefined)
     refuse(`--links has "${given}". Write a round trip in ms, such as 20, or 20/1 with 1 % loss.`);
@@ -185,7 +185,7 @@ const parts = new Map([
 const wanted = values.parts
   .split(',')
   .map((name) => parts.get(name) ?? refuse(`--parts has "${name}". There are: ${[...parts.keys()].join(', ')}.`));
-const links = values.links.split(',').map(linkOf);
+const links = values.links.split(',').map(parseLink);
 const turns = positive('turns');
 const minutes = values.table ? 0 : positive('minutes');
 const megabits = positive('megabits');

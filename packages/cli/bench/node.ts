@@ -14,7 +14,7 @@ import { DfsClient } from '@grp/dfs/node';
 import { connectKv } from '@grp/kv';
 import { openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
-import { cpuSecondsOf } from '@grp/testkit/bench/measuring';
+import { readCpuSeconds } from '@grp/testkit/bench/measuring';
 import { packedCommand } from '@grp/testkit/bench/packed-command';
 import { figureOf, inTurns, tableText, turnOptions, type Figure } from '@grp/testkit/bench/turns';
 import { readState, type ClusterNode } from '../src/commands/cluster/state.ts';
@@ -131,9 +131,9 @@ async function inCluster<Result>(
 /** The memory, and the share of a core that a node uses on average. */
 async function watchIdle(nodes: readonly ClusterNode[], forMs = idleMs): Promise<readonly number[]> {
   const pids = nodes.map(({ pid }) => pid);
-  const [before, from] = [cpuSecondsOf(pids), performance.now()];
+  const [before, from] = [readCpuSeconds(pids), performance.now()];
   await setTimeout(forMs);
-  const share = ((cpuSecondsOf(pids) - before) * 1_000) / (performance.now() - from) / pids.length;
+  const share = ((readCpuSeconds(pids) - before) * 1_000) / (performance.now() - from) / pids.length;
   return [residentMegabytes(nodes), share * 100];
 }
 

@@ -86,7 +86,7 @@ function readersOf(file: string, code: string): readonly string[] {
 const packages = fileURLToPath(new URL('../../', import.meta.url));
 
 /** The strings of a source file that are sentences or command lines, each with the error code above it. */
-function textsOf(file: string): readonly { readonly text: string; readonly code: string }[] {
+function readTexts(file: string): readonly { readonly text: string; readonly code: string }[] {
   const tokens = /\/\*[^]*?\*\/|(?<=^|\s)\/\/.*|^ {2}([A-Z_]+): \{|'(?:[^'\\\n]|\\.)*'|"(?:[^"\\\n]|\\.)*"|`[^`]*`/gm;
   let code = '';
   return [...readFileSync(join(packages, file), 'utf8').matchAll(tokens)].flatMap(([token, key]) => {
@@ -105,7 +105,7 @@ const foreign = /--(?:max-\w+-space|heap-|permission|ulimit)|\b(?:pnpm|etcdctl|m
 
 test('each command and flag in the texts of all packages exists, and they belong together', () => {
   const files = globSync('*/src/**/*.ts', { cwd: packages });
-  const texts = files.flatMap((file) => textsOf(file).map((one) => ({ file, ...one })));
+  const texts = files.flatMap((file) => readTexts(file).map((one) => ({ file, ...one })));
   const advice = texts.filter(({ text }) => /grp |--[a-z]|"[a-z]+ [a-z]/.test(text) && !foreign.test(text));
   expect(advice.length).toBeGreaterThan(600);
 

@@ -9,7 +9,7 @@ import {
   type DetectionRun,
   type SizeResult,
 } from '../src/commands/bench/swim-measure.ts';
-import { argumentsOf, sourceBenches } from '../src/commands/bench/index.ts';
+import { buildArguments, sourceBenches } from '../src/commands/bench/index.ts';
 import { grp } from './support/run.ts';
 
 const run = (firstMs: number | null, lastMs: number | null): DetectionRun => ({
@@ -131,12 +131,12 @@ test('a plan is the whole or a quick look, with single figures set', () => {
 
 describe('a benchmark of the sources', () => {
   test('is told what the command was told', () => {
-    expect(argumentsOf('gms', 'corosync', { sizes: ['3', '4'], runs: 5, quick: true })).toEqual(
+    expect(buildArguments('gms', 'corosync', { sizes: ['3', '4'], runs: 5, quick: true })).toEqual(
       '--against corosync --sizes 3,4 --runs 5 --quick'.split(' '),
     );
-    expect(argumentsOf('raft', 'none', { quick: false })).toEqual(['--over', 'native,grpc']);
-    expect(argumentsOf('raft', undefined, {})).toEqual([]);
-    expect(argumentsOf('swim', undefined, { steady: 5_000 })).toEqual(['--steady', '5000ms']);
+    expect(buildArguments('raft', 'none', { quick: false })).toEqual(['--over', 'native,grpc']);
+    expect(buildArguments('raft', undefined, {})).toEqual([]);
+    expect(buildArguments('swim', undefined, { steady: 5_000 })).toEqual(['--steady', '5000ms']);
   });
 
   test.each(Object.entries(sourceBenches))('%s is where the table says', (_name, { file }) => {

@@ -31,7 +31,7 @@ async function cluster(count: number): Promise<{ readonly dir: string; readonly 
   return { dir, reader };
 }
 
-async function statusOf(dir: string, node: string): Promise<RaftStatusDocument> {
+async function fetchStatus(dir: string, node: string): Promise<RaftStatusDocument> {
   const http = (await readState(dir))?.nodes.find(({ id }) => id === node)?.http ?? '';
   return NodeClient.local(http, 5_000).get<RaftStatusDocument>('/v1/raft/status');
 }
@@ -84,12 +84,12 @@ test.runIf(isLong)(
     expect(await flipText(nodeFiles(dir, 'n2').data, text)).toBeGreaterThan(0);
     // Two of three are a majority, but the message is on neither of them any more: they must wait for the third.
     const rotten = restartNode(dir, 'n2', { empty: false, timeoutMs });
-    await expect.poll(async () => (await statusOf(dir, 'n2')).id, { timeout: timeoutMs }).toBe('n2');
+    await expect.poll(async () => (await fetchStatus(dir, 'n2')).id, { timeout: timeoutMs }).toBe('n2');
     await expect(reader.send(room, 'too early', { timeoutMs: 3_000 })).rejects.toMatchObject({
       code: 'CHAT_NO_QUORUM',
     });
-    expect(await statusOf(dir, 'n2')).toMatchObject({ leader: null, recovering: true });
-    expect(await statusOf(dir, 'n3')).toMatchObject({ leader: null, recovering: false });
+    expect(await fetchStatus(dir, 'n2')).toMatchObject({ leader: null, recovering: true });
+    expect(await fetchStatus(dir, 'n3')).toMatchObject({ leader: null, recovering: false });
     await restartNode(dir, 'n1', { empty: false, timeoutMs });
     await rotten;
     expect((await reader.history(room)).map((message) => message.text)).toContain(text);

@@ -19,7 +19,7 @@ const here = ['--dir', dir];
 const ids = ['n1', 'n2', 'n3', 'n4', 'n5'];
 const password = 'password of ann';
 
-async function statusOf(node: string): Promise<RaftStatusDocument> {
+async function fetchStatus(node: string): Promise<RaftStatusDocument> {
   const http = (await readState(dir))?.nodes.find(({ id }) => id === node)?.http ?? '';
   return NodeClient.local(http, 5_000).get<RaftStatusDocument>('/v1/raft/status');
 }
@@ -205,7 +205,9 @@ describe('a chat of five processes', () => {
   test('a minority refuses to write and to read, and says why; the majority continues; afterwards all are equal', async () => {
     expect((await runGrp('cluster', 'partition', 'n1,n2/n3,n4,n5', ...here)).code).toBe(0);
     await led(['n3', 'n4', 'n5']);
-    await expect.poll(async () => [(await statusOf('n1')).leader, (await statusOf('n2')).leader]).toEqual([null, null]);
+    await expect
+      .poll(async () => [(await fetchStatus('n1')).leader, (await fetchStatus('n2')).leader])
+      .toEqual([null, null]);
     for (const { http } of ((await readState(dir))?.nodes ?? []).slice(0, 2)) {
       const headers = { 'grp-chat-token': client.token ?? '' };
       const refused: unknown = await (await fetch(`${http}/v1/chat/history?room=general`, { headers })).json();
@@ -226,16 +228,16 @@ describe('a chat of five processes', () => {
     'a server whose disk was emptied is a new one, which votes by itself; the commands for that still succeed',
     async () => {
       expect((await runGrp('cluster', 'restart', 'n2', '--empty', ...here)).code).toBe(0);
-      const { id } = await statusOf('n2');
+      const { id } = await fetchStatus('n2');
       expect(id).toMatch(/^n2\.[0-9a-f]{8}$/);
-      await expect.poll(async () => (await statusOf(await led())).voters).toContain(id);
+      await expect.poll(async () => (await fetchStatus(await led())).voters).toContain(id);
       for (const words of [
         ['remove', 'n2'],
         ['add', 'n2'],
         ['promote', id],
       ])
         expect(await runGrp('raft', ...words, ...here)).toMatchObject({ code: 0 });
-      expect((await statusOf(await led())).voters).toContain(id);
+      expect((await fetchStatus(await led())).voters).toContain(id);
       await untilEqual('storm');
     },
   );

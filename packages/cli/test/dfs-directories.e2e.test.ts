@@ -11,7 +11,7 @@ import { prefixOfPut, putDirectory } from '../src/commands/dfs/put-directory.ts'
 import { NodeClient } from '../src/client/http-client.ts';
 import { cliError } from '../src/frame/errors.ts';
 import { openTarget, TransferProgress } from '../src/frame/transfer.ts';
-import { clientsOf } from './support/files.ts';
+import { openClients } from './support/files.ts';
 import { grpArgs, runGrp } from './support/process.ts';
 import { grp } from './support/run.ts';
 
@@ -55,7 +55,7 @@ function dfs(cwd: string, argv: readonly string[], wrapper: readonly string[] = 
 }
 
 async function stored(name: string): Promise<string> {
-  return (await getBytes(await clientsOf(cluster), name)).content.toString();
+  return (await getBytes(await openClients(cluster), name)).content.toString();
 }
 
 async function put(dir: string, clients: readonly NodeClient[], signal = new AbortController().signal) {
@@ -128,7 +128,7 @@ test.runIf(process.platform === 'linux')('put -r stores all that it can, lists t
 
 test('put -r leaves out the local cluster, and with --if-absent the names that the store has', async () => {
   const dir = folderWith('project', { first: 'new', second: 'new' });
-  await putBytes(await clientsOf(cluster), 'first', Buffer.from('old'));
+  await putBytes(await openClients(cluster), 'first', Buffer.from('old'));
 
   const skipped = [{ path: '.grp', reason: 'the directory of the local cluster' }];
   expect(dfs(dir, ['put', '-r', '.', '--if-absent'])).toMatchObject({ code: 0, files: 1, existing: 1, skipped });
@@ -137,7 +137,7 @@ test('put -r leaves out the local cluster, and with --if-absent the names that t
 });
 
 test.runIf(process.platform === 'linux')('two files whose names look alike stay two files', async () => {
-  await putBytes(await clientsOf(cluster), 'alike/\u00E4', Buffer.from('old'));
+  await putBytes(await openClients(cluster), 'alike/\u00E4', Buffer.from('old'));
   folderWith('alike', { '\u00E4': 'one', 'a\u0308': 'two' });
 
   expect(dfs(root, ['put', '-r', 'alike'])).toMatchObject({ code: 0, files: 2 });
@@ -145,7 +145,7 @@ test.runIf(process.platform === 'linux')('two files whose names look alike stay 
 });
 
 test('only the files that have begun try a node that has failed', async () => {
-  const [client] = (await clientsOf(cluster)) as [NodeClient];
+  const [client] = (await openClients(cluster)) as [NodeClient];
   let tries = 0;
   const failed = NodeClient.local(client.url, 40_000);
   failed.upload = async () => {
@@ -159,7 +159,7 @@ test('only the files that have begun try a node that has failed', async () => {
 });
 
 test('an error of the store ends the work, and says how many files it has', async () => {
-  const [client] = (await clientsOf(cluster)) as [NodeClient];
+  const [client] = (await openClients(cluster)) as [NodeClient];
   const upload = client.upload.bind(client);
   let tries = 0;
   client.upload = async (...args) => {
@@ -201,7 +201,7 @@ test('put -r --skip-unchanged stores only new, changed and removed files', async
 });
 
 test('rm -r needs --yes, removes only its directory, and can be undone', async () => {
-  const clients = await clientsOf(cluster);
+  const clients = await openClients(cluster);
   const { version } = await putBytes(clients, 'photos/a/1', Buffer.from('one'));
   for (const name of ['photos/2', 'photos-old/3', 'photos.txt']) await putBytes(clients, name, Buffer.from('x'));
   await clients[0]?.upload(filePath('photos/../object'), Readable.from([Buffer.from('x')]), { headers: objectHeaders });

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { killNode, restartNode, killClusterNow } from '../src/commands/cluster/control.ts';
 import { nodeFiles } from '../src/commands/cluster/state.ts';
 import { getBytes, putBytes, untilRepaired } from '../src/commands/dfs/files.ts';
-import { clientsOf } from './support/files.ts';
+import { openClients } from './support/files.ts';
 import { runGrp } from './support/process.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-dfs-power-cut-'));
@@ -35,7 +35,7 @@ async function restartAll(): Promise<void> {
 
 /** The names of files that are missing or different. */
 async function changed(files: ReadonlyMap<string, Buffer>): Promise<readonly string[]> {
-  const clients = await clientsOf(dir);
+  const clients = await openClients(dir);
   const found: string[] = [];
   for (const [name, content] of files) {
     const got = await getBytes(clients, name).catch((cause: unknown) => String(cause));
@@ -47,7 +47,7 @@ async function changed(files: ReadonlyMap<string, Buffer>): Promise<readonly str
 
 /** Puts files of all sizes one after another until `signal` aborts, and notes the confirmed ones. */
 async function putMany(prefix: string, confirmed: Map<string, Buffer>, signal: AbortSignal): Promise<void> {
-  const clients = await clientsOf(dir);
+  const clients = await openClients(dir);
   for (let number = 0; !signal.aborted; number++) {
     const content = randomBytes(randomInt(2) === 0 ? randomInt(16_384) : randomInt(1_000_000));
     const name = `${prefix}/${number}`;
@@ -58,13 +58,13 @@ async function putMany(prefix: string, confirmed: Map<string, Buffer>, signal: A
 
 // The log of the metadata has them before the servers have stored their copies.
 test('small files outlive the end of all nodes right after their puts', async () => {
-  const clients = await clientsOf(dir);
+  const clients = await openClients(dir);
   const files = new Map(Array.from({ length: 30 }, (_, number) => [`f${number}`, randomBytes(4_096)]));
   await Promise.all([...files].map(([name, content]) => putBytes(clients, name, content)));
   await killAll();
   await restartAll();
   expect(await changed(files)).toEqual([]);
-  await untilRepaired(await clientsOf(dir), { timeoutMs: 60_000 });
+  await untilRepaired(await openClients(dir), { timeoutMs: 60_000 });
 }, 240_000);
 
 test('files outlive the end of all nodes at any moment of puts, again and again', async () => {
@@ -82,18 +82,18 @@ test('files outlive the end of all nodes at any moment of puts, again and again'
     await restartAll();
     expect(await changed(confirmed), `after end ${round + 1} of all nodes`).toEqual([]);
   }
-  await untilRepaired(await clientsOf(dir), { timeoutMs: 60_000 });
+  await untilRepaired(await openClients(dir), { timeoutMs: 60_000 });
 }, 600_000);
 
 // The log still counts the lost copies when the third server starts.
 test('files outlive the end of all nodes with the loss of two disks', async () => {
   const files = new Map(Array.from({ length: 5 }, (_, number) => [`big${number}`, randomBytes(300_000)]));
-  const clients = await clientsOf(dir);
+  const clients = await openClients(dir);
   for (const [name, content] of files) await putBytes(clients, name, content);
   await untilRepaired(clients, { timeoutMs: 60_000 });
   await killAll();
   for (const id of ['n2', 'n3']) rmSync(join(nodeFiles(dir, id).data, 'dfs'), { recursive: true });
   await restartAll();
   expect(await changed(files)).toEqual([]);
-  await untilRepaired(await clientsOf(dir), { timeoutMs: 60_000 });
+  await untilRepaired(await openClients(dir), { timeoutMs: 60_000 });
 }, 240_000);

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { killNode, restartNode, killClusterNow } from '../src/commands/cluster/control.ts';
 import { nodeFiles } from '../src/commands/cluster/state.ts';
 import { getBytes, putBytes, untilRepaired } from '../src/commands/dfs/files.ts';
-import { clientsOf } from './support/files.ts';
+import { openClients } from './support/files.ts';
 import { runGrp } from './support/process.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-dfs-recovery-'));
@@ -22,7 +22,7 @@ const files: readonly (readonly [string, Buffer])[] = [
 beforeAll(async () => {
   const up = await runGrp('cluster', 'up', '-n', '3', '--role', 'dfs', '--base-port', '0', '--detach', ...here);
   if (up.code !== 0) throw new Error(`cluster up: ${JSON.stringify(up)}`);
-  const clients = await clientsOf(dir);
+  const clients = await openClients(dir);
   for (const [name, bytes] of files) await putBytes(clients, name, bytes);
   await untilRepaired(clients, { timeoutMs: 60_000 });
 }, 240_000);
@@ -32,7 +32,7 @@ afterAll(() => {
 });
 
 test('a backup of the running store has all versions, and a new store takes them over, once', async () => {
-  const clients = await clientsOf(dir);
+  const clients = await openClients(dir);
   await putBytes(clients, 'big', Buffer.from('a newer version'));
   await putBytes(clients, 'big', big);
   const backup = join(dir, 'files.backup');
@@ -57,7 +57,7 @@ test('a backup of the running store has all versions, and a new store takes them
     expect(rest).toMatchObject({ code: 0, documents: [{ conflicts: [], missing: [] }] });
     const again = await runGrp('dfs', 'restore', backup, ...there);
     expect(again).toMatchObject({ code: 0, documents: [{ put: 0, present: 5 }] });
-    const restored = await clientsOf(join(dir, 'new'));
+    const restored = await openClients(join(dir, 'new'));
     for (const [name, bytes] of files) expect((await getBytes(restored, name)).content.equals(bytes)).toBe(true);
     const { documents } = await runGrp('dfs', 'versions', 'big', ...there);
     expect((documents[0] as { versions: { bytes: number }[] }).versions.map(({ bytes }) => bytes)).toEqual([
@@ -111,7 +111,7 @@ test('a survivor continues with all files that it has, and takes new ones', asyn
   expect(await runGrp(...recovered)).toMatchObject({ code: 0, documents: [{ group: 'dfs-meta', id: 'n2' }] });
   await killNode(dir, 'n1');
   await restartNode(dir, 'n2', { empty: false, timeoutMs: 60_000 });
-  const clients = await clientsOf(dir, ['n2']);
+  const clients = await openClients(dir, ['n2']);
   for (const [name, bytes] of files)
     await expect
       .poll(async () => (await getBytes(clients, name).catch(() => undefined))?.content.equals(bytes))

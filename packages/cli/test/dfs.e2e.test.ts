@@ -16,9 +16,9 @@ import { join } from 'node:path';
 import { busyMs, isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { killNode, restartNode, killClusterNow } from '../src/commands/cluster/control.ts';
-import { getBytes, putBytes, statOf, untilRepaired, sendFile, openSource } from '../src/commands/dfs/files.ts';
+import { getBytes, putBytes, fetchStat, untilRepaired, sendFile, openSource } from '../src/commands/dfs/files.ts';
 import type { RaftStatusDocument, RepairDocument } from '@grp/node/api';
-import { clientsOf, grpBytes, masterOf } from './support/files.ts';
+import { openClients, grpBytes, findMaster } from './support/files.ts';
 import { runGrp } from './support/process.ts';
 import { grp } from './support/run.ts';
 
@@ -49,7 +49,7 @@ test('files go in and come out by the command line: from files and pipes, whole 
   });
   expect(put.documents[0]?.['replicas']).toEqual(expect.arrayContaining([expect.stringMatching(/^n\d$/)]));
   const first = JSON.parse(piped.stdout.toString()) as { readonly version: number };
-  const clients = await clientsOf(cluster);
+  const clients = await openClients(cluster);
   const second = await putBytes(clients, 'dir/ä b.txt', Buffer.from('second\n'));
   expect(second.version).toBeGreaterThan(first.version);
   const [got, tail] = await Promise.all([
@@ -78,7 +78,7 @@ test('files go in and come out by the command line: from files and pipes, whole 
 });
 
 test('a condition that does not hold, a file that is not there, and one that is removed', async () => {
-  const clients = await clientsOf(cluster);
+  const clients = await openClients(cluster);
   const { version } = await putBytes(clients, 'c', Buffer.from('c'));
   const absent = await grpBytes(['dfs', 'put', '-', 'c', '--if-absent', '--json', ...here], big);
   expect(absent).toMatchObject({ code: 6, stderr: '' });
@@ -100,7 +100,7 @@ test('a condition that does not hold, a file that is not there, and one that is 
 });
 
 test('people see the order of versions, get several at once, and learn that only a version is missing', async () => {
-  const clients = await clientsOf(cluster);
+  const clients = await openClients(cluster);
   const numbers: number[] = [];
   for (const text of ['one', 'two', 'three'])
     numbers.push((await putBytes(clients, 'dir/v.txt', Buffer.from(text))).version);
@@ -135,15 +135,15 @@ test('people see the order of versions, get several at once, and learn that only
 
 test('top and check-stop name setrep for a file with one replica, and it makes the others', async () => {
   expect((await json('put', join(own, 'big'), 'single/a', '--replicas', '1')).code).toBe(0);
-  const clients = await clientsOf(cluster);
-  const [holder] = (await statOf(clients, 'single/a')).replicas;
+  const clients = await openClients(cluster);
+  const [holder] = (await fetchStat(clients, 'single/a')).replicas;
   expect((await grp('node', 'check-stop', holder?.node ?? '', ...here)).stdout).toContain('grp dfs setrep 3');
   await expect
     .poll(async () => (await grp('top', '--once', ...here)).stdout, { timeout: busyMs })
     .toContain('dfs setrep 3');
   expect((await json('setrep', '3', 'none/')).code).toBe(3);
   expect(await json('setrep', '3', 'single/')).toMatchObject({ code: 0, document: { changed: 1, underReplicated: 0 } });
-  expect(await statOf(clients, 'single/a')).toMatchObject({ replicasWanted: 3, underReplicated: false });
+  expect(await fetchStat(clients, 'single/a')).toMatchObject({ replicasWanted: 3, underReplicated: false });
   expect((await json('rm', 'single/a', '--erase')).code).toBe(0);
 });
 
@@ -154,12 +154,12 @@ async function untilBalanced(): Promise<void> {
     if (copiesDone !== last.copiesDone) last = { copiesDone, at: performance.now() };
     return performance.now() - last.at > 1_500;
   };
-  await untilRepaired(await clientsOf(cluster), { also, timeoutMs: 30_000 });
+  await untilRepaired(await openClients(cluster), { also, timeoutMs: 30_000 });
 }
 
 /** Overwrites some bytes of the replicas of a file, except in the one at the place `kept`. */
 async function corrupt(name: string, content: Buffer, kept?: number): Promise<void> {
-  const { replicas } = await statOf(await clientsOf(cluster), name);
+  const { replicas } = await fetchStat(await openClients(cluster), name);
   for (const { node } of replicas.filter((_, at) => at !== kept)) {
     const places = globSync(join(cluster, 'nodes', node, 'data/dfs/**'))
       .filter((path) => (statSync(path, { throwIfNoEntry: false })?.size ?? 0) > 1_000_000)
@@ -174,7 +174,7 @@ async function corrupt(name: string, content: Buffer, kept?: number): Promise<vo
 }
 
 test('repair ends if the last replica of a file is corrupt', async () => {
-  const clients = await clientsOf(cluster);
+  const clients = await openClients(cluster);
   const content = randomBytes(2_000_000);
   await putBytes(clients, 'rotten', content);
   await untilBalanced();
@@ -188,12 +188,12 @@ test('repair ends if the last replica of a file is corrupt', async () => {
 });
 
 test('repair names a corrupt file with a factor of 1, and not one that it can repair', async () => {
-  const clients = await clientsOf(cluster);
+  const clients = await openClients(cluster);
   const [single, triple] = [randomBytes(2_000_000), randomBytes(2_000_000)];
   await grpBytes(['dfs', 'put', '-', 'single', '--replicas', '1', ...here], single);
   await putBytes(clients, 'triple', triple);
   await untilBalanced();
-  const { version } = await statOf(clients, 'single');
+  const { version } = await fetchStat(clients, 'single');
   await corrupt('single', single);
   await corrupt('triple', triple, 0);
 
@@ -208,7 +208,7 @@ test('repair names a corrupt file with a factor of 1, and not one that it can re
 });
 
 test('setrep --lower keeps the only intact replica, whichever server has it', async () => {
-  const clients = await clientsOf(cluster);
+  const clients = await openClients(cluster);
   const contents = [0, 1, 2].map(() => randomBytes(2_000_000));
   for (const [at, content] of contents.entries()) await putBytes(clients, `lower/${at}`, content);
   await untilBalanced();
@@ -251,7 +251,7 @@ test.each([
 });
 
 test('bad input over HTTP: names, lies about length and digest, a source that changes; nothing of it is visible', async () => {
-  const clients = await clientsOf(cluster);
+  const clients = await openClients(cluster);
   const [{ url }] = clients as [(typeof clients)[0]];
   const put = (path: string, init: RequestInit = {}) =>
     fetch(`${url}/v1/dfs/files/${path}`, { method: 'PUT', body: 'bytes', ...init });
@@ -276,22 +276,22 @@ test('bad input over HTTP: names, lies about length and digest, a source that ch
   const sending = sendFile({ clients, name: 'lie', source, onBytes: () => appendFileSync(file, 'x') });
   await expect(sending).rejects.toMatchObject({ code: 'DFS_SOURCE_CHANGED' });
   await source.close();
-  await expect(statOf(clients, 'lie')).rejects.toMatchObject({ code: 'DFS_NOT_FOUND' });
+  await expect(fetchStat(clients, 'lie')).rejects.toMatchObject({ code: 'DFS_NOT_FOUND' });
 });
 
 test.runIf(isLong)(
   'a holder dies: reads stay right, and there are three replicas again; it comes back empty and takes part',
   async () => {
-    const before = await clientsOf(cluster);
+    const before = await openClients(cluster);
     const small = await Promise.all(
       Array.from({ length: 20 }, (_, index) => putBytes(before, `many/${index}`, randomBytes(20_000))),
     );
     await untilRepaired(before, { timeoutMs: 30_000 });
-    const master = await masterOf(cluster);
-    const { replicas } = await statOf(before, 'dir/big');
+    const master = await findMaster(cluster);
+    const { replicas } = await fetchStat(before, 'dir/big');
     const holder = replicas.map(({ node }) => node).find((node) => node !== master) as string;
     await killNode(cluster, holder);
-    const others = await clientsOf(
+    const others = await openClients(
       cluster,
       ids.filter((id) => id !== holder),
     );
@@ -300,7 +300,7 @@ test.runIf(isLong)(
       timeoutMs: 60_000,
       also: ({ servers }) => servers.some(({ node, up }) => node === holder && !up),
     });
-    const after = await statOf(others, 'dir/big');
+    const after = await fetchStat(others, 'dir/big');
     expect(after.replicas.map(({ state }) => state)).toEqual(['live', 'live', 'live']);
     expect(after.replicas.map(({ node }) => node)).not.toContain(holder);
 
@@ -324,8 +324,8 @@ test.runIf(isLong)(
 );
 
 test('the master dies: puts continue within a second', async () => {
-  const master = await masterOf(cluster);
-  const others = await clientsOf(
+  const master = await findMaster(cluster);
+  const others = await openClients(
     cluster,
     ids.filter((id) => id !== master),
   );

@@ -89,20 +89,20 @@ async function save(path: string, text: string, options = {}): Promise<void> {
 
 test('a file that is replaced keeps its permissions, and nobody else can read its draft', async () => {
   const at = folder();
-  const modeOf = (file: string): number => statSync(join(at, file)).mode & 0o777;
+  const readMode = (file: string): number => statSync(join(at, file)).mode & 0o777;
   for (const mode of [0o600, 0o640, 0o755]) {
     writeFileSync(join(at, 'old'), 'old');
     chmodSync(join(at, 'old'), mode);
     const target = await openTarget(join(at, 'old'), 'name');
-    expect(readdirSync(at).map(modeOf)).toEqual([0o600, mode]);
+    expect(readdirSync(at).map(readMode)).toEqual([0o600, mode]);
     await target.finish();
-    expect(modeOf('old')).toBe(mode);
+    expect(readMode('old')).toBe(mode);
     rmSync(join(at, 'old'));
   }
   await save(join(at, 'new'), 'new');
-  expect(modeOf('new')).toBe(0o666 & ~process.umask());
+  expect(readMode('new')).toBe(0o666 & ~process.umask());
   await save(join(at, 'new'), 'a backup', { isPrivate: true });
-  expect(modeOf('new')).toBe(0o600);
+  expect(readMode('new')).toBe(0o600);
 });
 
 test('a link, and a link to a file that does not exist yet, lead to the file that gets the content', async () => {

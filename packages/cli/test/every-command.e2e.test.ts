@@ -186,7 +186,7 @@ grp raft fork --data-dir .grp/nodes/n3/data --label staging
 /** Prints a field of the cluster's state. */
 const field = `field() { node -p "require('./cluster.json').$1"; }`;
 
-function stepsOf(paragraph: string) {
+function parseSteps(paragraph: string) {
   return paragraph.split('\n').map((text) => {
     const [command = '', comment = ''] = text.split(' # ');
     return {
@@ -198,12 +198,12 @@ function stepsOf(paragraph: string) {
   });
 }
 
-type Step = ReturnType<typeof stepsOf>[number];
+type Step = ReturnType<typeof parseSteps>[number];
 
 const stages = script
   .trim()
   .split('\n---\n')
-  .map((stage) => stage.split('\n\n').map(stepsOf));
+  .map((stage) => stage.split('\n\n').map(parseSteps));
 const [alone, cluster] = ['alone', 'cluster'].map((name) => mkdtempSync(join(tmpdir(), `grp-every-${name}-`))) as [
   string,
   string,

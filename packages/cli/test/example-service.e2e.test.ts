@@ -34,7 +34,7 @@ const imageEnv = Object.fromEntries(
   [...dockerfile.matchAll(/^ENV (\w+)=(\S+)$/gm)].map(([, name = '', value = '']) => [name, value]),
 );
 const lineOf = (words: readonly string[]): string => words.map((word) => `"${word}"`).join(' ');
-const commandOf = (instruction: RegExp): string =>
+const parseCommand = (instruction: RegExp): string =>
   lineOf(JSON.parse(instruction.exec(dockerfile)?.[1] ?? '') as string[]);
 
 interface Probe {
@@ -65,7 +65,7 @@ interface Manifest {
   };
 }
 
-const manifestsOf = (file: string): readonly Manifest[] =>
+const readManifests = (file: string): readonly Manifest[] =>
   parseAllDocuments(read(`kubernetes/${file}`)).map((one) => one.toJS() as Manifest);
 
 function podOf({ spec: { template } }: Manifest): Container {
@@ -125,7 +125,7 @@ async function platform(hostCount: number, { env, probe, preStop = 'true', grace
   const runs = (): number[] => [...output.matchAll(/^\d+: run (\d+):/gm)].map(([, number]) => Number(number));
   return {
     async start(host: number): Promise<void> {
-      const line = `env -C ${app} ${commandOf(/^CMD (.*)$/m)}`;
+      const line = `env -C ${app} ${parseCommand(/^CMD (.*)$/m)}`;
       const child = machines.run(host, line, { env: variables, stdio: ['ignore', 'pipe', 'pipe'] });
       running.set(host, child);
       for (const stream of [child.stdout, child.stderr])
@@ -161,13 +161,13 @@ async function platform(hostCount: number, { env, probe, preStop = 'true', grace
 
 test('the name that the pods join is that of a service with all their addresses', () => {
   const spec = { clusterIP: 'None', publishNotReadyAddresses: true };
-  expect(manifestsOf('common.yaml')).toMatchObject([
+  expect(readManifests('common.yaml')).toMatchObject([
     {},
     { metadata: { name: 'grp' }, spec },
     { spec: { maxUnavailable: 1 } },
   ]);
   for (const file of ['deployment.yaml', 'statefulset.yaml'])
-    expect(podOf(manifestsOf(file)[0] as Manifest).env['PEERS']).toBe('grp:7946');
+    expect(podOf(readManifests(file)[0] as Manifest).env['PEERS']).toBe('grp:7946');
 });
 
 test('Compose reads its file without the key, and the service does not start without it', () => {
@@ -190,7 +190,7 @@ describe.runIf(hasNamespaces && isLong)(
     const first = [1, 2, 3];
 
     test('when a Deployment replaces all pods by new ones with empty disks', async () => {
-      const [deployment] = manifestsOf('deployment.yaml') as [Manifest];
+      const [deployment] = readManifests('deployment.yaml') as [Manifest];
       expect(deployment.spec).toMatchObject({
         replicas: 3,
         strategy: { rollingUpdate: { maxSurge: 1, maxUnavailable: 0 } },
@@ -209,7 +209,7 @@ describe.runIf(hasNamespaces && isLong)(
     });
 
     test('when a StatefulSet restarts each pod at a new address', async () => {
-      const [set] = manifestsOf('statefulset.yaml') as [Manifest];
+      const [set] = readManifests('statefulset.yaml') as [Manifest];
       expect(set.spec).toMatchObject({ replicas: 3, podManagementPolicy: 'Parallel' });
       const pods = await platform(3, podOf(set));
       await Promise.all(first.map((host) => pods.start(host)));
@@ -236,7 +236,7 @@ describe.runIf(hasNamespaces && isLong)(
       expect(Object.values(services)).toMatchObject([named, named, named]);
       const containers = await platform(3, {
         env: { ...service.environment, CLUSTER_KEY: key },
-        probe: commandOf(/^HEALTHCHECK .* CMD (.*)$/m),
+        probe: parseCommand(/^HEALTHCHECK .* CMD (.*)$/m),
         graceMs: Number.parseInt(service.stop_grace_period, 10) * 1_000,
       });
       await Promise.all(first.map((host) => containers.start(host)));

@@ -10,7 +10,7 @@ import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { freeBasePorts } from '../src/commands/cluster/up.ts';
 import { COMMANDS } from '../src/commands.ts';
-import { failureOf, grp } from './support/run.ts';
+import { expectFailure, grp } from './support/run.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'grp-failures-'));
 const file = (name: string, content?: string | Buffer): string => {
@@ -181,7 +181,7 @@ describe('every command that needs a node', { timeout: 600_000 }, () => {
     const wrong = new Map<string, string>();
     const waits = (id: string): boolean => failure.isSlow === true || retries.test(id);
     const run = async (id: string): Promise<void> => {
-      const { code, name, text } = await failureOf(id, argvOf(id, node, waits(id)));
+      const { code, name, text } = await expectFailure(id, argvOf(id, node, waits(id)));
       const released = failure.released?.[id] ?? {};
       const isRight = code === (released.code ?? failure.code) && name === (released.name ?? name);
       if (isRight && failure.cause.test(text)) wrong.delete(id);
@@ -199,7 +199,7 @@ test('a wrong token is not reported as a missing one, and the doctor names it', 
   const node = hostOf(await running('strict', { roles: ['swim'], tokenFile: file('right', 'a-secret-of-sixteen') }));
   const argv = ['--node', node, '--token-file', file('wrong', 'another-secret-of-sixteen')];
   const refused = { code: 4, name: 'NODE_TOKEN_REFUSED', text: expect.stringContaining(`token in ${file('wrong')}`) };
-  for (const id of ['kv:ls', 'swim:members', 'top']) expect(await failureOf(id, argv)).toEqual(refused);
+  for (const id of ['kv:ls', 'swim:members', 'top']) expect(await expectFailure(id, argv)).toEqual(refused);
   expect((await grp('doctor', ...argv)).stdout).toContain('were not checked. The node refuses the token');
 });
 

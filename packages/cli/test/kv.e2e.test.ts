@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import { kvError, type KvLock } from '@grp/kv';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { killClusterNow } from '../src/commands/cluster/control.ts';
-import { runHeld, transactionOf } from '../src/commands/kv/index.ts';
+import { runHeld, parseTransaction } from '../src/commands/kv/index.ts';
 import { grpCommand, runGrp } from './support/process.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-kv-'));
@@ -143,5 +143,5 @@ test.each([
   '{"do":[{"get":"a","delete":"a"}]}',
   'x',
 ])('the transaction %s is refused', (text) => {
-  expect(() => transactionOf(text)).toThrow(expect.objectContaining({ code: 'CLI_VALUE' }));
+  expect(() => parseTransaction(text)).toThrow(expect.objectContaining({ code: 'CLI_VALUE' }));
 });

@@ -7,7 +7,7 @@ import { labCommands } from '../src/commands/lab/index.ts';
 import {
   lessonDocument,
   lessonError,
-  lessonOf,
+  requireLesson,
   runLesson,
   type LessonRun,
   lessonText,
@@ -102,7 +102,7 @@ describe('lab run', () => {
 describe('a check that must hold', () => {
   // A lesson that wrongly holds gms2 to be right: what a violation under `full` would look like.
   async function broken(): Promise<LessonRun> {
-    return { ...(await runLesson(lessonOf('gms2-crash'))), verdict: 'violated' };
+    return { ...(await runLesson(requireLesson('gms2-crash'))), verdict: 'violated' };
   }
 
   test('is an error with exit code 8, and the text names it', async () => {

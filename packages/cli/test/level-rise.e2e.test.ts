@@ -21,12 +21,12 @@ test('commands for the chat and the files of the local cluster report each rise'
   await restartNode(dir, 'n1', { empty: false, timeoutMs: 60_000 });
   for (const verb of ['register', 'login'])
     await grpWith('password of ann\n', 'chat', verb, 'ann', '--password-stdin', ...here);
-  const notesOf = async (...argv: string[]) => (await grp(...argv, ...here, '--json')).stderr;
+  const runForNotes = async (...argv: string[]) => (await grp(...argv, ...here, '--json')).stderr;
 
-  expect(await notesOf('chat', 'create-room', 'plans')).toContain('chat has risen from 1 to 2');
-  expect(await notesOf('chat', 'create-room', 'board')).toBe('');
-  expect(await notesOf('chat', 'delete-room', 'plans', '--node', 'n1')).toContain('chat has risen from 2 to 4');
+  expect(await runForNotes('chat', 'create-room', 'plans')).toContain('chat has risen from 1 to 2');
+  expect(await runForNotes('chat', 'create-room', 'board')).toBe('');
+  expect(await runForNotes('chat', 'delete-room', 'plans', '--node', 'n1')).toContain('chat has risen from 2 to 4');
 
-  expect(await notesOf('dfs', 'put', import.meta.filename, 'plan')).toBe('');
-  expect(await notesOf('dfs', 'rm', '--erase', 'plan')).toContain('dfs-meta has risen from 1 to 2');
+  expect(await runForNotes('dfs', 'put', import.meta.filename, 'plan')).toBe('');
+  expect(await runForNotes('dfs', 'rm', '--erase', 'plan')).toContain('dfs-meta has risen from 1 to 2');
 });

@@ -6,7 +6,7 @@ import { clusterFileWarnings, parseClusterFile } from '@grp/core/cluster-file';
 import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
-import { blockOf } from './support/operations-page.ts';
+import { requireBlock } from './support/operations-page.ts';
 import { runGrp, startGrp } from './support/process.ts';
 
 const root = join(import.meta.dirname, '../../..');
@@ -152,7 +152,7 @@ test.skipIf(isMissing('promtool')).each(findFiles('prometheus'))(
 test.skipIf(isMissing('systemd-analyze')).each(findFiles('dropIn'))(
   'systemd accepts the drop-in of %s',
   async (_, text) => {
-    const unit = await save('grp.service', blockOf('unit').replaceAll(/^(Exec\w+=)\S+/gm, '$1/bin/sh'));
+    const unit = await save('grp.service', requireBlock('unit').replaceAll(/^(Exec\w+=)\S+/gm, '$1/bin/sh'));
     mkdirSync(`${unit}.d`);
     writeFileSync(`${unit}.d/manual.conf`, text);
 

@@ -9,7 +9,7 @@ import { until } from '@grp/testkit/until';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { installed, type Installed } from './support/installed.ts';
 import { Machines } from './support/machines.ts';
-import { blockOf, commandsOf, healthCheck, startCommand, startForms } from './support/operations-page.ts';
+import { requireBlock, commandsOf, healthCheck, startCommand, startForms } from './support/operations-page.ts';
 import { Servers } from './support/servers.ts';
 
 const tools = ['ip', 'nft', 'unshare'];
@@ -29,7 +29,7 @@ test.skipIf(spawnSync('systemd-analyze', ['--version']).error !== undefined)(
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const file = join(folder, 'grp.service');
     // It checks that the programs exist.
-    writeFileSync(file, blockOf('unit').replaceAll(/^(Exec\w+=)\S+/gm, '$1/bin/sh'));
+    writeFileSync(file, requireBlock('unit').replaceAll(/^(Exec\w+=)\S+/gm, '$1/bin/sh'));
     const { status, stderr } = spawnSync('systemd-analyze', ['verify', '--man=no', file], { encoding: 'utf8' });
     expect([status, stderr.split('\n').filter((line) => line.includes('grp.service'))]).toEqual([0, []]);
   },
@@ -100,7 +100,7 @@ test.skipIf(!hasHosts || spawnSync('openssl', ['version']).error !== undefined)(
     });
     await machines.layOut();
     await machines.move(new Map([[4, '10.98.0.99']]));
-    expect(spawnSync('sh', ['-ec', blockOf('secrets')], { cwd: made }).status).toBe(0);
+    expect(spawnSync('sh', ['-ec', requireBlock('secrets')], { cwd: made }).status).toBe(0);
     for (const name of readdirSync(made)) machines.writeSecret(name, readFileSync(join(made, name), 'utf8'));
     for (const host of [1, 2, 3]) servers.start(host, { line: commandsOf('secure-start')[0] ?? '', env: {} });
     const logs = (): readonly string[] => [1, 2, 3].map((host) => readFileSync(servers.logOf(host), 'utf8'));

@@ -48,7 +48,7 @@ const echo = file(
 );
 const start = ['node', 'start', '--bind', '127.0.0.1:0', '--json'];
 
-async function failureOf(...words: readonly string[]) {
+async function runToFailure(...words: readonly string[]) {
   const { code, lines } = await grp(...start, ...words);
   return { exitCode: code, ...(lines[0]?.['error'] as object) };
 }
@@ -138,7 +138,7 @@ test.each([
     /flags\.size is not a flag/,
   ],
 ])('%s is refused', async (_, role, exitCode, message) => {
-  expect(await failureOf('--role', role)).toMatchObject({ exitCode, message: expect.stringMatching(message) });
+  expect(await runToFailure('--role', role)).toMatchObject({ exitCode, message: expect.stringMatching(message) });
 });
 
 test.each([
@@ -150,7 +150,7 @@ test.each([
   ['loud', echo],
 ])('a role cannot have the flag --%s', async (flag, owner) => {
   const role = file(`${flag}.mjs`, roleText('second', `flags: { '${flag}': toggle('a switch') }`));
-  expect(await failureOf('--role', echo, `--role=${role}`)).toMatchObject({
+  expect(await runToFailure('--role', echo, `--role=${role}`)).toMatchObject({
     code: 'CLI_ROLE_CLASH',
     message: `The role ${role} cannot have the flag --${flag}, because ${owner} has it.`,
   });
@@ -164,12 +164,12 @@ test.each([
   ['--max-cont=1', /no flag --max-cont/],
 ])('the flag %s of a role is refused', async (flag, message) => {
   vi.stubEnv('GRP_ROLE', echo);
-  expect(await failureOf(flag)).toMatchObject({ exitCode: 2, message: expect.stringMatching(message) });
+  expect(await runToFailure(flag)).toMatchObject({ exitCode: 2, message: expect.stringMatching(message) });
 });
 
 test('a node refuses a key of the config file that none of its roles has', async () => {
   const config = file('typo.yaml', `role: ${echo}\nmax-cont: 1\n`);
-  expect(await failureOf('--config', config)).toMatchObject({
+  expect(await runToFailure('--config', config)).toMatchObject({
     message: expect.stringContaining('did you mean max-count?'),
   });
 });

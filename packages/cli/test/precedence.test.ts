@@ -2,7 +2,7 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { type ConfigTable, readConfigFile, settingsOf } from '../src/frame/config-file.ts';
+import { type ConfigTable, readConfigFile, parseSettings } from '../src/frame/config-file.ts';
 import { misspeltVariables, valuesFor } from '../src/frame/sources.ts';
 import { completeArgv, givenFlags, wantsJson } from '../src/frame/values.ts';
 import { sourceOptions } from '../src/main.ts';
@@ -11,7 +11,7 @@ import { builtInOptions } from '../src/roles/options.ts';
 import { grp } from './support/run.ts';
 
 async function readSettings(path: string, known: readonly string[]) {
-  return settingsOf((await readConfigFile(['--config', path], {})) as ConfigTable, known, sectionFlags([]));
+  return parseSettings((await readConfigFile(['--config', path], {})) as ConfigTable, known, sectionFlags([]));
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'grp-cli-'));

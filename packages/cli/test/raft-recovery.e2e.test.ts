@@ -34,7 +34,7 @@ afterAll(async () => {
 });
 
 /** What one server has in its own copy of the room. */
-async function copyOf(node: string): Promise<readonly string[]> {
+async function readCopy(node: string): Promise<readonly string[]> {
   const one = await chatClient(dir, client.token, [node]);
   try {
     return (await one.history('general', { local: true })).map(({ text }) => text);
@@ -76,7 +76,7 @@ describe('a running chat', () => {
       expect(acknowledged.length).toBeGreaterThan(5);
       expect(judge(history, [{ ...written, acknowledged: [...acknowledged, before] }])).toEqual([]);
       expect((await reader.send('general', 'the new group goes on')).sequence).toBe(history.length + 1);
-      expect(await copyOf('n1')).not.toContain('the new group goes on');
+      expect(await readCopy('n1')).not.toContain('the new group goes on');
     } finally {
       reader.close();
     }
@@ -121,7 +121,7 @@ describe('a chat whose majority is gone permanently', () => {
   test('continues from the survivor; the servers of the old group come back and stay outside', async () => {
     const all = ['n1', 'n2', 'n3'];
     await client.send('general', 'everybody has this');
-    for (const id of all) await expect.poll(() => copyOf(id)).toContain('everybody has this');
+    for (const id of all) await expect.poll(() => readCopy(id)).toContain('everybody has this');
     for (const id of all) await killNode(dir, id);
     const recover = ['raft', 'recover', '--data-dir', nodeFiles(dir, 'n1').data];
     expect(await runGrp(...recover)).toMatchObject({

@@ -25,10 +25,11 @@ async function ask(node: Node, path: string, body?: object): Promise<Record<stri
   return (await (await fetch(node.http + path, body && post)).json()) as Record<string, unknown>;
 }
 
-const textOf = async (node: Node, path: string): Promise<string> => (await fetch(node.http + path)).text();
+const fetchText = async (node: Node, path: string): Promise<string> => (await fetch(node.http + path)).text();
 const statusOf = (node: Node, group: string) => ask(node, `/v1/raft/status?group=${group}`);
 const verify = (node: Node, group: string) => grp('raft', 'verify', '--group', group, '--node', node.http, '--json');
-const alarms = async (node: Node) => (await textOf(node, '/metrics')).match(/^grp_raft_replicas_differ.* 1$/gm)?.length;
+const alarms = async (node: Node) =>
+  (await fetchText(node, '/metrics')).match(/^grp_raft_replicas_differ.* 1$/gm)?.length;
 
 test('a node whose copies differ is quarantined, is reported, and is refilled by an operator', async () => {
   const folder = await temporaryFolder();

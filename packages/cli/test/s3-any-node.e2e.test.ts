@@ -20,13 +20,13 @@ const sdkClient = fileURLToPath(new URL('support/s3-sdk-client.ts', import.meta.
 const endpoint = 'grp:9000';
 
 /** The lines with which docs/s3.md sets up a client. */
-function setUpOf(client: string, key: { readonly id: string; readonly secret: string }): string {
+function parseSetUp(client: string, key: { readonly id: string; readonly secret: string }): string {
   const [, lines] = new RegExp(`### ${client}\\n\\n[^\\n]*\\n\\n\`\`\`\\n([^]*?)\`\`\``).exec(page) ?? [];
   if (lines === undefined) throw new Error(`docs/s3.md has no lines for ${client}`);
   return lines.replaceAll('127.0.0.1:7949', endpoint).replace('GRP…', key.id).replace('= …', `= ${key.secret}`);
 }
 
-function versionOf(program: string, flag = '--version'): string | undefined {
+function readVersion(program: string, flag = '--version'): string | undefined {
   const { status, stdout } = spawnSync(program, [flag], { encoding: 'utf8' });
   return status === 0 ? stdout : undefined;
 }
@@ -37,7 +37,7 @@ function awsRounds(): Record<string, readonly string[]> {
   const rounds = programs
     .filter((program) => existsSync(program))
     .flatMap((program) => {
-      const major = /^aws-cli\/(\d+)/.exec(versionOf(program) ?? '')?.[1];
+      const major = /^aws-cli\/(\d+)/.exec(readVersion(program) ?? '')?.[1];
       const commands = [
         's3api create-bucket --bucket $b',
         's3 sync source s3://$b --exclude 1',
@@ -54,11 +54,11 @@ const restic = `RESTIC_PASSWORD=x restic -q --no-cache -r s3:http://${endpoint}/
 
 /** For each client that is installed: commands that store the directory `source` in the bucket `$b`, and read it into the directory `$b`. */
 function roundsOfClients(): Record<string, readonly string[]> {
-  const hasRclone = versionOf('rclone') !== undefined;
+  const hasRclone = readVersion('rclone') !== undefined;
   return {
     sdk: [`"${process.execPath}" ${process.execArgv.join(' ')} "${sdkClient}" http://${endpoint} $b source $b`],
     ...awsRounds(),
-    ...(versionOf('s3cmd') && {
+    ...(readVersion('s3cmd') && {
       // It does not repeat a request after a reset, so docs/s3.md says to run it again.
       s3cmd: ['mb s3://$b', 'sync source/ s3://$b/', 'sync s3://$b/ $b/'].map(
         (args) => `{ s3cmd -q ${args} || { [ $? = 74 ] && s3cmd -q ${args}; }; }`,
@@ -75,10 +75,10 @@ function roundsOfClients(): Record<string, readonly string[]> {
     // It reads from a second mount, because the first one may have the content in its cache.
     ...(hasRclone &&
       existsSync('/dev/fuse') &&
-      versionOf('fusermount', '-V') && {
+      readVersion('fusermount', '-V') && {
         mount: ['rclone mkdir grp:$b', 'mounted upload', 'mounted cp -r mount/. $b'],
       }),
-    ...(versionOf('restic', 'version') && {
+    ...(readVersion('restic', 'version') && {
       restic: [
         `${restic} init`,
         `${restic} backup source env`,
@@ -127,8 +127,8 @@ describe.runIf(hasHosts && isLong)('one name for three hosts (needs root; npm ru
     for (let file = 0; file < 10; file++) writeFileSync(join(home, 'source', `${file}`), randomBytes(file * 30_000));
     writeFileSync(join(home, 'source', 'large'), randomBytes(16_000_000)); // s3cmd and aws send it in parts
     mkdirSync(join(home, '.config/rclone'), { recursive: true });
-    writeFileSync(join(home, '.config/rclone/rclone.conf'), setUpOf('rclone', key));
-    writeFileSync(join(home, '.s3cfg'), setUpOf('s3cmd', key));
+    writeFileSync(join(home, '.config/rclone/rclone.conf'), parseSetUp('rclone', key));
+    writeFileSync(join(home, '.s3cfg'), parseSetUp('s3cmd', key));
     writeFileSync(
       join(home, 'env'),
       `unset AWS_CA_BUNDLE; export AWS_ACCESS_KEY_ID=${key.id} AWS_SECRET_ACCESS_KEY=${key.secret} AWS_DEFAULT_REGION=us-east-1 AWS_EC2_METADATA_DISABLED=true\n${mounted}`,

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import * as sdk from '@aws-sdk/client-s3';
-import { operationOf, operations, withoutEffect } from '@grp/s3/internal';
+import { resolveOperation, operations, withoutEffect } from '@grp/s3/internal';
 import { expect, test } from 'vitest';
 
 // Compares the requests that the S3 server accepts with the model in the SDK. A new SDK brings new requests, and the tests here
@@ -15,7 +15,7 @@ interface Modelled {
   readonly name: string;
   readonly method: string;
   /** Without optional headers and parameters. */
-  readonly least: Parameters<typeof operationOf>[0];
+  readonly least: Parameters<typeof resolveOperation>[0];
   readonly headers: readonly string[];
   readonly parameters: readonly string[];
 }
@@ -49,7 +49,7 @@ const supported = model.filter(({ name }) => operations.some((one) => one.name =
 
 function responseTo(request: Modelled['least']): string {
   try {
-    return operationOf(request).name;
+    return resolveOperation(request).name;
   } catch (cause) {
     return (cause as { readonly code: string }).code;
   }
@@ -77,7 +77,7 @@ const ofContent = /^x-amz-(?:sdk-checksum-algorithm|checksum-(?:crc32c?|crc64nvm
 test('each header and parameter of a supported request is obeyed, is refused, or is documented as without effect', () => {
   const ignored = new Set<string>();
   for (const { name, least, headers, parameters } of supported) {
-    const operation = operationOf(least);
+    const operation = resolveOperation(least);
     const obeyed = [...(operation.headers ?? []), ...(operation.parameters ?? []), operation.chosenBy];
     const isObeyed = (field: string): boolean =>
       obeyed.includes(field) ||

@@ -18,19 +18,21 @@ async function configWith(content: string): Promise<string> {
 }
 
 /** The URL is invalid, so the command ends before it opens a socket. */
-const notesOf = async (...argv: string[]) => (await grp(...argv, '--node', 'http://a/b', '--json')).stderr;
+const runForNotes = async (...argv: string[]) => (await grp(...argv, '--node', 'http://a/b', '--json')).stderr;
 
 test('a shared value that deletes or selects data is named with its source, also with --json', async () => {
   const config = await configWith('keep: 2\nreplicas: 2\n');
-  expect(await notesOf('dfs', 'put', config, 'a', '--config', config)).toBe('');
+  expect(await runForNotes('dfs', 'put', config, 'a', '--config', config)).toBe('');
   vi.stubEnv('GRP_CONFIG', config);
-  expect(await notesOf('dfs', 'put', config, 'a')).toBe(`grp: --keep 2 comes from ${config}, and can delete data.\n`);
-  expect(await notesOf('dfs', 'put', config, 'a', '--keep', '3')).toBe('');
+  expect(await runForNotes('dfs', 'put', config, 'a')).toBe(
+    `grp: --keep 2 comes from ${config}, and can delete data.\n`,
+  );
+  expect(await runForNotes('dfs', 'put', config, 'a', '--keep', '3')).toBe('');
 
   vi.stubEnv('GRP_PREFIX', 'reports/');
-  expect(await notesOf('dfs', 'restore', config)).toMatch(/--prefix reports\/ .*GRP_PREFIX.*selects/);
+  expect(await runForNotes('dfs', 'restore', config)).toMatch(/--prefix reports\/ .*GRP_PREFIX.*selects/);
   vi.stubEnv('GRP_ERASE', 'no');
-  expect(await notesOf('dfs', 'rm', 'a')).toBe('');
+  expect(await runForNotes('dfs', 'rm', 'a')).toBe('');
 });
 
 test('a flag that is not declared takes a value only from the command line or --config', async () => {

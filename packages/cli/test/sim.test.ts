@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { eventText, explainTrace, replayCommand, scenarioOf, simText } from '../src/commands/sim/runs.ts';
+import { eventText, explainTrace, replayCommand, requireScenario, simText } from '../src/commands/sim/runs.ts';
 import { coloursFor } from '../src/frame/output.ts';
 import { grp } from './support/run.ts';
 
@@ -159,7 +159,7 @@ test('at most twenty violations are shown, the others counted', () => {
   const text = simText(
     {
       protocol: 'swim',
-      scenario: scenarioOf('swim', 'chaos'),
+      scenario: requireScenario('swim', 'chaos'),
       seeds: { from: 1, to: 2, run: 2 },
       nodes: 5,
       loss: 0,

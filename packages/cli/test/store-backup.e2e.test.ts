@@ -11,8 +11,8 @@ import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
 import { backUpByCopies, type StoreBackupOptions } from '../src/commands/dfs/backup-by-copies.ts';
-import { backUpStore, sha256Of } from '../src/commands/dfs/backup.ts';
-import { filePath, getBytes, objectHeaders, putBytes, repairOf } from '../src/commands/dfs/files.ts';
+import { backUpStore, computeSha256 } from '../src/commands/dfs/backup.ts';
+import { filePath, getBytes, objectHeaders, putBytes, fetchRepair } from '../src/commands/dfs/files.ts';
 import { restoreStore } from '../src/commands/dfs/restore.ts';
 import { grp } from './support/run.ts';
 
@@ -29,7 +29,7 @@ async function start(options: Partial<NodeOptions>): Promise<Node> {
   return node;
 }
 
-async function storeOf(count: 1 | 3, options: Partial<NodeOptions> = {}, ofLast: Partial<NodeOptions> = {}) {
+async function openStore(count: 1 | 3, options: Partial<NodeOptions> = {}, ofLast: Partial<NodeOptions> = {}) {
   const dataDirs = await Promise.all(Array.from({ length: count }, () => temporaryFolder()));
   const head = await start({
     name: 'a',
@@ -111,12 +111,12 @@ function encoded(...records: readonly (object | string)[]): Uint8Array[] {
 }
 
 async function factsOf(version: number, content: string) {
-  const sha256 = await sha256Of([Buffer.from(content)]);
+  const sha256 = await computeSha256([Buffer.from(content)]);
   return { version, bytes: content.length, sha256, replicas: 1, at: '2020-01-01T00:00:00.000Z' };
 }
 
 test('with one of three servers down, a backup has the files of its instant, and one host restores them', async () => {
-  const old = await storeOf(3);
+  const old = await openStore(3);
   const { s3 } = await old.withBucket('docs');
   await old.put('ballast', ballast);
   // More files than the node reads ahead.
@@ -133,10 +133,10 @@ test('with one of three servers down, a backup has the files of its instant, and
   const path = await saved(old.client, async () => {
     await Promise.all([...names, 'ballast', 'history', 'docs/parts'].map(old.erase));
     await old.put('too new', 'x');
-    await expect.poll(async () => (await repairOf([old.client])).deletionsPending).toBe(0);
+    await expect.poll(async () => (await fetchRepair([old.client])).deletionsPending).toBe(0);
   });
 
-  const fresh = await storeOf(1);
+  const fresh = await openStore(1);
   expect(await fresh.dfs('restore', path, '--check')).toMatchObject({ code: 0 });
   expect(await fresh.dfs('restore', path)).toMatchObject({ code: 0, stdout: expect.stringContaining('setrep 3') });
   expect(await fresh.inventory()).toEqual(before);
@@ -145,7 +145,7 @@ test('with one of three servers down, a backup has the files of its instant, and
 });
 
 test('a part returns to the running store with its numbers, overwrites nothing, and revives no key', async () => {
-  const store = await storeOf(1);
+  const store = await openStore(1);
   const { s3, key } = await store.withBucket('docs');
   const object = randomBytes(5 * mebibyte + 9);
   for (const name of ['same', 'other']) await putInParts(s3, `/docs/${name}`, object, 5 * mebibyte);
@@ -186,7 +186,7 @@ test('a part returns to the running store with its numbers, overwrites nothing, 
 });
 
 test('a restore says which part it takes, and fails if a new store gets none of the S3 keys', async () => {
-  const [old, fresh] = await Promise.all([storeOf(1), storeOf(1)]);
+  const [old, fresh] = await Promise.all([openStore(1), openStore(1)]);
   const [{ key }] = await Promise.all([old.withBucket('docs'), fresh.withBucket('docs')]);
   for (const name of ['reports/may', 'reports/may', 'invoices/may']) await old.put(name, 'text');
   const path = join(await temporaryFolder(), 'files.backup');
@@ -206,7 +206,7 @@ test('a restore says which part it takes, and fails if a new store gets none of 
 
 test('a restore keeps a held format level, and says when it raises one', async () => {
   const [dataDir, path] = [await temporaryFolder(), join(await temporaryFolder(), 'files.backup')];
-  const held = await storeOf(1, { dataDir, raft: { formatLevelMax: 5 } });
+  const held = await openStore(1, { dataDir, raft: { formatLevelMax: 5 } });
   await held.put('plan', 'text');
   await held.dfs('backup', path);
   await held.erase('plan');
@@ -217,13 +217,13 @@ test('a restore keeps a held format level, and says when it raises one', async (
   });
   await held.nodes[0]?.stop({ leave: false });
 
-  const free = await storeOf(1, { dataDir });
+  const free = await openStore(1, { dataDir });
   await free.erase('plan');
   expect((await free.dfs('restore', path, '--json')).stderr).toContain('dfs-meta has risen from 5 to 6');
 });
 
 test.runIf(isLong)('a restore continues at the next node, and a backup that loses its only node fails', async () => {
-  const old = await storeOf(1);
+  const old = await openStore(1);
   await old.put('small', 'x');
   await old.put('ballast', ballast);
   await old.client.ask(dfsApi.setrep, { replicas: 3, prefix: '' }); // with one replica, a put fails with its server
@@ -232,7 +232,7 @@ test.runIf(isLong)('a restore continues at the next node, and a backup that lose
     kind: 'unreachable',
   });
 
-  const fresh = await storeOf(3);
+  const fresh = await openStore(3);
   const failing = fresh.nodes[2] as Node;
   let read = 0;
   const onBytes = (bytes: number): void => {
@@ -246,7 +246,7 @@ test.runIf(isLong)('a restore continues at the next node, and a backup that lose
 test.runIf(isLong)(
   'while a server of an older store is down, a file returns with a new number, but an empty store waits for it',
   async () => {
-    const store = await storeOf(3, {}, { raft: { formatLevelMax: 5 } });
+    const store = await openStore(3, {}, { raft: { formatLevelMax: 5 } });
     for (const name of ['a', 'b']) await store.put(name, 'old');
     const path = await saved(store.client);
     await store.erase('a');
@@ -263,7 +263,7 @@ test.runIf(isLong)(
 
 test('a node ends the backup of a client that reads nothing', async () => {
   const logger = recordingLogger();
-  const store = await storeOf(1, { logger, roleOptions: { dfs: { config: { backupStallMs: 100 } } } });
+  const store = await openStore(1, { logger, roleOptions: { dfs: { config: { backupStallMs: 100 } } } });
   await store.put('ballast', ballast);
   const untilEnded = () => expect.poll(() => logger.events()).toContain('dfs.backup-failed');
   await expect(saved(store.client, untilEnded)).rejects.toMatchObject({ kind: 'unreachable' });
@@ -271,7 +271,7 @@ test('a node ends the backup of a client that reads nothing', async () => {
 
 test('a backup names lost content, and has all other files, also one whose facts exceed a record', async () => {
   const dataDir = await temporaryFolder();
-  const store = await storeOf(1, { dataDir });
+  const store = await openStore(1, { dataDir });
   const headers = { ...objectHeaders, 'content-type': 'text/plain', 'grp-attributes': 'x'.repeat(15_000) };
   await store.put('lost', ballast);
   for (let count = 0; count < 75; count++)
@@ -290,7 +290,7 @@ test('a backup names lost content, and has all other files, also one whose facts
 });
 
 test('the backup for nodes of older releases has a file that is renamed meanwhile', async () => {
-  const store = await storeOf(1);
+  const store = await openStore(1);
   await store.put('inbox', 'scan');
   const path = await saved(
     store.client,
@@ -321,7 +321,7 @@ test('an interrupted restore of a backup without a position continues, and what 
       'two',
     ),
   );
-  const store = await storeOf(1);
+  const store = await openStore(1);
   expect(await store.dfs('restore', path, '--check')).toMatchObject({
     code: 1,
     stdout: expect.stringContaining('MISSING a'),
@@ -337,13 +337,13 @@ test('an interrupted restore of a backup without a position continues, and what 
 });
 
 test('a restore that is interrupted and repeated brings all keys, wherever the backup has them', async () => {
-  const old = await storeOf(1);
+  const old = await openStore(1);
   await old.withBucket('docs');
   await old.put('large', ballast.subarray(0, 5 * mebibyte));
   await old.client.ask(s3Api.key, { user: 'bob' });
   const path = await saved(old.client, undefined, backUpByCopies);
 
-  const fresh = await storeOf(1);
+  const fresh = await openStore(1);
   const interruption = new AbortController();
   const options = { path, clients: [fresh.client], onHead() {}, onBytes: () => interruption.abort() };
   await expect(restoreStore({ ...options, signal: interruption.signal })).rejects.toThrow(/abort/);
@@ -353,7 +353,7 @@ test('a restore that is interrupted and repeated brings all keys, wherever the b
 });
 
 test('a node stores no version whose description is wrong', async () => {
-  const store = await storeOf(1);
+  const store = await openStore(1);
   const facts = await factsOf(1, 'one');
   const send = (...pieces: Uint8Array[]) =>
     store.client.upload('/v1/dfs/restore-batch', Readable.from(pieces), {
@@ -390,7 +390,7 @@ const marked = (bytes: number): Buffer => Buffer.concat([randomBytes(bytes), Buf
 
 test('a restore repairs corrupt and lost versions that nobody has noticed, and changes no version', async () => {
   const dataDir = await temporaryFolder();
-  const store = await storeOf(1, { dataDir });
+  const store = await openStore(1, { dataDir });
   const { s3 } = await store.withBucket('docs');
   const [small, large] = [marked(100_000), marked(6 * mebibyte)];
   await store.put('lost', large);
@@ -413,13 +413,13 @@ test('a restore repairs corrupt and lost versions that nobody has noticed, and c
   expect(await store.inventory()).toEqual(before);
   for (const name of ['lost', 'docs/parts']) expect((await store.get(name)).equals(large)).toBe(true);
   expect((await getBytes([store.client], 'changed', version)).content.equals(small)).toBe(true);
-  await expect.poll(() => repairOf([store.client])).toMatchObject({ idle: true, lost: 0 });
+  await expect.poll(() => fetchRepair([store.client])).toMatchObject({ idle: true, lost: 0 });
 });
 
 test('a restore repairs a version whose three replicas are all corrupt, and the store then replaces the others', async () => {
-  const store = await storeOf(3);
+  const store = await openStore(3);
   await store.put('ledger', marked(100_000));
-  await expect.poll(() => repairOf([store.client])).toMatchObject({ idle: true });
+  await expect.poll(() => fetchRepair([store.client])).toMatchObject({ idle: true });
   const path = await saved(store.client);
   for (const dataDir of store.dataDirs) corruptContent(dataDir, 'THE SPOT');
 
@@ -433,13 +433,13 @@ test('a restore repairs a version whose three replicas are all corrupt, and the 
 });
 
 test('a restore continues after an object that was overwritten in parts, and is corrupt now', async () => {
-  const store = await storeOf(1);
+  const store = await openStore(1);
   const { s3 } = await store.withBucket('docs');
   await putInParts(s3, '/docs/image', marked(6 * mebibyte), 5 * mebibyte);
   await store.put('later', marked(100_000));
   const path = await saved(store.client);
   await putInParts(s3, '/docs/image', marked(6 * mebibyte), 5 * mebibyte);
-  await expect.poll(() => repairOf([store.client])).toMatchObject({ idle: true });
+  await expect.poll(() => fetchRepair([store.client])).toMatchObject({ idle: true });
   for (const dataDir of store.dataDirs) corruptContent(dataDir, 'THE SPOT');
 
   expect(await store.dfs('restore', path, '--json')).toMatchObject({
@@ -449,7 +449,7 @@ test('a restore continues after an object that was overwritten in parts, and is 
 
 test('other bytes do not become a replica, and the restore names the version', async () => {
   const dataDir = await temporaryFolder();
-  const store = await storeOf(1, { dataDir });
+  const store = await openStore(1, { dataDir });
   const content = 'THE SPOT'.padEnd(100_000);
   const { version } = await store.put('a', content);
   corruptContent(dataDir, 'THE SPOT');
@@ -463,7 +463,7 @@ test('other bytes do not become a replica, and the restore names the version', a
 });
 
 test('corrupt places in a backup cost only their own files, which the restore names', async () => {
-  const old = await storeOf(1);
+  const old = await openStore(1);
   const contents = { a: 'a', large: marked(5 * mebibyte), small: marked(9), b: 'b', 'THE SPOT': 'x', c: 'c' };
   for (const [name, content] of Object.entries(contents)) await old.put(name, content);
   await old.put('large', 'newer');
@@ -471,7 +471,7 @@ test('corrupt places in a backup cost only their own files, which the restore na
   for (let at = bytes.indexOf('THE SPOT'); at >= 0; at = bytes.indexOf('THE SPOT')) bytes[at] = 0;
   const path = await written([bytes]);
 
-  const fresh = await storeOf(1);
+  const fresh = await openStore(1);
   const report = {
     corrupt: [{ name: 'large' }, { name: 'small' }],
     gaps: [{ after: 'b', before: 'c' }],
@@ -484,14 +484,14 @@ test('corrupt places in a backup cost only their own files, which the restore na
 });
 
 test('objects whose bucket is corrupt in the backup return only into a bucket', async () => {
-  const old = await storeOf(1);
+  const old = await openStore(1);
   for (const name of ['hidden', 'kept']) await old.withBucket(name);
   for (const name of ['hidden/a', 'kept/a', 'plain/a']) await old.put(name, 'x');
   const bytes = readFileSync(await saved(old.client));
   bytes[bytes.indexOf('bucket/hidden')] = 0;
   const path = await written([bytes]);
 
-  const fresh = await storeOf(1);
+  const fresh = await openStore(1);
   const first = await fresh.dfs('restore', path);
   await expect(fresh.get('hidden/a')).rejects.toMatchObject({ kind: 'not-found' });
   expect(first).toMatchObject({ code: 1, stdout: expect.stringContaining('objects of the bucket hidden') });
@@ -502,7 +502,7 @@ test('objects whose bucket is corrupt in the backup return only into a bucket', 
 });
 
 test('restore-version keeps the factor, the metadata and the parts of an object, but not its id', async () => {
-  const store = await storeOf(1);
+  const store = await openStore(1);
   const { s3 } = await store.withBucket('docs');
   const headers = { 'content-type': 'text/html', 'x-amz-meta-build': '42' };
   await s3.send('PUT', '/docs/page', { body: 'page', headers });
@@ -523,7 +523,7 @@ test('restore-version keeps the factor, the metadata and the parts of an object,
   await store.client.ask(dfsApi.setrep, { replicas: 3, prefix: '' });
   expect(await undo('docs/page')).toMatchObject({ loweredFrom: 3 });
 
-  const three = await storeOf(3);
+  const three = await openStore(3);
   const first = await three.put('a', 'x');
   await three.client.ask(dfsApi.setrep, { replicas: 2, prefix: '', lower: true });
   await three.client.ask(dfsApi.restoreVersion, { name: 'a', version: first.version });

@@ -8,7 +8,7 @@ import { isLong } from '@grp/testkit/long';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { foreignOutput, installed } from './support/installed.ts';
 import { Machines } from './support/machines.ts';
-import { hostCountOf, stepsOf, type Step } from './support/page-steps.ts';
+import { hostCountOf, parseSteps, type Step } from './support/page-steps.ts';
 
 const root = new URL('../../../', import.meta.url);
 const tools = ['ip', 'nft', 'unshare'];
@@ -59,7 +59,7 @@ async function runUntilRight(machines: Machines, host: number, { line, exitCode,
 }
 
 test.each([readme, ...systems])('%s starts nodes on several hosts and uses them', (_, page) => {
-  const steps = stepsOf(page);
+  const steps = parseSteps(page);
   expect(steps.some(({ line }) => line.startsWith('grp node start '))).toBe(true);
   expect(new Set(steps.flatMap(({ hosts }) => hosts)).size).toBeGreaterThanOrEqual(3);
   expect(steps.some(({ isBackground }) => !isBackground)).toBe(true);
@@ -80,7 +80,7 @@ describe.skipIf(!hasHosts)('on hosts (needs root, ip, nft and unshare; all pages
     machines.writeSecret('cluster.key', `${randomBytes(32).toString('base64')}\n`);
     const starting: Running[] = [];
     expect.hasAssertions();
-    for (const step of stepsOf(page)) {
+    for (const step of parseSteps(page)) {
       const isNode = step.line.startsWith('grp node start ');
       if (!isNode) await untilStarted(starting.splice(0));
       for (const host of step.hosts) {

@@ -33,7 +33,7 @@ async function grp(line: string, node?: string): Promise<Record<string, any>> {
   }
 }
 
-function portOf(node: string, role: string): number {
+function readPort(node: string, role: string): number {
   return readStateNow(dir)?.nodes.find(({ id }) => id === node)?.ports[role] as number;
 }
 
@@ -79,7 +79,7 @@ const paths: Readonly<Record<string, Path>> = {
 };
 
 function s3(node: string): TestClient {
-  return new TestClient(portOf(node, 's3'), s3Key);
+  return new TestClient(readPort(node, 's3'), s3Key);
 }
 
 async function seenBy(node: string): Promise<object> {
@@ -105,7 +105,7 @@ describe('three nodes with all roles, of which the leader of the chat crashes', 
   beforeAll(async () => {
     writeFileSync(join(dir, 'sent'), content);
     await grp('cluster up -n 3 --role swim,gms,raft,chat,dfs,kv --base-port 0 --detach --timeout 2m');
-    chat = new ChatClient({ servers: names.map((node) => `127.0.0.1:${portOf(node, 'swim') + 5}`) });
+    chat = new ChatClient({ servers: names.map((node) => `127.0.0.1:${readPort(node, 'swim') + 5}`) });
     await chat.register('ann', password, longWait);
     await chat.login('ann', password, longWait);
     s3Key = (await grp('dfs key ann')) as Key;
@@ -153,7 +153,7 @@ describe('three nodes with all roles, of which the leader of the chat crashes', 
   });
 
   test('the console and the web page: it serves them, and a person logs in', async () => {
-    const [console, web] = ['http', 'web'].map((role) => `http://127.0.0.1:${portOf(crashed, role)}`);
+    const [console, web] = ['http', 'web'].map((role) => `http://127.0.0.1:${readPort(crashed, role)}`);
     for (const url of [console, web]) expect(await (await fetch(`${url}/`)).text()).toMatch(/<script /);
     const body = JSON.stringify({ name: 'ann', password });
     const logIn = () =>

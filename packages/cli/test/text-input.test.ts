@@ -12,7 +12,7 @@ async function* pieces(...texts: readonly (string | Buffer | number)[]): AsyncGe
     else yield Buffer.from(piece as string);
 }
 
-async function linesOf(input: AsyncIterable<Uint8Array>, lineBytesMax = 100): Promise<readonly string[]> {
+async function collectLines(input: AsyncIterable<Uint8Array>, lineBytesMax = 100): Promise<readonly string[]> {
   const lines: string[] = [];
   try {
     for await (const { text } of pipedLines(input, { lineBytesMax })) lines.push(text);
@@ -24,15 +24,15 @@ async function linesOf(input: AsyncIterable<Uint8Array>, lineBytesMax = 100): Pr
 
 describe('piped lines', () => {
   test('come once each, in order, with empty ones and the last without its end', async () => {
-    expect(await linesOf(pieces('\uFEFFa\r\n\n /b', 'c\nd'))).toEqual(['a', '', ' /bc', 'd']);
-    expect(await linesOf(pieces())).toEqual([]);
+    expect(await collectLines(pieces('\uFEFFa\r\n\n /b', 'c\nd'))).toEqual(['a', '', ' /bc', 'd']);
+    expect(await collectLines(pieces())).toEqual([]);
   });
 
   test('are all refused when one of them cannot be used', async () => {
-    expect(await linesOf(pieces('a\nb\n', 'x'.repeat(101), '\nc\n'))).toEqual([
+    expect(await collectLines(pieces('a\nb\n', 'x'.repeat(101), '\nc\n'))).toEqual([
       'Line 3 of standard input is longer than 100 bytes.',
     ]);
-    expect(await linesOf(pieces('a\n', Buffer.from('Größe\n', 'latin1')))).toEqual([
+    expect(await collectLines(pieces('a\n', Buffer.from('Größe\n', 'latin1')))).toEqual([
       expect.stringContaining('line 2 is not UTF-8 (byte 0xF6)'),
     ]);
   });

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createServer } from 'node:tls';
 import { expect, onTestFinished, test } from 'vitest';
-import { refusalOf } from '../src/client/tls.ts';
+import { probeRefusal } from '../src/client/tls.ts';
 
 test('a server that demands a certificate says so, and one that is content says nothing', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'grp-probe-'));
@@ -28,9 +28,9 @@ test('a server that demands a certificate says so, and one that is content says 
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   onTestFinished(() => void server.close());
   const place = { host: '127.0.0.1', port: (server.address() as AddressInfo).port };
-  expect(await refusalOf(place, { ca: cert })).toMatchObject({
+  expect(await probeRefusal(place, { ca: cert })).toMatchObject({
     reason: expect.stringContaining('wants a certificate'),
   });
-  expect(await refusalOf(place, { ca: cert, cert, key })).toBeUndefined();
-  expect(await refusalOf(place, {})).toMatchObject({ reason: 'its certificate is not trusted' });
+  expect(await probeRefusal(place, { ca: cert, cert, key })).toBeUndefined();
+  expect(await probeRefusal(place, {})).toMatchObject({ reason: 'its certificate is not trusted' });
 });

@@ -4,10 +4,10 @@ import { charts, histograms } from './charts.ts';
 
 /** What the history stores for the charts: the current figures, and the counts of the histograms. */
 export async function readFigures(registry: Registry): Promise<object> {
-  return { figures: await figuresOf(registry), counts: countsOf(registry) };
+  return { figures: await collectFigures(registry), counts: countsOf(registry) };
 }
 
-async function figuresOf(registry: Registry): Promise<Readonly<Record<string, number>>> {
+async function collectFigures(registry: Registry): Promise<Readonly<Record<string, number>>> {
   const found = await Promise.all(
     charts.map(async ({ id, metric, label }) => {
       const samples: readonly Sample[] = await registry.read(metric);

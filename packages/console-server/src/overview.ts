@@ -81,9 +81,9 @@ function createOverview({ cluster, clock, history, get, name: ownName }: Overvie
       return since === undefined ? undefined : `/v1/cluster/self/history?kind=${kind}&since=${Math.floor(since)}`;
     }, token);
     return [
-      ...(own === undefined ? [] : [{ name, lines: linesOf(history.since(kind, own, ownBytesMax)) }]),
+      ...(own === undefined ? [] : [{ name, lines: parseLines(history.since(kind, own, ownBytesMax)) }]),
       ...others.flatMap(({ name: node, reach, documents }) =>
-        reach === 'ok' ? [{ name: node, lines: linesOf(documents['history']) }] : [],
+        reach === 'ok' ? [{ name: node, lines: parseLines(documents['history']) }] : [],
       ),
     ];
   }
@@ -103,7 +103,7 @@ function createOverview({ cluster, clock, history, get, name: ownName }: Overvie
           .toSorted((a, b) => b.startedAt - a.startedAt)
           .slice(0, incidentsMax),
         timeline: timelineOf([...incidents.lanes(), ...jobIncidents.lanes()], now),
-        events: eventLines(linesOf(history.since('events', 0, ownBytesMax))).slice(0, eventsMax),
+        events: eventLines(parseLines(history.since('events', 0, ownBytesMax))).slice(0, eventsMax),
       };
     },
   };
@@ -111,7 +111,7 @@ function createOverview({ cluster, clock, history, get, name: ownName }: Overvie
 
 const ownBytesMax = 262_144;
 
-function linesOf(history: unknown): readonly Json[] {
+function parseLines(history: unknown): readonly Json[] {
   if (typeof history !== 'string') return [];
   const entries = history.split('\n').map((line) => parseRecord(line));
   return entries.filter((entry) => entry !== undefined);

@@ -192,7 +192,7 @@ function authorization(credentials: Credentials | undefined, path: string, their
 }
 
 /** The time of the other node, in whole seconds; undefined if the response does not contain it. */
-function clockOf({ headers }: IncomingMessage): number | undefined {
+function parseClock({ headers }: IncomingMessage): number | undefined {
   const date = Date.parse(headers.date ?? '');
   return Number.isNaN(date) ? undefined : date;
 }
@@ -218,7 +218,7 @@ async function ask(
     });
     const body = await readWhole(response, responseBytesMax);
     if (body === undefined) return { reach: 'failed', reason: 'too long a response' };
-    return { ...decodeResponse(response.statusCode ?? 0, body.toString('utf8')), theirMs: clockOf(response) };
+    return { ...decodeResponse(response.statusCode ?? 0, body.toString('utf8')), theirMs: parseClock(response) };
   } catch (cause) {
     return failure(cause as Error, late.signal.aborted);
   } finally {
@@ -299,7 +299,7 @@ export function peerListener(tls: PeerTls): ListenToPeer {
       asked = httpModule(url).request(new URL(path, url), { headers, agent: false, timeout: silentMs, ...tls });
       asked.on('response', (response) => {
         if (response.statusCode === 200) return read(response);
-        const date = clockOf(response);
+        const date = parseClock(response);
         if (!isFirst || credentials?.sendsToken !== false || date === undefined) return end();
         response.resume();
         open(date, false); // again with the other node's time, because the clocks may differ

@@ -18,7 +18,7 @@ const time = /^\{"at":(\d+(?:\.\d+)?),/;
  * no requests of clients.
  * @throws Error if the file cannot be read
  */
-export async function recordedIn(file: string, { from, to }: Stretch): Promise<string> {
+export async function readRecorded(file: string, { from, to }: Stretch): Promise<string> {
   const handle = await open(file);
   let lines: ReadStream | undefined;
   try {
@@ -27,7 +27,7 @@ export async function recordedIn(file: string, { from, to }: Stretch): Promise<s
     const head = JSON.parse(first) as { readonly wallMs: number };
     const startsAt = Math.max(0, from - head.wallMs);
     const endsAt = to - head.wallMs;
-    const start = await offsetOf(handle, startsAt);
+    const start = await findOffset(handle, startsAt);
     const kept = [JSON.stringify({ ...head, wallMs: head.wallMs + startsAt })];
     let size = 0;
     let omitted = 0;
@@ -50,7 +50,7 @@ export async function recordedIn(file: string, { from, to }: Stretch): Promise<s
 }
 
 /** Finds an offset before the first event of a time by binary search, because a recording can have 64 MiB. */
-async function offsetOf(handle: FileHandle, at: number): Promise<number> {
+async function findOffset(handle: FileHandle, at: number): Promise<number> {
   const piece = Buffer.alloc(pieceBytes);
   let low = 0;
   let high = (await handle.stat()).size;

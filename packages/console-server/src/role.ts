@@ -13,7 +13,7 @@ import { overviewRoutes } from './overview.ts';
 import { openPeerChannel } from './peer-channel.ts';
 import { peerClient, peerListener, peerOfMember, peerOfRole, peersOfGroup, urlOf, type PeerAddress } from './peers.ts';
 import { positionsOf, watchPositions } from './progress.ts';
-import { clusterEventRoutes, clusterRoutes, localDocuments, peerAdmission, tokenOf } from './routes.ts';
+import { clusterEventRoutes, clusterRoutes, localDocuments, peerAdmission, parseToken } from './routes.ts';
 
 /** Opens the console of a node: its page, and the routes with data of the whole cluster. */
 export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: ConsoleOptions): RunningRole<undefined> {
@@ -67,7 +67,7 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
         name,
         get,
         admits,
-        tokenOf: (header) => tokenOf(header) ?? token(),
+        tokenOf: (header) => parseToken(header) ?? token(),
       });
       if (page !== undefined) pageRoutes(app, new PageFiles(page), { others });
     },

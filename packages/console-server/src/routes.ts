@@ -6,7 +6,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { compressed, type ClusterEvents, type ClusterView } from './cluster.ts';
 import { ownPaths } from './documents.ts';
 import { isProvenPeer } from './peers.ts';
-import { recordedIn } from './recording.ts';
+import { readRecorded } from './recording.ts';
 
 // Documents about the whole cluster, which are the same on all nodes. Only one node is asked for them.
 const sharedPaths: Readonly<Record<string, string>> = {
@@ -105,7 +105,7 @@ function recordingRoutes(
   const ownPart = async ({ from = '0', to = '0' }: Query): Promise<object> => {
     const stretch = { from: Number(from), to: Math.min(Number(to), Number(from) + stretchMax) };
     if (recording === undefined || stretch.to <= stretch.from) return {};
-    const text = await recordedIn(recording, stretch).catch(() => undefined);
+    const text = await readRecorded(recording, stretch).catch(() => undefined);
     return text === undefined ? {} : { recording: text };
   };
   const options = { schema: stretchSchema, config };
@@ -115,7 +115,7 @@ function recordingRoutes(
     );
   app.get<{ Querystring: Query }>('/v1/cluster/recordings', options, async ({ headers, query }, reply) => {
     const path = `/v1/cluster/self/recording?from=${query.from ?? 0}&to=${query.to ?? 0}`;
-    const others = cluster.others(() => path, tokenOf(headers.authorization) ?? token(), recordingMs);
+    const others = cluster.others(() => path, parseToken(headers.authorization) ?? token(), recordingMs);
     const all = [{ name: name(), documents: await ownPart(query) }, ...(await others)];
     const recordings = all.flatMap(({ name: node, documents }) =>
       'recording' in documents ? [{ name: node, text: documents['recording'] }] : [],
@@ -141,7 +141,7 @@ export function clusterRoutes(app: FastifyInstance, parts: RouteParts): void {
     readonly members?: 'true' | 'false';
   }
   app.get<{ Querystring: Query }>('/v1/cluster/self', { schema, config }, async ({ headers, query }) => {
-    const shown = tokenOf(headers.authorization) ?? token();
+    const shown = parseToken(headers.authorization) ?? token();
     const documents = await localDocuments(app, {
       clock,
       token: shown,
@@ -156,7 +156,7 @@ export function clusterRoutes(app: FastifyInstance, parts: RouteParts): void {
     streamEvents(reply, { subscribe: (sink) => hub.subscribe(sink, undefined), max: eventClientsMax }),
   );
   app.get('/v1/cluster/nodes', { config }, async ({ headers }, reply) => {
-    const nodes = await cluster.nodes(tokenOf(headers.authorization) ?? token());
+    const nodes = await cluster.nodes(parseToken(headers.authorization) ?? token());
     return compressed(reply, asDocument('cluster.nodes', { nodes }));
   });
 }
@@ -165,7 +165,7 @@ export function clusterRoutes(app: FastifyInstance, parts: RouteParts): void {
 export function clusterEventRoutes(app: FastifyInstance, events: ClusterEvents, eventClientsMax: number): void {
   app.get('/v1/cluster/events', { exposeHeadRoute: false, config: { right: 'read' } }, async ({ headers }, reply) =>
     streamEvents(reply, {
-      subscribe: (sink) => events.subscribe(sink, tokenOf(headers.authorization)),
+      subscribe: (sink) => events.subscribe(sink, parseToken(headers.authorization)),
       max: eventClientsMax,
       isGzipped: takesGzip(headers),
     }),
@@ -173,6 +173,6 @@ export function clusterEventRoutes(app: FastifyInstance, events: ClusterEvents, 
 }
 
 // The token was already checked. Other nodes send a proof instead.
-export function tokenOf(header: string | undefined): string | undefined {
+export function parseToken(header: string | undefined): string | undefined {
   return /^Bearer (.*)$/i.exec(header ?? '')?.[1];
 }

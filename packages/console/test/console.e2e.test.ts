@@ -7,7 +7,7 @@ import { labScenarios, runLevel, type LabScenario, type Plan } from '@grp/lab';
 import type { Browser, Page } from 'playwright-core';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, onTestFailed, test } from 'vitest';
-import { planOf } from '../src/lab/catalogue.ts';
+import { parsePlanText } from '../src/lab/catalogue.ts';
 import { noBrowser, openBrowser } from '@grp/testkit/browser';
 import { fakeNode } from './support/fake-node.ts';
 import { loadAxe } from './support/findings.ts';
@@ -96,7 +96,7 @@ describe.skipIf(noBrowser !== undefined)(`the page in a browser${why}`, () => {
     await page.getByText('What comes next here:').waitFor();
     expect(await page.locator('canvas').count()).toBe(2);
     await expect.poll(() => page.url()).toMatch(/#\/lab\/gms2-crash\?level=gms3&seed=1&t=[\d.]+&plan=.+&beside=/);
-    const plan = planOf(new URLSearchParams(page.url().split('?')[1]).get('plan') ?? undefined);
+    const plan = parsePlanText(new URLSearchParams(page.url().split('?')[1]).get('plan') ?? undefined);
     // The process that broke the promise is still chosen.
     expect(plan?.steps.at(-1)).toMatchObject({ type: 'cut', node: 'n3', peer: 'n2' });
     const { traceHash } = await runLevel(plan as Plan, 'gms3', 1);

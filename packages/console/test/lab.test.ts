@@ -1,6 +1,6 @@
 import { runLevel, type Plan } from '@grp/lab';
 import { afterAll, expect, test } from 'vitest';
-import { besideOf, besideText, lessonOf, planOf, requestOf, type Lesson } from '../src/lab/catalogue.ts';
+import { parseBeside, besideText, lessonOf, parsePlanText, requestOf, type Lesson } from '../src/lab/catalogue.ts';
 import { checksAt, makeCatalogue, readRecordings, shrink, simulate } from '../src/lab/simulation.ts';
 import { askAt, coneOf, interestingUntil, isInCone, layOut, neighbour, sayTo } from '../src/lab/diagram.ts';
 import { differenceOf, outcomeRows, narrate } from '../src/lab/compare.ts';
@@ -223,7 +223,7 @@ test.each([...kinds('group'), ...kinds('log')])(
       events.filter(({ at }) => at < 60).map((event) => ({ ...event, serial: 0 }));
     expect(before(next.events)).toEqual(before(result.events));
     for (const step of plan.steps) expect(stepText(step)).toMatch(/^\S.{5,}/);
-    expect(planOf(JSON.stringify(plan))).toEqual(plan);
+    expect(parsePlanText(JSON.stringify(plan))).toEqual(plan);
     expect((await simulate(catalogue, { ...request, plan }, still)).traceHash).toBe(next.traceHash);
   },
 );
@@ -276,11 +276,11 @@ test('a second run goes into the URL and comes out of it', () => {
   const request = groupRequest('gms2-crash', 'gms3', 7);
   const plan = { ...request.plan, steps: [] };
   for (const one of [request, { ...request, plan }])
-    expect(besideOf(catalogue, 'gms2-crash', besideText(catalogue, one))).toEqual(one);
+    expect(parseBeside(catalogue, 'gms2-crash', besideText(catalogue, one))).toEqual(one);
   expect(besideText(catalogue, request)).not.toContain('plan');
   for (const nonsense of ['', 'x', '7', 'null', '[]'])
-    expect(besideOf(catalogue, 'suspicion', nonsense)?.plan).toBeUndefined();
-  expect(besideOf(catalogue, 'gms2-crash', '{"level":"<b>","seed":-1,"plan":{}}')).toMatchObject({
+    expect(parseBeside(catalogue, 'suspicion', nonsense)?.plan).toBeUndefined();
+  expect(parseBeside(catalogue, 'gms2-crash', '{"level":"<b>","seed":-1,"plan":{}}')).toMatchObject({
     seed: 1,
     level: 'gms2',
   });

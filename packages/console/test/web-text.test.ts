@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { firstRoom, listsOf } from '../src/web/messages.ts';
 import {
   fileLine,
-  folderIn,
+  parseFolder,
   joinDraft,
   mentions,
   nameBefore,
@@ -48,7 +48,9 @@ test.each([
 
 test('search results and notifications name a file without its directory', () => {
   const message = { room: '@bob', text: 'sign this\n.rooms/@2:8/contract.txt (version 9, 5 bytes)' };
-  expect(partsOf(message.text, { people: [], folder: folderIn(message) })[1]).toMatchObject({ name: 'contract.txt' });
+  expect(partsOf(message.text, { people: [], folder: parseFolder(message) })[1]).toMatchObject({
+    name: 'contract.txt',
+  });
   expect(plainText(message.text)).toBe('sign this\ncontract.txt');
 });
 

@@ -39,7 +39,7 @@ const idPattern = /^[A-Za-z0-9.-]{1,63}$/;
  */
 export function parseClusterFile(text: string): readonly ClusterServer[] {
   const problems: string[] = [];
-  const servers = Object.entries(serversOf(text)).flatMap(([id, value]) => {
+  const servers = Object.entries(parseServers(text)).flatMap(([id, value]) => {
     const server = parseServer(id, value);
     if (typeof server !== 'string') return [server];
     problems.push(server);
@@ -57,7 +57,7 @@ export function parseClusterFile(text: string): readonly ClusterServer[] {
 /** What a valid cluster file says in vain: a name that is there twice, and a misspelt `peer`. */
 export function clusterFileWarnings(text: string): readonly string[] {
   const doubled = doubledKeys(text).map((key) => `${key} is there twice, and only the last one counts`);
-  const unknown = Object.entries(serversOf(text)).flatMap(([id, value]) => {
+  const unknown = Object.entries(parseServers(text)).flatMap(([id, value]) => {
     const key = isRecord(value) && !('peer' in value) ? Object.keys(value).find((one) => one !== 'client') : undefined;
     return key === undefined ? [] : `${id} has ${JSON.stringify(key)}, which is ignored; did you mean "peer"?`;
   });
@@ -78,7 +78,7 @@ function doubledKeys(json: string): readonly string[] {
   return [...doubled];
 }
 
-function serversOf(text: string): Readonly<Record<string, unknown>> {
+function parseServers(text: string): Readonly<Record<string, unknown>> {
   let value: unknown;
   try {
     value = JSON.parse(text.replace(/^\uFEFF/, '')); // some editors on Windows add this at the start of a file

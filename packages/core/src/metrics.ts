@@ -59,7 +59,7 @@ const isMetrics = is.recordOf(
 );
 
 /** Prometheus refuses all metrics of a node if one line is invalid. */
-function samplesIn(values: unknown): readonly Sample[] {
+function checkSamples(values: unknown): readonly Sample[] {
   if (values === undefined) return [];
   const samples = (Array.isArray(values) ? values : [[{}, values]]) as readonly (readonly [Sample[0], unknown])[];
   return samples.map(([labels, value]) => {
@@ -107,7 +107,7 @@ export class Registry {
       const read = async (scrape: Scrape): Promise<readonly Sample[]> => {
         try {
           const found = await factsIn(scrape);
-          return found === undefined ? [] : samplesIn(await this.#inTime(valuesOf(found)));
+          return found === undefined ? [] : checkSamples(await this.#inTime(valuesOf(found)));
         } catch (cause) {
           this.#report(callbackError(`The metric ${name}`, cause));
           return [];
@@ -124,7 +124,7 @@ export class Registry {
     const guarded: Histograms = () => {
       try {
         return callNow(`The metric ${name}`, read).map(([labels, histogram]) => {
-          samplesIn([[labels, histogram.sum]]);
+          checkSamples([[labels, histogram.sum]]);
           return [labels, histogram];
         });
       } catch (cause) {

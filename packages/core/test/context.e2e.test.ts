@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 
 const module = new URL('../src/edge/context.ts', import.meta.url).href;
 
-function outputOf(flags: readonly string[], code: string): string {
+function runProgram(flags: readonly string[], code: string): string {
   return execFileSync(process.execPath, [...flags, '--input-type=module', '--eval', code], { encoding: 'utf8' });
 }
 
@@ -18,7 +18,7 @@ test.for([[[]], [withAsyncHooks]])('detached work has no context, even if a requ
     detached(() => tenant.enterWith('entered'));
     console.log(tenant.run('second', () => detached(() => tenant.getStore())));`;
 
-  expect(outputOf(flags, program)).toBe('undefined\n');
+  expect(runProgram(flags, program)).toBe('undefined\n');
 });
 
 test('grp does not enable async hooks, which would slow down every promise', () => {
@@ -27,5 +27,5 @@ test('grp does not enable async hooks, which would slow down every promise', () 
     detached(bindContext(() => {}));
     console.log(Object.getOwnPropertySymbols(Promise.resolve()).length);`;
 
-  expect(outputOf(withAsyncHooks, program)).toBe('0\n');
+  expect(runProgram(withAsyncHooks, program)).toBe('0\n');
 });

@@ -24,9 +24,9 @@ import { asked, fullDiskHint, hasLeader, noQuorum, orUndefined, type DfsSource }
 import type { DfsPart } from './dfs-part.ts';
 import { putDocument } from './dfs-requests.ts';
 import { goneHint, isGone } from './gone.ts';
-import { evaluate, hasConditions, isRangeWanted, rangeOf } from './http-conditions.ts';
+import { evaluate, hasConditions, isRangeWanted, parseRange } from './http-conditions.ts';
 import { fileQuery } from './routes.ts';
-import { bucketNameOf, detailsIn, wholeFactsOf } from './version-facts.ts';
+import { bucketNameOf, parseDetails, wholeFactsOf } from './version-facts.ts';
 
 /** The mean over `transferStallMs`. Even the slowest mobile networks are ten times as fast. */
 const uploadBytesPerSecondMin = 500;
@@ -197,7 +197,7 @@ export function fileRoutes(app: FastifyInstance, parts: FileParts): void {
     });
     scope.head<Taking<'get'>>(path, reads, async (request, reply) => {
       const { manifest } = await lookUp(askOf(request, reply));
-      const verdict = verdictOf(conditionalOf(request, clock), manifest);
+      const verdict = checkConditions(conditionalOf(request, clock), manifest);
       describe(reply, manifest, undefined);
       return reply.code(verdict === 'not-modified' ? 304 : 200).send();
     });
@@ -268,8 +268,8 @@ async function withinQuota<Result>(
 }
 
 /** Only operators can set them. @throws GrpError DFS_REQUEST_INVALID */
-function detailsOf({ request, name, takesObjects }: Ask<'put'> | Ask<'delete'>): ReturnType<typeof detailsIn> {
-  return takesObjects ? detailsIn(name, (header) => headerOf(request, header)) : {};
+function detailsOf({ request, name, takesObjects }: Ask<'put'> | Ask<'delete'>): ReturnType<typeof parseDetails> {
+  return takesObjects ? parseDetails(name, (header) => headerOf(request, header)) : {};
 }
 
 async function removeFile(ask: Ask<'delete'>): Promise<object> {
@@ -306,7 +306,7 @@ function changed<Result extends object>(
     ifVersion,
     isRepeatable,
     isNamed: requestId !== undefined,
-    lookUp: () => newestOf(ask),
+    lookUp: () => fetchNewest(ask),
     run,
   };
   return noted(ask, { f, value }, () => withClientTimeout(ask, () => changeIf(change)));
@@ -344,7 +344,7 @@ async function getFile(ask: Ask<'get'>): Promise<unknown> {
   for (;;) {
     const known = await lookUp(ask, inlineBytesMax);
     const { manifest } = known;
-    if (verdictOf(conditionalOf(request, clock), manifest) === 'not-modified') {
+    if (checkConditions(conditionalOf(request, clock), manifest) === 'not-modified') {
       reply.headers(validatorHeaders(manifest));
       return reply.code(304).send();
     }
@@ -398,7 +398,7 @@ async function addFacts({ part, name, reply }: Ask<'get'>, manifest: Manifest): 
 }
 
 /** Returns the newest version; undefined: the file does not exist. */
-async function newestOf({ part, name, clock, timeout }: Ask<keyof typeof fileQuery>): Promise<Manifest | undefined> {
+async function fetchNewest({ part, name, clock, timeout }: Ask<keyof typeof fileQuery>): Promise<Manifest | undefined> {
   const request = { kind: 'lookup', name, readsParts: true } as const;
   return (await orUndefined(asked(part, { request, kind: 'found', clock, signal: timeout.signal })))?.manifest;
 }
@@ -510,7 +510,7 @@ function unsupportedIn(headers: IncomingHttpHeaders): GrpError | undefined {
 }
 
 /** @throws GrpError DFS_CONFLICT if a condition is not met */
-function verdictOf(asked: ConditionalRequest, manifest: Manifest): 'holds' | 'not-modified' {
+function checkConditions(asked: ConditionalRequest, manifest: Manifest): 'holds' | 'not-modified' {
   const verdict = evaluate(asked, validatorsOf(manifest));
   if (verdict === 'failed') throw preconditionFailed(manifest);
   return verdict;
@@ -520,7 +520,7 @@ function verdictOf(asked: ConditionalRequest, manifest: Manifest): 'holds' | 'no
 function rangeWanted(asked: ConditionalRequest, manifest: Manifest, reply: FastifyReply): ByteRange | undefined {
   if (!isRangeWanted(asked, validatorsOf(manifest))) return undefined;
   try {
-    return rangeOf(asked.headers['range']?.toString(), manifest.bytes);
+    return parseRange(asked.headers['range']?.toString(), manifest.bytes);
   } catch (cause) {
     reply.header('content-range', `bytes */${manifest.bytes}`);
     throw cause;

@@ -15,7 +15,7 @@ import { invalid } from '@grp/host/internal';
  * also for other units, several parts, and an empty resource (RFC 9110 §14.2).
  * @throws GrpError NODE_RANGE_INVALID if the range is outside the resource, or the header is invalid
  */
-export function rangeOf(header: string | undefined, bytes: number): ByteRange | undefined {
+export function parseRange(header: string | undefined, bytes: number): ByteRange | undefined {
   if (header === undefined || bytes === 0) return undefined;
   const [, unit = 'bytes', list = ''] = /^([!#$%&'*+.^_`|~\w-]+)=(.*)$/.exec(header.trim()) ?? [];
   if (unit.toLowerCase() !== 'bytes') return undefined;

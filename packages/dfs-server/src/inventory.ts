@@ -32,7 +32,7 @@ export function inventoryRoute(app: FastifyInstance, { group, meta, access }: Df
       hasObjects ? wholeFactsOf(version, buckets.get(bucketNameOf(name)), meta) : factsOf(version);
     const head = asDocument('dfs.inventory', { ...totals, files: count, at: new Date().toISOString() });
     reply.header('content-type', 'application/x-ndjson');
-    return reply.send(Readable.from(linesOf(head, files, hasObjects, describe), { objectMode: false }));
+    return reply.send(Readable.from(generateLines(head, files, hasObjects, describe), { objectMode: false }));
   });
 }
 
@@ -43,7 +43,7 @@ const flushLength = 65_536;
 const versionsPerRecord = 1_000;
 
 /** @param hasObjects also what S3 clients need: keys, buckets, and the attributes of objects */
-async function* linesOf(
+async function* generateLines(
   head: object,
   files: ReturnType<DfsMeta['state']['files']['capture']>,
   hasObjects: boolean,

@@ -33,7 +33,7 @@ export function objectStore(options: StoreOptions): ObjectStore {
     if (version !== undefined) responses.set(version, reply as FoundReply);
     return version;
   };
-  const versionsOf = async (name: string, limit: number, before?: number): Promise<readonly StoredVersion[]> => {
+  const fetchVersions = async (name: string, limit: number, before?: number): Promise<readonly StoredVersion[]> => {
     const request = { kind: 'versions', name, limit, before } as const;
     const reply = await orUndefined(asked(options, { request, kind: 'versions-listed', clock }));
     return (reply?.versions ?? []).map(storedVersion);
@@ -41,7 +41,7 @@ export function objectStore(options: StoreOptions): ObjectStore {
   return {
     async *versions(name) {
       for (let before: number | undefined; ;) {
-        const versions = await versionsOf(name, pageVersions, before);
+        const versions = await fetchVersions(name, pageVersions, before);
         yield* versions;
         if (versions.length < pageVersions) return;
         before = versions.at(-1)?.version;
@@ -58,7 +58,7 @@ export function objectStore(options: StoreOptions): ObjectStore {
       const found = await ask({ kind: 'lookup', name, version, inlineMax, readsParts: true });
       if (found !== undefined) return found;
       // A lookup finds no deletion markers.
-      const [last] = await versionsOf(name, 1, version && version + 1);
+      const [last] = await fetchVersions(name, 1, version && version + 1);
       return version === undefined || last?.version === version ? last : undefined;
     },
     async browse({ mayLag = false, ...request }) {

@@ -21,7 +21,7 @@ function limitsDocument({ readOnly = false, createsBuckets = true }: KeyLimits) 
 }
 
 /** `500MB`, `1.5GiB` or a number of bytes. Undefined: `none`. @throws GrpError NODE_REQUEST_INVALID */
-function bytesOf(size: string): number | undefined {
+function parseSize(size: string): number | undefined {
   if (size === 'none') return undefined;
   const [, digits, unit = ' ', binary] = /^(\d{1,15}(?:\.\d{1,3})?) ?(?:([KMGTP])(i)?)?B?$/i.exec(size) ?? [];
   if (digits === undefined)
@@ -195,7 +195,7 @@ People and programs are those that have keys. "*" is everybody, also without a k
       quota: text('limit for all its versions and unfinished uploads: 500MB, 2GiB, or none', 32, 'SIZE'),
     },
     answer: async (access: Access, { name, owner, allow = {}, versions, quota }) => {
-      const limit = quota === undefined ? {} : { quota: bytesOf(quota) };
+      const limit = quota === undefined ? {} : { quota: parseSize(quota) };
       if (owner !== undefined) await access.createBucket({ name, owner }, true);
       const bucket = await access.changeBucket(name, (known) => {
         checkTakenBack(known, allow);

@@ -80,17 +80,21 @@ interface Details {
  * The details of a version, from the headers `grp-attributes` and `grp-restored`.
  * @throws GrpError DFS_REQUEST_INVALID
  */
-export function detailsIn(name: string, headerOf: (header: string) => string | undefined): Details {
+export function parseDetails(name: string, headerOf: (header: string) => string | undefined): Details {
   const attributes = decoded('grp-attributes', headerOf, (text) => text);
   const restored = decoded('grp-restored', headerOf, (text) => Object(JSON.parse(text)) as Restored);
   if (restored === undefined) return defined({ attributes });
   if (!isRestorable(restored)) throw invalid('grp-restored');
   const { author } = restored;
-  return defined({ attributes: restoredAttributes({ ...restored, name, attributes }), author, at: timeOf(restored) });
+  return defined({
+    attributes: restoredAttributes({ ...restored, name, attributes }),
+    author,
+    at: parseTime(restored),
+  });
 }
 
 /** The time of a version in a backup, in Unix ms. Undefined: the backup has none. */
-export function timeOf({ at }: Restored): number | undefined {
+export function parseTime({ at }: Restored): number | undefined {
   return typeof at === 'string' ? Date.parse(at) : undefined;
 }
 
@@ -102,7 +106,7 @@ export function isRestorable(restored: Restored): boolean {
     Array.isArray(partBytes) &&
     partBytes.every((run) => Array.isArray(run) && isCount(run[0]) && isCount(run[1]) && run[1] <= 10_000);
   const areTexts = [sha256, id, author].every((text) => typeof text === 'string');
-  return [version, timeOf(restored) ?? 0].every(isCount) && areTexts && areParts;
+  return [version, parseTime(restored) ?? 0].every(isCount) && areTexts && areParts;
 }
 
 function decoded<Value>(

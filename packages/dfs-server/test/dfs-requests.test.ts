@@ -1,4 +1,4 @@
-import { checkQuery, switchOf, wholeOf } from '@grp/host/internal';
+import { checkQuery, parseSwitch, parseWhole } from '@grp/host/internal';
 import { expect, test } from 'vitest';
 import { filesPath, nameInUrl } from '../src/file-routes.ts';
 import { repairText } from '../src/routes.ts';
@@ -18,12 +18,18 @@ test.each(['', '%2Fa', '..%2Fa', 'a%00', '%FF', '%ED%A0%80', 'x'.repeat(1_025)])
 });
 
 test('values of a query are checked, and so are its names: a mistyped condition is no condition', () => {
-  expect(wholeOf({ keep: '7' }, 'keep', 1, 10)).toBe(7);
-  expect(wholeOf({}, 'keep', 1, 10)).toBeUndefined();
+  expect(parseWhole({ keep: '7' }, 'keep', 1, 10)).toBe(7);
+  expect(parseWhole({}, 'keep', 1, 10)).toBeUndefined();
   for (const keep of ['0', '11', '-1', '1.5', 'x', ''])
-    expect(() => wholeOf({ keep }, 'keep', 1, 10)).toThrow(expect.objectContaining({ code: 'NODE_REQUEST_INVALID' }));
-  expect([switchOf({ on: 'true' }, 'on'), switchOf({ on: '' }, 'on'), switchOf({}, 'on')]).toEqual([true, true, false]);
-  expect(() => switchOf({ on: 'maybe' }, 'on')).toThrow(expect.objectContaining({ code: 'NODE_REQUEST_INVALID' }));
+    expect(() => parseWhole({ keep }, 'keep', 1, 10)).toThrow(
+      expect.objectContaining({ code: 'NODE_REQUEST_INVALID' }),
+    );
+  expect([parseSwitch({ on: 'true' }, 'on'), parseSwitch({ on: '' }, 'on'), parseSwitch({}, 'on')]).toEqual([
+    true,
+    true,
+    false,
+  ]);
+  expect(() => parseSwitch({ on: 'maybe' }, 'on')).toThrow(expect.objectContaining({ code: 'NODE_REQUEST_INVALID' }));
   expect(() => checkQuery({ 'if-versoin': '1' }, ['if-version'])).toThrow(/if-versoin/);
 });
 

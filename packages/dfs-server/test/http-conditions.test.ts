@@ -1,6 +1,6 @@
 import { parseHttpDate } from '@grp/core/edge';
 import { expect, test } from 'vitest';
-import { evaluate, isRangeWanted, rangeOf, type Verdict } from '../src/http-conditions.ts';
+import { evaluate, isRangeWanted, parseRange, type Verdict } from '../src/http-conditions.ts';
 
 const modifiedAtMs = Date.UTC(2026, 0, 31, 12, 0, 0, 500);
 const nowMs = modifiedAtMs + 3_600_000;
@@ -125,7 +125,7 @@ test.each([
   ['lines=1-2', undefined],
   ['bytes=0-1,3-4', undefined],
 ])('of a thousand bytes %s is %j', (header, range) => {
-  expect(rangeOf(header, 1_000)).toEqual(range);
+  expect(parseRange(header, 1_000)).toEqual(range);
 });
 
 test.each([
@@ -139,9 +139,9 @@ test.each([
   'bytes=0-1,x',
   'bytes=1000-,2000-',
 ])('no range of a thousand bytes: %s', (header) => {
-  expect(() => rangeOf(header, 1_000)).toThrow(expect.objectContaining({ code: 'NODE_RANGE_INVALID' }));
+  expect(() => parseRange(header, 1_000)).toThrow(expect.objectContaining({ code: 'NODE_RANGE_INVALID' }));
 });
 
 test('an empty file has no parts: any range is all of it', () => {
-  for (const header of ['bytes=0-', 'bytes=-5', 'bytes=0-0']) expect(rangeOf(header, 0)).toBeUndefined();
+  for (const header of ['bytes=0-', 'bytes=-5', 'bytes=0-0']) expect(parseRange(header, 0)).toBeUndefined();
 });

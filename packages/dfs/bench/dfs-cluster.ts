@@ -142,7 +142,7 @@ export function contentOf(bytes: number): Buffer | Readable {
 }
 
 /** Calls `run` with 0, 1, 2 …, `atOnce` at a time, until `count` calls or `seconds`. Resolves with the calls a second. */
-export async function rateOf(
+export async function measureRate(
   { atOnce, count = Infinity, seconds = Infinity }: { atOnce: number; count?: number; seconds?: number },
   run: (index: number) => Promise<unknown>,
 ): Promise<number> {

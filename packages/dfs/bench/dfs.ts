@@ -10,7 +10,7 @@ import { Connection } from '@grp/testkit/s3-connection';
 import {
   contentOf,
   mebibyte,
-  rateOf,
+  measureRate,
   startLimit,
   withBench,
   type Bench,
@@ -63,18 +63,18 @@ async function smallFigures({ client, idle }: Cluster, ceph: Ceph | undefined): 
   const put = (): Promise<unknown> => client.put(`small/${files++}`, contentOf(bytes), { keep: 1 });
   const get = (index: number): Promise<unknown> => client.read(`small/${index % smallCount}`);
   // The code of a server that has run for a minute is compiled.
-  await rateOf({ atOnce: 8, count: 8 * smallCount }, put);
-  await rateOf({ atOnce: 8, count: 30 * smallCount }, get);
+  await measureRate({ atOnce: 8, count: 8 * smallCount }, put);
+  await measureRate({ atOnce: 8, count: 30 * smallCount }, get);
   await ceph?.write('small', { bytes, atOnce: 32, count: smallCount });
   await ceph?.read('small', { atOnce: 32 });
   const figures: Figure[] = [];
   for (const atOnce of [1, 32]) {
     const puts = await inTurns(turns, {
-      grp: () => rateOf({ atOnce, seconds: putSeconds }, put).finally(idle),
+      grp: () => measureRate({ atOnce, seconds: putSeconds }, put).finally(idle),
       Ceph: ceph && ((turn) => ceph.write(`small-${atOnce}-${turn}`, { bytes, atOnce, seconds: putSeconds })),
     });
     const gets = await inTurns(turns, {
-      grp: () => rateOf({ atOnce, seconds: getSeconds }, get),
+      grp: () => measureRate({ atOnce, seconds: getSeconds }, get),
       Ceph: ceph && (() => ceph.read('small', { atOnce, seconds: getSeconds })),
     });
     figures.push(
@@ -100,11 +100,11 @@ async function middleFigures(cluster: Cluster, ceph: Ceph | undefined, limit: Li
   const throughS3 = (index: number): Promise<void> => s3.get(nameOf(index), index);
   const bare = (into: 'same' | 'new') => () =>
     limit({ mib: 1, fileMib: middleCount, atOnce, seconds: getSeconds, memory: into });
-  await rateOf({ atOnce, count: middleCount }, (index) => client.put(nameOf(index), contentOf(mebibyte)));
+  await measureRate({ atOnce, count: middleCount }, (index) => client.put(nameOf(index), contentOf(mebibyte)));
   await idle();
   await ceph?.write('middle', { bytes: mebibyte, atOnce, count: middleCount });
   // What was just written is in no cache.
-  for (const get of [throughS3, intoNew, intoSame]) await rateOf({ atOnce, seconds: 3 }, get);
+  for (const get of [throughS3, intoNew, intoSame]) await measureRate({ atOnce, seconds: 3 }, get);
   await bare('new')();
   await ceph?.read('middle', { atOnce });
   const {
@@ -115,11 +115,11 @@ async function middleFigures(cluster: Cluster, ceph: Ceph | undefined, limit: Li
     viaS3 = [],
     ...peers
   } = await inTurns(turns, {
-    same: () => rateOf({ atOnce, seconds: getSeconds }, intoSame),
+    same: () => measureRate({ atOnce, seconds: getSeconds }, intoSame),
     sameLimit: bare('same'),
-    fresh: () => rateOf({ atOnce, seconds: getSeconds }, intoNew),
+    fresh: () => measureRate({ atOnce, seconds: getSeconds }, intoNew),
     freshLimit: bare('new'),
-    viaS3: () => rateOf({ atOnce, seconds: getSeconds }, throughS3),
+    viaS3: () => measureRate({ atOnce, seconds: getSeconds }, throughS3),
     Ceph: ceph && (() => ceph.read('middle', { atOnce, seconds: getSeconds })),
   });
   s3.close();
@@ -166,8 +166,8 @@ async function largeFigures(
   const once = { atOnce: 1, count: 1 };
   // The last replica and the deletion of the version before must not fall into the turn of another side.
   const put = ({ client, idle }: Cluster): Promise<number> =>
-    rateOf(once, () => client.put('large', contentOf(bytes), { keep: 1 })).finally(idle);
-  const get = ({ client }: Cluster): Promise<number> => rateOf(once, () => drain(client, 'large'));
+    measureRate(once, () => client.put('large', contentOf(bytes), { keep: 1 })).finally(idle);
+  const get = ({ client }: Cluster): Promise<number> => measureRate(once, () => drain(client, 'large'));
   const { key: keyPuts = [], ...puts } = await inTurns(turns, {
     grp: () => put(plain),
     key: () => put(keyed),
@@ -184,7 +184,8 @@ async function largeFigures(
   for (const cluster of [plain, keyed]) for (let round = 0; round < 2 * 3; round++) await get(cluster);
   await cephGet?.();
   const into = new Uint8Array(bytes).fill(1);
-  const intoSame = (): Promise<number> => rateOf(once, () => plain.client.read('large', { verify: 'frames', into }));
+  const intoSame = (): Promise<number> =>
+    measureRate(once, () => plain.client.read('large', { verify: 'frames', into }));
   await intoSame();
   const bare = (): Promise<number> => limit({ ...once, mib: largeMib, fileMib: largeMib, memory: 'new' });
   for (let round = 0; round < 2; round++) await bare();

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs, promisify } from 'node:util';
 import { figureOf, inTurns, tableText, turnOptions, type Figure } from '@grp/testkit/bench/turns';
-import { contentOf, mebibyte, rateOf, withBench, type Bench, type Cluster } from './dfs-cluster.ts';
+import { contentOf, mebibyte, measureRate, withBench, type Bench, type Cluster } from './dfs-cluster.ts';
 
 const { values } = parseArgs({
   options: {
@@ -40,7 +40,7 @@ async function measure({ folder, startCluster }: Bench, count: number, bytes: nu
   const cluster = await startCluster();
   const [from, to] = [join(folder, `from-${bytes}`), join(folder, 'to')];
   mkdirSync(from);
-  await rateOf({ atOnce: bytes > mebibyte ? 1 : 64, count }, async (index) => {
+  await measureRate({ atOnce: bytes > mebibyte ? 1 : 64, count }, async (index) => {
     await cluster.client.put(`file/${index}`, contentOf(bytes));
     await writeFile(join(from, String(index)), contentOf(bytes));
   });

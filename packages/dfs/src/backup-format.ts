@@ -144,7 +144,7 @@ export async function* savedVersions(
   let current: VersionFacts | undefined;
   let cursor = cursorAt(undefined);
 
-  async function* contentOf({ name }: FileFacts, facts: VersionFacts): AsyncGenerator<Uint8Array> {
+  async function* readContent({ name }: FileFacts, facts: VersionFacts): AsyncGenerator<Uint8Array> {
     for (;;) {
       const { done, value } = await (next ??= pieces.next());
       if (current !== facts || (done !== true && recordIn(value)?.type === 'discard')) throw new Discarded();
@@ -190,7 +190,7 @@ export async function* savedVersions(
       noteSkipped(cursor, corruption, record.index);
 
       [current, cursor] = [facts, { ...cursorAt(file), begun: record.index + 1, left: lengthOf(facts) }];
-      yield { file, facts, parts: described, content: contentOf(file, facts) };
+      yield { file, facts, parts: described, content: readContent(file, facts) };
       current = undefined;
     }
   }

@@ -51,7 +51,7 @@ function repliesOf(effects: readonly RequestEffect[]): readonly MetaReply[] {
   return effects.flatMap((effect) => (effect.type === 'reply' ? [effect.reply] : []));
 }
 
-function commandsOf(effect: RequestEffect | undefined): readonly Command[] {
+function decodeProposed(effect: RequestEffect | undefined): readonly Command[] {
   return effect?.type === 'propose' ? (decodeCommands(effect.bytes) ?? []) : [];
 }
 
@@ -59,12 +59,12 @@ describe('commands', () => {
   test('that arrive while others are on their way share the next entry', () => {
     const service = new Service({ entriesInFlightMax: 1, entryCommandsMax: 3 });
     const [first] = service.give(service.ask(1, service.commit(1)));
-    expect(commandsOf(first)).toHaveLength(1);
+    expect(decodeProposed(first)).toHaveLength(1);
     const waiting = [2, 3, 4, 5].map((number) => service.ask(number, service.commit(number)));
     expect(service.give(...waiting)).toEqual([]);
     const effects = service.apply(first);
     expect(repliesOf(effects)).toMatchObject([{ kind: 'committed', version: 5, serversChangedAt: 4 }]);
-    expect(commandsOf(effects[1])).toHaveLength(3);
+    expect(decodeProposed(effects[1])).toHaveLength(3);
     expect(repliesOf(service.apply(effects[1])).map((reply) => 'version' in reply && reply.version)).toEqual([6, 7, 8]);
   });
 

@@ -142,11 +142,11 @@ function followGroup(context: GmsContext, { group, worker, peers, counts, tail }
 
 /** Nodes before 0.1.0 may have stored only the members of swim. */
 async function rememberedPeers(context: GmsContext): Promise<RememberedPeers> {
-  const addressesIn = async (file: string): Promise<readonly Address[]> =>
+  const readAddresses = async (file: string): Promise<readonly Address[]> =>
     (await loadPeers(context, file)).map(({ address }) => address).slice(0, rememberedMax);
-  const members = await addressesIn(peersFileOf(context));
+  const members = await readAddresses(peersFileOf(context));
   const isUnknown = members.length === 0 && context.membership !== undefined;
-  return { members, nodes: isUnknown ? await addressesIn('peers.json') : [] };
+  return { members, nodes: isUnknown ? await readAddresses('peers.json') : [] };
 }
 
 /** The file with the members of the group for the next start. */

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { cpuSecondsOf, load, ratesOf, type MemberFigures } from '@grp/testkit/bench/measuring';
+import { readCpuSeconds, load, ratesOf, type MemberFigures } from '@grp/testkit/bench/measuring';
 import type { Cell, CellFigures, CellTimes, Members } from './gms-members.ts';
 
 /** Of a driver and its daemon. */
@@ -130,8 +130,8 @@ async function drive(
     let daemonCpu = 0;
     const reports: DriverReport[] = [];
     createInterface({ input: child.stdout as NodeJS.ReadableStream }).on('line', (line) => {
-      if (line === 'measure') daemonCpu -= cpuSecondsOf([daemon.pid ?? 0]);
-      else if (line === 'measured') daemonCpu += cpuSecondsOf([daemon.pid ?? 0]);
+      if (line === 'measure') daemonCpu -= readCpuSeconds([daemon.pid ?? 0]);
+      else if (line === 'measured') daemonCpu += readCpuSeconds([daemon.pid ?? 0]);
       else if (line.startsWith('{')) reports.push(JSON.parse(line) as DriverReport);
     });
     await once(child, 'close', { signal: AbortSignal.timeout(formTimeoutMs + warmUpMs + measureMs) });

@@ -1,7 +1,7 @@
 // Groups of member processes: how fast they deliver, and how long they stand still when the leader is killed.
 import {
   BenchProcess,
-  cpuSecondsOf,
+  readCpuSeconds,
   load,
   pause,
   percentile,
@@ -142,9 +142,9 @@ async function measureTurn(cell: Cell, times: CellTimes, members: readonly Membe
   }
   await pause(times.warmUpMs);
   sendToAll(members, 'measure');
-  const [startedAt, before] = [performance.now(), cpuSecondsOf(servers)];
+  const [startedAt, before] = [performance.now(), readCpuSeconds(servers)];
   await pause(times.measureMs);
-  const serverCores = (cpuSecondsOf(servers) - before) / ((performance.now() - startedAt) / 1_000);
+  const serverCores = (readCpuSeconds(servers) - before) / ((performance.now() - startedAt) / 1_000);
   const figures = await askAll(members, 'figures');
   // From sending to the sender's own delivery, of senders that do not lead.
   const latencies = figures.slice(1).flatMap((member) => member.latencies);

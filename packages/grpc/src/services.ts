@@ -44,7 +44,7 @@ export class Health {
   }
 
   #check(bytes: Uint8Array): Uint8Array {
-    const state = this.#stateOf(bytes);
+    const state = this.#lookUpState(bytes);
     if (state === states.unknown)
       throw new StatusError({ code: status.NOT_FOUND, details: 'there is no such service' });
     return encodeShape(response, { status: state });
@@ -61,7 +61,7 @@ export class Health {
       onMessage: (bytes: Buffer) => {
         const asked = Buffer.from(bytes);
         this.#watching.delete(notify);
-        notify = () => void call.send(encodeShape(response, { status: this.#stateOf(asked) }));
+        notify = () => void call.send(encodeShape(response, { status: this.#lookUpState(asked) }));
         this.#watching.add(notify);
         notify();
       },
@@ -69,7 +69,7 @@ export class Health {
     };
   }
 
-  #stateOf(bytes: Uint8Array): number {
+  #lookUpState(bytes: Uint8Array): number {
     const asked = decodeShape(request, bytes);
     if (asked === undefined) throw new StatusError({ code: status.INTERNAL, details: 'the request cannot be read' });
     if (!this.#services.includes(asked.service)) return states.unknown;
@@ -100,7 +100,7 @@ const descriptor = message({
  */
 export function reflection(descriptors: readonly Uint8Array[]): GrpcMethods {
   checkValue('reflection', 'descriptors', descriptors, is.listOf(is.bytes));
-  const files = descriptors.map(fileOf);
+  const files = descriptors.map(decodeFile);
   const services = files.flatMap((file) => file.services.map((name) => ({ name })));
   const respond = (bytes: Uint8Array): Uint8Array => {
     const asked = decodeShape(reflectionRequest, bytes);
@@ -124,7 +124,7 @@ export function reflection(descriptors: readonly Uint8Array[]): GrpcMethods {
 }
 
 /** A file, with the full names of its declarations. */
-function fileOf(bytes: Uint8Array) {
+function decodeFile(bytes: Uint8Array) {
   const file = decodeShape(descriptor, bytes);
   invariant(file !== undefined, 'the descriptor of a file is valid');
   const { name, package: prefix } = file;

@@ -32,7 +32,7 @@ async function open(http1: RequestListener, waitingBytesMax = 2 ** 26) {
 
 const post = { ':method': 'POST' };
 
-async function responseOf(stream: ClientHttp2Stream) {
+async function readResponse(stream: ClientHttp2Stream) {
   const [headers] = (await once(stream, 'response')) as [Record<string, unknown>];
   return { status: headers[':status'], seen: headers['seen'], body: await text(stream) };
 }
@@ -43,7 +43,7 @@ test('one connection carries gRPC and other requests', async () => {
     request.pipe(response.writeHead(201, { seen }));
   });
   const get = session.request({ ':path': '/health?a', authorization: 't' });
-  expect(await responseOf(get)).toEqual({ status: 201, seen: 'GET /health?a t 127.0.0.1', body: '' });
+  expect(await readResponse(get)).toEqual({ status: 201, seen: 'GET /health?a t 127.0.0.1', body: '' });
   expect(session.alpnProtocol).toBe('h2');
 
   const call = session
@@ -52,13 +52,13 @@ test('one connection carries gRPC and other requests', async () => {
     .resume();
   expect((await once(call, 'trailers'))[0]).toMatchObject({ 'grpc-status': '12' });
   const body = 'more than a window '.repeat(100_000);
-  expect((await responseOf(session.request(post).end(body))).body === body).toBe(true);
-  expect(await responseOf(session.request({ ':path': '/a b' }))).toMatchObject({ status: 400 });
+  expect((await readResponse(session.request(post).end(body))).body === body).toBe(true);
+  expect(await readResponse(session.request({ ':path': '/a b' }))).toMatchObject({ status: 400 });
 });
 
 test('a large response arrives whole after the listener has finished', async () => {
   const session = await open((_, response) => response.end('x'.repeat(3_000_000)));
-  expect((await responseOf(session.request())).body).toHaveLength(3_000_000);
+  expect((await readResponse(session.request())).body).toHaveLength(3_000_000);
 });
 
 test('each side learns when the other one gives up a streaming response', async () => {
@@ -74,8 +74,8 @@ test('each side learns when the other one gives up a streaming response', async 
 
 test('a request beyond the memory of its client is refused, and frees what it held', async () => {
   const session = await open((request, response) => request.resume().on('end', () => response.end()), 400_000);
-  const statusOf = async (bytes: number) =>
+  const fetchStatus = async (bytes: number) =>
     (await once(session.request(post).end(Buffer.alloc(bytes)).resume(), 'response'))[0][':status'] as number;
-  expect(await statusOf(500_000)).toBe(429);
-  for (let round = 0; round < 10; round++) expect(await statusOf(100_000)).toBe(200);
+  expect(await fetchStatus(500_000)).toBe(429);
+  for (let round = 0; round < 10; round++) expect(await fetchStatus(100_000)).toBe(200);
 });

@@ -19,7 +19,7 @@ export {
 } from './api/fields.ts';
 export { get, post, type Column, type Route, type Terminal } from './api/route.ts';
 export { bytesText, timeText } from './api/text.ts';
-export { certificatesIn, chainFor, privateKeyIn } from './clients/pem.ts';
+export { parseCertificates, chainFor, parsePrivateKey } from './clients/pem.ts';
 export { invalidOption } from './roles/define-role.ts';
 export { httpError, nodeError } from './errors.ts';
 export { httpModule } from '@grp/core/edge';

@@ -19,14 +19,14 @@ export {
   inQuery,
   invalid,
   readClientTimeout,
-  switchOf,
-  wholeOf,
+  parseSwitch,
+  parseWhole,
   type ClientTimeout,
   type Query,
 } from './http/serve.ts';
 export { isLoopback, listenError, refuseSlow, refuseUnreadable } from './http/sockets.ts';
 export { isVouchedFor, vouchFor } from './http/visitors.ts';
-export { cpuSecondsOf, load, machineOf, percentile, round } from './health/measuring.ts';
+export { readCpuSeconds, load, machineOf, percentile, round } from './health/measuring.ts';
 export {
   addressesOfRole,
   addressOfRole,
@@ -34,7 +34,7 @@ export {
   defaultPort,
   isSeed,
   livingMembers,
-  tlsNameIn,
+  parseTlsName,
 } from './roles/membership.ts';
 export { encrypted, FaultSet, type FaultChange, type NodeFaults } from './network/networks.ts';
 export type { HostContext, ResolvedOptions } from './options/options.ts';
@@ -44,7 +44,7 @@ export { advertisedPort, httpOffset, raftPort, type HostParts } from './network/
 export { digestOf, Recorder, type RecordedMark, type RecordedMessage, type RecordedRequest } from './data/record.ts';
 export { arrangeRoles, isReplicated, listedRoles, withDefault } from './roles/role-list.ts';
 export type { OfflineState } from './roles/role.ts';
-export { checkSettings, checksOf, optionsOfSection, tablesOf, type DeclaredOptions } from './roles/role-options.ts';
+export { checkSettings, checksOf, optionsOfSection, loadTables, type DeclaredOptions } from './roles/role-options.ts';
 export type { Endpoints, Forgetting, Obstacle, Peer, RetireProgress } from './roles/running-role.ts';
 export { keyFingerprint, parseKey, readKeyFile, readTokenFile } from './options/secrets.ts';
 export type { TlsFiles } from './clients/tls-files.ts';

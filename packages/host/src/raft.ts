@@ -7,7 +7,7 @@ export { Forwarding } from './raft/forwarding.ts';
 export { HostedGroup } from './raft/hosted-group.ts';
 export { LeaderPort } from './raft/leader-port.ts';
 export type { Beginning } from './raft/founder.ts';
-export { groupsIn, lineageOfFork } from './raft/identity.ts';
+export { listGroups, lineageOfFork } from './raft/identity.ts';
 export { RaftHost } from './raft/raft-host.ts';
 export { lifecycleOf, overloaded, replicatedLog } from './raft/replicated-log.ts';
 export type { ServerAddresses } from './raft/server-directory.ts';

@@ -80,7 +80,7 @@ test('new TLS files are refused if they lock out the clients of the old ones', a
 
 const aead: Aead = { seal: (_key, _nonce, plaintext) => plaintext, open: (_key, _nonce, sealed) => sealed };
 
-async function clientsOf(given: Partial<HostOptions>): Promise<ClientPorts> {
+async function openClients(given: Partial<HostOptions>): Promise<ClientPorts> {
   const own = defineRole({ name: 'own', summary: '', port: { offset: 20, isOpenedByRole: true }, open: () => ({}) });
   const options = await resolveOptions({ roles: [own()], ...given }, { aead, random: systemRandom() });
   const clients = new ClientPorts(options, new ManualClock(), () => ({}));
@@ -90,21 +90,21 @@ async function clientsOf(given: Partial<HostOptions>): Promise<ClientPorts> {
 
 test('other hosts may reach the HTTP API with client certificates and no token', async () => {
   const files = { ...(await saved({})), http: '0.0.0.0:0' };
-  expect((await clientsOf(files)).tokens.isNeeded).toBe(false);
-  await expect(clientsOf({ ...files, tlsClientCa: undefined })).rejects.toMatchObject({ code: 'NODE_TOKEN_NEEDED' });
+  expect((await openClients(files)).tokens.isNeeded).toBe(false);
+  await expect(openClients({ ...files, tlsClientCa: undefined })).rejects.toMatchObject({ code: 'NODE_TOKEN_NEEDED' });
 });
 
 test('a node warns if allow leaves a port for clients open to other hosts', async () => {
   const [allow, bind, logger] = [['10.0.0.0/8'], '0.0.0.0:0', recordingLogger()];
-  expect((await clientsOf({ allow, bind, logger })).warning()?.reason).toMatch(/\(own\): add --allow-clients/);
+  expect((await openClients({ allow, bind, logger })).warning()?.reason).toMatch(/\(own\): add --allow-clients/);
   expect(logger.events()).toContain('node.open-clients');
   for (const given of [{ allow }, { bind }, { allow, bind, allowClients: allow }])
-    expect((await clientsOf(given)).warning()).toBeUndefined();
-  await expect(clientsOf({ allowClients: ['10.0.0.0/33'] })).rejects.toMatchObject({ code: 'NETWORK_CIDR_INVALID' });
+    expect((await openClients(given)).warning()).toBeUndefined();
+  await expect(openClients({ allowClients: ['10.0.0.0/33'] })).rejects.toMatchObject({ code: 'NETWORK_CIDR_INVALID' });
 });
 
 test("clients are told the node's name only if its certificate has it", async () => {
-  const reported = async (given: Partial<HostOptions>) => (await clientsOf(given)).named('127.0.0.1:7951');
+  const reported = async (given: Partial<HostOptions>) => (await openClients(given)).named('127.0.0.1:7951');
   const advertise = 'localhost:7946';
   expect(await reported({ advertise, ...(await saved({})) })).toBe('localhost:7951');
   expect(await reported({ advertise, ...(await saved({ tlsCert: appPair.cert, tlsKey: appPair.key })) })).toBe(

@@ -43,7 +43,7 @@ test('the record of a living process without the lock of the kernel is respected
   const child = spawn(process.execPath, ['-e', 'setTimeout(() => {}, 60_000); console.log("up")']);
   onTestFinished(() => void child.kill('SIGKILL'));
   await once(child.stdout, 'data');
-  await forgeLock(folder, { pid: child.pid, started: await startOf(child.pid as number) });
+  await forgeLock(folder, { pid: child.pid, started: await readStart(child.pid as number) });
   await expect(openDataDir(folder)).rejects.toMatchObject({ ...locked, context: { pid: child.pid } });
 });
 
@@ -132,7 +132,7 @@ async function pidOfTheDead(): Promise<number> {
   return child.pid as number;
 }
 
-async function startOf(pid: number): Promise<string> {
+async function readStart(pid: number): Promise<string> {
   const text = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => '');
   return text.slice(text.lastIndexOf(')') + 2).split(' ')[19] ?? '';
 }

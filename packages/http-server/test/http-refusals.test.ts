@@ -65,17 +65,17 @@ test.each(['evil.example', 'evil.example:7953', 'localhost.evil.example', '10.0.
 );
 
 test('on a loopback port, only a valid token allows another Host, as a proxy passes it on', async () => {
-  const statusOf = async (api: ReturnType<typeof testApi>, sent: string | undefined, url = '/v1/node/status') => {
+  const fetchStatus = async (api: ReturnType<typeof testApi>, sent: string | undefined, url = '/v1/node/status') => {
     const headers = { host: 'grp.example', ...(sent !== undefined && { authorization: `Bearer ${sent}` }) };
     return (await api.get(url, headers)).statusCode;
   };
   const api = testApi({ token });
 
-  expect(await statusOf(api, token)).toBe(200);
-  expect(await statusOf(api, `${token}x`)).toBe(403);
-  expect(await statusOf(api, undefined)).toBe(403);
-  expect(await statusOf(api, undefined, '/readyz')).toBe(403);
-  expect(await statusOf(testApi(), token)).toBe(403);
+  expect(await fetchStatus(api, token)).toBe(200);
+  expect(await fetchStatus(api, `${token}x`)).toBe(403);
+  expect(await fetchStatus(api, undefined)).toBe(403);
+  expect(await fetchStatus(api, undefined, '/readyz')).toBe(403);
+  expect(await fetchStatus(testApi(), token)).toBe(403);
 });
 
 test('elsewhere any Host is fine: the token protects', async () => {

@@ -3,7 +3,7 @@
 // - a date that the clocks skip counts as much later as they are advanced, so 02:30 becomes 03:30;
 // - a job with several fixed times an hour runs again when the clocks repeat this hour.
 import type { Millis } from '@grp/core';
-import { periodOf, readCalendar, type Calendar, type ScheduleText } from './schedule.ts';
+import { parsePeriod, readCalendar, type Calendar, type ScheduleText } from './schedule.ts';
 import { zoneOf, type Span } from './zones.ts';
 
 /** No zone advances its clocks by more for daylight saving time. */
@@ -18,7 +18,7 @@ const yearMs = 366 * 864e5;
  */
 export function earlierThrough({ cron, timeZone = 'UTC' }: ScheduleText, at: Millis): Millis {
   const { offsetOf, spanAt } = zoneOf(timeZone);
-  if (offsetOf(at) <= offsetOf(at - advanceMaxMs) || periodOf(cron) !== undefined) return at;
+  if (offsetOf(at) <= offsetOf(at - advanceMaxMs) || parsePeriod(cron) !== undefined) return at;
   const calendar = readCalendar(cron);
   if (!calendar.isFixed) return at;
   const span = spanAt(at);
@@ -27,7 +27,7 @@ export function earlierThrough({ cron, timeZone = 'UTC' }: ScheduleText, at: Mil
 
 /** How the times of a schedule differ from those of an earlier release within a year; undefined: they do not. */
 export function changeOfTimes({ cron, timeZone = 'UTC' }: ScheduleText, now: Millis): string | undefined {
-  if (periodOf(cron) !== undefined) return undefined;
+  if (parsePeriod(cron) !== undefined) return undefined;
   const calendar = readCalendar(cron);
   const [day = '*', , weekday = '*'] = calendar.fields.slice(-3);
   if (day !== '*' && weekday !== '*' && (day.startsWith('*') || weekday.startsWith('*')))

@@ -32,7 +32,7 @@ import {
   checkJob,
   closeWaitMs,
   jobMillis,
-  policyOf,
+  resolvePolicy,
   resolveOptions,
   type CloseOptions,
   type JobFunction,
@@ -187,7 +187,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     checkJob(name, options);
     checkValue('jobs.schedule', 'work', work, is.function);
     if (this.#jobs.has(name)) throw jobError('JOB_NAME_TWICE', { context: { name } });
-    const policy = policyOf(name, options);
+    const policy = resolvePolicy(name, options);
     const { cron } = options;
     const timeZone = options.timeZone ?? 'UTC';
     const on = { ...options.on };

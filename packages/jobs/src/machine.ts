@@ -371,7 +371,7 @@ export class JobsMachine {
       // Somebody has removed the job during its run.
       if (run === undefined) return [this.#write(job, record, 'release')];
       const end = job.attempt?.end ?? (this.#phase === 'open' ? undefined : { result: 'stopped' as const });
-      const rules = { schedule: timesOf(job, record), now, policy: job.definition };
+      const rules = { schedule: parseTimes(job, record), now, policy: job.definition };
       if (end !== undefined) return [this.#write(job, recordEnd(record, run, end, rules), 'release')];
       invariant(hold.value !== undefined && job.attempt === undefined, 'a host runs only what it holds, and once');
       job.attempt = { token: hold.value.token, run };
@@ -424,7 +424,7 @@ export class JobsMachine {
       return isNew ? [this.#write(job, recordProblem(record, attempt.problem, now), 'keep')] : [];
     }
     if (attempt.isOverdue === true || only !== undefined || record.paused === true) return [];
-    const next = timesOf(job, record).next(throughOf(record)) ?? Infinity;
+    const next = parseTimes(job, record).next(throughOf(record)) ?? Infinity;
     job.until = Math.max(next, attempt.run.startedAt) + overdueMs;
     if (now < job.until) return [];
     job.until = Infinity;
@@ -466,7 +466,7 @@ export class JobsMachine {
     if (failingSince === undefined) return { name, state: 'working', run: run as JobRun };
     if (problem === undefined) return { name, state: 'failing', run: run as JobRun };
     const unbegun: JobRun = {
-      at: record.asked ?? timesOf(job, record).next(throughOf(record)) ?? failingSince,
+      at: record.asked ?? parseTimes(job, record).next(throughOf(record)) ?? failingSince,
       by: record.asked === undefined ? 'schedule' : 'hand',
       number: record.number + 1,
       attempt: 0,
@@ -490,7 +490,7 @@ export class JobsMachine {
       });
     // A clock was far ahead when this was stored. Without this, the job would pause until then.
     if (record.through > latest + clockErrorMaxMs) return replaceWith({ ...record, through: now });
-    const isAhead = only === undefined && wouldPause(timesOf(job, record), record, latest);
+    const isAhead = only === undefined && wouldPause(parseTimes(job, record), record, latest);
     job.aheadSince = isAhead ? Math.min(job.aheadSince ?? now, now) : undefined;
     if (job.aheadSince !== undefined) {
       const until = job.aheadSince + setBackMs;
@@ -514,7 +514,7 @@ export class JobsMachine {
 
   /** The schedule of the program that started last counts from now on. A run that is due by the old one begins first. */
   #nextOfSchedule(job: Job, record: JobRecord, now: Millis): JobStep {
-    const schedule = timesOf(job, record);
+    const schedule = parseTimes(job, record);
     const step = this.#apply(job, { record, schedule, now, mayRun: job.definition.mayRun });
     if (job.isScheduleStored) return step;
     if (step.type === 'write') return step.takes ? { ...step, record: withSchedule(step.record, job, now) } : step;
@@ -593,7 +593,7 @@ function see(job: Job, { revision, record, hold }: JobView): void {
   if (hold !== undefined && revision >= job.hold.seenAt) job.hold = { ...hold, seenAt: revision };
 }
 
-function timesOf(job: Job, record: JobRecord): Schedule {
+function parseTimes(job: Job, record: JobRecord): Schedule {
   if (hasSchedule(record, job)) return job.schedule;
   const text = `${record.timeZone} ${record.cron}`;
   if (job.stored?.text !== text) {

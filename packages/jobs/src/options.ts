@@ -108,12 +108,12 @@ const known = ['cron', 'timeZone', ...Object.keys(choices), ...durations.map((na
 export function checkJob(name: string, options: JobOptions): void {
   checkName(name);
   checkValue('A job', 'its options', options, is.recordOf(is.anything));
-  policyOf(name, options);
+  resolvePolicy(name, options);
   parseSchedule(options);
 }
 
 /** @throws GrpError JOB_OPTION_INVALID */
-export function policyOf(name: string, options: JobOptions): JobPolicy {
+export function resolvePolicy(name: string, options: JobOptions): JobPolicy {
   const wrong = (option: string, problem: string): Error =>
     jobError('JOB_OPTION_INVALID', { context: { option, name, problem } });
   for (const [option, allowed] of Object.entries(choices)) {
@@ -142,7 +142,7 @@ export function policyOf(name: string, options: JobOptions): JobPolicy {
   return { overlap, missed, afterCrash, retries, retryPause, notLaterThan };
 }
 
-/** A duration of a job that `policyOf` has checked, under either of its names. */
+/** A duration of a job that `resolvePolicy` has checked, under either of its names. */
 export function jobMillis(options: JobOptions, name: (typeof durations)[number]): Millis | undefined {
   const ms = options[`${name}Ms`] ?? undefined;
   const seconds = options[name] ?? undefined;
@@ -174,10 +174,10 @@ export function resolveOptions(
   given: JobsOptions,
 ): JobsOptions & { readonly ttlMs: Millis; readonly blockLimitMs: Millis } {
   const options = checkOptions('openJobs', given, jobsChecks);
-  const ttlMs = millisOf('ttl', options.ttlMs, options.ttl) ?? 10_000;
+  const ttlMs = resolveMillis('ttl', options.ttlMs, options.ttl) ?? 10_000;
   if (ttlMs === 0 || ttlMs === Infinity)
     throw jobError('JOB_TIME_INVALID', { context: { option: 'ttlMs', value: ttlMs }, hint: 'Use a time above 0.' });
-  const blockLimitMs = millisOf('blockLimit', options.blockLimitMs, options.blockLimit) ?? 120_000;
+  const blockLimitMs = resolveMillis('blockLimit', options.blockLimitMs, options.blockLimit) ?? 120_000;
   return { ...options, tags: { ...options.tags }, ttlMs, blockLimitMs };
 }
 
@@ -186,11 +186,11 @@ export function closeWaitMs(given: CloseOptions | undefined): Millis {
   // As a listener for a signal of the process, `close` gets its name.
   if (typeof given === 'string') return 0;
   const { waitMs, wait } = checkOptions('jobs.close', given, { waitMs: is.anything, wait: is.anything });
-  return millisOf('wait', waitMs, wait) ?? 0;
+  return resolveMillis('wait', waitMs, wait) ?? 0;
 }
 
 /** A duration that has a name for ms, and an older one for seconds. @throws GrpError JOB_TIME_INVALID */
-function millisOf(name: string, ms: number | undefined, seconds: number | undefined): Millis | undefined {
+function resolveMillis(name: string, ms: number | undefined, seconds: number | undefined): Millis | undefined {
   const [option, value, factor] = (ms ?? undefined) === undefined ? [name, seconds, 1_000] : [`${name}Ms`, ms, 1];
   if (value === undefined || value === null) return undefined;
   const shown = typeof value === 'object' ? 'an object' : String(value);

@@ -37,7 +37,7 @@ const timedChecks = { ...waitChecks, now: is.number() };
 type Keys = string | { readonly prefix: string };
 
 /** Reads with `list` if the store has it, because a token that may only read cannot send transactions. */
-async function entriesOf(
+async function readEntries(
   store: Pick<JobStore, 'txn'> & { list?(keys: Keys, options: JobStoreOptions): Promise<readonly JobStoreEntry[]> },
   keys: Keys,
   options: JobStoreOptions,
@@ -60,7 +60,7 @@ export function changeOf(key: string, entry: JobStoreEntry | undefined, revision
     return { type: 'view', view: { name, revision, hold: { value } } };
   }
   if (kind !== 'job') return undefined;
-  const record = { value: entry && recordOf(entry.value), revision: entry?.revision ?? 0 };
+  const record = { value: entry && parseJobRecord(entry.value), revision: entry?.revision ?? 0 };
   return { type: 'view', view: { name, revision, record } };
 }
 
@@ -75,7 +75,7 @@ export async function readClocks(store: JobStore, options?: JobStoreOptions) {
 }
 
 /** Somebody may have written something else with this key. Then the job begins anew. */
-function recordOf(text: string): JobRecord | undefined {
+function parseJobRecord(text: string): JobRecord | undefined {
   try {
     const value: unknown = JSON.parse(text);
     const isValid =
@@ -100,7 +100,7 @@ function viewOf(
   }: { readonly revision: number; readonly results: Awaited<ReturnType<JobStore['txn']>>['results'] },
 ): JobView {
   const [state, held] = results.slice(-2).map(({ entries }) => entries[0]);
-  const record = { value: state && recordOf(state.value), revision: state?.revision ?? 0 };
+  const record = { value: state && parseJobRecord(state.value), revision: state?.revision ?? 0 };
   return { name, revision, record, hold: { value: held && { session: held.value, token: held.revision } } };
 }
 
@@ -156,13 +156,13 @@ export async function listJobs(
   checkValue('listJobs', 'store', store, storeCheck);
   // oxlint-disable-next-line no-restricted-globals -- the default of a public function
   const { now = Date.now(), ...options } = checkOptions('listJobs', given, timedChecks);
-  const entries = await entriesOf(store, { prefix: statePrefix }, options);
+  const entries = await readEntries(store, { prefix: statePrefix }, options);
   const held = new Set(
     entries.flatMap(({ key }) => (key.startsWith(heldPrefix) ? [key.slice(heldPrefix.length)] : [])),
   );
   return entries.flatMap(({ key, value }) => {
     const name = key.slice(stateKey('').length);
-    const record = key.startsWith(stateKey('')) ? recordOf(value) : undefined;
+    const record = key.startsWith(stateKey('')) ? parseJobRecord(value) : undefined;
     if (record === undefined) return [];
     const { shifted: _shifted, rules: _rules, ...shown } = record;
     const next = nextOf(record);
@@ -196,8 +196,8 @@ export async function listRuns(
   checkValue('listRuns', 'store', store, storeCheck);
   checkName(name);
   const options = checkOptions('listRuns', given, waitChecks);
-  const runs = await entriesOf(store, { prefix: `${root}runs/${name}/` }, options);
-  if (runs.length === 0 && (await entriesOf(store, stateKey(name), options)).length === 0)
+  const runs = await readEntries(store, { prefix: `${root}runs/${name}/` }, options);
+  if (runs.length === 0 && (await readEntries(store, stateKey(name), options)).length === 0)
     throw jobError('JOB_NOT_FOUND', { context: { name } });
   return runs.map(({ value }) => JSON.parse(value) as JobRun).toSorted((a, b) => b.number - a.number);
 }

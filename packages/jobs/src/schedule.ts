@@ -29,7 +29,7 @@ export function parseSchedule(text: ScheduleText): Schedule {
   checkValue('parseSchedule', 'the schedule', text, is.recordOf(is.anything));
   if (typeof text.cron !== 'string') throw wrong(typeof text.cron, 'the option cron must be a string');
   const zone = zoneOf(text.timeZone ?? 'UTC');
-  const periodMs = periodOf(text.cron);
+  const periodMs = parsePeriod(text.cron);
   const schedule: Schedule =
     periodMs === undefined
       ? inZone(readCalendar(text.cron), zone)
@@ -46,7 +46,7 @@ export function parseSchedule(text: ScheduleText): Schedule {
 const timeCheck = is.number({ min: -8.64e15, max: 8.64e15 });
 
 /** The period of `every 10 minutes`; undefined: the text has another form. @throws GrpError JOB_SCHEDULE_INVALID */
-export function periodOf(cron: string): Millis | undefined {
+export function parsePeriod(cron: string): Millis | undefined {
   const every = /^every (?:(\d{1,6}) )?(second|minute|hour|day)s?$/.exec(cron.trim().toLowerCase());
   if (every === null) return undefined;
   const periodMs = Number(every[1] ?? 1) * (unitsMs[every[2] as string] as Millis);
@@ -56,7 +56,7 @@ export function periodOf(cron: string): Millis | undefined {
 
 /** See `Calendar.isFixed`. @throws GrpError JOB_SCHEDULE_INVALID */
 export function hasFixedTimes(cron: string): boolean {
-  return periodOf(cron) === undefined && readCalendar(cron).isFixed;
+  return parsePeriod(cron) === undefined && readCalendar(cron).isFixed;
 }
 
 /** The dates of a cron expression. A date is what the clocks of a zone show, counted as if it were UTC. */

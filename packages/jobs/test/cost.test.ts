@@ -2,7 +2,7 @@
 import { expect, test, vi } from 'vitest';
 import { listJobs } from '../src/index.ts';
 import { JobsMachine, type JobsInput } from '../src/machine.ts';
-import { policyOf } from '../src/options.ts';
+import { resolvePolicy } from '../src/options.ts';
 import { statePrefix } from '../src/records.ts';
 import type { JobRecord } from '../src/state.ts';
 
@@ -20,7 +20,7 @@ function withIdleJobs() {
   const machine = new JobsMachine('a');
   const seen = new Set<string>();
   const inputsOf = (name: string, cron: string): JobsInput[] => {
-    const job = { name, cron, timeZone: 'UTC', mayRun: true, ...policyOf(name, { cron }) };
+    const job = { name, cron, timeZone: 'UTC', mayRun: true, ...resolvePolicy(name, { cron }) };
     if (name !== 'often') Object.defineProperty(job, 'mayRun', { get: () => seen.add(name).size > 0 });
     return [{ type: 'define', job }, viewOf(name, cron)];
   };

@@ -112,7 +112,7 @@ async function writeTurn(group: Group, isOn: boolean, count = turnWrites, atOnce
   return cpuUs() - before;
 }
 
-async function cpuOf(count: number, work: () => Promise<unknown>): Promise<number> {
+async function measureCpu(count: number, work: () => Promise<unknown>): Promise<number> {
   const before = cpuUs();
   for (let done = 0; done < count; done++) await work();
   return (cpuUs() - before) / count;
@@ -152,8 +152,8 @@ async function measure(what: string, open: (folder: string) => Promise<Group>): 
   const requestsPerSecond = (requests.count - before.requests) / seconds;
 
   await writeTurn(group, true);
-  const requestsShare = (requestsPerSecond * (await cpuOf(300, requests.repeat))) / usPerSecond;
-  const stateUs = await cpuOf(2, async () => {
+  const requestsShare = (requestsPerSecond * (await measureCpu(300, requests.repeat))) / usPerSecond;
+  const stateUs = await measureCpu(2, async () => {
     if ((await overseers[0]?.check.verify())?.isEqual !== true) throw new Error('the replicas were not found equal');
   });
   const stateShare = stateUs / stateSeconds / usPerSecond;

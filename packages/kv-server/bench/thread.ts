@@ -54,8 +54,8 @@ async function measureBusy(folder: string) {
   const own = stack.use(await startGroup(folder, { opener: 'openKv with a thread' }));
   for (const { all } of [own, plain, etcd].flatMap((side) => side ?? []))
     await Promise.all(all.map((one) => one.ask('calls', { call: 'put', forMs: 2_000 })));
-  const termOf = async (): Promise<number> => (await own.leader.ask('status')).term;
-  const firstTerm = await termOf();
+  const fetchTerm = async (): Promise<number> => (await own.leader.ask('status')).term;
+  const firstTerm = await fetchTerm();
   const table: Figure[] = [];
   for (const blockMs of plan.blocksMs) {
     const turns = await inTurns(plan.turns, {
@@ -70,7 +70,7 @@ async function measureBusy(folder: string) {
     const theirs = figure.peers?.[peer];
     return atLeast(`${figure.what}, beside etcd`, 0.8, theirs && ratioOf(figure, theirs));
   });
-  const elections = (await termOf()) - firstTerm;
+  const elections = (await fetchTerm()) - firstTerm;
   const what = 'In the process, with a thread: elections while programs block';
   return {
     promises: [...ratios, ...atMost(what, 0, elections)],

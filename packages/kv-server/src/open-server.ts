@@ -61,7 +61,7 @@ const timeoutMsDefault = 60_000;
 const defaultBind = '127.0.0.1:7946';
 
 /** The address for `join` of a node that prints the URL of its HTTP API. Other addresses stay as they are. */
-function seedOf(address: string): string {
+function parseSeed(address: string): string {
   const url = typeof address === 'string' && /^https?:\/\//.test(address) ? URL.parse(address) : null;
   const port = Number(url?.port) - httpOffset;
   return url !== null && port > 0 ? `${url.hostname}:${port}` : address;
@@ -88,7 +88,7 @@ export async function openServer(given: ServerOptions): Promise<Kv> {
   const timeoutMs = all.timeoutMs ?? timeoutMsDefault;
   let options: HostOptions = {
     ...host,
-    join: Array.isArray(join) ? join.map(seedOf) : join,
+    join: Array.isArray(join) ? join.map(parseSeed) : join,
     roles: [...withDefault(roles, swim()), kv(role)],
   };
   const build = (): Promise<OwnServer> => buildServer(options, timeoutMs, clock);

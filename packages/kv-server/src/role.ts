@@ -41,7 +41,7 @@ function leaseTarget(
   };
 }
 
-async function leaseRouteOf(group: HostedGroup, options: RoleContext['options']): Promise<LeaseRoute> {
+async function loadLeaseRoute(group: HostedGroup, options: RoleContext['options']): Promise<LeaseRoute> {
   const { route } = await import('./lease-route.ts');
   return { module: route.module, target: () => leaseTarget(group, options) };
 }
@@ -98,7 +98,7 @@ export async function openKvRole(
     clockRevisions,
     clock,
     random: random.fork('kv'),
-    leaseRoute: () => leaseRouteOf(group, options),
+    leaseRoute: () => loadLeaseRoute(group, options),
   });
   const etcd = etcdServer(context, { group, service });
   const { port } = await etcd.start();

@@ -47,7 +47,7 @@ async function serve(data: ThreadData, known: readonly unknown[]): Promise<Error
   port.on('message', ({ type }: Call) => type === 'close' && closing.abort());
   const kv = await openServer({
     ...(data.options as ServerOptions),
-    roles: await Promise.all(data.roles.map((role) => roleOf(role, known))),
+    roles: await Promise.all(data.roles.map((role) => loadRole(role, known))),
     logger: waitingLines && loggerOn(port, waitingLines),
     onError: (error) => send(port, { type: 'reported', error: dataOfError(error) }),
     signal: closing.signal,
@@ -63,7 +63,7 @@ async function serve(data: ThreadData, known: readonly unknown[]): Promise<Error
   });
 }
 
-async function roleOf({ name, module, options }: RoleData, known: readonly unknown[]): Promise<Role> {
+async function loadRole({ name, module, options }: RoleData, known: readonly unknown[]): Promise<Role> {
   const find = (all: readonly unknown[]) =>
     all.filter(isRoleFactory).find(({ definition }) => definition.name === name);
   const role = find(known) ?? find(module === undefined ? [] : Object.values((await import(module)) as object));

@@ -63,7 +63,7 @@ async function releasedStore() {
 
 const limits = { valueBytesMax: 10 };
 const firstFile = ({ dataDir }: { dataDir: string }): string => join(dataDir, 'raft', 'kv', 'first-limits.json');
-const levelOf = ({ dataDir }: { dataDir: string }): number => levelMark(join(dataDir, 'raft', 'kv')).read();
+const readLevel = ({ dataDir }: { dataDir: string }): number => levelMark(join(dataDir, 'raft', 'kv')).read();
 
 test('a store of release 0.1.0 keeps its limits and its format level, also with a new server', async () => {
   const [first, second] = [await releasedStore(), await place()];
@@ -72,7 +72,7 @@ test('a store of release 0.1.0 keeps its limits and its format level, also with 
   await using added = await openKv({ ...second, join: [first.bind] });
   await expect.poll(async () => (await added.get('short', { local: true }))?.value, longWait).toBe('x');
   expect([await old.get('refused'), await added.get('refused', { local: true })]).toEqual([undefined, undefined]);
-  expect([levelOf(first), levelOf(second)]).toEqual([1, 1]);
+  expect([readLevel(first), readLevel(second)]).toEqual([1, 1]);
 });
 
 test('the limits enter the log if a server has applied entries with other ones, and that server starts again', async () => {
@@ -92,7 +92,7 @@ test('the limits enter the log if a server has applied entries with other ones, 
   await diverged.close();
   await using again = await openKv(second);
   await expect.poll(async () => (await again.get('short', { local: true }))?.value, longWait).toBe('x');
-  expect([await again.get('refused', { local: true }), levelOf(first)]).toEqual([undefined, 6]);
+  expect([await again.get('refused', { local: true }), readLevel(first)]).toEqual([undefined, 6]);
 });
 
 test('a recovery applies the entries with limits that are not in the log', async () => {
@@ -120,7 +120,7 @@ test('a restore writes limits to the log that were not in it, and the backup lea
   await using added = await openKv({ ...second, join: [first.bind], neverVote: true });
   await expect.poll(async () => (await added.get('short', { local: true }))?.value, longWait).toBe('x');
   for (const store of [restored, added]) await expect(store.put('long', long)).rejects.toMatchObject({ kind: 'usage' });
-  expect([levelOf(old), levelOf(first)]).toEqual([1, 6]);
+  expect([readLevel(old), readLevel(first)]).toEqual([1, 6]);
 });
 
 test('openKv gives config to the host and the store, takes the names of createNode, and can be cancelled', async () => {

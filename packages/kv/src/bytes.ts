@@ -82,7 +82,7 @@ function wellFormed(text: string): string {
 }
 
 /** Decodes bytes as text. Invalid UTF-8 becomes U+FFFD. */
-export function textOf(bytes: Uint8Array): string {
+export function decodeText(bytes: Uint8Array): string {
   return decoder.decode(bytes);
 }
 

@@ -9,7 +9,7 @@ import { sizeOf, type Store, type StoredVersion, type Version } from './store.ts
  */
 export function readRange(store: Store, request: RangeRequest, bytesMax: number): RangeResponse {
   const { countOnly, keysOnly } = request;
-  const versions = versionsOf(store, request);
+  const versions = readVersions(store, request);
   const { shown, more, seen } = countOnly ? nothing : select(versions, request, bytesMax);
   const { key, rangeEnd } = request;
   const count = seen ?? store.count(rangeOf(key, rangeEnd) ?? onlyKey(keyOf(key)), revisionOf(request));
@@ -67,7 +67,7 @@ function responseBytesOf(version: StoredVersion, { keysOnly }: RangeRequest): nu
  */
 export function bytesOfResponse(store: Store, request: RangeRequest, isChanged: (key: string) => boolean): number {
   function* unchanged(): Generator<StoredVersion, void, void> {
-    for (const version of versionsOf(store, request))
+    for (const version of readVersions(store, request))
       if (request.revision > 0n || !isChanged(version.key)) yield version;
   }
   return select(unchanged(), request, Infinity).shown.reduce((sum, one) => sum + responseBytesOf(one, request), 0);
@@ -83,7 +83,7 @@ export function bytesOfRange(
   bytesMax: number,
 ): number {
   let bytes = 0;
-  for (const version of versionsOf(store, request)) {
+  for (const version of readVersions(store, request)) {
     bytes += sizeOf(version);
     if (bytes > bytesMax) break;
   }
@@ -113,7 +113,7 @@ function revisionOf({ revision }: Pick<RangeRequest, 'revision'>): number | unde
   return revision > 0n ? Number(revision) : undefined;
 }
 
-function versionsOf(
+function readVersions(
   store: Store,
   { key, rangeEnd, revision }: Pick<RangeRequest, 'key' | 'rangeEnd' | 'revision'>,
 ): Iterable<StoredVersion> {

@@ -367,7 +367,7 @@ function checkTxn(txn: TxnRequest, config: Pick<KvConfig, 'txnOpsMax' | 'txnDept
     throw kvError('KV_TXN_TOO_LONG', { context: { max: txnOpsMax } });
   for (const branch of [txn.success, txn.failure]) {
     for (const { request } of branch) if (request.case === 'requestTxn') checkTxn(request.value, config, depth + 1);
-    changesOf(branch);
+    collectChanges(branch);
   }
 }
 
@@ -377,7 +377,7 @@ interface Changes {
 }
 
 /** The keys that a branch can change. @throws GrpError KV_KEY_TWICE */
-function changesOf(branch: readonly RequestOp[]): Changes {
+function collectChanges(branch: readonly RequestOp[]): Changes {
   const puts = new Set<string>();
   const deletes: KeyRange[] = [];
   const mustBeNew = (key: string): void => {
@@ -395,8 +395,8 @@ function changesOf(branch: readonly RequestOp[]): Changes {
       deletes.push(range);
     } else if (request.case === 'requestTxn') {
       // Only one of the branches is executed, so they can change the same keys.
-      const one = changesOf(request.value.success);
-      const other = changesOf(request.value.failure);
+      const one = collectChanges(request.value.success);
+      const other = collectChanges(request.value.failure);
       const own = { puts: [...one.puts, ...other.puts], deletes: [...one.deletes, ...other.deletes] };
       for (const key of own.puts) mustBeNew(key);
       for (const put of puts) if (own.deletes.some((range) => isWithin(range, put))) throw keyTwice(put);

@@ -1,6 +1,6 @@
 import { ByteWriter, encodeShape } from '@grp/core/wire';
 import { expect, test } from 'vitest';
-import { textOf, compareResults, compareTargets, sortOrders, sortTargets } from '../src/bytes.ts';
+import { decodeText, compareResults, compareTargets, sortOrders, sortTargets } from '../src/bytes.ts';
 import { writeVersion } from '../src/codec.ts';
 import { KvMachine } from '../src/index.ts';
 import { SnapshotRecord } from '../src/log-messages.ts';
@@ -18,7 +18,7 @@ function keys(machine: KvMachine, request = range('', {})): string[] {
   const all = { ...request, key: request.key.length === 0 ? new Uint8Array(1) : request.key };
   const rangeEnd = request.rangeEnd.length === 0 ? new Uint8Array(1) : request.rangeEnd;
   return readRange(machine.state.store, { ...all, rangeEnd }, Infinity).kvs.map(
-    ({ key, value }) => `${textOf(key)}=${textOf(value)}`,
+    ({ key, value }) => `${decodeText(key)}=${decodeText(value)}`,
   );
 }
 

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePorts } from '@grp/testkit/free-ports';
 import { utf8 } from '../src/bytes.ts';
 import { WatchRequest, WatchResponse } from '../src/etcd/messages.ts';
-import { messageOf } from '../src/http/documents.ts';
+import { parseMessage } from '../src/http/documents.ts';
 import { EtcdServer } from '../src/index.ts';
 import * as kv from '../src/messages.ts';
 import { aloneInCluster, localService } from './local-log.ts';
@@ -201,7 +201,7 @@ async function watch(
     });
   });
   const json = { createRequest: { ...more, key: btoa(key), rangeEnd: btoa(rangeEnd) } };
-  call.write(Buffer.from(encodeShape(WatchRequest, messageOf(WatchRequest, json))));
+  call.write(Buffer.from(encodeShape(WatchRequest, parseMessage(WatchRequest, json))));
   call.end();
   await isOver;
   call.cancel();

@@ -164,7 +164,7 @@ export function encodeHistoryAsk({ view, count }: HistoryAsk): Uint8Array {
 
 export function decodeHistoryAsk(body: Uint8Array): HistoryAsk | undefined {
   const reader = new ByteReader(body);
-  const view = countIn(reader);
+  const view = readCount(reader);
   const count = reader.u32();
   return reader.isBroken ? undefined : { view, count };
 }
@@ -191,15 +191,15 @@ export function decodeHistory(
   { group, order, self, countMax, textBytesMax }: HistoryOptions,
 ): { readonly view: number; readonly messages: readonly ChatMessage[] } | undefined {
   const reader = new ByteReader(body);
-  const view = countIn(reader);
+  const view = readCount(reader);
   const count = reader.u32();
   if (reader.isBroken || count > countMax) return undefined;
   const messages: ChatMessage[] = [];
   for (let index = 0; index < count; index++) {
     const fromId = reader.text16() as NodeId;
     const name = checkName(reader.text16());
-    const sequence = countIn(reader);
-    const at = countIn(reader);
+    const sequence = readCount(reader);
+    const at = readCount(reader);
     const wallMs = safeWallMs(reader.f64());
     const text = safeText(reader.text16(), textBytesMax);
     // The tracker would not accept such a name, so the response is forged.
@@ -212,7 +212,7 @@ export function decodeHistory(
 }
 
 /** A whole number that is stored as a floating-point number. */
-function countIn(reader: ByteReader): number {
+function readCount(reader: ByteReader): number {
   const value = reader.f64();
   return Number.isSafeInteger(value) && value >= 0 ? value : reader.fail(0);
 }

@@ -279,7 +279,7 @@ class MessengerNode implements Messenger<unknown> {
 
   send(group: string, message: unknown): void {
     this.#checkRunning();
-    groups.sendText(this.#find('messenger.send', group), textOf(this.#codec, message));
+    groups.sendText(this.#find('messenger.send', group), encodeText(this.#codec, message));
   }
 
   groups(): readonly ShownGroup[] {
@@ -522,7 +522,7 @@ function relayThrough(
 const textCheck = { ...is.string, wanted: 'a string, unless the messenger has a codec' };
 
 /** Without a codec, the text itself is the message. @throws GrpError MESSENGER_CODEC_BINARY, and what the codec throws */
-export function textOf(codec: Codec | undefined, message: unknown): string {
+export function encodeText(codec: Codec | undefined, message: unknown): string {
   if (codec === undefined) {
     checkValue('messenger.send', 'the message', message, textCheck);
     return message as string;

@@ -234,7 +234,7 @@ describe.runIf(isLong)('a flood of 10,000 messages a second from one member', ()
     room.chatter('bob').messenger.on((event) => {
       if (event.type === 'message' && event.from === 'ann') delays.push(room.world.now - Number(event.text));
     });
-    const p99Of = async (seconds: number, flood: () => void): Promise<number> => {
+    const measureP99 = async (seconds: number, flood: () => void): Promise<number> => {
       [delays, kept] = [[], []];
       for (let tick = 0; tick < seconds * 100; tick++) {
         flood();
@@ -245,8 +245,8 @@ describe.runIf(isLong)('a flood of 10,000 messages a second from one member', ()
       await room.until(() => delays.length === seconds * 20, 'all that ann said', 5_000);
       return delays.toSorted((one, other) => one - other)[Math.floor(delays.length * 0.99)] ?? Number.NaN;
     };
-    const calm = await p99Of(3, () => {});
-    const stormy = await p99Of(4, () => {
+    const calm = await measureP99(3, () => {});
+    const stormy = await measureP99(4, () => {
       for (let count = 0; count < 100; count++) {
         try {
           room.chatter('eve').messenger.send('tea', 'buy this, buy this, buy this, buy this, buy this, buy this');

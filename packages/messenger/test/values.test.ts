@@ -1,7 +1,7 @@
 import { jsonCodec, type Codec } from '@grp/core';
 import { expect, test } from 'vitest';
 import type { ChatMessage } from '../src/index.ts';
-import { textOf, withValue } from '../src/messenger.ts';
+import { encodeText, withValue } from '../src/messenger.ts';
 
 const said = (text: string): ChatMessage => ({
   type: 'message',
@@ -18,7 +18,7 @@ const said = (text: string): ChatMessage => ({
 });
 
 test('a value travels as text that people can read, and comes back', () => {
-  const text = textOf(jsonCodec, { dish: 'soupe à l’oignon', count: 2 });
+  const text = encodeText(jsonCodec, { dish: 'soupe à l’oignon', count: 2 });
   expect(text).toBe('{"dish":"soupe à l’oignon","count":2}');
   expect(withValue(jsonCodec, said(text))).toMatchObject({ text, value: { dish: 'soupe à l’oignon', count: 2 } });
 });
@@ -30,10 +30,10 @@ test('a line that a person typed has no value', () => {
 
 test('without a codec the text is the message', () => {
   const event = said('{"dish":"soup"}');
-  expect([textOf(undefined, 'tea'), withValue(undefined, event)]).toEqual(['tea', event]);
+  expect([encodeText(undefined, 'tea'), withValue(undefined, event)]).toEqual(['tea', event]);
 });
 
 test('a codec that writes no text is refused', () => {
   const binary: Codec = { encode: () => Uint8Array.of(0xff), decode: () => 0 };
-  expect(() => textOf(binary, 1)).toThrow('does not return text');
+  expect(() => encodeText(binary, 1)).toThrow('does not return text');
 });

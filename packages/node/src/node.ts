@@ -17,7 +17,7 @@ import type { Swim } from '@grp/swim';
 import { swim } from '@grp/swim-server';
 import { webPage } from '@grp/web-server';
 import type { NodeOptions } from './options.ts';
-import { hostOptions, nodeChecks, optionsOf } from './roles.ts';
+import { hostOptions, nodeChecks, resolveOptions } from './roles.ts';
 import type { NodeStatus } from './status.ts';
 
 /** A node with its roles, its HTTP API and its console. */
@@ -84,7 +84,7 @@ export async function openKv(options: OpenKvOptions): Promise<Kv> {
 
   const ofNode = pickChecked<Omit<NodeOptions, 'roles'>>(given, sharedChecks);
   const ofServer = pickChecked<ServerOptions>(given, ownChecks);
-  const ofRole: KvRoleOptions = optionsOf(kv, ofNode);
+  const ofRole: KvRoleOptions = resolveOptions(kv, ofNode);
   const { roles, ...ofHost } = hostOptions({ ...ofNode, roles: ['swim', 'kv'] });
 
   return openStore({

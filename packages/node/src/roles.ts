@@ -69,14 +69,14 @@ export function hostOptions(options: NodeOptions): HostOptions {
   const given = checkOptions<NodeOptions>('createNode', options, checks as never, commonRules);
   const { extraRoles = [], clusterConfig, expect, config = {} } = given;
   nodeConfig.resolve(config);
-  const made = (name: BuiltInName): Role => (builtIn[name] as Factory)(optionsOf(builtIn[name], given) as never);
+  const made = (name: BuiltInName): Role => (builtIn[name] as Factory)(resolveOptions(builtIn[name], given) as never);
   const wanted = [...checkRoles(given.roles).map(made), ...extraRoles];
   const names = new Set(arrangeRoles(wanted).map(({ definition }) => definition.name));
   // Servers without a cluster file find each other by swim when they create their group together.
   if (expect !== undefined && clusterConfig === undefined && wanted.some(isReplicated)) names.add('swim');
-  if (optionsOf(gms, given)['quorum'] !== undefined && !names.has('gms'))
+  if (resolveOptions(gms, given)['quorum'] !== undefined && !names.has('gms'))
     throw invalidOption('quorum', 'only the role gms uses it');
-  if (optionsOf(dfs, given)['s3'] !== undefined && !names.has('dfs'))
+  if (resolveOptions(dfs, given)['s3'] !== undefined && !names.has('dfs'))
     throw invalidOption('s3', 'only a node with the role dfs has files');
   for (const { definition } of extraRoles) names.delete(definition.name);
   const roles = [...available.filter((name) => names.has(name)).map(made), ...frontEnds(given)];
@@ -93,7 +93,7 @@ export function hostOptions(options: NodeOptions): HostOptions {
 }
 
 /** The options of one role: those under its name, their short names, and its part of `nodeConfig`. */
-export function optionsOf({ definition }: Pick<Role, 'definition'>, given: Omit<NodeOptions, 'roles'>): Options {
+export function resolveOptions({ definition }: Pick<Role, 'definition'>, given: Omit<NodeOptions, 'roles'>): Options {
   const { name, aliases = {} } = definition;
   const options = defined((given.roleOptions as Readonly<Record<string, Options>> | undefined)?.[name] ?? {});
   for (const [alias, value] of Object.entries(picked(given, Object.keys(aliases)))) {
@@ -111,9 +111,9 @@ export function optionsOf({ definition }: Pick<Role, 'definition'>, given: Omit<
 
 function frontEnds(given: NodeOptions): readonly Role[] {
   const { console: page } = given;
-  const { replicas } = optionsOf(dfs, given) as { readonly replicas?: number };
+  const { replicas } = resolveOptions(dfs, given) as { readonly replicas?: number };
   const always = [httpApi(), webConsole({ page, dfsReplicas: replicas })];
-  const web = optionsOf(webPage, given) as Partial<WebPageOptions>;
+  const web = resolveOptions(webPage, given) as Partial<WebPageOptions>;
   return web.address === undefined ? always : [...always, webPage({ page: page ?? '', ...web, address: web.address })];
 }
 
@@ -121,7 +121,7 @@ function frontEnds(given: NodeOptions): readonly Role[] {
 function reportUnused(given: NodeOptions, roles: readonly Role[]): void {
   for (const role of configurable) {
     if (roles.some(({ definition }) => definition === role.definition)) continue;
-    const unused = Object.entries(optionsOf(role, given))
+    const unused = Object.entries(resolveOptions(role, given))
       .filter(([option, value]) => option !== 'replicas' && value !== false)
       .map(([option]) => option);
     if (unused.length === 0) continue;

@@ -134,7 +134,7 @@ async function operate<Result>(path: string, body: object): Promise<Result> {
   return JSON.parse(text) as Result;
 }
 
-const sourceOf = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
+const readSource = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
 const found = (text: string, pattern: RegExp): string[] => Array.from(text.matchAll(pattern), ([, name = '']) => name);
 const sorted = (names: Iterable<string>): readonly string[] => [...new Set(names)].toSorted();
 
@@ -143,15 +143,15 @@ test('each port, route and method has a row', () => {
   expect(servers.map((routes) => sorted(routes.keys()))).toEqual(
     [table.apiRoutes, table.pageRoutes].map((rows) => sorted(Object.keys(rows))),
   );
-  expect(sorted(found(sourceOf('chat/proto/grp/chat/v1/chat.proto'), /^ *rpc (\w+)/gm))).toEqual(
+  expect(sorted(found(readSource('chat/proto/grp/chat/v1/chat.proto'), /^ *rpc (\w+)/gm))).toEqual(
     sorted(Object.keys(table.chatMethods)),
   );
-  const unary = found(sourceOf('kv/src/etcd/calls.ts'), /^ {4,6}(?:async )?([A-Z][a-z]\w*)[(:]/gm);
-  const streams = found(sourceOf('kv/src/etcd/server.ts'), /#methods\.set\('\/[\w.]+\/(\w+)'/g);
+  const unary = found(readSource('kv/src/etcd/calls.ts'), /^ {4,6}(?:async )?([A-Z][a-z]\w*)[(:]/gm);
+  const streams = found(readSource('kv/src/etcd/server.ts'), /#methods\.set\('\/[\w.]+\/(\w+)'/g);
   expect(sorted([...unary, ...streams])).toEqual(
     sorted(Object.keys(table.etcdMethods).map((one) => one.replace(/.*\//, ''))),
   );
-  const json = found(sourceOf('kv/src/etcd/gateway.ts'), /(?:^ {2}|name === )'([a-z/]+)'(?:: \[|\) return \[)/gm);
+  const json = found(readSource('kv/src/etcd/gateway.ts'), /(?:^ {2}|name === )'([a-z/]+)'(?:: \[|\) return \[)/gm);
   expect(sorted(json)).toEqual(sorted(Object.keys(table.etcdRoutes)));
 });
 

@@ -8,7 +8,7 @@ import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { createNode, type NodeOptions } from '../src/index.ts';
-import { definitions, tablesOf } from '../src/internal.ts';
+import { definitions, loadTables } from '../src/internal.ts';
 import { nodeChecks } from '../src/roles.ts';
 
 type Options = Readonly<Record<string, unknown>>;
@@ -141,7 +141,7 @@ test('the limits of the chat take effect', async () => {
 
 test('every table refuses an unknown setting', async () => {
   for (const definition of definitions) {
-    for (const option of (await tablesOf(definition)).keys()) {
+    for (const option of (await loadTables(definition)).keys()) {
       const [{ name }, given] = [definition, { [option]: { unheardOf: 1 } }];
       const options = name === 'host' ? given : { roles: [name], roleOptions: { [name]: given } };
       await expect(open(options)).rejects.toThrow('unheardOf is not a setting');

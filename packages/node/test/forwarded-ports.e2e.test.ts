@@ -7,7 +7,7 @@ import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Node } from '../src/node.ts';
-import { raftStatusOf, startNode } from './support/raft-nodes.ts';
+import { fetchRaftStatus, startNode } from './support/raft-nodes.ts';
 
 const [raft, chat] = [4, 5];
 const longWait = { timeout: 30_000 };
@@ -31,7 +31,7 @@ async function forward(outer: number, inner: number, isLazy = false): Promise<{ 
 }
 
 async function leaderAddressAt(node: Node): Promise<unknown> {
-  return ((await raftStatusOf(node))['servers'] as { client: string }[] | undefined)?.[0]?.client;
+  return ((await fetchRaftStatus(node))['servers'] as { client: string }[] | undefined)?.[0]?.client;
 }
 
 describe.runIf(process.platform === 'linux')('clients are sent to the port that is forwarded', () => {

@@ -38,7 +38,7 @@ async function unreadPipe() {
   return path;
 }
 
-function linesOf(log: string): readonly { event: string; number?: number; count?: number }[] {
+function parseLines(log: string): readonly { event: string; number?: number; count?: number }[] {
   return log
     .trim()
     .split('\n')
@@ -53,7 +53,7 @@ describe.skipIf(process.platform === 'win32')('a log that hangs', () => {
 
     const log = text(createReadStream(path));
     expect((await end()).status).toBe(5);
-    const lines = linesOf(await log);
+    const lines = parseLines(await log);
     expect(lines.at(-1)?.event).toBe('last');
     let next = 0;
     for (const { event, number, count = 1 } of lines.slice(0, -1)) {
@@ -92,7 +92,7 @@ test('a file has all lines of a burst, and the error after which the process is 
   const file = join(await temporaryFolder(), 'log');
   const { end } = await logging(['20000', 'kill', file], 'pipe');
   await end();
-  const lines = linesOf(await readFile(file, 'utf8'));
+  const lines = parseLines(await readFile(file, 'utf8'));
   expect([lines.length, lines.at(-1)?.event]).toEqual([20_001, 'last']);
 });
 
@@ -107,7 +107,7 @@ test.skipIf(process.platform === 'win32')('the exit waits for a slow reader as l
     log += chunk;
     await sleep(100);
   }
-  expect([linesOf(log).length, (await ended).status]).toEqual([801, 5]);
+  expect([parseLines(log).length, (await ended).status]).toEqual([801, 5]);
 });
 
 test.skipIf(process.platform === 'win32')('a slow reader loses lines, and does not hold up the process', async () => {
@@ -130,5 +130,5 @@ test('a process that may start no thread writes the lines itself', async () => {
   const { child, end } = await logging(['1', 'exit'], 'pipe', ['--permission', '--allow-fs-read=*']);
   const stderr = text(child.stderr as Readable);
   await end();
-  expect(linesOf(await stderr).map(({ event }) => event)).toEqual(['line', 'last']);
+  expect(parseLines(await stderr).map(({ event }) => event)).toEqual(['line', 'last']);
 });

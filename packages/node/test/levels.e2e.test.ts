@@ -14,7 +14,7 @@ import { openNetwork } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Node } from '../src/node.ts';
 import { post } from './support/http-client.ts';
-import { isReady, raftStatusOf, startNode, untilReady } from './support/raft-nodes.ts';
+import { isReady, fetchRaftStatus, startNode, untilReady } from './support/raft-nodes.ts';
 import { seedOf } from './support/real-nodes.ts';
 
 /** A server of the chat with an empty log. It responds to requests with these fields, as an earlier release does. */
@@ -59,11 +59,11 @@ test('the level of an older group rises at the first use, when all servers read 
   const change = (what: string, body: object) =>
     expect.poll(async () => (await post(a, `/v1/raft/${what}`, body)).status).toBe(200);
   const admit = async (node: Node): Promise<void> => {
-    await expect.poll(async () => (await raftStatusOf(node))['id']).toBeDefined();
-    const body = { id: (await raftStatusOf(node))['id'], address: `127.0.0.1:${node.status().ports.raft}` };
+    await expect.poll(async () => (await fetchRaftStatus(node))['id']).toBeDefined();
+    const body = { id: (await fetchRaftStatus(node))['id'], address: `127.0.0.1:${node.status().ports.raft}` };
     await expect.poll(() => post(a, '/v1/raft/add', body).then(() => isReady(node))).toBe(true);
   };
-  const filesOf = (name: string) => globSync('*.snapshot', { cwd: join(folder, name, 'raft/chat/log') });
+  const listSnapshots = (name: string) => globSync('*.snapshot', { cwd: join(folder, name, 'raft/chat/log') });
   const ann = new ChatClient({ servers: [`127.0.0.1:${a.status().ports.chat}`] });
   onTestFinished(() => ann.close());
   await ann.register('ann', 'password of ann');
@@ -82,11 +82,11 @@ test('the level of an older group rises at the first use, when all servers read 
   await expect.poll(refusal).toMatch(/grp raft remove b\.\w+ --group chat/);
   await untilReady([await start('b', [a])]);
   await expect(ann.as('no session').createRoom('board')).rejects.toMatchObject({ code: 'CHAT_NOT_LOGGED_IN' });
-  expect([...filesOf('a'), ...filesOf('b')]).toEqual([]);
+  expect([...listSnapshots('a'), ...listSnapshots('b')]).toEqual([]);
 
   await ann.createRoom('board');
   await admit(await start('c', [a]));
-  for (const name of ['a', 'b', 'c']) await expect.poll(() => filesOf(name).join(' ')).toMatch(/^0\S+$/);
+  for (const name of ['a', 'b', 'c']) await expect.poll(() => listSnapshots(name).join(' ')).toMatch(/^0\S+$/);
 
   expect(await (await fetch(`${a.http}/metrics`)).text()).toMatch(/grp_raft_format_level\{group="chat"\} 2/);
 
@@ -94,7 +94,7 @@ test('the level of an older group rises at the first use, when all servers read 
   const welcome = await earlierServer('welcome', join(folder, 'welcome'), { commandVersion: 2 });
   for (const { id, address } of [late, welcome]) await change('add', { id, address });
   await expect.poll(() => JSON.stringify(logger.lines)).toMatch(/raft\.kept-out.*late/);
-  await expect.poll(async () => (await raftStatusOf(a))['lastIndex'] === welcome.lastIndex()).toBe(true);
+  await expect.poll(async () => (await fetchRaftStatus(a))['lastIndex'] === welcome.lastIndex()).toBe(true);
   expect(late.lastIndex()).toBe(0);
 });
 

@@ -5,7 +5,15 @@ import { expect, test, vi } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import type { Node } from '../src/node.ts';
 import { post } from './support/http-client.ts';
-import { isReady, leaderOf, raftStatusOf, read, startNode, untilReady, writeAtLeader } from './support/raft-nodes.ts';
+import {
+  isReady,
+  findLeader,
+  fetchRaftStatus,
+  read,
+  startNode,
+  untilReady,
+  writeAtLeader,
+} from './support/raft-nodes.ts';
 import { seedOf } from './support/real-nodes.ts';
 
 /** Three nodes that were told the same, and no names. */
@@ -26,7 +34,7 @@ test.runIf(isLong)(
     const folder = await temporaryFolder();
     const nodes = await foundedByThree(folder);
     for (const node of nodes)
-      expect(await raftStatusOf(node)).toMatchObject({ voters: ['a', 'b', 'c'], caughtUp: true });
+      expect(await fetchRaftStatus(node)).toMatchObject({ voters: ['a', 'b', 'c'], caughtUp: true });
     await writeAtLeader(nodes, 'k');
     await Promise.all(nodes.map((node) => node.stop()));
 
@@ -41,7 +49,7 @@ test.runIf(isLong)(
     // The log, too, learns where they are now.
     const peers = again.map((node) => `127.0.0.1:${node.status().ports.raft}`).toSorted();
     const known = async () =>
-      Object.values((await raftStatusOf(first))['addresses'] as Record<string, string>).toSorted();
+      Object.values((await fetchRaftStatus(first))['addresses'] as Record<string, string>).toSorted();
     await expect.poll(known).toEqual(peers);
   },
 );
@@ -59,7 +67,7 @@ test('nodes that were started without `expect` say what is missing, and found th
   const first = await start('a', { expect: 3 });
   const rest = ['b', 'c'].map((name) => start(name, { expect: 3, join: [seedOf(first)] }));
   await untilReady([first, ...(await Promise.all(rest))]);
-  expect(await raftStatusOf(first)).toMatchObject({ voters: names });
+  expect(await fetchRaftStatus(first)).toMatchObject({ voters: names });
 });
 
 test('a node that comes later, or back with an empty directory, is taken in by itself', async () => {
@@ -71,12 +79,12 @@ test('a node that comes later, or back with an empty directory, is taken in by i
   const options = { roles: ['raft'], expect: 3, join: survivors.map(seedOf) } as const;
   const empty = await startNode({ ...options, name: 'b', dataDir: join(folder, 'b-empty') });
   await untilReady([...survivors, empty]);
-  const voters = async () => (await raftStatusOf(await leaderOf([...survivors, empty])))['voters'];
+  const voters = async () => (await fetchRaftStatus(await findLeader([...survivors, empty])))['voters'];
   await expect.poll(voters).toEqual(['a', expect.stringMatching(/^b\.[0-9a-f]{8}$/), 'c']);
 
   // The name of its node stands for its id.
   const b = [expect.stringMatching(/^b\./)];
-  await expect.poll(async () => (await raftStatusOf(empty))['learners']).toEqual([]);
+  await expect.poll(async () => (await fetchRaftStatus(empty))['learners']).toEqual([]);
   const demoted = await post(empty, '/v1/raft/demote', { id: 'b' });
   expect(demoted.body).toMatchObject({ voters: ['a', 'c'], learners: b, permanentLearners: b });
   await expect
@@ -87,7 +95,7 @@ test('a node that comes later, or back with an empty directory, is taken in by i
 test('any server changes who takes part; one that is removed is told so, and is not ready', async () => {
   const folder = await temporaryFolder();
   const nodes = await foundedByThree(folder);
-  const leader = await leaderOf(nodes);
+  const leader = await findLeader(nodes);
   const [follower, other] = nodes.filter((node) => node !== leader) as [Node, Node];
   const silent = { id: 'd', address: '127.0.0.1:1' };
   const added = await post(follower, '/v1/raft/add', silent);
@@ -108,18 +116,18 @@ test('any server changes who takes part; one that is removed is told so, and is 
   // The leader comes first. On a busy machine, it may be another one by now.
   await vi.waitFor(
     async () => {
-      const [first] = (await raftStatusOf(follower))['servers'] as readonly { readonly id: string }[];
-      expect(first?.id).toBe((await leaderOf(nodes)).name);
+      const [first] = (await fetchRaftStatus(follower))['servers'] as readonly { readonly id: string }[];
+      expect(first?.id).toBe((await findLeader(nodes)).name);
     },
     { timeout: 20_000 },
   );
   expect((await post(follower, '/v1/raft/remove', { id: other.name })).status).toBe(200);
-  await expect.poll(async () => (await raftStatusOf(other))['removed']).toBe(true);
+  await expect.poll(async () => (await fetchRaftStatus(other))['removed']).toBe(true);
   expect(await isReady(other)).toBe(false);
   // A change that is already made succeeds.
   expect((await post(follower, '/v1/raft/remove', { id: other.name })).status).toBe(200);
   expect((await post(follower, '/v1/raft/promote', { id: follower.name })).status).toBe(200);
-  const advice = String((await raftStatusOf(other))['notReady']);
+  const advice = String((await fetchRaftStatus(other))['notReady']);
   const [, id, address] =
     /was removed from the Raft group raft; .*: grp raft add (\S+) --address (\S+)/.exec(advice) ?? [];
   expect((await post(follower, '/v1/raft/add', { id, address })).status).toBe(200);
@@ -129,13 +137,13 @@ test('any server changes who takes part; one that is removed is told so, and is 
 test('any server passes a transfer on to the leader, and says within the time limit that there is none', async () => {
   const nodes = await foundedByThree(await temporaryFolder());
   const transfer = async () => {
-    const leader = await leaderOf(nodes);
+    const leader = await findLeader(nodes);
     const follower = nodes.find((node) => node !== leader) as Node;
     const { body } = await post(follower, '/v1/raft/transfer', { id: follower.name });
     expect(body).toMatchObject({ from: leader.name, leader: expect.any(String) });
   };
   await vi.waitFor(transfer, { timeout: 20_000 });
-  const leader = await leaderOf(nodes);
+  const leader = await findLeader(nodes);
   const [last, other] = nodes.filter((node) => node !== leader) as [Node, Node];
   await vi.waitFor(
     async () => {
@@ -146,7 +154,7 @@ test('any server passes a transfer on to the leader, and says within the time li
   );
 
   await Promise.all([leader, other].map((node) => node.stop({ leave: false })));
-  await expect.poll(async () => (await raftStatusOf(last))['leader']).toBeNull();
+  await expect.poll(async () => (await fetchRaftStatus(last))['leader']).toBeNull();
   const noLeader = { status: 503, body: { error: { code: 'RAFT_NO_LEADER' } } };
   expect(await post(last, '/v1/raft/demote', { id: other.name, timeoutMs: 100 })).toMatchObject(noLeader);
   expect(await post(last, '/v1/raft/transfer', {})).toMatchObject(noLeader);
@@ -160,10 +168,10 @@ test('a first node that never votes says that it creates no group', async () => 
 
 test('a leader that removes itself says so, and another one leads', async () => {
   const nodes = await foundedByThree(await temporaryFolder());
-  const leader = await leaderOf(nodes);
+  const leader = await findLeader(nodes);
   const rest = nodes.filter((node) => node !== leader) as [Node, Node];
   expect((await post(rest[0], '/v1/raft/remove', { id: leader.name })).status).toBe(200);
-  await expect.poll(async () => (await raftStatusOf(leader))['removed']).toBe(true);
-  expect((await raftStatusOf(leader))['notReady']).toMatch(/was removed from the Raft group raft/);
+  await expect.poll(async () => (await fetchRaftStatus(leader))['removed']).toBe(true);
+  expect((await fetchRaftStatus(leader))['notReady']).toMatch(/was removed from the Raft group raft/);
   await untilReady(rest);
 });

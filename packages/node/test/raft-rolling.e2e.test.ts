@@ -4,7 +4,7 @@ import { isLong } from '@grp/testkit/long';
 import { expect, onTestFinished, test } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import type { Node } from '../src/node.ts';
-import { raftStatusOf, read, startNode, untilReady, write } from './support/raft-nodes.ts';
+import { fetchRaftStatus, read, startNode, untilReady, write } from './support/raft-nodes.ts';
 import { seedOf } from './support/real-nodes.ts';
 
 /** Writes one key after the other, through whichever node takes it, and remembers which were acknowledged. */
@@ -83,7 +83,7 @@ test.each(isLong ? [3, 5] : [3])(
       // While leadership moves, a read is refused and may be repeated.
       await expect.poll(async () => (await read(first, key)).body).toMatchObject({ key, value: 'x' });
     }
-    await expect.poll(() => raftStatusOf(first)).toMatchObject({ voters: nodes.map(({ name }) => name) });
+    await expect.poll(() => fetchRaftStatus(first)).toMatchObject({ voters: nodes.map(({ name }) => name) });
     expect(writer.longestPauseMs).toBeLessThan(30_000);
   },
 );

@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { createNode, type Node } from '../src/node.ts';
 import { forkGroups, goOnFromSurvivor } from '../src/recovery.ts';
-import { raftStatusOf, read, untilReady, writeAtLeader } from './support/raft-nodes.ts';
+import { fetchRaftStatus, read, untilReady, writeAtLeader } from './support/raft-nodes.ts';
 
 const names = ['a', 'b', 'c'];
 
@@ -42,10 +42,10 @@ test('emptied servers of a cluster file do not found the old group again: they j
   for (const name of ['b', 'c']) {
     const node = await startOne(name);
     await untilReady([node]);
-    expect((await raftStatusOf(node))['id']).toMatch(/^[bc]\.[0-9a-f]{8}$/);
+    expect((await fetchRaftStatus(node))['id']).toMatch(/^[bc]\.[0-9a-f]{8}$/);
     expect((await read(node, 'k')).body).toMatchObject({ value: 'x' });
   }
-  await expect.poll(async () => (await raftStatusOf(survivor))['voters']).toHaveLength(3);
+  await expect.poll(async () => (await fetchRaftStatus(survivor))['voters']).toHaveLength(3);
 });
 
 test('the fork of a directory that has had two node names names the files that are not on its disk, and needs its label', async () => {
@@ -93,7 +93,7 @@ test('beside a running original, a copy is not recovered, and its forks have the
   await untilReady(forks);
   for (const node of forks) {
     expect((await read(node, 'k')).body).toMatchObject({ value: 'x' });
-    const known = Object.values((await raftStatusOf(node))['addresses'] as object);
+    const known = Object.values((await fetchRaftStatus(node))['addresses'] as object);
     expect(known.filter((address: string) => original.addresses.includes(address))).toEqual([]);
   }
   await writeAtLeader(running, 'later');

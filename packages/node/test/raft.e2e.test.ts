@@ -94,9 +94,9 @@ test('three servers by a cluster file: a chat and a map over one port, and the n
   await client.register('ann', 'password of ann');
   await client.login('ann', 'password of ann');
   expect((await client.send('general', 'before')).sequence).toBe(1);
-  const roleOf = async (node: Node) => (await get(node, '/v1/raft/status?group=chat')).body['role'];
+  const fetchRole = async (node: Node) => (await get(node, '/v1/raft/status?group=chat')).body['role'];
   let roles: readonly unknown[] = [];
-  await expect.poll(async () => (roles = await Promise.all(nodes.map(roleOf)))).toContain('leader');
+  await expect.poll(async () => (roles = await Promise.all(nodes.map(fetchRole)))).toContain('leader');
   await nodes[roles.indexOf('leader')]?.stop();
   expect((await client.send('general', 'after')).sequence).toBe(2);
   const history = await client.history('general');

@@ -59,7 +59,7 @@ async function respond(body: MapBody, group: HostedGroup, map: MapStateMachine) 
     const value = await group.server.read(() => map.get(key));
     return asDocument('raft.map', { key, holds: true, value: value ?? null });
   }
-  const { holds, value } = decodeMapAnswer(await group.raft.propose(encodeMapCommand(commandOf(body))));
+  const { holds, value } = decodeMapAnswer(await group.raft.propose(encodeMapCommand(parseCommand(body))));
   return asDocument('raft.map', { key, holds, value: value ?? null });
 }
 
@@ -70,7 +70,7 @@ function operationOf({ type, value, expected }: MapBody): { readonly f: string; 
   return { f: 'write', value: value ?? null };
 }
 
-function commandOf({ type, key, value, expected }: MapBody): MapCommand {
+function parseCommand({ type, key, value, expected }: MapBody): MapCommand {
   if (type === 'get' || type === 'delete') return { type, key };
   if (value === undefined) throw httpError('NODE_BODY_INVALID', { context: { problem: `${type} needs a value` } });
   return type === 'put' ? { type, key, value } : { type, key, expected, value };

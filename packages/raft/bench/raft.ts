@@ -56,7 +56,7 @@ async function measureSize(servers: number, folder: string): Promise<void> {
   const etcd = hasEtcd ? kept(await startEtcd(servers, folder)) : undefined;
   const nats = plan.over.includes('nats') && hasNats() ? kept(await startNats(servers, folder)) : undefined;
   await nats?.create('log');
-  const loadsOf = async (clients: number): Promise<Loads> => ({
+  const openLoads = async (clients: number): Promise<Loads> => ({
     grp: plan.over.includes('grpc') ? await writesTo(raft, 'grpc', clients) : undefined,
     RaftClient: plan.over.includes('native') ? await writesTo(raft, 'native', clients) : undefined,
     etcd: etcd && (await writesTo(etcd, 'etcd', clients)),
@@ -65,7 +65,7 @@ async function measureSize(servers: number, folder: string): Promise<void> {
   const what = servers === 3 ? 'Log: write' : `Log of ${servers} servers: write`;
   await warmUp((clients) => writesTo(raft, 'grpc', clients));
   for (const clients of plan.clients) {
-    const turns = await measureLoads(plan, await loadsOf(clients));
+    const turns = await measureLoads(plan, await openLoads(clients));
     writes.push(...writeRowsOf({ servers, clients }, turns, { grp: 'grpc', RaftClient: 'native', NATS: 'nats' }));
     table.push(...writeFiguresOf(what, clients, turns));
   }

@@ -8,7 +8,7 @@ import { versionEntry } from '../src/managed/level/rules.ts';
 import { SessionedStateMachine, valueMachine, type Entry } from '../src/protocol.ts';
 import type { Restored } from '../src/protocol/state.ts';
 import { sessionLimits, sessionRules, SessionTable } from '../src/state/sessions.ts';
-import { valueOf } from '../src/state/value-machine.ts';
+import { decodeValue } from '../src/state/value-machine.ts';
 import { Database, machineOn, powerFailures, withDatabases } from './support/databases.ts';
 import { Deployment, names } from './support/deployment.ts';
 
@@ -191,7 +191,9 @@ describe('the sessions of a state on disk', () => {
       expect(applied.filter((at) => at <= index || at > 100)).toEqual([102]);
       return outcomes.map((outcome) => {
         try {
-          return outcome.type === 'done' ? String(valueOf(outcome.answer, jsonCodec, 'command')).slice(0, 3) : outcome;
+          return outcome.type === 'done'
+            ? String(decodeValue(outcome.answer, jsonCodec, 'command')).slice(0, 3)
+            : outcome;
         } catch (error) {
           return (error as GrpError).code;
         }
@@ -357,7 +359,7 @@ describe('a fatal error', () => {
   test('is only an error of apply, so a command that cannot be decoded stops no server', () => {
     const machine = { isDatabase: true, isFatal: () => true, apply: () => 1, snapshot: () => null, restore() {} };
     const result = typedStateMachine(machine, jsonCodec).apply(Uint8Array.of(0x7b), 1);
-    expect(() => valueOf(result, jsonCodec, 'command')).toThrow('refused');
+    expect(() => decodeValue(result, jsonCodec, 'command')).toThrow('refused');
   });
 });
 
@@ -392,7 +394,7 @@ describe('the members for a database', () => {
       report: ({ message }) => void messages.push(message),
       levels,
     });
-    const propose = () => valueOf(values.stateMachine.apply(jsonCodec.encode(1), 1), jsonCodec, 'command');
+    const propose = () => decodeValue(values.stateMachine.apply(jsonCodec.encode(1), 1), jsonCodec, 'command');
     return { values, messages, propose };
   }
 

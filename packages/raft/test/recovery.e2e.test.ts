@@ -33,7 +33,7 @@ async function group() {
   return { root, optionsOf, open, a, b, c };
 }
 
-function filesIn(folder: string): readonly string[] {
+function readFiles(folder: string): readonly string[] {
   return readdirSync(folder, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map(({ parentPath, name }) => `${name} ${readFileSync(join(parentPath, name), 'base64')}`);
@@ -44,12 +44,12 @@ test('a recovery that only looks, or is refused, changes neither the directory n
   await a.close();
   await b.read(null);
   const options = optionsOf('a');
-  const before = filesIn(options.dataDir);
+  const before = readFiles(options.dataDir);
 
   const remains = await recoverRaft(options, { acceptDataLoss: false });
   await expect(recoverRaft(options, { acceptDataLoss: true })).rejects.toMatchObject({ code: 'RAFT_GROUP_RUNS' });
   expect(options.stateMachine.apply).not.toHaveBeenCalled();
-  expect(filesIn(options.dataDir)).toEqual(before);
+  expect(readFiles(options.dataDir)).toEqual(before);
 
   await Promise.all([b.close(), c.close()]);
   expect(await recoverRaft(options, { acceptDataLoss: true })).toEqual(remains);
@@ -77,12 +77,12 @@ test('a recovery that has failed can be repeated with the same state machine', a
   const { optionsOf, open, a, b, c } = await group();
   await Promise.all([a.close(), b.close(), c.close()]);
   const options = optionsOf('a');
-  const before = filesIn(options.dataDir);
+  const before = readFiles(options.dataDir);
 
   const { stateMachine } = options;
   const failing = { ...stateMachine, snapshot: () => (stateMachine.snapshot() === 0 ? 0 : JSON.parse('{')) };
   await expect(recoverRaft({ ...options, stateMachine: failing }, { acceptDataLoss: true })).rejects.toThrow('JSON');
-  expect(filesIn(options.dataDir)).toEqual(before);
+  expect(readFiles(options.dataDir)).toEqual(before);
 
   expect(await recoverRaft(options, { acceptDataLoss: true })).toMatchObject({ voters: ids });
   expect(await (await open('a')).read(null)).toBe(100);

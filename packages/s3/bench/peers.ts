@@ -44,7 +44,7 @@ const threeFrom = (first: number): readonly number[] => [first, first + 1, first
 const upWithinMs = 60_000;
 
 /** Runs one program in a directory, which also gets its log. */
-function programIn(folder: string, command: string, signal: AbortSignal, variables: Record<string, string> = {}) {
+function startProgram(folder: string, command: string, signal: AbortSignal, variables: Record<string, string> = {}) {
   const options = { cwd: folder, env: { ...process.env, HOME: folder, ...variables }, signal };
   const pids: number[] = [];
   return {
@@ -85,7 +85,7 @@ async function startGateway(folder: string, signal: AbortSignal): Promise<Server
 async function startMinio(folder: string, signal: AbortSignal): Promise<Server> {
   const host = process.env['BENCH_MINIO_HOST'] ?? loopback;
   const ports = threeFrom(17_900);
-  const { start, run, pids } = programIn(folder, 'minio', signal, {
+  const { start, run, pids } = startProgram(folder, 'minio', signal, {
     MINIO_ROOT_USER: key.id,
     MINIO_ROOT_PASSWORD: key.secret,
     MINIO_UPDATE: 'off',
@@ -101,7 +101,7 @@ async function startMinio(folder: string, signal: AbortSignal): Promise<Server> 
 /** Three replicas. By default, Garage syncs nothing, and tries to compress content, which costs time with random bytes. */
 async function startGarage(folder: string, signal: AbortSignal): Promise<Server> {
   const ports = threeFrom(17_910);
-  const { start, run, pids } = programIn(folder, 'garage', signal, { RUST_LOG: 'garage=warn' });
+  const { start, run, pids } = startProgram(folder, 'garage', signal, { RUST_LOG: 'garage=warn' });
   const nodes = ports.map((port) => {
     const lines = [
       `metadata_dir = "${join(folder, `meta-${port}`)}"`,
@@ -138,7 +138,7 @@ async function startGarage(folder: string, signal: AbortSignal): Promise<Server>
  */
 async function startSeaweed(folder: string, signal: AbortSignal): Promise<Server> {
   const [master, filer, port] = [17_920, 17_921, 17_922];
-  const { start, run, pids } = programIn(folder, 'weed', signal);
+  const { start, run, pids } = startProgram(folder, 'weed', signal);
   const at = (own: number) => [`-ip=${loopback}`, `-port=${own}`];
   const toMaster = `-master=${loopback}:${master}`;
   start('master', ...at(master), '-mdir=.', '-defaultReplication=002', '-peers=none', '-telemetry=false');

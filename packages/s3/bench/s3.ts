@@ -42,7 +42,7 @@ interface Row {
 }
 
 /** The CPU time of these processes until now, from their 14th and 15th field in hundredths of a second. */
-function cpuMsOf(pids: readonly number[]): number {
+function readCpuMs(pids: readonly number[]): number {
   const ticks = pids.flatMap((pid) => {
     const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.split(' ') ?? [];
     return [Number(fields[11]), Number(fields[12])];
@@ -55,9 +55,9 @@ async function untilIdle(servers: readonly Server[]): Promise<void> {
   await promisify(execFile)('sync');
   const pids = servers.flatMap((server) => server.pids);
   for (let tries = 0; tries < 40; tries++) {
-    const before = cpuMsOf(pids);
+    const before = readCpuMs(pids);
     await pause(500);
-    if (cpuMsOf(pids) - before <= 50) return;
+    if (readCpuMs(pids) - before <= 50) return;
   }
 }
 
@@ -73,7 +73,7 @@ async function measure(of: string, server: Server, { size, bytes, count, atOnce 
   const clients = Array.from({ length: atOnce }, () => connectTo(server));
   const run = async (method: string, total: number): Promise<Row> => {
     let next = 0;
-    const [from, cpuMs] = [performance.now(), cpuMsOf(server.pids)];
+    const [from, cpuMs] = [performance.now(), readCpuMs(server.pids)];
     const worker = async (nodes: readonly Connection[]): Promise<void> => {
       for (let number = next++; number < total; number = next++) {
         const path = `/bench/${bytes}-${turn}-${number % count}`;
@@ -86,7 +86,7 @@ async function measure(of: string, server: Server, { size, bytes, count, atOnce 
     await Promise.all(clients.map(worker));
     const perSecond = (total / (performance.now() - from)) * 1_000;
     const what = `${method.toLowerCase()} ${size}`;
-    const perRequest = (cpuMsOf(server.pids) - cpuMs) / total;
+    const perRequest = (readCpuMs(server.pids) - cpuMs) / total;
     return { of, what, perSecond, megabytesPerSecond: (perSecond * bytes) / 1e6, cpuMs: perRequest };
   };
   try {

@@ -3,8 +3,8 @@ import { defineErrors, defined, GrpError, isGranted, type Clock, type Right } fr
 import { callNow, checkOptions, checkValue, is } from '@grp/core/edge';
 import { bucketChecks, isBucket, isClock, isRight, isRightOrList, isStore, limitChecks } from './checks.ts';
 import { S3Error } from './errors.ts';
-import { infoOf, type CannedAcl } from './attributes.ts';
-import { bytesIn, filesWith, versionsWith, type BucketSpace, type ObjectStore, type StoredVersion } from './ports.ts';
+import { parseInfo, type CannedAcl } from './attributes.ts';
+import { sumBytes, filesWith, versionsWith, type BucketSpace, type ObjectStore, type StoredVersion } from './ports.ts';
 
 export const bucketNameRule =
   'It has 3 to 63 lower-case letters, digits, hyphens and dots, begins and ends with a letter or digit, and is no IP address.';
@@ -123,7 +123,7 @@ export function hasRight(bucket: Bucket, user: string, right: Right | 'list'): b
 
 /** Whether somebody may read an object: because of the bucket, or because the object itself is open. */
 export function mayRead(bucket: Bucket, user: string, version: StoredVersion): boolean {
-  const { acl = 'private' } = infoOf(version);
+  const { acl = 'private' } = parseInfo(version);
   return (
     acl.startsWith('public-read') || (acl === 'authenticated-read' && user !== '') || hasRight(bucket, user, 'read')
   );
@@ -314,9 +314,9 @@ export class Access {
     const space = await this.#store.space?.(bucket, false);
     if (space !== undefined) return space.bytes + space.olderBytes + space.uploadBytes;
 
-    let bytes = await bytesIn(this.#store, `${bucket}/`);
+    let bytes = await sumBytes(this.#store, `${bucket}/`);
     for (const { parts } of await filesWith(this.#store, `${uploadPrefix}${bucket}/`))
-      if (parts !== undefined) bytes += await bytesIn(this.#store, parts.prefix);
+      if (parts !== undefined) bytes += await sumBytes(this.#store, parts.prefix);
     return bytes;
   }
 
@@ -364,7 +364,7 @@ export class Access {
 }
 
 function keyOf(file: StoredVersion): SecretKey {
-  const { limited, ...key } = recordOf(file) as KeyRecord;
+  const { limited, ...key } = parseAccessRecord(file) as KeyRecord;
   return { id: file.name.slice(keyPrefix.length), ...key, ...limited };
 }
 
@@ -379,9 +379,9 @@ export async function orConflict<Result>(change: Promise<Result>): Promise<Resul
 }
 
 function bucketOf(file: StoredVersion): Bucket {
-  return { ...(recordOf(file) as Bucket), name: file.name.slice(bucketPrefix.length) };
+  return { ...(parseAccessRecord(file) as Bucket), name: file.name.slice(bucketPrefix.length) };
 }
 
-function recordOf({ attributes = '{}' }: StoredVersion): unknown {
+function parseAccessRecord({ attributes = '{}' }: StoredVersion): unknown {
   return JSON.parse(attributes);
 }

@@ -80,7 +80,7 @@ const storedNames: Readonly<Record<keyof ObjectInfo, keyof Stored>> = {
 };
 
 /** Never throws: files that `grp dfs` has stored have no attributes, and other programs can give their files any. */
-export function infoOf({ attributes }: Pick<StoredVersion, 'attributes'>): ObjectInfo {
+export function parseInfo({ attributes }: Pick<StoredVersion, 'attributes'>): ObjectInfo {
   const stored: Stored = parseAttributes(attributes);
   const { g: tags, c: checksum, s: wanted } = stored;
   return {
@@ -106,7 +106,7 @@ export function infoOf({ attributes }: Pick<StoredVersion, 'attributes'>): Objec
  * The attributes that store `info`.
  * @param before attributes to change. A field that `info` sets to undefined is removed. The others stay, also unknown ones.
  */
-export function attributesOf(info: ObjectInfo, before?: string): string {
+export function encodeAttributes(info: ObjectInfo, before?: string): string {
   const { checksum, isVersioned, wantedChecksum } = info;
   const values = {
     ...info,

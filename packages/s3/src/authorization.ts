@@ -16,7 +16,7 @@ function denied({ name }: Bucket, user: string, right: Right | 'list'): S3Error 
 }
 
 /** The bucket of a request, whoever asks. @throws S3Error NoSuchBucket, AccessDenied */
-export async function bucketOf({ access }: S3, call: Pick<Call, 'bucket' | 'headers'>): Promise<Bucket> {
+export async function requireBucket({ access }: S3, call: Pick<Call, 'bucket' | 'headers'>): Promise<Bucket> {
   const bucket = await access.bucket(call.bucket);
   if (bucket === undefined) throw new S3Error('NoSuchBucket', `There is no bucket ${call.bucket}.`);
   const expected = header(call, 'x-amz-expected-bucket-owner');
@@ -27,7 +27,7 @@ export async function bucketOf({ access }: S3, call: Pick<Call, 'bucket' | 'head
 
 /** The bucket, if the user has this right. @throws S3Error NoSuchBucket, AccessDenied */
 export async function bucketFor(s3: S3, call: Call, right: Right | 'list'): Promise<Bucket> {
-  const bucket = await bucketOf(s3, call);
+  const bucket = await requireBucket(s3, call);
   if (hasRight(bucket, call.user, right)) return bucket;
   throw denied(bucket, call.user, right);
 }
@@ -48,7 +48,7 @@ export function onlyCanned({ bucket }: Pick<Call, 'bucket'>): S3Error {
 }
 
 /** @throws S3Error InvalidArgument; NotImplemented for the ACLs of S3 that name a service of AWS */
-export function aclIn(call: Call): CannedAcl | undefined {
+export function parseAcl(call: Call): CannedAcl | undefined {
   const acl = header(call, 'x-amz-acl');
   if (acl === undefined) return undefined;
   if (acl === 'bucket-owner-full-control' || acl === 'bucket-owner-read') return 'private';

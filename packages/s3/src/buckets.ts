@@ -1,13 +1,13 @@
 import { defined } from '@grp/core';
 import { bucketNameRule, isBucketName, hasRight, orConflict, type Bucket } from './access.ts';
-import { infoOf, type CannedAcl } from './attributes.ts';
-import { aclIn, bucketFor } from './authorization.ts';
-import { header, numberIn, type S3Response, type Call, type S3 } from './calls.ts';
-import { browse, encodingIn, lastOf, listedTime } from './paging.ts';
+import { parseInfo, type CannedAcl } from './attributes.ts';
+import { parseAcl, bucketFor } from './authorization.ts';
+import { header, parseNumber, type S3Response, type Call, type S3 } from './calls.ts';
+import { browse, parseEncoding, lastOf, listedTime } from './paging.ts';
 import { S3Error } from './errors.ts';
 import { expireUploads } from './multipart.ts';
 import { etagOf, versionIdOf } from './object-info.ts';
-import { aclAsked, aclDocument, contentOf, documentOf, lookUp, numberOfId } from './objects.ts';
+import { aclAsked, aclDocument, readContent, readDocument, lookUp, numberOfId } from './objects.ts';
 import { versionsWith, type StoredVersion } from './ports.ts';
 import { textIn, texts, xmlDocument, type XmlFields } from './xml.ts';
 
@@ -22,7 +22,7 @@ function person(user: string): XmlFields {
 
 /** The buckets that somebody may read. */
 export async function listBuckets({ access }: S3, { user, query }: Call): Promise<S3Response> {
-  const limit = numberIn(query.get('max-buckets'), 'max-buckets', bucketsMax, [1, bucketsMax]);
+  const limit = parseNumber(query.get('max-buckets'), 'max-buckets', bucketsMax, [1, bucketsMax]);
   const Prefix = query.get('prefix');
   const prefix = query.get('prefix') ?? '';
   const after = query.get('continuation-token') ?? '';
@@ -53,16 +53,16 @@ export async function createBucket(s3: S3, call: Call): Promise<S3Response> {
     if (value !== undefined && !values.some((one) => one.toLowerCase() === value))
       throw new S3Error('NotImplemented', `${setting} can only be ${values.join(' or ')}.`);
   }
-  const isConfigured = (await contentOf(call)).length > 0;
+  const isConfigured = (await readContent(call)).length > 0;
   const shape = texts('LocationConstraint', 'Tags');
-  const configuration = isConfigured ? await documentOf(call, 'CreateBucketConfiguration', shape) : undefined;
+  const configuration = isConfigured ? await readDocument(call, 'CreateBucketConfiguration', shape) : undefined;
   const location = configuration && textIn(configuration, 'LocationConstraint');
   if (!call.createsBuckets && (await s3.access.bucket(name)) === undefined)
     throw new S3Error(
       'AccessDenied',
       `This key cannot create buckets. To create it: grp dfs bucket ${name} --owner ${user}`,
     );
-  const acl = aclIn(call);
+  const acl = parseAcl(call);
   const wanted = { name, owner: user, ...defined({ acl, location }) };
   const created = call.createsBuckets ? await s3.access.createBucket(wanted, false) : undefined;
   const known = created ?? (await s3.access.bucket(name));
@@ -119,7 +119,7 @@ export async function bucketVersioning(s3: S3, call: Call): Promise<S3Response> 
     return { body: xmlDocument('VersioningConfiguration', { Status: versioning }) };
   }
   const { name } = await bucketFor(s3, call, 'owner');
-  const document = await documentOf(call, 'VersioningConfiguration', texts('Status', 'MfaDelete', 'MFADelete'));
+  const document = await readDocument(call, 'VersioningConfiguration', texts('Status', 'MfaDelete', 'MFADelete'));
   const status = textIn(document, 'Status');
   if ((textIn(document, 'MfaDelete') ?? textIn(document, 'MFADelete')) === 'Enabled')
     throw new S3Error('NotImplemented', 'MFA is not supported.');
@@ -140,8 +140,8 @@ export async function bucketAcl(s3: S3, call: Call): Promise<S3Response> {
 /** What all lists of objects have: names without the bucket, encoded if the client wants it. */
 function listing(call: Call, isFirst = false) {
   const { query, bucket } = call;
-  const text = encodingIn(call);
-  const limit = numberIn(query.get('max-keys'), 'max-keys', pageMax);
+  const text = parseEncoding(call);
+  const limit = parseNumber(query.get('max-keys'), 'max-keys', pageMax);
   const prefix = query.get('prefix') ?? '';
   const delimiter = query.get('delimiter') ?? '';
   return {
@@ -161,7 +161,7 @@ function listing(call: Call, isFirst = false) {
 }
 
 function entryOf(version: StoredVersion, key: string, owner: string | undefined) {
-  const { checksum } = infoOf(version);
+  const { checksum } = parseInfo(version);
   return {
     Key: key,
     LastModified: listedTime(version.at),
@@ -216,7 +216,8 @@ export async function listVersions(s3: S3, call: Call): Promise<S3Response> {
   if (idMarker && !keyMarker) throw new S3Error('InvalidArgument', 'version-id-marker needs a key-marker.');
   const hasHistory = versioning !== undefined;
   const after = keyMarker ? `${bucket}/${keyMarker}` : undefined;
-  const afterVersion = hasHistory && idMarker ? await numberOf(s3, record, keyMarker ?? '', idMarker) : undefined;
+  const afterVersion =
+    hasHistory && idMarker ? await findVersionNumber(s3, record, keyMarker ?? '', idMarker) : undefined;
   const asked = { ...request, limit, history: hasHistory, ...defined({ after, afterVersion }) };
   const page = await browse(s3, asked);
   const { versions, prefixes, more } = page;
@@ -246,6 +247,6 @@ export async function listVersions(s3: S3, call: Call): Promise<S3Response> {
 const fromNewest = Number.MAX_SAFE_INTEGER;
 
 /** The number of a version in the store. If it was deleted and its id does not tell, the list repeats the newer ones. */
-async function numberOf(s3: S3, bucket: Bucket, key: string, versionId: string): Promise<number> {
+async function findVersionNumber(s3: S3, bucket: Bucket, key: string, versionId: string): Promise<number> {
   return (await lookUp(s3, bucket, { key, versionId }))?.version ?? numberOfId(versionId, bucket) ?? fromNewest;
 }

@@ -60,7 +60,7 @@ export function header(call: Pick<Call, 'headers'>, name: string): string | unde
 }
 
 /** The value of a header that takes some words, in any case. @throws S3Error InvalidArgument */
-export function choiceIn<Word extends string>(call: Call, name: string, words: readonly Word[]): Word | undefined {
+export function parseChoice<Word extends string>(call: Call, name: string, words: readonly Word[]): Word | undefined {
   const text = header(call, name)?.toUpperCase();
   const word = words.find((one) => one === text);
   if (text === undefined || word !== undefined) return word;
@@ -74,7 +74,7 @@ const numberMax = 2_147_483_647;
  * @param otherwise if the client has not given it
  * @throws S3Error InvalidArgument
  */
-export function numberIn(
+export function parseNumber(
   text: string | undefined,
   name: string,
   otherwise: number,

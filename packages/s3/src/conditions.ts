@@ -7,7 +7,7 @@ import { etagOf } from './object-info.ts';
 import type { ByteRange, StoreCondition, StoredVersion } from './ports.ts';
 
 /** The bytes that a `Range` asks for. Undefined: all, also for an invalid header. @throws S3Error InvalidRange */
-export function rangeIn(text: string | undefined, bytes: number): ByteRange | undefined {
+export function parseRange(text: string | undefined, bytes: number): ByteRange | undefined {
   const range = parseByteRange(/^bytes=(.*)$/.exec(text?.trim() ?? '')?.[1] ?? '', bytes);
   if (range !== 'outside') return range === 'invalid' ? undefined : range;
   throw new S3Error('InvalidRange', 'The range is outside of the object.', { 'content-range': `bytes */${bytes}` });
@@ -17,7 +17,7 @@ export function rangeIn(text: string | undefined, bytes: number): ByteRange | un
 export function rangeFor({ method, headers, nowMs }: Call, version: StoredVersion): ByteRange | undefined {
   if (headers.range === undefined) return undefined;
   const holds = ifRangeHolds({ method, headers, nowMs, isLenient: true }, validatorsOf(version));
-  return holds ? rangeIn(headers.range, version.bytes) : undefined;
+  return holds ? parseRange(headers.range, version.bytes) : undefined;
 }
 
 function validatorsOf(version: StoredVersion): Validators {

@@ -1,13 +1,13 @@
 import { randomBytes } from 'node:crypto';
 import { defined, sleep } from '@grp/core';
-import { infoOf, type ObjectInfo } from './attributes.ts';
-import { aclIn, bucketFor, bucketOf, checkListable, checkReadable } from './authorization.ts';
-import { choiceIn, header, nameOf, type S3Response, type Call, type S3 } from './calls.ts';
+import { parseInfo, type ObjectInfo } from './attributes.ts';
+import { parseAcl, bucketFor, requireBucket, checkListable, checkReadable } from './authorization.ts';
+import { parseChoice, header, nameOf, type S3Response, type Call, type S3 } from './calls.ts';
 import { changeIf, checkRead } from './conditions.ts';
 import { listedTime } from './paging.ts';
 import { algorithmNamed } from './checksums.ts';
 import { S3Error } from './errors.ts';
-import { checksumXml, copySource, infoIn, versionIdOf } from './object-info.ts';
+import { checksumXml, copySource, parseInfoHeaders, versionIdOf } from './object-info.ts';
 import { afterChange, keeping, store, versionFor, versionHeader, type Stored } from './objects.ts';
 import { copied } from './payload.ts';
 import type { StoreCondition, StoredVersion } from './ports.ts';
@@ -20,7 +20,7 @@ export async function sourceFor(
 ): Promise<{ readonly version: StoredVersion; readonly headers: Record<string, string> }> {
   const source = copySource(header(call, 'x-amz-copy-source') ?? '');
   const expected = { 'x-amz-expected-bucket-owner': header(call, 'x-amz-source-expected-bucket-owner') };
-  const bucket = await bucketOf(s3, { bucket: source.bucket, headers: expected });
+  const bucket = await requireBucket(s3, { bucket: source.bucket, headers: expected });
   const version = await versionFor(s3, bucket, source, true).catch((cause: unknown) => {
     checkListable(bucket, call.user);
     throw cause;
@@ -35,19 +35,19 @@ const directives = ['COPY', 'REPLACE'] as const;
 
 /** What the copy keeps of its source, and what the request replaces. */
 function infoOfCopy(call: Call, source: StoredVersion, isReplaced: boolean): ObjectInfo {
-  const given = infoIn(call.headers);
-  const known = infoOf(source);
+  const given = parseInfoHeaders(call.headers);
+  const known = parseInfo(source);
   const usual = given.tags === undefined ? 'COPY' : 'REPLACE';
-  const { tags } = (choiceIn(call, 'x-amz-tagging-directive', directives) ?? usual) === 'REPLACE' ? given : known;
+  const { tags } = (parseChoice(call, 'x-amz-tagging-directive', directives) ?? usual) === 'REPLACE' ? given : known;
   const { contentType, headers, metadata } = isReplaced ? given : known;
-  return { contentType, headers, metadata, tags, acl: aclIn(call) };
+  return { contentType, headers, metadata, tags, acl: parseAcl(call) };
 }
 
 export async function copyObject(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, 'write');
   const { version: source, headers } = await sourceFor(s3, call);
   const name = nameOf(call);
-  const isReplaced = choiceIn(call, 'x-amz-metadata-directive', directives) === 'REPLACE';
+  const isReplaced = parseChoice(call, 'x-amz-metadata-directive', directives) === 'REPLACE';
   const algorithm = algorithmNamed(header(call, 'x-amz-checksum-algorithm'));
   const newest = source.name === name ? await s3.store.find(name) : undefined;
   if (newest?.version === source.version && !isReplaced && algorithm === undefined)
@@ -67,7 +67,7 @@ export async function copyObject(s3: S3, call: Call): Promise<S3Response> {
   };
   const put = async (condition: StoreCondition): Promise<Stored> => {
     const content = await s3.store.read(source, undefined, call.signal);
-    const payload = copied(content, source.bytes, algorithm ?? infoOf(source).checksum?.algorithm);
+    const payload = copied(content, source.bytes, algorithm ?? parseInfo(source).checksum?.algorithm);
     return store(s3, { bucket, name, payload, info }, { ...condition, keepsAll, signal: call.signal });
   };
   const copy = async (): Promise<CopyResponse> => {

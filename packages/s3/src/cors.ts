@@ -4,7 +4,7 @@ import type { Bucket, CorsRule } from './access.ts';
 import { bucketFor } from './authorization.ts';
 import type { S3Response, Call, S3 } from './calls.ts';
 import { S3Error } from './errors.ts';
-import { documentOf } from './objects.ts';
+import { readDocument } from './objects.ts';
 import { texts, xmlDocument, type XmlElement } from './xml.ts';
 
 const rulesMax = 100;
@@ -29,14 +29,14 @@ export async function bucketCors(s3: S3, call: Call): Promise<S3Response> {
     return { body: xmlDocument('CORSConfiguration', { CORSRule }) };
   }
   const isPut = call.method === 'PUT';
-  const rules = isPut ? (await documentOf(call, 'CORSConfiguration', shape)).children.map(ruleIn) : undefined;
+  const rules = isPut ? (await readDocument(call, 'CORSConfiguration', shape)).children.map(parseRule) : undefined;
   if (rules !== undefined && (rules.length === 0 || rules.length > rulesMax))
     throw new S3Error('MalformedXML', `A bucket has 1 to ${rulesMax} rules for browsers.`);
   await s3.access.changeBucket(name, () => ({ cors: rules }));
   return { status: isPut ? 200 : 204 };
 }
 
-function ruleIn({ children }: XmlElement): CorsRule {
+function parseRule({ children }: XmlElement): CorsRule {
   const all = (wanted: string) => children.filter(({ name }) => name === wanted).map(({ text }) => text.trim());
   const orNone = (list: readonly string[]) => (list.length === 0 ? undefined : list);
   const origins = all('AllowedOrigin');

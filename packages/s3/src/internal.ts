@@ -1,4 +1,4 @@
 // For other packages of grp. These names can change in any release.
-export { operationOf, operations, withoutEffect } from './operations.ts';
+export { resolveOperation, operations, withoutEffect } from './operations.ts';
 export { canonicalRequest, encoded, sha256, Signer, type SentRequest, type SigningKeys } from './signature.ts';
 export { copiedAttributes } from './restore.ts';

@@ -3,22 +3,22 @@ import { defined, GrpError } from '@grp/core';
 import { wholeSeconds } from '@grp/core/edge';
 import { uploadPrefix, type Bucket } from './access.ts';
 import {
-  attributesOf,
+  encodeAttributes,
   checksumTypes,
-  infoOf,
+  parseInfo,
   type ChecksumType,
   type ObjectChecksum,
   type ObjectInfo,
 } from './attributes.ts';
-import { aclIn, bucketFor } from './authorization.ts';
-import { choiceIn, header, nameOf, numberIn, type S3Response, type Call, type S3 } from './calls.ts';
-import { changeIf, rangeIn } from './conditions.ts';
-import { browse, encodingIn, lastOf, listedTime } from './paging.ts';
+import { parseAcl, bucketFor } from './authorization.ts';
+import { parseChoice, header, nameOf, parseNumber, type S3Response, type Call, type S3 } from './calls.ts';
+import { changeIf, parseRange } from './conditions.ts';
+import { browse, parseEncoding, lastOf, listedTime } from './paging.ts';
 import { algorithmNamed, checksumAlgorithms, combinedCrc, createChecksum, isCombinable } from './checksums.ts';
 import { respondInTime, copyResult, sourceFor, type CopyResponse } from './copies.ts';
 import { S3Error } from './errors.ts';
-import { checksumElement, checksumHeaders, checksumXml, infoIn } from './object-info.ts';
-import { afterChange, documentOf, keeping, store, versionHeader, type Stored } from './objects.ts';
+import { checksumElement, checksumHeaders, checksumXml, parseInfoHeaders } from './object-info.ts';
+import { afterChange, readDocument, keeping, store, versionHeader, type Stored } from './objects.ts';
 import { copied, type Payload } from './payload.ts';
 import { filesWith, versionWith, type StoredVersion } from './ports.ts';
 import { textIn, texts, xmlDocument, type XmlElement } from './xml.ts';
@@ -52,7 +52,7 @@ function numberOf({ name }: StoredVersion): number {
 export async function createUpload(s3: S3, call: Call): Promise<S3Response> {
   await bucketFor(s3, call, 'write');
   const algorithm = algorithmNamed(header(call, 'x-amz-checksum-algorithm'));
-  const asked = choiceIn(call, 'x-amz-checksum-type', checksumTypes);
+  const asked = parseChoice(call, 'x-amz-checksum-type', checksumTypes);
   if (algorithm === undefined && asked !== undefined)
     throw new S3Error('InvalidRequest', 'x-amz-checksum-type needs x-amz-checksum-algorithm.');
   const type = asked ?? (algorithm === 'crc64nvme' ? 'FULL_OBJECT' : 'COMPOSITE');
@@ -61,7 +61,12 @@ export async function createUpload(s3: S3, call: Call): Promise<S3Response> {
   // Uploads of the same object are listed in the order in which they began.
   const id = s3.clock.wallMs().toString(16).padStart(12, '0') + randomBytes(10).toString('hex');
   const wantedChecksum = algorithm && { algorithm, type };
-  const attributes = attributesOf({ ...infoIn(call.headers), wantedChecksum, acl: aclIn(call), initiator: call.user });
+  const attributes = encodeAttributes({
+    ...parseInfoHeaders(call.headers),
+    wantedChecksum,
+    acl: parseAcl(call),
+    initiator: call.user,
+  });
   const parts = { prefix: `${partPrefix}${id}/`, bytes: 0 };
   await s3.store.put(uploadName(call, id), new Uint8Array(0), { attributes, parts });
   const headers = algorithm && { 'x-amz-checksum-algorithm': algorithm.toUpperCase(), 'x-amz-checksum-type': type };
@@ -73,14 +78,14 @@ export async function createUpload(s3: S3, call: Call): Promise<S3Response> {
 async function findUpload(s3: S3, call: Call): Promise<Upload | undefined> {
   const id = call.query.get('uploadId') ?? '';
   const file = /^[\da-f]{32}$/.test(id) ? await s3.store.find(uploadName(call, id)) : undefined;
-  return file && { file, info: infoOf(file), prefix: `${partPrefix}${id}/` };
+  return file && { file, info: parseInfo(file), prefix: `${partPrefix}${id}/` };
 }
 
 function noUpload(): S3Error {
   return new S3Error('NoSuchUpload', 'There is no such upload. It may have been completed, aborted, or have expired.');
 }
 
-async function uploadOf(s3: S3, call: Call): Promise<Upload> {
+async function requireUpload(s3: S3, call: Call): Promise<Upload> {
   const upload = await findUpload(s3, call);
   if (upload === undefined) throw noUpload();
   return upload;
@@ -98,7 +103,7 @@ async function targetOfPart(s3: S3, call: Call): Promise<PartTarget> {
   const number = Number(call.query.get('partNumber'));
   if (!Number.isInteger(number) || number < 1 || number > partNumberMax)
     throw new S3Error('InvalidArgument', `The part number must be 1 to ${partNumberMax}.`);
-  const upload = await uploadOf(s3, call);
+  const upload = await requireUpload(s3, call);
   return { bucket, upload, name: partName(upload.prefix, number) };
 }
 
@@ -129,7 +134,7 @@ export async function copyPart(s3: S3, call: Call): Promise<S3Response> {
   const text = header(call, 'x-amz-copy-source-range');
   if (text !== undefined && !/^bytes=\d+-\d+$/.test(text))
     throw new S3Error('InvalidArgument', 'x-amz-copy-source-range must be bytes=FIRST-LAST.');
-  const range = rangeIn(text, version.bytes);
+  const range = parseRange(text, version.bytes);
   const end = Number(text?.split('-')[1]);
   if (text !== undefined && (range === undefined || end >= version.bytes))
     throw new S3Error('InvalidRange', `The range is not in the source, which has ${version.bytes} bytes.`);
@@ -163,7 +168,7 @@ function chosenParts(stored: readonly StoredVersion[], document: XmlElement): re
     if (number <= last) throw new S3Error('InvalidPartOrder', 'The parts must be in the order of their numbers.');
     last = number;
     const part = byNumber.get(number);
-    const { etag, checksum } = part === undefined ? {} : infoOf(part);
+    const { etag, checksum } = part === undefined ? {} : parseInfo(part);
     const sums = element.children.filter(({ name, text }) => name.startsWith('Checksum') && text !== '');
     const hasSums = sums.every(({ name, text }) => checksumXml(checksum)[name] === text);
     const isSame = textIn(element, 'ETag')?.replaceAll('"', '') === etag && hasSums;
@@ -181,9 +186,9 @@ function checksumOf(
   parts: readonly StoredVersion[],
   askedType: ChecksumType | undefined,
 ): ObjectChecksum | undefined {
-  const algorithm = wanted?.algorithm ?? infoOf(parts[0] as StoredVersion).checksum?.algorithm;
+  const algorithm = wanted?.algorithm ?? parseInfo(parts[0] as StoredVersion).checksum?.algorithm;
   const known = parts.flatMap((part) => {
-    const { checksum } = infoOf(part);
+    const { checksum } = parseInfo(part);
     const isUsable = checksum !== undefined && checksum.algorithm === algorithm;
     return isUsable ? [{ checksum: checksum.value, bytes: part.bytes }] : [];
   });
@@ -209,7 +214,7 @@ function checkWhole(call: Call, checksum: ObjectChecksum | undefined): void {
     if (expected !== checksum.value && expected !== checksum.value.split('-', 1)[0])
       throw new S3Error('BadDigest', 'The checksum of the whole object differs.');
   }
-  const type = choiceIn(call, 'x-amz-checksum-type', checksumTypes);
+  const type = parseChoice(call, 'x-amz-checksum-type', checksumTypes);
   if (type !== undefined && checksum !== undefined && type !== checksum.type)
     throw new S3Error('BadDigest', `The checksum of this upload does not have the type ${type}.`);
 }
@@ -217,20 +222,20 @@ function checkWhole(call: Call, checksum: ObjectChecksum | undefined): void {
 /** Makes an object of the parts. A client that missed the response gets it again. */
 export async function completeUpload(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, 'write');
-  const document = await documentOf(call, 'CompleteMultipartUpload', partsShape, false);
+  const document = await readDocument(call, 'CompleteMultipartUpload', partsShape, false);
   const upload = await findUpload(s3, call);
   if (upload === undefined) {
     const prefix = `${partPrefix}${call.query.get('uploadId')}/`;
     const done = await versionWith(s3.store, nameOf(call), ({ parts }) => parts?.prefix === prefix);
     if (done === undefined) throw noUpload();
-    checkWhole(call, infoOf(done).checksum);
-    return completed(call, bucket, done.version, infoOf(done));
+    checkWhole(call, parseInfo(done).checksum);
+    return completed(call, bucket, done.version, parseInfo(done));
   }
   const stored = await filesWith(s3.store, upload.prefix);
   const parts = chosenParts(stored, document);
-  const checksum = checksumOf(upload.info, parts, choiceIn(call, 'x-amz-checksum-type', checksumTypes));
+  const checksum = checksumOf(upload.info, parts, parseChoice(call, 'x-amz-checksum-type', checksumTypes));
   checkWhole(call, checksum);
-  const etags = parts.map((part) => infoOf(part).etag).join('');
+  const etags = parts.map((part) => parseInfo(part).etag).join('');
   const etag = `${createHash('md5').update(Buffer.from(etags, 'hex')).digest('hex')}-${parts.length}`;
   const { keepsAll, isVersioned } = keeping(bucket);
   const info: ObjectInfo = {
@@ -255,7 +260,7 @@ export async function completeUpload(s3: S3, call: Call): Promise<S3Response> {
     return s3.store.put(nameOf(call), content, {
       ...condition,
       keepsAll,
-      attributes: attributesOf(info, upload.file.attributes),
+      attributes: encodeAttributes(info, upload.file.attributes),
       parts: { prefix: upload.prefix, bytes: size },
       partsOf: upload.file.name,
       partsAt: Math.max(...parts.map((part) => part.version)),
@@ -283,7 +288,7 @@ function completed(call: Call, bucket: Bucket, version: number, { etag, checksum
 
 export async function abortUpload(s3: S3, call: Call): Promise<S3Response> {
   await bucketFor(s3, call, 'write');
-  const { file } = await uploadOf(s3, call);
+  const { file } = await requireUpload(s3, call);
   const initiated = header(call, 'x-amz-if-match-initiated-time');
   if (initiated !== undefined && wholeSeconds(Date.parse(initiated)) !== wholeSeconds(file.at))
     throw new S3Error('PreconditionFailed', 'The upload began at another time.');
@@ -293,9 +298,9 @@ export async function abortUpload(s3: S3, call: Call): Promise<S3Response> {
 
 export async function listParts(s3: S3, call: Call): Promise<S3Response> {
   await bucketFor(s3, call, 'write');
-  const { prefix, info } = await uploadOf(s3, call);
-  const marker = numberIn(call.query.get('part-number-marker'), 'part-number-marker', 0);
-  const limit = Math.min(pageMax, numberIn(call.query.get('max-parts'), 'max-parts', pageMax));
+  const { prefix, info } = await requireUpload(s3, call);
+  const marker = parseNumber(call.query.get('part-number-marker'), 'part-number-marker', 0);
+  const limit = Math.min(pageMax, parseNumber(call.query.get('max-parts'), 'max-parts', pageMax));
   const after = marker > 0 ? partName(prefix, marker) : undefined;
   const { versions, more } = await browse(s3, { prefix, after, limit });
   const last = versions.at(-1);
@@ -312,7 +317,7 @@ export async function listParts(s3: S3, call: Call): Promise<S3Response> {
     IsTruncated: more,
     NextPartNumberMarker: last === undefined ? marker : numberOf(last),
     Part: versions.map((part) => {
-      const { etag, checksum } = infoOf(part);
+      const { etag, checksum } = parseInfo(part);
       return {
         PartNumber: numberOf(part),
         LastModified: listedTime(part.at),
@@ -329,19 +334,19 @@ export async function listParts(s3: S3, call: Call): Promise<S3Response> {
 export async function listUploads(s3: S3, call: Call): Promise<S3Response> {
   await bucketFor(s3, call, 'list');
   const { query } = call;
-  const text = encodingIn(call);
+  const text = parseEncoding(call);
   const base = `${uploadPrefix}${call.bucket}/`;
   const prefix = query.get('prefix') ?? '';
   const delimiter = query.get('delimiter');
   const keyMarker = query.get('key-marker');
   const idMarker = query.get('upload-id-marker');
-  const limit = Math.min(pageMax, numberIn(query.get('max-uploads'), 'max-uploads', pageMax));
+  const limit = Math.min(pageMax, parseNumber(query.get('max-uploads'), 'max-uploads', pageMax));
   // Ids are hexadecimal, so `g` is after all of them.
   const after = keyMarker ? `${base}${keyMarker}\0${idMarker || 'g'}` : undefined;
   const page = await browse(s3, { prefix: base + prefix, after, limit, ...defined({ delimiter }) });
   const uploads = page.versions.map((file) => {
     const [Key = '', UploadId] = splitLast(file.name.slice(base.length));
-    const { initiator } = infoOf(file);
+    const { initiator } = parseInfo(file);
     const person = { ID: initiator, DisplayName: initiator };
     const Initiated = listedTime(file.at);
     return { Key: text(Key), UploadId, Initiator: person, Owner: person, StorageClass: 'STANDARD', Initiated };

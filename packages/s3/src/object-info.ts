@@ -1,12 +1,12 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { defined, isRecord } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
-import { infoOf, type ObjectChecksum, type ObjectInfo, type Tags } from './attributes.ts';
+import { parseInfo, type ObjectChecksum, type ObjectInfo, type Tags } from './attributes.ts';
 import { isVersion } from './checks.ts';
 import type { ChecksumAlgorithm } from './checksums.ts';
 import { S3Error } from './errors.ts';
 import type { StoredVersion } from './ports.ts';
-import { decoded, headerText, queryOf } from './signature.ts';
+import { decoded, headerText, parseQuery } from './signature.ts';
 
 export const defaultType = 'binary/octet-stream';
 const keptHeaders = [
@@ -21,7 +21,7 @@ const tagsMax = 10;
 const isNumbering = is.such('a bucket', isRecord);
 
 /** What the headers of a put say about the object, each byte as one character. @throws S3Error MetadataTooLarge, InvalidTag */
-export function infoIn(headers: IncomingHttpHeaders): ObjectInfo {
+export function parseInfoHeaders(headers: IncomingHttpHeaders): ObjectInfo {
   const meta: Record<string, string> = {};
   let size = 0;
   for (const [name, value] of Object.entries(headers)) {
@@ -43,7 +43,7 @@ export function infoIn(headers: IncomingHttpHeaders): ObjectInfo {
     contentType: type === '' || type === defaultType ? undefined : type,
     headers: isEmpty(kept) ? undefined : kept,
     metadata: isEmpty(meta) ? undefined : meta,
-    tags: tags === undefined ? undefined : checkedTags(queryOf(`?${headerText(String(tags))}`)),
+    tags: tags === undefined ? undefined : checkedTags(parseQuery(`?${headerText(String(tags))}`)),
   });
 }
 
@@ -61,7 +61,7 @@ function isEmpty(record: object): boolean {
 
 /** The headers that describe an object. */
 export function headersOf(version: StoredVersion): Record<string, string> {
-  const { contentType = defaultType, headers: kept, metadata = {}, tags } = infoOf(version);
+  const { contentType = defaultType, headers: kept, metadata = {}, tags } = parseInfo(version);
   const headers: Record<string, string> = {
     ...kept,
     'content-type': contentType,
@@ -92,7 +92,7 @@ export function checksumXml(checksum: ObjectChecksum | undefined): Record<string
 
 /** Files without attributes have no MD5. The hyphen says so to clients. */
 export function etagOf(version: Pick<StoredVersion, 'attributes' | 'sha256'>): string {
-  return infoOf(version).etag ?? `${version.sha256.slice(0, 32)}-1`;
+  return parseInfo(version).etag ?? `${version.sha256.slice(0, 32)}-1`;
 }
 
 /** What the ids of versions depend on. */
@@ -110,7 +110,7 @@ export function idOfNumber(version: number, { restored }: Numbering): string {
 export function versionIdOf(version: Pick<StoredVersion, 'version' | 'attributes'>, bucket: Numbering): string {
   checkValue('versionIdOf', 'version', version, isVersion);
   checkValue('versionIdOf', 'bucket', bucket, isNumbering);
-  const { isVersioned, versionId } = infoOf(version);
+  const { isVersioned, versionId } = parseInfo(version);
   return version.attributes === undefined || isVersioned ? (versionId ?? idOfNumber(version.version, bucket)) : 'null';
 }
 

@@ -1,9 +1,9 @@
 import { Readable } from 'node:stream';
 import { defined, GrpError } from '@grp/core';
 import type { Bucket } from './access.ts';
-import { attributesOf, infoOf, type CannedAcl, type ObjectChecksum, type ObjectInfo } from './attributes.ts';
-import { aclIn, bucketFor, bucketOf, checkListable, checkReadable, onlyCanned } from './authorization.ts';
-import { choiceIn, header, nameOf, numberIn, type S3Response, type Call, type S3 } from './calls.ts';
+import { encodeAttributes, parseInfo, type CannedAcl, type ObjectChecksum, type ObjectInfo } from './attributes.ts';
+import { parseAcl, bucketFor, requireBucket, checkListable, checkReadable, onlyCanned } from './authorization.ts';
+import { parseChoice, header, nameOf, parseNumber, type S3Response, type Call, type S3 } from './calls.ts';
 import { changeIf, checkRead, checkRemoval, rangeFor } from './conditions.ts';
 import { S3Error } from './errors.ts';
 import {
@@ -13,7 +13,7 @@ import {
   etagOf,
   headersOf,
   idOfNumber,
-  infoIn,
+  parseInfoHeaders,
   versionIdOf,
 } from './object-info.ts';
 import type { Digests, Payload } from './payload.ts';
@@ -38,7 +38,7 @@ const atOnce = 32;
 const triesMax = 10;
 
 /** The content of a request that is no object. */
-export function contentOf({ payload }: Call, hasChecksum = true): Promise<Buffer> {
+export function readContent({ payload }: Call, hasChecksum = true): Promise<Buffer> {
   return payload.read(documentBytesMax, hasChecksum);
 }
 
@@ -47,8 +47,8 @@ export function contentOf({ payload }: Call, hasChecksum = true): Promise<Buffer
  * @param hasChecksum false: the headers have the checksum of something else
  * @throws S3Error MalformedXML, NotImplemented
  */
-export async function documentOf(call: Call, name: string, shape: XmlShape, hasChecksum = true): Promise<XmlElement> {
-  const document = parseXml((await contentOf(call, hasChecksum)).toString('utf8'));
+export async function readDocument(call: Call, name: string, shape: XmlShape, hasChecksum = true): Promise<XmlElement> {
+  const document = parseXml((await readContent(call, hasChecksum)).toString('utf8'));
   if (document.name !== name) throw new S3Error('MalformedXML', `The request takes the XML element ${name}.`);
   checkShape(document, shape);
   return document;
@@ -83,7 +83,7 @@ export async function store(s3: S3, content: Content, put: Put): Promise<Stored>
 /** The attributes are sent after the content. */
 async function send({ store }: S3, { name, payload, info }: Content, put: Put): Promise<Stored> {
   const { length } = payload;
-  const attributes = (): string => attributesOf({ ...info(), ...payload.digests });
+  const attributes = (): string => encodeAttributes({ ...info(), ...payload.digests });
   const options = { ...put, ...defined({ length, sha256: payload.takeSha256() }) };
   if (length !== undefined && length <= gatheredBytesMax) {
     const bytes = await payload.read(gatheredBytesMax);
@@ -131,7 +131,7 @@ export async function putObject(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, 'write');
   const name = nameOf(call);
   const { keepsAll, isVersioned } = keeping(bucket);
-  const given = { ...infoIn(call.headers), isVersioned, acl: aclIn(call) };
+  const given = { ...parseInfoHeaders(call.headers), isVersioned, acl: parseAcl(call) };
   const { signal, payload } = call;
   const isRepeatable = (payload.length ?? Infinity) <= gatheredBytesMax;
   const put = (condition: StoreCondition) =>
@@ -169,7 +169,7 @@ export async function lookUp(
     throw new S3Error('InvalidArgument', 'The version id is not valid.');
   const version = numberOfId(versionId, bucket);
   const found = await store.find(name, { isRead, ...defined({ version }) });
-  if (found !== undefined && version !== undefined && infoOf(found).versionId === undefined) return found;
+  if (found !== undefined && version !== undefined && parseInfo(found).versionId === undefined) return found;
   const isWanted = (one: StoredVersion): boolean => versionIdOf(one, bucket) === versionId;
   return found !== undefined && isWanted(found) ? found : versionWith(store, name, isWanted);
 }
@@ -194,13 +194,13 @@ export async function versionFor(s3: S3, bucket: Bucket, wanted: Wanted, isRead 
 }
 
 /** The lengths and checksums of the parts of an object. An object of one piece is its own only part. */
-async function partsIn(
+async function listParts(
   { store }: S3,
   version: StoredVersion,
 ): Promise<readonly (ObjectInfo & { readonly bytes: number })[]> {
   if (version.parts !== undefined)
-    return (await filesWith(store, version.parts.prefix)).map((part) => ({ ...infoOf(part), bytes: part.bytes }));
-  const { partBytes = [[version.bytes, 1]] } = infoOf(version);
+    return (await filesWith(store, version.parts.prefix)).map((part) => ({ ...parseInfo(part), bytes: part.bytes }));
+  const { partBytes = [[version.bytes, 1]] } = parseInfo(version);
   return partBytes.flatMap(([bytes, count]) => Array.from({ length: count }, () => ({ bytes })));
 }
 
@@ -214,14 +214,14 @@ interface Part extends ByteRange {
 async function partFor(s3: S3, version: StoredVersion, text: string): Promise<Part> {
   const number = Number(text);
   if (!Number.isInteger(number) || number < 1) throw new S3Error('InvalidArgument', 'partNumber must be 1 to 10000.');
-  const parts = await partsIn(s3, version);
-  if (version.parts !== undefined && parts.length < (infoOf(version).partCount ?? 0))
+  const parts = await listParts(s3, version);
+  if (version.parts !== undefined && parts.length < (parseInfo(version).partCount ?? 0))
     throw new S3Error('NoSuchKey', 'The object was replaced meanwhile.');
   const part = parts[number - 1];
   if (part === undefined) throw new S3Error('InvalidPart', `The object has ${parts.length} parts.`);
   const offset = parts.slice(0, number - 1).reduce((sum, { bytes }) => sum + bytes, 0);
   // A part reports the checksum type of its object.
-  const type = infoOf(version).checksum?.type ?? 'FULL_OBJECT';
+  const type = parseInfo(version).checksum?.type ?? 'FULL_OBJECT';
   return { offset, length: part.bytes, checksum: part.checksum && { ...part.checksum, type }, count: parts.length };
 }
 
@@ -249,7 +249,7 @@ export async function getObject(s3: S3, call: Call): Promise<S3Response> {
 
 async function getVersion(s3: S3, call: Call): Promise<S3Response> {
   const { query, user, method, signal } = call;
-  const bucket = await bucketOf(s3, call);
+  const bucket = await requireBucket(s3, call);
   const isRead = method === 'GET';
   const version = await versionFor(s3, bucket, wantedBy(call), isRead).catch((cause: unknown) => {
     checkListable(bucket, user);
@@ -262,7 +262,7 @@ async function getVersion(s3: S3, call: Call): Promise<S3Response> {
     return { status: 304, headers: defined({ etag, 'last-modified': modified, 'cache-control': cache }) };
   }
   const { bytes } = version;
-  const info = infoOf(version);
+  const info = parseInfo(version);
   const partNumber = query.get('partNumber');
   if (partNumber !== undefined && call.headers.range !== undefined)
     throw new S3Error('InvalidRequest', 'A request has either Range or partNumber.');
@@ -273,7 +273,7 @@ async function getVersion(s3: S3, call: Call): Promise<S3Response> {
     ...headersOf(version),
     ...foundHeader(bucket, version),
     ...(part !== undefined && info.partCount !== undefined && { 'x-amz-mp-parts-count': String(part.count) }),
-    ...(choiceIn(call, 'x-amz-checksum-mode', ['ENABLED']) && checksumHeaders(checksum)),
+    ...(parseChoice(call, 'x-amz-checksum-mode', ['ENABLED']) && checksumHeaders(checksum)),
   };
   for (const name of replacedHeaders) {
     const value = query.get(`response-${name}`);
@@ -307,7 +307,7 @@ async function remove(s3: S3, call: Call, bucket: Bucket, versionId: string | un
     return { version: versionId, isMarker: version?.isDeleted === true };
   }
   const { isVersioned } = keeping(bucket);
-  const removal = versioning === undefined ? { erase: 0 } : { attributes: attributesOf({ isVersioned }) };
+  const removal = versioning === undefined ? { erase: 0 } : { attributes: encodeAttributes({ isVersioned }) };
   // With a condition, an object that has never existed gets no deletion marker.
   const removed = await changeIf(s3, call, true, async (condition) =>
     condition.ifVersion === 0 ? undefined : s3.store.remove(name, { ...condition, ...removal }),
@@ -327,7 +327,7 @@ export async function deleteObject(s3: S3, call: Call): Promise<S3Response> {
 /** Deletes up to 1,000 objects. */
 export async function deleteObjects(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, 'write');
-  const document = await documentOf(call, 'Delete', {
+  const document = await readDocument(call, 'Delete', {
     Quiet: {},
     Object: texts('Key', 'VersionId', 'ETag', 'LastModifiedTime', 'Size'),
   });
@@ -367,11 +367,11 @@ export async function getAttributes(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, 'read');
   const version = await versionFor(s3, bucket, wantedBy(call));
   const wanted = (header(call, 'x-amz-object-attributes') ?? '').split(',').map((name) => name.trim());
-  const { checksum } = infoOf(version);
+  const { checksum } = parseInfo(version);
   const all = {
     ETag: etagOf(version),
     Checksum: checksum && { ...checksumXml(checksum), ChecksumType: checksum.type },
-    ObjectParts: wanted.includes('ObjectParts') ? await partsOf(s3, call, version) : undefined,
+    ObjectParts: wanted.includes('ObjectParts') ? await fetchParts(s3, call, version) : undefined,
     StorageClass: 'STANDARD',
     ObjectSize: version.bytes,
   };
@@ -386,13 +386,13 @@ export async function getAttributes(s3: S3, call: Call): Promise<S3Response> {
   return { headers, body: xmlDocument('GetObjectAttributesResponse', fields) };
 }
 
-async function partsOf(s3: S3, call: Call, version: StoredVersion) {
-  if (infoOf(version).partCount === undefined) return undefined;
+async function fetchParts(s3: S3, call: Call, version: StoredVersion) {
+  if (parseInfo(version).partCount === undefined) return undefined;
   const markerName = 'x-amz-part-number-marker';
   const limitName = 'x-amz-max-parts';
-  const marker = numberIn(header(call, markerName), markerName, 0);
-  const limit = Math.min(keysMax, numberIn(header(call, limitName), limitName, keysMax));
-  const stored = await partsIn(s3, version);
+  const marker = parseNumber(header(call, markerName), markerName, 0);
+  const limit = Math.min(keysMax, parseNumber(header(call, limitName), limitName, keysMax));
+  const stored = await listParts(s3, version);
   const listed = stored.slice(marker, marker + limit).map(({ bytes, checksum }, index) => ({
     PartNumber: marker + index + 1,
     Size: bytes,
@@ -414,7 +414,7 @@ export async function objectAcl(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, call.method === 'GET' ? 'read' : 'write');
   const version = await versionFor(s3, bucket, wantedBy(call));
   if (call.method === 'GET')
-    return { headers: foundHeader(bucket, version), body: aclDocument(bucket, infoOf(version).acl) };
+    return { headers: foundHeader(bucket, version), body: aclDocument(bucket, parseInfo(version).acl) };
   await annotate(s3, version, { acl: await aclAsked(call, bucket) });
   return { status: 200 };
 }
@@ -425,12 +425,12 @@ export async function objectTags(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, method === 'GET' ? 'read' : 'write');
   const version = await versionFor(s3, bucket, wantedBy(call));
   if (method === 'GET') {
-    const tags = infoOf(version).tags?.map(([Key, Value]) => ({ Key, Value }));
+    const tags = parseInfo(version).tags?.map(([Key, Value]) => ({ Key, Value }));
     return { headers: foundHeader(bucket, version), body: xmlDocument('Tagging', { TagSet: { Tag: tags } }) };
   }
   const set =
     method === 'PUT'
-      ? (await documentOf(call, 'Tagging', { TagSet: { Tag: texts('Key', 'Value') } })).children.find(
+      ? (await readDocument(call, 'Tagging', { TagSet: { Tag: texts('Key', 'Value') } })).children.find(
           ({ name }) => name === 'TagSet',
         )
       : undefined;
@@ -441,8 +441,8 @@ export async function objectTags(s3: S3, call: Call): Promise<S3Response> {
 
 async function annotate({ store }: S3, version: StoredVersion, change: ObjectInfo): Promise<void> {
   // A file without attributes keeps the id and the ETag that it had.
-  const before = version.attributes ?? attributesOf({ isVersioned: true, etag: etagOf(version) });
-  await store.annotate(version, attributesOf(change, before));
+  const before = version.attributes ?? encodeAttributes({ isVersioned: true, etag: etagOf(version) });
+  await store.annotate(version, encodeAttributes(change, before));
 }
 
 const groups = 'http://acs.amazonaws.com/groups/global/';
@@ -461,12 +461,12 @@ const aclShape = {
 
 /** The canned ACL that a request names in a header, or describes in a document. @throws S3Error NotImplemented */
 export async function aclAsked(call: Call, { owner }: Bucket): Promise<CannedAcl> {
-  const named = aclIn(call);
+  const named = parseAcl(call);
   if (named !== undefined) {
     await call.payload.expectNothing(true);
     return named;
   }
-  const policy = await documentOf(call, 'AccessControlPolicy', aclShape);
+  const policy = await readDocument(call, 'AccessControlPolicy', aclShape);
   const claimed = policy.children.find(({ name }) => name === 'Owner');
   const list = policy.children.find(({ name }) => name === 'AccessControlList');
   if (((claimed && textIn(claimed, 'ID')) || owner) !== owner)

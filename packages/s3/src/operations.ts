@@ -308,7 +308,7 @@ export function isRead({ method }: Pick<Request, 'method'>): boolean {
 }
 
 /** The operation that understands all of a request. @throws S3Error NotImplemented, MethodNotAllowed */
-export function operationOf(request: Request): Operation {
+export function resolveOperation(request: Request): Operation {
   const { method, bucket, key, query, headers } = request;
   const about = bucket === '' ? 'store' : key === '' ? 'bucket' : 'object';
   const names = [...query.keys()];

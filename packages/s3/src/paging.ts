@@ -11,7 +11,7 @@ export function listedTime(ms: number): string {
 }
 
 /** How a list writes names: encoded, if the client wants it. @throws S3Error InvalidArgument */
-export function encodingIn({ query }: Call): (name: string) => string {
+export function parseEncoding({ query }: Call): (name: string) => string {
   const encoding = query.get('encoding-type');
   if (encoding === undefined) return (name) => name;
   if (encoding === 'url') return (name) => encoded(name, true);

@@ -164,7 +164,7 @@ export async function filesWith(store: ObjectStore, prefix: string): Promise<rea
 }
 
 /** The length of all versions in a directory. */
-export async function bytesIn(store: ObjectStore, folder: string): Promise<number> {
+export async function sumBytes(store: ObjectStore, folder: string): Promise<number> {
   if (store.bytesIn !== undefined) return store.bytesIn(folder);
   let bytes = 0;
   for await (const version of versionsWith(store, folder, false)) bytes += version.bytes;

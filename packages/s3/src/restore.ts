@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { defined } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
 import { bucketPrefix } from './access.ts';
-import { attributesOf, infoOf, parseAttributes } from './attributes.ts';
+import { encodeAttributes, parseInfo, parseAttributes } from './attributes.ts';
 import { isVersion } from './checks.ts';
 import { etagOf } from './object-info.ts';
 import type { StoredVersion } from './ports.ts';
@@ -27,14 +27,16 @@ export function restoredAttributes(backedUp: BackedUpVersion): string | undefine
     return JSON.stringify({ ...parseAttributes(attributes), restored: randomBytes(4).toString('hex') });
   // A file that no S3 client has stored.
   if (attributes === undefined)
-    return id && attributesOf({ isVersioned: true, versionId: id, etag: sha256 === '' ? undefined : etagOf(backedUp) });
-  const info = infoOf(backedUp);
+    return (
+      id && encodeAttributes({ isVersioned: true, versionId: id, etag: sha256 === '' ? undefined : etagOf(backedUp) })
+    );
+  const info = parseInfo(backedUp);
   // Older backups have no ids, and other programs can give their files other attributes.
-  const isDeleteMarker = attributes === attributesOf({ isVersioned: true });
+  const isDeleteMarker = attributes === encodeAttributes({ isVersioned: true });
   const isObject = id !== undefined || info.etag !== undefined || isDeleteMarker;
   const versionId = info.isVersioned ? (id ?? info.versionId ?? String(version)) : undefined;
   if (!isObject || (versionId === undefined && partBytes === undefined)) return attributes;
-  return attributesOf(defined({ versionId, partBytes }), attributes);
+  return encodeAttributes(defined({ versionId, partBytes }), attributes);
 }
 
 /**
@@ -43,6 +45,6 @@ export function restoredAttributes(backedUp: BackedUpVersion): string | undefine
  */
 export function copiedAttributes(earlier: Pick<BackedUpVersion, 'attributes' | 'partBytes'>, hasVersions: boolean) {
   const { attributes, partBytes } = earlier;
-  if (infoOf(earlier).etag === undefined) return attributes; // no S3 client has stored it
-  return attributesOf({ versionId: undefined, isVersioned: hasVersions, ...defined({ partBytes }) }, attributes);
+  if (parseInfo(earlier).etag === undefined) return attributes; // no S3 client has stored it
+  return encodeAttributes({ versionId: undefined, isVersioned: hasVersions, ...defined({ partBytes }) }, attributes);
 }

@@ -44,11 +44,11 @@ import { corsHeaders } from './cors.ts';
 import { S3Error, s3ErrorOf } from './errors.ts';
 import { UploadExpiry } from './expiry.ts';
 import { Md5Thread } from './md5.ts';
-import { isRead, operationOf } from './operations.ts';
+import { isRead, resolveOperation } from './operations.ts';
 import { Payload } from './payload.ts';
 import type { ObjectStore } from './ports.ts';
 import {
-  authorizationOf,
+  parseAuthorization,
   checkSignature,
   decoded,
   headersFor,
@@ -121,7 +121,7 @@ export interface S3Event {
 }
 
 /** Bucket and key, from `/BUCKET/KEY` or from the host `BUCKET.DOMAIN`. */
-function targetOf(
+function parseTarget(
   path: string,
   hostHeader: string,
   domains: readonly string[],
@@ -356,7 +356,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
     const url = headerText(request.url ?? '/');
     const [path = ''] = url.split('?', 1);
     let { headers } = request;
-    const { isHost, ...target } = targetOf(path, headers.host ?? '', this.#domains);
+    const { isHost, ...target } = parseTarget(path, headers.host ?? '', this.#domains);
     if (method === 'OPTIONS' || headers.origin !== undefined) {
       const allowed = corsHeaders(await this.access.bucket(target.bucket), method, headers);
       if (method === 'OPTIONS') return { status: 200, headers: allowed };
@@ -365,7 +365,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
     }
     const sent = { method, url, rawHeaders, hostBucket: isHost && target.bucket };
     const nowMs = this.#s3.clock.wallMs();
-    const authorization = authorizationOf(sent, nowMs);
+    const authorization = parseAuthorization(sent, nowMs);
     let accessKey: AccessKey | undefined;
     let signer: Signer | undefined;
     if (authorization !== undefined) {
@@ -394,7 +394,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
       nowMs,
       signal,
     };
-    const operation = operationOf(call);
+    const operation = resolveOperation(call);
     if (accessKey?.readOnly === true && !isRead(call))
       throw new S3Error('AccessDenied', `The key ${accessKey.id} can only read.`);
     if (operation.hasContent !== true && !isRead(call)) await payload.expectNothing();

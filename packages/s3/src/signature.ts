@@ -48,10 +48,10 @@ const expiresMax = 604_800;
  * Reads the signature of a request. Undefined: it has none.
  * @throws S3Error AuthorizationHeaderMalformed, AuthorizationQueryParametersError, AccessDenied, RequestTimeTooSkewed
  */
-export function authorizationOf(request: SentRequest, nowMs: number): Authorization | OldLink | undefined {
+export function parseAuthorization(request: SentRequest, nowMs: number): Authorization | OldLink | undefined {
   const headers = headersOf(request);
   const header = headers.get('authorization');
-  const query = new Map(queryOf(request.url));
+  const query = new Map(parseQuery(request.url));
   if (query.has('X-Amz-Signature') || query.has('X-Amz-Algorithm')) return presigned(query, headers, nowMs);
   if (query.has('Signature')) return oldLink(query, nowMs);
   if (header?.startsWith('AWS ') === true)
@@ -64,7 +64,7 @@ export function authorizationOf(request: SentRequest, nowMs: number): Authorizat
   const signed = given.get('SignedHeaders');
   const found = authorization(credential, signed, given.get('Signature'), time);
   if (found === undefined) throw new S3Error('AuthorizationHeaderMalformed', 'The authorization header is not valid.');
-  if (Math.abs(msOf(found.time) - nowMs) > skewMsMax)
+  if (Math.abs(parseTime(found.time) - nowMs) > skewMsMax)
     throw new S3Error(
       'RequestTimeTooSkewed',
       `The clock of the client is wrong by more than 15 minutes. The server has ${new Date(nowMs).toISOString()}.`,
@@ -85,7 +85,7 @@ function presigned(
     throw new S3Error('AuthorizationQueryParametersError', 'The signature in the URL is not complete.');
   if (!Number.isInteger(expires) || expires < 1 || expires > expiresMax)
     throw new S3Error('AccessDenied', `X-Amz-Expires must be 1 to ${expiresMax} seconds.`);
-  const startMs = msOf(found.time);
+  const startMs = parseTime(found.time);
   if (nowMs > startMs + expires * 1_000) throw new S3Error('AccessDenied', 'Request has expired');
   if (nowMs < startMs - skewMsMax) throw new S3Error('AccessDenied', 'Request is not valid yet');
   const payload = headers.get('x-amz-content-sha256') ?? query.get('X-Amz-Content-Sha256') ?? unsignedPayload;
@@ -112,7 +112,7 @@ function authorization(
   const [, keyId = '', date, region = '', service = ''] =
     /^(.+?)\/(\d{8})\/([^/]+)\/([^/]+)\/aws4_request$/.exec(credential) ?? [];
   if (keyId === '' || signedHeaders === '' || !/^[\da-f]{64}$/.test(signature)) return undefined;
-  if (!/^\d{8}T\d{6}Z$/.test(time) || !time.startsWith(date ?? '?') || Number.isNaN(msOf(time))) return undefined;
+  if (!/^\d{8}T\d{6}Z$/.test(time) || !time.startsWith(date ?? '?') || Number.isNaN(parseTime(time))) return undefined;
   return { keyId, time, region, service, signedHeaders: signedHeaders.split(';'), signature };
 }
 
@@ -121,7 +121,7 @@ function basicTime(date: string | undefined): string | undefined {
   return Number.isNaN(ms) ? undefined : new Date(ms).toISOString().replaceAll(/[-:]|\.\d+/g, '');
 }
 
-function msOf(time: string): number {
+function parseTime(time: string): number {
   const part = (from: number, length = 2): string => time.slice(from, from + length);
   return Date.parse(`${part(0, 4)}-${part(4)}-${part(6)}T${part(9)}:${part(11)}:${part(13)}Z`);
 }
@@ -156,7 +156,7 @@ function oldText({ method, url, rawHeaders, hostBucket }: SentRequest, { expires
     .filter(([name]) => name.startsWith('x-amz-'))
     .toSorted(byName)
     .map(([name, value]) => `${name}:${value}\n`);
-  const parameters = queryOf(url).filter(([name]) => oldParameters.test(name));
+  const parameters = parseQuery(url).filter(([name]) => oldParameters.test(name));
   const query = parameters.toSorted(byName).map(([name, value]) => (value === '' ? name : `${name}=${value}`));
   const path = `${hostBucket === undefined ? '' : `/${hostBucket}`}${url.split('?', 1)[0]}`;
   const lines = [method, headers.get('content-md5') ?? '', headers.get('content-type') ?? '', expires];
@@ -182,7 +182,7 @@ const headerParameters = {
 
 /** Headers of a request that its link contains as parameters. */
 function linkHeaders(url: string, version: 2 | 4): readonly Field[] {
-  return queryOf(url)
+  return parseQuery(url)
     .map(([name, value]) => [name.toLowerCase(), value] as const)
     .filter(([name]) => headerParameters[version].test(name) && !signatureParameters.test(name));
 }
@@ -196,7 +196,7 @@ export function parametersFor(
   { url }: SentRequest,
   authorization: Authorization | OldLink | undefined,
 ): ReadonlyMap<string, string> {
-  const all = queryOf(url);
+  const all = parseQuery(url);
   if (authorization?.isPresigned !== true) return new Map(all);
   const ofLink = headerParameters[versionOf(authorization)];
   return new Map(all.filter(([name]) => !ofLink.test(name) && !/^(?:AWSAccessKeyId|Signature|Expires)$/.test(name)));
@@ -283,7 +283,7 @@ export function canonicalRequest(
 ): string {
   const headers = headersOf(request);
   const [path = ''] = request.url.split('?', 1);
-  const query = queryOf(request.url)
+  const query = parseQuery(request.url)
     .filter(([name]) => name !== 'X-Amz-Signature')
     .map(([name, value]) => [encoded(name), encoded(value)] as const)
     .toSorted(byName)
@@ -331,7 +331,7 @@ export function headerValue(text: string): string {
 }
 
 /** The parameters of a URL, decoded, in their order. @throws S3Error InvalidURI */
-export function queryOf(url: string): readonly (readonly [name: string, value: string])[] {
+export function parseQuery(url: string): readonly (readonly [name: string, value: string])[] {
   const at = url.indexOf('?');
   const fields = at === -1 ? [] : url.slice(at + 1).split('&');
   return fields

@@ -10,9 +10,9 @@ import {
   type ChecksumAlgorithm,
 } from '../src/checksums.ts';
 import { s3ErrorOf } from '../src/errors.ts';
-import { attributesOf, infoOf, type ObjectInfo } from '../src/attributes.ts';
-import { copySource, infoIn } from '../src/object-info.ts';
-import { rangeIn } from '../src/conditions.ts';
+import { encodeAttributes, parseInfo, type ObjectInfo } from '../src/attributes.ts';
+import { copySource, parseInfoHeaders } from '../src/object-info.ts';
+import { parseRange } from '../src/conditions.ts';
 import { parseXml, xmlDocument } from '../src/xml.ts';
 
 function checksum(algorithm: ChecksumAlgorithm, content: Uint8Array): string {
@@ -99,11 +99,11 @@ test.each([
   ['lines=1-2', undefined],
   [undefined, undefined],
 ])('the range %s of 50 bytes', (text, range) => {
-  expect(rangeIn(text, 50)).toEqual(range);
+  expect(parseRange(text, 50)).toEqual(range);
 });
 
 test.each(['bytes=50-', 'bytes=50-60', 'bytes=-0'])('the range %s is outside of 50 bytes', (text) => {
-  expect(() => rangeIn(text, 50)).toThrow(expect.objectContaining({ code: 'InvalidRange' }));
+  expect(() => parseRange(text, 50)).toThrow(expect.objectContaining({ code: 'InvalidRange' }));
 });
 
 test.each([
@@ -123,8 +123,8 @@ test('the source of a copy is decoded', () => {
 });
 
 test('tags that were stored as an object are still tags', () => {
-  expect(infoOf({ attributes: '{"g":{"x":"1"}}' }).tags).toEqual([['x', '1']]);
-  expect(infoOf({ attributes: '{"g":[["x","1"]]}' }).tags).toEqual([['x', '1']]);
+  expect(parseInfo({ attributes: '{"g":{"x":"1"}}' }).tags).toEqual([['x', '1']]);
+  expect(parseInfo({ attributes: '{"g":[["x","1"]]}' }).tags).toEqual([['x', '1']]);
 });
 
 test('the stored attributes keep their field names and values', () => {
@@ -146,22 +146,22 @@ test('the stored attributes keep their field names and values', () => {
     initiator: 'ann',
     wantedChecksum: { algorithm: 'crc32', type: 'COMPOSITE' },
   };
-  expect(infoOf({ attributes: stored })).toEqual(info);
-  expect(attributesOf(info)).toBe(stored);
+  expect(parseInfo({ attributes: stored })).toEqual(info);
+  expect(encodeAttributes(info)).toBe(stored);
   const checksum = { algorithm: 'sha1', value: 'AA==', type: 'FULL_OBJECT' } as const;
-  expect(attributesOf({ checksum, isVersioned: false })).toBe('{"c":["sha1","AA=="]}');
+  expect(encodeAttributes({ checksum, isVersioned: false })).toBe('{"c":["sha1","AA=="]}');
 });
 
 test('a change of attributes keeps the fields of other programs', () => {
   const before = '{"own":5,"c":"theirs","g":[["x","1"]]}';
-  expect(attributesOf({ tags: undefined, acl: 'private' }, before)).toBe('{"own":5,"c":"theirs","a":"private"}');
+  expect(encodeAttributes({ tags: undefined, acl: 'private' }, before)).toBe('{"own":5,"c":"theirs","a":"private"}');
   for (const attributes of [before, 'null', '"text"', '[1]', '{'])
-    expect(infoOf({ attributes }).checksum).toBeUndefined();
+    expect(parseInfo({ attributes }).checksum).toBeUndefined();
 });
 
 test('headers of a put describe the object', () => {
   const headers = { 'content-encoding': 'gzip,aws-chunked', 'x-amz-meta-a': 'Ã¤', 'x-amz-tagging': 'x=1&y=a%20b' };
-  expect(infoIn(headers)).toEqual({
+  expect(parseInfoHeaders(headers)).toEqual({
     headers: { 'content-encoding': 'gzip' },
     metadata: { a: 'Ã¤' },
     tags: [
@@ -169,9 +169,9 @@ test('headers of a put describe the object', () => {
       ['y', 'a b'],
     ],
   });
-  expect(infoIn({ 'content-encoding': 'aws-chunked', 'content-type': 'binary/octet-stream' })).toEqual({});
-  expect(() => infoIn({ 'x-amz-meta-a': 'x'.repeat(2_048) })).toThrow(
+  expect(parseInfoHeaders({ 'content-encoding': 'aws-chunked', 'content-type': 'binary/octet-stream' })).toEqual({});
+  expect(() => parseInfoHeaders({ 'x-amz-meta-a': 'x'.repeat(2_048) })).toThrow(
     expect.objectContaining({ code: 'MetadataTooLarge' }),
   );
-  expect(() => infoIn({ 'x-amz-tagging': '=1' })).toThrow(expect.objectContaining({ code: 'InvalidTag' }));
+  expect(() => parseInfoHeaders({ 'x-amz-tagging': '=1' })).toThrow(expect.objectContaining({ code: 'InvalidTag' }));
 });

@@ -300,19 +300,19 @@ describe('rights', () => {
     const bucket = await newBucket();
     await ann.send('PUT', `${bucket}/secret`, { body: 'x' });
     const put = ann.link('PUT', `${bucket}/a`);
-    const statusOf = async (url: string, init?: RequestInit): Promise<number> => (await fetch(url, init)).status;
+    const fetchStatus = async (url: string, init?: RequestInit): Promise<number> => (await fetch(url, init)).status;
     for (const headers of [{ 'x-amz-copy-source': `${bucket}/secret` }, { 'x-amz-acl': 'public-read' }])
-      expect(await statusOf(put, { method: 'PUT', headers })).toBe(403);
+      expect(await fetchStatus(put, { method: 'PUT', headers })).toBe(403);
     const open = { 'x-amz-acl': 'public-read', 'x-amz-meta-colour': 'blue' };
     for (const headers of [{}, { 'x-amz-acl': 'public-read' }])
-      expect(await statusOf(ann.link('PUT', `${bucket}/a`, open), { method: 'PUT', headers, body: 'y' })).toBe(200);
+      expect(await fetchStatus(ann.link('PUT', `${bucket}/a`, open), { method: 'PUT', headers, body: 'y' })).toBe(200);
     const found = await nobody.send('GET', `${bucket}/a`);
     expect([found.text, found.headers.get('x-amz-meta-colour')]).toEqual(['y', 'blue']);
     const named = (name: string) => fetch(ann.link('GET', `${bucket}/a`, { 'response-content-disposition': name }));
     const disposition = (await named('attachment; filename="日本.pdf"')).headers.get('content-disposition') ?? '';
     expect(Buffer.from(disposition, 'latin1').toString()).toBe('attachment; filename="日本.pdf"');
     expect((await named('a\nb')).status).toBe(400);
-    expect(await statusOf(ann.link('PUT', `${bucket}/a`, { 'x-amz-meta-x': 'a\nb' }), { method: 'PUT' })).toBe(400);
+    expect(await fetchStatus(ann.link('PUT', `${bucket}/a`, { 'x-amz-meta-x': 'a\nb' }), { method: 'PUT' })).toBe(400);
   });
 
   test('for everybody can be a document, as s3cmd sends it', async () => {

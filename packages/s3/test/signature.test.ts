@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import { describe, expect, test } from 'vitest';
 import { Payload } from '../src/payload.ts';
-import { authorizationOf, checkSignature, type SentRequest } from '../src/signature.ts';
+import { parseAuthorization, checkSignature, type SentRequest } from '../src/signature.ts';
 
 // The examples that AWS publishes for signature version 4 of S3.
 const secret = 'wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY';
@@ -32,7 +32,7 @@ function sent({ method = 'GET', url, headers = {}, payload = empty, signature }:
 }
 
 function check(request: SentRequest, atMs = now, key = secret) {
-  const authorization = authorizationOf(request, atMs);
+  const authorization = parseAuthorization(request, atMs);
   if (authorization === undefined) throw new Error('it is not signed');
   return { authorization, signer: checkSignature(request, authorization, key) };
 }
@@ -86,7 +86,7 @@ describe('a signature in the header', () => {
   test('that cannot be read is refused', () => {
     const request = { method: 'GET', url: '/', rawHeaders: ['Authorization', 'AWS4-HMAC-SHA256 Credential=x'] };
     expect(() => check(request)).toThrow(expect.objectContaining({ code: 'AuthorizationHeaderMalformed' }));
-    expect(authorizationOf({ method: 'GET', url: '/', rawHeaders: [] }, now)).toBeUndefined();
+    expect(parseAuthorization({ method: 'GET', url: '/', rawHeaders: [] }, now)).toBeUndefined();
   });
 });
 

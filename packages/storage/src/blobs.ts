@@ -57,26 +57,26 @@ export async function openBlobs(options: OpenBlobsOptions): Promise<Blobs> {
   const { disk, folder = 'blobs', exclusive = true } = checkOptions('openBlobs', options, checks);
   const unlock = exclusive ? await disk.lock() : async (): Promise<void> => {};
   let draftCount = 0;
-  const fileOf = (name: string): string => {
+  const resolveFile = (name: string): string => {
     if (!/^[\w-][\w.-]{0,199}$/.test(name)) throw storageError('STORAGE_NAME_INVALID', { context: { name } });
     return `${folder}/${name}${suffix}`;
   };
   for (const file of await disk.list(`${folder}/`)) if (file.endsWith('.tmp')) await disk.remove(file);
   return {
     create(name, metadata = new Uint8Array(0)) {
-      const file = fileOf(name);
+      const file = resolveFile(name);
       checkValue('blobs.create', 'metadata', metadata, is.bytes);
       const draft = `${file}.${++draftCount}.tmp`;
       return new ContainerWriter(disk, { file, draft }, { index: 0, term: 0, metadata: new Uint8Array(metadata) });
     },
     async open(name) {
-      const file = fileOf(name);
+      const file = resolveFile(name);
       if (!(await disk.list(file)).includes(file))
         throw storageError('STORAGE_NOT_FOUND', { context: { what: `blob ${name}` } });
       return openContainer(disk, file);
     },
     async remove(name) {
-      const file = fileOf(name);
+      const file = resolveFile(name);
       if (!(await disk.list(file)).includes(file)) return;
       await disk.remove(file);
       await disk.syncDirectory(folder);

@@ -184,7 +184,7 @@ export class OpenLog implements Log, LogOwner {
     this.#commitHint = image.commitHint;
     this.#events = new Events((cause) => report(callbackError('A listener of the log', cause)), eventNames);
     this.entryBytesMax = ground.config.entryBytesMax;
-    this.entries = entriesOf(image, this.#cache, this.#reader, () => this.#check());
+    this.entries = createEntries(image, this.#cache, this.#reader, () => this.#check());
   }
 
   /** Continues after what was found, in a new segment. */
@@ -516,7 +516,7 @@ export class OpenLog implements Log, LogOwner {
 }
 
 /** The entries of an open or inspected log. `check` throws if it can no longer be read. */
-export function entriesOf(image: LogImage, cache: TailCache, reader: LogReader, check: () => void): LogEntries {
+export function createEntries(image: LogImage, cache: TailCache, reader: LogReader, check: () => void): LogEntries {
   const peek = (from: number, to: number, bytesMax: number): readonly Entry[] | undefined => {
     const found: Entry[] = [];
     let bytes = 0;

@@ -13,7 +13,7 @@ import {
 import { diskCheck, folderCheck } from './checks.ts';
 import { type LogConfig, logConfig } from './config.ts';
 import { LogReader } from './log-reader.ts';
-import { entriesOf, OpenLog, type Finding, type Log } from './log.ts';
+import { createEntries, OpenLog, type Finding, type Log } from './log.ts';
 import { RetryingDisk } from './retrying-disk.ts';
 import { describe, lostEndFile, recover, type RecoveredLog } from './recovery.ts';
 import { SnapshotStore } from './snapshots.ts';
@@ -102,7 +102,7 @@ export async function inspectLog(options: Pick<OpenLogOptions, 'disk' | 'logger'
 
 function inspectionOf(disk: Disk, folder: string, { found, snapshots }: Finding): LogInspection {
   const { image, sites } = found;
-  const entries = entriesOf(image, new TailCache(0), new LogReader(disk, folder, image), () => {});
+  const entries = createEntries(image, new TailCache(0), new LogReader(disk, folder, image), () => {});
   return {
     recovered: describe(image, snapshots.latest),
     damageSites: sites,

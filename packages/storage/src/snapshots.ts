@@ -77,7 +77,7 @@ export class SnapshotStore implements Snapshots {
   async load(files: readonly string[], logger: Logger): Promise<void> {
     for (const file of files.toReversed()) {
       if (file === `${this.#folder}/${levelMarkName}`) decodeLevelMark(file, await this.#disk.read(file, 0, 4_096));
-      const index = indexOf(this.#folder, file);
+      const index = parseIndex(this.#folder, file);
       if (index === undefined) continue;
       try {
         const reader = await openContainer(this.#disk, file);
@@ -98,7 +98,7 @@ export class SnapshotStore implements Snapshots {
   /** Removes unfinished and outdated snapshots of an earlier process. */
   async tidy(files: readonly string[]): Promise<void> {
     for (const file of files) {
-      const isOld = indexOf(this.#folder, file) !== undefined && file < (this.#held?.file ?? '');
+      const isOld = parseIndex(this.#folder, file) !== undefined && file < (this.#held?.file ?? '');
       if (isDraft(this.#folder, file) || isOld) await this.#disk.remove(file);
     }
     this.#damaged = this.#damaged.filter((file) => file > (this.#held?.file ?? ''));
@@ -213,7 +213,7 @@ function nameOf(folder: string, index: number, term: number): string {
 }
 
 /** Undefined: the file is no snapshot. */
-function indexOf(folder: string, file: string): number | undefined {
+function parseIndex(folder: string, file: string): number | undefined {
   const match = /^(\d{16})-\d+\.snapshot$/.exec(file.slice(folder.length + 1));
   return match === null || match[0] === levelMarkName ? undefined : Number(match[1]);
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { cgroupLimitOf, hardLimitOf } from '../src/nodejs/memory.ts';
+import { readCgroupLimit, hardLimitOf } from '../src/nodejs/memory.ts';
 
 const limitsIn = (folder: string) => ({
   '/proc/self/cgroup': '5:cpu:/\n4:memory:/docker/1f\n',
@@ -44,5 +44,5 @@ test.each<[string, string, Record<string, string>, number]>([
 ])('the smallest limit of the own cgroup and its parents counts (%s)', (_, own, files, bytes) => {
   const read = (file: string): string =>
     file === '/proc/self/cgroup' ? own : (files[file.replace('/sys/fs/cgroup/', '')] ?? '');
-  expect(cgroupLimitOf(read)).toBe(bytes);
+  expect(readCgroupLimit(read)).toBe(bytes);
 });

@@ -10,7 +10,7 @@ function five(options: SoloOptions = {}): Solo {
   return new Solo(options).know('b', 'c', 'd', 'e');
 }
 
-function sequenceOf(solo: Solo, to = 'b'): number {
+function requireSequence(solo: Solo, to = 'b'): number {
   for (const { to: receiver, messages } of solo.sent()) {
     for (const message of messages) if (receiver === to && message.type === 'ping') return message.sequence;
   }
@@ -24,7 +24,7 @@ const ack = (sequence: number, payload: Uint8Array = new Uint8Array(0)): Message
 });
 const nack = (sequence: number): Message => ({ type: 'nack', sequence });
 
-function streamOf(effects: readonly Effect[]): number {
+function requireStream(effects: readonly Effect[]): number {
   const dialled = effects.find((effect) => effect.type === 'exchange');
   if (dialled === undefined) throw new Error('no stream was dialled');
   return dialled.ticket;
@@ -36,7 +36,7 @@ describe('a probe', () => {
     const digest = ownDigest(five());
     solo.probe('b');
     solo.now += 3;
-    solo.datagram('b', ack(sequenceOf(solo), encodeAckPayload({ digest, coordinate: undefined })));
+    solo.datagram('b', ack(requireSequence(solo), encodeAckPayload({ digest, coordinate: undefined })));
     solo.run(5_000);
     expect(solo.take()).toEqual(['10000 send b: ping b #1']);
     expect(solo.member('b').rttMs).toBe(3);
@@ -61,7 +61,7 @@ describe('a probe', () => {
     const solo = five();
     for (let probe = 0; probe < 12; probe++) {
       solo.probe('b');
-      const sequence = sequenceOf(solo);
+      const sequence = requireSequence(solo);
       solo.now += 3;
       solo.datagram('b', ack(sequence));
       solo.take();
@@ -77,8 +77,8 @@ describe('a probe', () => {
   test('ends when every relay has nacked and the stream has failed, not when the interval is over', () => {
     const solo = five();
     solo.probe('b');
-    const sequence = sequenceOf(solo);
-    const ticket = streamOf(solo.run(400));
+    const sequence = requireSequence(solo);
+    const ticket = requireStream(solo.run(400));
     solo.now += 50;
     solo.give({ type: 'no-reply', ticket, reason: 'timeout' });
     for (const relay of ['c', 'd']) solo.datagram(relay, nack(sequence));
@@ -99,8 +99,8 @@ describe('a probe', () => {
     for (const respond of responses) {
       const solo = five();
       solo.probe('b');
-      const sequence = sequenceOf(solo);
-      const ticket = streamOf(solo.run(400));
+      const sequence = requireSequence(solo);
+      const ticket = requireStream(solo.run(400));
       respond(solo, sequence, ticket);
       solo.run(20_000);
       expect(solo.events()).toEqual([]);
@@ -117,8 +117,8 @@ describe('a probe', () => {
     ] as const) {
       const solo = five();
       solo.probe('b');
-      const sequence = sequenceOf(solo);
-      solo.give({ type: 'reply', ticket: streamOf(solo.run(400)), message });
+      const sequence = requireSequence(solo);
+      solo.give({ type: 'reply', ticket: requireStream(solo.run(400)), message });
       for (const relay of ['c', 'd', 'e']) solo.datagram(relay, nack(sequence));
       expect(solo.events()).toEqual(['suspect b@10']);
     }
@@ -127,7 +127,7 @@ describe('a probe', () => {
   test('acks and nacks that fit nothing, or come from elsewhere, are dropped and counted', () => {
     const solo = five();
     solo.probe('b');
-    const sequence = sequenceOf(solo);
+    const sequence = requireSequence(solo);
     solo.datagram('b', ack(sequence + 1));
     solo.datagram('c', ack(sequence)); // c was not asked yet
     solo.datagram('c', nack(sequence));
@@ -218,7 +218,7 @@ describe('pings and relays', () => {
       source: undefined,
     });
     solo.now += 20;
-    solo.datagram('b', ack(sequenceOf(solo)));
+    solo.datagram('b', ack(requireSequence(solo)));
     solo.run(5_000);
     expect(solo.take()).toEqual(['10000 send b: ping b #1', '10020 send c: ack #2']);
   });
@@ -233,7 +233,7 @@ describe('pings and relays', () => {
       nack: true,
       source: undefined,
     });
-    const sequence = sequenceOf(solo);
+    const sequence = requireSequence(solo);
     solo.run(500);
     solo.datagram('b', ack(sequence));
     solo.run(5_000);
@@ -256,7 +256,7 @@ describe('pings and relays', () => {
       source: undefined,
     } as const;
     solo.datagram('c', { ...request, sequence: 70 });
-    const sequence = sequenceOf(solo);
+    const sequence = requireSequence(solo);
     solo.take();
     solo.datagram('d', ack(sequence));
     expect(solo.take()).toEqual(['10000 drop source']);

@@ -121,7 +121,7 @@ export class SerfCluster {
       return 0;
     };
     swim.gossip.queue.add = (key, part) => {
-      const body = bodyOf(part);
+      const body = decodeBody(part);
       node.gossiped.push({ body, key });
       for (const other of this.nodes) if (other !== node) this.#send(node, other, body, false);
     };
@@ -136,7 +136,7 @@ export class SerfCluster {
       node.drops[reason] = (node.drops[reason] ?? 0) + 1;
     } else if (effect.type === 'send') {
       const other = this.nodes.find(({ address }) => address === effect.to);
-      for (const body of effect.parts.map(bodyOf)) {
+      for (const body of effect.parts.map(decodeBody)) {
         node.sent.push({ to: effect.to, body });
         if (other !== undefined) this.#send(node, other, body, true);
       }
@@ -160,7 +160,7 @@ export class SerfCluster {
   }
 }
 
-function bodyOf(part: Uint8Array): Uint8Array {
+function decodeBody(part: Uint8Array): Uint8Array {
   const parts = openDatagram(part, {});
   const message = isMalformed(parts) ? undefined : parts[0]?.message;
   if (message?.type !== 'user') throw new Error('not a message of Serf');

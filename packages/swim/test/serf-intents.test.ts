@@ -15,7 +15,7 @@ function hear(node: TestNode, ...bodies: Uint8Array[]): void {
   for (const body of bodies) receiveSerf(node.swim, body, node.address);
 }
 
-function stateOf(node: TestNode): Extract<SerfMessage, { type: 'push-pull' }> {
+function decodeState(node: TestNode): Extract<SerfMessage, { type: 'push-pull' }> {
   const state = decodeSerf(localSerfState(node.swim));
   if (isMalformed(state) || state.type !== 'push-pull') throw new Error('no push-pull');
   return state;
@@ -126,7 +126,7 @@ describe('join and leave intents', () => {
           }
           if (late) appear(b, 'n2');
           expect(leaving(b)).toEqual(leaving(a));
-          expect(stateOf(b).statusTimes).toEqual(stateOf(a).statusTimes);
+          expect(decodeState(b).statusTimes).toEqual(decodeState(a).statusTimes);
         },
       ),
     );
@@ -149,7 +149,7 @@ describe('join and leave intents', () => {
     hear(node, leave(20, 'n0'));
     sendJoinIntent(node.swim);
     expect(saidBy(node)).toEqual(['leave n0 @1']);
-    expect(stateOf(node).leftMembers).toEqual(['n0']);
+    expect(decodeState(node).leftMembers).toEqual(['n0']);
   });
 
   test('the join of a restarted node is newer than the leave of its last run in any list', () => {
@@ -201,7 +201,7 @@ describe('the state that is exchanged', () => {
     const [a] = new SerfCluster({ count: 4 }).nodes as [TestNode];
     hear(a, join(3, 'n1'), leave(5, 'n2'));
     setStatus(a, 'n2', 'left');
-    const { statusTimes, leftMembers, time } = stateOf(a);
+    const { statusTimes, leftMembers, time } = decodeState(a);
     expect([...statusTimes]).toEqual([
       ['n1', 3],
       ['n2', 5],

@@ -39,7 +39,7 @@ export function fieldsOf(
  * @param call the function as a program writes it
  * @throws GrpError TRACKER_COMMAND_UNKNOWN, TRACKER_COMMAND_INVALID, TRACKER_METRICS_INVALID, OPTION_UNKNOWN
  */
-export function commandOf(call: string, name: CommandName, fields: object | undefined): Command {
+export function buildCommand(call: string, name: CommandName, fields: object | undefined): Command {
   if (typeof name !== 'string' || !Object.hasOwn(commandShapes, name)) throw trackerError('TRACKER_COMMAND_UNKNOWN');
   const shape: Shape = commandShapes[name];
   if (fields !== undefined && fields !== null) checkValue(call, 'the fields', fields, is.recordOf(is.anything));

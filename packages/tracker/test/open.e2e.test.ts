@@ -124,15 +124,19 @@ test('a directory keeps one private key for each nick, and a corrupt one is not 
   const dataDir = mkdtempSync(join(tmpdir(), 'grp-member-'));
   onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
   const { address: tracker } = await serve();
-  const roleOf = async (nick: string): Promise<unknown> => {
+  const fetchRole = async (nick: string): Promise<unknown> => {
     await using client = await openTrackerClient({ tracker, nick, dataDir });
     return (await client.join('tea', { create: true })).view.members.at(-1)?.role;
   };
-  expect([await roleOf('ann'), await roleOf('bob'), await roleOf('Ann')]).toEqual(['owner', 'member', 'owner']);
+  expect([await fetchRole('ann'), await fetchRole('bob'), await fetchRole('Ann')]).toEqual([
+    'owner',
+    'member',
+    'owner',
+  ]);
   const files = readdirSync(dataDir).map((name) => join(dataDir, name));
   expect(files.map((file) => statSync(file).mode & 0o777)).toEqual([0o600, 0o600]);
   for (const file of files) writeFileSync(file, 'short');
-  await expect(roleOf('ann')).rejects.toMatchObject({ code: 'TRACKER_SEED_FILE' });
+  await expect(fetchRole('ann')).rejects.toMatchObject({ code: 'TRACKER_SEED_FILE' });
 });
 
 test('a misspelt option for TLS is refused', async () => {

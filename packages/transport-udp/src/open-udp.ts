@@ -136,7 +136,7 @@ function udpOn<Message>(network: Network & { readonly faults: Faults }, parts: U
     }
     events.emit({ type: 'message', message, from });
   });
-  const datagramOf = (message: Message): Uint8Array => {
+  const encodeDatagram = (message: Message): Uint8Array => {
     const payload = callNow('codec.encode', () => codec.encode(message));
     checkValue('udp.send', 'the result of codec.encode', payload, is.bytes);
     const datagram = keyring?.seal(payload, purpose) ?? payload;
@@ -161,7 +161,7 @@ function udpOn<Message>(network: Network & { readonly faults: Faults }, parts: U
       const { host, port } = parseAddress(to);
       const known = canonicalHost(host);
       // A copy if the name is looked up, because the caller may reuse its bytes meanwhile.
-      const datagram = known === undefined ? new Uint8Array(datagramOf(message)) : datagramOf(message);
+      const datagram = known === undefined ? new Uint8Array(encodeDatagram(message)) : encodeDatagram(message);
       const timedOut = (timeoutMs: number): Error => networkError('NETWORK_TIMEOUT', { context: { to, timeoutMs } });
       const lookUp = (): Promise<Address> => within(wait, { clock, timedOut }, () => resolveAddress(to, { family }));
       const address =

@@ -91,9 +91,9 @@ async function resolveOne(seed: string, options: ResolveSeedsOptions): Promise<F
     clock = systemClock(),
   } = options;
   const ask = async (): Promise<Found | SeedFailure> => {
-    const targets = await targetsOf(seed, resolver, defaultPort);
+    const targets = await resolveTargets(seed, resolver, defaultPort);
     if (targets === undefined) return failure(seed, 'SEED_INVALID');
-    const found = await Promise.allSettled(targets.map(({ host }) => addressesOf(host, resolver)));
+    const found = await Promise.allSettled(targets.map(({ host }) => resolveAddresses(host, resolver)));
     const addresses = found.flatMap((result, index) => {
       const hosts = result.status === 'fulfilled' ? result.value : [];
       const wanted = hosts.filter((host) => family === undefined || isIP(host) === family);
@@ -115,7 +115,7 @@ async function resolveOne(seed: string, options: ResolveSeedsOptions): Promise<F
   }
 }
 
-async function targetsOf(
+async function resolveTargets(
   seed: string,
   resolver: SeedResolver,
   defaultPort: number,
@@ -136,7 +136,7 @@ async function targetsOf(
   return isNumeric || /^(?=.*[a-z])[\w.-]{1,253}$/i.test(parsed.host) ? [parsed] : undefined;
 }
 
-async function addressesOf(host: string, resolver: SeedResolver): Promise<readonly string[]> {
+async function resolveAddresses(host: string, resolver: SeedResolver): Promise<readonly string[]> {
   const own = canonicalHost(host);
   if (own !== undefined) return [own];
   const records = await resolver.host(host);

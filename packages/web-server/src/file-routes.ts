@@ -7,7 +7,7 @@ import { httpError, isoTime, type HttpRequest } from '@grp/host/api';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { changeOptions, type ChatAccess } from './chat-access.ts';
 import { firstMessagesMax, isOpen, isSinceRoom, type FileVersion, type RoomVisit } from './room-files.ts';
-import { sessionOf } from './session.ts';
+import { requireSession } from './session.ts';
 
 // The routes of the file store for users. Repair and inventories are only for operators.
 const offered: readonly RegExp[] = [
@@ -62,7 +62,7 @@ export function fileScope(app: FastifyInstance, parts: FileScopeParts): void {
   app.register(async (scope) => {
     scope.addHook('onRequest', async (request, reply) => {
       if (!isOffered(request)) throw unknownRoute(request);
-      authors.set(request, await chat.check(sessionOf(request)));
+      authors.set(request, await chat.check(requireSession(request)));
       // Files come from other users. So a browser must save them and never open them as a page of this origin.
       reply.headers({
         'content-disposition': 'attachment',
@@ -75,8 +75,8 @@ export function fileScope(app: FastifyInstance, parts: FileScopeParts): void {
       if (id === undefined) {
         if (!hasCommon) throw unknownRoute(request);
         return confirmUploadWith(request, async () => {
-          chat.forget(sessionOf(request));
-          await chat.check(sessionOf(request));
+          chat.forget(requireSession(request));
+          await chat.check(requireSession(request));
         });
       }
 
@@ -116,13 +116,13 @@ async function visitRoom(
   id: string,
   user: string,
 ): Promise<RoomVisit> {
-  const client = chat.as(sessionOf(request));
+  const client = chat.as(requireSession(request));
   const room = await client.describeRoom(id, { ...changeOptions, identity: true });
   // A deleted room of the same name had another id, and other members.
   if (room.id !== id) throw chatError('CHAT_ROOM_DENIED');
 
   const read: RoomVisit['firstMessages'] = async () => {
-    const name = room.createdAt === 0 ? undefined : await nameOf(client, room, user);
+    const name = room.createdAt === 0 ? undefined : await resolveName(client, room, user);
     return name === undefined ? [] : client.history(name, { from: 1, limit: firstMessagesMax, ...changeOptions });
   };
   let messages: ReturnType<typeof read> | undefined;
@@ -132,7 +132,7 @@ async function visitRoom(
 }
 
 /** The person's name for a room. Undefined: it is a conversation that does not exist. */
-async function nameOf(
+async function resolveName(
   client: ChatClient,
   { id, members }: RoomVisit['room'],
   user: string,
@@ -153,7 +153,7 @@ async function checkFile(store: Store, visit: RoomVisit, request: FastifyRequest
     readonly version?: number;
   };
   const isRead = request.method === 'GET' || request.method === 'HEAD';
-  const versions = await versionsOf(store, fileIn(request), wanted === undefined ? 1 : versionsMax);
+  const versions = await fetchVersions(store, fileIn(request), wanted === undefined ? 1 : versionsMax);
 
   // For a version beyond this list, the oldest one in it says nothing.
   if (versions.length === versionsMax && Number(wanted) < (versions.at(-1)?.version ?? 0))
@@ -164,7 +164,7 @@ async function checkFile(store: Store, visit: RoomVisit, request: FastifyRequest
   }
 }
 
-function versionsOf(store: Store, name: string, limit: number): ReturnType<Store['versions']> {
+function fetchVersions(store: Store, name: string, limit: number): ReturnType<Store['versions']> {
   return store.versions(name, { limit, timeoutMs }).catch((cause: { readonly code?: string }) => {
     if (cause.code === 'DFS_NOT_FOUND') return [];
     throw cause;
@@ -193,7 +193,7 @@ async function withoutClosed(store: Store, visit: RoomVisit, name: string, paylo
 
 async function isListed(store: Store, visit: RoomVisit, { name, at }: ListedFile): Promise<boolean> {
   if (isSinceRoom(visit, Date.parse(at ?? ''))) return true;
-  const [newest] = await versionsOf(store, name, 1);
+  const [newest] = await fetchVersions(store, name, 1);
   return newest?.blob !== undefined && isOpen(visit, newest);
 }
 

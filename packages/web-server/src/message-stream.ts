@@ -1,10 +1,10 @@
 import type { ChatMessage } from '@grp/chat';
 import { serverSentEvents, streamsOf } from '@grp/host/api';
-import { checkQuery, headerOf, wholeOf, type Query } from '@grp/host/internal';
+import { checkQuery, headerOf, parseWhole, type Query } from '@grp/host/internal';
 import type { FastifyInstance } from 'fastify';
 import type { ChatAccess } from './chat-access.ts';
 import { neededRoom, pageMessage } from './fields.ts';
-import { sessionOf } from './session.ts';
+import { requireSession } from './session.ts';
 
 const format = { ...serverSentEvents, opening: 'retry: 1000\n\n' };
 
@@ -17,19 +17,19 @@ export function messageStream(app: FastifyInstance, chat: ChatAccess): void {
     const { query } = request;
     checkQuery(query, ['room', 'after']);
     const room = neededRoom(query);
-    const session = sessionOf(request);
+    const session = requireSession(request);
     await chat.check(session);
-    const last = wholeOf({ id: headerOf(request, 'last-event-id') }, 'id', 0, Number.MAX_SAFE_INTEGER);
-    const after = last ?? wholeOf(query, 'after', 0, Number.MAX_SAFE_INTEGER) ?? 0;
+    const last = parseWhole({ id: headerOf(request, 'last-event-id') }, 'id', 0, Number.MAX_SAFE_INTEGER);
+    const after = last ?? parseWhole(query, 'after', 0, Number.MAX_SAFE_INTEGER) ?? 0;
 
     const client = chat.as(session);
     const stream = streamsOf(reply).open(reply, format);
     stream.begin();
-    await stream.send(eventsOf(client.watch(room, { after, signal: stream.signal })));
+    await stream.send(streamEvents(client.watch(room, { after, signal: stream.signal })));
   });
 }
 
-async function* eventsOf(messages: AsyncIterable<ChatMessage>): AsyncGenerator<string, void, void> {
+async function* streamEvents(messages: AsyncIterable<ChatMessage>): AsyncGenerator<string, void, void> {
   try {
     for await (const message of messages)
       yield `id: ${message.sequence}\n${format.frame(JSON.stringify(pageMessage(message)))}`;

@@ -4,7 +4,7 @@ import type { ChatClientOptions, LocalChat } from '@grp/chat';
 import { formatAddress, GrpError, parseAddress, tryParseAddress, type Logger } from '@grp/core';
 import type { ClientListener, Membership, RoleContext, RunningRole } from '@grp/host';
 import { httpError, portOfRole } from '@grp/host/api';
-import { announcePort, tlsNameIn, isWildcard, reachableHost, vouchFor } from '@grp/host/internal';
+import { announcePort, parseTlsName, isWildcard, reachableHost, vouchFor } from '@grp/host/internal';
 import { PageFiles, pageRoutes } from '@grp/http-server/api';
 import { createServer, isCrossSite, isLink, isLivenessProbe, isSameOrigin, listen } from '@grp/http-server/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
@@ -132,7 +132,7 @@ function othersWith(membership: Membership | undefined, service: 'chat' | 'web')
   return (membership?.members() ?? []).flatMap(({ id, address, tags, status }) => {
     const port = portOfRole(tags['ports'], service);
     if (id === membership?.self.id || status !== 'alive' || port === undefined) return [];
-    return formatAddress(tlsNameIn(tags) ?? parseAddress(address).host, port);
+    return formatAddress(parseTlsName(tags) ?? parseAddress(address).host, port);
   });
 }
 

@@ -1,10 +1,10 @@
 import type { ChatClient } from '@grp/chat';
 import { defined } from '@grp/core';
-import { checkQuery, goneSignal, headerOf, wholeOf, type Query } from '@grp/host/internal';
+import { checkQuery, goneSignal, headerOf, parseWhole, type Query } from '@grp/host/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { changeOptions, type ChatAccess } from './chat-access.ts';
 import { invitation, name, neededRoom, pageMessage, withBody, type BodyOf, type Fields } from './fields.ts';
-import { sessionOf } from './session.ts';
+import { requireSession } from './session.ts';
 
 const sequenceMax = Number.MAX_SAFE_INTEGER;
 const messagesMax = 200;
@@ -21,7 +21,7 @@ export function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
     run: (client: ChatClient, body: BodyOf<Given>, request: FastifyRequest) => Promise<object | void>,
   ): void => {
     server.post(path, withBody(fields), async (request) => {
-      return (await run(chat.as(sessionOf(request)), request.body as BodyOf<Given>, request)) ?? {};
+      return (await run(chat.as(requireSession(request)), request.body as BodyOf<Given>, request)) ?? {};
     });
   };
   const get = (
@@ -31,7 +31,7 @@ export function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
   ): void => {
     server.get<{ Querystring: Query }>(path, async (request, reply) => {
       checkQuery(request.query, known);
-      return run(chat.as(sessionOf(request)), request.query, { signal: goneSignal(reply) });
+      return run(chat.as(requireSession(request)), request.query, { signal: goneSignal(reply) });
     });
   };
   const app = { get, post };
@@ -62,8 +62,8 @@ export function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
   app.post('/api/invitations/end', { id: invitation }, (client, body) => client.uninvite(body.id));
 
   app.get('/api/messages', ['room', 'from', 'limit'], async (client, query, options) => {
-    const from = wholeOf(query, 'from', 1, sequenceMax);
-    const limit = wholeOf(query, 'limit', 1, messagesMax) ?? messagesMax;
+    const from = parseWhole(query, 'from', 1, sequenceMax);
+    const limit = parseWhole(query, 'limit', 1, messagesMax) ?? messagesMax;
     const messages = await client.history(neededRoom(query), { ...defined({ from }), limit, ...options });
     return { messages: messages.map(pageMessage) };
   });

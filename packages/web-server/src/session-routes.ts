@@ -2,7 +2,7 @@ import { goneSignal } from '@grp/host/internal';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { changeOptions, type ChatAccess } from './chat-access.ts';
 import { invitation, name, withBody, type BodyOf } from './fields.ts';
-import { proofOf, sessionIn, sessionOf, setSession, type PageSession } from './session.ts';
+import { proofOf, parseSession, requireSession, setSession, type PageSession } from './session.ts';
 
 interface SessionRouteParts {
   readonly chat: ChatAccess;
@@ -34,12 +34,12 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
 
   // The page asks who is logged in right after such a refusal.
   app.addHook('onError', async (request, _reply, { code }) => {
-    const session = sessionIn(request);
+    const session = parseSession(request);
     if (code === 'CHAT_NOT_LOGGED_IN' && session !== undefined) chat.forget(session);
   });
 
   app.get('/api/session', async (request, reply) => {
-    const session = sessionIn(request);
+    const session = parseSession(request);
     if (session === undefined) return { name: null };
     try {
       return describe({ ...session, name: await chat.check(session) });
@@ -80,12 +80,12 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
 
   app.post<{ Body: BodyOf<typeof passwords> }>('/api/password', withBody(passwords), async (request) => {
     const { body, ip } = request;
-    await chat.as(sessionOf(request), ip).changePassword(body.old, body.new);
+    await chat.as(requireSession(request), ip).changePassword(body.old, body.new);
     return {};
   });
 
   app.delete('/api/session', async (request, reply) => {
-    const session = sessionIn(request);
+    const session = parseSession(request);
     setSession(reply, undefined, isSecure);
     if (session === undefined) return {};
     chat.forget(session);

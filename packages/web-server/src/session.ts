@@ -14,7 +14,7 @@ const cookieName = 'grp-session';
 const maxAgeS = 30 * 86_400;
 
 /** Reads the session of a request; undefined: the user is not logged in. */
-export function sessionIn({ headers }: FastifyRequest): PageSession | undefined {
+export function parseSession({ headers }: FastifyRequest): PageSession | undefined {
   const cookies = (headers.cookie ?? '').split(';').map((cookie) => cookie.trim());
   const value = cookies.find((cookie) => cookie.startsWith(`${cookieName}=`))?.slice(cookieName.length + 1);
   const [, token, name] = /^([\w-]{20,200})\.([A-Za-z0-9._-]{1,32})$/.exec(value ?? '') ?? [];
@@ -44,8 +44,8 @@ export function proofOf(token: string): string {
  * A page names the session for which it asks, because another tab may have replaced the cookie.
  * @throws GrpError CHAT_NOT_LOGGED_IN
  */
-export function sessionOf(request: FastifyRequest): PageSession {
-  const session = sessionIn(request);
+export function requireSession(request: FastifyRequest): PageSession {
+  const session = parseSession(request);
   const meant = headerOf(request, 'grp-session');
   if (session === undefined || (meant !== undefined && meant !== proofOf(session.token)))
     throw chatError('CHAT_NOT_LOGGED_IN');

@@ -1,6 +1,6 @@
 import fastify from 'fastify';
 import { expect, onTestFinished, test } from 'vitest';
-import { proofOf, sessionOf, setSession } from '../src/session.ts';
+import { proofOf, requireSession, setSession } from '../src/session.ts';
 
 const ann = { token: 'a'.repeat(43), name: 'ann.lee' };
 const cookie = `grp-session=${ann.token}.${ann.name}`;
@@ -9,7 +9,7 @@ function open() {
   const app = fastify();
   app.get('/login', (_, reply) => (setSession(reply, ann, true), {}));
   app.get('/logout', (_, reply) => (setSession(reply, undefined, false), {}));
-  app.get('/who', (request) => sessionOf(request));
+  app.get('/who', (request) => requireSession(request));
   onTestFinished(() => app.close());
   return {
     cookieOf: async (url: string) => (await app.inject({ url })).headers['set-cookie'],

@@ -69,28 +69,28 @@ const ofMessenger: Effects<OpenedMessenger> = {
   trackerConfig: settings(trackerClientConfig),
 };
 
-const storeOf = (scene: Scene): Promise<Kv> => scene.shared('kv', (own) => openKv({ bind, dataDir: own.folder() }));
+const openStore = (scene: Scene): Promise<Kv> => scene.shared('kv', (own) => openKv({ bind, dataDir: own.folder() }));
 
-/** Runs a job once. Its store is that of `storeOf`. */
+/** Runs a job once. Its store is that of `openStore`. */
 async function runJob(jobs: Jobs, scene: Scene, work: () => unknown = nothing, on = {}): Promise<void> {
   const ended = next(jobs, 'ended');
   jobs.schedule('report', { cron: '0 0 1 1 *', on }, work);
   await jobs.ready();
-  await changeJob(await storeOf(scene), 'report', 'run');
+  await changeJob(await openStore(scene), 'report', 'run');
   await ended;
 }
 
 const jobsSubject = subject<Jobs, void>({
   name: 'openJobs',
   entry: ({ store, ...options }: JobsOptions & { readonly store: Kv }) => openJobs(store, options),
-  args: async (scene) => [{ store: await storeOf(scene) }],
+  args: async (scene) => [{ store: await openStore(scene) }],
   start: (jobs, scene) => runJob(jobs, scene),
 });
 
 /** The jobs ask their store for a lease of 7 s. */
 function ttl(value: number): Effect<Jobs> {
   return async ({ name, work, scene }) => {
-    const lease = vi.spyOn(await storeOf(scene), 'lease');
+    const lease = vi.spyOn(await openStore(scene), 'lease');
     await work({ [name]: value, blockLimitMs: 0 });
     expect(await lease.mock.results[0]?.value).toMatchObject({ ttlMs: 7_000 });
   };
@@ -99,7 +99,7 @@ function ttl(value: number): Effect<Jobs> {
 /** While a job runs, its lease is kept for 7 s of a blocked event loop. */
 function blockLimit(value: number): Effect<Jobs> {
   return async ({ name, work, scene }) => {
-    const store = await storeOf(scene);
+    const store = await openStore(scene);
     const lease = await store.lease({ ttlMs: 60_000 });
     const keep = vi.spyOn(lease, 'keepWhileBlocked').mockResolvedValue(nothing);
     vi.spyOn(store, 'lease').mockResolvedValueOnce(lease);
@@ -131,7 +131,7 @@ const ofJobs: Effects<Jobs> = {
   tags: async ({ open, scene }) => runJob(await open({ tags: { disk: 'large' } }), scene, nothing, { disk: 'large' }),
   async host({ work, scene }) {
     await work({ host: 'eve' });
-    await soon(async () => listRuns(await storeOf(scene), 'report')).toMatchObject([{ host: 'eve' }]);
+    await soon(async () => listRuns(await openStore(scene), 'report')).toMatchObject([{ host: 'eve' }]);
   },
   async logger({ work }) {
     const logger = recordingLogger();

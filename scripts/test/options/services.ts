@@ -66,7 +66,7 @@ function plantBug({ prototype }: { readonly prototype: { step(...args: never[]):
 type Tracker = Opened<typeof openTracker>;
 type TrackerClient = Opened<typeof openTrackerClient>;
 
-const clientOf = async (scene: Scene, { address }: Tracker, options = {}): Promise<TrackerClient> =>
+const openClient = async (scene: Scene, { address }: Tracker, options = {}): Promise<TrackerClient> =>
   scene.own(await openTrackerClient({ tracker: address, nick: 'bob', ...options }));
 const served = async (scene: Scene, options = {}): Promise<Tracker> =>
   scene.own(await openTracker({ bind, ...options }));
@@ -75,10 +75,11 @@ const ofTracker: Effects<Tracker> = {
   ...ofNetwork(({ address }) => address),
   dataDir,
   config: settings(trackerConfig),
-  tls: async ({ open, scene }) => clientOf(scene, await open({ tls: { cert, key } }), { tls: { ca: cert } }),
-  motd: async ({ open, scene }) => expect((await clientOf(scene, await open({ motd: 'hi' }))).session?.motd).toBe('hi'),
+  tls: async ({ open, scene }) => openClient(scene, await open({ tls: { cert, key } }), { tls: { ca: cert } }),
+  motd: async ({ open, scene }) =>
+    expect((await openClient(scene, await open({ motd: 'hi' }))).session?.motd).toBe('hi'),
   adminToken: async ({ open, scene }) =>
-    (await clientOf(scene, await open({ adminToken: 'secret' }))).request('admin', { token: 'secret' }),
+    (await openClient(scene, await open({ adminToken: 'secret' }))).request('admin', { token: 'secret' }),
   async logger({ work }) {
     const logger = recordingLogger();
     await work({ logger });
@@ -89,7 +90,7 @@ const ofTracker: Effects<Tracker> = {
     const tracker = await open({ onError });
     tracker.on('fault', () => JSON.parse('a mistake'));
     plantBug(TrackerMachine);
-    await clientOf(scene, tracker, { timeoutMs: 200 }).catch(nothing);
+    await openClient(scene, tracker, { timeoutMs: 200 }).catch(nothing);
     await soon(() => onError.mock.calls).toContainEqual([expect.objectContaining({ code: 'CALLBACK_FAILED' })]);
   },
 };

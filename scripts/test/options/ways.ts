@@ -1,6 +1,6 @@
 // The ways in which the options of a host and of a role reach `createHost`.
 import { createRequire } from 'node:module';
-import { readConfigFile, settingsOf, type ConfigTable } from '../../../packages/cli/src/frame/config-file.ts';
+import { readConfigFile, parseSettings, type ConfigTable } from '../../../packages/cli/src/frame/config-file.ts';
 import { completeArgv } from '../../../packages/cli/src/frame/values.ts';
 import { builtInRoleFlags, sectionFlags } from '../../../packages/cli/src/roles/flags.ts';
 import { builtInOptions } from '../../../packages/cli/src/roles/options.ts';
@@ -51,7 +51,7 @@ const { Parser } = createRequire(new URL('../../../packages/cli/package.json', i
 async function optionsOfFile(file: string): Promise<Options> {
   const flags = builtInRoleFlags();
   const table = (await readConfigFile(['--config', file], {})) as ConfigTable;
-  const { flags: inFile, sections } = settingsOf(table, Object.keys(flags), sectionFlags([]));
+  const { flags: inFile, sections } = parseSettings(table, Object.keys(flags), sectionFlags([]));
   const { flags: values } = await Parser.parse(completeArgv([], flags, {}, inFile), { flags });
   return builtInOptions({ ownRoles: [], sections }, values);
 }

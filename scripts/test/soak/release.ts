@@ -30,7 +30,7 @@ import { tmpdir } from 'node:os';
 import { basename, delimiter, dirname, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { publicPackages, readManifest } from '../../workspace/packages.ts';
-import { guides, importsOf, installedBy, programsOf, withFreePorts } from '../../release/readme-programs.ts';
+import { guides, importsOf, installedBy, readPrograms, withFreePorts } from '../../release/readme-programs.ts';
 import { deadLinks } from '../support/markdown-links.ts';
 import { checkSettings, exportCommit, lastRelease } from './support/last-release.ts';
 import { checkTests } from './support/old-tests.ts';
@@ -162,7 +162,7 @@ const releaseSteps = {
       cpSync(join(root, 'examples', name), folder, { recursive: true });
       const needsCommand = readFileSync(join(folder, 'package.json'), 'utf8').includes('"@grp/cli"');
       const command = needsCommand ? globSync(join(root, 'tarballs/grp-cli-*.tgz')) : [];
-      await machine.run('npm', ['install', ...librariesIn(root), ...command], folder);
+      await machine.run('npm', ['install', ...listLibraries(root), ...command], folder);
       await machine.run('npm', ['test'], folder);
     }
   },
@@ -240,13 +240,13 @@ async function runReadmes(machine: Machine, root: string, source: string): Promi
   const pages = globSync(guides.map((pattern) => join(source, pattern)));
   const others = [
     ...files.flatMap((file) => installedBy(readFileSync(file, 'utf8'))),
-    ...pages.flatMap(programsOf).flatMap(({ code }) => importsOf(code)),
+    ...pages.flatMap(readPrograms).flatMap(({ code }) => importsOf(code)),
   ].filter((name) => /^[a-z]/.test(name));
-  await machine.run('npm', ['install', ...librariesIn(root), ...new Set(others)]);
+  await machine.run('npm', ['install', ...listLibraries(root), ...new Set(others)]);
   const problems: string[] = [];
   let count = 0;
   for (const file of [...files, ...pages])
-    for (const { line, code } of /\/(?:cli|configuration)[/.]/.test(file) ? [] : programsOf(file)) {
+    for (const { line, code } of /\/(?:cli|configuration)[/.]/.test(file) ? [] : readPrograms(file)) {
       const name = `${basename(dirname(file))}-${basename(file, '.md')}-${line}`;
       const folder = join(machine.work, name); // programs may write files
       mkdirSync(folder);
@@ -263,7 +263,7 @@ async function runReadmes(machine: Machine, root: string, source: string): Promi
 }
 
 /** The packed packages, without the command line. */
-function librariesIn(root: string): readonly string[] {
+function listLibraries(root: string): readonly string[] {
   return globSync(join(root, 'tarballs/*.tgz')).filter((file) => !file.includes('grp-cli-'));
 }
 

@@ -7,14 +7,14 @@ export function deadLinks(
   folder: string,
   files: readonly string[] = globSync('**/*.md', { cwd: folder }),
 ): readonly string[] {
-  const proseOf = (file: string): string =>
+  const readProse = (file: string): string =>
     readFileSync(join(folder, file), 'utf8').replaceAll(/^```[\s\S]*?^```$/gm, '');
   return files.flatMap((file) =>
-    [...proseOf(file).matchAll(/\]\((?![a-z]+:)([^)\s]+)\)/g)].flatMap(([, link = '']) => {
+    [...readProse(file).matchAll(/\]\((?![a-z]+:)([^)\s]+)\)/g)].flatMap(([, link = '']) => {
       const [path = '', fragment] = link.split('#');
       const target = path === '' ? file : join(dirname(file), path);
       const headings = (): string[] =>
-        [...proseOf(target).matchAll(/^#+ (.*)$/gm)].map(([, text = '']) => fragmentOf(text));
+        [...readProse(target).matchAll(/^#+ (.*)$/gm)].map(([, text = '']) => fragmentOf(text));
       const exists = !target.startsWith('..') && existsSync(join(folder, target));
       return exists && (fragment === undefined || headings().includes(fragment)) ? [] : [`${file}: ${link}`];
     }),

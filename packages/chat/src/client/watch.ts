@@ -54,7 +54,7 @@ export async function* watchRoom(
   const stop = (): void => over.abort();
   for (const signal of signals) signal?.addEventListener('abort', stop);
   try {
-    if (!signals.some((signal) => signal?.aborted)) yield* messagesOf({ ...options, signal: over.signal });
+    if (!signals.some((signal) => signal?.aborted)) yield* streamMessages({ ...options, signal: over.signal });
   } catch (cause) {
     if (!over.signal.aborted) await namingCaller(undefined, () => Promise.reject(cause));
   } finally {
@@ -62,7 +62,7 @@ export async function* watchRoom(
   }
 }
 
-async function* messagesOf(options: WatchOptions): AsyncGenerator<ChatMessage, void> {
+async function* streamMessages(options: WatchOptions): AsyncGenerator<ChatMessage, void> {
   const { servers, clock, random, timings, signal } = options;
   const backoff = new FailoverBackoff({ firstMs: timings.backoffMinMs, maxMs: timings.backoffMaxMs, random });
   const position = new WatchPosition(options.after);

@@ -6,7 +6,7 @@ import { bytesOfKey } from '../fields.ts';
 import type { Account, Invitation } from '../model.ts';
 import { deletedHash, isDeleted } from '../names.ts';
 import type { ChatView } from '../view.ts';
-import { hashOf, newToken, tokenOf, type Caller, type Proposer } from './proposer.ts';
+import { hashOf, newToken, requireToken, type Caller, type Proposer } from './proposer.ts';
 
 /** The life of a session that a server opens for itself. */
 const ownSessionMs = 60_000;
@@ -95,7 +95,7 @@ async function endLink(proposer: Proposer, { hash, from, room: name }: Invitatio
   const nowMs = Math.max(view.nowMs, proposer.nowMs());
   const session = [...view.sessions()].findLast((one) => one.account === author && one.expiresAtMs > nowMs);
   await (session === undefined
-    ? actAs(proposer, { ...author }, caller, (own) => uninvite(hashOf(tokenOf(own))))
+    ? actAs(proposer, { ...author }, caller, (own) => uninvite(hashOf(requireToken(own))))
     : uninvite(bytesOfKey(session.tokenHash)));
 }
 
@@ -104,7 +104,7 @@ function setHash(
   { account, passwordHash, requestId = randomBytes(16) }: AccountRequest & { readonly passwordHash: string },
   caller: Caller,
 ): Promise<void> {
-  const value = { tokenHash: hashOf(tokenOf(caller)), passwordHash, passwordIndex: account.passwordIndex };
+  const value = { tokenHash: hashOf(requireToken(caller)), passwordHash, passwordIndex: account.passwordIndex };
   return proposer.propose(requestId, { case: 'changePassword', value }, caller);
 }
 

@@ -2,7 +2,7 @@ import { isGranted } from '@grp/core';
 import { randomBytes } from 'node:crypto';
 import { foldName, isDeleted, matchesPattern, nameProblem, parseRoom } from '../names.ts';
 import { chatError, outcomeCodes } from '../errors.ts';
-import { ByteRange, keyOf, textOf, utf8 } from '../fields.ts';
+import { ByteRange, keyOf, decodeText, utf8 } from '../fields.ts';
 import { AskedSend, encodeSend } from '../hot-codec.ts';
 import type { Command } from '../log-messages.ts';
 import type { ResponseOf } from '../messages.ts';
@@ -31,7 +31,7 @@ import {
   invalid,
   newToken,
   Proposer,
-  tokenOf,
+  requireToken,
   type Caller,
   type ProposerOptions,
   type Success,
@@ -298,7 +298,7 @@ export class ChatOperations {
       this.#checkReader(asked);
       const tokenHash = this.#tokenHash(caller);
       const atMs = this.#options.nowMs();
-      const room = roomNameOf(textOf(asked.room) ?? '');
+      const room = roomNameOf(decodeText(asked.room) ?? '');
       const intent = { case: 'send', tokenHash, room, incarnation: incarnation || undefined } as const;
       return this.#proposer.submit(
         { command: encodeSend(asked, { atMs, tokenHash, incarnation }), intent, caller },
@@ -313,7 +313,7 @@ export class ChatOperations {
   /** @param token of an invitation; empty: there is none */
   async join(requestId: Uint8Array, room: string, token: string, caller: Caller): Promise<void> {
     await (token === '' ? this.#freeName(room, caller) : this.#requireInvited(caller));
-    const value = { tokenHash: hashOf(tokenOf(caller)), room, ...(token !== '' && { invitation: hashOf(token) }) };
+    const value = { tokenHash: hashOf(requireToken(caller)), room, ...(token !== '' && { invitation: hashOf(token) }) };
     await this.#proposer.propose(requestId, { case: 'join', value }, caller);
   }
 
@@ -325,7 +325,7 @@ export class ChatOperations {
     if (change.case === 'createRoom') await this.#freeName(change.value.room, caller);
 
     const left = roomLeftBy(this.#options.view(), change);
-    const value = { ...change.value, tokenHash: hashOf(tokenOf(caller)) };
+    const value = { ...change.value, tokenHash: hashOf(requireToken(caller)) };
     await this.#proposer.propose(requestId, { case: change.case, value } as Command['change'], caller);
     if (left !== undefined) await this.#options.upkeep.freeName(left);
   }
@@ -500,7 +500,7 @@ export class ChatOperations {
 
   /** Waits until this server knows a session that another server has created. @throws GrpError CHAT_NOT_LOGGED_IN */
   async admit(caller: Caller): Promise<void> {
-    tokenOf(caller);
+    requireToken(caller);
     if (this.#findSession(caller) === undefined) await this.#current(caller);
   }
 
@@ -527,9 +527,9 @@ export class ChatOperations {
   }
 
   async #current(caller: Caller): Promise<{ readonly account: Account; readonly tokenHash: Uint8Array }> {
-    tokenOf(caller); // throws if there is no token
+    requireToken(caller); // throws if there is no token
     await this.#options.log.readBarrier(caller);
-    return { account: this.#session(caller).account, tokenHash: hashOf(tokenOf(caller)) };
+    return { account: this.#session(caller).account, tokenHash: hashOf(requireToken(caller)) };
   }
 
   #session(caller: Caller): Session {
@@ -570,7 +570,7 @@ export class ChatOperations {
   #checkReader({ room, requestId }: AskedSend): void {
     if (room.length === 0 || room.bytes[room.from] !== atSign) return;
     const view = this.#options.view();
-    const reader = view.account((textOf(room) ?? '').slice(1));
+    const reader = view.account((decodeText(room) ?? '').slice(1));
     if (reader !== undefined && isDeleted(reader) && !view.hasTakenEffect(keyOf(requestId)))
       throw chatError('CHAT_USER_UNKNOWN');
   }
@@ -579,7 +579,7 @@ export class ChatOperations {
   #tokenHash(caller: Caller): string {
     const known = this.#tokens.get(caller);
     if (known !== undefined) return known;
-    const hash = keyOf(new ByteRange(hashOf(tokenOf(caller))));
+    const hash = keyOf(new ByteRange(hashOf(requireToken(caller))));
     this.#tokens.set(caller, hash);
     return hash;
   }

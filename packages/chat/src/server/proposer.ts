@@ -59,14 +59,14 @@ export class Proposer {
     // While older servers keep the time of the log in the future, a session must last beyond that time.
     const expiresAtMs = lifeMs + (view().version < newestVersion ? Math.max(nowMs(), view().nowMs) : nowMs());
 
-    const value = { name, tokenHash: hashOf(tokenOf(caller)), expiresAtMs, accountIndex, passwordIndex };
+    const value = { name, tokenHash: hashOf(requireToken(caller)), expiresAtMs, accountIndex, passwordIndex };
     // A new id each time. If a login is tried again, it gets a new token, and the first one expires.
     await this.propose(randomBytes(16), { case: 'login', value }, caller);
     return expiresAtMs;
   }
 
   async logout(caller: Caller): Promise<void> {
-    const tokenHash = hashOf(tokenOf(caller));
+    const tokenHash = hashOf(requireToken(caller));
     // The id follows from the token, so a repeated logout changes nothing.
     await this.propose(tokenHash.subarray(0, 16), { case: 'logout', value: { tokenHash } }, caller);
   }
@@ -147,7 +147,7 @@ export function hashOf(token: string): Uint8Array {
   return new Uint8Array(createHash('sha256').update(token).digest());
 }
 
-export function tokenOf({ token }: Caller): string {
+export function requireToken({ token }: Caller): string {
   if (token === undefined) throw chatError('CHAT_NOT_LOGGED_IN');
   return token;
 }

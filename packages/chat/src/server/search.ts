@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { Deadlines } from '@grp/core';
-import { textOf } from '../fields.ts';
+import { decodeText } from '../fields.ts';
 import type { Account, MessageList, MessageRecord } from '../model.ts';
 import { RecentRooms } from '../recent-rooms.ts';
 import type { ChatView } from '../view.ts';
@@ -50,7 +50,7 @@ export async function searchRooms(
   let read = 0;
   for (const one of words.length === 0 ? [] : newestFirst(rooms)) {
     if (++read > readMax) break;
-    const content = (textOf(one.record.text) ?? '').toLowerCase().normalize();
+    const content = (decodeText(one.record.text) ?? '').toLowerCase().normalize();
     if (words.every((word) => content.includes(word))) found.push(one);
     // One more than wanted shows that there are more.
     if (found.length > max) break;

@@ -333,7 +333,7 @@ function unaryMethods(respond: UnaryResponder, trusts: ChatServerOptions['trusts
       `/${serviceName}/${methods[key][0]}`,
       (call) =>
         serveUnary(call, async (bytes, gone) => [
-          await respond(key, bytes, { token: tokenOf(call), signal: gone() }, addressOf(call)),
+          await respond(key, bytes, { token: parseToken(call), signal: gone() }, addressOf(call)),
         ]),
     ]),
   );
@@ -354,7 +354,7 @@ function onlyForOwnStore(log: ReplicatedLog, served: GrpcMethods): GrpcMethods {
 function streamCallOf(call: GrpcCall): StreamCall {
   return {
     peer: call.peer,
-    token: tokenOf(call),
+    token: parseToken(call),
     send: (response) => call.send(response),
     end: () => call.end(),
     fail: (cause) => call.fail(cause),
@@ -425,7 +425,7 @@ function decode<Request>(shape: Shape<Request>, bytes: Uint8Array): Request {
 }
 
 /** Reads the token of a session from the metadata of a call. */
-function tokenOf({ metadata }: GrpcCall): string | undefined {
+function parseToken({ metadata }: GrpcCall): string | undefined {
   return /^Bearer ([\w-]{1,128})$/.exec(metadata.get('authorization') ?? '')?.[1];
 }
 

@@ -4,7 +4,7 @@ import { GrpError, parseAddress, sanitizeText, systemErrorCode, type HostPort } 
 import { healthTraits } from '@grp/host/api';
 import type { NodeStatus } from '@grp/node';
 import { cliError, startCommandOf } from '../frame/errors.ts';
-import { refusalOf, speaksTls, tlsNeeded, tlsProblem, type TlsMaterial, type TlsProblem } from './tls.ts';
+import { probeRefusal, speaksTls, tlsNeeded, tlsProblem, type TlsMaterial, type TlsProblem } from './tls.ts';
 
 /** The protocols of a node's ports for clients, each with the first bytes that its server sends, in hexadecimal. */
 const greetings = { http: /^485454502f31/, chat: /^0000..04/, tracker: /^7b/ } as const;
@@ -42,7 +42,7 @@ export function listenerAt({ host, port }: HostPort, timeoutMs = probeMs): Promi
 }
 
 /** The host and port of `host:port` or of a URL. */
-export function placeOf(address: string): HostPort {
+export function parsePlace(address: string): HostPort {
   if (!address.includes('://')) return parseAddress(address);
   const { host, protocol } = new URL(address);
   return parseAddress(host, protocol === 'https:' ? 443 : 80);
@@ -66,12 +66,12 @@ export async function explainFailure(attempt: Attempt, cause: Error): Promise<Gr
   const { url, protocol, tls, timeoutMs } = attempt;
   const known = tlsProblem(`${systemErrorCode(cause)} ${cause.message}`);
   if (known !== undefined) return running(url, known, cause);
-  const place = placeOf(url);
+  const place = parsePlace(url);
   const found = await listenerAt(place);
   if (found instanceof Error) return absent(attempt, found);
   if (found === 'silent') return cliError('CLI_NODE_TIMEOUT', { context: { url, timeoutMs }, cause });
   if (found === 'other' && (await speaksTls(place.host, place.port))) {
-    const problem = tls === undefined ? tlsNeeded : await refusalOf(place, tls);
+    const problem = tls === undefined ? tlsNeeded : await probeRefusal(place, tls);
     return problem && running(url, problem, cause);
   }
   if (found === protocol) return tls && running(url, noTls, cause);

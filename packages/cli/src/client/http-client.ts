@@ -7,7 +7,7 @@ import { checkOptions, checkValue, is, required, secret, type OptionChecks, type
 import { createParser } from 'eventsource-parser';
 import { httpModule, readWhole, type Fields, type Given, type Route } from '@grp/node/api';
 import { cliError, errorFromResponse } from '../frame/errors.ts';
-import { tokenFileOf } from '../frame/input.ts';
+import { openTokenFile } from '../frame/input.ts';
 import { explainFailure, unreachable } from './failure.ts';
 import { readTls, secured, tlsProblem, type TlsFiles, type TlsMaterial } from './tls.ts';
 
@@ -146,7 +146,7 @@ export class NodeClient {
   static async open(url: string, timeoutMs: number, files: FileFlags): Promise<NodeClient>;
   static async open(...given: [NodeClientOptions] | [string, number, FileFlags]): Promise<NodeClient> {
     const [url, timeoutMs, files] = given.length === 1 ? asFlags(given[0]) : given;
-    const tokenFile = await tokenFileOf(files['token-file']);
+    const tokenFile = await openTokenFile(files['token-file']);
     return new NodeClient({ url: await secured(url, files), timeoutMs, tokenFile, tls: await readTls(files) });
   }
 

@@ -4,7 +4,7 @@ import { formatAddress, GrpError, systemErrorCode, tryParseAddress } from '@grp/
 import { resolveNode } from '../commands/cluster/state.ts';
 import { cliError } from '../frame/errors.ts';
 import { defaultBasePort, portOffsets, withoutBarePorts } from '../frame/values.ts';
-import { listenerAt, placeOf, probeMs } from './failure.ts';
+import { listenerAt, parsePlace, probeMs } from './failure.ts';
 import { NodeClient, type FileFlags, type NodeStatusDocument } from './http-client.ts';
 
 /** The search for a port waits this long for a host, so that one that is down delays a command only briefly. */
@@ -67,7 +67,7 @@ export async function serviceAddress(
   client: NodeClient,
   node: string | undefined,
 ): Promise<string> {
-  const { host, port: httpPort } = placeOf(client.url);
+  const { host, port: httpPort } = parsePlace(client.url);
   const over = new AbortController();
   const asking = client.get<NodeStatusDocument>('/v1/node/status', over.signal);
   const hasResponded = await Promise.race([

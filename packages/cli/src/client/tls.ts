@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { connect } from 'node:tls';
-import { certificatesIn, chainFor, privateKeyIn } from '@grp/node/api';
+import { parseCertificates, chainFor, parsePrivateKey } from '@grp/node/api';
 import { cliError, unreadable } from '../frame/errors.ts';
 import { readSecret } from '../frame/input.ts';
 
@@ -35,14 +35,14 @@ export async function readTls(files: TlsFiles): Promise<TlsMaterial> {
     cliError('CLI_TLS_FILE', {
       context: { file: key, flag: 'tls-key', wanted: 'private key', block: 'PRIVATE KEY', problem },
     });
-  const privateKey = privateKeyIn(await readSecret(key), unusable);
+  const privateKey = parsePrivateKey(await readSecret(key), unusable);
   const chain = chainFor(certificates, privateKey);
   if (chain === undefined) throw unusable(`it is not that of the certificate in ${cert}`);
   return { ...trust, cert: chain, key: privateKey };
 }
 
 async function readCertificates(file: string, flag: string): Promise<string> {
-  return certificatesIn(await readFile(file).catch(unreadable(file)), (problem) =>
+  return parseCertificates(await readFile(file).catch(unreadable(file)), (problem) =>
     cliError('CLI_TLS_FILE', { context: { file, flag, wanted: 'certificate', block: 'CERTIFICATE', problem } }),
   );
 }
@@ -115,7 +115,7 @@ const refusalMs = 1_000;
  * Why a server with TLS refuses this client, from its TLS alert. Undefined: there was no alert. Only the handshake is
  * sent.
  */
-export function refusalOf(
+export function probeRefusal(
   { host, port }: { readonly host: string; readonly port: number },
   tls: TlsMaterial,
 ): Promise<TlsProblem | undefined> {

@@ -2,7 +2,7 @@
 import { GrpError, systemErrorCode } from '@grp/core';
 import type { KvTransport } from '@grp/kv';
 import { tableWidth, wrapAdvice } from '../frame/output.ts';
-import { listenerAt, placeOf, reasonOf } from './failure.ts';
+import { listenerAt, parsePlace, reasonOf } from './failure.ts';
 
 /** The note for a command that has begun to wait. @param what such as `a tracker at 127.0.0.1:7949` */
 export function waitingText(what: string, timeoutMs: number): string {
@@ -28,7 +28,7 @@ export async function withWaitingNote<Value>(
 ): Promise<Value> {
   let isOver = false;
   const poll = async (): Promise<void> => {
-    const found = await Promise.all(servers.map(async (server) => listenerAt(placeOf(server))));
+    const found = await Promise.all(servers.map(async (server) => listenerAt(parsePlace(server))));
     const [first] = found;
     if (!isOver && first instanceof Error && found.every((one) => one instanceof Error))
       say(waitingText(`${what} at ${[...new Set(servers)].join(' or ')} (${reasonOf(first)})`, timeoutMs));

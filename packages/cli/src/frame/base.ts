@@ -17,7 +17,7 @@ import {
   wantsJson,
   refuseTypographicFlags,
 } from './values.ts';
-import { type ConfigTable, readConfigFile, refuseClusterFile, type Section, settingsOf } from './config-file.ts';
+import { type ConfigTable, readConfigFile, refuseClusterFile, type Section, parseSettings } from './config-file.ts';
 import { sectionFlags } from '../roles/flags.ts';
 import { type GivenRoles, loadGivenRoles, noRoles, startCommands } from '../roles/given.ts';
 import { otherRolesIn } from '../roles/names.ts';
@@ -107,7 +107,7 @@ export abstract class GrpCommand extends Command {
 
     const given = givenFlags(argv, table);
     const missing = Object.keys(table).filter((name) => !given.has(name));
-    const inFile = config === undefined ? {} : this.#valuesOf(config, argv, missing);
+    const inFile = config === undefined ? {} : this.#resolveValues(config, argv, missing);
     const file = without(inFile, config?.isShared === true ? unshared : typedOnlyFlags(id));
     for (const flag of config?.isShared === false ? typedOnlyFlags(id) : [])
       if (flag in inFile && !given.has(flag))
@@ -154,14 +154,14 @@ export abstract class GrpCommand extends Command {
     return new Set([...this.config.commands, this.#given].flatMap(({ flags }) => Object.keys(flags)));
   }
 
-  #valuesOf(config: ConfigTable, argv: readonly string[], missing: readonly string[]): FileValues {
+  #resolveValues(config: ConfigTable, argv: readonly string[], missing: readonly string[]): FileValues {
     refuseClusterFile(config, Object.keys(this.ctor.flags));
     const known = this.#allFlags();
     // Other commands do not run the code of a role, so they cannot know its flags. Its node checks them.
     const hasRoleFlags = !this.#isStart && otherRolesIn([], process.env, config.table['role']).length > 0;
     const roles = sectionFlags(this.#given.roles);
     const entries = Object.entries(config.table).filter(([key]) => !hasRoleFlags || known.has(key) || roles.has(key));
-    const { flags, sections } = settingsOf({ ...config, table: Object.fromEntries(entries) }, [...known], roles);
+    const { flags, sections } = parseSettings({ ...config, table: Object.fromEntries(entries) }, [...known], roles);
     this.sections = sections;
     this.#checkUnused(Object.keys(flags), config, argv);
     if (this.#isStart) return flags;
@@ -365,7 +365,7 @@ export abstract class GrpCommand extends Command {
 
   protected override async catch(error: Error): Promise<never> {
     if (systemErrorCode(error) === 'EEXIT') throw error;
-    throw withSources(await this.#causeOf(toGrpError(error)), this.#sources); // `runCli` prints all errors
+    throw withSources(await this.#findCause(toGrpError(error)), this.#sources); // `runCli` prints all errors
   }
 
   protected override async finally(error: Error | undefined): Promise<void> {
@@ -375,7 +375,7 @@ export abstract class GrpCommand extends Command {
   }
 
   /** Names the cause behind a refusal or a timeout. If time has run out, the node may know why. */
-  async #causeOf(error: GrpError): Promise<GrpError> {
+  async #findCause(error: GrpError): Promise<GrpError> {
     if (error.kind === 'denied') return withTokenFile(error, this.#tokenFile);
     const client = this.#asked.find(({ url }) => url === error.context['url']) ?? this.#asked[0];
     const [noun = ''] = (this.id ?? '').split(':');

@@ -70,7 +70,7 @@ export function refuseClusterFile({ file, table }: ConfigTable, flags: readonly 
  * @param known the names of all flags of all commands
  * @throws GrpError CLI_CONFIG_INVALID with all problems
  */
-export function settingsOf({ file, table }: ConfigTable, known: readonly string[], roles: SectionFlags): ConfigFile {
+export function parseSettings({ file, table }: ConfigTable, known: readonly string[], roles: SectionFlags): ConfigFile {
   const flags: Record<string, string | boolean | readonly string[]> = {};
   const sections: Record<string, Section> = {};
   const problems: string[] = [];
@@ -88,7 +88,7 @@ export function settingsOf({ file, table }: ConfigTable, known: readonly string[
       const settings = Object.entries(value).filter(([option]) => !Object.hasOwn(flagNames, option));
       for (const [option, flag] of Object.entries(flagNames))
         if (Object.hasOwn(value, option)) setFlag(flag, `${key}.${option}`, value[option]);
-      if (settings.length > 0) sections[key] = numbersIn(key, settings, problems) as Section;
+      if (settings.length > 0) sections[key] = parseNumbers(key, settings, problems) as Section;
     } else if (key !== 'config' && known.includes(key)) {
       setFlag(key, key, value);
     } else if (flagNames === undefined) {
@@ -113,14 +113,14 @@ function readValue(value: unknown): string | readonly string[] | undefined {
     : undefined;
 }
 
-function numbersIn(path: string, entries: readonly (readonly [string, unknown])[], problems: string[]): object {
-  const valueOf = (key: string, value: unknown): unknown => {
-    if (isRecord(value) && !path.includes('.')) return numbersIn(`${path}.${key}`, Object.entries(value), problems);
+function parseNumbers(path: string, entries: readonly (readonly [string, unknown])[], problems: string[]): object {
+  const parseValue = (key: string, value: unknown): unknown => {
+    if (isRecord(value) && !path.includes('.')) return parseNumbers(`${path}.${key}`, Object.entries(value), problems);
     const text = typeof value === 'string' ? value.trim() : '';
     const number = text === '' ? Number.NaN : Number(text);
     const read = Number.isFinite(number) ? number : readSwitch(text);
     if (read === undefined) problems.push(`${path}.${key} must be a number, true or false, or is not a setting`);
     return read;
   };
-  return Object.fromEntries(entries.map(([key, value]) => [key, valueOf(key, value)]));
+  return Object.fromEntries(entries.map(([key, value]) => [key, parseValue(key, value)]));
 }

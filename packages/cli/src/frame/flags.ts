@@ -105,7 +105,7 @@ export function flagOf({ schema, help, shown, char }: Field<unknown>) {
 }
 
 /** The value of a field, from that of its flag or argument. */
-export function valueOf({ schema, shown }: Field<unknown>, value: unknown): unknown {
+export function parseValue({ schema, shown }: Field<unknown>, value: unknown): unknown {
   if (value === undefined) return undefined;
   if (schema.type === 'object') return parseTags(value as readonly string[], shown);
   return schema.type === 'array' ? [value].flat() : value;

@@ -19,15 +19,15 @@ const aheadBytesMax = 16_777_216;
  * @param bytesMax a longer file is refused
  */
 export async function readTextFile(file: string, bytesMax: number = textBytesMax): Promise<string> {
-  return textOf(await readWhole(createReadStream(file), bytesMax).catch(unreadable(file)), file, bytesMax);
+  return decodeInput(await readWhole(createReadStream(file), bytesMax).catch(unreadable(file)), file, bytesMax);
 }
 
 /** Reads the whole standard input as text, at most 1 MiB. @throws GrpError CLI_FILE_UNREADABLE, TEXT_ENCODING */
 export async function readStdin(input: AsyncIterable<Uint8Array> = process.stdin): Promise<string> {
-  return textOf(await readWhole(input, textBytesMax), stdinName, textBytesMax);
+  return decodeInput(await readWhole(input, textBytesMax), stdinName, textBytesMax);
 }
 
-function textOf(bytes: Buffer | undefined, file: string, bytesMax: number): string {
+function decodeInput(bytes: Buffer | undefined, file: string, bytesMax: number): string {
   if (bytes !== undefined) return decodeText(bytes, file);
   throw cliError('CLI_FILE_UNREADABLE', { context: { file, reason: `it is larger than ${bytesMax} bytes` } });
 }
@@ -50,7 +50,7 @@ export async function* pipedLines(
 ): AsyncGenerator<TextLine, void> {
   const reader = new TextLines({ source: stdinName, lineBytesMax });
   const chunks = input[Symbol.asyncIterator]();
-  let next = nextOf(chunks);
+  let next = readNext(chunks);
   for (let isOver = false; !isOver;) {
     const ready: (readonly TextLine[])[] = [];
     let aheadBytes = 0;
@@ -60,7 +60,7 @@ export async function* pipedLines(
       isOver = result.done === true;
       ready.push(isOver ? reader.end() : reader.push(result.value as Uint8Array));
       const newest = ready.at(-1)?.at(-1);
-      if (!isOver) next = nextOf(chunks);
+      if (!isOver) next = readNext(chunks);
       if (isOver || (newest !== undefined && isLast(newest.text))) break;
       aheadBytes += (result.value as Uint8Array).length;
     }
@@ -69,7 +69,7 @@ export async function* pipedLines(
 }
 
 /** The promise may be awaited later, so its error is handled then. */
-function nextOf(chunks: AsyncIterator<Uint8Array>): Promise<IteratorResult<Uint8Array, unknown>> {
+function readNext(chunks: AsyncIterator<Uint8Array>): Promise<IteratorResult<Uint8Array, unknown>> {
   const next = chunks.next();
   next.catch(() => {});
   return next;
@@ -88,12 +88,12 @@ export async function readSecret(file: string): Promise<string> {
 }
 
 /** The key in the file that a flag names, undefined without the flag. @throws GrpError as `readSecret` */
-export async function secretOf(file: string | undefined): Promise<string | undefined> {
+export async function loadSecret(file: string | undefined): Promise<string | undefined> {
   return file === undefined ? undefined : (await readSecret(file)).trim();
 }
 
 /** The token file that a flag names, undefined without the flag. @throws GrpError as `readSecret` */
-export async function tokenFileOf(file: string | undefined): Promise<TokenFile | undefined> {
+export async function openTokenFile(file: string | undefined): Promise<TokenFile | undefined> {
   if (file === undefined) return undefined;
   if (await isPlainFile(file)) return new TokenFile(file, await readSecret(file));
   const text = piped.get(file) ?? readSecret(file);

@@ -3,7 +3,7 @@ import type { Field, Fields, Route } from '@grp/node/api';
 import type { Command, Interfaces } from '@oclif/core';
 import { Args } from './oclif.ts';
 import { command, GrpCommand } from './base.ts';
-import { flagOf, valueOf } from './flags.ts';
+import { flagOf, parseValue } from './flags.ts';
 
 /** Any entry of the table. Its arguments and flags are only known when the program runs. */
 // eslint-disable-next-line typescript/no-explicit-any
@@ -14,7 +14,7 @@ type AnyRoute = Route<never, any, any, any>;
  * @param Base its `request` chooses the node
  * @param exitCodeOf undefined: success
  */
-export function commandOf(
+export function buildCommand(
   route: AnyRoute,
   Base: typeof GrpCommand = GrpCommand,
   exitCodeOf?: (response: never) => number | undefined,
@@ -28,7 +28,7 @@ export function commandOf(
     flags: flagsOf<Fields>(flags),
     async run(given) {
       const values: Readonly<Record<string, unknown>> = { ...given.args, ...given.flags };
-      const input = typed({ ...args, ...flags }).map(([name, field, key]) => [key, valueOf(field, values[name])]);
+      const input = typed({ ...args, ...flags }).map(([name, field, key]) => [key, parseValue(field, values[name])]);
       const response: object = await this.request(route, Object.fromEntries(input), given.flags);
       const exitCode = exitCodeOf?.(response as never);
       if (exitCode !== undefined) process.exitCode = exitCode;

@@ -46,7 +46,7 @@ export async function openTarget(
   { isPrivate = false, isNameGiven = true, isNew = false } = {},
 ): Promise<Target> {
   const isFolder = given.endsWith('/') || (await stat(given).catch(() => undefined))?.isDirectory() === true;
-  const path = isFolder ? placeIn(given, name) : resolve(given);
+  const path = isFolder ? resolvePlace(given, name) : resolve(given);
   try {
     if (isNew && (await lstat(path).catch(unlessMissing)) !== undefined) throw taken(path);
     if ((isFolder || !isNameGiven) && (await isLink(path))) throw new Error('it is a link');
@@ -75,7 +75,7 @@ async function isLink(path: string): Promise<boolean> {
   return (await lstat(path).catch(() => undefined))?.isSymbolicLink() === true;
 }
 
-function placeIn(given: string, name: string): string {
+function resolvePlace(given: string, name: string): string {
   // Only the last part of the name is used, so the file is always in this directory.
   const last = name.split(/[/\\]/).at(-1) ?? '';
   // On Windows, `D:a` is on another drive.

@@ -4,7 +4,7 @@ import { type Field, roleFlags, type RoleFlags } from '@grp/node/api';
 import type { Interfaces } from '@oclif/core';
 import type { SectionFlags } from '../frame/config-file.ts';
 import { cliError } from '../frame/errors.ts';
-import { choice, flagOf, inGroup, valueOf, withVariables } from '../frame/flags.ts';
+import { choice, flagOf, inGroup, parseValue, withVariables } from '../frame/flags.ts';
 import type { OwnRole } from './load.ts';
 import { builtInRoles } from './names.ts';
 
@@ -121,5 +121,5 @@ function flagsOfRole(heading: string, fields: RoleFields): Interfaces.FlagInput 
 /** Has only the options whose flags were given, so that the defaults of the role apply. */
 export function optionsOfFlags({ flags: fields = {} }: WithFlags, values: FlagValues): Record<string, unknown> {
   const given = typedFields(fields).filter(({ name }) => Object.hasOwn(values, name) && values[name] !== undefined);
-  return Object.fromEntries(given.map(({ option, name, field }) => [option, valueOf(field, values[name])]));
+  return Object.fromEntries(given.map(({ option, name, field }) => [option, parseValue(field, values[name])]));
 }

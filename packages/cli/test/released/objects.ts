@@ -43,11 +43,16 @@ export async function writeObjects(ports: {
   readonly patterned: (length: number, seed: string) => Buffer;
 }): Promise<readonly S3Request[]> {
   const { endpoint, grp, snapshot, patterned } = ports;
-  const keyOf = async (user: string): Promise<S3Key> => {
+  const createKey = async (user: string): Promise<S3Key> => {
     const { id, secret } = await grp(['dfs', 'key', user]);
     return { id: String(id), secret: String(secret) };
   };
-  const [ann, bob, eve, revoked] = [await keyOf('ann'), await keyOf('bob'), await keyOf('eve'), await keyOf('ann')];
+  const [ann, bob, eve, revoked] = [
+    await createKey('ann'),
+    await createKey('bob'),
+    await createKey('eve'),
+    await createKey('ann'),
+  ];
   const requests: S3Request[] = [];
   const later = (s3: string, input: object, key = ann): void => void requests.push({ s3, input, key });
   const send = async (s3: string, input: object): Promise<Record<string, unknown>> => {

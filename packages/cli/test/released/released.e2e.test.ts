@@ -18,7 +18,7 @@ const releases = globSync('*.tar.br', { cwd: import.meta.dirname })
   .filter((name) => isLong || name !== '508310f-objects');
 
 /** Today's command line in this process, for the cluster in a folder. */
-function askedIn(folder: string, http: string): Asked {
+function openCluster(folder: string, http: string): Asked {
   return {
     http,
     scratch: `${folder}.scratch`,
@@ -82,7 +82,7 @@ describe.each(releases)('the data folders of three nodes of release %s', (releas
     // The requests mark messages as read, so a second try needs the folders anew.
     if (task.result?.retryCount) await remove().then(start);
     const http = (await readState(folder))?.nodes[0]?.http ?? '';
-    const asked = askedIn(folder, http);
+    const asked = openCluster(folder, http);
     const found: string[] = [];
     const loggedIn = new Set<string | undefined>();
     for (const read of recorded) {

@@ -38,7 +38,7 @@ export interface Account {
 /** Sends one request; fields that do not come from what is stored are left out. */
 export async function ask(cluster: Asked, read: ReadRequest, accounts: readonly Account[]): Promise<Document> {
   if ('mapKey' in read) return stable(await readMap(cluster.http, read.mapKey)) as Document;
-  if ('s3' in read) return askS3(await s3Of(cluster.http), read);
+  if ('s3' in read) return askS3(await fetchS3Url(cluster.http), read);
   const { argv, account, mustFail } = read;
   if (account !== undefined) await logIn(cluster, account, accounts);
   if (mustFail === true)
@@ -55,7 +55,7 @@ export async function logIn(cluster: Asked, name: string, accounts: readonly Acc
 }
 
 /** The address of a node for S3 clients. */
-export async function s3Of(http: string): Promise<string> {
+export async function fetchS3Url(http: string): Promise<string> {
   return ((await (await fetch(`${http}/v1/node/status`)).json()) as { s3: { url: string } }).s3.url;
 }
 

@@ -24,9 +24,9 @@ import type { Operation } from '@grp/sim';
 import { withQuery, type NodeClient } from '../../src/client/http-client.ts';
 import { bringDown } from '../../src/commands/cluster/control.ts';
 import { readState } from '../../src/commands/cluster/state.ts';
-import { getBytes, putBytes, repairOf, untilRepaired } from '../../src/commands/dfs/files.ts';
+import { getBytes, putBytes, fetchRepair, untilRepaired } from '../../src/commands/dfs/files.ts';
 import { bringUp, killNode, restartNode } from '../../src/index.ts';
-import { clientsOf } from '../support/files.ts';
+import { openClients } from '../support/files.ts';
 import { registerProblems } from './histories/judge.ts';
 
 const { values } = parseArgs({
@@ -42,7 +42,7 @@ const ids = ['n1', 'n2', 'n3', 'n4', 'n5'];
 const dir = mkdtempSync(join(tmpdir(), 'grp-dfs-kills-'));
 const template = { roles: ['swim', 'dfs'] } as const;
 await bringUp({ dir, count: ids.length, basePort: 0, template, logFormat: 'json', timeoutMs: 120_000 });
-const all = await clientsOf(dir);
+const all = await openClients(dir);
 /** Files that never change → their SHA-256. */
 const digests = new Map<string, string>();
 const operations: Operation[] = [];
@@ -121,17 +121,17 @@ async function flipBits(count: number): Promise<void> {
   let files: readonly string[] = [];
   for (let flip = 0; flip < count; flip++) {
     // Files come and go while the node works.
-    if (flip % 100 === 0) files = largeFilesIn(root);
+    if (flip % 100 === 0) files = listLargeFiles(root);
     const path = files[randomInt(files.length)] as string;
     if (isLarge(path)) flipBit(path);
   }
-  const before = (await repairOf(all)).copiesDone;
+  const before = (await fetchRepair(all)).copiesDone;
   problems.push(...(await wrongFiles()));
   const askedAt = performance.now();
   for (const client of all) await client.post('/v1/dfs/repair', {});
   let unfit = await unfitFiles();
   for (; unfit > 0 && performance.now() - askedAt < 180_000; unfit = await unfitFiles()) await sleep(100);
-  const { copiesDone } = await repairOf(all);
+  const { copiesDone } = await fetchRepair(all);
   const copies = copiesDone < before ? copiesDone : copiesDone - before; // a new leader counts from zero
   if (unfit > 0) problems.push(`${unfit} files have less than three good copies`);
   if (count > 0 && copies === 0) problems.push('no corrupt copy was replaced');
@@ -159,7 +159,7 @@ async function unfitFiles(): Promise<number> {
   return count;
 }
 
-function largeFilesIn(folder: string): readonly string[] {
+function listLargeFiles(folder: string): readonly string[] {
   const names = readdirSync(folder, { recursive: true, encoding: 'utf8' });
   return names.map((name) => join(folder, name)).filter(isLarge);
 }

@@ -35,8 +35,8 @@ const { values } = parseArgs({
     port: { type: 'string', default: '27000' },
   },
 });
-const chosen = listOf('faults', allFaults);
-const victims = listOf('on', ['leader', 'follower']);
+const chosen = parseList('faults', allFaults);
+const victims = parseList('on', ['leader', 'follower']);
 if (!(Number(values.seconds) * 1_000 > progressMs)) throw new Error('--seconds must be more than 10.');
 
 /** One of so many faults is long, and `top` is judged. */
@@ -52,7 +52,7 @@ const outcomes: object[] = [];
 /** The half failures that this machine cannot imitate. */
 const leftOut: string[] = [];
 
-function listOf(flag: 'faults' | 'on', known: readonly string[]): readonly string[] {
+function parseList(flag: 'faults' | 'on', known: readonly string[]): readonly string[] {
   const given = values[flag].split(',');
   const wrong = given.find((name) => !known.includes(name));
   if (wrong !== undefined) throw new Error(`--${flag} has no "${wrong}". Choose among: ${known.join(', ')}.`);

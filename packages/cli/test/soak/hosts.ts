@@ -19,7 +19,7 @@ import { Machines } from '../support/machines.ts';
 import {
   type PageCommand,
   startCommand,
-  blockOf,
+  requireBlock,
   commandsOf,
   firewallOfTable,
   startForms,
@@ -235,7 +235,7 @@ type Part = (servers: Servers) => Promise<void>;
 const parts: Readonly<Record<'page' | 'forms' | 'upgrade', Part>> = {
   async page(servers) {
     for (const host of hosts)
-      for (const rules of [blockOf('firewall'), firewallOfTable()]) await servers.command(host, `nft '${rules}'`);
+      for (const rules of [requireBlock('firewall'), firewallOfTable()]) await servers.command(host, `nft '${rules}'`);
     for (const host of [3, 1, 2]) servers.start(host, startCommand('unit', allRoles.join()));
     figures['firstGroupMs'] = await allReady(servers);
     // What the page tells its readers to try, and to back up.

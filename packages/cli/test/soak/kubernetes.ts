@@ -8,7 +8,7 @@ import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '@grp/testkit/until';
-import { blockOf } from '../support/operations-page.ts';
+import { requireBlock } from '../support/operations-page.ts';
 import { ControlPlane, programs, type Pod } from './support/control-plane.ts';
 
 const folders = (process.env['PATH'] ?? '').split(delimiter);
@@ -36,7 +36,7 @@ const deployment = { name: 'service-deployment', manifest: example('deployment.y
 const recipes: readonly Recipe[] = [
   deployment,
   { name: 'service-statefulset', manifest: example('statefulset.yaml'), workload: 'statefulset/notes' },
-  { name: 'operations-page', manifest: blockOf('pod'), workload: 'statefulset/grp' },
+  { name: 'operations-page', manifest: requireBlock('pod'), workload: 'statefulset/grp' },
 ];
 /** Shows that the checks can fail: after a drain, this one has two pods on one host. */
 const mistake = { ...deployment, name: 'mistake', manifest: deployment.manifest.replace(/^ *minDomains.*\n/m, '') };

@@ -74,7 +74,7 @@ async function measure(): Promise<void> {
       execFileSync(process.execPath, [...process.execArgv, entry, ...up], { stdio: ['ignore', 'ignore', 'inherit'] });
       const nodes = (await readState(at))?.nodes ?? [];
       watched.push(...nodes.map(({ id, pid }) => ({ name: `${role} ${id}`, pid, bytes: [] })));
-      const use = await loadOf(role, at, nodes);
+      const use = await openLoad(role, at, nodes);
       await fillCaches(role, use);
       loads.push(
         (async () => {
@@ -92,7 +92,7 @@ async function measure(): Promise<void> {
     const sampleCount = Math.max(40, Number(values.minutes) * 6);
     for (let sample = 0; sample < sampleCount; sample++) {
       await sleep((Number(values.minutes) * 60_000) / sampleCount);
-      for (const { pid, bytes } of watched) bytes.push(memoryOf(pid));
+      for (const { pid, bytes } of watched) bytes.push(readMemory(pid));
       if (sample % 30 === 29) process.stderr.write(`${Math.round((100 * (sample + 1)) / sampleCount)} %\n`);
     }
   } finally {
@@ -129,12 +129,12 @@ function leastOf(bytes: readonly number[], from: number, to: number): number {
 }
 
 /** @throws Error the process has ended */
-function memoryOf(pid: number): number {
+function readMemory(pid: number): number {
   return Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) * 1_024;
 }
 
 /** One request after the other. What they store is replaced or deleted, so that it does not grow. */
-async function loadOf(
+async function openLoad(
   role: string,
   dir: string,
   nodes: readonly ClusterNode[],

@@ -58,14 +58,14 @@ function start(servers: Servers, host: number, flags: string, checkout?: string)
   servers.start(host, { line, env: {} }, checkout);
 }
 
-async function statusOf(servers: Servers, host: number): Promise<HostStatus | undefined> {
+async function fetchStatus(servers: Servers, host: number): Promise<HostStatus | undefined> {
   const response = await servers.ask(host, 'GET', '/v1/node/status').catch(() => undefined);
   return response?.code === 200 ? (JSON.parse(response.body) as HostStatus) : undefined;
 }
 
 /** What `grp node status` says is wrong. */
 async function complaints(servers: Servers, host: number): Promise<string> {
-  const { notReady = [], warnings = [] } = (await statusOf(servers, host)) ?? {};
+  const { notReady = [], warnings = [] } = (await fetchStatus(servers, host)) ?? {};
   return [...notReady, ...warnings].map(({ reason }) => reason).join('\n');
 }
 
@@ -106,7 +106,7 @@ async function tryNetwork(servers: Servers, { flags, advertised, fails, oldHost,
     await until(async () => fails.says.test(await complaints(servers, fails.host)), '', startMs).catch(() => {});
     row[`server${fails.host}`] = judged(await complaints(servers, fails.host), fails.says);
   }
-  const reported = await Promise.all(all.map(async (host) => (await statusOf(servers, host))?.advertised?.address));
+  const reported = await Promise.all(all.map(async (host) => (await fetchStatus(servers, host))?.advertised?.address));
   const isRight = reported.every((address, index) => address === advertised[index] || index + 1 === oldHost);
   row['addresses'] = isRight ? 'works' : failure(reported.join());
   const addresses = hosts.map((host) => advertised[host - 1] ?? '');
@@ -155,7 +155,7 @@ async function tryClosed(servers: Servers, { role, protocol, port }: (typeof clo
       `--role ${[...new Set(['swim', role])].join()} --bind 0.0.0.0${host === 1 ? '' : ' --join server1'}`,
     );
   for (const host of hosts)
-    await until(async () => Boolean(await statusOf(servers, host)), `server${host} runs`, startMs);
+    await until(async () => Boolean(await fetchStatus(servers, host)), `server${host} runs`, startMs);
   const found = await doctor(servers, 'server1');
   const cause = new RegExp(`\\b${port}\\b`);
   const reported = async (): Promise<string> => {

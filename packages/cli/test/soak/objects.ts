@@ -236,12 +236,12 @@ async function poll() {
   const listMs: Record<string, number> = {};
   for (const [name, query] of Object.entries(lists)) listMs[name] = await timed(() => `/many?${query}`, 7);
   const figuresNow = {
-    memoryMB: { leader: memoryOf(leader), follower: memoryOf(follower) },
+    memoryMB: { leader: readMemory(leader), follower: readMemory(follower) },
     pauseMs,
     listMs,
     // Odd numbers are never deleted.
     getMs: await timed(() => `/many/${keyOf(1 + 2 * Math.floor((Math.random() * step) / 2))}`, 101),
-    diskMB: Math.round(nodes.reduce((sum, { id }) => sum + bytesIn(join(dir, id)), 0) / megabyte / nodes.length),
+    diskMB: Math.round(nodes.reduce((sum, { id }) => sum + sumBytes(join(dir, id)), 0) / megabyte / nodes.length),
   };
   for (const node of nodes) node.pauseMs = 0;
   return figuresNow;
@@ -262,13 +262,13 @@ async function timed(urlOf: () => string, times: number): Promise<number> {
   return round(all.toSorted((a, b) => a - b)[times >> 1] as number);
 }
 
-function memoryOf({ child }: Running): number {
+function readMemory({ child }: Running): number {
   const kibibytes = /VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${child?.pid}/status`, 'utf8'))?.[1];
   return Math.round(Number(kibibytes) / 1_024);
 }
 
 /** The space that a directory needs on the disk. */
-function bytesIn(folder: string): number {
+function sumBytes(folder: string): number {
   const sizes = readdirSync(folder, { recursive: true, encoding: 'utf8' }).map(
     (name) => 512 * (lstatSync(join(folder, name), { throwIfNoEntry: false })?.blocks ?? 0),
   );
@@ -321,7 +321,7 @@ async function snapshotDuringPuts(): Promise<void> {
 
 async function deleteHalf(): Promise<void> {
   const numbers = Array.from(isStored.keys()).filter((number) => isStored[number] === 1 && number % 2 === 0);
-  const contentBytes = (): number => nodes.reduce((sum, { id }) => sum + bytesIn(join(dir, id, 'data', 'dfs')), 0);
+  const contentBytes = (): number => nodes.reduce((sum, { id }) => sum + sumBytes(join(dir, id, 'data', 'dfs')), 0);
   const before = contentBytes();
   const from = performance.now();
   let next = 0;

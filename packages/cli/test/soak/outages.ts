@@ -80,7 +80,7 @@ const faults: Readonly<Record<string, Fault>> = {
   },
 };
 
-async function overviewOf(host: number): Promise<ClusterOverview | undefined> {
+async function fetchOverview(host: number): Promise<ClusterOverview | undefined> {
   const response = await servers.ask(host, 'GET', '/v1/cluster/overview').catch(() => undefined);
   return response?.code === 200 ? (JSON.parse(response.body) as ClusterOverview) : undefined;
 }
@@ -99,7 +99,7 @@ async function write(host: number): Promise<void> {
 async function poll(host: number): Promise<void> {
   while (!over.signal.aborted) {
     const askedAt = Date.now();
-    const findings = (await overviewOf(host))?.findings;
+    const findings = (await fetchOverview(host))?.findings;
     if (findings !== undefined)
       headlines.push({ host, askedAt, at: Date.now(), ...claimOf(findings, machines.nameOf(host)) });
     await sleep(pollIntervalMs);
@@ -119,7 +119,7 @@ async function allWell(): Promise<void> {
 async function plantFaults(): Promise<void> {
   const names = Object.keys(faults).filter((name) => new RegExp(values.fault).test(name));
   for (const name of Array.from({ length: Number(values.rounds) }, () => shuffle(random, names)).flat()) {
-    const leader = (await overviewOf(1))?.services.find((one) => one.name === service)?.leader;
+    const leader = (await fetchOverview(1))?.services.find((one) => one.name === service)?.leader;
     const [isLeaderFirst, lastsMs] = [chance(random, 0.5), 5_000 + fraction(random) * 7_000];
     const rank = (host: number): number => Number((machines.nameOf(host) === leader) !== isLeaderFirst);
     const order = shuffle(random, hosts).toSorted((a, b) => rank(a) - rank(b));
@@ -145,7 +145,7 @@ async function run(): Promise<void> {
   const gaps = gapsIn([...confirmed.values()].flat(), { from, to });
   const judged = headlines.filter(({ askedAt }) => askedAt > from);
   problems.push(...judgeHeadlines(judged, confirmed, to));
-  const overviews = await Promise.all(hosts.map(overviewOf));
+  const overviews = await Promise.all(hosts.map(fetchOverview));
   const errors = overviews.map((overview, index) => {
     const spans = overview?.timeline?.lanes.find(({ name }) => name === service)?.spans ?? [];
     const found = judgeHistory(

@@ -23,7 +23,7 @@ import { waitFor } from '../../src/frame/wait.ts';
 import { packFolder } from '../released/archive.ts';
 import { readFields } from '../released/fields.ts';
 import { writeObjects } from '../released/objects.ts';
-import { logIn, ask, s3Of, type Document, type ReadRequest, type Recorded } from '../released/requests.ts';
+import { logIn, ask, fetchS3Url, type Document, type ReadRequest, type Recorded } from '../released/requests.ts';
 
 /** Those of `ann`, `bob` and `eve` stay. */
 const accounts = [
@@ -159,7 +159,8 @@ const others: ChildProcess[] = [];
 try {
   await start();
   const snapshot = () => takeSnapshots('dfs-meta');
-  const aboutObjects = values.objects && (await writeObjects({ endpoint: await s3Of(http), grp, snapshot, patterned }));
+  const aboutObjects =
+    values.objects && (await writeObjects({ endpoint: await fetchS3Url(http), grp, snapshot, patterned }));
   if (!values.objects) await writeAll();
   killClusterNow(folder);
   await grp(['cluster', 'down']);

@@ -64,14 +64,14 @@ async function open(store: Store, settings: object, heapOf: (name: string) => nu
   return cluster;
 }
 
-async function usageOf({ child }: Host): Promise<Usage> {
+async function readUsage({ child }: Host): Promise<Usage> {
   const response = once(child as NonNullable<typeof child>, 'message', { signal: AbortSignal.timeout(timeoutMs) });
   child?.send('usage');
   return ((await response) as [Usage])[0];
 }
 
 /** The use of a limit by the metrics of a node, and whether the node warns of it. */
-async function limitOf(host: Host, limit: string) {
+async function fetchLimit(host: Host, limit: string) {
   const lines = (await (await fetch(`${httpOf(host)}/metrics`)).text()).split('\n');
   const value = (name: string, label: string): number =>
     Number(
@@ -97,7 +97,7 @@ async function fill(store: Store, user: User, host: Host) {
     );
     if (refusal !== undefined) return { count, warnedAt, refusal: refusal as Error & { code?: string; hint?: string } };
     count += itemsAtOnce;
-    const { used, max, isWarned } = await limitOf(host, store.limit);
+    const { used, max, isWarned } = await fetchLimit(host, store.limit);
     if (isWarned) warnedAt = Math.min(warnedAt, used / max);
     if (used > 1.1 * max) throw new Error(`the store has ${used} of ${max} bytes, and does not refuse`);
   }
@@ -111,8 +111,8 @@ async function full(store: Store) {
   const [first, small] = [named('n1'), named('n3')];
   const user = await store.connect([first]);
   const { count, warnedAt, refusal } = await fill(store, user, first);
-  const { used, max } = await limitOf(first, store.limit);
-  const whenFull = await usageOf(small);
+  const { used, max } = await fetchLimit(first, store.limit);
+  const whenFull = await readUsage(small);
   await user.keepAlive?.();
   await until(
     async () =>
@@ -130,11 +130,11 @@ async function full(store: Store) {
   await cluster.start({ ...small, seeds: cluster.seeds() });
   await cluster.add();
   await cluster.remove(named('n2'));
-  const { peakBytes } = await usageOf(named('n3'));
+  const { peakBytes } = await readUsage(named('n3'));
 
   await user.remove(itemsAtOnce, itemsAtOnce * Math.ceil(count / itemsAtOnce / 3));
   await forEach(count + itemsAtOnce, count + 2 * itemsAtOnce, (number) => user.write(number));
-  await until(async () => !(await limitOf(first, store.limit)).isWarned, 'the warning ends', timeoutMs);
+  await until(async () => !(await fetchLimit(first, store.limit)).isWarned, 'the warning ends', timeoutMs);
   await user.keepAlive?.();
   await user.close();
   const said = `${refusal.code}: ${refusal.message} ${refusal.hint}`;
@@ -149,10 +149,10 @@ async function full(store: Store) {
   return { cluster, problems, figures: { ...figures, warnedAtPercent: Math.round(100 * warnedAt), said } };
 }
 
-function bytesIn(folder: string): number {
+function sumBytes(folder: string): number {
   const files = readdirSync(folder, { recursive: true, withFileTypes: true }).filter((one) => one.isFile());
-  const sizeOf = (file: string): number => statSync(file, { throwIfNoEntry: false })?.size ?? 0;
-  return files.reduce((sum, { parentPath, name }) => sum + sizeOf(join(parentPath, name)), 0);
+  const readSize = (file: string): number => statSync(file, { throwIfNoEntry: false })?.size ?? 0;
+  return files.reduce((sum, { parentPath, name }) => sum + readSize(join(parentPath, name)), 0);
 }
 
 /** The node n1 runs all the time, so that it has everything that piles up. A start is that of another node. */
@@ -160,12 +160,12 @@ async function measure(cluster: Cluster, store: Store) {
   const [first, other] = cluster.hosts as [Host, Host];
   await sleep(3_000); // leases end, and deleted content goes
   for (const host of [first, other]) await snapshot(host, store);
-  const { liveBytes } = await usageOf(first);
-  const diskMiB = inMiB(bytesIn(join(cluster.dir, first.name)));
+  const { liveBytes } = await readUsage(first);
+  const diskMiB = inMiB(sumBytes(join(cluster.dir, first.name)));
   await cluster.end(other, 'SIGKILL');
   const again = { ...other, seeds: cluster.seeds() };
   await cluster.start(again);
-  return { memoryMiB: inMiB(liveBytes), diskMiB, startCpuMs: Math.round((await usageOf(again)).cpuMs) };
+  return { memoryMiB: inMiB(liveBytes), diskMiB, startCpuMs: Math.round((await readUsage(again)).cpuMs) };
 }
 
 async function steady(store: Store) {

@@ -5,15 +5,15 @@ import type { RaftStatusDocument } from '@grp/node/api';
 import { grpArgs } from './process.ts';
 
 /** Clients of the nodes of a local cluster that are named, or of all. */
-export async function clientsOf(dir: string, ids?: readonly string[]): Promise<readonly NodeClient[]> {
+export async function openClients(dir: string, ids?: readonly string[]): Promise<readonly NodeClient[]> {
   const nodes = (await readState(dir))?.nodes ?? [];
   const wanted = ids ?? nodes.map(({ id }) => id);
   return wanted.map((id) => NodeClient.local(nodes.find((node) => node.id === id)?.http ?? '', 40_000));
 }
 
 /** The node that leads the metadata. */
-export async function masterOf(dir: string): Promise<string> {
-  for (const client of await clientsOf(dir)) {
+export async function findMaster(dir: string): Promise<string> {
+  for (const client of await openClients(dir)) {
     const status = await client.get<RaftStatusDocument>('/v1/raft/status?group=dfs-meta').catch(() => undefined);
     if (status?.role === 'leader') return status.name;
   }

@@ -14,7 +14,7 @@ export const startForms = ['shell', 'unit', 'container', 'pod'] as const;
 export type StartForm = (typeof startForms)[number];
 
 /** The lines of the code block that follows `<!-- run: NAME -->` on the operations, backup or security page. @throws Error there is none */
-export function blockOf(name: string): string {
+export function requireBlock(name: string): string {
   // In a list the block is indented.
   const block = new RegExp(`^( *)<!-- run: ${name} -->\\n\\n *\`\`\`\\w*\\n([\\s\\S]*?)^ *\`\`\`$`, 'm');
   const [, indent = '', lines] = block.exec(['operations.md', 'backup.md', 'security.md'].map(read).join('')) ?? [];
@@ -24,7 +24,7 @@ export function blockOf(name: string): string {
 
 /** The commands of a block, one for each line that does not continue. */
 export function commandsOf(name: string): readonly string[] {
-  const lines = blockOf(name)
+  const lines = requireBlock(name)
     .replaceAll(/\\\n\s*/g, '')
     .trimEnd()
     .split('\n');
@@ -77,7 +77,7 @@ function pod(): PageCommand {
       readonly template: { readonly spec: { readonly containers: readonly { readonly args: string[] }[] } };
     };
   }
-  const documents = parseAllDocuments(blockOf('pod')).map((document) => document.toJS() as Manifest);
+  const documents = parseAllDocuments(requireBlock('pod')).map((document) => document.toJS() as Manifest);
   const args = documents.find(({ kind }) => kind === 'StatefulSet')?.spec.template.spec.containers[0]?.args ?? [];
   // Kubernetes puts the name and the address of the pod, and its init container copies the secrets.
   const address = '$(ip -4 -o addr show eth0 | grep -oE "([0-9]+[.]){3}[0-9]+" | head -n 1)';
@@ -95,7 +95,7 @@ export function healthCheck(): string {
 }
 
 function entryPoint(): string {
-  const line = blockOf('image')
+  const line = requireBlock('image')
     .split('\n')
     .find((one) => one.startsWith('ENTRYPOINT '));
   return (JSON.parse(line?.slice('ENTRYPOINT '.length) ?? '[]') as string[]).join(' ');
@@ -103,6 +103,6 @@ function entryPoint(): string {
 
 function imageVariables(): Readonly<Record<string, string>> {
   return Object.fromEntries(
-    [...blockOf('image').matchAll(/^ENV (\w+)=(\S+)$/gm)].map(([, name = '', value = '']) => [name, value]),
+    [...requireBlock('image').matchAll(/^ENV (\w+)=(\S+)$/gm)].map(([, name = '', value = '']) => [name, value]),
   );
 }

@@ -11,21 +11,21 @@ export interface Step {
 
 /** The number of hosts that a page names, at least three. */
 export function hostCountOf(page: string): number {
-  return Math.max(3, ...Array.from(page.matchAll(/^# On .*/gm), ([line]) => numbersIn(line)).flat());
+  return Math.max(3, ...Array.from(page.matchAll(/^# On .*/gm), ([line]) => parseNumbers(line)).flat());
 }
 
 /**
  * The commands of all `sh` blocks. A comment `# On server2 and server3` or `# On every host` chooses the hosts for the
  * next lines. A comment after a command can say `exit 7` and `prints: TEXT`.
  */
-export function stepsOf(page: string): readonly Step[] {
+export function parseSteps(page: string): readonly Step[] {
   const all = Array.from({ length: hostCountOf(page) }, (_, index) => index + 1);
   const script = Array.from(page.matchAll(/^```sh\n([\s\S]*?)^```$/gm), ([, lines]) => lines).join('');
   // A here-document belongs to its command.
   const lines = script.replaceAll(/\\\n\s*/g, '').match(/^.*<<'?(\w+)'?.*\n[\s\S]*?^\1$|^.+$/gm) ?? [];
   let hosts: readonly number[] = [1];
   return lines.flatMap((text) => {
-    if (text.startsWith('# On ')) hosts = text.startsWith('# On every host') ? all : numbersIn(text);
+    if (text.startsWith('# On ')) hosts = text.startsWith('# On every host') ? all : parseNumbers(text);
     if (text.startsWith('#')) return [];
     const [command = '', comment = ''] = text.includes('\n') ? [text] : text.split(/ +# (.*)/);
     return {
@@ -38,7 +38,7 @@ export function stepsOf(page: string): readonly Step[] {
   });
 }
 
-function numbersIn(comment: string): readonly number[] {
+function parseNumbers(comment: string): readonly number[] {
   const [named = ''] = /^# On server\d(?:(?:,| and) server\d)*/.exec(comment) ?? [];
   return Array.from(named.matchAll(/\d/g), ([digit]) => Number(digit));
 }

@@ -52,7 +52,7 @@ export async function grp(...argv: readonly string[]): Promise<Outcome> {
 let loaded: Promise<Config> | undefined;
 
 /** Runs a command that is to fail, and gives its exit code, and the code and text of its error. Several can run at once. */
-export async function failureOf(
+export async function expectFailure(
   id: string,
   argv: readonly string[],
 ): Promise<{ code: number; name?: string; text: string }> {

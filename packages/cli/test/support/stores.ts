@@ -44,7 +44,7 @@ export async function etcdStore(size: number): Promise<Store> {
       proxies.push(spawnEtcd(['grpc-proxy', 'start', ...flags]));
       return address;
     },
-    leader: () => leaderOf(open(), cluster.processes),
+    leader: () => findLeader(open(), cluster.processes),
     async backUp() {
       await cluster.etcdctl('snapshot', 'save', join(folder, 'backup'));
       return () => cluster.replace(join(folder, 'backup'));
@@ -97,7 +97,7 @@ export async function grpStore(size: number, port: 'http' | 'etcd' = 'http'): Pr
       relays.push(relay);
       return relay.address;
     },
-    leader: () => leaderOf(open(), processes),
+    leader: () => findLeader(open(), processes),
     async backUp() {
       const file = join(folder, 'backup');
       await run('raft', 'backup', file, '--group', 'kv', '--node', addressesAt(7)[0] as string);
@@ -113,7 +113,7 @@ export async function grpStore(size: number, port: 'http' | 'etcd' = 'http'): Pr
 }
 
 /** The servers have the names e0, e1 and so on. */
-async function leaderOf(client: Kv, processes: readonly ChildProcess[]): Promise<ChildProcess> {
+async function findLeader(client: Kv, processes: readonly ChildProcess[]): Promise<ChildProcess> {
   await using kv = client;
   for (;;) {
     await kv.get('a');

@@ -27,7 +27,7 @@ const env = {
 };
 
 const inFolder = (name: string): string => join(folder, name);
-const textOf = (name: string): string => (existsSync(inFolder(name)) ? readFileSync(inFolder(name), 'utf8') : '');
+const readText = (name: string): string => (existsSync(inFolder(name)) ? readFileSync(inFolder(name), 'utf8') : '');
 
 /** Its output goes to the file with this name. */
 function start(args: readonly string[], log: string): ChildProcess {
@@ -47,14 +47,14 @@ async function grp(args: readonly string[], { code = 0 } = {}): Promise<string> 
   const timer = setTimeout(() => child.kill('SIGKILL'), timeoutMs);
   await once(child, 'exit');
   clearTimeout(timer);
-  const output = textOf('command.log').trim();
+  const output = readText('command.log').trim();
   assert.equal(child.exitCode, code, `grp ${args.join(' ')} has ended with ${child.exitCode}: ${output}`);
   return output;
 }
 
 async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
   for (const deadline = Date.now() + timeoutMs; !(await holds()); await sleep(200))
-    assert.ok(Date.now() < deadline, `${what} has not happened. The node says: ${textOf('node.log').slice(-1_000)}`);
+    assert.ok(Date.now() < deadline, `${what} has not happened. The node says: ${readText('node.log').slice(-1_000)}`);
 }
 
 let node: ChildProcess | undefined;
@@ -101,12 +101,12 @@ const checks: Readonly<Record<string, () => Promise<void>>> = {
   async 'a lock runs a script, and passes its arguments as they are'() {
     const words = ['two words', 'a&b', ''];
     await grp(['kv', 'lock', 'tool', '--', 'note', 'lock.json', ...words]);
-    assert.deepEqual(JSON.parse(textOf('lock.json')), words);
+    assert.deepEqual(JSON.parse(readText('lock.json')), words);
   },
   async 'the time limit of a job ends the program that its script has started'() {
     const job = ['job', 'once', 'slow', '--cron', '* * * * *', '--time-limit', '8s'];
     await grp([...job, '--', 'linger'], { code: isWindows ? 1 : 143 });
-    const pid = Number(textOf('linger.pid'));
+    const pid = Number(readText('linger.pid'));
     assert.ok(pid > 0, 'The program has not begun.');
     await until('The end of the program', () => !isRunning(pid));
   },
@@ -117,8 +117,8 @@ const checks: Readonly<Record<string, () => Promise<void>>> = {
     await grp(['dfs', 'get', 'kept.bin', 'copy.bin']);
     assert.ok(content.equals(readFileSync(inFolder('copy.bin'))), 'The file has changed.');
     await grp(['job', 'run', 'quoted']);
-    await until('The job', () => textOf('job.json') !== '');
-    assert.equal(textOf('job.json'), '["two words"]');
+    await until('The job', () => readText('job.json') !== '');
+    assert.equal(readText('job.json'), '["two words"]');
   },
   async 'a backup becomes a new store'() {
     await kill(node);

@@ -2,7 +2,7 @@ import { causeText } from '@grp/core';
 import type { Plan } from '@grp/lab';
 import { batch, computed, effect, signal, type Signal } from '@preact/signals';
 import {
-  besideOf,
+  parseBeside,
   besideText,
   type Catalogue,
   isOwnPlan,
@@ -330,7 +330,7 @@ export class LabStore {
 
   /** Runs the request of a URL, and the second one that is compared with it. */
   async #begin({ beside: text }: Route & { readonly page: 'lab' }): Promise<void> {
-    const beside = besideOf(this.catalogue, this.request.value.scenario, text);
+    const beside = parseBeside(this.catalogue, this.request.value.scenario, text);
     const other = beside === undefined ? undefined : this.#simulator({ type: 'run', request: beside });
     await this.#run();
     try {

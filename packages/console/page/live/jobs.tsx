@@ -184,7 +184,7 @@ function Runs({ job, store }: { readonly job: Job; readonly store: LiveStore }):
   const chosen = useSignal<number | undefined>(undefined);
   useEffect(() => {
     const left = new AbortController();
-    void store.runsOf(job.name).then((found) => {
+    void store.fetchRuns(job.name).then((found) => {
       if (left.signal.aborted) return;
       isLost.value = found === undefined;
       runs.value = found ?? runs.value;

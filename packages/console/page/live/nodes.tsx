@@ -104,7 +104,7 @@ function NodeLine({ node, isOpen, onOpen }: NodeLineProps): JSX.Element {
 function Details({ node, store }: { readonly node: NodeSummary; readonly store: LiveStore }): JSX.Element {
   const lines = useSignal<readonly LogLine[] | string>('Reading its log.');
   useEffect(() => {
-    store.logOf(node.name).then(
+    store.fetchLog(node.name).then(
       (found) => (lines.value = found),
       () =>
         (lines.value = 'It does not respond. On its host, the log is in its log file, or in the journal of systemd:'),
@@ -172,7 +172,7 @@ function StopLine({ name, store }: { readonly name: string; readonly store: Live
     let timer: ReturnType<typeof setTimeout> | undefined;
     let isShown = true;
     const ask = async (): Promise<void> => {
-      line.value = stopText(await store.stopCheckOf(name));
+      line.value = stopText(await store.fetchStopCheck(name));
       if (isShown) timer = setTimeout(() => void ask(), stopCheckMs);
     };
     void ask();

@@ -101,7 +101,7 @@ export class LiveStore {
   }
 
   /** The last lines of a node's log. @throws Error if the node does not respond */
-  async logOf(node: string): Promise<readonly LogLine[]> {
+  async fetchLog(node: string): Promise<readonly LogLine[]> {
     const { nodes } = await this.#get<{ readonly nodes: readonly { readonly lines: readonly LogLine[] }[] }>(
       `/v1/cluster/history?kind=log&node=${encodeURIComponent(node)}`,
     );
@@ -111,7 +111,7 @@ export class LiveStore {
   }
 
   /** Whether a node may be stopped. Undefined: the node of this page cannot tell. */
-  async stopCheckOf(node: string): Promise<StopCheckDocument | undefined> {
+  async fetchStopCheck(node: string): Promise<StopCheckDocument | undefined> {
     const response = await this.#fetch(`/v1/node/check-stop?name=${encodeURIComponent(node)}`).catch(() => undefined);
     return response?.ok === true ? ((await response.json()) as StopCheckDocument) : undefined;
   }
@@ -122,7 +122,7 @@ export class LiveStore {
   }
 
   /** The last runs of a job, the newest first. Undefined: the node does not report them. */
-  async runsOf(job: string): Promise<readonly Run[] | undefined> {
+  async fetchRuns(job: string): Promise<readonly Run[] | undefined> {
     const response = await this.#fetch(`/v1/jobs/${job}`).catch(() => undefined);
     return response?.ok === true ? ((await response.json()) as { readonly runs: readonly Run[] }).runs : undefined;
   }

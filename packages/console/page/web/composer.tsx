@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { folderOf } from '../../src/web/messages.ts';
-import { fileIn, fileLine, joinDraft, nameBefore, splitDraft, type SharedFile } from '../../src/web/text.ts';
+import { parseFile, fileLine, joinDraft, nameBefore, splitDraft, type SharedFile } from '../../src/web/text.ts';
 import type { ChatStore } from './chat-store.ts';
 import { Progress } from './file-panel.tsx';
 import type { FileStore } from './file-store.ts';
@@ -33,7 +33,7 @@ export async function attach(
   }
   const add = async (file: File): Promise<void> => {
     try {
-      const [size, stored] = await Promise.all([sizeOf(file), files.attach(file, folderOf(details))]);
+      const [size, stored] = await Promise.all([measureSize(file), files.attach(file, folderOf(details))]);
       if (stored === undefined) return;
       const draft = splitDraft(chat.outbox.draft(room));
       chat.outbox.setDraft(
@@ -48,7 +48,7 @@ export async function attach(
 }
 
 /** The size of a picture in pixels, so that pages can leave room for it. */
-async function sizeOf(file: File): Promise<SharedFile['size']> {
+async function measureSize(file: File): Promise<SharedFile['size']> {
   const picture = file.type.startsWith('image/') ? await createImageBitmap(file).catch(() => undefined) : undefined;
   const size = picture && { width: picture.width, height: picture.height };
   picture?.close();
@@ -109,12 +109,12 @@ function Attached({ chat, files, room }: ComposerProps): JSX.Element {
   const draft = splitDraft(chat.outbox.draft(room));
   const drop = (line: string): void => {
     chat.outbox.setDraft(room, joinDraft({ ...draft, files: draft.files.filter((one) => one !== line) }));
-    void files?.discard(fileIn(line, '').path);
+    void files?.discard(parseFile(line, '').path);
   };
   return (
     <ul class="attached" aria-label="Files of this message">
       {draft.files.map((line) => {
-        const { path, bytes, size } = fileIn(line, '');
+        const { path, bytes, size } = parseFile(line, '');
         return (
           <li key={line} class="file-card">
             <FileFacts

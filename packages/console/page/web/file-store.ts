@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals';
 import { folderOf, peopleUrl, type RoomDetails } from '../../src/web/messages.ts';
-import { ApiError, away, errorIn, fileUrl, requestId, type SessionStore } from './session.ts';
+import { ApiError, away, parseError, fileUrl, requestId, type SessionStore } from './session.ts';
 
 export interface StoredFile {
   readonly name: string;
@@ -311,7 +311,7 @@ function put(
     request.upload.addEventListener('progress', ({ loaded }) => onProgress(loaded));
     request.addEventListener('load', () => {
       if (request.status < 300) resolve((JSON.parse(request.responseText) as FileVersion).version);
-      else reject(errorIn(request.status, request.responseText));
+      else reject(parseError(request.status, request.responseText));
     });
     request.addEventListener('abort', () => resolve(undefined));
     signal.addEventListener('abort', () => request.abort(), { once: true });

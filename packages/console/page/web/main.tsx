@@ -1,7 +1,7 @@
 import { effect, signal } from '@preact/signals';
 import { type JSX, render } from 'preact';
 import { firstRoom } from '../../src/web/messages.ts';
-import { hashOf, luggageIn, parsePlace } from '../../src/web/place.ts';
+import { hashOf, parseLuggage, parsePlace } from '../../src/web/place.ts';
 import { createTheme } from '../browser.ts';
 import { Logo } from '../icons.tsx';
 import { Account, Invited, Login } from './account.tsx';
@@ -107,7 +107,7 @@ function Content(): JSX.Element {
   return <ChatPanel {...{ chat, room, at, searched, self: session.name }} files={storesFiles ? files : undefined} />;
 }
 
-const luggage = luggageIn(location.hash);
+const luggage = parseLuggage(location.hash);
 const place = signal(parsePlace(location.hash));
 if (luggage !== undefined) history.replaceState(null, '', hashOf(place.value));
 

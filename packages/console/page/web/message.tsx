@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { folderOf, timeText, type Message } from '../../src/web/messages.ts';
 import { hashOf, type Unsent } from '../../src/web/place.ts';
-import { folderIn, partsOf, plainText, type Part, type SharedFile } from '../../src/web/text.ts';
+import { parseFolder, partsOf, plainText, type Part, type SharedFile } from '../../src/web/text.ts';
 import { sizeText } from '../../src/words.ts';
 import type { ChatStore } from './chat-store.ts';
 import { fileUrl } from './session.ts';
@@ -61,7 +61,7 @@ export function OneMessage({ chat, message, before, self, isWanted, place }: One
   const isNewDay = before === undefined || new Date(before.at).toDateString() !== new Date(at).toDateString();
   const follows = place === undefined && !isNewDay && before?.from === from && at - before.at < sameSpeechMs;
   const details = chat.details.value;
-  const folder = details === undefined ? folderIn(message) : folderOf(details);
+  const folder = details === undefined ? parseFolder(message) : folderOf(details);
   const parts = withoutBreaks(partsOf(text, { people: chat.people.value, folder }));
   const remove = ({ currentTarget }: Event): void => {
     if (!confirm('Delete this message for everybody?')) return;

@@ -1,5 +1,5 @@
 import { signal } from '@preact/signals';
-import { draftIn, withDraft, writtenIn, type Luggage, type Unsent, type Written } from '../../src/web/place.ts';
+import { draftIn, withDraft, parseWritten, type Luggage, type Unsent, type Written } from '../../src/web/place.ts';
 import { forgetOrRemember, remembered } from '../browser.ts';
 import type { Session } from './session.ts';
 
@@ -21,7 +21,7 @@ export class Outbox {
     // Another tab of the same account has changed it. If that tab has moved to another node, this one keeps its copy.
     addEventListener('storage', ({ key, newValue }) => {
       if (this.#session === undefined || key !== keyOf(this.#session.name) || newValue === null) return;
-      this.#written.value = writtenIn(newValue);
+      this.#written.value = parseWritten(newValue);
     });
   }
 
@@ -29,7 +29,7 @@ export class Outbox {
   open(session: Session): void {
     if (this.#luggage !== undefined) unpack(this.#luggage, session);
     this.#luggage = undefined;
-    if (session.name !== this.#session?.name) this.#written.value = writtenIn(remembered(keyOf(session.name)));
+    if (session.name !== this.#session?.name) this.#written.value = parseWritten(remembered(keyOf(session.name)));
     this.#session = session;
   }
 
@@ -75,7 +75,7 @@ function unpack({ name: author, proof, drafts, unsent }: Luggage, session: Sessi
   const isProven = proof !== undefined && proof === session.proof;
   // Anybody can make a link with messages. So without a proof, a person has to send them.
   const problem = 'this page has moved to another node.';
-  const kept = writtenIn(remembered(keyOf(name)));
+  const kept = parseWritten(remembered(keyOf(name)));
   const written: Written = {
     drafts: { ...kept.drafts, ...drafts },
     unsent: [...kept.unsent, ...(isProven ? unsent : unsent.map((one) => ({ problem, ...one })))],

@@ -207,11 +207,11 @@ async function ask<Result>(
   }
   const text = await response.text().catch(() => '');
   if (response.ok) return JSON.parse(text) as Result;
-  throw errorIn(response.status, text);
+  throw parseError(response.status, text);
 }
 
 /** What a refusal says. */
-export function errorIn(status: number, text: string): ApiError {
+export function parseError(status: number, text: string): ApiError {
   const isPassing = status === 429 || status >= 502;
   try {
     const { error } = JSON.parse(text) as { readonly error: { code: string; message: string; hint?: string } };

@@ -52,7 +52,7 @@ export function requestOf(
   if (step !== undefined) return requestOfStep(step);
   const { name, level: own, levels, seed, plan } = lessonOf(catalogue, given.scenario);
   const level = given.level !== undefined && Object.hasOwn(levels, given.level) ? given.level : own;
-  const wanted = plan === undefined ? undefined : (planOf(given.plan) ?? plan);
+  const wanted = plan === undefined ? undefined : (parsePlanText(given.plan) ?? plan);
   return { scenario: name, level, seed: given.seed ?? seed, ...defined({ plan: wanted }) };
 }
 
@@ -62,7 +62,7 @@ export function requestOfStep({ seed, plan }: CourseStep): LabRequest {
 }
 
 /** The request for a second run, from the text of a URL. Undefined: there is none, or it is invalid. */
-export function besideOf(catalogue: Catalogue, scenario: string, text: string | undefined): LabRequest | undefined {
+export function parseBeside(catalogue: Catalogue, scenario: string, text: string | undefined): LabRequest | undefined {
   const given = parseRecord(text ?? '');
   if (given === undefined) return undefined;
   const { level, seed, plan } = given;
@@ -74,7 +74,7 @@ export function besideOf(catalogue: Catalogue, scenario: string, text: string | 
   });
 }
 
-/** The text for a URL, which `besideOf` can read again. */
+/** The text for a URL, which `parseBeside` can read again. */
 export function besideText(catalogue: Catalogue, request: LabRequest): string {
   const { level, seed, plan } = request;
   return JSON.stringify({ level, seed, ...(!isOwnPlan(catalogue, request) && { plan }) });
@@ -86,7 +86,7 @@ export function isOwnPlan(catalogue: Catalogue, { scenario, plan }: LabRequest):
 }
 
 /** The plan from the text of a URL. Undefined: there is none, or it is invalid. */
-export function planOf(text: string | undefined): Plan | undefined {
+export function parsePlanText(text: string | undefined): Plan | undefined {
   const plan = parsePlan(parseRecord(text ?? ''));
   return typeof plan === 'string' ? undefined : plan;
 }

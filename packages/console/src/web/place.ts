@@ -57,14 +57,14 @@ export function hashOf(place: Place, luggage?: Luggage): string {
 }
 
 /** The data from another node. Undefined: the URL has none, or it is invalid. */
-export function luggageIn(hash: string): Luggage | undefined {
+export function parseLuggage(hash: string): Luggage | undefined {
   const start = hash.indexOf('?');
   if (start < 0) return undefined;
   try {
     const text = decodeURIComponent(hash.slice(start + 1));
     const { name, proof, draft, drafts } = JSON.parse(text) as Partial<Luggage> & { readonly draft?: unknown };
     const place = parsePlace(hash);
-    const written = writtenIn(text);
+    const written = parseWritten(text);
     const isOld = drafts === undefined && typeof draft === 'string' && place.part === 'chat';
     return {
       ...(isOld ? withDraft(written, place.room ?? '', draft) : written),
@@ -89,7 +89,7 @@ export function withDraft<Kept extends Written>(written: Kept, room: string, dra
 }
 
 /** Reads what the browser has kept. Invalid parts are left out. */
-export function writtenIn(text: string | undefined): Written {
+export function parseWritten(text: string | undefined): Written {
   try {
     const { drafts, unsent } = JSON.parse(text ?? '{}') as Partial<Written>;
     return {

@@ -66,7 +66,7 @@ function partOf({ groups = {} }: RegExpMatchArray, { people, folder }: TextOptio
     return name === undefined ? undefined : { kind: 'mention', text: `@${name}`, name };
   }
   const shared =
-    file !== undefined && folder !== undefined && file.startsWith(folder) ? fileIn(file, folder) : undefined;
+    file !== undefined && folder !== undefined && file.startsWith(folder) ? parseFile(file, folder) : undefined;
   return shared && { kind: 'file', text: file as string, ...shared };
 }
 
@@ -83,7 +83,7 @@ function withoutEnd(link: string): string {
 }
 
 /** Reads the line of a file. */
-export function fileIn(line: string, folder: string): SharedFile {
+export function parseFile(line: string, folder: string): SharedFile {
   const [, versioned, version, bytes, ...pixels] =
     /^(.+) \(version (\d{1,15})(?:, (\d{1,15}) bytes)?(?:, (\d{1,5})x(\d{1,5}))?\)$/.exec(line) ?? [];
   const [, older = line, ...olderPixels] = /^(.+) (\d{1,5})x(\d{1,5})$/.exec(line) ?? [];
@@ -98,7 +98,7 @@ function numberIn(digits: string | undefined): number | undefined {
 }
 
 /** The directory of a message's files, if the id of its room is not at hand. A conversation's id differs from its name. */
-export function folderIn({ room, text }: { readonly room: string; readonly text: string }): string | undefined {
+export function parseFolder({ room, text }: { readonly room: string; readonly text: string }): string | undefined {
   if (room.startsWith('@')) return /^\.rooms\/@[^/\n]+\//m.exec(text)?.[0];
   // If a room of this name was deleted before, the directory has a number.
   const numbered = [...text.matchAll(/^\.rooms\/([^/\n:]+):\d+\//gm)].find(([, name]) => name === room);
@@ -107,7 +107,7 @@ export function folderIn({ room, text }: { readonly room: string; readonly text:
 
 /** A message for places that show only text: each file is just its name. */
 export function plainText(text: string): string {
-  return text.replaceAll(/^(\.rooms\/[^/\n]+\/).+$/gm, (line, folder: string) => fileIn(line, folder).name);
+  return text.replaceAll(/^(\.rooms\/[^/\n]+\/).+$/gm, (line, folder: string) => parseFile(line, folder).name);
 }
 
 /** The line with which a message names a file. */

@@ -35,7 +35,7 @@ export function parseTokens(text: string, invalid: (problem: string) => Error): 
     if (areAttributes([secret, ...words])) throw wrong('has a name or a right, but no token before it');
     if (hasRight(comment) && !hasRight(words)) throw wrong('has its right in a comment, so it would have all rights');
     if (!/^[\u0021-\u007E]{16,512}$/.test(secret)) throw wrong('must start with 16 to 512 visible characters');
-    const { name = `line-${index + 1}`, right = 'all' } = fieldsOf(words, wrong);
+    const { name = `line-${index + 1}`, right = 'all' } = parseFields(words, wrong);
     if (!/^[\w.@-]{1,64}$/.test(name)) throw wrong('needs a name of 1 to 64 letters, digits and _.@-');
     if (!isRight(right)) throw wrong(`needs one of the rights ${tokenRights.join(', ')}`);
     const same = tokens.find((token) => token.secret === secret);
@@ -78,7 +78,7 @@ function tokenLines(text: string): readonly TokenLine[] {
   });
 }
 
-function fieldsOf(words: readonly string[], wrong: (problem: string) => Error): { name?: string; right?: string } {
+function parseFields(words: readonly string[], wrong: (problem: string) => Error): { name?: string; right?: string } {
   const fields: Record<string, string> = {};
   for (const word of words) {
     const [, key, value = ''] = /^(name|right)=(.*)$/.exec(word) ?? [];
@@ -101,7 +101,7 @@ export class TokenFile {
   token: string;
 
   /** @param text its content, if the caller has read it @throws Error if the file cannot be read */
-  constructor(file: string, text = textOf(file)) {
+  constructor(file: string, text = readText(file)) {
     this.#file = file;
     this.token = firstToken(text);
   }
@@ -110,7 +110,7 @@ export class TokenFile {
   renew(refused: string | undefined): boolean {
     try {
       // A pipe gives its content only once, and would block.
-      if (fs().statSync(this.#file).isFile()) this.token = firstToken(textOf(this.#file)) || this.token;
+      if (fs().statSync(this.#file).isFile()) this.token = firstToken(readText(this.#file)) || this.token;
     } catch {
       // The caller reports the refusal.
     }
@@ -118,7 +118,7 @@ export class TokenFile {
   }
 }
 
-function textOf(file: string): string {
+function readText(file: string): string {
   return decodeText(fs().readFileSync(file), file);
 }
 

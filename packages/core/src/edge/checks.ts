@@ -103,7 +103,7 @@ export const is: {
   flag: {
     wanted: 'true or false',
     holds: (value) => ['boolean', 'number', 'string'].includes(typeof value) && !Number.isNaN(value),
-    read: flagOf,
+    read: parseFlag,
   },
   function: such('a function', (value) => typeof value === 'function'),
   string: such('a string', (value) => typeof value === 'string'),
@@ -167,7 +167,7 @@ export const is: {
   }),
 };
 
-function flagOf(value: boolean | number | string, call: string, name: string): boolean {
+function parseFlag(value: boolean | number | string, call: string, name: string): boolean {
   if (typeof value === 'boolean' || value === 0 || value === 1) return Boolean(value);
   const isSet = !/^(?:0|false|no?|off|)$/i.test(String(value).trim());
   warnOnce(invalid(call, name, is.flag.wanted, shown(value)), `It counts as ${isSet}.`);

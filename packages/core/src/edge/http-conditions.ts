@@ -64,14 +64,14 @@ export function evaluateConditions(
   const isRead = method === 'GET' || method === 'HEAD';
   const tagsIn = (name: string) => (isLenient ? readLenientTags : readTags)(String(headers[name]));
   // Without a date or without a resource, each comparison is false, so the condition is ignored.
-  const dateIn = (name: string): number => parseHttpDate(String(headers[name] ?? ''), isLenient) ?? Number.NaN;
+  const parseDateHeader = (name: string): number => parseHttpDate(String(headers[name] ?? ''), isLenient) ?? Number.NaN;
   const modifiedAtMs = wholeSeconds(current?.modifiedAtMs ?? Number.NaN);
 
   if (headers['if-match'] !== undefined) {
     const tags = tagsIn('if-match');
     if (tags === undefined) return { invalid: 'If-Match' };
     if (!matches(tags, current, true)) return 'failed';
-  } else if (modifiedAtMs > dateIn('if-unmodified-since')) return 'failed';
+  } else if (modifiedAtMs > parseDateHeader('if-unmodified-since')) return 'failed';
 
   if (headers['if-none-match'] !== undefined) {
     const tags = tagsIn('if-none-match');
@@ -81,7 +81,7 @@ export function evaluateConditions(
   }
 
   // A date in the future comes from a version that got a wrong time. It would hide all later versions from this cache.
-  const sinceMs = dateIn('if-modified-since');
+  const sinceMs = parseDateHeader('if-modified-since');
   return isRead && modifiedAtMs <= sinceMs && sinceMs <= nowMs + clockErrorMsMax ? 'not-modified' : 'holds';
 }
 

@@ -32,7 +32,7 @@ export function bytesOfArray(array: TypedArray): Uint8Array {
 
 /** The opposite of `bytesOfArray`. @throws Error if this runtime lacks the type, as Node.js 20 lacks `Float16Array` */
 export function arrayOfBytes(name: string, bytes: Uint8Array): TypedArray {
-  const Type = typeOf(name);
+  const Type = requireType(name);
   return new Type(new Uint8Array(littleEndian(bytes, Type.BYTES_PER_ELEMENT)).buffer);
 }
 
@@ -40,7 +40,7 @@ export function arrayOfBytes(name: string, bytes: Uint8Array): TypedArray {
 export function fieldsOfArray(array: TypedArray): Record<string, unknown> | undefined {
   if (array.length > shortLength) {
     // `Object.keys` makes a string for each element. The comparison of Node.js looks for fields without that.
-    const bare = new (typeOf(typeNameOf(array)))(array.buffer, array.byteOffset, array.length);
+    const bare = new (requireType(typeNameOf(array)))(array.buffer, array.byteOffset, array.length);
     Object.setPrototypeOf(bare, Object.getPrototypeOf(array) as object);
     if (globalThis.process?.getBuiltinModule?.('node:util').isDeepStrictEqual(array, bare)) return undefined;
   }
@@ -49,7 +49,7 @@ export function fieldsOfArray(array: TypedArray): Record<string, unknown> | unde
   return names.length === 0 ? undefined : Object.fromEntries(names.map((name) => [name, Reflect.get(array, name)]));
 }
 
-function typeOf(name: string): ArrayType {
+function requireType(name: string): ArrayType {
   const Type = Reflect.get(globalThis, name) as ArrayType | undefined;
   if (Type?.BYTES_PER_ELEMENT === undefined) throw new Error(`this version of Node.js has no ${name}`);
   return Type;

@@ -28,7 +28,7 @@ export interface Instant {
   readonly buckets: ReadonlyMap<string, Pick<Bucket, 'restored'>>;
   /** Content that only the log had. */
   readonly inline: ReadonlyMap<string, Uint8Array>;
-  readonly partsOf: (version: VersionRecord) => Promise<readonly BlobRecord[]>;
+  readonly readParts: (version: VersionRecord) => Promise<readonly BlobRecord[]>;
 }
 
 /**
@@ -91,7 +91,7 @@ function capture(meta: DfsMeta, clock: Clock): Instant {
   const [keys, buckets] = [filesWith(keyPrefix), filesWith(bucketPrefix)];
   const all = state.files.capture(versionsAtOnce);
   const allAgain = state.files.capture(versionsAtOnce);
-  let allParts: ReturnType<typeof partsIn> | undefined;
+  let allParts: ReturnType<typeof loadParts> | undefined;
 
   return {
     facts: { kind: 'dfs', files: state.files.size, bytes, at: new Date(clock.wallMs()).toISOString(), position },
@@ -100,27 +100,27 @@ function capture(meta: DfsMeta, clock: Clock): Instant {
       for (const file of all) if (!file.name.startsWith(ownPrefix)) yield file;
     })(),
     buckets: new Map(
-      buckets.map(({ name, versions }) => [name.slice(bucketPrefix.length), numberingOf(versions.at(-1))]),
+      buckets.map(({ name, versions }) => [name.slice(bucketPrefix.length), parseNumbering(versions.at(-1))]),
     ),
     inline: new Map(Array.from(state.inline.entries(), ({ blob, content }) => [blob, content])),
-    async partsOf(version) {
+    async readParts(version) {
       const { blob, parts } = version;
       if (blob === undefined || parts === undefined) return [];
       // The parts of a version never change. Only after its deletion is a search through all files necessary.
       if (meta.state.blobs.has(blob)) return partsOf(version, meta);
-      const found = (await (allParts ??= partsIn(allAgain))).get(parts.prefix) ?? [];
+      const found = (await (allParts ??= loadParts(allAgain))).get(parts.prefix) ?? [];
       return found.toSorted((a, b) => (a.name < b.name ? -1 : 1));
     },
   };
 }
 
 /** What the ids of versions depend on, from the record of their bucket. */
-export function numberingOf(bucket: VersionRecord | undefined): Pick<Bucket, 'restored'> {
+export function parseNumbering(bucket: VersionRecord | undefined): Pick<Bucket, 'restored'> {
   return parseRecord(bucket?.attributes ?? '{}') ?? {};
 }
 
 /** All parts, by their prefixes. */
-async function partsIn(files: Iterable<FileRecord>): Promise<ReadonlyMap<string, readonly BlobRecord[]>> {
+async function loadParts(files: Iterable<FileRecord>): Promise<ReadonlyMap<string, readonly BlobRecord[]>> {
   const byPrefix = new Map<string, BlobRecord[]>();
   let count = 0;
   for (const { name, versions } of files) {

@@ -10,8 +10,8 @@ import { backupParts } from '@grp/host/recovery';
 import { restoredAttributes, versionIdOf } from '@grp/s3';
 import { readCurrent } from '../asked.ts';
 import type { DfsPart } from '../dfs-part.ts';
-import { bucketNameOf, factsOf, isRestorable, timeOf } from '../version-facts.ts';
-import { bucketPrefix, numberingOf, partPrefix } from './instant.ts';
+import { bucketNameOf, factsOf, isRestorable, parseTime } from '../version-facts.ts';
+import { bucketPrefix, parseNumbering, partPrefix } from './instant.ts';
 
 /** The versions that the store has under these names. */
 export function lookUpNames({ state }: DfsMeta, names: readonly string[]): RestoreLookup {
@@ -143,7 +143,7 @@ async function storeVersion(part: DfsPart, saved: SavedVersion, signal: AbortSig
   const { name, keep, ifVersion = 0 } = saved.file;
   const { facts, content } = saved;
   const attributes = attributesFor(part.meta, saved);
-  const common = defined({ restoredVersion: facts.version, at: timeOf(facts), attributes, keep, ifVersion, signal });
+  const common = defined({ restoredVersion: facts.version, at: parseTime(facts), attributes, keep, ifVersion, signal });
   if (facts.deleted === true) return client.remove(name, common);
 
   const options = { ...common, author: facts.author, replicas: facts.replicas };
@@ -164,7 +164,7 @@ function attributesFor({ state }: DfsMeta, { file: { name }, facts, parts }: Sav
   const { id, attributes } = facts;
   const partBytes = parts.length === 0 ? facts.partBytes : undefined;
   const keepsId =
-    id === undefined || id === versionIdOf(facts, numberingOf(state.newest(bucketPrefix + bucketNameOf(name))));
+    id === undefined || id === versionIdOf(facts, parseNumbering(state.newest(bucketPrefix + bucketNameOf(name))));
   return keepsId && partBytes === undefined ? attributes : restoredAttributes({ ...facts, name, partBytes });
 }
 

@@ -60,9 +60,10 @@ export async function writeBackup(saving: Saving, target: Writable): Promise<voi
   output.record({ ...instant.facts, keysFirst: true });
 
   const ahead: (() => Promise<void>)[] = [];
-  for await (const entry of entriesOf(instant)) {
+  for await (const entry of readEntries(instant)) {
     signal.throwIfAborted();
-    const content = entry.facts.bytes <= aheadBytesMax ? readEarly(contentOf(saving, entry)) : contentOf(saving, entry);
+    const content =
+      entry.facts.bytes <= aheadBytesMax ? readEarly(readContent(saving, entry)) : readContent(saving, entry);
     ahead.push(() => writeVersion(saving, output, entry, content));
     if (ahead.length >= aheadMax) await ahead.shift()?.();
   }
@@ -71,14 +72,14 @@ export async function writeBackup(saving: Saving, target: Writable): Promise<voi
   output.end();
 }
 
-async function* entriesOf({ files, buckets, partsOf }: Instant): AsyncGenerator<Entry> {
+async function* readEntries({ files, buckets, readParts }: Instant): AsyncGenerator<Entry> {
   let last: string | undefined;
   for (const { name, keep, versions } of files) {
     const bucket = buckets.get(bucketNameOf(name));
     const records: Omit<Entry, 'file' | 'index'>[][] = [];
     let room = 0;
     for (const version of versions) {
-      const owned = await partsOf(version);
+      const owned = await readParts(version);
       const facts = factsWithParts(version, bucket, owned);
       const isWhole = lengthOf(owned) === facts.bytes;
       const parts = (isWhole ? owned : []).map(({ name: whole, bytes, sha256, attributes }) => {
@@ -108,7 +109,7 @@ function lengthOf(blobs: readonly BlobRecord[]): number {
   return blobs.reduce((sum, { bytes }) => sum + bytes, 0);
 }
 
-async function* contentOf(
+async function* readContent(
   { part, instant, signal }: Saving,
   { file, facts, blobs }: Entry,
 ): AsyncGenerator<Uint8Array> {

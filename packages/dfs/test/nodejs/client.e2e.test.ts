@@ -22,7 +22,7 @@ afterEach(async () => {
   folder.remove();
 });
 
-async function bytesOf(stream: Readable): Promise<Buffer> {
+async function readBytes(stream: Readable): Promise<Buffer> {
   const parts: Buffer[] = [];
   for await (const part of stream) parts.push(part as Buffer);
   return Buffer.concat(parts);
@@ -35,9 +35,9 @@ test.each([0, 4_096, 6_000_000])('%i bytes come back, with their digest', async 
   expect(put).toMatchObject({ name: 'a/b.bin', bytes, sha256: sha256Of(content) });
   expect(put.replicas.length).toBeGreaterThanOrEqual(2);
   const { stream, found } = client.get('a/b.bin');
-  expect((await bytesOf(stream)).equals(content)).toBe(true);
+  expect((await readBytes(stream)).equals(content)).toBe(true);
   expect((await found).manifest).toMatchObject({ version: put.version, bytes });
-  expect((await bytesOf(client.get('a/b.bin', { verify: 'frames' }).stream)).equals(content)).toBe(true);
+  expect((await readBytes(client.get('a/b.bin', { verify: 'frames' }).stream)).equals(content)).toBe(true);
 });
 
 test('a get of content that no server has fails long before its timeout', async () => {
@@ -47,7 +47,7 @@ test('a get of content that no server has fails long before its timeout', async 
   const { blob = '' } = (await client.stat('gone')).manifest;
   const getAfterLoss = async (): Promise<string> => {
     await Promise.all(cluster.nodes.map(({ store }) => store.remove(blob)));
-    return bytesOf(client.get('gone').stream).then(() => 'a server still has it', String);
+    return readBytes(client.get('gone').stream).then(() => 'a server still has it', String);
   };
   await expect.poll(getAfterLoss).toContain('its content is gone');
 });
@@ -183,7 +183,7 @@ test('a stream is put with flat memory, and its progress is reported', async () 
   expect(reported.at(-1)).toBe(12_000_000);
   expect(reported.every((bytes, index) => bytes >= (reported[index - 1] ?? 0))).toBe(true);
   const { stream } = client.get('stream', { range: { offset: 11_999_990, length: 100 } });
-  expect((await bytesOf(stream)).equals(block.subarray(-10))).toBe(true);
+  expect((await readBytes(stream)).equals(block.subarray(-10))).toBe(true);
 });
 
 test('the other calls', async () => {
@@ -199,11 +199,11 @@ test('the other calls', async () => {
   });
   expect((await client.list('x/')).files.map(({ name }) => name)).toEqual(['x/1', 'x/2']);
   expect((await client.versions('x/1')).map(({ version }) => version)).toEqual([second.version, first.version]);
-  expect((await bytesOf(client.get('x/1', { version: first.version }).stream)).toString()).toBe('one');
+  expect((await readBytes(client.get('x/1', { version: first.version }).stream)).toString()).toBe('one');
   expect((await client.stat('x/1')).manifest.version).toBe(second.version);
   await client.remove('x/1');
   const absent = { code: 'DFS_NOT_FOUND', message: 'Not found: "x/1".' };
-  await expect(bytesOf(client.get('x/1').stream)).rejects.toMatchObject(absent);
+  await expect(readBytes(client.get('x/1').stream)).rejects.toMatchObject(absent);
   await expect(client.stat('x/9')).rejects.toMatchObject({ ...absent, message: 'Not found: "x/9".' });
   expect((await client.servers()).servers.map(({ id }) => id).toSorted()).toEqual(['n1', 'n2', 'n3']);
   expect((await client.repairStatus()).lost).toBe(0);
@@ -261,7 +261,7 @@ describe('what goes wrong with a put', () => {
     source.end(tail);
     const { bytes, replicas } = await put;
     expect([bytes, replicas.toSorted()]).toEqual([10_000_000, ['n1', 'n3']]);
-    expect((await bytesOf(client.get('survivor').stream)).equals(Buffer.concat([head, tail]))).toBe(true);
+    expect((await readBytes(client.get('survivor').stream)).equals(Buffer.concat([head, tail]))).toBe(true);
   });
 
   test('two of three are gone', async () => {
@@ -291,8 +291,10 @@ describe('a copy in this process', () => {
     const known = await client.stat('here');
     for (const { server } of cluster.nodes) await server.close();
     const range = { offset: 1_000_000, length: 2_000_000 };
-    expect((await bytesOf(client.get('here', { known }).stream)).equals(content)).toBe(true);
-    expect((await bytesOf(client.get('here', { known, range }).stream)).equals(content.subarray(1e6, 3e6))).toBe(true);
+    expect((await readBytes(client.get('here', { known }).stream)).equals(content)).toBe(true);
+    expect((await readBytes(client.get('here', { known, range }).stream)).equals(content.subarray(1e6, 3e6))).toBe(
+      true,
+    );
   });
 
   test('is corrupt: another server has the rest', async () => {
@@ -301,7 +303,7 @@ describe('a copy in this process', () => {
     const file = openSync(join(large, readdirSync(large)[0] ?? ''), 'r+');
     writeSync(file, Buffer.from('rot'), 0, 3, 4_000_000);
     closeSync(file);
-    expect((await bytesOf(client.get('here', { verify: 'frames' }).stream)).equals(content)).toBe(true);
+    expect((await readBytes(client.get('here', { verify: 'frames' }).stream)).equals(content)).toBe(true);
   });
 });
 
@@ -336,7 +338,7 @@ describe('what goes wrong with a get', () => {
       closeSync(file);
     }
     for (let count = 0; count < 3; count++)
-      expect((await bytesOf(client.get('rotten').stream)).equals(content)).toBe(true);
+      expect((await readBytes(client.get('rotten').stream)).equals(content)).toBe(true);
     // Reading finds what it reads; the scrub finds the rest.
     for (const { id, store, incarnation } of cluster.nodes) {
       const notify = (blob: string): void => void client.request({ kind: 'rot-report', node: id, incarnation, blob });
@@ -374,7 +376,7 @@ describe('what goes wrong with a get', () => {
     const controller = new AbortController();
     const { stream } = client.get('long', { signal: controller.signal });
     stream.once('data', () => controller.abort());
-    await expect(bytesOf(stream)).rejects.toMatchObject({ code: 'DFS_ABORTED' });
+    await expect(readBytes(stream)).rejects.toMatchObject({ code: 'DFS_ABORTED' });
     const other = client.get('long').stream;
     other.once('data', () => other.destroy());
     await new Promise((resolve) => other.once('close', resolve));
@@ -399,7 +401,7 @@ test('a server that is lost is replaced: three replicas again', async () => {
     // A late copy of the put can be a fourth one. These servers send no heartbeats, so the master does not drop it.
     const whole = expect.stringMatching(/^live,live,live(,live)?$/) as unknown;
     await expect.poll(() => Promise.all(names.map(places))).toEqual(names.map(() => whole));
-    for (const name of names) expect((await bytesOf(client.get(name).stream)).equals(content)).toBe(true);
+    for (const name of names) expect((await readBytes(client.get(name).stream)).equals(content)).toBe(true);
   } finally {
     await five.close();
   }
@@ -409,7 +411,7 @@ test('a client that knows one server finds the others while it runs', async () =
   const client = cluster.client({ servers: cluster.addresses.slice(0, 1) });
   await client.put('a', Buffer.from('one'));
   await cluster.stop('n1');
-  expect((await bytesOf(client.get('a').stream)).toString()).toBe('one');
+  expect((await readBytes(client.get('a').stream)).toString()).toBe('one');
   expect((await client.put('a', Buffer.from('two'))).version).toBeGreaterThan(1);
 });
 
@@ -423,7 +425,7 @@ test('a get says which version it reads when the one that it found first was rep
   const client = cluster.client({ local: async () => responses.shift() ?? now });
   const { stream, found } = client.get('a');
   expect((await found).manifest).toMatchObject({ version, bytes: 50_000 });
-  expect((await bytesOf(stream)).equals(content)).toBe(true);
+  expect((await readBytes(stream)).equals(content)).toBe(true);
 });
 
 describe('the content of a put', () => {

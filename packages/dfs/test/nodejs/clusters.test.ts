@@ -13,7 +13,7 @@ const recovered = { ...production, lineage: '0000abcd' };
 const fork = { label: 'staging', lineage: '1234abcd', isFork: true };
 
 /** File servers that know no leader, and a host from which they are asked. Undefined: a node of release 0.2.0. */
-async function serversOf(
+async function startServers(
   names: Readonly<Record<string, ClusterName | undefined>>,
   stores: Readonly<Record<string, string>> = {},
 ) {
@@ -70,7 +70,7 @@ test.each<[string, ClusterName | undefined, ClusterName | undefined, boolean]>([
 ])(
   'a request in either direction between a node and %s arrives only within a cluster',
   async (_, one, other, arrives) => {
-    const { own, asked, refused, named, ask } = await serversOf({ one, other });
+    const { own, asked, refused, named, ask } = await startServers({ one, other });
     await ask(named('caller', own.streams, one), 'other', 'caller');
     await ask(named('caller', own.streams, other), 'one', 'caller');
     expect(asked).toEqual(arrives ? ['other', 'one'] : []);
@@ -82,7 +82,7 @@ test.each([
   [fork, ['given', 'same']],
   [recovered, ['given', 'same', 'original', 'older']],
 ])('the client of a program that was given %o asks %o', async (name, expected) => {
-  const { world, own, asked, ask } = await serversOf({
+  const { world, own, asked, ask } = await startServers({
     given: name,
     same: name,
     original: production,
@@ -96,7 +96,7 @@ test.each([
 test('the client of a program asks only servers of the store that its given server has named last', async () => {
   const stores = { given: 'a+', same: 'a+', other: 'b+', starting: '' };
   const names = { given: production, same: production, other: production, starting: production, released: production };
-  const { world, own, asked } = await serversOf(names, stores);
+  const { world, own, asked } = await startServers(names, stores);
   const streams = stayingInFork(own.streams, [world.address('given', port)]);
   const peers = new Peers({ streams, clock: own.clock, config: transferConfig.defaults });
   const askAll = async (): Promise<string[]> => {
@@ -123,7 +123,7 @@ test.each<[string, (client: DfsClient) => Promise<unknown>]>([
   ['The get of a', (client) => client.get('a').found],
   ['A request (list)', (client) => client.list()],
 ])('a client says once whom it waits for: %s', async (what, call) => {
-  const { world, own } = await serversOf({ up: production, down: production });
+  const { world, own } = await startServers({ up: production, down: production });
   const [up, down] = [world.address('up', port), world.address('down', port)];
   world.crash('down');
   const warnings: unknown[] = [];

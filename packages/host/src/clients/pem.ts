@@ -15,22 +15,22 @@ const derSequence = 0x30;
  * The certificates of a file, as PEM that OpenSSL reads whole. The file may be DER, or PEM in UTF-8 or UTF-16 that is
  * indented, joined without line ends, or mixed with other text and keys.
  */
-export function certificatesIn(bytes: Uint8Array, invalid: Invalid): string {
+export function parseCertificates(bytes: Uint8Array, invalid: Invalid): string {
   // The second byte of DER announces a long length, and is no character.
-  if (bytes[0] === derSequence && (bytes[1] ?? 0) > 0x80) return certificateOf(bytes, invalid).toString();
-  const text = textOf(bytes);
-  const blocks = blocksIn(text, '(?:TRUSTED |X509 )?CERTIFICATE', invalid);
+  if (bytes[0] === derSequence && (bytes[1] ?? 0) > 0x80) return parseCertificate(bytes, invalid).toString();
+  const text = decodePem(bytes);
+  const blocks = parseBlocks(text, '(?:TRUSTED |X509 )?CERTIFICATE', invalid);
   if (blocks.length === 0)
     throw invalid(text.includes('PRIVATE KEY-----') ? 'it has a private key instead' : 'it has none');
-  for (const block of blocks) certificateOf(block, invalid);
+  for (const block of blocks) parseCertificate(block, invalid);
   return blocks.join('');
 }
 
 /** The private key of a file, as PEM that OpenSSL reads. */
-export function privateKeyIn(text: string, invalid: Invalid): string {
+export function parsePrivateKey(text: string, invalid: Invalid): string {
   if (/ENCRYPTED PRIVATE KEY-----|Proc-Type: *4,ENCRYPTED/.test(text))
     throw invalid('it needs a passphrase; save it without one');
-  const [block] = blocksIn(text, '(?:[A-Z]+ )?PRIVATE KEY', invalid);
+  const [block] = parseBlocks(text, '(?:[A-Z]+ )?PRIVATE KEY', invalid);
   if (block === undefined)
     throw invalid(text.includes('CERTIFICATE-----') ? 'it has a certificate instead' : 'it has none');
   try {
@@ -49,13 +49,13 @@ export function chainFor(certificates: string, key: string): string | undefined 
   return own === undefined ? undefined : [own, ...blocks.filter((block) => block !== own)].join('');
 }
 
-/** The single certificates in a result of `certificatesIn`. */
+/** The single certificates in a result of `parseCertificates`. */
 export function splitPem(pem: string): readonly string[] {
   return pem.split(/(?=-----BEGIN )/);
 }
 
 /** Text around the blocks, such as the names in an exported bundle, may be in any encoding. */
-function textOf(bytes: Uint8Array): string {
+function decodePem(bytes: Uint8Array): string {
   try {
     return decodeText(bytes, 'the file');
   } catch {
@@ -64,7 +64,7 @@ function textOf(bytes: Uint8Array): string {
 }
 
 /** The blocks whose label matches, each in the standard form. */
-function blocksIn(text: string, label: string, invalid: Invalid): readonly string[] {
+function parseBlocks(text: string, label: string, invalid: Invalid): readonly string[] {
   const starts = text.matchAll(new RegExp(`-----BEGIN (${label})-----([^-]*)(-----END \\1-----)?`, 'g'));
   return Array.from(starts, ([, name, body = '', end]) => {
     if (end === undefined) throw invalid(`it is cut off: a line -----END ${name}----- is missing`);
@@ -74,7 +74,7 @@ function blocksIn(text: string, label: string, invalid: Invalid): readonly strin
   });
 }
 
-function certificateOf(encoded: string | Uint8Array, invalid: Invalid): X509Certificate {
+function parseCertificate(encoded: string | Uint8Array, invalid: Invalid): X509Certificate {
   try {
     return new (crypto().X509Certificate)(encoded);
   } catch (cause) {

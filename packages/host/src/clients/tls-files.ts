@@ -7,7 +7,7 @@ import { causeText, type GrpError } from '@grp/core';
 import { readSecret, unreadable } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
 import type { Impaired } from '../health/codes.ts';
-import { certificatesIn, chainFor, privateKeyIn, splitPem } from './pem.ts';
+import { parseCertificates, chainFor, parsePrivateKey, splitPem } from './pem.ts';
 
 /** The options that name TLS files. */
 interface TlsOptions {
@@ -40,7 +40,9 @@ export async function readTls(options: TlsOptions): Promise<TlsFiles | undefined
   if (tlsKey === undefined) throw missing('tlsCert', 'tlsKey is missing: the private key of the certificate');
   if (tlsCert === undefined) throw missing('tlsKey', 'tlsCert is missing: the certificate of the key');
   const certificates = await readCertificates(tlsCert);
-  const key = privateKeyIn(await readSecret(tlsKey), (problem) => invalid(`${tlsKey} has no private key: ${problem}`));
+  const key = parsePrivateKey(await readSecret(tlsKey), (problem) =>
+    invalid(`${tlsKey} has no private key: ${problem}`),
+  );
   const ca = tlsClientCa === undefined ? undefined : await readCertificates(tlsClientCa);
   const chain = chainFor(certificates.toString(), key);
   if (chain === undefined) throw invalid(`the key in ${tlsKey} is not that of the certificate in ${tlsCert}`);
@@ -58,7 +60,7 @@ export async function readTrust({ tlsCa, tlsTrust = tlsCa }: TlsOptions): Promis
 
 async function readCertificates(file: string): Promise<Buffer> {
   const bytes = await readFile(file).catch(unreadable(file));
-  return Buffer.from(certificatesIn(bytes, (problem) => invalid(`${file} has no valid certificate: ${problem}`)));
+  return Buffer.from(parseCertificates(bytes, (problem) => invalid(`${file} has no valid certificate: ${problem}`)));
 }
 
 /** The options of a TLS server with these files. */

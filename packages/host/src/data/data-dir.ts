@@ -141,7 +141,7 @@ export async function openDataDirAsOwner(path: string): Promise<DataDir> {
 async function becomeOwner(folder: string): Promise<() => void> {
   const nothing = (): void => {};
   if (process.geteuid?.() !== 0) return nothing;
-  const { uid, gid } = await ownerOf(folder);
+  const { uid, gid } = await readOwner(folder);
   const group = process.getegid?.() ?? 0;
   const beRoot = (): void => {
     process.seteuid?.(0);
@@ -158,12 +158,12 @@ async function becomeOwner(folder: string): Promise<() => void> {
 }
 
 /** A directory that does not exist yet will belong to the owner of the one above it. */
-async function ownerOf(folder: string): Promise<{ readonly uid: number; readonly gid: number }> {
+async function readOwner(folder: string): Promise<{ readonly uid: number; readonly gid: number }> {
   try {
     return await stat(folder);
   } catch (cause) {
     if (systemErrorCode(cause) !== 'ENOENT' || dirname(folder) === folder) throw cause;
-    return ownerOf(dirname(folder));
+    return readOwner(dirname(folder));
   }
 }
 

@@ -23,20 +23,20 @@ export const setAsideFoldersMax = 16;
 /** Reads what a data directory has. Data that cannot be read does not count as a replica. */
 export async function diskContents(dataDir: string | undefined): Promise<DiskContents> {
   if (dataDir === undefined) return { groups: [], setAside: [] };
-  const { groupFolder, groupsIn } = await import('../raft/identity.ts');
-  const historyOf = async (folder: string, group: string): Promise<string | undefined> => {
+  const { groupFolder, listGroups } = await import('../raft/identity.ts');
+  const readHistory = async (folder: string, group: string): Promise<string | undefined> => {
     const files = await groupFolder(folder, group);
     const [{ groupId }, identity] = await Promise.all([files.readMemory(), files.readIdentity()]);
     return groupId && `${groupId.value} ${identity?.lineage ?? ''}`;
   };
   const scanFolder = async (folder: string): Promise<readonly SetAsideFolder[]> => {
-    const [entries, groups] = await Promise.all([readdir(folder), groupsIn(folder)]);
+    const [entries, groups] = await Promise.all([readdir(folder), listGroups(folder)]);
     const others = entries.filter((name) => name !== 'raft');
     if (groups.length + others.length === 0) return [];
     // Stored files lie beside the log, and nothing here says whether they have other replicas.
     let isCopy = others.length === 0;
     for (const group of groups) {
-      const [old, own] = await Promise.all([historyOf(folder, group), historyOf(dataDir, group)]);
+      const [old, own] = await Promise.all([readHistory(folder, group), readHistory(dataDir, group)]);
       isCopy &&= old !== undefined && old === own;
     }
     return [{ folder, copyOf: isCopy ? groups : [] }];
@@ -48,7 +48,7 @@ export async function diskContents(dataDir: string | undefined): Promise<DiskCon
       (found) => found ?? [],
       () => undefined,
     );
-  const groups = await groupsIn(dataDir);
+  const groups = await listGroups(dataDir);
   if (names === undefined || names.length > setAsideFoldersMax)
     return { groups, setAside: [{ folder: root, copyOf: [] }] };
   const folders = names.toSorted().map((name) => join(root, name));

@@ -15,7 +15,7 @@ export function load(): number {
 }
 
 /** CPU seconds that processes have used so far, as Linux counts them. */
-export function cpuSecondsOf(pids: readonly number[]): number {
+export function readCpuSeconds(pids: readonly number[]): number {
   let ticks = 0;
   for (const pid of pids) {
     try {

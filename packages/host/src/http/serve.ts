@@ -10,7 +10,7 @@ import type { HttpReply, HttpRequest, Router } from './router.ts';
 export type Query = Readonly<Record<string, string | undefined>>;
 
 /** Reads a whole number from the query; undefined if it is missing. @throws GrpError NODE_REQUEST_INVALID */
-export function wholeOf(query: Query, key: string, min: number, max: number): number | undefined {
+export function parseWhole(query: Query, key: string, min: number, max: number): number | undefined {
   const text = query[key];
   if (text === undefined) return undefined;
   const value = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
@@ -19,7 +19,7 @@ export function wholeOf(query: Query, key: string, min: number, max: number): nu
 }
 
 /** Reads a boolean from the query. @throws GrpError NODE_REQUEST_INVALID */
-export function switchOf(query: Query, key: string): boolean {
+export function parseSwitch(query: Query, key: string): boolean {
   const text = query[key];
   if (text === undefined || text === 'false' || text === '0') return false;
   if (text === 'true' || text === '1' || text === '') return true;
@@ -165,8 +165,8 @@ export function inQuery(taken: Taken) {
       for (const [name, { schema }] of fields) {
         const { type, minimum = 0, maximum = Number.MAX_SAFE_INTEGER } = schema;
         if (query[name] === undefined) continue;
-        if (type === 'integer') query[name] = wholeOf(query as Query, name, minimum, maximum);
-        if (type === 'boolean') query[name] = switchOf(query as Query, name);
+        if (type === 'integer') query[name] = parseWhole(query as Query, name, minimum, maximum);
+        if (type === 'boolean') query[name] = parseSwitch(query as Query, name);
       }
     },
   };

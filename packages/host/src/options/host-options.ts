@@ -15,7 +15,7 @@ import { faultConfig, networkConfig } from '@grp/transport-udp';
 import { hostConfig } from '../config.ts';
 import type { HostOptions } from '../host.ts';
 import type { CommonOptions } from './options.ts';
-import { checksOf, copied, isSettings, tablesOf, type DeclaredOptions } from '../roles/role-options.ts';
+import { checksOf, copied, isSettings, loadTables, type DeclaredOptions } from '../roles/role-options.ts';
 import { parseKey } from './secrets.ts';
 
 /** The settings of the host itself. In a config file, they are the section `host`. */
@@ -141,7 +141,7 @@ export async function splitOptions<Options extends object>(
   const host = picked(all, Object.keys(commonChecks));
   const role = picked(all, Object.keys(ofRole));
   if (!isRecord(all['config'])) return { all: all as Options, host, role };
-  const table = (await tablesOf(definition)).get('config') ?? {};
+  const table = (await loadTables(definition)).get('config') ?? {};
   const names = Object.keys({ ...hostConfig.table, ...table });
   // A misspelt name goes to the table that can suggest the right one.
   const isOfRole = (name: string): boolean => Object.hasOwn(table, nearestName(name, names) ?? name);

@@ -18,7 +18,7 @@ import { isSeed } from '../roles/membership.ts';
 import type { ResolvedOptions } from './options.ts';
 import { httpOffset, type HostParts } from '../network/ports.ts';
 import { blamed } from '../roles/role-guard.ts';
-import { arrangeRoles, isReplicated, portsOf } from '../roles/role-list.ts';
+import { arrangeRoles, isReplicated, collectPorts } from '../roles/role-list.ts';
 import { checkSettings } from '../roles/role-options.ts';
 import type { Role } from '../roles/role.ts';
 import { readKeyFile, readTokens } from './secrets.ts';
@@ -29,7 +29,7 @@ export async function resolveOptions(
   parts: Pick<HostParts, 'aead' | 'random'>,
 ): Promise<ResolvedOptions<Role>> {
   const roles = arrangeRoles(asked.roles);
-  const ports = portsOf(roles);
+  const ports = collectPorts(roles);
   const seeds = checkSeeds(asked.join ?? []);
   await checkSettings(hostSettings, { ...asked });
   const logger = guardedLogger(asked.logger);
@@ -67,8 +67,8 @@ export async function resolveOptions(
     tokens,
     token: new Tokens(tokens).own(),
     tls,
-    keyring: await keyringOf(given, parts),
-    handshakes: handshakesOf(given),
+    keyring: await loadKeyring(given, parts),
+    handshakes: resolveHandshakes(given),
     trust: await readTrust(given),
     config: hostConfig.resolve(given.config),
     logger,
@@ -114,7 +114,7 @@ function checkPorts(option: string, base: number, last: number): void {
     throw invalidOption(option, `the base port ${base} leaves no room for the ports of the roles, up to ${last} above`);
 }
 
-function handshakesOf(given: HostOptions): ResolvedOptions['handshakes'] {
+function resolveHandshakes(given: HostOptions): ResolvedOptions['handshakes'] {
   const { oldHandshake = 'accept' } = given;
   if (oldHandshake !== 'accept' && oldHandshake !== 'refuse')
     throw invalidOption('oldHandshake', `${JSON.stringify(oldHandshake)} is neither accept nor refuse`);
@@ -125,7 +125,10 @@ function handshakesOf(given: HostOptions): ResolvedOptions['handshakes'] {
   return { oldHandshake, meter: new HandshakeMeter() };
 }
 
-async function keyringOf(given: HostOptions, parts: Pick<HostParts, 'aead' | 'random'>): Promise<Keyring | undefined> {
+async function loadKeyring(
+  given: HostOptions,
+  parts: Pick<HostParts, 'aead' | 'random'>,
+): Promise<Keyring | undefined> {
   if (given.keys !== undefined) {
     if (given.keyFile !== undefined || given.keyring !== undefined)
       throw invalidOption('keys', 'give only one of keys, keyFile and keyring');

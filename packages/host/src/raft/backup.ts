@@ -11,11 +11,11 @@ const readBytes = 262_144;
  * @throws GrpError NODE_FILE_UNREADABLE, STORAGE_NO_BACKUP, STORAGE_NEWER, STORAGE_BACKUP_INCOMPLETE, STORAGE_BACKUP_DAMAGED
  */
 export function readBackup(file: string): AsyncGenerator<BackupPart> {
-  return backupParts(chunksOf(file), typeof file === 'string' ? file : String(file));
+  return backupParts(readChunks(file), typeof file === 'string' ? file : String(file));
 }
 
 /** Reads a file in pieces. @throws GrpError NODE_FILE_UNREADABLE */
-export async function* chunksOf(file: string): AsyncGenerator<Uint8Array> {
+export async function* readChunks(file: string): AsyncGenerator<Uint8Array> {
   try {
     yield* createReadStream(file, { highWaterMark: readBytes }) as AsyncIterable<Uint8Array>;
   } catch (cause) {

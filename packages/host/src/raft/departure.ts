@@ -9,7 +9,7 @@ import type { Impaired } from '../health/codes.ts';
 import type { Forgetting } from '../roles/running-role.ts';
 import { forgetEverywhere, forgetHere, isRunning, type ForgettingParts } from './forgetting.ts';
 import { isRetired, Retirement } from './retirement.ts';
-import { diskOf, groupObstacles, groupsOf, roleObstacles, serversOf, survey, type Survey } from './stop-check.ts';
+import { readDisk, groupObstacles, groupsOf, roleObstacles, serversOf, survey, type Survey } from './stop-check.ts';
 
 export type { StopObstacle };
 
@@ -54,7 +54,7 @@ export class Departure {
   /** Whether a node of this cluster may be stopped now, and its disk be given up. @throws GrpError NODE_UNKNOWN */
   async check(name: string = this.#parts.name) {
     const parts = this.#parts;
-    const [seen, disk] = await Promise.all([survey(parts), diskOf(parts, name)]);
+    const [seen, disk] = await Promise.all([survey(parts), readDisk(parts, name)]);
     this.#requireKnown(name, seen);
     const obstacles = [...groupObstacles(parts, seen, name, disk), ...(await roleObstacles(parts, seen, name))];
     const ids = seen.own.flatMap((group) => serversOf(group, name));
@@ -85,7 +85,7 @@ export class Departure {
       throw nodeError('NODE_NOT_THIS_ONE', { context: { name, self: parts.name } });
     }
     let left = await this.#retirement.want(!cancel);
-    const disk = await diskOf(parts, name);
+    const disk = await readDisk(parts, name);
     if (!cancel && isRetired(left)) {
       // Its disk may have data that no vote stands for.
       const obstacles = groupObstacles(parts, await survey(parts), name, disk);

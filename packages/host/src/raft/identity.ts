@@ -32,7 +32,7 @@ export function saveLabelOfFork(dataDir: string, label: string): Promise<void> {
 export async function checkLabelOfFork(dataDir: string, given = ''): Promise<void> {
   const { schema, label } = parseRecord((await readOwnText(join(dataDir, forkFile), 4_096)) ?? '') ?? {};
   if (schema !== forkSchema || typeof label !== 'string' || label === given) return;
-  for (const group of await groupsIn(dataDir)) {
+  for (const group of await listGroups(dataDir)) {
     // The groups of the fork may have been set aside since. A group reports a corrupt file when it starts.
     const identity = await readIdentity(dataDir, group).catch(() => undefined);
     if (identity?.lineage === lineageOfFork(label))
@@ -110,7 +110,7 @@ export function isFolderOfProgram(dataDir: string): boolean {
 }
 
 /** The raft groups in a data directory, in alphabetical order. */
-export async function groupsIn(dataDir: string): Promise<readonly string[]> {
+export async function listGroups(dataDir: string): Promise<readonly string[]> {
   const entries = await readdir(join(dataDir, 'raft'), { withFileTypes: true }).catch(() => []);
   return entries
     .flatMap((entry) => (entry.isDirectory() && !entry.name.endsWith('.restoring') ? entry.name : []))
@@ -119,7 +119,7 @@ export async function groupsIn(dataDir: string): Promise<readonly string[]> {
 
 /** The name that a node had when its servers began; undefined: the directory has no server. */
 export async function storedName(dataDir: string): Promise<string | undefined> {
-  for (const group of await groupsIn(dataDir)) {
+  for (const group of await listGroups(dataDir)) {
     // The group reports a corrupt file when it starts.
     const identity = await readIdentity(dataDir, group).catch(() => undefined);
     if (identity !== undefined) return firstNodeOf(identity.id);

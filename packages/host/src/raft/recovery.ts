@@ -5,13 +5,13 @@ import { defined, systemClock, systemRandom } from '@grp/core';
 import { checkOptions, checkValue, is, required } from '@grp/core/edge';
 import type { SnapshotPieces, StateMachine } from '@grp/raft';
 import type { Identity, Remains, ServerFolder } from '@grp/raft/internal';
-import { contentOf, firstPart, type RaftBackupFacts } from '@grp/storage/internal';
+import { readContent, firstPart, type RaftBackupFacts } from '@grp/storage/internal';
 import { openDataDirAsOwner, type DataDir } from '../data/data-dir.ts';
 import { forgetPeers } from '../data/peers-file.ts';
 import type { OfflineState, ReplicatedFacts, Role } from '../roles/role.ts';
 import { readKeyFile } from '../options/secrets.ts';
 import { raftFactsOf, readBackup, recoveryError } from './backup.ts';
-import { groupFolder, groupsIn, isFolderOfProgram, lineageOfFork, logFolder, saveLabelOfFork } from './identity.ts';
+import { groupFolder, listGroups, isFolderOfProgram, lineageOfFork, logFolder, saveLabelOfFork } from './identity.ts';
 
 /** The roles, or their factories, whose groups may be in a data directory. */
 export type RecoveredRoles = readonly Pick<Role, 'definition'>[];
@@ -41,7 +41,7 @@ export async function checkBackup(file: string, onProgress: OnProgress = () => {
   checkValue('checkBackup', 'onProgress', onProgress, is.function);
   const parts = readBackup(file);
   const facts = raftFactsOf(file, await firstPart(parts));
-  for await (const _ of contentOf(parts, (done) => onProgress(done, facts.bytes)));
+  for await (const _ of readContent(parts, (done) => onProgress(done, facts.bytes)));
   return facts;
 }
 
@@ -56,7 +56,7 @@ export async function restoreGroup(options: RestoreOptions, roles: RecoveredRole
   // Checks the file first, so that an invalid one creates no directory.
   const facts = raftFactsOf(file, await firstPart(parts));
   const { group, index, term, bytes: allBytes } = facts;
-  const saved = contentOf(parts, (done) => onProgress(done, allBytes));
+  const saved = readContent(parts, (done) => onProgress(done, allBytes));
   const content = await restoredContent(await replicatedFacts(roles, group)?.offline(), saved, facts);
   const { indexAfterLoss } = await import('@grp/raft/internal');
   const position = { index: indexAfterLoss(index, systemClock().wallMs()), term };
@@ -158,7 +158,7 @@ export async function continueFromSurvivor(
   { dataDir: path, group: given, keyFile, confirm }: GoOnOptions,
   roles: RecoveredRoles,
 ): Promise<ContinuedGroup> {
-  const group = await groupIn(path, given);
+  const group = await findGroup(path, given);
   const { continueAlone, dialRequests, finishSwap, pollOldGroup, randomDigits, refuseLeader } =
     await import('@grp/raft/internal');
   const { askNode } = await import('./rpc.ts');
@@ -273,7 +273,7 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
   const checks = { dataDir: required(is.string), label: required(is.string), singleCopy: is.flag };
   const { dataDir: path, label, singleCopy = false } = checkOptions('forkGroups', options, checks);
   refuseFolderOfProgram(path);
-  const all = await groupsIn(path);
+  const all = await listGroups(path);
   if (all.length === 0) throw noServer(path, undefined, all);
   const { continueAlone, finishSwap, randomDigits } = await import('@grp/raft/internal');
   const { forkedMemory } = await import('@grp/raft/protocol');
@@ -331,9 +331,9 @@ export function refuseFolderOfProgram(folder: string): void {
 }
 
 /** Returns the wanted group, or the only one in the directory. */
-async function groupIn(dataDir: string, wanted: string | undefined): Promise<string> {
+async function findGroup(dataDir: string, wanted: string | undefined): Promise<string> {
   refuseFolderOfProgram(dataDir);
-  const groups = await groupsIn(dataDir);
+  const groups = await listGroups(dataDir);
   const [only, ...others] = groups;
   if (wanted === undefined && others.length > 0)
     throw recoveryError('RECOVERY_GROUP_NEEDED', { context: { folder: dataDir, groups: groups.join(', ') } });

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { openDataDirAsOwner } from '../data/data-dir.ts';
 import { recoveryError } from './backup.ts';
-import { groupsIn, logFolder } from './identity.ts';
+import { listGroups, logFolder } from './identity.ts';
 import { refuseFolderOfProgram, replicatedFacts, type RecoveredRoles } from './recovery.ts';
 
 /**
@@ -21,7 +21,7 @@ export async function setAside(
   roles: RecoveredRoles,
 ): Promise<{ readonly groups: readonly string[]; readonly folder: string }> {
   refuseFolderOfProgram(options.dataDir);
-  const all = await groupsIn(options.dataDir);
+  const all = await listGroups(options.dataDir);
   const groups = all.filter((name) => (options.group ?? name) === name);
   if (groups.length === 0) {
     const group = options.group ?? 'of any role';

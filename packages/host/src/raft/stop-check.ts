@@ -58,7 +58,7 @@ export async function survey({ groups, roles }: Witnesses): Promise<Survey> {
 }
 
 /** What a node has in its data directory. Undefined: it is silent, or no role of this node can ask it. */
-export async function diskOf({ name, dataDir, roles }: Witnesses, node: string): Promise<DiskContents | undefined> {
+export async function readDisk({ name, dataDir, roles }: Witnesses, node: string): Promise<DiskContents | undefined> {
   if (node === name) return diskContents(dataDir);
   const reporter = [...roles.values()].find((role) => role.diskOf !== undefined);
   return reporter?.diskOf?.(node);

@@ -88,6 +88,6 @@ export function announceTlsName(membership: Membership, name: string | undefined
 }
 
 /** Undefined: the member has announced no valid name. */
-export function tlsNameIn(tags: Readonly<Record<string, string>>): string | undefined {
+export function parseTlsName(tags: Readonly<Record<string, string>>): string | undefined {
   return /^[\w.-]{1,253}$/.exec(tags[tlsNameTag] ?? '')?.[0];
 }

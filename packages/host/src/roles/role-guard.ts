@@ -43,29 +43,29 @@ type Finding = readonly [read: (result: unknown) => unknown, instead: (cause: un
 const summaryLengthMax = 200;
 const failure = (cause: unknown): Unready => ({ code: 'failed', reason: `its code has failed: ${causeText(cause)}` });
 
-function problemIn(result: unknown): Unready | undefined {
+function checkProblem(result: unknown): Unready | undefined {
   if (result === undefined || result === null || result === false) return undefined;
   if (isRecord(result) && typeof result['reason'] === 'string') return result as unknown as Unready;
   throw new TypeError('it must return { code, reason } or undefined');
 }
 
-function fieldsIn(result: unknown): unknown {
+function checkFields(result: unknown): unknown {
   JSON.stringify(result); // throws for what the HTTP API could not send
   if (result === undefined || result === null || typeof result === 'object') return result;
   throw new TypeError('it must return an object');
 }
 
-function summaryIn(result: unknown): string {
+function checkSummary(result: unknown): string {
   if (typeof result === 'string') return result.slice(0, summaryLengthMax);
   throw new TypeError('it must return a string');
 }
 
-function peersIn(result: unknown): unknown {
+function checkPeers(result: unknown): unknown {
   if (Array.isArray(result)) return result;
   throw new TypeError('it must return an array');
 }
 
-function capacitiesIn(result: unknown): unknown {
+function checkCapacities(result: unknown): unknown {
   const isCapacity = (one: unknown): boolean =>
     isRecord(one) &&
     typeof one['name'] === 'string' &&
@@ -88,20 +88,20 @@ const guards: Readonly<Record<Hook, 'called' | 'added' | 'told' | 'ending' | Fin
   close: 'ending',
   reload: 'added',
   ready: [asGiven, () => false],
-  notReady: [problemIn, failure],
-  warning: [problemIn, failure],
-  capacities: [capacitiesIn, () => []],
+  notReady: [checkProblem, failure],
+  warning: [checkProblem, failure],
+  capacities: [checkCapacities, () => []],
   started: [asGiven, () => false],
   routes: 'added',
   userRoutes: 'added',
   endKeys: 'called',
   metrics: 'added',
-  summary: [summaryIn, (cause) => failure(cause).reason],
-  status: [fieldsIn, () => ({})],
+  summary: [checkSummary, (cause) => failure(cause).reason],
+  status: [checkFields, () => ({})],
   joined: [asGiven, () => false],
   noteJoined: 'told',
   lacksGroup: [asGiven, () => true],
-  peers: [peersIn, () => []],
+  peers: [checkPeers, () => []],
   obstacles: 'called',
   groupReports: 'called',
   diskOf: 'called',

@@ -59,7 +59,7 @@ export function isReplicated({ definition }: Pick<Role, 'definition'>): boolean 
 }
 
 /** The ports that these roles need, by name and in the order of their offsets. @throws GrpError NODE_ROLE_INVALID */
-export function portsOf(roles: readonly Role[]): ReadonlyMap<string, RolePort> {
+export function collectPorts(roles: readonly Role[]): ReadonlyMap<string, RolePort> {
   const ports = new Map<string, RolePort>(roles.some(isReplicated) ? [['raft', raftPort]] : []);
   const users = new Map([
     [raftPort.offset, 'raft'],

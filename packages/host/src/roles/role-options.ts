@@ -110,13 +110,13 @@ export function copied(value: unknown): unknown {
 }
 
 /** The tables of settings of a role, by option. */
-export async function tablesOf({ settings = {} }: DeclaredOptions): Promise<ReadonlyMap<string, ConfigTable>> {
+export async function loadTables({ settings = {} }: DeclaredOptions): Promise<ReadonlyMap<string, ConfigTable>> {
   return new Map(
-    await Promise.all(Object.entries(settings).map(async ([name, one]) => [name, await tableOf(one)] as const)),
+    await Promise.all(Object.entries(settings).map(async ([name, one]) => [name, await loadTable(one)] as const)),
   );
 }
 
-async function tableOf(source: SettingsSource): Promise<ConfigTable> {
+async function loadTable(source: SettingsSource): Promise<ConfigTable> {
   return (typeof source === 'function' ? await source() : source).table;
 }
 
@@ -129,12 +129,12 @@ export async function checkSettings(definition: DeclaredOptions, options: Given)
   for (const [option, source] of Object.entries(definition.settings ?? {})) {
     const given = options[option];
     if (!isRecord(given) || Object.keys(given).length === 0) continue;
-    const table = await tableOf(source);
+    const table = await loadTable(source);
     try {
       defineConfig(table).resolve(given as {});
     } catch (cause) {
       const strays = Object.keys(given).filter((name) => !Object.hasOwn(table, name));
-      const home = [...(await tablesOf(definition))].find(([, other]) => strays.some((name) => name in other));
+      const home = [...(await loadTables(definition))].find(([, other]) => strays.some((name) => name in other));
       const hint = home && `${strays.find((name) => name in home[1])} belongs under ${definition.name}.${home[0]}.`;
       throw invalidSetting(`${definition.name}.${option}: ${(cause as Error).message}`, hint, cause);
     }

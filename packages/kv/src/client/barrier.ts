@@ -6,7 +6,7 @@ import { kvError } from '../errors.ts';
 import { leaseText } from '../leases.ts';
 import { PutRequest, RangeRequest } from '../messages.ts';
 import { defaultTtl, KvLease, type Client } from './lease.ts';
-import { lateError, timed, ttlOf, type BarrierOptions } from './options.ts';
+import { lateError, timed, resolveTtl, type BarrierOptions } from './options.ts';
 import { isQueued } from './queues.ts';
 import { rangeOfKeys } from './transactions.ts';
 
@@ -22,7 +22,7 @@ interface Barrier {
  * So they agree on the revision at which there were enough, even if the first ones have already left.
  */
 export async function waitForAll(client: Client, name: string, count: number, options: BarrierOptions): Promise<void> {
-  const ttl = ttlOf(options);
+  const ttl = resolveTtl(options);
   const waiting = new Set<string>();
   const timedOut = (): Error =>
     waiting.size === 0

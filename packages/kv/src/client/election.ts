@@ -6,7 +6,7 @@ import { valueBytes } from '../bytes.ts';
 import { failIteration } from './calls.ts';
 import { againMs, codeOf, observed, untilReturn, type OrReturn } from './following.ts';
 import type { Client } from './lease.ts';
-import { acquire, leaderOf, type KvLock } from './lock.ts';
+import { acquire, readLeader, type KvLock } from './lock.ts';
 import { campaignChecks, signalChecks, type LockOptions } from './options.ts';
 import { entryOf, type KvEntry } from './transactions.ts';
 
@@ -132,7 +132,7 @@ export class KvElection {
   }
 
   async #read(options: ReadOptions) {
-    const { kv, ...rest } = await leaderOf(this.#client.backend, this.name, options);
+    const { kv, ...rest } = await readLeader(this.#client.backend, this.name, options);
     return { leader: kv && entryOf(kv), ...rest };
   }
 }

@@ -59,7 +59,7 @@ import {
   putChecks,
   readChecks,
   signalChecks,
-  ttlOf,
+  resolveTtl,
   watchChecks,
   type BarrierOptions,
   type KvLeaseOptions,
@@ -77,7 +77,7 @@ import {
   entryOf,
   rangeOfKeys,
   operationResultOf,
-  txnRequestOf,
+  buildTxnRequest,
   whole,
   type KvChanges,
   type KvEntry,
@@ -227,7 +227,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
       lease: whole('lease', checked.lease ?? 0n),
       ...flags,
     };
-    const ttl = ttlOf(checked) ?? 0;
+    const ttl = resolveTtl(checked) ?? 0;
     if (ttl === 0) return (await this.#backend.execute({ case: 'put', value: request }, checked)).revision;
     if (request.lease !== 0n)
       throw kvError('KV_REQUEST_INVALID', { context: { problem: 'a key has a time to live or a lease, not both' } });
@@ -256,7 +256,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   delete(keys: KvKeys, options: ReadOptions = {}): Promise<number> {
     return this.#calls.run('kv.delete', options, async () => {
       const request = create(DeleteRangeRequest, rangeOfKeys(keys));
-      const wait = waitOf('kv.delete', options);
+      const wait = checkWait('kv.delete', options);
       const { value } = await this.#backend.execute({ case: 'deleteRange', value: request }, wait);
       return Number(value.deleted);
     });
@@ -265,10 +265,10 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   /** Executes a transaction. @throws GrpError KV_UNAVAILABLE, KV_TXN_TOO_LONG, KV_KEY_TWICE */
   txn(transaction: KvTransaction, options: ReadOptions = {}): Promise<KvTransactionResult> {
     return this.#calls.run('kv.txn', options, async () => {
-      const request = txnRequestOf(transaction);
+      const request = buildTxnRequest(transaction);
       const { revision, value } = await this.#backend.execute(
         { case: 'txn', value: request },
-        waitOf('kv.txn', options),
+        checkWait('kv.txn', options),
       );
       return { succeeded: value.succeeded, revision, results: value.responses.map(operationResultOf) };
     });
@@ -348,7 +348,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
       const request = create(LeaseKeepAliveRequest, { ID: whole('id', id) });
       const { value } = await this.#backend.execute(
         { case: 'leaseKeepAlive', value: request },
-        waitOf('kv.renewLease', options),
+        checkWait('kv.renewLease', options),
       );
       if (value.TTL <= 0n) throw kvError('KV_LEASE_NOT_FOUND', { context: { id: request.ID.toString(16) } });
       return Number(value.TTL);
@@ -362,13 +362,13 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
 
   async #revokeLease(id: bigint, options: ReadOptions): Promise<void> {
     const request = create(LeaseRevokeRequest, { ID: whole('id', id) });
-    await this.#backend.execute({ case: 'leaseRevoke', value: request }, waitOf('kv.revokeLease', options));
+    await this.#backend.execute({ case: 'leaseRevoke', value: request }, checkWait('kv.revokeLease', options));
   }
 
   /** The ids of all leases. */
   leases(options: ReadOptions = {}): Promise<readonly bigint[]> {
     return this.#calls.run('kv.leases', options, async () => {
-      const ids = await this.#backend.leases(waitOf('kv.leases', options));
+      const ids = await this.#backend.leases(checkWait('kv.leases', options));
       return withToJson([...ids]);
     });
   }
@@ -447,7 +447,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   /** The servers of the store, with those that are down. This needs no majority. @throws GrpError KV_UNAVAILABLE */
   members(options: ReadOptions = {}): Promise<readonly KvMember[]> {
     return this.#calls.run('kv.members', options, async () => {
-      const checked = waitOf('kv.members', options);
+      const checked = checkWait('kv.members', options);
       checked.signal?.throwIfAborted();
       if (this.backend.closed?.aborted === true) throw kvError('KV_CLOSED');
       return (await this.backend.members?.(checked)) ?? [];
@@ -458,7 +458,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   compact(revision: number, options: ReadOptions = {}): Promise<void> {
     return this.#calls.run('kv.compact', options, async () => {
       const value = create(CompactionRequest, { revision: whole('revision', revision) });
-      await this.#backend.execute({ case: 'compact', value }, waitOf('kv.compact', options));
+      await this.#backend.execute({ case: 'compact', value }, checkWait('kv.compact', options));
     });
   }
 
@@ -505,7 +505,7 @@ function leaseOptionsIn(ttl: KvLeaseOptions | number, options: ReadOptions | und
   return typeof ttl === 'object' ? (options ?? ttl) : options;
 }
 
-function waitOf(call: string, options: ReadOptions): ReadOptions {
+function checkWait(call: string, options: ReadOptions): ReadOptions {
   return checkOptions(call, options, waitChecks);
 }
 

@@ -9,9 +9,9 @@ import { leaseText } from '../leases.ts';
 import { PutRequest, RangeRequest, type Event, type KeyValue } from '../messages.ts';
 import { againMs, codeOf, nextChange } from './following.ts';
 import { defaultTtl, KvLease, type Client, type KvLostEvent } from './lease.ts';
-import { lateError, timed, ttlOf, waitMsOf, type LockOptions } from './options.ts';
+import { lateError, timed, resolveTtl, resolveWaitMs, type LockOptions } from './options.ts';
 import { isQueued, type Queues, type Semaphore } from './queues.ts';
-import { rangeOfKeys, txnRequestOf, type KvCondition } from './transactions.ts';
+import { rangeOfKeys, buildTxnRequest, type KvCondition } from './transactions.ts';
 
 /** A lock that this process holds until it releases or loses it. */
 export class KvLock implements AsyncDisposable, Closable, Listenable<KvLostEvent> {
@@ -88,7 +88,7 @@ export class KvLock implements AsyncDisposable, Closable, Listenable<KvLostEvent
     const { signal: given, timeoutMs } = checkOptions('lock.setValue', options, waitChecks);
     const signal = given === undefined ? this.signal : anySignal([given, this.signal]);
     const put = { put: this.key, value, lease: this.#lease.id };
-    const request = txnRequestOf({ if: [this.condition], do: [put] });
+    const request = buildTxnRequest({ if: [this.condition], do: [put] });
     const { value: done } = await this.#client.backend
       .execute({ case: 'txn', value: request }, { signal, timeoutMs })
       .catch((cause: unknown) => {
@@ -129,14 +129,14 @@ export async function acquire(
   const { backend, calls, clock } = client;
   const { value: given = '' } = options;
   const value = valueBytes(given);
-  const ttl = ttlOf(options);
-  const waitMs = waitMsOf(options);
+  const ttl = resolveTtl(options);
+  const waitMs = resolveWaitMs(options);
   const taken = (): Error => kvError('KV_LOCK_TAKEN', { context: { name } });
   let isTaken = false;
   const timedOut = (): Error => (isTaken ? taken() : lateError(options.timeoutMs));
 
   /** Resolves when it is the turn of the key with this token, with the revision from which to watch it. */
-  const turnOf = async (lease: KvLease, token: number, signal: AbortSignal, until: number): Promise<number> => {
+  const waitForTurn = async (lease: KvLease, token: number, signal: AbortSignal, until: number): Promise<number> => {
     const own = { key: `${name}/${leaseText(lease.id)}`, token };
     for (;;) {
       const before = await keysBefore(backend, { name, permits }, token, { signal });
@@ -160,7 +160,7 @@ export async function acquire(
       const key = `${name}/${leaseText(lease.id)}`;
       const put = create(PutRequest, { key: utf8(key), value, lease: lease.id });
       const { revision: token } = await backend.execute({ case: 'put', value: put }, { signal: over });
-      const fromRevision = await turnOf(lease, token, over, until);
+      const fromRevision = await waitForTurn(lease, token, over, until);
       const lock = new KvLock(client, lease, { name, key, token });
       signal?.throwIfAborted();
       lock.check();
@@ -200,7 +200,7 @@ export async function keysBefore(
   { local = false, signal }: ReadOptions & { readonly local?: boolean },
 ): Promise<KeysBefore> {
   const wanted = { maxCreateRevision: BigInt(token), sortOrder: sortOrders.descending, serializable: local };
-  const { keys, revision, range } = await queueOf(backend, name, permits + 1, wanted, { signal });
+  const { keys, revision, range } = await readQueue(backend, name, permits + 1, wanted, { signal });
   const before = keys.filter(({ createRevision }) => createRevision < token);
   const ownLease = keys.find(({ createRevision }) => createRevision === BigInt(token))?.lease;
   return { keys: before.slice(0, permits), ownLease, range: { ...range, fromRevision: revision + 1 } };
@@ -210,7 +210,7 @@ export async function keysBefore(
  * The first keys of a lock or an election in the order of their creation. Other keys can begin with the same name: a
  * lock `a/b` and an entry `a/c` have nothing to do with the lock `a`.
  */
-async function queueOf(
+async function readQueue(
   backend: KvBackend,
   name: string,
   count: number,
@@ -227,8 +227,8 @@ async function queueOf(
 }
 
 /** The oldest key of an election, and the range of all its keys. */
-export async function leaderOf(backend: KvBackend, name: string, options?: ReadOptions) {
-  const { keys, ...rest } = await queueOf(backend, name, 1, { sortOrder: sortOrders.ascending }, options);
+export async function readLeader(backend: KvBackend, name: string, options?: ReadOptions) {
+  const { keys, ...rest } = await readQueue(backend, name, 1, { sortOrder: sortOrders.ascending }, options);
   return { kv: keys[0], ...rest };
 }
 

@@ -1,11 +1,11 @@
 import type { Millis } from '@grp/core';
 import { create } from '@grp/core/wire';
 import { RangeRequest, type KeyValue } from '../messages.ts';
-import { textOf, utf8 } from '../bytes.ts';
+import { decodeText, utf8 } from '../bytes.ts';
 import { grantLease, type Client } from './lease.ts';
 import { acquire, KvLock } from './lock.ts';
 import type { LockOptions } from './options.ts';
-import { txnRequestOf } from './transactions.ts';
+import { buildTxnRequest } from './transactions.ts';
 
 /** The options of `once`. */
 export interface OnceOptions extends LockOptions {
@@ -42,7 +42,7 @@ export async function runOnce(
     // This lease is not renewed. Processes of earlier versions only check whether the key still exists.
     const { id: lease } = await grantLease(backend, every, { signal });
     const put = { put: done, value: new Date(calledAt).toISOString(), lease };
-    await backend.execute({ case: 'txn', value: txnRequestOf({ if: [lock.condition], do: [put] }) }, { signal });
+    await backend.execute({ case: 'txn', value: buildTxnRequest({ if: [lock.condition], do: [put] }) }, { signal });
     return true;
   } finally {
     await KvLock.end(lock);
@@ -58,6 +58,6 @@ function isDone(
   last: KeyValue,
   call: { readonly token: number; readonly calledAt: Millis; readonly every: number },
 ): boolean {
-  const sinceMs = call.calledAt - Date.parse(textOf(last.value));
+  const sinceMs = call.calledAt - Date.parse(decodeText(last.value));
   return Number(last.modRevision) > call.token || !(sinceMs >= call.every * 1_000);
 }

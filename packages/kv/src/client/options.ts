@@ -126,14 +126,14 @@ export function leaseArguments(
 }
 
 /** The time to live in seconds. @throws GrpError KV_REQUEST_INVALID */
-export function ttlOf(options: Pick<BarrierOptions, 'ttl' | 'ttlMs'>): number | undefined {
+export function resolveTtl(options: Pick<BarrierOptions, 'ttl' | 'ttlMs'>): number | undefined {
   if (options.ttlMs === undefined) return options.ttl;
   if (options.ttl !== undefined) throw invalid('it has both ttlMs and ttl');
   return options.ttlMs / 1_000;
 }
 
 /** @throws GrpError KV_REQUEST_INVALID */
-export function waitMsOf({ wait, waitMs }: LockOptions): Millis {
+export function resolveWaitMs({ wait, waitMs }: LockOptions): Millis {
   if (wait === undefined) return waitMs ?? Infinity;
   if (waitMs !== undefined) throw invalid('it has both waitMs and wait');
   return wait * 1_000;

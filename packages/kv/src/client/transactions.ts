@@ -1,6 +1,6 @@
 import { checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
-import { utf8, valueBytes, compareResults, compareTargets, prefixEnd, textOf, eventTypes } from '../bytes.ts';
+import { utf8, valueBytes, compareResults, compareTargets, prefixEnd, decodeText, eventTypes } from '../bytes.ts';
 import {
   Compare,
   DeleteRangeRequest,
@@ -107,7 +107,7 @@ const meant = Object.fromEntries([
 ]);
 
 /** @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN, KV_REQUEST_INVALID */
-export function txnRequestOf(given: KvTransaction): TxnRequest {
+export function buildTxnRequest(given: KvTransaction): TxnRequest {
   checkValue('kv.txn', 'the transaction', given, anObject);
   // To leave out conditions or steps would write what should not be written.
   const losesList = Object.entries(given).some(([name, list]) => !(name in transactionChecks) && Array.isArray(list));
@@ -116,9 +116,9 @@ export function txnRequestOf(given: KvTransaction): TxnRequest {
     unknown: losesList ? 'refuse' : 'warn',
   });
   return {
-    compare: (transaction.if ?? []).flatMap(comparesOf),
-    success: (transaction.do ?? []).map(requestOpOf),
-    failure: (transaction.else ?? []).map(requestOpOf),
+    compare: (transaction.if ?? []).flatMap(buildCompares),
+    success: (transaction.do ?? []).map(buildRequestOp),
+    failure: (transaction.else ?? []).map(buildRequestOp),
   };
 }
 
@@ -128,7 +128,7 @@ export function operationResultOf({ response }: ResponseOp): KvOperationResult {
   return { entries: [], deleted: 0 };
 }
 
-function comparesOf(condition: KvCondition): Compare[] {
+function buildCompares(condition: KvCondition): Compare[] {
   const call = 'A condition of kv.txn';
   const { key, exists, value, revision, createdRevision, version } = checkOptions(call, condition, conditionChecks);
   const { equal, notEqual } = compareResults;
@@ -146,11 +146,11 @@ function comparesOf(condition: KvCondition): Compare[] {
   if (compares.length > 0) return compares;
   // `revision: entry?.revision` says that there was no entry.
   if (['value', 'revision', 'createdRevision', 'version'].some((name) => name in condition))
-    return comparesOf({ key, exists: false });
+    return buildCompares({ key, exists: false });
   throw invalid('a condition compares nothing; give it exists, value, revision, createdRevision or version');
 }
 
-function requestOpOf(operation: KvOperation): RequestOp {
+function buildRequestOp(operation: KvOperation): RequestOp {
   const call = 'A step of kv.txn';
   if ('put' in operation) {
     const { put, value, lease = 0n } = checkOptions(call, operation, putChecks);
@@ -199,8 +199,8 @@ export type KvKeys = string | { readonly prefix: string } | { readonly from: str
 
 export function entryOf({ key, value, lease, modRevision, createRevision, version }: KeyValue): KvEntry {
   return withToJson({
-    key: textOf(key),
-    value: textOf(value),
+    key: decodeText(key),
+    value: decodeText(value),
     // A server in this process gives its own bytes.
     bytes: Uint8Array.prototype.slice.call(value),
     revision: Number(modRevision),
@@ -211,7 +211,7 @@ export function entryOf({ key, value, lease, modRevision, createRevision, versio
 }
 
 export function changeOf({ type, kv, prevKv }: Event): KvChange {
-  const key = textOf(kv?.key ?? new Uint8Array(0));
+  const key = decodeText(kv?.key ?? new Uint8Array(0));
   const previous = prevKv && entryOf(prevKv);
   return type === eventTypes.delete || kv === undefined
     ? { type: 'delete', key, previous }

@@ -29,7 +29,7 @@ import * as etcd from '../etcd/messages.ts';
 import { isKeyLease, newLeaseId } from '../leases.ts';
 import * as kv from '../messages.ts';
 import { Endpoints, keepAliveMethod, type EtcdCall, type EtcdClientOptions } from './endpoints.ts';
-import { decodeResponse, headerOf, isDenial } from './responses.ts';
+import { decodeResponse, decodeHeader, isDenial } from './responses.ts';
 import type { Position } from './watches.ts';
 
 type Method = readonly [name: string, request: Shape<object>, response: Shape<object>];
@@ -99,7 +99,7 @@ export class EtcdBackend implements KvBackend {
     const { value } = await this.#ask(memberListCall, etcd.MemberListResponse, options);
     const states = await detached(() => {
       const signal = AbortSignal.timeout(statusMs);
-      return Promise.all(this.#endpoints.addresses.map((server) => this.#stateOf(server, signal)));
+      return Promise.all(this.#endpoints.addresses.map((server) => this.#fetchState(server, signal)));
     });
     return value.members.map(({ ID, name, clientURLs: [address = ''] }) => {
       const own = states.find((state) => state?.id === ID);
@@ -151,7 +151,7 @@ export class EtcdBackend implements KvBackend {
   }
 
   /** The id of the server at an endpoint, and that of its leader if the user may know it. Undefined: it does not respond. */
-  async #stateOf(server: string, signal: AbortSignal): Promise<{ id: bigint; leader?: bigint } | undefined> {
+  async #fetchState(server: string, signal: AbortSignal): Promise<{ id: bigint; leader?: bigint } | undefined> {
     try {
       const received = await this.#endpoints.askOne(
         server,
@@ -159,11 +159,11 @@ export class EtcdBackend implements KvBackend {
         signal,
       );
       if (!Buffer.isBuffer(received)) return undefined;
-      return { id: headerOf(received).memberId, leader: decodeResponse(etcd.StatusResponse, received).leader };
+      return { id: decodeHeader(received).memberId, leader: decodeResponse(etcd.StatusResponse, received).leader };
     } catch (cause) {
       if (!isDenial(cause)) throw cause;
       const list = await this.#endpoints.askOne(server, memberListCall, signal);
-      return Buffer.isBuffer(list) ? { id: headerOf(list).memberId } : undefined;
+      return Buffer.isBuffer(list) ? { id: decodeHeader(list).memberId } : undefined;
     }
   }
 
@@ -190,7 +190,7 @@ export class EtcdBackend implements KvBackend {
 
   async #ask<Value>(call: EtcdCall, shape: Shape<Value>, options?: ReadOptions): Promise<AtRevision<Value>> {
     const response = await this.#endpoints.ask(call, options);
-    const revision = Number(headerOf(response).revision);
+    const revision = Number(decodeHeader(response).revision);
     this.#newest = Math.max(this.#newest, revision);
     return { revision, value: decodeResponse(shape, response) };
   }

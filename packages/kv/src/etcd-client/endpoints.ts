@@ -25,7 +25,7 @@ import { kvError } from '../errors.ts';
 import { AuthenticateRequest, AuthenticateResponse, MemberListResponse, StatusResponse } from '../etcd/messages.ts';
 import { RangeRequest } from '../messages.ts';
 import { Renewals } from './renewals.ts';
-import { decodeResponse, headerOf, isDenial, setbackOf, tokenOutdated, type Stream } from './responses.ts';
+import { decodeResponse, decodeHeader, isDenial, classifyFailure, tokenOutdated, type Stream } from './responses.ts';
 import { Watches } from './watches.ts';
 
 /** Certificates and the private key, in PEM. */
@@ -116,9 +116,9 @@ export class Endpoints {
     if (!Array.isArray(endpoints) || endpoints.length === 0) throw wrong('endpoints', 'it must be a list of addresses');
     if ((user === undefined) !== (password === undefined))
       throw wrong('user', 'give a user and a password, or neither');
-    const addresses = [...new Set(options.endpoints.map(addressOf))];
+    const addresses = [...new Set(options.endpoints.map(parseEndpoint))];
     for (const address of addresses) {
-      const connect = clientsOf(address, options);
+      const connect = createClientFactory(address, options);
       const endpoint: Endpoint = {
         address,
         connect,
@@ -168,7 +168,7 @@ export class Endpoints {
    * @param key one that the user may read
    * @returns the stream for the watches at that server, and the header of a linearizable read
    */
-  async watches(key: Uint8Array, signal: AbortSignal): Promise<readonly [Watches, ReturnType<typeof headerOf>]> {
+  async watches(key: Uint8Array, signal: AbortSignal): Promise<readonly [Watches, ReturnType<typeof decodeHeader>]> {
     const attempt = async (server: string, over: AbortSignal) => {
       const response = await this.askOne(server, revisionCall(key), over);
       return Buffer.isBuffer(response) ? ([server, response] as const) : response;
@@ -181,7 +181,7 @@ export class Endpoints {
     if (endpoint.watches?.token !== token) endpoint.watches?.stream.end();
     if (endpoint.watches === undefined || endpoint.watches.stream.ended.aborted)
       endpoint.watches = { token, stream: detached(() => this.#openWatches(endpoint, token)) };
-    return [endpoint.watches.stream, headerOf(response)];
+    return [endpoint.watches.stream, decodeHeader(response)];
   }
 
   close(): void {
@@ -204,7 +204,7 @@ export class Endpoints {
       } catch (cause) {
         const { details = '' } = (cause ?? {}) as Partial<ServiceError>;
         if (token === undefined || !isSent || turn > 0 || !tokenOutdated.test(details))
-          return setbackOf(endpoint.address, cause, isSent);
+          return classifyFailure(endpoint.address, cause, isSent);
         if (endpoint.token === token) endpoint.token = undefined;
       }
     }
@@ -221,7 +221,7 @@ export class Endpoints {
       clock,
       async revision(key, signal) {
         const response = await ask(revisionCall(key), signal);
-        return response && Number(headerOf(response).revision);
+        return response && Number(decodeHeader(response).revision);
       },
       supportsProgress: async (signal) => {
         const local = { request: new Uint8Array(0), isRepeatable: true };
@@ -388,7 +388,7 @@ function metadataOf(token: string | undefined, needsLeader = true): Metadata {
 }
 
 /** @throws GrpError KV_OPTION_INVALID */
-function addressOf(endpoint: string): string {
+function parseEndpoint(endpoint: string): string {
   const address = endpoint.trim().replace(/^https?:\/\/|\/$/g, '');
   if (tryParseAddress(address) !== undefined) return address;
   // The text is not repeated, because a URL may contain a password.
@@ -396,7 +396,7 @@ function addressOf(endpoint: string): string {
 }
 
 /** @throws GrpError KV_OPTION_INVALID */
-function clientsOf(address: string, { endpoints, tls: given }: EtcdClientOptions): () => Client {
+function createClientFactory(address: string, { endpoints, tls: given }: EtcdClientOptions): () => Client {
   const has = (scheme: string): boolean => endpoints.some((endpoint) => endpoint.trim().startsWith(scheme));
   const tls = given ?? has('https://');
   if (has(tls === false ? 'https://' : 'http://')) throw wrong('tls', 'all endpoints must use TLS, or none');

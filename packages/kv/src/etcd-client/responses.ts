@@ -34,7 +34,7 @@ export const tokenOutdated = /invalid auth token|revision of auth store is old|u
 const Headed = message({ header: nested(1, ResponseHeader) });
 
 /** The header of a response. */
-export function headerOf(response: Uint8Array) {
+export function decodeHeader(response: Uint8Array) {
   return decodeResponse(Headed, response).header;
 }
 
@@ -63,7 +63,7 @@ export function isDenial(cause: unknown): boolean {
 }
 
 /** @throws GrpError what no other server would do better */
-export function setbackOf(server: string, cause: unknown, isSent: boolean): Setback {
+export function classifyFailure(server: string, cause: unknown, isSent: boolean): Setback {
   const { code, message: text = '', details = text } = (cause ?? {}) as Partial<ServiceError>;
   const reason = code === status.CANCELLED ? 'the server does not respond' : details.replace('etcdserver: ', '');
   const problem = `${reason} (${server})`;

@@ -4,7 +4,7 @@ import type { WatchedEvents, WatchedRange } from '../backend.ts';
 import { kvError, wentBackError } from '../errors.ts';
 import { WatchCreateRequest, WatchRequest, WatchResponse } from '../etcd/messages.ts';
 import { Event } from '../messages.ts';
-import { decodeResponse, headerOf, refusalOf, type Stream } from './responses.ts';
+import { decodeResponse, decodeHeader, refusalOf, type Stream } from './responses.ts';
 
 /** How far a watch has come. It lasts over all its connections. */
 export interface Position {
@@ -167,7 +167,8 @@ export class Watches {
     const { watchId, created, canceled, compactRevision, cancelReason } = decodeResponse(WatchResponse, response);
     if (watchId === allWatches && !created && !canceled) {
       // The response may be to a request from before the last one, and then says nothing of newer watches.
-      for (const watch of this.#byId.values()) if (watch.checks >= 2) this.#deliver(watch, headerOf(response).revision);
+      for (const watch of this.#byId.values())
+        if (watch.checks >= 2) this.#deliver(watch, decodeHeader(response).revision);
       return;
     }
     const watch = created ? this.#uncreated.shift() : this.#byId.get(watchId);
@@ -187,7 +188,7 @@ export class Watches {
     const { events } = decodeResponse(WatchedResponse, response);
     if (events.length > 0) watch.passed = [];
     // While a watch catches up, the header has the newest revision of the store, not that of the events.
-    const reached = events.at(-1)?.kv?.modRevision ?? (created ? 0n : headerOf(response).revision);
+    const reached = events.at(-1)?.kv?.modRevision ?? (created ? 0n : decodeHeader(response).revision);
     return this.#deliver(watch, reached, events, response.length);
   }
 

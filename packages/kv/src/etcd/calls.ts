@@ -3,11 +3,11 @@ import type { TokenCheck } from '@grp/core/edge';
 import { ByteReader, ByteWriter, create, decodeShape, encodeShape, type Shape } from '@grp/core/wire';
 import { type GrpcStatus, status, StatusError } from '@grp/grpc';
 import type { AtRevision } from '../backend.ts';
-import { bytesOf, compareResults, compareTargets, keyOf, sortOrders, sortTargets, textOf, utf8 } from '../bytes.ts';
+import { bytesOf, compareResults, compareTargets, keyOf, sortOrders, sortTargets, decodeText, utf8 } from '../bytes.ts';
 import { countPlainPuts } from '../codec.ts';
 import { grantLease } from '../client/lease.ts';
-import { keysBefore, leaderOf, oneDeleted } from '../client/lock.ts';
-import { type KvOperation, txnRequestOf } from '../client/transactions.ts';
+import { keysBefore, readLeader, oneDeleted } from '../client/lock.ts';
+import { type KvOperation, buildTxnRequest } from '../client/transactions.ts';
 import { leaseText } from '../leases.ts';
 import * as kv from '../messages.ts';
 import type { KeyValue } from '../messages.ts';
@@ -311,7 +311,7 @@ export function lockCalls({ service }: CallParts): Readonly<Record<'lock' | 'ele
     lock: {
       async Lock(bytes, gone) {
         const { name, lease } = decode(etcd.LockRequest, bytes);
-        const candidate = { name: textOf(name), lease, value: new Uint8Array(0) };
+        const candidate = { name: decodeText(name), lease, value: new Uint8Array(0) };
         const { key, revision } = await campaign(service, candidate, gone());
         return responseOf(revision, etcd.LockResponse, { key });
       },
@@ -324,22 +324,22 @@ export function lockCalls({ service }: CallParts): Readonly<Record<'lock' | 'ele
     election: {
       async Campaign(bytes, gone) {
         const { name, lease, value } = decode(etcd.CampaignRequest, bytes);
-        const held = await campaign(service, { name: textOf(name), lease, value }, gone());
+        const held = await campaign(service, { name: decodeText(name), lease, value }, gone());
         const leader = { name, key: held.key, rev: BigInt(held.createdRevision), lease: held.lease };
         return responseOf(held.revision, etcd.CampaignResponse, { leader });
       },
       async Proclaim(bytes) {
         const { leader = refuse(etcdErrors.missingLeaderKey), value } = decode(etcd.ProclaimRequest, bytes);
-        const operation = { put: textOf(leader.key), value, lease: leader.lease };
+        const operation = { put: decodeText(leader.key), value, lease: leader.lease };
         const { revision, succeeded } = await whileLeading(service, leader, operation);
         return succeeded ? emptyResponse(revision) : refuse(etcdErrors.electionNotLeader);
       },
       async Resign(bytes) {
         const { leader = refuse(etcdErrors.missingLeaderKey) } = decode(etcd.ResignRequest, bytes);
-        return emptyResponse((await whileLeading(service, leader, { delete: textOf(leader.key) })).revision);
+        return emptyResponse((await whileLeading(service, leader, { delete: decodeText(leader.key) })).revision);
       },
       async Leader(bytes) {
-        const { revision, kv } = await leaderOf(service, textOf(decode(etcd.LeaderRequest, bytes).name));
+        const { revision, kv } = await readLeader(service, decodeText(decode(etcd.LeaderRequest, bytes).name));
         return kv === undefined
           ? refuse(etcdErrors.electionNoLeader)
           : responseOf(revision, etcd.LeaderResponse, { kv });
@@ -351,12 +351,12 @@ export function lockCalls({ service }: CallParts): Readonly<Record<'lock' | 'ele
 /** `v3electionpb.Election/Observe`: the leader, each new one, and each new value that one proclaims. */
 export function observeCall({ service }: CallParts): StreamedCall {
   return async function* observe(bytes, signal): AsyncGenerator<Response, void, void> {
-    const name = textOf(decode(etcd.LeaderRequest, bytes).name);
+    const name = decodeText(decode(etcd.LeaderRequest, bytes).name);
     let lastSent: KeyValue | undefined;
-    let { revision, kv, range } = await leaderOf(service, name, { signal });
+    let { revision, kv, range } = await readLeader(service, name, { signal });
     const changes = service.watch({ ...range, fromRevision: revision + 1 }, { signal });
     for await (const { events } of changes) {
-      if (events.length > 0) ({ revision, kv } = await leaderOf(service, name, { signal }));
+      if (events.length > 0) ({ revision, kv } = await readLeader(service, name, { signal }));
       if (kv === undefined || kv.modRevision === lastSent?.modRevision) continue;
       lastSent = kv;
       yield responseOf(revision, etcd.LeaderResponse, { kv });
@@ -390,7 +390,7 @@ async function campaign(service: KvService, { name, lease: given, value }: Candi
   return { key, lease, createdRevision, revision: service.revision };
 }
 
-/** A client that sends its request again keeps its place. Not `txnRequestOf`, whose checks would slow each lock. */
+/** A client that sends its request again keeps its place. Not `buildTxnRequest`, whose checks would slow each lock. */
 function entering(key: Uint8Array, value: Uint8Array, lease: bigint): kv.TxnRequest {
   const targetUnion = { case: 'createRevision', value: 0n } as const;
   const isNew = create(kv.Compare, { key, target: compareTargets.create, targetUnion, result: compareResults.equal });
@@ -400,7 +400,7 @@ function entering(key: Uint8Array, value: Uint8Array, lease: bigint): kv.TxnRequ
 }
 
 async function whileLeading(service: KvService, { key, rev }: LeaderKey, operation: KvOperation) {
-  const request = txnRequestOf({ if: [{ key: textOf(key), createdRevision: Number(rev) }], do: [operation] });
+  const request = buildTxnRequest({ if: [{ key: decodeText(key), createdRevision: Number(rev) }], do: [operation] });
   const { revision, value } = await service.execute({ case: 'txn', value: request });
   return { revision, succeeded: value.succeeded };
 }

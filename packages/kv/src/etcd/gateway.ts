@@ -1,7 +1,7 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { decodeShape, encodeShape, list, message, nested, optional, type Shape } from '@grp/core/wire';
 import { StatusError, status, type GrpcStatus } from '@grp/grpc';
-import { jsonOf, messageOf, type JsonObject } from '../http/documents.ts';
+import { jsonOf, parseMessage, type JsonObject } from '../http/documents.ts';
 import * as kv from '../messages.ts';
 import type { Asking } from './admission.ts';
 import { apiVersion, type UnaryCall } from './calls.ts';
@@ -108,19 +108,22 @@ async function respond(parts: GatewayParts, request: IncomingMessage, response: 
   }
   if (method === 'GET' && /^\/(?:livez|readyz)\b/.test(pathname)) return probe(parts, pathname, query, response);
   const name = /^\/v3(?:beta|alpha)?\/([\w/]+)$/.exec(pathname)?.[1] ?? '';
-  const [path, requestShape, responseShape] = routeOf(name);
+  const [path, requestShape, responseShape] = requireRoute(name);
   if (method !== 'POST') throw refusal(status.UNIMPLEMENTED, `${method} is not supported; use POST`);
   if (mayBeOfPage(headers))
     throw refusal(status.INVALID_ARGUMENT, 'requests must not come from a web page; use the type application/json');
   parts.admit({ path: `/${path}`, metadata: metadataOf(headers), peer: request.socket.remoteAddress ?? '' }, response);
-  const bytes = encodeShape(requestShape, messageOf(requestShape, await bodyOf(request, parts.requestBytesMax), true));
+  const bytes = encodeShape(
+    requestShape,
+    parseMessage(requestShape, await readBody(request, parts.requestBytesMax), true),
+  );
   if (path === watchPath) return follow(parts, bytes, response);
   const gone = new AbortController();
   response.on('close', () => gone.abort());
   const call = parts.calls.get(`/${path}`) as UnaryCall;
   const made = await call(bytes, () => gone.signal);
   const encoded = parts.encode(typeof made === 'function' ? made(() => {}) : made);
-  const document = documentOf(responseShape, Buffer.concat(encoded));
+  const document = decodeDocument(responseShape, Buffer.concat(encoded));
   return send(response, 200, path === keepAlivePath ? { result: document } : document);
 }
 
@@ -156,7 +159,7 @@ function probe(parts: GatewayParts, pathname: string, query: URLSearchParams, re
   response.end(isOk ? `${query.has('verbose') ? lines : ''}ok\n` : lines);
 }
 
-function routeOf(name: string): Route {
+function requireRoute(name: string): Route {
   if (name === 'watch') return [watchPath, etcd.WatchRequest, etcd.WatchResponse];
   if (name === 'lease/keepalive') return [keepAlivePath, kv.LeaseKeepAliveRequest, kv.LeaseKeepAliveResponse];
   const route = Object.hasOwn(routes, name) ? routes[name] : undefined;
@@ -167,7 +170,7 @@ function routeOf(name: string): Route {
 /** Sends each response of a watch as one line. */
 function follow({ watch, errorOf }: GatewayParts, request: Uint8Array, response: ServerResponse): void {
   const write = (bytes: Uint8Array): boolean =>
-    response.write(`${JSON.stringify({ result: documentOf(etcd.WatchResponse, bytes) })}\n`);
+    response.write(`${JSON.stringify({ result: decodeDocument(etcd.WatchResponse, bytes) })}\n`);
   const stream = watch(write, (cause) => {
     const { code, details } = errorOf(cause, watchPath);
     response.end(
@@ -180,7 +183,7 @@ function follow({ watch, errorOf }: GatewayParts, request: Uint8Array, response:
   stream.take(request);
 }
 
-function documentOf(shape: Shape<object>, bytes: Uint8Array): JsonObject {
+function decodeDocument(shape: Shape<object>, bytes: Uint8Array): JsonObject {
   const parts = [withHeader, shape, ...(shape === etcd.WatchResponse ? [withEvents] : [])] as readonly Shape<object>[];
   const json = Object.assign({}, ...parts.map((one) => jsonOf(one, decodeShape(one, bytes) ?? {}))) as JsonObject;
   const { header, ...rest } = json;
@@ -199,7 +202,7 @@ function renamed(json: unknown): unknown {
   );
 }
 
-async function bodyOf(request: IncomingMessage, bytesMax: number): Promise<JsonObject> {
+async function readBody(request: IncomingMessage, bytesMax: number): Promise<JsonObject> {
   const chunks: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of request as AsyncIterable<Buffer>) {

@@ -90,7 +90,7 @@ function needsLeader({ metadata }: { readonly metadata: ReadonlyMap<string, stri
 }
 
 /** If the program's function fails, the call is refused. */
-function tokenOf({ token }: EtcdServerOptions, report: Report): () => string | undefined {
+function createTokenSource({ token }: EtcdServerOptions, report: Report): () => string | undefined {
   if (token === undefined) return () => undefined;
   return () => {
     try {
@@ -125,7 +125,7 @@ export class EtcdServer {
   constructor(given: EtcdServerOptions) {
     const options = checkOptions('new EtcdServer', given, checks);
     const { service, cluster, clock, tls, listener, logger, onError } = options;
-    this.#gate = listener ?? gateOf(tokenOf(options, reporterOf({ onError })));
+    this.#gate = listener ?? gateOf(createTokenSource(options, reporterOf({ onError })));
     const { tokens } = this.#gate;
     tokens.onWithdrawn(() => this.#endWithdrawn());
     this.#options = options;

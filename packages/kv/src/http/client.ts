@@ -42,7 +42,7 @@ import { LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, RangeRequest, RangeRes
 import {
   parseResult,
   commandDocument,
-  messageOf,
+  parseMessage,
   revisionOf,
   jsonOf,
   type JsonObject,
@@ -236,13 +236,13 @@ export class KvHttpClient implements KvBackend {
     const document = await this.#ask('range', jsonOf(RangeRequest, request), options, lane);
     return this.#noted({
       revision: revisionOf(document),
-      value: messageOf(RangeResponse, withoutHead(document), true),
+      value: parseMessage(RangeResponse, withoutHead(document), true),
     });
   }
 
   async timeToLive(request: LeaseTimeToLiveRequest, options?: ReadOptions) {
     const document = await this.#ask('lease-time-to-live', jsonOf(LeaseTimeToLiveRequest, request), options);
-    const value = messageOf(LeaseTimeToLiveResponse, withoutHead(document), true);
+    const value = parseMessage(LeaseTimeToLiveResponse, withoutHead(document), true);
     return { revision: revisionOf(document), value };
   }
 
@@ -411,7 +411,7 @@ export class KvHttpClient implements KvBackend {
         // Another server may have executed it.
         if (code === unknownRoute && asked > 1)
           return { type: 'setback', outcome: 'refused', problem: `${server} has an earlier version` };
-        failed = setbackOf(server, cause);
+        failed = classifyFailure(server, cause);
         if (code === 'KV_OTHER_STORE') {
           otherStore = failed.problem;
           this.#failovers.otherStore(server);
@@ -514,7 +514,7 @@ export class KvHttpClient implements KvBackend {
 }
 
 /** @throws what no other server would do better */
-function setbackOf(server: string, cause: unknown): Setback {
+function classifyFailure(server: string, cause: unknown): Setback {
   if (!(cause instanceof GrpError))
     return { type: 'setback', outcome: 'unknown', problem: `${server} cannot be reached (${causeText(cause)})` };
   if (cause.code === 'KV_OTHER_STORE')

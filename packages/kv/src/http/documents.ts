@@ -44,23 +44,23 @@ export async function answerKvRequest(
 ): Promise<object> {
   const { requestId, ...rest } = body;
   if (name === 'batch' && backend.batch !== undefined) {
-    const { key: commands } = messageOf(kv.RangeRequest, { key: rest['commands'] });
+    const { key: commands } = parseMessage(kv.RangeRequest, { key: rest['commands'] });
     return { answers: Buffer.from(await backend.batch(commands, options)).toString('base64') };
   }
   if (name === 'range') {
-    const { revision, value } = await backend.range(messageOf(kv.RangeRequest, rest), options);
+    const { revision, value } = await backend.range(parseMessage(kv.RangeRequest, rest), options);
     return { revision, ...jsonOf(kv.RangeResponse, value) };
   }
   if (name === 'lease-time-to-live') {
-    const { revision, value } = await backend.timeToLive(messageOf(kv.LeaseTimeToLiveRequest, rest), options);
+    const { revision, value } = await backend.timeToLive(parseMessage(kv.LeaseTimeToLiveRequest, rest), options);
     return { revision, ...jsonOf(kv.LeaseTimeToLiveResponse, value) };
   }
   if (name === 'leases') return { leases: (await backend.leases(options)).map(String) };
   const found = Object.entries(commands).find(([, [known]]) => known === name);
   if (found === undefined) throw invalid(`there is no request ${name}`);
   const [kind, [, request, response]] = found;
-  const command = { case: kind, value: messageOf(request, rest) } as unknown as CommandRequest;
-  const { revision, value } = await backend.execute(command, { ...options, requestId: idOf(requestId) });
+  const command = { case: kind, value: parseMessage(request, rest) } as unknown as CommandRequest;
+  const { revision, value } = await backend.execute(command, { ...options, requestId: parseId(requestId) });
   return { revision, ...jsonOf(response, value as object) };
 }
 
@@ -74,7 +74,7 @@ export function commandDocument(request: CommandRequest, requestId: Uint8Array):
 export function parseResult<Request extends CommandRequest>(request: Request, document: object): Carried<Request> {
   const [, , response] = commands[request.case as Case];
   const { schema: _, revision, ...rest } = document as JsonObject;
-  return { revision: Number(revision), value: messageOf(response, rest, true) } as unknown as Carried<Request>;
+  return { revision: Number(revision), value: parseMessage(response, rest, true) } as unknown as Carried<Request>;
 }
 
 /** A line of the response to `/v1/kv/watch`. Watches are named by their position in the request. */
@@ -103,7 +103,7 @@ export interface WatchRefusal {
 }
 
 /** @throws GrpError KV_REQUEST_INVALID */
-export function messageOf<Value extends object>(shape: Shape<Value>, json: object, ignoresUnknown = false): Value {
+export function parseMessage<Value extends object>(shape: Shape<Value>, json: object, ignoresUnknown = false): Value {
   try {
     return messageOfJson(shape, json as JsonObject, ignoresUnknown);
   } catch (cause) {
@@ -115,9 +115,9 @@ export function revisionOf(document: object): number {
   return Number((document as { readonly revision?: unknown }).revision ?? 0);
 }
 
-function idOf(text: unknown): Uint8Array<ArrayBuffer> | undefined {
+function parseId(text: unknown): Uint8Array<ArrayBuffer> | undefined {
   if (text === undefined) return undefined;
-  const { key } = messageOf(kv.RangeRequest, { key: text });
+  const { key } = parseMessage(kv.RangeRequest, { key: text });
   if (key.length !== requestIdBytes) throw invalid(`requestId must be ${requestIdBytes} bytes in base64`);
   return new Uint8Array(key);
 }

@@ -71,7 +71,7 @@ const headerValue = /^[\t\x20-\x7e\x80-\xff]*$/;
 /** Speaks to the HTTP API of nodes over connections that stay open. */
 export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
   const { tls = false, errorOf = refusalOf, ...login } = checkOptions('httpTransport', given, transportChecks);
-  const file = tokenFileOf(login);
+  const file = openTokenFile(login);
   // The content of a file often ends with a line break.
   const givenToken = login.token?.toString().trimEnd();
   const send = (server: string, path: string, wait: TransportOptions, body?: object): Promise<AsyncIterable<string>> =>
@@ -121,7 +121,7 @@ function invalidToken(): GrpError {
 }
 
 /** @throws GrpError KV_OPTION_INVALID */
-function tokenFileOf({ token, tokenFile }: HttpTransportOptions): TokenFile | undefined {
+function openTokenFile({ token, tokenFile }: HttpTransportOptions): TokenFile | undefined {
   if (tokenFile === undefined) return undefined;
   const invalid = (problem: string): Error =>
     kvError('KV_OPTION_INVALID', { context: { option: 'tokenFile', problem } });

@@ -11,7 +11,7 @@ import {
   invalid,
   jsonOf,
   leaderlessMs,
-  messageOf,
+  parseMessage,
   signOfLifeMs,
   streamWatchesMax,
   type JsonObject,
@@ -93,7 +93,7 @@ async function* unencodedLines(
   { clock, signal, hasLeader = () => true }: WatchLinesOptions,
 ): AsyncGenerator<Line, void, void> {
   const isList = backend instanceof KvService && body['watches'] !== undefined;
-  const asked = isList ? listOf(body) : rangeOf(body);
+  const asked = isList ? parseWatchList(body) : parseRange(body);
   if (!hasLeader()) throw kvError('KV_UNAVAILABLE', { context: { problem: 'this server knows no leader' } });
 
   const stream: Stream = { watches: [], ready: new Set(), wake: () => {} };
@@ -160,15 +160,15 @@ async function* unencodedLines(
 }
 
 /** @throws GrpError KV_REQUEST_INVALID */
-function rangeOf({ fromRevision, ...rest }: JsonObject): WatchedRange {
+function parseRange({ fromRevision, ...rest }: JsonObject): WatchedRange {
   if (fromRevision !== undefined && !(Number.isSafeInteger(fromRevision) && Number(fromRevision) >= 0))
     throw invalid('fromRevision must be a whole number');
-  const { key, rangeEnd, prevKv } = messageOf(DeleteRangeRequest, rest);
+  const { key, rangeEnd, prevKv } = parseMessage(DeleteRangeRequest, rest);
   return { key, rangeEnd, prevKv, ...(fromRevision !== undefined && { fromRevision: Number(fromRevision) }) };
 }
 
 /** @throws GrpError KV_REQUEST_INVALID */
-function listOf({ watches, ...rest }: JsonObject): JsonObject[] {
+function parseWatchList({ watches, ...rest }: JsonObject): JsonObject[] {
   const [other] = Object.keys(rest);
   if (other !== undefined) throw invalid(`${other.slice(0, 40)} must not stand beside watches`);
   const isList = Array.isArray(watches) && watches.every((one) => typeof one === 'object' && one !== null);
@@ -198,8 +198,8 @@ async function openOne(stream: Stream, backend: KvBackend, range: WatchedRange, 
   const over = new AbortController();
   const watch = backend.watch(range, { signal: signal === undefined ? over.signal : anySignal([signal, over.signal]) });
   const batches = watch[Symbol.asyncIterator]();
-  add(stream, 0, feedOf(batches, over));
-  const { revision, changes } = batchOf(await batches.next());
+  add(stream, 0, createFeed(batches, over));
+  const { revision, changes } = unwrapBatch(await batches.next());
   return { head: { revision, newest: backend.revision }, changes };
 }
 
@@ -212,7 +212,7 @@ async function openList(stream: Stream, service: KvService, list: JsonObject[], 
   for (const [id, json] of list.entries()) {
     if (id > 0 && id % turnWatches === 0) await setImmediate(undefined, { signal });
     try {
-      const range = { fromRevision: revision + 1, ...rangeOf(json) };
+      const range = { fromRevision: revision + 1, ...parseRange(json) };
       add(stream, id, service.beginWatcher(range), range.prevKv);
     } catch (cause) {
       if (!(cause instanceof GrpError) || cause.code === 'KV_UNAVAILABLE') throw cause;
@@ -286,13 +286,13 @@ function* piecesOf({ head, changes, prevKv }: Line): Generator<string, void, voi
 /** Thrown when the watch of another backend has ended without an error. */
 const feedEnded = new Error('the watch has ended');
 
-function batchOf(result: IteratorResult<WatchedEvents>): Batch {
+function unwrapBatch(result: IteratorResult<WatchedEvents>): Batch {
   if (result.done === true) throw feedEnded;
   return { revision: result.value.revision, changes: result.value.events };
 }
 
 /** The watch of a backend that has no replica in this thread. */
-function feedOf(batches: AsyncIterator<WatchedEvents>, over: AbortController): Feed {
+function createFeed(batches: AsyncIterator<WatchedEvents>, over: AbortController): Feed {
   let outcome: PromiseSettledResult<IteratorResult<WatchedEvents>> | undefined;
   const fetch = async (): Promise<void> => {
     [outcome] = await Promise.allSettled([batches.next()]);
@@ -305,7 +305,7 @@ function feedOf(batches: AsyncIterator<WatchedEvents>, over: AbortController): F
       outcome = undefined;
       if (taken === undefined) return void fetch();
       if (taken.status === 'rejected') throw taken.reason;
-      return batchOf(taken.value);
+      return unwrapBatch(taken.value);
     },
     close() {
       over.abort();

@@ -13,7 +13,7 @@ import { wentBackError } from '../errors.ts';
 import { DeleteRangeRequest, Event } from '../messages.ts';
 import {
   jsonOf,
-  messageOf,
+  parseMessage,
   signOfLifeMs,
   signOfLifeMsBefore,
   streamWatchesMax,
@@ -382,7 +382,7 @@ export class WatchStreams {
       const batch = { revision, events: [] };
       for (const watch of stream.watches.values()) if (!behind.has(watch.id)) this.#deliver(watch, batch, 0);
     } else {
-      const batch = { revision, events: events.map((event) => messageOf(Event, event, true)) };
+      const batch = { revision, events: events.map((event) => parseMessage(Event, event, true)) };
       const bytes = Math.ceil(length / ids.length);
       for (const id of ids) {
         const watch = stream.watches.get(id);

@@ -31,12 +31,12 @@ export function watchRaft({ showsValues = false, ...options }: WatchedRaftOption
 function withValue(message: Message): Described {
   const described = describe(message);
   if (message.type !== 'append-request' || message.entries.length === 0) return described;
-  const values = message.entries.flatMap((entry) => valueOf(entry) ?? []);
+  const values = message.entries.flatMap((entry) => decodeValue(entry) ?? []);
   return values.length === 0 ? described : { kind: described.kind, label: values.join(' ') };
 }
 
 /** The value that an entry writes. */
-export function valueOf({ payload }: Entry): string | undefined {
+export function decodeValue({ payload }: Entry): string | undefined {
   if (payload.type !== 'command') return undefined;
   const command = decodeMapCommand(payload.command);
   return command?.type === 'put' ? command.value : undefined;

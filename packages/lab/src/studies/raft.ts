@@ -12,7 +12,7 @@ import {
 } from '../engine/study.ts';
 import { writeOf } from '../raft/client.ts';
 import type { RaftRunOptions } from '../raft/run.ts';
-import { valueOf, watchRaft } from '../raft/watch.ts';
+import { decodeValue, watchRaft } from '../raft/watch.ts';
 
 const servers = ['n1', 'n2', 'n3', 'n4', 'n5'];
 const priorities = { n1: 1, n2: 2, n3: 3, n4: 4, n5: 5 };
@@ -353,7 +353,7 @@ function stateOf(world: Watched['run']['world'], node: string, startsAt: number)
   const log = storage.entries.map((entry) => ({
     index: entry.index,
     term: entry.term,
-    text: valueOf(entry) ?? entry.payload.type,
+    text: decodeValue(entry) ?? entry.payload.type,
   }));
   const timerAt = timerMs === undefined ? undefined : Math.round(world.now - startsAt + timerMs);
   return { node, role, term, vote, votes, log, durable, commit, timerAt };

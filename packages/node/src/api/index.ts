@@ -35,11 +35,11 @@ export { nodeOfServer } from '@grp/core';
 export { gmsApi, type ViewDocument } from '@grp/gms-server/api';
 export {
   bytesText,
-  certificatesIn,
+  parseCertificates,
   chainFor,
   httpModule,
   notReadyCodes,
-  privateKeyIn,
+  parsePrivateKey,
   raftApi,
   raftStatusText,
   readWhole,

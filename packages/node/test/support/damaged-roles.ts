@@ -104,7 +104,7 @@ function dfs(): StoredData {
 
 function tracker(): StoredData {
   const crypto = nodeCrypto();
-  const keyOf = async (node: Node) =>
+  const readKey = async (node: Node) =>
     (await readFile(join(node.status().disk?.folder ?? '', 'tracker', 'tracker.pub'), 'utf8')).trim();
   let key: string | undefined;
   return {
@@ -121,11 +121,11 @@ function tracker(): StoredData {
       });
       await client.start({ timeoutMs: 20_000 });
       await client.request('create', { group: nameOf(item) }).finally(() => client.close());
-      key ??= await keyOf(node);
+      key ??= await readKey(node);
     },
     async read(node, item) {
       const groups = (await ask(node, '/v1/tracker/groups'))['groups'] as { group: string }[];
-      return verdict(groups.some(({ group }) => group === nameOf(item)) && (await keyOf(node)) === key);
+      return verdict(groups.some(({ group }) => group === nameOf(item)) && (await readKey(node)) === key);
     },
   };
 }

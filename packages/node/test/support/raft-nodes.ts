@@ -27,12 +27,12 @@ export async function untilReady(nodes: readonly Node[]): Promise<void> {
 }
 
 /** `GET /v1/raft/status` of a node. */
-export async function raftStatusOf(node: Node): Promise<Record<string, unknown>> {
+export async function fetchRaftStatus(node: Node): Promise<Record<string, unknown>> {
   return (await get(node, '/v1/raft/status')).body;
 }
 
-export async function leaderOf(nodes: readonly Node[]): Promise<Node> {
-  const roles = await Promise.all(nodes.map(async (node) => (await raftStatusOf(node))['role']));
+export async function findLeader(nodes: readonly Node[]): Promise<Node> {
+  const roles = await Promise.all(nodes.map(async (node) => (await fetchRaftStatus(node))['role']));
   const leader = nodes[roles.indexOf('leader')];
   if (leader === undefined) throw new Error(`nobody leads: ${roles.join(', ')}`);
   return leader;
@@ -49,5 +49,5 @@ export function read(node: Node, key: string) {
 
 /** Writes a key, also while the leadership moves. */
 export async function writeAtLeader(nodes: readonly Node[], key: string): Promise<void> {
-  await expect.poll(async () => (await write(await leaderOf(nodes), key)).status).toBe(200);
+  await expect.poll(async () => (await write(await findLeader(nodes), key)).status).toBe(200);
 }

@@ -14,7 +14,7 @@ interface QueryResponse {
 export async function exchangeTags({ agents, nodes, peers }: MixedCluster, round: string): Promise<number> {
   const [agent, node] = [agents[0] as SerfAgent, nodes[0] as GrpNode];
   const everywhere = async (name: string, wanted: Readonly<Record<string, string>>): Promise<void> => {
-    const seen = async (): Promise<unknown[]> => Promise.all(peers.map((peer) => tagsOf(peer, name)));
+    const seen = async (): Promise<unknown[]> => Promise.all(peers.map((peer) => fetchTags(peer, name)));
     const same = async (): Promise<boolean> =>
       (await seen()).every((tags) => JSON.stringify(withoutPorts(tags)) === JSON.stringify(sorted(wanted)));
     await until(same, `everyone sees the tags of ${name}`, 20_000, seen);
@@ -225,7 +225,7 @@ async function heard(peer: Peer, kind: 'user' | 'query', name: string): Promise<
 }
 
 /** Tags without the one in which a grp node says when it started: Serf lists it like any other. */
-async function tagsOf(peer: Peer, name: string): Promise<Record<string, string> | undefined> {
+async function fetchTags(peer: Peer, name: string): Promise<Record<string, string> | undefined> {
   const list: readonly { name: string; tags: Readonly<Record<string, string>> }[] = await peer.members();
   const tags = list.find((member) => member.name === name)?.tags;
   return tags && sorted(Object.fromEntries(Object.entries(tags).filter(([tag]) => tag !== 'grp')));

@@ -16,7 +16,7 @@ export function parseLine(text: string, at: number): LogLine | undefined {
 }
 
 /** What an agent has concluded about a member, before its handlers are told (they hear it bundled, seconds later). */
-export function conclusionOf({
+export function parseConclusion({
   text,
 }: LogLine): { readonly kind: 'join' | 'failed' | 'leave'; readonly name: string } | undefined {
   const match = /^serf: EventMember(Join|Failed|Leave): (\S+) /.exec(text);

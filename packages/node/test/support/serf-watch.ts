@@ -1,6 +1,6 @@
 import type { SerfAgent } from './serf-agent.ts';
 import { allowances } from './serf-allowances.ts';
-import { conclusionOf, type LogLine } from './serf-log.ts';
+import { parseConclusion, type LogLine } from './serf-log.ts';
 import type { GrpNode, NodeEvent } from './serf-node.ts';
 
 export interface Watched {
@@ -133,7 +133,7 @@ export class Watch {
   }
 
   onLine(agent: SerfAgent, line: LogLine): void {
-    const conclusion = conclusionOf(line);
+    const conclusion = parseConclusion(line);
     if (conclusion !== undefined) {
       const { kind, name: about } = conclusion;
       this.#conclude({ at: line.at, observer: agent.name, side: 'serf', about, kind });

@@ -58,7 +58,7 @@ import { ClientConnection, isQuery, tickMs, type Asked, type DoneResponse } from
 import { answerLost, raftError, readTimedOut, sessionRefused } from '../errors.ts';
 import { dialer, type Dial, type ResolveAddress } from '../network/dial.ts';
 import type { LogIndex } from '../protocol/types.ts';
-import { bytesOf, valueOf } from '../state/value-machine.ts';
+import { encodeValue, decodeValue } from '../state/value-machine.ts';
 import * as frames from '../network/frames.ts';
 import type { ClientRefusal, ClientResponse } from '../network/frames.ts';
 
@@ -242,13 +242,14 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     if (this.#isClosed) throw withReleasedCode(this.#closedError());
     const timeout = this.#startTimeout(signal, timeoutMs);
     const codec = this.#codec;
-    const bytes = bytesOf(command, codec);
+    const bytes = encodeValue(command, codec);
     checkLength(bytes, commandBytesMax);
-    if (session === undefined) return valueOf(await this.#session.propose(bytes, timeout), codec, 'command') as Answer;
+    if (session === undefined)
+      return decodeValue(await this.#session.propose(bytes, timeout), codec, 'command') as Answer;
     const { id, sequence, acknowledged } = session === 'none' ? noSession : session;
     const payload = { type: 'command', session: id, sequence, acknowledged, command: bytes } as const;
     const generation = id === 0 ? undefined : this.#store.generation;
-    return valueOf((await this.#ask(payload, timeout, generation)).answer, codec, 'command') as Answer;
+    return decodeValue((await this.#ask(payload, timeout, generation)).answer, codec, 'command') as Answer;
   }
 
   /**
@@ -262,9 +263,9 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   async #read(query: Query, options: ClientReadOptions | undefined): Promise<Result> {
     const { isStale = false, signal, timeoutMs } = checkOptions('raft.read', options, clientReadChecks);
     const timeout = this.#startTimeout(signal, timeoutMs);
-    const payload = { type: 'query', isStale, query: bytesOf(query, this.#codec) } as const;
+    const payload = { type: 'query', isStale, query: encodeValue(query, this.#codec) } as const;
     checkLength(payload.query, messageBytesMax);
-    return valueOf((await this.#ask(payload, timeout)).answer, this.#codec, 'query') as Result;
+    return decodeValue((await this.#ask(payload, timeout)).answer, this.#codec, 'query') as Result;
   }
 
   /**

@@ -8,7 +8,7 @@ import type { Raft } from '../server/api.ts';
 import type { GroupManager } from './group/manager.ts';
 import { wireGroup } from './lineage.ts';
 import { abilitiesOf } from './older-releases.ts';
-import { errorResponse, statusIn, type AskServer, type ChangeResponse, type GroupRequest } from './rpc.ts';
+import { errorResponse, unwrapStatus, type AskServer, type ChangeResponse, type GroupRequest } from './rpc.ts';
 
 /** The part of a `ManagedServer` that a change needs. */
 export interface ChangingServer {
@@ -61,7 +61,7 @@ export function changeServers(
     backoffMs,
     retriesAfter: (error: GrpError) => signal?.aborted !== true && (isTooEarly(error) ? retries : mayRetry(error)),
   };
-  return retryUntil(retry, async () => statusIn(await changeOnce(server, change)));
+  return retryUntil(retry, async () => unwrapStatus(await changeOnce(server, change)));
 }
 
 /** Hands over the leadership. @param to undefined: to the best of the other servers */
@@ -73,7 +73,7 @@ export async function transferLeadership(server: ChangingServer, to: string | un
   };
   const retriesAfter = (error: GrpError): boolean => !isTooEarly(error) && mayRetry(error);
   const retry = { clock: server.clock, timeoutMs: transferRetryMs, backoffMs, retriesAfter };
-  return retryUntil(retry, async () => statusIn(await once()) as Handover);
+  return retryUntil(retry, async () => unwrapStatus(await once()) as Handover);
 }
 
 /** Whether nothing was done, and the same change may succeed later. That can take much longer than an election. */
@@ -137,7 +137,7 @@ async function changeOnce(server: ChangingServer, change: Change): Promise<Chang
 export async function changeHere(server: ChangingServer, { steps, timeoutMs }: Change): Promise<ChangeResponse> {
   try {
     requireServers(server, steps);
-    const found = Promise.all(steps.map(async (step) => successorOf(server, step) ?? silenceOf(server, step)));
+    const found = Promise.all(steps.map(async (step) => successorOf(server, step) ?? probeSilence(server, step)));
     const [warnings] = await Promise.all([found, server.manager.changeByOperator(steps, defined({ timeoutMs }))]);
     const warning = warnings.filter((text) => text !== undefined).join(' ');
     // A leader that has demoted itself would report that the group has none.
@@ -218,7 +218,7 @@ function successorOf({ manager }: ChangingServer, { type, id }: MembershipStep):
  * Returns a warning if the new server does not respond. It can be added before it runs, but the address may also have a
  * typing error.
  */
-async function silenceOf(server: ChangingServer, step: MembershipStep): Promise<string | undefined> {
+async function probeSilence(server: ChangingServer, step: MembershipStep): Promise<string | undefined> {
   if (step.type !== 'add-learner' || step.address === undefined) return undefined;
   const { id, address } = step;
   try {

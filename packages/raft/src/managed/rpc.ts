@@ -73,7 +73,7 @@ export function errorResponse(cause: unknown): ChangeResponse {
 }
 
 /** The document in the leader's response. @throws GrpError the leader's error */
-export function statusIn(response: ChangeResponse): object {
+export function unwrapStatus(response: ChangeResponse): object {
   if ('status' in response) return response.status;
   const { code, kind, message, hint, context } = response.error;
   throw new GrpError({ code, kind, message, hint, context: { ...context } });

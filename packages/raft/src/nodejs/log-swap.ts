@@ -107,11 +107,11 @@ export async function copyFiles(from: string, to: string, isWanted = (_name: str
   await makeFolder(to);
   for (const entry of await readdir(from, { withFileTypes: true }))
     if (entry.isFile() && isWanted(entry.name))
-      await replaceFile(join(to, entry.name), chunksOf(join(from, entry.name)));
+      await replaceFile(join(to, entry.name), readChunks(join(from, entry.name)));
 }
 
 /** Opens the file only when somebody reads it, and so gets its errors. */
-async function* chunksOf(file: string): AsyncGenerator<Uint8Array> {
+async function* readChunks(file: string): AsyncGenerator<Uint8Array> {
   yield* createReadStream(file);
 }
 

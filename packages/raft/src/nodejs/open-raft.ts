@@ -70,7 +70,7 @@ import {
   type RaftServerOptions,
 } from './program-options.ts';
 import { lockedFolder, type RaftBackup } from './program-recovery.ts';
-import { lastingRaft, requestsOf } from './program-requests.ts';
+import { lastingRaft, createRequests } from './program-requests.ts';
 import type { ServerFolder } from './server-folder.ts';
 
 /** One server of a group, with its port and its disk. */
@@ -174,8 +174,8 @@ async function openServer<Command, Answer, Query, Result>(
     const { server, raft } = parts;
     const refusal = (): GrpError | undefined => opening.stoppedError() ?? otherGroupError(server, dataDir);
     const untraced = {
-      ...requestsOf(checked, { ...parts, ...opening, refusal }),
-      ...operationsOf(checked, parts, opening),
+      ...createRequests(checked, { ...parts, ...opening, refusal }),
+      ...createOperations(checked, parts, opening),
     };
     // Without a leader, the running calls wait for an election, and are withdrawn.
     const finish = (): Promise<void> =>
@@ -455,7 +455,7 @@ async function giveUpVote(server: ManagedServer): Promise<void> {
 type Operation = 'notReady' | 'ready' | 'metrics' | 'change' | 'backup' | 'verify' | 'clearAlarm';
 
 /** The functions for operators. */
-function operationsOf<Command, Answer, Query, Result>(
+function createOperations<Command, Answer, Query, Result>(
   options: CheckedOptions<Command, Answer, Query, Result>,
   { server, network }: Parts<Command, Answer, Query, Result>,
   { clock, report, stoppedError }: Opening,

@@ -4,7 +4,7 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { GrpError, jsonCodec, systemClock } from '@grp/core';
 import { checkOptions, guardedLogger, is, reporterOf, required, warnThrough } from '@grp/core/edge';
-import { backupParts, contentOf, firstPart, raftFactsIn, type RaftBackupFacts } from '@grp/storage/internal';
+import { backupParts, readContent, firstPart, raftFactsIn, type RaftBackupFacts } from '@grp/storage/internal';
 import { nodeDisk } from '@grp/storage/node';
 import { raftError } from '../errors.ts';
 import { indexAfterLoss, offlineError } from '../server/offline.ts';
@@ -75,7 +75,7 @@ export async function restoreRaft<Command, Answer, Query = Command, Result = Ans
       // The first start then restores a state on disk, whichever index it has.
       if (isDatabase(checked.stateMachine) && checked.stateMachine.appliedIndex) await folder.unfinished.write(true);
       const position = { index: indexAfterLoss(facts.index, systemClock().wallMs()), term: facts.term };
-      await restoreInto(folder, { id, address: servers[id], position, content: contentOf(parts) });
+      await restoreInto(folder, { id, address: servers[id], position, content: readContent(parts) });
     });
     return restored;
   } finally {

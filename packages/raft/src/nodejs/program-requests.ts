@@ -14,7 +14,7 @@ import { raftError, readTimedOut } from '../errors.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { Raft, RaftEvent } from '../server/api.ts';
 import { copyOfResult, describeThrown, errorOfThrown, resultWithin } from '../state/callbacks.ts';
-import { bytesOf, valueOf, type ValueMachine } from '../state/value-machine.ts';
+import { encodeValue, decodeValue, type ValueMachine } from '../state/value-machine.ts';
 import type { ManagedServer } from './managed-server.ts';
 import type { Owner } from './program-formats.ts';
 import type { CheckedOptions } from './program-options.ts';
@@ -70,7 +70,7 @@ function stateNotReady(group: string, { onDisk }: Pick<ValueMachine, 'onDisk'>):
 }
 
 /** `propose` and `read` of a server. */
-export function requestsOf<Command, Answer, Query, Result>(
+export function createRequests<Command, Answer, Query, Result>(
   options: CheckedOptions<Command, Answer, Query, Result>,
   parts: RequestParts<Command, Answer, Query, Result>,
 ) {
@@ -85,7 +85,7 @@ export function requestsOf<Command, Answer, Query, Result>(
   }
 
   async function readLatest(query: Query, { signal, timeoutMs: waitMs = timeoutMs }: WaitOptions): Promise<Result> {
-    const bytes = bytesOf(query, codec);
+    const bytes = encodeValue(query, codec);
     checkLength(bytes, messageBytesMax);
 
     let isForwarded = false; // the client has then made its own attempts
@@ -105,7 +105,7 @@ export function requestsOf<Command, Answer, Query, Result>(
       isForwarded = lacksState(server, waitedMs);
       if (isForwarded) return client.read(codec.decode(bytes) as Query, wait(leftMs));
       const result = await server.read(() => runQuery(bytes, options, parts), wait(Math.min(leftMs, behindMs)));
-      return valueOf(result, codec, 'query') as Result;
+      return decodeValue(result, codec, 'query') as Result;
     });
   }
 
@@ -132,7 +132,7 @@ export function requestsOf<Command, Answer, Query, Result>(
       if (error !== undefined) return Promise.reject(error);
       if (!versions.isBehind) return client.propose(command, given);
       return (async () => {
-        const [bytes, how] = [bytesOf(command, codec), checkOptions('raft.propose', given, clientProposeChecks)];
+        const [bytes, how] = [encodeValue(command, codec), checkOptions('raft.propose', given, clientProposeChecks)];
         if (values.versioned.neededBy(bytes) <= versions.current) return client.propose(command, given);
         await versions.prepare(bytes, { timeoutMs, ...how });
         requireOpen();

@@ -75,13 +75,13 @@ export async function openRaftStorage(log: Log, ports: StoragePorts): Promise<Op
   const undecodable = found.last < endOf(log) ? [{ from: found.last + 1, to: endOf(log) }] : [];
   const corrupt = hasGap ? [] : [...undecodable, ...(log.recovered.damage?.corrupt ?? [])];
   const storage = new LogStorage(log, { ...ports, shown: found, restored, hasGap, corrupt });
-  return { storage, restored, snapshot: restored?.snapshot && piecesOf(log, restored.snapshot.id) };
+  return { storage, restored, snapshot: restored?.snapshot && readPieces(log, restored.snapshot.id) };
 }
 
 /** Reads the usable entries of a log, and the state with which its server would start. Writes nothing. */
 export async function readStored(log: LogInspection, payloads: PayloadCodec) {
   const { damage, compacted, snapshot, hardState, commitHint: commit } = log.recovered;
-  const info = snapshot && infoOf(snapshot);
+  const info = snapshot && readInfo(snapshot);
   // Entries after a lost snapshot cannot be used.
   const isReachable = compacted.index <= (info?.index ?? 0);
   const base: LogPosition = isReachable ? compacted : { index: info?.index ?? 0, term: info?.term ?? 0 };
@@ -347,7 +347,7 @@ export class LogStorage implements RaftStorage {
       (failure) => (failure === undefined ? emptied.resolve() : emptied.reject(new Error(failure))),
     );
     await emptied.promise;
-    return piecesOf(this.#log, id);
+    return readPieces(this.#log, id);
   }
 
   async #readChunk(id: string, offset: number, bytesMax: number): Promise<Uint8Array | undefined> {
@@ -491,7 +491,7 @@ function decodeAll(found: Awaited<ReturnType<Log['entries']['read']>>, payloads:
 }
 
 /** Reads the content of a snapshot piece by piece, so that it is never in memory as a whole. */
-async function* piecesOf(log: Log, id: string): AsyncGenerator<Uint8Array, void, void> {
+async function* readPieces(log: Log, id: string): AsyncGenerator<Uint8Array, void, void> {
   const reader = await log.snapshots.open();
   try {
     if (readMetadata(reader.info)?.id !== id) throw new Error('another snapshot has taken its place');
@@ -508,10 +508,10 @@ async function* piecesOf(log: Log, id: string): AsyncGenerator<Uint8Array, void,
 
 /** The servers of the group at a snapshot. */
 export function configurationOf(held: HeldSnapshot): Configuration {
-  return infoOf(held).configuration;
+  return readInfo(held).configuration;
 }
 
-function infoOf(held: HeldSnapshot): SnapshotInfo {
+function readInfo(held: HeldSnapshot): SnapshotInfo {
   const label = readMetadata(held);
   if (label === undefined) throw new Error('the label of the snapshot is of another version');
   const { index, term, sizeBytes } = held;

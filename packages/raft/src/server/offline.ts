@@ -123,10 +123,10 @@ export interface Survival {
 export async function inspectSurvivor(log: LogInspection): Promise<Survival> {
   const { restored } = await readStored(log, new PayloadCodec());
   if (restored === undefined) throw offlineError('RAFT_LOG_EMPTY');
-  return survivalOf(log, restored);
+  return assessSurvival(log, restored);
 }
 
-function survivalOf(log: LogInspection, { damage, log: held, snapshot, configurations }: Restored): Survival {
+function assessSurvival(log: LogInspection, { damage, log: held, snapshot, configurations }: Restored): Survival {
   const { index } = log.recovered.compacted;
   if (index > (snapshot?.index ?? 0)) throw offlineError('RAFT_SURVIVOR_INCOMPLETE', { context: { index } });
   const loss = lossOf(log);
@@ -192,17 +192,17 @@ export async function replaySurvivor(log: LogInspection, survivor: Survivor): Pr
 
 async function replay(log: LogInspection, restored: Restored, survivor: Survivor): Promise<Replayed> {
   const { id, address, stateMachine, onDisk, prepare, rewrite } = survivor;
-  const survival = survivalOf(log, restored);
+  const survival = assessSurvival(log, restored);
   const { last, loss } = survival;
 
   const machine = new SessionedStateMachine(stateMachine, sessionRules, onDisk);
-  const saved = restored.snapshot && snapshotOf(log);
+  const saved = restored.snapshot && readSnapshot(log);
   if (onDisk !== undefined) await onDisk.resume(machine, { restored, snapshot: saved }, false);
   else if (saved !== undefined) await machine.restore(saved);
 
   // If the recovery fails, a state on disk stays usable as long as it has only committed commands.
   let trustedThrough = Math.max(restored.commit, onDisk?.through ?? Infinity);
-  for await (const batch of entriesOf(log, restored)) {
+  for await (const batch of readEntries(log, restored)) {
     if (batch.some(({ index, payload }) => index > trustedThrough && payload.type === 'command')) {
       await onDisk?.distrust();
       trustedThrough = Infinity;
@@ -228,7 +228,7 @@ async function replay(log: LogInspection, restored: Restored, survivor: Survivor
   return { survival, entries, position, snapshot };
 }
 
-async function* snapshotOf({ snapshots }: LogInspection): AsyncGenerator<Uint8Array> {
+async function* readSnapshot({ snapshots }: LogInspection): AsyncGenerator<Uint8Array> {
   const reader = await snapshots.open();
   try {
     for (let offset = 0; offset < reader.info.sizeBytes;) {
@@ -242,7 +242,7 @@ async function* snapshotOf({ snapshots }: LogInspection): AsyncGenerator<Uint8Ar
 }
 
 /** The usable entries after the snapshot, in batches. */
-async function* entriesOf(log: LogInspection, { log: held, snapshot }: Restored): AsyncGenerator<readonly Entry[]> {
+async function* readEntries(log: LogInspection, { log: held, snapshot }: Restored): AsyncGenerator<readonly Entry[]> {
   const payloads = new PayloadCodec();
   for (let next = Math.max(held.base.index, snapshot?.index ?? 0) + 1; next <= held.last;) {
     const context = { index: next };

@@ -122,7 +122,7 @@ export function valueMachine<Command, Answer, Query, Result>(
     onDisk === undefined ? calls.restore(saved) : onDisk.replace(() => calls.restore(saved));
   const snapshots = new ValueSnapshots(numbers, { ...options, restore, onDisk }, machine);
   const commands = commandsOf(calls.apply, { ...options, answers, encode, neededBy, numbers, isFatal });
-  const resultOf = (bytes: Uint8Array): unknown => callNow('query', () => query(decoded(bytes, codec) as Query));
+  const runQuery = (bytes: Uint8Array): unknown => callNow('query', () => query(decoded(bytes, codec) as Query));
 
   const stateMachine: StateMachine = {
     apply(bytes, index) {
@@ -136,7 +136,7 @@ export function valueMachine<Command, Answer, Query, Result>(
       commands.note(outcomes.none);
       return new Uint8Array(0);
     },
-    ...(machine.query && { query: (bytes: Uint8Array) => answers.done(resultOf(bytes), encode) }),
+    ...(machine.query && { query: (bytes: Uint8Array) => answers.done(runQuery(bytes), encode) }),
     snapshot() {
       if (lack !== undefined) throw lack;
       return snapshots.write(state());
@@ -155,7 +155,7 @@ export function valueMachine<Command, Answer, Query, Result>(
       isStrict: declared !== undefined,
       outcome: commands.outcome,
       needsLevel: !isJson,
-      ...(lack === undefined && { digests: () => digestsOf(state(), codec) }),
+      ...(lack === undefined && { digests: () => computeDigests(state(), codec) }),
       ...(digest && { digests: ownDigests(digest, report), hasOwnDigest: true }),
       ...(onDisk && { skippedThrough: () => onDisk.through }),
     },
@@ -258,7 +258,7 @@ function commandsOf<Command>(
     /** Call it right after the command, because the response may be a part of the state. */
     outcome: (): number => {
       try {
-        return lastOutcome ?? digestIn(codec, lastResult, false);
+        return lastOutcome ?? computeDigest(codec, lastResult, false);
       } catch {
         return outcomes.unknown;
       }
@@ -309,18 +309,18 @@ function migrateTo(
 }
 
 /** The digest of a value as every server would have it, also one that has restored it. */
-function digestIn(codec: Codec, value: unknown, isState: boolean): number {
+function computeDigest(codec: Codec, value: unknown, isState: boolean): number {
   return codec === jsonCodec ? digestOf(value, isState) : digestOf(decoded(encoded(value, codec), codec), true);
 }
 
-async function* digestsOf(state: unknown, codec: Codec): AsyncGenerator<number> {
+async function* computeDigests(state: unknown, codec: Codec): AsyncGenerator<number> {
   const parts = partsOf(state) ?? onePart(state);
   try {
     // A whole state is read before the first `await`, because later commands change it.
     for (let next = parts.next(); ; next = parts.next()) {
       const { done, value } = isThenable(next) ? await next : next;
       if (done === true) return;
-      yield digestIn(codec, value, true);
+      yield computeDigest(codec, value, true);
     }
   } finally {
     await parts.end();
@@ -333,7 +333,7 @@ function ownDigests(digest: () => unknown, report: Report): () => AsyncGenerator
   return async function* () {
     try {
       const given = digest();
-      yield* digestsOf(isThenable(given) ? await given : given, jsonCodec);
+      yield* computeDigests(isThenable(given) ? await given : given, jsonCodec);
       hasReported = false;
     } catch (cause) {
       if (!hasReported)
@@ -405,7 +405,7 @@ function marked(mark: number, bytes: Uint8Array): Uint8Array {
  * Encodes a command or query into bytes that the caller does not have.
  * @throws GrpError RAFT_COMMAND_NOT_BYTES, VALUE_NOT_JSON, CALLBACK_FAILED
  */
-export function bytesOf(value: unknown, codec: Codec | undefined): Uint8Array {
+export function encodeValue(value: unknown, codec: Codec | undefined): Uint8Array {
   if (codec === jsonCodec) return codec.encode(value);
   if (codec === undefined) return new Uint8Array(commandBytes(value));
   try {
@@ -419,7 +419,7 @@ export function bytesOf(value: unknown, codec: Codec | undefined): Uint8Array {
  * Decodes the response of a typed state machine; without a codec, returns the bytes.
  * @throws GrpError RAFT_COMMAND_REFUSED, RAFT_ANSWER_LOST, CALLBACK_FAILED
  */
-export function valueOf(bytes: Uint8Array, codec: Codec | undefined, request: 'command' | 'query'): unknown {
+export function decodeValue(bytes: Uint8Array, codec: Codec | undefined, request: 'command' | 'query'): unknown {
   if (codec === undefined) return bytes;
   const value = bytes.subarray(1);
   if (bytes[0] !== marks.done) {

@@ -126,13 +126,13 @@ async function propose(run: Run, raft: Raft): Promise<void> {
 }
 
 /** A server whose last write is torn votes only when all voters run. */
-async function leaderOf(run: Run): Promise<Raft> {
+async function waitForLeader(run: Run): Promise<Raft> {
   if ([...run.cluster.servers.values()].some(({ raft }) => raft.status().isRecovering)) await startAll(run);
   return run.cluster.leader();
 }
 
 async function write(run: Run, count: number): Promise<void> {
-  const raft = await leaderOf(run);
+  const raft = await waitForLeader(run);
   for (let left = count; left > 0; left--) await run.cluster.settle(propose(run, raft));
 }
 
@@ -155,7 +155,7 @@ async function work(run: Run): Promise<void> {
 /** Cuts the leader off, and gives it entries. Returns its id. */
 async function strandEntries(run: Run): Promise<string> {
   const { cluster, random } = run;
-  const raft = await leaderOf(run);
+  const raft = await waitForLeader(run);
   cluster.world.network.partition([raft.status().id]);
   for (let left = 1 + below(random, 4); left > 0; left--) {
     void propose(run, raft);

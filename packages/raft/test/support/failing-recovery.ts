@@ -50,11 +50,11 @@ async function createSurvivor(path: string): Promise<void> {
   levelMark(path).write(5);
   await folderAt(path).writeIdentity(firstVoter(owner));
   await folderAt(path).saveMemory({ groupId: { value: '0123', state: 'final' } });
-  for (const [name, text] of Object.entries(filesIn(path)))
+  for (const [name, text] of Object.entries(readFiles(path)))
     writeFileSync(join(path, name), text.replace('rotten', 'ROTTEN'), 'latin1');
 }
 
-function filesIn(path: string): Record<string, string> {
+function readFiles(path: string): Record<string, string> {
   const files = readdirSync(path, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
   const paths = files.map(({ parentPath, name }) => join(parentPath, name));
   return Object.fromEntries(paths.map((file) => [file.slice(path.length), readFileSync(file, 'latin1')]));
@@ -101,7 +101,7 @@ async function check(path: string, before: object, error: GrpError | undefined):
   const folder = folderAt(path);
   await finishSwap(folder); // as each start does
   const isRecovered = (await folder.readIdentity())?.lineage !== undefined;
-  assert.deepEqual(filesIn(isRecovered ? join(path, 'set-aside/old') : path), before);
+  assert.deepEqual(readFiles(isRecovered ? join(path, 'set-aside/old') : path), before);
   if (error?.code !== 'RAFT_RECOVERY_UNFINISHED') assert.equal(isRecovered, error === undefined);
   if (!isRecovered) return 'nothing';
 
@@ -132,7 +132,7 @@ for (let chosen = 0; ; chosen++) {
     (cause: unknown) => cause as GrpError,
   );
 
-  const outcome = await check(path, filesIn(original), error).catch((cause: unknown) => {
+  const outcome = await check(path, readFiles(original), error).catch((cause: unknown) => {
     throw new Error(`after call ${chosen}, with the error: ${error?.message}`, { cause });
   });
   outcomes.add(outcome);

@@ -42,7 +42,7 @@ const chunksCheck = is.such(
   (chunks) => Symbol.asyncIterator in Object(chunks) || Symbol.iterator in Object(chunks),
 );
 
-function decoderOf(call: string, chunks: unknown, file: string): BackupDecoder {
+function createDecoder(call: string, chunks: unknown, file: string): BackupDecoder {
   checkValue(call, 'chunks', chunks, chunksCheck);
   checkValue(call, 'file', file ?? '', is.either(is.string, is.objectWith('toJSON')));
   return new NativeBackupDecoder(file);
@@ -95,7 +95,7 @@ export async function* raftBackup(
  * @throws GrpError STORAGE_NO_BACKUP, STORAGE_NEWER, STORAGE_BACKUP_INCOMPLETE, STORAGE_BACKUP_DAMAGED
  */
 export async function* backupParts(chunks: AsyncIterable<Uint8Array>, file: string): AsyncGenerator<BackupPart> {
-  const decoder = decoderOf('backupParts', chunks, file);
+  const decoder = createDecoder('backupParts', chunks, file);
   let held: BackupPart | undefined;
   for await (const bytes of chunks)
     for (const part of decoder.push(bytes)) {
@@ -116,7 +116,7 @@ export async function* checkedBackup(
   file: string,
   onPart: (part: BackupPart) => unknown = () => {},
 ): AsyncGenerator<Uint8Array> {
-  const decoder = decoderOf('checkedBackup', chunks, file);
+  const decoder = createDecoder('checkedBackup', chunks, file);
   checkValue('checkedBackup', 'onPart', onPart, is.function);
   for await (const bytes of chunks) {
     for (const part of decoder.push(bytes)) watchResult('onPart', onPart(part));
@@ -132,7 +132,7 @@ export async function firstPart(parts: AsyncGenerator<BackupPart>): Promise<Back
 }
 
 /** The content after the facts. `onProgress` gets the number of bytes that were passed on. */
-export async function* contentOf(
+export async function* readContent(
   parts: AsyncGenerator<BackupPart>,
   onProgress: (doneBytes: number) => unknown = () => {},
 ): AsyncGenerator<Uint8Array> {

@@ -99,7 +99,7 @@ async function claimRecord(
   hasKernelLock: boolean,
   socket: string | undefined,
 ): Promise<{ readonly release: () => Promise<void> } | { readonly holder: Partial<Holder> }> {
-  const self = { ...(await describeSelf()), inode: await inodeOf(record) };
+  const self = { ...(await describeSelf()), inode: await readInode(record) };
   const mine = signed(hasKernelLock ? { ...self, id: `${kernelMark}${self.id}` } : { ...self, ...defined({ socket }) });
   const holder = await claim(record, { lock: record, mine, hasKernelLock });
   if (holder !== undefined) return { holder };
@@ -234,13 +234,13 @@ async function mayLive(holder: Partial<Holder>, { lock, hasKernelLock }: Claiman
 async function hasLostKernelLock({ pid, boot, pidNamespace, started, inode }: Partial<Holder>, lock: string) {
   const self = await describeSelf();
   // Within one process, `lockByKernel` knows the holders. So a record of this one is that of a thread that has ended.
-  if (!Number.isInteger(pid) || pid === self.pid || inode !== (await inodeOf(lock))) return false;
+  if (!Number.isInteger(pid) || pid === self.pid || inode !== (await readInode(lock))) return false;
   if (self.started === '' || boot !== self.boot || pidNamespace !== self.pidNamespace) return false;
   const stat = await readStat(pid as number);
   return !stat.ended && stat.started === started;
 }
 
-async function inodeOf(record: string): Promise<string> {
+async function readInode(record: string): Promise<string> {
   const { dev, ino } = await statOf(dirname(record), { bigint: true });
   return `${dev}:${ino}`;
 }

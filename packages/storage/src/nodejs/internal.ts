@@ -7,7 +7,7 @@ export {
   BackupFactsDecoder,
   backupParts,
   checkedBackup,
-  contentOf,
+  readContent,
   firstPart,
   NativeBackupEncoder,
   raftBackup,

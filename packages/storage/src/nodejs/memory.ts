@@ -25,7 +25,7 @@ function readSystemFile(file: string): string {
 }
 
 /** The directories of the process's memory cgroup and of its parents, as far as the process can see them. */
-function cgroupsOf(read: (file: string) => string): { readonly version: 1 | 2; readonly folders: readonly string[] } {
+function readCgroups(read: (file: string) => string): { readonly version: 1 | 2; readonly folders: readonly string[] } {
   const own = read('/proc/self/cgroup');
   const v1 = /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m.exec(own)?.[1];
   const names = (v1 ?? /^0::(.*)$/m.exec(own)?.[1] ?? '').split('/').filter((name) => name !== '');
@@ -42,7 +42,7 @@ function cgroupsOf(read: (file: string) => string): { readonly version: 1 | 2; r
  * @param read gives the text of a file, or an empty one
  */
 export function hardLimitOf(reportedBytes: number, read: (file: string) => string): number {
-  const folder = cgroupsOf(read).folders.find(
+  const folder = readCgroups(read).folders.find(
     (one) => Number(read(`${one}/memory.soft_limit_in_bytes`)) === reportedBytes,
   );
   return (folder !== undefined && Number(read(`${folder}/memory.limit_in_bytes`))) || reportedBytes;
@@ -52,9 +52,9 @@ export function hardLimitOf(reportedBytes: number, read: (file: string) => strin
  * The smallest limit of the process's cgroup and of its parents, or Infinity. Node.js reads only the own one, which has no
  * limit if `MemoryMax` is set on a slice of systemd.
  */
-export function cgroupLimitOf(read: (file: string) => string): number {
-  const { version, folders } = cgroupsOf(read);
-  const limitsIn = (folder: string): readonly (string | undefined)[] =>
+export function readCgroupLimit(read: (file: string) => string): number {
+  const { version, folders } = readCgroups(read);
+  const readLimits = (folder: string): readonly (string | undefined)[] =>
     version === 2
       ? [read(`${folder}/memory.max`), read(`${folder}/memory.high`)]
       : [
@@ -64,7 +64,7 @@ export function cgroupLimitOf(read: (file: string) => string): number {
         ];
 
   // `max` and a missing file give no positive number.
-  const limits = folders.flatMap(limitsIn).map(Number);
+  const limits = folders.flatMap(readLimits).map(Number);
   return Math.min(...limits.filter((bytes) => bytes > 0));
 }
 
@@ -80,7 +80,7 @@ interface MemoryLimits {
 function readLimits(): MemoryLimits {
   const reported = process.constrainedMemory();
   const own = reported > 0 ? hardLimitOf(reported, readSystemFile) : Infinity;
-  const memoryBytes = Math.min(own, cgroupLimitOf(readSystemFile), totalmem());
+  const memoryBytes = Math.min(own, readCgroupLimit(readSystemFile), totalmem());
   // The heap of Bun grows as long as there is memory. The limit that it reports is none.
   const heapBytes = process.versions['bun'] === undefined ? heapBytesMax() : memoryBytes;
   return { heapBytes, containerBytes: memoryBytes < totalmem() ? memoryBytes : undefined, memoryBytes };

@@ -43,7 +43,7 @@ const writeSome = promisify(fs.write);
 
 /** Creates a `Disk` in a directory. The directory is created at the first write. Only the owner can read its files. */
 export function nodeDisk(path: string, options?: NodeDiskOptions): NodeDisk {
-  const disk = diskIn(path, checked(path, options));
+  const disk = createDisk(path, checked(path, options));
   const writeDurably = disk.writeDurably?.bind(disk);
   return {
     ...disk,
@@ -61,7 +61,7 @@ export function nodeDisk(path: string, options?: NodeDiskOptions): NodeDisk {
   };
 }
 
-function diskIn(path: string, { sync = 'background' }: NodeDiskOptions): NodeDisk {
+function createDisk(path: string, { sync = 'background' }: NodeDiskOptions): NodeDisk {
   const folder = resolve(path);
   const files = new OpenFiles(folder);
   const durable = new OpenFiles(folder, fs.constants.O_DSYNC);
@@ -181,11 +181,12 @@ async function read({ descriptor }: OpenFile, offset: number, lengthBytes: numbe
 
 function writeInline({ descriptor }: OpenFile, offset: number, bytes: Uint8Array): void {
   let done = 0;
-  while (done < bytes.length) done += someOf(fs.writeSync(descriptor, bytes, done, bytes.length - done, offset + done));
+  while (done < bytes.length)
+    done += requireProgress(fs.writeSync(descriptor, bytes, done, bytes.length - done, offset + done));
 }
 
 /** Throws if a write has no effect and no error, because further attempts would never end. */
-function someOf(count: number): number {
+function requireProgress(count: number): number {
   if (count > 0) return count;
   throw Object.assign(new Error('nothing was written'), { code: 'EIO' });
 }
@@ -193,7 +194,7 @@ function someOf(count: number): number {
 async function write({ descriptor }: OpenFile, offset: number, bytes: Uint8Array): Promise<void> {
   for (let done = 0; done < bytes.length;) {
     const { bytesWritten } = await writeSome(descriptor, bytes, done, bytes.length - done, offset + done);
-    done += someOf(bytesWritten);
+    done += requireProgress(bytesWritten);
   }
 }
 
@@ -224,12 +225,12 @@ async function preallocate(opened: OpenFile, sizeBytes: number): Promise<void> {
 }
 
 /** Undefined: the directory does not exist. */
-async function entriesOf(folder: string): Promise<fs.Dirent[] | undefined> {
+async function listEntries(folder: string): Promise<fs.Dirent[] | undefined> {
   return fs.promises.readdir(folder, { withFileTypes: true }).catch(unlessMissing);
 }
 
 async function syncFolders(folder: string): Promise<void> {
-  const entries = await entriesOf(folder);
+  const entries = await listEntries(folder);
   for (const entry of entries ?? []) if (entry.isDirectory()) await syncFolders(join(folder, entry.name));
   if (entries !== undefined) await syncFolder(folder);
 }
@@ -237,7 +238,7 @@ async function syncFolders(folder: string): Promise<void> {
 async function list(root: string, prefix: string): Promise<readonly string[]> {
   const found: string[] = [];
   const visit = async (below: string): Promise<void> => {
-    for (const entry of (await entriesOf(join(root, below))) ?? []) {
+    for (const entry of (await listEntries(join(root, below))) ?? []) {
       const name = below === '' ? entry.name : `${below}/${entry.name}`;
       // Skips directories that cannot contain names with this prefix.
       if (entry.isDirectory()) {

@@ -60,9 +60,9 @@ export class OpenFiles {
   async lost(file: string): Promise<'file' | 'root' | undefined> {
     if (!this.#open.has(file)) return undefined;
     return this.use(file, false, async (opened) => {
-      const [own, named] = [await fstat(opened.descriptor, { bigint: true }), await inodeOf(join(this.#root, file))];
+      const [own, named] = [await fstat(opened.descriptor, { bigint: true }), await readInode(join(this.#root, file))];
       if (own.ino === named || opened.isDropped) return undefined;
-      return (await inodeOf(this.#root)) === opened.rootInode ? 'file' : 'root';
+      return (await readInode(this.#root)) === opened.rootInode ? 'file' : 'root';
     });
   }
 
@@ -112,7 +112,7 @@ export class OpenFiles {
       await makeFolder(dirname(path));
       return open(path, flags | fs.constants.O_CREAT, 0o600);
     });
-    const rootInode = await inodeOf(this.#root).catch(() => undefined);
+    const rootInode = await readInode(this.#root).catch(() => undefined);
     const already = this.#open.get(file);
     if (already !== undefined) {
       fs.close(descriptor, () => {});
@@ -125,7 +125,7 @@ export class OpenFiles {
 }
 
 /** Undefined: nothing has this path. */
-async function inodeOf(path: string): Promise<bigint | undefined> {
+async function readInode(path: string): Promise<bigint | undefined> {
   return (await fs.promises.stat(path, { bigint: true }).catch(unlessMissing))?.ino;
 }
 

@@ -6,12 +6,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { parseArgs } from 'node:util';
-import { cpuSecondsOf, load, machineOf, percentile, round } from '@grp/host/internal';
+import { readCpuSeconds, load, machineOf, percentile, round } from '@grp/host/internal';
 import { freePorts } from '../free-ports.ts';
 import { until } from '../until.ts';
 import { figureOf, inTurns, medianTurn, tableText, turnOptions, type Figure, type Turns } from './turns.ts';
 
-export { cpuSecondsOf, freePorts, load, machineOf, percentile, round };
+export { readCpuSeconds, freePorts, load, machineOf, percentile, round };
 
 const responseTimeoutMs = 60_000;
 
@@ -197,9 +197,9 @@ export async function openLoad({ script, plan, pids }: Load) {
   await Promise.all(processes.map((one) => one.response('ready')));
   return {
     async turn(forMs: number): Promise<CellFigures> {
-      const before = cpuSecondsOf(pids);
+      const before = readCpuSeconds(pids);
       const all = await Promise.all(processes.map((one) => one.ask('turn', { forMs })));
-      return cellFiguresOf(all, cpuSecondsOf(pids) - before);
+      return cellFiguresOf(all, readCpuSeconds(pids) - before);
     },
     end: async (): Promise<void> => void (await Promise.all(processes.map((one) => one.end()))),
   };

@@ -55,7 +55,7 @@ export async function startNats(size: number, parent: string, { hasFsync = true 
   );
   const manager = await jetstreamManager(connection, { checkAPI: false, timeout: 2_000 });
   /** The address of the server that leads a stream, once all its replicas are current. */
-  const leaderOf = (kind: StreamKind): Promise<string> =>
+  const findLeader = (kind: StreamKind): Promise<string> =>
     until(async () => {
       const { cluster } = (await manager.streams.info(natsStreams[kind]).catch(() => undefined)) ?? {};
       const isWhole = cluster?.replicas?.filter(({ current }) => current).length === size - 1;
@@ -70,7 +70,7 @@ export async function startNats(size: number, parent: string, { hasFsync = true 
   };
   return {
     pids,
-    leaderOf,
+    leaderOf: findLeader,
     async create(kind: StreamKind): Promise<void> {
       // It refuses until its servers have elected a leader.
       let refusal: unknown;
@@ -79,11 +79,11 @@ export async function startNats(size: number, parent: string, { hasFsync = true 
         const ended = children.filter(({ exitCode }) => exitCode !== null).length;
         throw new Error(`NATS refuses with ${String(refusal)}, and ${ended} of its servers have ended`, { cause });
       });
-      await leaderOf(kind);
+      await findLeader(kind);
     },
     /** Clients of the leader, with values of 256 bytes. */
     async load(what: NatsLoadPlan['what'], clients: number): Promise<Load> {
-      const target = await leaderOf(what === 'publish' ? 'log' : 'bucket');
+      const target = await findLeader(what === 'publish' ? 'log' : 'bucket');
       return {
         script: new URL('./nats-load.ts', import.meta.url),
         plan: { what, clients, target, valueBytes: 256 },

@@ -38,7 +38,7 @@ import {
   type Stall,
 } from '@grp/core/edge';
 import { utf8 } from '@grp/core/wire';
-import { commandOf, commonChecks, configCheck, cryptoCheck, fieldsOf } from '../checks.ts';
+import { buildCommand, commonChecks, configCheck, cryptoCheck, fieldsOf } from '../checks.ts';
 import { trackerClientConfig, type TrackerClientConfig } from '../config.ts';
 import { toBase64 } from '../encoding.ts';
 import { faultError, trackerError, unreachedError } from '../errors.ts';
@@ -285,7 +285,7 @@ class Client implements TrackerClient {
     options?: RequestOptions,
   ): Promise<ResultOf<Name>> {
     return namingCaller(options, () => {
-      return this.#request('client.request', () => commandOf('client.request', name, body), options) as Promise<
+      return this.#request('client.request', () => buildCommand('client.request', name, body), options) as Promise<
         ResultOf<Name>
       >;
     });
@@ -311,7 +311,7 @@ class Client implements TrackerClient {
   join(group: string, options?: JoinOptions): Promise<JoinedGroup> {
     return namingCaller(options, async () => {
       const { timeoutMs, signal, ...body } = fieldsOf('client.join', 'join', options, waitChecks) as JoinOptions;
-      const make = (): Command => commandOf('client.join', 'join', { group, ...body });
+      const make = (): Command => buildCommand('client.join', 'join', { group, ...body });
       const result = (await this.#request('client.join', make, { timeoutMs, signal })) as ResultOf<'join'>;
       // Another notice may have removed this client again before the promise resolves.
       const nothing = { number: result.number, members: [] };
@@ -323,7 +323,7 @@ class Client implements TrackerClient {
     return namingCaller(options, async () => {
       checkValue('client.relay', 'the payload', payload, is.bytes);
       if (payload.length > relayBytesMax) throw trackerError('TRACKER_LINE_TOO_LONG', { max: relayBytesMax });
-      const make = (): Command => commandOf('client.relay', 'relay', { group, to, payload: toBase64(payload) });
+      const make = (): Command => buildCommand('client.relay', 'relay', { group, to, payload: toBase64(payload) });
       await this.#request('client.relay', make, options);
     });
   }

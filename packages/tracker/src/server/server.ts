@@ -35,7 +35,7 @@ import {
   type OptionChecks,
   type Report,
 } from '@grp/core/edge';
-import { commandOf, commonChecks, configCheck, cryptoCheck } from '../checks.ts';
+import { buildCommand, commonChecks, configCheck, cryptoCheck } from '../checks.ts';
 import { trackerConfig, type TrackerConfig } from '../config.ts';
 import { randomBytes, toBase64 } from '../encoding.ts';
 import { faultError, trackerError } from '../errors.ts';
@@ -253,7 +253,7 @@ class TrackerServer implements Tracker {
     if (this.#phase !== 'running') throw trackerError('TRACKER_STOPPED');
     checkValue('tracker.execute', 'the command', given, is.such("an object such as { do: 'groups' }", isRecord));
     const { do: name, ...fields } = given;
-    const command = commandOf('tracker.execute', name, fields);
+    const command = buildCommand('tracker.execute', name, fields);
     const wait = checkOptions('tracker.execute', options, waitChecks);
     if (this.#callers.size >= localMax) throw trackerError('TRACKER_BUSY', { what: 'commands under way' });
     const timedOut = (timeoutMs: number): Error =>

@@ -2,7 +2,7 @@
 // helpers import from grp is exported by a stable entry of that release. Private files and names may change at any time.
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
-import { isCovered, namesIn } from '../../../surface/surface.ts';
+import { isCovered, readNames } from '../../../surface/surface.ts';
 import { entriesOf } from './last-release.ts';
 
 /** What a release exports. */
@@ -19,7 +19,7 @@ const valueImports = /^(?:import|export) (?!type )(?:\{([^}]*)\}|[^'{;]*) from '
 
 export function readEntries(root: string): ReleaseEntries {
   const entries = entriesOf(root);
-  const values = (source: string): string[] => namesIn(source).flatMap((one) => /^value (\w+)/.exec(one)?.[1] ?? []);
+  const values = (source: string): string[] => readNames(source).flatMap((one) => /^value (\w+)/.exec(one)?.[1] ?? []);
   const stable = entries.filter(({ name }) => isCovered(name));
   return {
     root,

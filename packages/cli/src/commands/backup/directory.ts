@@ -55,14 +55,14 @@ export function fileOfGroup(group: string): string {
 }
 
 /** The run to which an entry of the directory belongs; undefined: grp has not written it. */
-function runOf(entry: string): string | undefined {
+function parseRun(entry: string): string | undefined {
   return entryName.exec(entry)?.[1];
 }
 
 /** The finished runs in a directory. */
 export async function readRuns(dir: string): Promise<readonly Run[]> {
   const runs: Run[] = [];
-  for (const name of (await readdir(dir)).filter((entry) => runOf(entry) === entry).toSorted()) {
+  for (const name of (await readdir(dir)).filter((entry) => parseRun(entry) === entry).toSorted()) {
     const path = join(dir, name);
     runs.push({ name, path, manifest: await readManifest(path).catch(() => undefined) });
   }
@@ -77,7 +77,7 @@ export async function beginRun(dir: string, nowMs: number, onDeleted: OnDeleted)
   try {
     await makeFolder(dir);
     await clearRemains(dir, onDeleted);
-    const follows = [...new Set((await readdir(dir)).flatMap((entry) => runOf(entry) ?? []))].toSorted();
+    const follows = [...new Set((await readdir(dir)).flatMap((entry) => parseRun(entry) ?? []))].toSorted();
     const used = new Set([...follows, ...(await readRuns(dir)).flatMap(({ manifest }) => manifest?.follows ?? [])]);
 
     for (let ms = nowMs; ; ms++) {
@@ -86,14 +86,14 @@ export async function beginRun(dir: string, nowMs: number, onDeleted: OnDeleted)
       const lock = used.has(name) ? undefined : await lockRun(dir, name);
       if (lock === undefined || lock.state === 'busy') continue;
       await makeFolder(join(dir, `${name}${partial}`));
-      return draftOf(dir, name, { at, follows }, lock.release);
+      return createDraft(dir, name, { at, follows }, lock.release);
     }
   } catch (cause) {
     throw cliError('DFS_TARGET_UNWRITABLE', { context: { file: dir, problem: problemOf(cause) }, cause });
   }
 }
 
-function draftOf(
+function createDraft(
   dir: string,
   name: string,
   start: Pick<Manifest, 'at' | 'follows'>,
@@ -148,7 +148,7 @@ async function clearRemains(dir: string, onDeleted: OnDeleted): Promise<void> {
     const { state, release } = await lockRun(dir, name);
     if (state === 'free' || (await isIdle(draft))) await deleteRun(draft, join(dir, name), onDeleted).finally(release);
   };
-  const names = (await readdir(dir)).flatMap((entry) => (runOf(entry) === entry ? [] : (runOf(entry) ?? [])));
+  const names = (await readdir(dir)).flatMap((entry) => (parseRun(entry) === entry ? [] : (parseRun(entry) ?? [])));
   // For example, the remains belong to another user. `prune` names them.
   for (const name of new Set(names)) await clear(name).catch(() => {});
 }
@@ -183,7 +183,7 @@ export async function prune(
   }
 
   const drafts = (await readdir(dir)).filter((entry) =>
-    [partial, deleting].some((end) => entry === `${runOf(entry)}${end}`),
+    [partial, deleting].some((end) => entry === `${parseRun(entry)}${end}`),
   );
   return [...kept, ...drafts.map((entry) => ({ path: join(dir, entry), reason: 'unfinished' as const }))];
 }

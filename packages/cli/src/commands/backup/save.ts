@@ -29,7 +29,7 @@ interface GroupBackup {
 }
 
 /** @throws GrpError CLI_NODE_UNREACHABLE if the connection breaks */
-async function* bodyOf({ url }: NodeClient, response: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+async function* readBody({ url }: NodeClient, response: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   try {
     yield* response;
   } catch (cause) {
@@ -46,7 +46,7 @@ export async function saveGroup(grp: GrpCommand, { client, group, file, timeoutM
       const query = { timeoutMs: Math.max(1, Math.floor(timeoutMs * serverShare)), group };
       const response = await client.download(withQuery('/v1/raft/backup', query), { signal });
       let found: ReturnType<typeof raftFactsOf> | undefined;
-      const checked = checkedBackup(bodyOf(client, response), file, (part) => {
+      const checked = checkedBackup(readBody(client, response), file, (part) => {
         found ??= raftFactsOf(file, part);
         progress.total = found.bytes;
       });
@@ -74,7 +74,7 @@ async function saveFromAny(grp: GrpCommand, holders: readonly AskedNode[], backu
 }
 
 /** The id of a group that was saved from these nodes; undefined unless they name only one, before and after. */
-async function originOf(group: string, sources: readonly AskedNode[]): Promise<string | undefined> {
+async function fetchOrigin(group: string, sources: readonly AskedNode[]): Promise<string | undefined> {
   const before = sources.map(({ logs }) => logs.find((log) => log.group === group));
   const after = await Promise.all(sources.map(({ client }) => groupStatus(client, group)));
   const [origin, ...others] = new Set([...before, ...after].flatMap((status) => status?.groupId ?? []));
@@ -91,7 +91,7 @@ async function savePart(
   const holders = asked.filter(({ groups }) => groups.includes(group));
   const file = join(run.path, fileOfGroup(group));
   const partFrom = async (sources: readonly AskedNode[]): Promise<SavedPart> => {
-    const origin = await originOf(group, sources);
+    const origin = await fetchOrigin(group, sources);
     return { group, file: fileOfGroup(group), bytes: (await stat(file)).size, ...defined({ origin }) };
   };
   if (group !== filesGroup) {

@@ -103,7 +103,7 @@ All but swim need a clone of the repository, where npm run bench -- NAME has mor
   },
   async run({ args: { name }, flags }) {
     const { against, sizes, runs, steady, quick, logs } = flags;
-    const given = argumentsOf(name, against, { sizes, runs, steady, quick, logs });
+    const given = buildArguments(name, against, { sizes, runs, steady, quick, logs });
     if (name === 'swim') return benchSwim(this, flags);
     const { file: path, hasNoTables = false } = sourceBenches[name] as SourceBench;
     const file = join(this.config.root, '..', path);
@@ -149,7 +149,7 @@ async function benchSwim(grp: GrpCommand, flags: BenchFlags & { readonly against
 }
 
 /** The arguments of a benchmark. @throws GrpError BENCH_PEER_UNKNOWN, BENCH_PEER_MISSING, BENCH_FLAG, BENCH_SIZE */
-export function argumentsOf(name: string, against: string | undefined, flags: BenchFlags): readonly string[] {
+export function buildArguments(name: string, against: string | undefined, flags: BenchFlags): readonly string[] {
   const { args = [], peers, takes = [], sizeMax = 32 } = sourceBenches[name] as SourceBench;
   if (against !== undefined && !Object.hasOwn(peers, against))
     throw cliError('BENCH_PEER_UNKNOWN', { context: { peer: against, name, peers: Object.keys(peers).join(', ') } });

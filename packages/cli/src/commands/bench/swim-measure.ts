@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fraction, pick, sample, systemRandom, type Random } from '@grp/core';
-import { cpuSecondsOf, percentile, round } from '@grp/host/internal';
+import { readCpuSeconds, percentile, round } from '@grp/host/internal';
 import { timeText, type BandwidthDocument, type MembersDocument } from '@grp/node/api';
 import { NodeClient } from '../../client/http-client.ts';
 import { untilReady } from '../cluster/control.ts';
@@ -480,8 +480,8 @@ async function steadyState({ up, options: { driver, plan, signal } }: Cluster) {
     const total = (field: keyof Traffic): number => own.reduce((sum, one) => sum + (one?.[field] ?? NaN), 0);
     return {
       at: performance.now(),
-      cpuSeconds: cpuSecondsOf(pids),
-      residentBytes: residentBytesOf(pids),
+      cpuSeconds: readCpuSeconds(pids),
+      residentBytes: readResidentBytes(pids),
       own: { packets: total('packets'), ipBytes: total('ipBytes') },
       wire: typeof capture === 'string' ? undefined : await capture.read(),
     };
@@ -558,7 +558,7 @@ async function openCapture(ports: readonly number[]) {
 }
 
 /** The memory of processes. NaN: the system does not report it, or one of them has ended. */
-function residentBytesOf(pids: readonly number[]): number {
+function readResidentBytes(pids: readonly number[]): number {
   try {
     const statuses = pids.map((pid) => readFileSync(`/proc/${pid}/status`, 'latin1'));
     return statuses.reduce((sum, status) => sum + Number(/^VmRSS:\s+(\d+)/m.exec(status)?.[1]) * 1_024, 0);

@@ -54,11 +54,11 @@ export function isAlive(mark: ProcessMark): boolean {
   if (running === undefined) return false;
   if (mark.startTicks !== null && running.startTicks !== null) return running.startTicks === mark.startTicks;
   // A node runs `node-main`, which then changes the title of its process.
-  return /^grp node n\d+\b|[/\\]node-main\.[jt]s"? .*options\.json/.test(commandLineOf(mark.pid));
+  return /^grp node n\d+\b|[/\\]node-main\.[jt]s"? .*options\.json/.test(readCommandLine(mark.pid));
 }
 
 /** The command line of a process; empty if the system does not report it. */
-function commandLineOf(pid: number): string {
+function readCommandLine(pid: number): string {
   const query = `(Get-CimInstance Win32_Process -Filter 'ProcessId=${pid}').CommandLine`;
   const [program, ...args]: [string, ...string[]] =
     process.platform === 'win32'
@@ -291,21 +291,21 @@ export async function clearRecordings(dir: string): Promise<void> {
 /** The file for the next recording of a node. Each start has its own file. */
 export async function nextRecording(dir: string, id: string): Promise<string> {
   const folder = join(dir, recordingsFolder);
-  const runs = (await recordingsIn(folder)).filter((file) => file.startsWith(`${id}-`)).length;
+  const runs = (await listRecordings(folder)).filter((file) => file.startsWith(`${id}-`)).length;
   return join(folder, `${id}-${runs + 1}${ending}`);
 }
 
 /**
  * The recordings in a directory, or in the directory of a cluster, sorted by name. Numbers in names are compared as numbers.
  */
-export async function recordingsOf(folder: string): Promise<readonly string[]> {
+export async function findRecordings(folder: string): Promise<readonly string[]> {
   const inner = join(folder, recordingsFolder);
-  const own = await recordingsIn(inner);
-  const [base, files] = own.length > 0 ? [inner, own] : [folder, await recordingsIn(folder)];
+  const own = await listRecordings(inner);
+  const [base, files] = own.length > 0 ? [inner, own] : [folder, await listRecordings(folder)];
   return files.map((file) => join(base, file));
 }
 
-async function recordingsIn(folder: string): Promise<readonly string[]> {
+async function listRecordings(folder: string): Promise<readonly string[]> {
   const files = await readdir(folder).catch((): string[] => []);
   return files.filter((file) => file.endsWith(ending)).toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }));
 }

@@ -2,7 +2,7 @@ import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http
 import { tryParseAddress } from '@grp/core';
 import { httpModule, readWhole } from '@grp/node/api';
 import { readTls, type TlsMaterial } from '../../client/tls.ts';
-import { tokenFileOf } from '../../frame/input.ts';
+import { openTokenFile } from '../../frame/input.ts';
 import { cliError } from '../../frame/errors.ts';
 import { openBrowser } from '../../frame/browser.ts';
 import { pageOf, serveHere, type LocalServer } from './local-server.ts';
@@ -124,7 +124,7 @@ If the nodes have a token, name its file in --token-file.`,
     const files = serves('/') ? undefined : pageOf(folder);
     const isRelayed = urls.length > 1 || files !== undefined;
     const relay = isRelayed ? await openRelay({ urls, tls: await readTls(flags), page: files, onMoved }) : undefined;
-    const token = (await tokenFileOf(flags['token-file']))?.token;
+    const token = (await openTokenFile(flags['token-file']))?.token;
     const page = `${(relay?.url ?? url).replace(/\/$/, '')}/#${token === undefined ? '/' : `token=${encodeURIComponent(token)}`}`;
     const body = { url: page, node: status.name, readOnly: token === undefined };
     const interruption = this.armSignals();

@@ -12,7 +12,7 @@ import { anySignal } from '@grp/core/compat';
 import { NodeClient, type NodeEvent } from '../../client/http-client.ts';
 import { bringUp, untilLed } from '../cluster/up.ts';
 import { killNode, restartNode, type ObservedNode } from '../cluster/control.ts';
-import { getBytes, putBytes, statOf, untilRepaired } from '../dfs/files.ts';
+import { getBytes, putBytes, fetchStat, untilRepaired } from '../dfs/files.ts';
 import { cliError } from '../../frame/errors.ts';
 import { repeat, waitFor } from '../../frame/wait.ts';
 import { cliEntry } from '../../entry.ts';
@@ -310,8 +310,8 @@ export async function multicastAlways(
 
 /** The last delivery of each node, when all of them are equal. If this never happens, returns the last responses. */
 export async function settledMarks(nodes: readonly GroupNode[], timeoutMs: number) {
-  let marks: Awaited<ReturnType<typeof markOf>>[] = [];
-  const markOf = async ({ id, http }: GroupNode) => {
+  let marks: Awaited<ReturnType<typeof fetchMark>>[] = [];
+  const fetchMark = async ({ id, http }: GroupNode) => {
     const view = await NodeClient.local(http, 2_000)
       .get<ViewDocument>('/v1/gms/view')
       .catch(() => undefined);
@@ -319,7 +319,7 @@ export async function settledMarks(nodes: readonly GroupNode[], timeoutMs: numbe
     return { id, status: view.status, mark: `${view.delivered.sequence} ${view.delivered.orderHash}` };
   };
   const areEqual = async (): Promise<boolean> => {
-    marks = await Promise.all(nodes.map(markOf));
+    marks = await Promise.all(nodes.map(fetchMark));
     return marks.every(({ status, mark }) => status === 'joined' && mark === marks[0]?.mark);
   };
   await waitFor(areEqual, { timeoutMs, everyMs: 100 });
@@ -349,18 +349,18 @@ async function jobAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
   const running = hosts.map(({ id }, index) =>
     runJob(stores[index] as Kv, id, ticks, anySignal([signal, over.signal])),
   );
-  const tickOf = async (isWanted: (tick: Tick) => boolean): Promise<Tick> => {
+  const waitForTick = async (isWanted: (tick: Tick) => boolean): Promise<Tick> => {
     const found = await waitFor(() => ticks.find(isWanted), { timeoutMs: stepTimeoutMs, signal });
     if (found !== undefined) return found;
     throw cliError('DEMO_FAILED', { context: { reason: `the job did not run for ${stepTimeoutMs / 1_000} s.` } });
   };
   try {
-    const first = await tickOf(() => true);
+    const first = await waitForTick(() => true);
     await sleep(jobPhaseMs, undefined, { signal });
     narrator.line(`${first.node} runs the job. Now ${first.node} crashes.`);
     const killedAt = performance.now();
     await killNode(dir, first.node);
-    const next = await tickOf(({ node }) => node !== first.node);
+    const next = await waitForTick(({ node }) => node !== first.node);
     const takenOver = secondsText(next.at - killedAt);
     narrator.line(
       `${next.node} continues the job ${takenOver} later. A lock that is not renewed ends after ${leaseTtlMs / 1_000} s.`,
@@ -540,7 +540,7 @@ async function filesAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
   await putBytes(all, fileName, content, { signal });
   const put = secondsText(performance.now() - began);
   await untilRepaired(all, { timeoutMs: repairTimeoutMs, signal });
-  const { replicas } = await statOf(all, fileName);
+  const { replicas } = await fetchStat(all, fileName);
   const dead = replicas.at(-1)?.node ?? 'n1';
   narrator.line(
     `The file was stored in ${put}, on ${replicas.map(({ node }) => node).join(', ')}. Now ${dead} crashes.`,
@@ -555,7 +555,7 @@ async function filesAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
   // The replica only counts as missing after the log has declared its server lost.
   await untilRepaired(others, { timeoutMs: repairTimeoutMs, signal, also: (status) => !isUp(status) });
   const repairMs = performance.now() - killedAt;
-  const after = await statOf(others, fileName);
+  const after = await fetchStat(others, fileName);
   const live = after.replicas.filter(({ state }) => state === 'live').map(({ node }) => node);
   narrator.line(`The file can still be read. ${secondsText(repairMs)} after the crash, it has three replicas again:`);
   narrator.line(`${live.join(', ')}. Then ${dead} starts again.`);

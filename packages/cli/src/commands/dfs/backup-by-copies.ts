@@ -10,7 +10,7 @@ import {
 import { linesOf } from '@grp/kv';
 import { unreachable } from '../../client/failure.ts';
 import type { NodeClient } from '../../client/http-client.ts';
-import { fetchFile, objectHeaders, repairOf, type FetchOptions } from './files.ts';
+import { fetchFile, objectHeaders, fetchRepair, type FetchOptions } from './files.ts';
 
 /** A file of this size or less is in memory, so that several can be read at once. */
 const smallBytesMax = 262_144;
@@ -36,7 +36,7 @@ export interface StoreBackupOptions {
 export async function backUpByCopies(options: StoreBackupOptions) {
   const { clients, signal, write, onHead } = options;
   const encoder = new BackupEncoder();
-  let lines = inventoryOf(clients, signal);
+  let lines = fetchInventory(clients, signal);
   const { files, bytes, at, position = 0 } = (await lines.next()).value as Omit<StoreFacts, 'kind'>;
   const head: StoreFacts = { kind: 'dfs', files, bytes, at, position };
   onHead(head);
@@ -48,7 +48,7 @@ export async function backUpByCopies(options: StoreBackupOptions) {
   for (let count = 1; ; count++) {
     const isAnyGone = await copyFiles(options, encoder, withNewNames(lines, names), report);
     if (!isAnyGone || count === listsMax) break;
-    lines = inventoryOf(clients, signal);
+    lines = fetchInventory(clients, signal);
     await lines.next();
   }
 
@@ -175,12 +175,12 @@ async function copy(
     signal.throwIfAborted();
     if (!(cause instanceof GrpError) || !lossCodes.includes(cause.code)) throw cause;
     // The content is lost only if the store still responds.
-    if (cause.kind === 'unreachable') await repairOf(clients);
+    if (cause.kind === 'unreachable') await fetchRepair(clients);
     return cause;
   }
 }
 
-async function* inventoryOf(clients: readonly NodeClient[], signal: AbortSignal): AsyncGenerator<object> {
+async function* fetchInventory(clients: readonly NodeClient[], signal: AbortSignal): AsyncGenerator<object> {
   let problem: unknown;
   for (const client of clients) {
     let response;

@@ -15,7 +15,7 @@ import {
   type StoreFacts,
   type StoreRecord,
 } from '@grp/dfs/internal';
-import { backupParts, chunksOf, recoveryError } from '@grp/host/recovery';
+import { backupParts, readChunks, recoveryError } from '@grp/host/recovery';
 import { BackupFactsDecoder, salvagedParts } from '@grp/storage/internal';
 import { unreachable } from '../../client/failure.ts';
 import type { NodeClient } from '../../client/http-client.ts';
@@ -155,7 +155,7 @@ async function copyInstant(body: AsyncIterable<Uint8Array>, { write, onHead }: S
  * @throws GrpError BACKUP_OTHER_KIND, and as `readBackup`
  */
 export async function openStoreBackup(path: string, decode = salvagedParts) {
-  const pieces = decode(path === '-' && !existsSync(path) ? process.stdin : chunksOf(path), path);
+  const pieces = decode(path === '-' && !existsSync(path) ? process.stdin : readChunks(path), path);
   const first = await pieces.next();
   const head = first.done !== true && first.value.type === 'facts' ? (first.value.facts as StoreFacts) : undefined;
   if (head?.kind !== 'dfs') {
@@ -178,7 +178,7 @@ function altered(file: string, name: string): GrpError {
 }
 
 /** Reads a content to its end. */
-export async function sha256Of(content: SavedVersion['content']): Promise<string> {
+export async function computeSha256(content: SavedVersion['content']): Promise<string> {
   const hash = createHash('sha256');
   for await (const bytes of content) hash.update(bytes);
   return hash.digest('hex');
@@ -212,10 +212,11 @@ export async function checkStoreBackup(path: string, onBytes: (bytes: number) =>
 
 async function isIntact(saved: SavedVersion): Promise<boolean> {
   const { sha256, parts } = saved.facts;
-  if (saved.parts.length === 0) return (await sha256Of(saved.content)) === sha256 || sha256 === '' || parts === true;
+  if (saved.parts.length === 0)
+    return (await computeSha256(saved.content)) === sha256 || sha256 === '' || parts === true;
 
   let isGood = true;
   for await (const { part, content } of contentOfParts(saved))
-    if ((await sha256Of(content)) !== part.sha256) isGood = false;
+    if ((await computeSha256(content)) !== part.sha256) isGood = false;
   return isGood;
 }

@@ -20,7 +20,7 @@ export function exportPlaces(dir: string, realPath: (path: string) => string = r
   const renamed: { readonly name: string; readonly path: string }[] = [];
   const files = new Set<string>();
   const folders = new Set<string>([otherFolder]);
-  const reserveNumber = numbersIn(join(dir, otherFolder));
+  const reserveNumber = createNumbering(join(dir, otherFolder));
 
   const claim = (name: string): boolean => {
     const parts = name.normalize('NFC').toLowerCase().split('/');
@@ -59,7 +59,7 @@ function isTaken(dir: string, name: string, realPath: (path: string) => string):
 }
 
 /** Returns a function that gives a name the number that it had in an earlier export, otherwise the first free one. */
-function numbersIn(folder: string): (name: string) => string {
+function createNumbering(folder: string): (name: string) => string {
   const names = join(folder, namesFolder);
   let earlier: ReadonlyMap<string, string> | undefined;
   let last = 0;

@@ -97,7 +97,7 @@ function pipeSource(pipe: Readable, close: () => Promise<void>): Source {
 }
 
 function fileSource(path: string, handle: FileHandle, bytes: number | undefined): Source {
-  const pieces = () => (bytes === undefined ? allOf(handle) : filePieces(path, handle, bytes));
+  const pieces = () => (bytes === undefined ? readAll(handle) : filePieces(path, handle, bytes));
   return { bytes, again: true, close: () => handle.close(), read: (onBytes) => hashed(pieces(), onBytes) };
 }
 
@@ -119,7 +119,7 @@ export function hashed(
 }
 
 /** Reads a file to its end, whatever its size is said to be. */
-async function* allOf(handle: FileHandle): AsyncGenerator<Buffer> {
+async function* readAll(handle: FileHandle): AsyncGenerator<Buffer> {
   for (let at = 0; ;) {
     const { buffer, bytesRead } = await handle.read(Buffer.allocUnsafe(pieceBytes), 0, pieceBytes, at);
     if (bytesRead === 0) return;
@@ -261,7 +261,7 @@ export async function fetchFile(options: FetchOptions): Promise<Found> {
         ...(options.signal && { signal: options.signal }),
       });
       if (begun === undefined) {
-        begun = begunOf(response, options.range === undefined);
+        begun = parseBegun(response, options.range === undefined);
         const facts = response.headers['grp-facts'];
         await onFound(begun, typeof facts === 'string' ? (JSON.parse(decodeURIComponent(facts)) as object) : undefined);
       }
@@ -301,7 +301,7 @@ function rangeHeader({ range }: FetchOptions, begun: Begun | undefined, received
   return { range: `bytes=${begun.from + received}-${begun.from + begun.bytes - 1}` };
 }
 
-function begunOf({ headers }: IncomingMessage, isWhole: boolean): Begun {
+function parseBegun({ headers }: IncomingMessage, isWhole: boolean): Begun {
   const from = Number(/^bytes (\d+)-/.exec(headers['content-range'] ?? '')?.[1] ?? 0);
   return {
     version: Number(headers['grp-version'] ?? 0),
@@ -348,11 +348,11 @@ export async function getBytes(
 }
 
 /** A file and its replicas, from the first node that responds. */
-export async function statOf(clients: readonly NodeClient[], name: string): Promise<StatDocument> {
+export async function fetchStat(clients: readonly NodeClient[], name: string): Promise<StatDocument> {
   return anyResponse(clients, (client) => client.ask(dfsApi.stat, { name }));
 }
 
-export async function repairOf(clients: readonly NodeClient[]): Promise<RepairDocument> {
+export async function fetchRepair(clients: readonly NodeClient[]): Promise<RepairDocument> {
   return anyResponse(clients, (client) => client.ask(dfsApi.repair, {}));
 }
 
@@ -366,7 +366,7 @@ export async function untilRepaired(
 ): Promise<void> {
   let status: RepairDocument | undefined;
   const isDone = async (): Promise<boolean> => {
-    status = await repairOf(clients).catch(() => undefined);
+    status = await fetchRepair(clients).catch(() => undefined);
     return status?.idle === true && also(status);
   };
   if (await waitFor(isDone, { everyMs: 50, ...options })) return;

@@ -13,7 +13,7 @@ import { parseWhole } from '../../frame/values.ts';
 import { document } from '../../frame/output.ts';
 import { Flags } from '../../frame/oclif.ts';
 import type { ExportReport } from './export.ts';
-import { commandOf, flagsOf } from '../../frame/route-command.ts';
+import { buildCommand, flagsOf } from '../../frame/route-command.ts';
 import { DfsCommand } from './base.ts';
 import { removeCommand } from './remove.ts';
 import { DfsRepair, DfsSetrep } from './replicas.ts';
@@ -366,15 +366,15 @@ To list them: grp dfs versions NAME`,
 const jsonBytesMax = 8_388_608;
 
 export const dfsCommands = {
-  'dfs:ls': commandOf(dfsApi.ls, DfsCommand),
-  'dfs:versions': commandOf(dfsApi.versions, DfsCommand),
-  'dfs:stat': commandOf(dfsApi.stat, DfsCommand),
-  'dfs:store': commandOf(dfsApi.store, DfsCommand),
-  'dfs:keys': commandOf(s3Api.keys),
-  'dfs:key': commandOf(s3Api.key),
-  'dfs:revoke': commandOf(s3Api.revoke),
-  'dfs:buckets': commandOf(s3Api.buckets),
-  'dfs:bucket': commandOf(s3Api.bucket),
+  'dfs:ls': buildCommand(dfsApi.ls, DfsCommand),
+  'dfs:versions': buildCommand(dfsApi.versions, DfsCommand),
+  'dfs:stat': buildCommand(dfsApi.stat, DfsCommand),
+  'dfs:store': buildCommand(dfsApi.store, DfsCommand),
+  'dfs:keys': buildCommand(s3Api.keys),
+  'dfs:key': buildCommand(s3Api.key),
+  'dfs:revoke': buildCommand(s3Api.revoke),
+  'dfs:buckets': buildCommand(s3Api.buckets),
+  'dfs:bucket': buildCommand(s3Api.bucket),
   'dfs:backup': DfsBackup,
   'dfs:export': DfsExport,
   'dfs:get': DfsGet,

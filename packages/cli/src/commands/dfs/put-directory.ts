@@ -87,7 +87,7 @@ export async function putDirectory(options: PutOptions): Promise<PutReport> {
 
   // Two local files whose names look alike must not become two versions of one file.
   const names = new Set(files.map(({ name }) => name));
-  const nameOf = async (name: string): Promise<string> =>
+  const resolveName = async (name: string): Promise<string> =>
     unicodeVariants(name).some((form) => names.has(form)) ? name : options.storedName(name);
 
   const clients = [...options.clients];
@@ -96,7 +96,7 @@ export async function putDirectory(options: PutOptions): Promise<PutReport> {
   const work = async (): Promise<void> => {
     for (const file of waiting) {
       if (failures.length > 0 || signal.aborted) return;
-      await putFile({ ...options, clients }, { ...file, name: await nameOf(file.name) }, report);
+      await putFile({ ...options, clients }, { ...file, name: await resolveName(file.name) }, report);
     }
   };
   await Promise.all(Array.from({ length: filesAtOnce }, () => work().catch((cause: unknown) => failures.push(cause))));

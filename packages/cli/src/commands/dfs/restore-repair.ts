@@ -1,7 +1,7 @@
 // Repairs the versions of a backup that the store has, but cannot read.
 import { groupBy } from '@grp/core/compat';
 import { Discarded, type RestoreLookup, type SavedVersion } from '@grp/dfs/internal';
-import { sha256Of } from './backup.ts';
+import { computeSha256 } from './backup.ts';
 import { findUnreadable, someAtOnce, storeReplica, type Target } from './restore-target.ts';
 
 /** A version in the store. */
@@ -75,7 +75,7 @@ export async function repairUnreadable(repairing: Repairing, pairs: readonly Pai
 /** Returns why the version stays unreadable. */
 async function repair({ target, signal, dryRun }: Repairing, { saved, stored }: Pair): Promise<string | undefined> {
   try {
-    if (dryRun === true) return void (await sha256Of(saved.content));
+    if (dryRun === true) return void (await computeSha256(saved.content));
     return await storeReplica(target, { ...saved, facts: { ...saved.facts, version: stored.version } }, signal);
   } catch (cause) {
     if (cause instanceof Discarded) return 'The backup does not have its content either.';

@@ -60,7 +60,7 @@ function unlessNotFound(cause: unknown): undefined {
 }
 
 /** The versions that the store has under these names, oldest first. */
-export async function versionsIn(
+export async function fetchVersions(
   { client, isOlder }: Target,
   names: readonly string[],
 ): Promise<RestoreLookup['files']> {

@@ -5,7 +5,7 @@ import { parseRecord, type GrpError } from '@grp/core';
 import type { Corruption, SavedVersion, StoreFacts } from '@grp/dfs/internal';
 import { keepsAll, ownPrefix, writeQuorumOf } from '@grp/dfs/protocol';
 import type { NodeClient } from '../../client/http-client.ts';
-import { counted, isNodeLost, openStoreBackup, sha256Of, unlessDiscarded } from './backup.ts';
+import { counted, isNodeLost, openStoreBackup, computeSha256, unlessDiscarded } from './backup.ts';
 import { fetchFile, unicodeVariants } from './files.ts';
 import {
   claim,
@@ -21,7 +21,7 @@ import {
   storeAsSaved,
   storeRenumbered,
   targetAt,
-  versionsIn,
+  fetchVersions,
   type Numbers,
   type Target,
 } from './restore-target.ts';
@@ -263,8 +263,8 @@ async function* withKeysFirst(
 async function restoreAll(run: Run, versions: AsyncIterable<SavedVersion>): Promise<void> {
   let storing = Promise.resolve();
   try {
-    for await (const batch of batchesOf(run, versions)) {
-      const due = await dueIn(run, batch);
+    for await (const batch of readBatches(run, versions)) {
+      const due = await findDue(run, batch);
       await storing;
       storing = store(run, due);
       storing.catch(() => {}); // thrown when its turn comes
@@ -283,7 +283,7 @@ function isLarge({ facts }: SavedVersion): boolean {
 }
 
 /** The chosen versions: many small ones, or one large one. If the backup is cut off, those before that place still come. */
-async function* batchesOf(run: Run, versions: AsyncIterable<SavedVersion>): AsyncGenerator<readonly SavedVersion[]> {
+async function* readBatches(run: Run, versions: AsyncIterable<SavedVersion>): AsyncGenerator<readonly SavedVersion[]> {
   const { choice, tally, signal, onBytes } = run;
   let batch: SavedVersion[] = [];
   let bytes = 0;
@@ -333,10 +333,10 @@ async function gathered(content: AsyncIterable<Uint8Array>): Promise<readonly Ui
 }
 
 /** The versions of a batch that must be stored, each with its condition and its replication factor. */
-async function dueIn(run: Run, batch: readonly SavedVersion[]): Promise<readonly SavedVersion[]> {
+async function findDue(run: Run, batch: readonly SavedVersion[]): Promise<readonly SavedVersion[]> {
   const { target, tally } = run;
   const names = [...new Set(batch.map(({ file }) => file.name))].filter((name) => name !== run.file?.name);
-  const found = await versionsIn(target, names);
+  const found = await fetchVersions(target, names);
   const files = new Map(run.file && [[run.file.name, run.file]]);
   for (const [index, name] of names.entries()) {
     const stored = found[index] ?? [];
@@ -370,7 +370,7 @@ async function lacksBucket({ corruption, buckets, target, tally }: Run, { file, 
 
   const bucket = file.name.slice(0, file.name.indexOf('/'));
   if (!buckets.has(bucket) && !tally.skippedBuckets.has(bucket)) {
-    const newest = (await versionsIn(target, [bucketPrefix + bucket]))[0]?.at(-1);
+    const newest = (await fetchVersions(target, [bucketPrefix + bucket]))[0]?.at(-1);
     (newest === undefined || newest.deleted === true ? tally.skippedBuckets : buckets).add(bucket);
   }
   return tally.skippedBuckets.has(bucket);
@@ -435,10 +435,10 @@ async function indexOfSame(
   { facts, content }: SavedVersion,
   unreadable: StoredVersion | undefined,
 ) {
-  const sha256 = unreadable?.sha256 ?? (await sha256Of(content));
+  const sha256 = unreadable?.sha256 ?? (await computeSha256(content));
   const isSame = async (one: StoredVersion): Promise<boolean> => {
     if (one.deleted === true || facts.deleted === true) return one.deleted === facts.deleted;
-    if (one.attributes !== undefined) return isDeepStrictEqual(settingsOf(one), settingsOf(facts));
+    if (one.attributes !== undefined) return isDeepStrictEqual(parseSettings(one), parseSettings(facts));
     if (one.bytes !== facts.bytes) return false;
     if (one.sha256 === sha256 || one.sha256 === facts.sha256) return true;
     if (one.parts !== true) return false;
@@ -461,7 +461,7 @@ async function indexOfSame(
   return undefined;
 }
 
-function settingsOf({ attributes = '{}' }: StoredVersion): object {
+function parseSettings({ attributes = '{}' }: StoredVersion): object {
   const { createdAt: _createdAt, restored: _restored, ...settings } = parseRecord(attributes) ?? {};
   return settings;
 }
@@ -496,6 +496,6 @@ async function store(run: Run, due: readonly SavedVersion[]): Promise<void> {
 
 /** Finds out whether the backup has the content. */
 const readOnly: typeof storeAsSaved = async (_target, versions) => {
-  for (const { content } of versions.filter(isLarge)) await sha256Of(content);
+  for (const { content } of versions.filter(isLarge)) await computeSha256(content);
   return { stored: versions.length, refused: [] };
 };

@@ -221,7 +221,7 @@ const skewMsMax = 2_000;
 /** Compares a peer's clock with the local one, by the `Date` header of the peer's HTTP API, if it can be reached. */
 export async function checkSkew(host: string, swimPort: number, timeoutMs: number): Promise<Finding> {
   const where = formatAddress(host, swimPort + httpOffset);
-  const response = (await dateOf(`http://${where}`, timeoutMs)) ?? (await dateOf(`https://${where}`, timeoutMs));
+  const response = (await fetchDate(`http://${where}`, timeoutMs)) ?? (await fetchDate(`https://${where}`, timeoutMs));
   if (response === undefined)
     return ok('clock-skew', `The HTTP API at ${where} is not reachable, so its clock is not compared.`);
   // The header was created during the request, and was rounded down to a second.
@@ -237,7 +237,7 @@ export async function checkSkew(host: string, swimPort: number, timeoutMs: numbe
 }
 
 /** The time in the response of a node, and when it was asked and heard. */
-function dateOf(url: string, timeoutMs: number) {
+function fetchDate(url: string, timeoutMs: number) {
   return new Promise<{ theirMs: number; sentAt: number; heardAt: number } | undefined>((resolve) => {
     const sentAt = Date.now();
     // The certificate need not be checked, because the request has no secrets, and only the time is read.

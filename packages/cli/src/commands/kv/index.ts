@@ -21,7 +21,7 @@ import {
   verbatim,
   whole,
 } from '../../frame/flags.ts';
-import { isPlainFile, tokenFileOf } from '../../frame/input.ts';
+import { isPlainFile, openTokenFile } from '../../frame/input.ts';
 import { parseWhole } from '../../frame/values.ts';
 import { waitFor } from '../../frame/wait.ts';
 import { startGuarded } from '../../frame/guarded-command.ts';
@@ -29,13 +29,13 @@ import { localTime, document } from '../../frame/output.ts';
 import { outputClosed } from '../../frame/pipes.ts';
 
 /** The id of a lease as the commands print it. @throws GrpError CLI_VALUE */
-function leaseIdOf(text: string): bigint {
+function parseLeaseId(text: string): bigint {
   if (/^[0-9a-f]{1,16}$/i.test(text)) return BigInt(`0x${text}`);
   throw valueError(`"${text}" is not a lease id: it has up to 16 hexadecimal digits.`);
 }
 
 /** @throws GrpError CLI_VALUE */
-function secondsOf(text: string): number {
+function parseSeconds(text: string): number {
   const seconds = /^\d{1,10}s?$/.test(text) ? Number.parseInt(text, 10) : 0;
   if (seconds >= 1) return seconds;
   throw valueError(`"${text}" is not a number of seconds (at least 1).`);
@@ -44,7 +44,7 @@ function secondsOf(text: string): number {
 const conditionKeys = ['key', 'exists', 'value', 'revision', 'createdRevision', 'version'];
 
 /** A transaction from its JSON. @throws GrpError CLI_VALUE */
-export function transactionOf(text: string): KvTransaction {
+export function parseTransaction(text: string): KvTransaction {
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -111,7 +111,7 @@ export abstract class KvCommand extends GrpCommand {
     const urls = (await this.#clients(flags)).map(({ url }) => url);
     const isSecure = Object.keys(tls).length > 0 || urls.some((url) => url.startsWith('https:'));
     const tokenFile = flags['token-file'];
-    const { token } = (await tokenFileOf(tokenFile)) ?? {};
+    const { token } = (await openTokenFile(tokenFile)) ?? {};
     const login = tokenFile !== undefined && (await isPlainFile(tokenFile)) ? { tokenFile } : { token };
     const servers = urls.map((url) => new URL(url).host);
     const timeoutMs = flags.timeout ?? timeoutMsDefault;
@@ -123,7 +123,7 @@ export abstract class KvCommand extends GrpCommand {
     } catch (cause) {
       if (!(cause instanceof GrpError) || cause.code !== 'KV_UNAVAILABLE') throw cause;
       const asked = isSecure ? urls.map((url) => url.replace('http:', 'https:')) : urls;
-      const found = await failureOf(asked, flags, transport.mayHaveSent());
+      const found = await explainFailure(asked, flags, transport.mayHaveSent());
       throw found === undefined ? cause : reworded(cause, found);
     } finally {
       await kv.close();
@@ -156,7 +156,7 @@ export abstract class KvCommand extends GrpCommand {
 }
 
 /** The client of the store has one error for all reasons. Undefined: the servers know no better one. */
-async function failureOf(
+async function explainFailure(
   urls: readonly string[],
   flags: KvFlagValues,
   mayHaveSent: boolean,
@@ -397,7 +397,7 @@ export const kvCommands = {
     args: { key: argument('the key'), value: argument('its value, or -') },
     flags: { ...kvFlags, lease: text('the key is deleted when this lease ends: an id of "kv lease grant"', 'ID') },
     async run({ args, flags }) {
-      const lease = flags.lease === undefined ? undefined : leaseIdOf(flags.lease);
+      const lease = flags.lease === undefined ? undefined : parseLeaseId(flags.lease);
       const value = args.value === '-' ? await buffer(process.stdin) : args.value;
       const revision = await this.withKv(flags, (kv) => kv.put(args.key, value, { lease }));
       return this.show(document('grp.kv.put/1', { key: args.key, revision }), () => `revision ${revision}`);
@@ -485,7 +485,7 @@ export const kvCommands = {
     args: { json: argument('the transaction') },
     flags: kvFlags,
     async run({ args, flags }) {
-      const transaction = transactionOf(args.json);
+      const transaction = parseTransaction(args.json);
       const { succeeded, revision, results } = await this.withKv(flags, (kv) => kv.txn(transaction));
       if (!succeeded) process.exitCode = 6;
       const fields = results.map(({ entries, deleted }) => ({ entries: entries.map(entryFields), deleted }));
@@ -522,8 +522,8 @@ export const kvCommands = {
           context: { what: `Say ${what === 'grant' ? 'how many seconds' : 'which lease'}.` },
         });
       const { id, ttl } = await this.withKv(flags, async (kv) => {
-        if (what === 'grant') return kv.grantLease(secondsOf(value));
-        const lease = leaseIdOf(value);
+        if (what === 'grant') return kv.grantLease(parseSeconds(value));
+        const lease = parseLeaseId(value);
         if (what === 'renew') return { id: lease, ttl: await kv.renewLease(lease) };
         await kv.revokeLease(lease);
         return { id: lease, ttl: 0 };

@@ -75,8 +75,8 @@ Exit code 8: a check failed that this level should pass.`,
     args: { scenario: argument('name of the lesson or study; see "lab ls"') },
     flags: { ...choiceFlags, out: verbatim('save the run to this file, for "lab replay"', 'FILE'), ...lessonFlags },
     async run({ args, flags }) {
-      const { lessonOf, runLesson, writeRecording } = await import('./lessons.ts');
-      const run = await runLesson(lessonOf(args.scenario), flags.level, flags.seed);
+      const { requireLesson, runLesson, writeRecording } = await import('./lessons.ts');
+      const run = await runLesson(requireLesson(args.scenario), flags.level, flags.seed);
       if (flags.out !== undefined) await writeRecording(flags.out, run, this.config.version);
       return this.conclude(run, 'grp.lab.run/1', flags);
     },
@@ -97,8 +97,8 @@ Exit code 8: a check failed that this level should pass.`,
       'no-open': toggle('only print the URL; without a display nothing is opened in any case'),
     },
     async run({ args, flags }) {
-      const { lessonOf } = await import('./lessons.ts');
-      const { name, variant, variants, seed: ownSeed } = lessonOf(args.scenario ?? 'gms2-crash');
+      const { requireLesson } = await import('./lessons.ts');
+      const { name, variant, variants, seed: ownSeed } = requireLesson(args.scenario ?? 'gms2-crash');
       const { level = variant, seed = ownSeed } = flags;
       if (!Object.hasOwn(variants, level)) {
         throw cliError('LAB_LEVEL', { context: { level, levels: Object.keys(variants).join(', ') } });
@@ -133,8 +133,8 @@ Exit code 8: a check failed that this level should pass.`,
     args: { scenario: optionalArgument('only this one') },
     async run({ args }) {
       const { chapters, labLessons, levels } = await import('@grp/lab');
-      const { lessonOf } = await import('./lessons.ts');
-      const listed = args.scenario === undefined ? labLessons : [lessonOf(args.scenario)];
+      const { requireLesson } = await import('./lessons.ts');
+      const listed = args.scenario === undefined ? labLessons : [requireLesson(args.scenario)];
       const width = tableWidth(process.stdout);
       const body = {
         levels: Object.entries(levels).map(([name, { about }]) => ({ name, about })),

@@ -38,7 +38,7 @@ import {
 import { createLogger } from '@grp/node';
 import { cliError, invocation, unreadable } from '../../frame/errors.ts';
 import { document, type Colours, table, wrap } from '../../frame/output.ts';
-import { recordingsOf } from '../cluster/state.ts';
+import { findRecordings } from '../cluster/state.ts';
 import { builtConsole } from '../console/page.ts';
 import { swatch } from '../gms/wall/terminal.ts';
 
@@ -61,7 +61,7 @@ export interface LessonRun {
 }
 
 /** @throws GrpError LAB_SCENARIO */
-export function lessonOf(name: string): Lesson {
+export function requireLesson(name: string): Lesson {
   const lesson = labLessons.find((known) => known.name === name);
   if (lesson === undefined) throw cliError('LAB_SCENARIO', { context: { scenario: name } });
   return lesson;
@@ -344,7 +344,7 @@ const simEventsMax = 1_000_000;
  * @throws GrpError CLI_FILE_UNREADABLE, LAB_RECORDING_INVALID, LAB_HASH_DIFFERS
  */
 export async function openSource(sources: readonly string[], replay: Replay): Promise<Source> {
-  const [file = '', ...more] = await filesOf(sources);
+  const [file = '', ...more] = await listFiles(sources);
   const text = await readFile(file, 'utf8').catch(unreadable(file));
   const head: Readonly<Record<string, unknown>> = parseRecord(text.split('\n', 1)[0] ?? '') ?? {};
   const { schema } = head;
@@ -360,14 +360,14 @@ export async function openSource(sources: readonly string[], replay: Replay): Pr
 }
 
 /** The list of files, each one once. Directories are replaced by the recordings in them. */
-async function filesOf(sources: readonly string[]): Promise<readonly string[]> {
+async function listFiles(sources: readonly string[]): Promise<readonly string[]> {
   const files = new Set<string>();
   for (const source of sources) {
     if (statSync(source, { throwIfNoEntry: false })?.isDirectory() !== true) {
       files.add(normalize(source));
       continue;
     }
-    const recordings = await recordingsOf(source);
+    const recordings = await findRecordings(source);
     if (recordings.length === 0)
       throw cliError('LAB_RECORDING_INVALID', { context: { file: source, problem: 'no file in it ends in .trace' } });
     for (const file of recordings) files.add(normalize(file));

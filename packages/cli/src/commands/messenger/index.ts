@@ -60,7 +60,9 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
     /** The events of the start, such as the message of the day. */
     const early: MessengerEvent[] = [];
     const connect = async (nick: string): Promise<OpenedMessenger> => {
-      const identity = await run.identityOf(nick, flags['data-dir'], (warning) => process.stderr.write(`${warning}\n`));
+      const identity = await run.loadIdentity(nick, flags['data-dir'], (warning) =>
+        process.stderr.write(`${warning}\n`),
+      );
       const opened = await openMessenger({ ...given, ...identity, nick });
       const cancel = opened.on((event) => (event.type === 'motd' || event.type === 'trouble') && early.push(event));
       const wait = { what: 'a tracker', servers: [given.tracker], timeoutMs };

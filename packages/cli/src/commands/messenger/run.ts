@@ -35,7 +35,7 @@ import { withDefaultPort } from '../../frame/values.ts';
 import { dirOf } from '../../frame/base.ts';
 import { linesWaitingMax, openLineEditor, type LineEditorOptions } from '../../frame/line-editor.ts';
 import { isAlive, readState, userStateDir } from '../cluster/state.ts';
-import { secretOf, readTextFile, pipedLines } from '../../frame/input.ts';
+import { loadSecret, readTextFile, pipedLines } from '../../frame/input.ts';
 import { cliError } from '../../frame/errors.ts';
 
 const right = { align: 'right' } as const;
@@ -176,7 +176,7 @@ type MessengerFlags = { readonly tls: boolean } & Partial<
 const trackerDefault = '127.0.0.1:7949';
 
 /** The tracker of the local cluster in a directory, otherwise the default address. */
-async function trackerOf(dir: string): Promise<string> {
+async function findTracker(dir: string): Promise<string> {
   const nodes = (await readState(dir))?.nodes ?? [];
   const node = nodes.find((one) => one.ports['tracker'] !== undefined && isAlive(one));
   return node === undefined
@@ -194,12 +194,12 @@ interface MessengerInput extends Omit<OpenMessengerOptions, 'nick' | 'tls'> {
  * @throws GrpError CLI_FILE_UNREADABLE, CLI_KEY_FILE_OPEN, NODE_KEY_INVALID, NODE_FILE_PERMISSIONS
  */
 export async function messengerInput(flags: MessengerFlags): Promise<MessengerInput> {
-  const { bind, advertise, tracker = await trackerOf(dirOf({ dir: flags.dir })) } = flags;
+  const { bind, advertise, tracker = await findTracker(dirOf({ dir: flags.dir })) } = flags;
   const keyFile = flags['key-file'];
   const groupKeyFile = flags['group-key-file'];
   const caFile = flags['tls-ca'];
   const keys = keyFile === undefined ? undefined : await readKeyFile(keyFile);
-  const key = await secretOf(groupKeyFile);
+  const key = await loadSecret(groupKeyFile);
   const tls = flags.tls || caFile !== undefined ? defined({ ca: caFile && (await readTextFile(caFile)) }) : undefined;
   return { tracker: withDefaultPort(tracker, 'tracker'), bind, advertise, keys, tls, key };
 }
@@ -209,7 +209,7 @@ export async function messengerInput(flags: MessengerFlags): Promise<MessengerIn
  * If the default directory cannot be used, as in some containers, the key is new, and `warn` says so.
  * @throws GrpError TRACKER_NICK_INVALID, TRACKER_SEED_FILE
  */
-export async function identityOf(
+export async function loadIdentity(
   nick: string,
   dataDir: string | undefined,
   warn: (text: string) => void,

@@ -25,7 +25,7 @@ import { departureCommands } from './departure.ts';
 import { builtInRoleFlags } from '../../roles/flags.ts';
 import { builtInOptions, ownRoleSpecs } from '../../roles/options.ts';
 import { waitFor } from '../../frame/wait.ts';
-import { commandOf } from '../../frame/route-command.ts';
+import { buildCommand } from '../../frame/route-command.ts';
 
 /** The flags of a node, alone or in a cluster, that belong to no role. */
 export const nodeFlags = {
@@ -290,7 +290,7 @@ function faultsText(faults: NodeStatusDocument['faults']): string {
 const noFaults = { loss: 0, lossIncoming: 0, duplicate: 0, delayMs: 0, delayJitterMs: 0, block: [] };
 
 export const nodeCommands = {
-  'node:api': commandOf(nodeApi.api),
+  'node:api': buildCommand(nodeApi.api),
   'node:start': NodeStart,
   'node:status': NodeStatus,
   ...departureCommands,

@@ -11,7 +11,7 @@ import { command, dirOf, GrpCommand } from '../../frame/base.ts';
 import { argument, optionalArgument, text, toggle, verbatim, whole } from '../../frame/flags.ts';
 import { TransferProgress } from '../../frame/transfer.ts';
 import { document, openProgress } from '../../frame/output.ts';
-import { commandOf } from '../../frame/route-command.ts';
+import { buildCommand } from '../../frame/route-command.ts';
 import { nodeFiles, requireNode, requireState } from '../cluster/state.ts';
 import { isBuiltInRole } from '../../roles/names.ts';
 import { groupFlag, groupsLeftOut, RaftCommand, sayLeftOut, type RaftFlagValues } from './base.ts';
@@ -27,8 +27,8 @@ interface FirstServer {
 
 /** The next commands after a group was started again on one server. They name the roles of all groups in its directory. */
 export async function nextStepsText({ group, name, dataDir }: FirstServer): Promise<string> {
-  const { groupsIn } = await import('@grp/host/raft');
-  const owners = [...new Set([group, ...(await groupsIn(dataDir))])].map(roleOfGroup);
+  const { listGroups } = await import('@grp/host/raft');
+  const owners = [...new Set([group, ...(await listGroups(dataDir))])].map(roleOfGroup);
   // The group of somebody's own role has its name, but `--role` takes its file or package.
   const role = owners.map((owner) => (isBuiltInRole(owner) ? owner : 'FILE_OF_THE_ROLE')).join(',');
   // One file server cannot store the majority of three replicas.
@@ -332,13 +332,13 @@ const mapTimeoutMs = 10_000;
 const shownDefault = 100;
 
 export const raftCommands = {
-  'raft:status': commandOf(raftApi.status, RaftCommand),
-  'raft:promote': commandOf(raftApi.promote, RaftCommand),
-  'raft:demote': commandOf(raftApi.demote, RaftCommand),
-  'raft:remove': commandOf(raftApi.remove, RaftCommand),
-  'raft:transfer': commandOf(raftApi.transfer, RaftCommand),
-  'raft:snapshot': commandOf(raftApi.snapshot, RaftCommand),
-  'raft:verify': commandOf(raftApi.verify, RaftCommand, ({ isEqual }: { readonly isEqual: boolean }) =>
+  'raft:status': buildCommand(raftApi.status, RaftCommand),
+  'raft:promote': buildCommand(raftApi.promote, RaftCommand),
+  'raft:demote': buildCommand(raftApi.demote, RaftCommand),
+  'raft:remove': buildCommand(raftApi.remove, RaftCommand),
+  'raft:transfer': buildCommand(raftApi.transfer, RaftCommand),
+  'raft:snapshot': buildCommand(raftApi.snapshot, RaftCommand),
+  'raft:verify': buildCommand(raftApi.verify, RaftCommand, ({ isEqual }: { readonly isEqual: boolean }) =>
     isEqual ? undefined : exitCodes['no-quorum'],
   ),
   'raft:backup': RaftBackup,

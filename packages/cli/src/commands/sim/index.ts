@@ -26,15 +26,15 @@ export const simCommands = {
       trace: verbatim('write what happened to this file, one JSON object per line; only with --seed', 'FILE'),
     },
     async run({ args, flags }) {
-      const { runSimSeeds, scenarioOf, writeTrace } = await import('./runs.ts');
+      const { runSimSeeds, requireScenario, writeTrace } = await import('./runs.ts');
       const { from, to } =
-        flags.seed === undefined ? rangeOf(flags.seeds ?? '1..100') : { from: flags.seed, to: flags.seed };
+        flags.seed === undefined ? parseRange(flags.seeds ?? '1..100') : { from: flags.seed, to: flags.seed };
       if (flags.seed !== undefined && flags.seeds !== undefined)
         throw usageError('--seed and --seeds exclude each other.');
       if (flags.trace !== undefined && flags.seed === undefined) throw usageError('--trace needs --seed.');
       const plan: SimPlan = {
         protocol: args.protocol,
-        scenario: scenarioOf(args.protocol, flags.scenario),
+        scenario: requireScenario(args.protocol, flags.scenario),
         from,
         to,
         nodeCount: flags.nodes ?? 5,
@@ -77,7 +77,7 @@ export const simCommands = {
   }),
 };
 
-function rangeOf(text: string): { from: number; to: number } {
+function parseRange(text: string): { from: number; to: number } {
   const match = /^(\d{1,10})\.\.(\d{1,10})$/.exec(text.trim());
   const from = Number(match?.[1]);
   const to = Number(match?.[2]);

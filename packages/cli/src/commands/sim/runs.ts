@@ -55,14 +55,14 @@ const violationsMax = 1_000;
 const recordMax = 1_000_000;
 
 /** The scenario of this name, or the protocol's first. @throws GrpError SIM_PROTOCOL, SIM_SCENARIO */
-export function scenarioOf(protocol: string, name: string | undefined): string {
-  const { scenarios } = protocolOf(protocol);
+export function requireScenario(protocol: string, name: string | undefined): string {
+  const { scenarios } = requireProtocol(protocol);
   const scenario = name === undefined ? scenarios[0] : scenarios.find((known) => known === name);
   if (scenario !== undefined) return scenario;
   throw cliError('SIM_SCENARIO', { context: { scenario: name ?? '', protocol, scenarios: scenarios.join(', ') } });
 }
 
-function protocolOf(name: string): SimProtocol {
+function requireProtocol(name: string): SimProtocol {
   const protocol = Object.hasOwn(simProtocols, name) ? simProtocols[name] : undefined;
   if (protocol !== undefined) return protocol;
   throw cliError('SIM_PROTOCOL', { context: { protocol: name, protocols: Object.keys(simProtocols).join(', ') } });
@@ -116,7 +116,7 @@ export async function runSimSeeds(
 function runOne(plan: SimPlan, seed: number, isTraced: boolean): RunReport {
   const { protocol, scenario, nodeCount, loss, durationMs } = plan;
   const options = { seed, nodeCount, loss, durationMs, ...(isTraced && { trace: { recordMax } }) };
-  return protocolOf(protocol).run(scenario, options);
+  return requireProtocol(protocol).run(scenario, options);
 }
 
 /** The command that runs one seed of this plan again. */
@@ -177,7 +177,7 @@ export async function explainTrace(
   const events: ExplainedEvent[] = [];
   let head: Record<string, unknown> | undefined;
   let number = 0;
-  for await (const line of linesOf(file)) {
+  for await (const line of readLines(file)) {
     const value = parseLine(line, file, ++number);
     if (head === undefined) {
       if (value['schema'] !== 'grp.sim.trace/1') throw cliError('SIM_TRACE_INVALID', { context: { file, line: 1 } });
@@ -194,7 +194,7 @@ export async function explainTrace(
   return { head, events };
 }
 
-async function* linesOf(file: string): AsyncGenerator<string> {
+async function* readLines(file: string): AsyncGenerator<string> {
   try {
     yield* createInterface({ input: createReadStream(file), crlfDelay: Infinity });
   } catch (cause) {

@@ -15,7 +15,7 @@ import { choice, argument, duration, list, optionalArgument, toggle, verbatim, w
 import { document } from '../../frame/output.ts';
 import type { NodeStatusDocument } from '../../client/http-client.ts';
 import { parseTags } from '../../frame/values.ts';
-import { commandOf } from '../../frame/route-command.ts';
+import { buildCommand } from '../../frame/route-command.ts';
 
 const SwimKeys = command(GrpCommand, {
   summary: swimApi.keys.summary,
@@ -102,12 +102,12 @@ async function keyFrom(file: string | undefined): Promise<string> {
 }
 
 export const swimCommands = {
-  'swim:health': commandOf(swimApi.health),
-  'swim:bandwidth': commandOf(swimApi.bandwidth),
-  'swim:reset': commandOf(swimApi.reset),
-  'swim:rtt': commandOf(swimApi.rtt),
-  'swim:join': commandOf(swimApi.join),
-  'swim:query': commandOf(swimApi.query),
+  'swim:health': buildCommand(swimApi.health),
+  'swim:bandwidth': buildCommand(swimApi.bandwidth),
+  'swim:reset': buildCommand(swimApi.reset),
+  'swim:rtt': buildCommand(swimApi.rtt),
+  'swim:join': buildCommand(swimApi.join),
+  'swim:query': buildCommand(swimApi.query),
   'swim:reset_time': command(GrpCommand, {
     summary: 'Another name of "swim reset"',
     hidden: true,

@@ -17,7 +17,7 @@ import {
 } from '@grp/node/api';
 import { firstResponse } from '../../client/group-client.ts';
 import { readKeys } from '../../frame/keyboard.ts';
-import { tokenFileOf } from '../../frame/input.ts';
+import { openTokenFile } from '../../frame/input.ts';
 import { readRunningState, requireState } from '../cluster/state.ts';
 import { type NodeStatusDocument, NodeClient } from '../../client/http-client.ts';
 import { observe } from '../cluster/control.ts';
@@ -555,7 +555,7 @@ async function sampleSource(grp: GrpCommand, flags: GlobalFlags): Promise<() => 
   }
   return clusterSource(
     await grp.namedClients(flags, responseTimeoutMs),
-    (await tokenFileOf(flags['token-file']))?.token,
+    (await openTokenFile(flags['token-file']))?.token,
   );
 }
 

@@ -1,23 +1,23 @@
 import { policyText, trackerApi } from '@grp/node/api';
 import { command, GrpCommand } from '../../frame/base.ts';
 import { choice, argument, list, verbatim, whole } from '../../frame/flags.ts';
-import { secretOf } from '../../frame/input.ts';
+import { loadSecret } from '../../frame/input.ts';
 import { Flags } from '../../frame/oclif.ts';
-import { commandOf } from '../../frame/route-command.ts';
+import { buildCommand } from '../../frame/route-command.ts';
 
 /** `grp tracker …` */
 export const trackerCommands = {
-  'tracker:groups': commandOf(trackerApi.groups),
-  'tracker:members': commandOf(trackerApi.members),
-  'tracker:metrics': commandOf(trackerApi.metrics),
-  'tracker:kick': commandOf(trackerApi.kick),
-  'tracker:ban': commandOf(trackerApi.ban),
-  'tracker:unban': commandOf(trackerApi.unban),
-  'tracker:invite': commandOf(trackerApi.invite),
-  'tracker:uninvite': commandOf(trackerApi.uninvite),
-  'tracker:role': commandOf(trackerApi.role),
-  'tracker:drop': commandOf(trackerApi.drop),
-  'tracker:motd': commandOf(trackerApi.motd),
+  'tracker:groups': buildCommand(trackerApi.groups),
+  'tracker:members': buildCommand(trackerApi.members),
+  'tracker:metrics': buildCommand(trackerApi.metrics),
+  'tracker:kick': buildCommand(trackerApi.kick),
+  'tracker:ban': buildCommand(trackerApi.ban),
+  'tracker:unban': buildCommand(trackerApi.unban),
+  'tracker:invite': buildCommand(trackerApi.invite),
+  'tracker:uninvite': buildCommand(trackerApi.uninvite),
+  'tracker:role': buildCommand(trackerApi.role),
+  'tracker:drop': buildCommand(trackerApi.drop),
+  'tracker:motd': buildCommand(trackerApi.motd),
   'tracker:policy': command(GrpCommand, {
     summary: trackerApi.policy.summary,
     description:
@@ -43,7 +43,7 @@ export const trackerCommands = {
     },
     async run({ args, flags }) {
       const client = await this.client(flags);
-      const key = await secretOf(flags['group-key-file']);
+      const key = await loadSecret(flags['group-key-file']);
       const { access, limit, moderated, secret } = flags;
       const [allow, deny] = [flags.allow, flags.deny].map((patterns) => patterns?.filter((one) => one !== ''));
       const given = Object.entries({ access, key, allow, deny, limit, moderated, secret });

@@ -157,7 +157,7 @@ export class Cluster {
   }
 
   /** Runs a program beside the clients, and returns the last line of its output. */
-  async #lastLineOf(args: readonly string[], onBegin?: () => void): Promise<string> {
+  async #runForLastLine(args: readonly string[], onBegin?: () => void): Promise<string> {
     const child = this.#start('operator', clientHost, args);
     let last = '';
     createInterface({ input: child.stdout as NodeJS.ReadableStream }).on('line', (line) => {
@@ -172,7 +172,7 @@ export class Cluster {
   /** @param onBegin is called when the task `progress` begins to count */
   async operate(task: OperatorTask, asked: readonly number[] = nodes, onBegin?: () => void): Promise<OperatorReport> {
     const order = { ...task, token, urls: asked.map((node) => this.urlOf(node)) };
-    return JSON.parse(await this.#lastLineOf([operator, JSON.stringify(order)], onBegin));
+    return JSON.parse(await this.#runForLastLine([operator, JSON.stringify(order)], onBegin));
   }
 
   /** Runs a command that `top` has advised, as its user would: with the node that has shown it. */
@@ -180,7 +180,7 @@ export class Cluster {
     const words = command.split(' ').slice(1);
     const where = { '--node': this.urlOf(node), '--token-file': join(this.dir, 'token') };
     const missing = Object.entries(where).filter(([flag]) => !words.includes(flag));
-    const run = (): Promise<string> => this.#lastLineOf([this.#entry, ...words, ...missing.flat()]);
+    const run = (): Promise<string> => this.#runForLastLine([this.#entry, ...words, ...missing.flat()]);
     // A transfer fails with exit code 6 if an election comes between.
     await run().catch((cause: Error) => (cause.message.includes('has ended with 6:') ? run() : Promise.reject(cause)));
   }

@@ -204,13 +204,13 @@ async function progress(forMs: number, warmsUp: boolean): Promise<OperatorReport
 }
 
 async function gatherLeaders(): Promise<OperatorReport> {
-  const leaderOf = async (group: string): Promise<string> =>
+  const findLeader = async (group: string): Promise<string> =>
     JSON.parse(await ask(urls[0] ?? '', `/v1/raft/status?group=${group}`)).leader;
   const urlOf = (name: string): string => urls[Number(/^n(\d)/.exec(name)?.[1]) - 1] ?? '';
   return retrying(async () => {
-    const leader = await leaderOf('dfs-meta');
+    const leader = await findLeader('dfs-meta');
     for (const group of ['kv', 'chat']) {
-      const now = await leaderOf(group);
+      const now = await findLeader(group);
       const { id } = JSON.parse(await ask(urlOf(leader), `/v1/raft/status?group=${group}`));
       if (now !== id) await ask(urlOf(now), '/v1/raft/transfer', { group, id });
     }

@@ -30,7 +30,7 @@ export function dfsOf(rig: Rig, cluster: Cluster): DfsClient {
 }
 
 /** Logs in as `account`, which is created if the chat is new. */
-export async function chatOf(rig: Rig, cluster: Cluster): Promise<ChatClient> {
+export async function connectChatClient(rig: Rig, cluster: Cluster): Promise<ChatClient> {
   const chat = new ChatClient({ servers: cluster.addresses('chat') });
   rig.defer(() => chat.close());
   await chat.login(account.name, account.password).catch(async () => {
@@ -49,7 +49,7 @@ export interface Bucket {
 }
 
 /** Creates a bucket. @param flags of `grp dfs bucket` */
-export async function bucketOf(cluster: Cluster, bucket: string, ...flags: readonly string[]): Promise<Bucket> {
+export async function openBucket(cluster: Cluster, bucket: string, ...flags: readonly string[]): Promise<Bucket> {
   const key = await cluster.grp<Key>('dfs', 'key', bucket);
   await cluster.grp('dfs', 'bucket', bucket, '--owner', bucket, ...flags);
 

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { changeJob, openJobs } from '@grp/jobs';
 import { until } from '@grp/testkit/until';
-import { bucketOf, chatOf, dfsOf, kvOf, putKeys } from './clients.ts';
+import { openBucket, connectChatClient, dfsOf, kvOf, putKeys } from './clients.ts';
 import { watchesAt } from './keys.ts';
 import type { Part } from './page.ts';
-import { cpuMsOf, forEach, type Cluster, type Rig } from './rig.ts';
+import { readCpuMs, forEach, type Cluster, type Rig } from './rig.ts';
 
 const factorMax = 2;
 
@@ -23,12 +23,12 @@ interface Workload {
  * The CPU time of one operation, in the cheapest of some rounds. The others have also paid for compiling, a snapshot or a
  * garbage collection.
  */
-async function costOf({ cluster, operate, times }: Omit<Workload, 'grow'>): Promise<number> {
+async function measureCost({ cluster, operate, times }: Omit<Workload, 'grow'>): Promise<number> {
   const costs: number[] = [];
   for (let round = 0; round < 8; round++) {
-    const from = await cpuMsOf(cluster);
+    const from = await readCpuMs(cluster);
     await forEach([0, times], 1, operate);
-    costs.push(((await cpuMsOf(cluster)) - from) / times);
+    costs.push(((await readCpuMs(cluster)) - from) / times);
   }
   return Math.min(...costs);
 }
@@ -43,10 +43,10 @@ async function compare(rig: Rig, count: number, workload: Workload): Promise<voi
   await workload.grow([0, count]);
   // Cold code would make the small store dear, and so hide the growth.
   await forEach([0, 40 * workload.times], 1, workload.operate);
-  const baseMs = await costOf(workload);
+  const baseMs = await measureCost(workload);
 
   await workload.grow([count, 10 * count]);
-  judge(rig, [baseMs, await costOf(workload)]);
+  judge(rig, [baseMs, await measureCost(workload)]);
 }
 
 /** One server, because the fixed cost of replication would hide the growth. */
@@ -131,14 +131,14 @@ async function scrape(rig: Rig, count: number): Promise<void> {
       assert.ok(text.includes(`"job-${count - 1}"`), 'the metrics lack the last job');
     };
     await forEach([0, 10], 1, operate);
-    return costOf({ cluster, operate, times: 3 });
+    return measureCost({ cluster, operate, times: 3 });
   };
   judge(rig, [await costWith(['UTC']), await costWith(zones)]);
 }
 
 async function rooms(rig: Rig, count: number): Promise<void> {
   const cluster = await rig.fresh({ role: 'chat', size: 1, isQuiet: true });
-  const chat = await chatOf(rig, cluster);
+  const chat = await connectChatClient(rig, cluster);
   const grow = (range: readonly [number, number]) => forEach(range, 64, (index) => chat.send(`room-${index}`, 'first'));
   const operate = async (): Promise<void> => {
     await chat.send('room-0', 'hello');
@@ -162,7 +162,7 @@ async function files(rig: Rig, count: number): Promise<void> {
 
 async function uploads(rig: Rig, count: number): Promise<void> {
   const cluster = await rig.fresh(oneFileServer);
-  const bucket = await bucketOf(cluster, 'uploads', '--quota', '1GB');
+  const bucket = await openBucket(cluster, 'uploads', '--quota', '1GB');
   const begin = async (index: number): Promise<void> => {
     const query = { uploadId: await bucket.begin(`unfinished-${index}`), partNumber: '1' };
     await bucket.send('PUT', `unfinished-${index}`, { query, body: 'part' });

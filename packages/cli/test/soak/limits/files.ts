@@ -12,9 +12,9 @@ import { diskSpace } from '@grp/storage/internal';
 import { signedHeaders, type Key } from '@grp/testkit/s3-client';
 import { Connection, sentOf } from '@grp/testkit/s3-connection';
 import { until } from '@grp/testkit/until';
-import { bucketOf, dfsOf } from './clients.ts';
+import { openBucket, dfsOf } from './clients.ts';
 import type { Part } from './page.ts';
-import { errorOf, forEach, type Cluster, type Rig } from './rig.ts';
+import { catchError, forEach, type Cluster, type Rig } from './rig.ts';
 
 const mebibyte = 1_048_576;
 const small = Buffer.from('small');
@@ -24,7 +24,7 @@ const block = randomBytes(mebibyte);
 async function open(rig: Rig, cluster: Cluster) {
   const dfs = dfsOf(rig, cluster);
   const write = () => dfs.put('probe', small);
-  await until(async () => (await errorOf(write)) === undefined, 'the store takes a file', 120_000);
+  await until(async () => (await catchError(write)) === undefined, 'the store takes a file', 120_000);
   return { cluster, dfs, serves: () => rig.serves(write) };
 }
 
@@ -81,7 +81,7 @@ async function assertBlocks(pieces: AsyncIterable<Uint8Array>, bytes: number): P
 
 async function name(rig: Rig, bytesMax: number): Promise<void> {
   const { cluster, dfs, serves } = await shared(rig);
-  const bucket = await bucketOf(cluster, 'names');
+  const bucket = await openBucket(cluster, 'names');
   const longest = 'ä'.repeat(bytesMax / 2);
   await dfs.put(longest, small);
   await bucket.send('PUT', longest, { body: 'found' });
@@ -96,7 +96,7 @@ async function name(rig: Rig, bytesMax: number): Promise<void> {
 
 async function metadata(rig: Rig, bytesMax: number, tagsMax: number): Promise<void> {
   const { cluster, serves } = await shared(rig);
-  const bucket = await bucketOf(cluster, 'details');
+  const bucket = await openBucket(cluster, 'details');
   const put = (bytes: number, length: number) => {
     const tags = Array.from({ length }, (_, index) => `${String(index).padStart(128, 'k')}=${'v'.repeat(256)}`);
     const headers = { 'x-amz-meta-a': 'm'.repeat(bytes - 1), 'x-amz-tagging': tags.join('&') };
@@ -162,7 +162,7 @@ async function keptBlobs(rig: Rig, countMax: number): Promise<void> {
 
 async function objectVersions(rig: Rig, countMax: number): Promise<void> {
   const { cluster, serves } = await fresh(rig);
-  const bucket = await bucketOf(cluster, 'versions', '--versions', 'on');
+  const bucket = await openBucket(cluster, 'versions', '--versions', 'on');
   const put = async (body: string) => (await bucket.send('PUT', 'one', { body })).headers.get('x-amz-version-id') ?? '';
   const read = async (versionId: string) => (await bucket.send('GET', 'one', { query: { versionId } })).text;
   const [first, second] = [await put('first'), await put('second')];
@@ -178,7 +178,7 @@ async function objectVersions(rig: Rig, countMax: number): Promise<void> {
 async function unfinished(rig: Rig, seconds: number): Promise<void> {
   const wrapper = () => ['env', `NODE_OPTIONS=--import=${import.meta.resolve('./time-travel.ts')}`];
   const { cluster, serves } = await open(rig, await rig.fresh({ role: 'dfs', wrapper }));
-  const bucket = await bucketOf(cluster, 'unfinished');
+  const bucket = await openBucket(cluster, 'unfinished');
   const uploadId = await bucket.begin('slow');
   await bucket.send('PUT', 'slow', { query: { uploadId, partNumber: '1' }, body: 'part' });
 
@@ -200,7 +200,7 @@ async function freeSpace(rig: Rig, bytesMin: number): Promise<void> {
   const mount = 'mount -t tmpfs -o size=512m,mode=700 tmpfs "$0" && exec "$@"';
   const wrapper = (dataDir: string) => ['unshare', '--map-root-user', '--mount', 'sh', '-c', mount, dataDir];
   const { cluster, dfs } = await open(rig, await rig.fresh({ role: 'dfs', wrapper }));
-  const bucket = await bucketOf(cluster, 'space');
+  const bucket = await openBucket(cluster, 'space');
   const put = (key: string) => bucket.send('PUT', key, { body: block.subarray(0, 100_000) });
   const leaveFree = async (bytes: number): Promise<void> => {
     for (const { child, dataDir } of cluster.nodes) {
@@ -210,7 +210,7 @@ async function freeSpace(rig: Rig, bytesMin: number): Promise<void> {
     }
     // Clients renew their view of the free space at the first put after five seconds.
     await sleep(7_000);
-    await errorOf(() => put('renewal'));
+    await catchError(() => put('renewal'));
     await sleep(1_000);
   };
   await leaveFree(bytesMin + 2 * mebibyte);
@@ -224,7 +224,7 @@ async function freeSpace(rig: Rig, bytesMin: number): Promise<void> {
 
 async function size(rig: Rig, bytesMax: number): Promise<void> {
   const { cluster, dfs, serves } = await fresh(rig);
-  const { key } = await bucketOf(cluster, 'large');
+  const { key } = await openBucket(cluster, 'large');
   await putLarge(cluster, key, '/large/one', bytesMax);
   await serves();
   await assertBlocks(dfs.get('large/one').stream, bytesMax);
@@ -235,7 +235,7 @@ async function size(rig: Rig, bytesMax: number): Promise<void> {
 /** A tenth of the parts, with numbers up to the highest one. The last part has a tenth of the largest size. */
 async function multipart(rig: Rig, countMax: number, bytesMin: number, bytesMax: number): Promise<void> {
   const { cluster, dfs, serves } = await fresh(rig);
-  const bucket = await bucketOf(cluster, 'parts');
+  const bucket = await openBucket(cluster, 'parts');
   const uploadId = await bucket.begin('one');
   const etags = new Map<number, string>();
   const putPart = async (number: number, bytes: number) =>
@@ -280,7 +280,7 @@ async function objects(rig: Rig, countMax: number): Promise<void> {
   assert.equal(metaConfig.defaults.objectsMax, countMax);
   const objectsMax = countMax / 10;
   const { cluster, serves } = await fresh(rig, { limits: { objectsMax } });
-  const bucket = await bucketOf(cluster, 'many');
+  const bucket = await openBucket(cluster, 'many');
   // The key, the bucket and the small write count, too.
   await putObjects(cluster, bucket.key, objectsMax - 3, (index) => `/many/${index % 365}/${index}`);
   assert.equal((await bucket.send('GET', '1/1')).text, 'small');

@@ -8,12 +8,12 @@ import { until } from '@grp/testkit/until';
 import { openTracker, openTrackerClient } from '@grp/tracker/node';
 import { openNetwork, openUdp } from '@grp/transport-udp';
 import { freeBasePorts } from '../../../src/commands/cluster/up.ts';
-import { account, chatOf } from './clients.ts';
+import { account, connectChatClient } from './clients.ts';
 import type { Part } from './page.ts';
 import { forEach, type Cluster, type Rig } from './rig.ts';
 
 async function openChat(rig: Rig, cluster: Cluster) {
-  const chat = await chatOf(rig, cluster);
+  const chat = await connectChatClient(rig, cluster);
   return { cluster, chat, serves: () => rig.serves(() => chat.send('probe', 'x')) };
 }
 

@@ -12,7 +12,7 @@ import { connectEcho, echoRequest } from '@grp/testkit/echo-raft';
 import { until } from '@grp/testkit/until';
 import { freeBasePorts } from '../../../src/commands/cluster/up.ts';
 import type { Part } from './page.ts';
-import { errorOf, forEach, type Rig } from './rig.ts';
+import { catchError, forEach, type Rig } from './rig.ts';
 
 const small = echoRequest(4, 1);
 
@@ -29,7 +29,7 @@ async function open(rig: Rig) {
   const raft = connectEcho(addresses);
   rig.defer(() => raft.close());
   const write = () => raft.propose(small, { session: 'none' });
-  await until(async () => (await errorOf(write)) === undefined, 'the group has a leader', 120_000);
+  await until(async () => (await catchError(write)) === undefined, 'the group has a leader', 120_000);
   const inSession = (id: number, sequence: number, request = small) =>
     raft.propose(request, { session: { id, sequence, acknowledged: 1 } });
   return { raft, inSession, serves: () => rig.serves(write) };
@@ -109,9 +109,9 @@ async function log(rig: Rig, emptyBytes: number, hardStateBytesMax: number, meta
   await rig.refuses(() => snapshot(metadataBytesMax + 1), /STORAGE_TOO_LONG/);
 
   // The log prepares its next segments in the background.
-  const sizeOf = (name: string): number => statSync(join(folder, name), { throwIfNoEntry: false })?.size ?? 0;
+  const readSize = (name: string): number => statSync(join(folder, name), { throwIfNoEntry: false })?.size ?? 0;
   const bytes = () =>
-    readdirSync(folder, { recursive: true, encoding: 'utf8' }).reduce((sum, name) => sum + sizeOf(name), 0);
+    readdirSync(folder, { recursive: true, encoding: 'utf8' }).reduce((sum, name) => sum + readSize(name), 0);
   await sleep(3_000);
   rig.note({ diskBytes: bytes() });
   assert.ok(bytes() <= 1.02 * emptyBytes, `the log takes ${bytes()} bytes`);

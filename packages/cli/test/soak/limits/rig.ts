@@ -190,7 +190,7 @@ export class Rig {
 
   /** Asserts that a call fails quickly, and that the code, message and hint of its error match all patterns. */
   async refuses(call: () => unknown, ...patterns: readonly [RegExp, ...RegExp[]]): Promise<void> {
-    const error = await this.#quickly('refusedMs', `the refusal ${patterns[0]}`, () => errorOf(call));
+    const error = await this.#quickly('refusedMs', `the refusal ${patterns[0]}`, () => catchError(call));
     assert.ok(error !== undefined, `there is no refusal ${patterns[0]}`);
     const text = [error.code, error.message, error.hint].join(' ');
     // A wrong text spoils no later step, so the part continues.
@@ -213,7 +213,7 @@ export class Rig {
 type Refusal = Error & { readonly code?: string; readonly hint?: string };
 
 /** Undefined: the call has succeeded. */
-export async function errorOf(call: () => unknown): Promise<Refusal | undefined> {
+export async function catchError(call: () => unknown): Promise<Refusal | undefined> {
   try {
     await call();
     return undefined;
@@ -236,7 +236,7 @@ export async function forEach(
 }
 
 /** The CPU time of this process and of quiet nodes, until now. */
-export async function cpuMsOf({ nodes }: Cluster): Promise<number> {
+export async function readCpuMs({ nodes }: Cluster): Promise<number> {
   const { user, system } = process.cpuUsage();
   const asked = nodes.map(async ({ child }) => {
     child.send('usage');

@@ -130,7 +130,7 @@ function writes(side: Side, name: string, mark: string): readonly (() => Promise
 }
 
 /** What must not change, as each node of the original has it. */
-async function factsOf(side: Side): Promise<unknown> {
+async function fetchFacts(side: Side): Promise<unknown> {
   const json = async <Value>(name: string, path: string) => JSON.parse(await http(side, name, path)) as Value;
   const facts = side.names.map(async (name) => {
     await http(side, name, '/readyz');
@@ -219,7 +219,7 @@ export async function tryCopies(pattern: RegExp, older?: string): Promise<Record
       current = title;
       for (const write of writes(original, 'a', 'original')) await eventually(write);
       await sleep(2_000); // the last replica, and the files of peers
-      const before = await eventually(() => factsOf(original));
+      const before = await eventually(() => fetchFacts(original));
       const flags = ['--key-file', way.hasOwnKey === true ? ownKey : key, '--label', way.label ?? ''];
       if (way.isRestored === true) flags.push('--expect', '1'); // its file store is new
       const names = Object.values(way.names);
@@ -228,7 +228,7 @@ export async function tryCopies(pattern: RegExp, older?: string): Promise<Record
       const copies = (await makeCopy(way, original, children, copy)) ? start(copy) : [];
       try {
         if (copies.length > 0) await useCopy(way, copy);
-        assert.deepEqual(await eventually(() => factsOf(original)), before);
+        assert.deepEqual(await eventually(() => fetchFacts(original)), before);
       } finally {
         await kill(copies);
       }

@@ -89,7 +89,7 @@ export class Cluster {
 
   async ready(name: Name): Promise<void> {
     await eventually(() => {
-      assert.equal(this.#children.get(name)?.exitCode, null, `${name} has ended:\n${this.logOf(name).slice(-2_000)}`);
+      assert.equal(this.#children.get(name)?.exitCode, null, `${name} has ended:\n${this.readLog(name).slice(-2_000)}`);
       return http(name, '/readyz');
     });
   }
@@ -129,12 +129,12 @@ export class Cluster {
       assert.equal(await http(name, '/readyz').catch(() => undefined), undefined, 'the older release is ready');
       if (child.exitCode === null) throw new Error('the older release still runs');
     });
-    assert.match(this.logOf(name).slice(-1_000), /newer release|snapshot of/);
+    assert.match(this.readLog(name).slice(-1_000), /newer release|snapshot of/);
   }
 
   /** Prints the end of each log. */
   explain(): void {
-    for (const name of nodes) process.stderr.write(`--- ${name}\n${this.logOf(name).slice(-3_000)}\n`);
+    for (const name of nodes) process.stderr.write(`--- ${name}\n${this.readLog(name).slice(-3_000)}\n`);
   }
 
   async remove(): Promise<void> {
@@ -142,7 +142,7 @@ export class Cluster {
     rmSync(this.folder, { recursive: true, force: true });
   }
 
-  logOf(name: Name): string {
+  readLog(name: Name): string {
     return readFileSync(join(this.folder, `${name}.log`), 'utf8');
   }
 }

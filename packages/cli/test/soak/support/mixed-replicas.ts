@@ -59,7 +59,7 @@ export async function compareReplicas(older: Release, today: Release): Promise<v
         assert.equal(new Set(compared).size, 1);
         if (compared.length !== comparing.length) throw new Error(`${group}: ${JSON.stringify(digests)}`);
       });
-    for (const name of nodes) assert.doesNotMatch(cluster.logOf(name), /replicas-differ|raft\.fault/);
+    for (const name of nodes) assert.doesNotMatch(cluster.readLog(name), /replicas-differ|raft\.fault/);
     process.stdout.write(`${older.name} → today: ${what}: ${comparing.length} replicas of each store are equal\n`);
   };
 

@@ -66,7 +66,7 @@ import {
   clientChecks,
   getChecks,
   listChecks,
-  optionsOf,
+  checkCallOptions,
   putChecks,
   readChecks,
   removeChecks,
@@ -83,7 +83,7 @@ import {
   type VersionsOptions,
 } from './options.ts';
 import { PutRun } from './put-run.ts';
-import { crcsOf, sourceOf } from './put-source.ts';
+import { computeCrcs, openSource } from './put-source.ts';
 import { ServerViews } from './server-views.ts';
 import { Waits } from './waits.ts';
 import { YoungGarbage } from './young-garbage.ts';
@@ -135,7 +135,11 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     const servers = [...options.servers];
     for (const server of servers) parseAddress(server);
     if (servers.length === 0 && options.local === undefined) throw dfsError('DFS_SERVERS_MISSING');
-    this.#replicas = optionsOf<PutFileOptions>('new DfsClient', { replicas: options.replicas }, putChecks).replicas;
+    this.#replicas = checkCallOptions<PutFileOptions>(
+      'new DfsClient',
+      { replicas: options.replicas },
+      putChecks,
+    ).replicas;
     const { near, store, clock = systemClock(), random = systemRandom() } = options;
     const config = clientConfig.resolve(options.config);
     const transfer = transferConfig.resolve(options.transfer);
@@ -181,7 +185,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   ): Promise<PutFileResult> {
     return traced('dfs.put', options, async () => {
       this.#assertName(name);
-      const checked = optionsOf('put', options, putChecks);
+      const checked = checkCallOptions('put', options, putChecks);
       const put = this.#within('put', checked, (signal) =>
         from instanceof Blob
           ? this.#put(name, from.stream(), { ...checked, bytesHint: checked.bytesHint ?? from.size }, signal)
@@ -206,8 +210,8 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     const parts = asked.parts && { ...asked.parts };
     const isInline = bytes !== undefined && bytes.length <= inlineBytesMax && clock.now() >= this.#refusedUntil;
     const inline = isInline ? { content: bytes, sha256: hash('sha256', bytes, 'hex') } : undefined;
-    const crcs = given === undefined || isCopied || freesPieces ? undefined : await crcsOf(given, clock);
-    const source = sourceOf(bytes ?? from, { name, frees: freesPieces, signal: cancel, crcs });
+    const crcs = given === undefined || isCopied || freesPieces ? undefined : await computeCrcs(given, clock);
+    const source = openSource(bytes ?? from, { name, frees: freesPieces, signal: cancel, crcs });
     const onProgress = notify && guarded(this.#report, 'onProgress', notify);
     const common = this.#common(signal);
     const view = await this.#viewFor(name, replicas, common.signal).catch((cause: unknown) => {
@@ -245,7 +249,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
    */
   get(name: string, options?: GetFileOptions): FileStream {
     this.#assertName(name);
-    const checked = optionsOf('get', options, getChecks);
+    const checked = checkCallOptions('get', options, getChecks);
     const { known, version = known?.manifest.version, timeoutMs } = checked;
     const origin = {};
     Error.captureStackTrace(origin);
@@ -272,7 +276,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   read(name: string, options?: ReadFileOptions): Promise<Uint8Array> {
     return traced('dfs.read', options, async () => {
       this.#assertName(name);
-      const checked = optionsOf('read', options, readChecks);
+      const checked = checkCallOptions('read', options, readChecks);
       const { clock } = this.#context;
       const startedAt = clock.now();
       const read = this.#within('read', checked, (signal) => this.#read(name, checked, signal));
@@ -327,7 +331,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   ): Promise<{ readonly files: readonly FileSummary[]; readonly more: boolean }> {
     return traced('dfs.list', options, async () => {
       checkValue('list', 'prefix', prefix, is.string);
-      const { after, limit = 1_000, ...wait } = optionsOf('list', options, listChecks);
+      const { after, limit = 1_000, ...wait } = checkCallOptions('list', options, listChecks);
       const { files, more } = await this.#expect('listed', { kind: 'list', prefix, after, limit }, wait);
       return { files: files.map(withOwnHolders), more };
     });
@@ -341,7 +345,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     return traced('dfs.versions', signal ?? given, async () => {
       this.#assertName(name);
       const options = typeof given === 'object' ? given : { limit: given, signal };
-      const { limit = 100, ...wait } = optionsOf<VersionsOptions>('versions', options, versionsChecks);
+      const { limit = 100, ...wait } = checkCallOptions<VersionsOptions>('versions', options, versionsChecks);
       return (await this.#expect('versions-listed', { kind: 'versions', name, limit }, wait)).versions.map(
         withOwnHolders,
       );
@@ -361,7 +365,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   remove(name: string, options?: RemoveFileOptions): Promise<{ readonly version: number }> {
     return traced('dfs.remove', options, async () => {
       this.#assertName(name);
-      const checked = optionsOf('remove', options, removeChecks);
+      const checked = checkCallOptions('remove', options, removeChecks);
       const { ifVersion, attributes, keep, erase, at, restoredVersion } = checked;
       const { requestId = blobIdFrom(this.#context.random) } = checked;
       const request = {
@@ -543,7 +547,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
 const isError = is.such('an Error', (value) => typeof (value as Partial<Error> | undefined)?.message === 'string');
 
 function waitOf(call: string, given: WaitOptions | AbortSignal | undefined): WaitOptions {
-  return optionsOf<WaitOptions>(call, given, waitChecks);
+  return checkCallOptions<WaitOptions>(call, given, waitChecks);
 }
 
 /** Guards the callbacks for the file server in this process against errors and wrong results. */

@@ -330,7 +330,7 @@ export class GetRun {
         if (bytes !== this.#found?.manifest.bytes)
           this.#driver.push({ type: 'read-failed', read: number, problem: 'bad' });
       },
-      memoryOf: (bytes) => (this.#read?.number === number ? this.#memoryOf(bytes) : undefined),
+      memoryOf: (bytes) => (this.#read?.number === number ? this.#allocate(bytes) : undefined),
       onFrame: (frame) => this.#onFrame(number, frame),
       onEnd: () => {},
       onFailed: (_problem, { isDamaged, error }) => {
@@ -371,7 +371,7 @@ export class GetRun {
       this.#context.garbage.note(part.length);
       return this.stream.pushOwn(part);
     }
-    const memory = this.#memoryOf(part.length);
+    const memory = this.#allocate(part.length);
     if (memory === undefined) return false;
     if (memory.buffer !== part.buffer || memory.byteOffset !== part.byteOffset) memory.set(part);
     this.#pushedBytes += part.length;
@@ -379,7 +379,7 @@ export class GetRun {
   }
 
   /** The place of the next bytes in the memory of `into`. If they do not fit, the get fails. */
-  #memoryOf(bytes: number): Uint8Array | undefined {
+  #allocate(bytes: number): Uint8Array | undefined {
     if (this.#isOver) return undefined;
     try {
       const into = this.#options.into?.(this.#found?.length ?? 0);

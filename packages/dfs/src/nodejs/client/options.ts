@@ -254,7 +254,7 @@ function meant(name: string, value: unknown): unknown {
  * The options of a call, after their check. A signal alone stands for `{ signal }`.
  * @throws GrpError DFS_REQUEST_INVALID, as a server would respond
  */
-export function optionsOf<Options extends WaitOptions>(
+export function checkCallOptions<Options extends WaitOptions>(
   call: string,
   given: Options | AbortSignal | undefined,
   checks: OptionChecks<NoInfer<Options>>,

@@ -45,7 +45,7 @@ interface SourceOptions {
   readonly frees: boolean;
   /** The program's signal. */
   readonly signal: AbortSignal | undefined;
-  /** For bytes: the result of `crcsOf`. */
+  /** For bytes: the result of `computeCrcs`. */
   readonly crcs?: readonly number[] | undefined;
 }
 
@@ -53,7 +53,7 @@ interface SourceOptions {
 const framesPerTurn = 64;
 
 /** The CRC-32 of each frame, by which a put notices that the program changes its bytes. */
-export async function crcsOf(content: Uint8Array, clock: Clock): Promise<readonly number[]> {
+export async function computeCrcs(content: Uint8Array, clock: Clock): Promise<readonly number[]> {
   const crcs: number[] = [];
   for (let at = 0; at < content.length; at += frameBytes) {
     if (at > 0 && crcs.length % framesPerTurn === 0) await sleep(clock, 0);
@@ -66,7 +66,7 @@ export async function crcsOf(content: Uint8Array, clock: Clock): Promise<readonl
  * The source for the content of a put: bytes, a Node.js or web stream, or an async iterable.
  * @throws GrpError DFS_REQUEST_INVALID if it is something else; DFS_SOURCE_CHANGED if the stream can no longer be read
  */
-export function sourceOf(from: unknown, { name, frees, signal, crcs }: SourceOptions): PutSource {
+export function openSource(from: unknown, { name, frees, signal, crcs }: SourceOptions): PutSource {
   if (is.bytes.holds(from)) return bytesSource(from as Uint8Array, crcs);
   const changed = (problem: string, cause?: unknown): Error =>
     dfsError('DFS_SOURCE_CHANGED', { context: { name, problem }, hint: readHint, cause });

@@ -4,7 +4,7 @@ import type { BlobStore } from '../store/blob-store.ts';
 import { frameBytes } from '../store/config.ts';
 import { frameLength, frameSeed } from '../store/frame-buffers.ts';
 import { bodies, dataHeadBytes, type Content, type GetOrder, joined, kinds, split, type WireFrame } from './frames.ts';
-import { errorOf, type Connection, type Peer } from './peer.ts';
+import { decodeError, type Connection, type Peer } from './peer.ts';
 
 /** A get of up to this size uses the shared connection to its server. A larger one gets a connection of its own. */
 export const sharedConnectionBytesMax = frameBytes / 4;
@@ -141,7 +141,7 @@ export class IncomingGet {
       this.#events.onContent(content);
       this.#endIfWhole();
     } else {
-      const error = errorOf(frame);
+      const error = decodeError(frame);
       if (error === undefined) return this.#senseless();
       this.#fail(error.message, { isDamaged: error.code === 'DFS_BLOB_DAMAGED' || error.kind === 'not-found', error });
     }

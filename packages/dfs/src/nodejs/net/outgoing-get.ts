@@ -78,14 +78,14 @@ export class NamedGets {
     client: number,
     reply: MetaReply,
   ): Promise<void> {
-    const frame = await this.#frameOf(parts, session, client, reply);
+    const frame = await this.#readFrame(parts, session, client, reply);
     session.send(frame === undefined ? kinds.metaReply : kinds.found, request, [encodeReply(reply)]);
     if (frame === undefined) return;
     parts.count('get-served');
     sendFrame(parts, session, request, frame);
   }
 
-  async #frameOf(
+  async #readFrame(
     parts: ServerParts,
     session: Session,
     client: number,

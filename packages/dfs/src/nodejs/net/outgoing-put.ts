@@ -5,7 +5,7 @@ import type { BlobWriter } from '../store/blob-writer.ts';
 import { frameBytes } from '../store/config.ts';
 import type { Frame } from '../store/frame-buffers.ts';
 import { bodies, encodeDataHead, joined, kinds, relayVersion, type PutOrder, type WireFrame } from './frames.ts';
-import { errorOf, type Connection, type Peer } from './peer.ts';
+import { decodeError, type Connection, type Peer } from './peer.ts';
 
 export interface OutgoingPutEvents {
   /** The server has received this many bytes so far. */
@@ -196,7 +196,7 @@ export class OutgoingPut {
       this.#over();
       this.#events.onStored(ack);
     } else {
-      const error = errorOf(frame);
+      const error = decodeError(frame);
       this.#fail(error?.message ?? 'an invalid response', error);
     }
   }

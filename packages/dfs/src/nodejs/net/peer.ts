@@ -295,7 +295,7 @@ export class Peer {
           over();
           const response = frame.kind === expected ? decode(joined(frame)) : undefined;
           if (response !== undefined) resolve(response);
-          else reject(errorOf(frame) ?? this.#unreachable('an invalid response'));
+          else reject(decodeError(frame) ?? this.#unreachable('an invalid response'));
         },
         onGone: fail,
       });
@@ -363,7 +363,7 @@ export class Peer {
 }
 
 /** The error in a response. Undefined: the response is no error. */
-export function errorOf(frame: WireFrame): GrpError | undefined {
+export function decodeError(frame: WireFrame): GrpError | undefined {
   const error = frame.kind === kinds.error ? bodies.error.decode(joined(frame)) : undefined;
   return error && new GrpError({ ...error, kind: kindOf(error.code) });
 }

@@ -48,7 +48,7 @@ export async function putReplica(
   try {
     const digest = createHash('sha256');
     let index = 0;
-    for await (const frame of framesOf(content)) {
+    for await (const frame of readFrames(content)) {
       while (!progress.isOver && index * frameBytes - progress.takenBytes >= windowBytes)
         await new Promise<void>((resolve) => (progress.notify = resolve));
       if (progress.isOver) return await stored.promise;
@@ -66,7 +66,7 @@ export async function putReplica(
   }
 }
 
-async function* framesOf(content: Content): AsyncGenerator<Uint8Array> {
+async function* readFrames(content: Content): AsyncGenerator<Uint8Array> {
   let held: Uint8Array[] = [];
   let room = frameBytes;
   for await (let piece of content) {

@@ -130,7 +130,7 @@ export class BlobIndex {
   #last: { readonly blob: string; readonly id: Words } | undefined;
 
   get(blob: string): Located | undefined {
-    const id = this.#idOf(blob);
+    const id = this.#parseId(blob);
     const bucket = this.#buckets[numberOf(id)];
     if (bucket === undefined) return undefined;
     const { at, isThere } = bucket.find(id);
@@ -138,13 +138,13 @@ export class BlobIndex {
   }
 
   has(blob: string): boolean {
-    const id = this.#idOf(blob);
+    const id = this.#parseId(blob);
     return this.#buckets[numberOf(id)]?.find(id).isThere === true;
   }
 
   /** Returns the previous entry with this id. */
   set(blob: string, located: Located): Located | undefined {
-    const id = this.#idOf(blob);
+    const id = this.#parseId(blob);
     const bucket = (this.#buckets[numberOf(id)] ??= new Bucket());
     const { at, isThere } = bucket.find(id);
     const before = isThere ? bucket.located(at) : undefined;
@@ -156,7 +156,7 @@ export class BlobIndex {
   }
 
   delete(blob: string): Located | undefined {
-    const id = this.#idOf(blob);
+    const id = this.#parseId(blob);
     const bucket = this.#buckets[numberOf(id)];
     const position = bucket?.find(id);
     if (bucket === undefined || position?.isThere !== true) return undefined;
@@ -199,7 +199,7 @@ export class BlobIndex {
   /** Ids after `after` in order, at most `limit`. Empty: from the first one. */
   page(after: string, limit: number): readonly string[] {
     const found: string[] = [];
-    const id = after === '' ? undefined : this.#idOf(after);
+    const id = after === '' ? undefined : this.#parseId(after);
     const first = id === undefined ? 0 : numberOf(id);
     for (let number = first; number < bucketCount && found.length < limit; number++) {
       const bucket = this.#buckets[number];
@@ -211,7 +211,7 @@ export class BlobIndex {
     return found;
   }
 
-  #idOf(blob: string): Words {
+  #parseId(blob: string): Words {
     if (this.#last !== undefined && blob === this.#last.blob) return this.#last.id;
     checkValue('The blob store', 'the id of a blob', blob, isId);
     this.#last = { blob, id: wordsOf(blob) };

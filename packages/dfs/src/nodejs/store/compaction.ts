@@ -1,6 +1,6 @@
 import { unlessMissing } from '@grp/core';
 import { recordKinds } from './record.ts';
-import { recordsOf, type FoundRecord } from './recovery.ts';
+import { readRecords, type FoundRecord } from './recovery.ts';
 import type { Segment, StoreState } from './segments.ts';
 
 /** The copy of a blob that was removed or replaced while it was copied. */
@@ -122,7 +122,7 @@ export class Compaction {
     // If the file is missing, its blobs count as corrupt.
     const file = await segments.retain(number).catch(unlessMissing);
     try {
-      for await (const found of file === undefined ? [] : recordsOf(file, salt)) {
+      for await (const found of file === undefined ? [] : readRecords(file, salt)) {
         const move = this.#move(segment, found);
         move.catch(() => {}); // it may fail before it is awaited
         moves.push(move);

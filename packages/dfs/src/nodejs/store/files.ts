@@ -91,9 +91,9 @@ export function systemFolder(path: string): StoreFolder {
   const newPace = (): ReadPace => ({ pauseMs: pauseMinMs, waitsUntil: 0 });
   const paces: ReadPaces = { short: newPace(), long: newPace(), turnBytes: 0 };
   const { O_RDWR, O_WRONLY, O_CREAT, O_EXCL, O_DIRECT, O_DSYNC } = fs.constants;
-  const rootInode = inodeOf(path).catch(() => undefined);
+  const rootInode = readInode(path).catch(() => undefined);
   const checkRoot = async (): Promise<void> => {
-    if ((await inodeOf(path)) !== (await rootInode))
+    if ((await readInode(path)) !== (await rootInode))
       throw Object.assign(new Error(`${path} was removed or replaced`), { code: 'ESTALE' });
   };
   const create = (file: string): Promise<number> =>
@@ -117,7 +117,7 @@ export function systemFolder(path: string): StoreFolder {
       const isSynced = how === 'synced' && process.platform === 'linux';
       const synced = isSynced ? await open(file, O_WRONLY | O_DSYNC).catch(() => undefined) : undefined;
       const isLost = async (): Promise<boolean> => {
-        if ((await fstat(descriptor, { bigint: true })).ino === (await inodeOf(file))) return false;
+        if ((await fstat(descriptor, { bigint: true })).ino === (await readInode(file))) return false;
         await checkRoot();
         return true;
       };
@@ -134,7 +134,7 @@ export function systemFolder(path: string): StoreFolder {
 }
 
 /** Undefined: nothing has this path. */
-async function inodeOf(path: string): Promise<bigint | undefined> {
+async function readInode(path: string): Promise<bigint | undefined> {
   return (await stat(path, { bigint: true }).catch(unlessMissing))?.ino;
 }
 

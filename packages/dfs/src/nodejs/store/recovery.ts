@@ -231,15 +231,15 @@ interface ScannedSegment {
 }
 
 /** The header at the start of the bytes. Throws if a newer release has written it. */
-type HeaderIn = (bytes: Buffer) => FoundHeader | undefined;
+type HeaderParser = (bytes: Buffer) => FoundHeader | undefined;
 
 async function scan(file: StoreFile, salt: number): Promise<ScannedSegment> {
-  const headerIn: HeaderIn = (bytes) =>
+  const parseHeader: HeaderParser = (bytes) =>
     decodeHeader(bytes, salt, (version) => {
       throw storeError('DFS_STORE_NEWER', { context: { file: file.path, version } });
     });
   const size = await file.size();
-  return (await fromSeal(file, size, headerIn)) ?? fromRecords(file, size, headerIn);
+  return (await fromSeal(file, size, parseHeader)) ?? fromRecords(file, size, parseHeader);
 }
 
 export interface FoundRecord {
@@ -252,7 +252,7 @@ export interface FoundRecord {
  * The records that a start would find in a segment, also those behind a gap. A blob with a corrupt header is left out.
  * A removal is not, because the seal says all about it.
  */
-export async function* recordsOf(file: StoreFile, salt: number): AsyncGenerator<FoundRecord> {
+export async function* readRecords(file: StoreFile, salt: number): AsyncGenerator<FoundRecord> {
   const { entries } = await scan(file, salt);
   const head = Buffer.alloc(headerBytesMax);
   for (let at = 0; at + sealEntryBytes <= entries.length; at += sealEntryBytes) {
@@ -271,7 +271,7 @@ export async function* recordsOf(file: StoreFile, salt: number): AsyncGenerator<
   }
 }
 
-async function fromSeal(file: StoreFile, size: number, headerIn: HeaderIn): Promise<ScannedSegment | undefined> {
+async function fromSeal(file: StoreFile, size: number, parseHeader: HeaderParser): Promise<ScannedSegment | undefined> {
   if (size < sealTrailerBytes + recordHeaderBytes) return undefined;
   const trailer = Buffer.alloc(sealTrailerBytes);
   await file.read(trailer, size - sealTrailerBytes);
@@ -279,7 +279,7 @@ async function fromSeal(file: StoreFile, size: number, headerIn: HeaderIn): Prom
   if (offset === undefined || offset >= size) return undefined;
   const bytes = Buffer.alloc(size - offset);
   if ((await file.read(bytes, offset)) < bytes.length) return undefined;
-  const header = headerIn(bytes.subarray(0, headerBytesMax));
+  const header = parseHeader(bytes.subarray(0, headerBytesMax));
   if (header?.kind !== recordKinds.seal || header.payloadBytes > bytes.length) return undefined;
   const from = payloadOffset(header.layout, header.table.length);
   const index = bytes.subarray(from, from + header.payloadBytes);
@@ -292,7 +292,7 @@ async function fromSeal(file: StoreFile, size: number, headerIn: HeaderIn): Prom
  * interrupted, and the blob was never acknowledged, so it is ignored. Otherwise, the blob is corrupt. It is kept, so
  * that readers get an error.
  */
-async function fromRecords(file: StoreFile, size: number, headerIn: HeaderIn): Promise<ScannedSegment> {
+async function fromRecords(file: StoreFile, size: number, parseHeader: HeaderParser): Promise<ScannedSegment> {
   const window = new Window(file, size);
   const entries = new SealTable();
   const corruptAt: number[] = [];
@@ -302,7 +302,7 @@ async function fromRecords(file: StoreFile, size: number, headerIn: HeaderIn): P
   let end = 0;
   let at = 0;
   while (at + recordHeaderBytes <= size) {
-    const header = headerIn(await window.bytes(at, headerBytesMax));
+    const header = parseHeader(await window.bytes(at, headerBytesMax));
     const bytes = header === undefined ? 0 : recordBytes(header.layout, header.table.length, header.payloadBytes);
     if (header === undefined || at + bytes > size + 7) {
       const next = await window.nextCandidate(at + 8);

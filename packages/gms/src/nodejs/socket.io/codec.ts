@@ -26,7 +26,7 @@ const readers: Readonly<Record<Kind, (plain: never) => unknown>> = {
 };
 
 const extensionCodec = new ExtensionCodec();
-const encoding = { ignoreUndefined: true, maxDepth: Infinity }; // `plainOf` limits the depth
+const encoding = { ignoreUndefined: true, maxDepth: Infinity }; // `toPlain` limits the depth
 
 for (const [kind, read] of Object.entries(readers)) {
   extensionCodec.register({
@@ -51,10 +51,10 @@ interface Pass {
  */
 export function encodeValue(message: unknown): Uint8Array {
   const pass = { isExact: false, needsExact: false };
-  const plain = plainOf(message, '', 1, pass);
+  const plain = toPlain(message, '', 1, pass);
   if (!pass.needsExact) return encode(plain, encoding);
 
-  const exact = plainOf(message, '', 1, { ...pass, isExact: true });
+  const exact = toPlain(message, '', 1, { ...pass, isExact: true });
   return encode({ ...(plain as object), exact }, encoding);
 }
 
@@ -78,7 +78,7 @@ function writesExact(pass: Pass): boolean {
 const changedByUtf8 = /^\ufeff|\p{Surrogate}/u;
 
 /** A copy that has only the types of MessagePack. */
-function plainOf(given: unknown, key: string | number, depth: number, pass: Pass): unknown {
+function toPlain(given: unknown, key: string | number, depth: number, pass: Pass): unknown {
   if (depth > depthMax) throw new Error(`Too deep: a value has more than ${depthMax} levels, or contains itself.`);
   const value = replaced(given, key);
 
@@ -87,11 +87,11 @@ function plainOf(given: unknown, key: string | number, depth: number, pass: Pass
   if (typeof value === 'bigint') return tagged('bigint', String(value));
   if (typeof value === 'function' || typeof value === 'symbol') return tagged('omitted', null);
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
-  return plainObjectOf(value, depth, pass);
+  return toPlainObject(value, depth, pass);
 }
 
-function plainObjectOf(value: object, depth: number, pass: Pass): unknown {
-  const inner = (item: unknown, key: string | number): unknown => plainOf(item, key, depth + 1, pass);
+function toPlainObject(value: object, depth: number, pass: Pass): unknown {
+  const inner = (item: unknown, key: string | number): unknown => toPlain(item, key, depth + 1, pass);
   if (Array.isArray(value)) return Array.from(value, inner);
   if (value instanceof Date) return Number.isNaN(value.getTime()) ? null : value;
   if (value instanceof Set) return tagged('set', Array.from(value, inner));

@@ -36,7 +36,7 @@ export const levels: Readonly<Record<string, Level>> = {
 /** Runs a plan under a level, from a seed. The same three give the same report, hash included. */
 export async function runLevel(plan: Plan, level: string, seed: number): Promise<LabReport> {
   checkRun('runLevel', plan, level, seed);
-  const { start, isAsync } = levelOf(level);
+  const { start, isAsync } = requireLevel(level);
   const run = new LabRun({ plan, level, start, seed });
   return isAsync ? run.run() : run.runSync();
 }
@@ -44,7 +44,7 @@ export async function runLevel(plan: Plan, level: string, seed: number): Promise
 /** As `runLevel`, at once; for levels that use no promises. */
 export function runLevelSync(plan: Plan, level: string, seed: number): LabReport {
   checkRun('runLevelSync', plan, level, seed);
-  return new LabRun({ plan, level, start: levelOf(level).start, seed }).runSync();
+  return new LabRun({ plan, level, start: requireLevel(level).start, seed }).runSync();
 }
 
 function checkRun(call: string, plan: Plan, level: string, seed: number): void {
@@ -58,7 +58,7 @@ function checkRun(call: string, plan: Plan, level: string, seed: number): void {
   checkValue(call, 'seed', seed, is.either(is.number(), is.string));
 }
 
-function levelOf(name: string): Level {
+function requireLevel(name: string): Level {
   const level = Object.hasOwn(levels, name) ? levels[name] : undefined;
   if (level === undefined) throw new RangeError(`no such level: ${name}`);
   return level;

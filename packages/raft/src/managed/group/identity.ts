@@ -52,8 +52,8 @@ function isReading({ value }: GroupId): boolean {
 function comparedId({ now, startedAt }: GroupState, own: GroupId, others: readonly (GroupId | undefined)[]) {
   const values = [own, ...others].flatMap((id) => (id !== undefined && isReading(id) ? id.value : [])).toSorted();
   const median = values[values.length >> 1] as string;
-  const timeOf = (value: string): number => Number.parseInt(value.slice(1, 12), 16);
-  const agreeing = values.filter((value) => Math.abs(timeOf(value) - timeOf(median)) <= agreeingMs);
+  const parseTime = (value: string): number => Number.parseInt(value.slice(1, 12), 16);
+  const agreeing = values.filter((value) => Math.abs(parseTime(value) - parseTime(median)) <= agreeingMs);
   const isEnough =
     values.length > others.length ||
     agreeing.length >= majority(others.length + 1) ||

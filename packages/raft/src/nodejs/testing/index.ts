@@ -88,11 +88,11 @@ const optionChecks: OptionChecks<AnyTest> = {
 export async function checkStateMachine<Command>(test: MachineTest<Command> | DatabaseTest<Command>): Promise<void> {
   const options = checkOptions('checkStateMachine', test as AnyTest, optionChecks);
   const backup = options.backup === undefined ? undefined : await readBackup(options.backup);
-  const bench = benchOf(options, backup);
+  const bench = createBench(options, backup);
   await search(bench, options).finally(() => bench.clear());
 }
 
-function benchOf(options: AnyTest, backup: Backup | undefined): Bench {
+function createBench(options: AnyTest, backup: Backup | undefined): Bench {
   const { machine, previous, onDisk = false, queries = [], codec = jsonCodec } = options;
   /** Only servers with a database, which must be closed. */
   const opened = new Map<Server, { readonly made: Partial<Disposable>; readonly directory: string }>();

@@ -10,7 +10,7 @@ import {
   type DatabaseStateMachine,
   type VersionedStateMachine,
 } from '../../state/state-machine.ts';
-import { bytesOf, valueMachine, valueOf, type ValueMachine } from '../../state/value-machine.ts';
+import { encodeValue, valueMachine, decodeValue, type ValueMachine } from '../../state/value-machine.ts';
 
 /** A member of a group of `@grp/gms`: what it does with a message, and its option `state`. */
 export interface GroupMember<Message> {
@@ -131,7 +131,7 @@ export class Server {
   /** The version that a step needs. */
   neededBy(step: unknown): number {
     const { versioned } = this.values;
-    return step === raise ? versioned.known : versioned.neededBy(bytesOf(step, this.#codec));
+    return step === raise ? versioned.known : versioned.neededBy(encodeValue(step, this.#codec));
   }
 
   /** Raises the version if a step needs that, as a leader would. */
@@ -144,9 +144,9 @@ export class Server {
   apply(step: unknown): Seen & { readonly isRefused: boolean } {
     this.prepare(step);
     if (step === raise) return { what: show(step), digest: 0, shown: () => '', isRefused: false };
-    const result = this.applyEntry(bytesOf(step, this.#codec), ++this.index);
+    const result = this.applyEntry(encodeValue(step, this.#codec), ++this.index);
     // All servers lose this response alike, but that is no agreement.
-    if (result[0] === 2) valueOf(result, this.#codec, 'command');
+    if (result[0] === 2) decodeValue(result, this.#codec, 'command');
     return { ...this.outcome(`the outcome of ${show(step)}`, result), isRefused: result[0] === 1 };
   }
 
@@ -175,15 +175,15 @@ export class Server {
 
   /** Call it right after the command. */
   outcome(what: string, result: Uint8Array): Seen {
-    const shown = (): string => attempt(() => show(valueOf(result, this.#codec, 'command')));
+    const shown = (): string => attempt(() => show(decodeValue(result, this.#codec, 'command')));
     return { what, digest: this.values.checked.outcome?.() ?? 0, shown };
   }
 
   query(query: unknown): Seen & { readonly hasFailed: boolean } {
     const what = `the response to the query ${show(query)}`;
     try {
-      const bytes = this.values.stateMachine.query?.(bytesOf(query, this.#codec));
-      const result = bytes && valueOf(bytes, this.#codec, 'query');
+      const bytes = this.values.stateMachine.query?.(encodeValue(query, this.#codec));
+      const result = bytes && decodeValue(bytes, this.#codec, 'query');
       return { what, digest: digestOf(result, true), shown: () => show(result), hasFailed: false };
     } catch (cause) {
       return { what, digest: 0, shown: () => causeText(cause), hasFailed: true };

@@ -72,7 +72,7 @@ On a terminal, keys crash, pause and restart local workers. Without a terminal o
   async run({ flags }) {
     const wall = new Wall();
     const interruption = this.armSignals();
-    const source = await sourceOf(this, wall, flags);
+    const source = await openSource(this, wall, flags);
     const { rate = 4, level, 'crash-after': crashAfterMs } = flags;
     if (crashAfterMs !== undefined && source.act === undefined)
       throw usageError('--crash-after can crash only a worker that this command or "cluster up" has started.');
@@ -105,7 +105,7 @@ interface SourceFlags extends GlobalFlags {
 }
 
 /** @throws GrpError CLI_USAGE, GMS_NO_MEMBERS, and the errors of a node that cannot be asked */
-async function sourceOf(grp: GrpCommand, wall: Wall, flags: SourceFlags): Promise<WorkerSource> {
+async function openSource(grp: GrpCommand, wall: Wall, flags: SourceFlags): Promise<WorkerSource> {
   const { level, workers, loss, nodes, node } = flags;
   if (level !== undefined) {
     if ((nodes ?? node) !== undefined)
