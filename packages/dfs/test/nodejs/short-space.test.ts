@@ -19,7 +19,7 @@ interface Scene {
 const [plenty, short] = [1e9, 1_000_000];
 
 /** Runs a story. After a power failure, the store must have the same blobs, all intact. */
-async function onDisk(story: (scene: Scene) => Promise<void>): Promise<void> {
+async function onDisk(story: (scene: Scene) => Promise<void>, reserveBytes = 0): Promise<void> {
   const disk = { freeBytes: plenty, refusesSeals: false };
   const through = (folder: StoreFolder): StoreFolder => ({
     ...folder,
@@ -36,7 +36,7 @@ async function onDisk(story: (scene: Scene) => Promise<void>): Promise<void> {
     },
   });
   const world = createWorld<BlobStore>({ seed: 1 });
-  world.addNode('n', (host) => openSimulated(host, through));
+  world.addNode('n', (host) => openSimulated(host, through, reserveBytes));
   const run = async (action: (opened: BlobStore) => Promise<void>): Promise<void> => {
     await world.runUntil(() => world.everyNode(() => true));
     let isDone = false;
@@ -117,3 +117,15 @@ test('a segment whose seal did not fit on the disk is rewritten, too', () =>
     const blobs = await storeMany(20, 60_000);
     expect(await remove(blobs.slice(0, 12))).toBeGreaterThan(650_000);
   }));
+
+test('while a backup keeps removed blobs, no rewrite uses the reserve', () =>
+  onDisk(async ({ opened, disk, storeMany, remove }) => {
+    const blobs = await storeMany(20, 60_000);
+    const release = opened.keep(blobs);
+    disk.freeBytes = short;
+    await remove(blobs.slice(0, 4));
+    expect(opened.status().compactions).toBe(0);
+
+    release();
+    expect(await remove([])).toBeGreaterThan(200_000);
+  }, short));

@@ -18,8 +18,13 @@ const config = storeConfig.resolve({
 });
 
 /** Opens the real store on the disk of a simulated host. */
-export async function openSimulated(host: Host, through = (folder: StoreFolder) => folder): Promise<BlobStore> {
-  const store = new BlobStore(new StoreState(through(simulatedFolder(host)), config, silentLogger), async () => {});
+export async function openSimulated(
+  host: Host,
+  through = (folder: StoreFolder) => folder,
+  reserveBytes = 0,
+): Promise<BlobStore> {
+  const state = new StoreState(through(simulatedFolder(host)), { ...config, reserveBytes }, silentLogger);
+  const store = new BlobStore(state, async () => {});
   await store.recover();
   return store;
 }

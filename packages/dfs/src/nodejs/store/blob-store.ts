@@ -164,7 +164,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     this.on = this.#events.on.bind(this.#events);
     this.#state = state;
     this.#unlock = unlock;
-    this.#compaction = new Compaction(state);
+    this.#compaction = new Compaction(state, this.#kept);
     state.onSealed = () => this.#compaction.start();
     state.onFailed = (error) => {
       this.#onFailed(error);

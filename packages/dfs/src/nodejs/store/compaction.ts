@@ -1,4 +1,5 @@
 import { unlessMissing } from '@grp/core';
+import type { KeptBlobs } from './kept-blobs.ts';
 import { recordKinds } from './record.ts';
 import { readRecords, type FoundRecord } from './recovery.ts';
 import type { Segment, StoreState } from './segments.ts';
@@ -18,6 +19,7 @@ const backoffMs = 60_000;
 /** Rewrites segments that are lost or mostly deleted, one at a time. */
 export class Compaction {
   readonly #state: StoreState;
+  readonly #kept: KeptBlobs;
   readonly #outdated = new Set<OutdatedCopy>();
   #running: Promise<void> | undefined;
   #failedAt = -Infinity;
@@ -27,8 +29,9 @@ export class Compaction {
   /** How many segments were rewritten so far. */
   doneCount = 0;
 
-  constructor(state: StoreState) {
+  constructor(state: StoreState, kept: KeptBlobs) {
     this.#state = state;
+    this.#kept = kept;
   }
 
   /** Looks for segments to rewrite, unless it does so already. */
@@ -65,6 +68,7 @@ export class Compaction {
    *
    * Invariant: a rewrite begins only if its copies fit on the disk. Otherwise it would free nothing, and take the last space
    * of the metadata's log. Example: with 50 MiB free, a segment with 100 MiB of blobs waits, and one without blobs goes.
+   * While a backup keeps removed blobs, a rewrite may free nothing, so it does not use the reserve.
    */
   #next(): Segment | undefined {
     const { segments, config, failure, lanes, index, diskFreeBytes } = this.#state;
@@ -76,7 +80,7 @@ export class Compaction {
     // Space is short a little before the master takes this server for full.
     const isShort = diskFreeBytes - config.reserveBytes < config.bulkSegmentBytes + index.bytes / 16;
     const percent = isShort ? Math.min(shortGarbagePercent, config.garbagePercent) : config.garbagePercent;
-    const roomBytes = Math.max(0, diskFreeBytes - config.reserveBytes / 16);
+    const roomBytes = Math.max(0, diskFreeBytes - config.reserveBytes / (this.#kept.hasRemoved ? 1 : 16));
     const oldest = Math.min(...all.map(({ name }) => name.number));
 
     const due = all.filter(({ name, isSealed, totalBytes, liveBytes, removalBytes }) => {
@@ -99,6 +103,7 @@ export class Compaction {
         }
         await this.#rewrite(segment);
         this.doneCount++;
+        this.#state.diskFreeBytes = await this.#state.folder.freeBytes().catch(() => 0);
       } catch (cause) {
         const error = this.#state.told(cause); // if the disk is full, the next removal starts another attempt
         this.problem = error;

@@ -18,6 +18,11 @@ export class KeptBlobs {
   readonly #holds = new Set<Hold>();
   readonly #removed = new Map<string, { readonly epoch: number; readonly content: RemovedBlob }>();
 
+  /** Whether removed content is kept. Its segment then uses its space, also after a compaction. */
+  get hasRemoved(): boolean {
+    return this.#removed.size > 0;
+  }
+
   /** Whether the content of this blob must stay readable if it is removed now. */
   wants({ blob, epoch }: Stored): boolean {
     if (this.#counts.has(blob)) return true;
