@@ -200,6 +200,32 @@ test('put -r --skip-unchanged stores only new, changed and removed files', async
   expect(await dfsHere('put', join(dir, 'same'), '--skip-unchanged')).toMatchObject({ code: 2 });
 });
 
+test('put -r --skip-unchanged stores a file again whose last replica is known to be corrupt', async () => {
+  const dir = folderWith('rotting', { bad: 'r'.repeat(5_000_000), good: 'a' });
+  const night = () => dfsHere('put', '-r', dir, '--skip-unchanged', '--replicas', '1', '--keep', '1');
+  await night();
+  for (const path of readdirSync(cluster, { recursive: true, encoding: 'utf8' }))
+    if (path.endsWith('.blob') && readFileSync(join(cluster, path)).includes('rrrrrrrr'))
+      writeFileSync(join(cluster, path), 'rot', { flag: 'r+' });
+  expect(await dfsHere('repair')).toMatchObject({ lost: 1 });
+
+  expect(await night()).toMatchObject({ files: 1, unchanged: 1 });
+  expect(await stored('rotting/bad')).toHaveLength(5_000_000);
+});
+
+test.runIf(process.platform === 'linux')('export names a file whose directory it cannot create', async () => {
+  const clients = await openClients(cluster);
+  for (const name of ['locked/in/a', 'locked/b']) await putBytes(clients, name, Buffer.from('x'));
+  mkdirSync(join(root, 'locked-out', 'locked'), { recursive: true });
+  symlinkSync(join(root, 'unmounted', 'disk'), join(root, 'locked-out', 'locked', 'in'));
+
+  expect(dfs(root, ['export', 'locked-out', '--prefix', 'locked/'])).toMatchObject({
+    code: 1,
+    files: 1,
+    missing: [{ name: 'locked/in/a', problem: expect.stringContaining('its directory cannot be created') }],
+  });
+});
+
 test('rm -r needs --yes, removes only its directory, and can be undone', async () => {
   const clients = await openClients(cluster);
   const { version } = await putBytes(clients, 'photos/a/1', Buffer.from('one'));

@@ -208,6 +208,14 @@ test.each([
   expect(readdirSync(at)).toEqual([]);
 });
 
+test('a get whose target cannot be opened fails, although another node has the content', async () => {
+  const headers = { 'content-length': '3', 'grp-version': '7' };
+  const client = { download: async () => Object.assign(Readable.from([Buffer.from('one')]), { headers }) };
+  const onFound = (): Promise<void> => Promise.reject(new Error('no room for its directory'));
+  const get = { name: 'a', clients: [client, client] as never, onFound, write: async () => {} };
+  await expect(fetchFile(get)).rejects.toThrow('no room for its directory');
+});
+
 test('a file that is replaced while the nodes fail is not said to be missing', async () => {
   const headers = { 'content-length': '100', 'grp-version': '7', etag: `"${'0'.repeat(64)}"` };
   const failing = { download: async () => Object.assign(Readable.from([Buffer.alloc(60)]), { headers }) };

@@ -56,3 +56,15 @@ test('a file replaces its earlier export, but nothing in a directory of its name
   for (const name of ['a', 'same', 'img']) places.pathOf(name);
   expect(places.renamed.map(({ name }) => name)).toEqual(['a', 'img']);
 });
+
+test.runIf(process.platform === 'linux')(
+  'a name below an earlier file, or too long as it is spelt, gets a number',
+  async () => {
+    const out = await temporaryFolder();
+    writeFileSync(join(out, 'a'), '');
+    const [places, long] = [exportPlaces(out), '\uD55C'.repeat(40).normalize('NFD')];
+
+    for (const name of ['a/b', 'a/c/d', `e/${long}`, `f/${long.normalize()}`]) places.pathOf(name);
+    expect(places.renamed.map(({ name }) => name)).toEqual(['a/b', 'a/c/d', `e/${long}`]);
+  },
+);

@@ -25,7 +25,7 @@ export function exportPlaces(dir: string, realPath: (path: string) => string = r
   const claim = (name: string): boolean => {
     const parts = name.normalize('NFC').toLowerCase().split('/');
     // S3 clients can store `a/../../b`. A backslash separates directories on some systems, and no system supports longer parts.
-    const isPath = parts.every((part) => !/^\.{0,2}$|[\\\0]/.test(part) && Buffer.byteLength(part) <= 255);
+    const isPath = name.split('/').every((part) => !/^\.{0,2}$|[\\\0]/.test(part) && partBytes(part) <= 255);
     const whole = parts.join('/');
     const above = parts.slice(1).map((_, index) => parts.slice(0, index + 1).join('/'));
     if (!isPath || files.has(whole) || folders.has(whole)) return false;
@@ -47,14 +47,23 @@ export function exportPlaces(dir: string, realPath: (path: string) => string = r
   return { renamed, pathOf };
 }
 
-/** Whether the path of a name leads to a directory, or, where case does not count, to a file that is spelt otherwise. */
+/** The length of a part of a path. macOS composes letters and their accents before it counts. */
+function partBytes(part: string): number {
+  return Buffer.byteLength(process.platform === 'darwin' ? part.normalize('NFC') : part);
+}
+
+/**
+ * Whether the path of a name leads through a file, leads to a directory, or, where case does not count, to a file
+ * that is spelt otherwise.
+ */
 function isTaken(dir: string, name: string, realPath: (path: string) => string): boolean {
   try {
     const path = join(dir, name);
     const [meant, found] = [join(realPath(dir), name).normalize(), realPath(path).normalize()];
     return (meant !== found && meant.toLowerCase() === found.toLowerCase()) || statSync(path).isDirectory();
-  } catch {
-    return false; // nothing is there, or the write reports the problem
+  } catch (cause) {
+    // Otherwise nothing is there, or the write reports the problem.
+    return systemErrorCode(cause) === 'ENOTDIR';
   }
 }
 

@@ -1,6 +1,6 @@
 // Copies the newest versions of files into a directory, also from a store without a majority.
 import { dirname } from 'node:path';
-import { GrpError } from '@grp/core';
+import { GrpError, problemOf } from '@grp/core';
 import { dfsApi, type ListDocument } from '@grp/node/api';
 import type { NodeClient } from '../../client/http-client.ts';
 import { openTarget, type Target } from '../../frame/transfer.ts';
@@ -47,7 +47,10 @@ export async function exportFiles(options: ExportOptions) {
       }
     }
   };
-  await Promise.all(Array.from({ length: filesAtOnce }, work));
+  // A failure ends the list. The other workers finish their files, so that no half of one stays.
+  const workers = Array.from({ length: filesAtOnce }, work);
+  await Promise.allSettled(workers);
+  await Promise.all(workers);
   return { ...done, missing: missing.toSorted((a, b) => (a.name < b.name ? -1 : 1)), renamed: places.renamed, local };
 }
 
@@ -88,6 +91,7 @@ async function exportFile(
   local: boolean,
 ): Promise<Found | string | undefined> {
   let target: Target | undefined;
+  let isCreatingFolder = false;
   try {
     const found = await fetchFile({
       // If there is a newer version meanwhile, the listed one may be deleted.
@@ -97,7 +101,9 @@ async function exportFile(
       local,
       signal,
       onFound: async () => {
+        isCreatingFolder = true;
         await makeFolder(dirname(path), { isPlain: true });
+        isCreatingFolder = false;
         target = await openTarget(path, name, { isPrivate: true, isNameGiven: false });
       },
       write: async (bytes) => {
@@ -112,7 +118,8 @@ async function exportFile(
     await target?.discard();
     signal.throwIfAborted();
     if (!local && cause instanceof GrpError && cause.code === 'DFS_NOT_FOUND') return undefined;
-    // An error of the local disk ends the export, because the next file would fail, too.
+    if (isCreatingFolder) return `its directory cannot be created: ${problemOf(cause)}`;
+    // Another error of the local disk ends the export, because the next file would fail, too.
     if (!(cause instanceof GrpError) || cause.code === 'DFS_TARGET_UNWRITABLE') throw cause;
     return cause.code === 'DFS_CUT_SHORT' || cause.kind === 'unreachable'
       ? 'no server provides a replica'

@@ -263,7 +263,13 @@ export async function fetchFile(options: FetchOptions): Promise<Found> {
       if (begun === undefined) {
         begun = parseBegun(response, options.range === undefined);
         const facts = response.headers['grp-facts'];
-        await onFound(begun, typeof facts === 'string' ? (JSON.parse(decodeURIComponent(facts)) as object) : undefined);
+        const parsed = typeof facts === 'string' ? (JSON.parse(decodeURIComponent(facts)) as object) : undefined;
+        try {
+          await onFound(begun, parsed);
+        } catch (cause) {
+          response.destroy();
+          throw new WriteFailed('', { cause }); // another node's content would have no target
+        }
       }
       for await (const bytes of response as AsyncIterable<Buffer>) {
         received += bytes.length;

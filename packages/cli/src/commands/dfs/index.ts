@@ -244,17 +244,19 @@ With -r, stores all files below a directory; DIR/. leaves the directory's own na
           '--if-version is for a single file.',
           'To keep the files that the store has, use --if-absent.',
         );
-      const { leftoverOfPut, prefixOfPut, putDirectory, putReportText } = await import('./put-directory.ts');
+      const { leftoverOfPut, mayBeLost, prefixOfPut, putDirectory, putReportText } = await import('./put-directory.ts');
       const place = { dir: args.src, prefix: await prefixOfPut(args.src, args.name) };
       const storedName = (name: string) => this.storedName(flags, name);
+      const repair = flags['skip-unchanged'] && (await this.ask(flags, (client) => client.ask(dfsApi.repair, {})));
       const options = {
         ...place,
         clients: await this.clients(flags),
         clusterDir: dirOf(flags),
         conditions,
         storedName,
-        ...(flags['skip-unchanged'] && {
-          stat: (name: string) => this.ask(flags, (client) => client.ask(dfsApi.stat, { name })),
+        ...(repair && {
+          stat: (name: string) =>
+            this.ask(flags, (client) => client.ask(dfsApi.stat, { name, verify: mayBeLost(repair, name) })),
         }),
       };
       const { result } = await transfer(this, { label: args.src, leftover: leftoverOfPut }, ({ signal, progress }) =>

@@ -3,7 +3,7 @@ import { lstat, readdir, realpath } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { finished } from 'node:stream/promises';
 import { GrpError, plural, problemOf, sanitizeText, systemErrorCode } from '@grp/core';
-import { bytesText, type StatDocument } from '@grp/node/api';
+import { bytesText, type RepairDocument, type StatDocument } from '@grp/node/api';
 import { reworded } from '../../client/failure.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import type { TransferProgress } from '../../frame/transfer.ts';
@@ -178,6 +178,11 @@ async function putFile(
     else throw cause;
   }
   count(bytes - countedBytes);
+}
+
+/** Whether the replicas of a file must be read, because a corrupt one also counts as `live`. The store names only some losses. */
+export function mayBeLost({ lost, gone = [] }: Pick<RepairDocument, 'lost' | 'gone'>, name: string): boolean {
+  return lost > gone.length || gone.some((one) => one.name === name);
 }
 
 /** Whether the newest version has the content of the file. One that has lost all its replicas does not count. */
