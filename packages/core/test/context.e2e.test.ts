@@ -29,3 +29,20 @@ test('grp does not enable async hooks, which would slow down every promise', () 
 
   expect(runProgram(withAsyncHooks, program)).toBe('0\n');
 });
+
+test.for([[[]], [withAsyncHooks]])('async hooks see the end of each scope, and no open handle: %j', ([flags = []]) => {
+  const program = `
+    import { createHook } from 'node:async_hooks';
+    import { setImmediate } from 'node:timers/promises';
+    import { bindContext, detached } from '${module}';
+    const open = new Set();
+    const refs = new Set();
+    const init = (id, type, _, resource) => type === 'grp' && open.add(id) && refs.add(resource.hasRef?.());
+    createHook({ init, destroy: (id) => open.delete(id) }).enable();
+    (() => detached(bindContext(() => {})))();
+    const created = open.size;
+    for (let turn = 0; turn < 100 && open.size > 0; turn++) await setImmediate(gc());
+    console.log(created, open.size, ...refs);`;
+
+  expect(runProgram([...flags, '--expose-gc'], program)).toBe('2 0 false\n');
+});

@@ -23,7 +23,17 @@ export const firstTimers: { readonly [Name in 'setImmediate' | 'setTimeout']: (t
   setTimeout: timers?.setTimeout,
 };
 
-const currentScope = (): AsyncResource | undefined => Resource && new Resource('grp', { requireManualDestroy: true });
+/** Without `hasRef`, tools such as `jest --detectOpenHandles` report each scope as a handle that keeps the process alive. */
+const Scope =
+  Resource &&
+  class extends Resource {
+    hasRef(): boolean {
+      return false;
+    }
+  };
+
+/** Not `requireManualDestroy`: a tracer with async hooks keeps a context for each scope until that is destroyed. */
+const currentScope = (): AsyncResource | undefined => Scope && new Scope('grp');
 
 /**
  * A scope without a context, even if a request has loaded this module. Node.js has no function for that. It keeps the
