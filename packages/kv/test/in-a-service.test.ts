@@ -108,6 +108,15 @@ describe('close', () => {
     expect(await keys()).toEqual([]);
   });
 
+  test('ends `lead` without an error if it refuses a call of the leader', async () => {
+    const { kv, clock, after, keys } = remoteStore();
+    const leading = kv.election('e').lead('', () => sleep(clock, 500).then(() => kv.put('late', '')));
+    const job = kv.once('a', { every: 60 }, () => sleep(clock, 1_000).then(() => false));
+    await after(100, Promise.all([leading, job]));
+    expect(await after(1_000, Promise.all([kv.close(), leading]))).toEqual([undefined, undefined]);
+    expect(await keys()).toEqual([]);
+  });
+
   test('gives a running job 3 seconds', async () => {
     for (const [jobMs, outcome] of [
       [1_000, true],

@@ -95,7 +95,9 @@ export class KvElection {
     try {
       await work({ signal: over, term });
     } catch (cause) {
-      if (!over.aborted) throw cause;
+      // While the store closes, it refuses the calls of `work` before it ends the term.
+      const isClosed = calls.isClosing && codeOf(cause) === 'KV_CLOSED';
+      if (!over.aborted && !isClosed) throw cause;
       if (!isStop(cause, over)) report(callbackError(`The work of the leader of ${this.name}`, cause));
     } finally {
       cancelWait();
