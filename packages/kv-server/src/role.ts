@@ -1,4 +1,6 @@
-import type { Registry, RoleContext, RunningRole } from '@grp/host';
+import { sleep, type Millis } from '@grp/core';
+import { anySignal } from '@grp/core/compat';
+import type { Registry, RoleContext, RoleStop, RunningRole } from '@grp/host';
 import { nodeError } from '@grp/host/api';
 import { encrypted, type OfflineState } from '@grp/host/internal';
 import { AgreedLimits, lifecycleOf, LimitedState, type HostedGroup } from '@grp/host/raft';
@@ -64,6 +66,36 @@ class LimitedLog extends KvLog {
   }
 }
 
+/** A node that leaves gives the calls of its own program this time, but at most half of what it has left. */
+const finishMs: Millis = 1_000;
+
+/**
+ * The store as the node's own program uses it. `leave` hands over the leadership and lets the begun calls finish. This
+ * withdraws the waiters for locks, whose keys would block the next ones until their leases end.
+ */
+function createClient(
+  { clock, report, host }: RoleContext,
+  { service, group, log }: { readonly service: KvService; readonly group: HostedGroup; readonly log: KvLog },
+) {
+  let isLeaving = false;
+  // If the node closes the store, `kv.closed` resolves only when the whole node has ended.
+  const onClose = async (): Promise<void> => {
+    if (isLeaving) await host.closed;
+  };
+  const kv = new Kv(service, { clock, onError: report, onClose, ended: host.closed });
+
+  const leave = async ({ timeoutMs, signal }: RoleStop): Promise<void> => {
+    const hasLeader = log.leaderTerm() !== undefined;
+    await group.handOver().catch(() => {});
+    if (!hasLeader) return;
+
+    isLeaving = true;
+    void kv.close();
+    await sleep(clock, Math.min(finishMs, timeoutMs / 2), anySignal([service.closed, signal]));
+  };
+  return { kv, leave };
+}
+
 /** Connects the store's state machine with its Raft group, and the store with the HTTP API. */
 export async function openKvRole(
   context: RoleContext,
@@ -102,7 +134,7 @@ export async function openKvRole(
   });
   const etcd = etcdServer(context, { group, service });
   const { port } = await etcd.start();
-  const kv = new Kv(service, { clock, onError: context.report, ended: context.host.closed });
+  const { kv, leave } = createClient(context, { service, group, log });
   return {
     ...lifecycleOf(group),
     service: kv,
@@ -118,7 +150,7 @@ export async function openKvRole(
       { name: 'watches', used: service.watcherCount, max: service.watchersMax, wayOut: 'raise kv.watchersMax' },
     ],
     async stop(how) {
-      if (how.leave) await group.handOver().catch(() => {});
+      if (how.leave) await leave(how);
       service.close();
       await etcd.close();
       log.close();
