@@ -123,3 +123,23 @@ test.runIf(isLong)(
   },
   240_000,
 );
+
+test.runIf(isLong)(
+  'the content of a file is the body of a Response, also with the types of the DOM',
+  () => {
+    const file = join(root, 'packages/dfs/src/response.example.ts');
+    const code = `declare const files: import('@grp/dfs/node').DfsClient;
+      export const response = new Response(await files.read('a'));
+      // @ts-expect-error -- the DOM refuses shared memory, so this line shows that its types are in use
+      new Response(await files.read('a', { into: new Uint8Array(new SharedArrayBuffer(1)) }));`;
+    const base = compilerOptions();
+    const options = { ...base, lib: [...(base.lib ?? []), 'lib.dom.d.ts'] };
+    const host = ts.createCompilerHost(options);
+    host.readFile = (name) => (name === file ? code : ts.sys.readFile(name));
+    const program = ts.createProgram([file], options, host);
+
+    const problems = program.getSemanticDiagnostics(program.getSourceFile(file));
+    expect(problems.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, ' '))).toEqual([]);
+  },
+  240_000,
+);
