@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { arrivalIn, failoverUrl, otherConsoles } from '../src/live/failover.ts';
+import { failoverUrl, otherConsoles, parseFailover } from '../src/live/failover.ts';
 import { parseRoute, takeToken } from '../src/route.ts';
 
 const failover = { from: 'n1 & <b>', since: 1_700_000_000_000 };
@@ -31,7 +31,7 @@ test.each(['http://127.0.0.1:7963', 'http://localhost:7963', 'http://[::1]:7963'
     const { hash } = new URL(failoverUrl(url, failover, 'a+token%&of#length'));
     const taken = takeToken(hash);
     expect(taken.token).toBe('a+token%&of#length');
-    expect(arrivalIn(taken.hash)).toEqual(failover);
+    expect(parseFailover(taken.hash)).toEqual(failover);
     expect(parseRoute(taken.hash)).toEqual({ page: 'live' });
   },
 );
@@ -41,7 +41,7 @@ test.each(['http://10.0.0.2:7963', 'http://127.0.0.1.evil.example:7963', 'http:/
   (url) => {
     const address = failoverUrl(url, failover, 'secret');
     expect(address).not.toContain('secret');
-    expect(arrivalIn(takeToken(new URL(address).hash).hash)).toEqual(failover);
+    expect(parseFailover(takeToken(new URL(address).hash).hash)).toEqual(failover);
   },
 );
 
@@ -53,4 +53,4 @@ test.each([
   '#/?from=n1&since=x',
   '#/?from=n1&since=1e99',
   '#/lab?from=a&since=1',
-])('nobody was brought here by %j', (hash) => expect(arrivalIn(hash)).toBeUndefined());
+])('nobody was brought here by %j', (hash) => expect(parseFailover(hash)).toBeUndefined());

@@ -286,8 +286,8 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
 
   test('a link cannot make somebody send a message', async () => {
     const unsent = [{ id: 'a'.repeat(32), room: 'general', text: 'I never wrote this' }];
-    const luggage = encodeURIComponent(JSON.stringify({ draft: '', unsent }));
-    const page = await open(`${nodes[0]?.url}/#/chat/general?${luggage}`);
+    const pendingInput = encodeURIComponent(JSON.stringify({ draft: '', unsent }));
+    const page = await open(`${nodes[0]?.url}/#/chat/general?${pendingInput}`);
     await logIn(page, 'ann');
     const message = page.getByRole('article').filter({ hasText: 'I never wrote this' });
     await message.waitFor();

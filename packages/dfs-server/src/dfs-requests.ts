@@ -230,11 +230,11 @@ export class DfsRequests {
   /** Starts the check on one file server, or polls it if the id `check` is known there. */
   async #checkAt(node: string, check: string | undefined): Promise<CheckProgress> {
     if (node === this.#node)
-      return check === undefined ? { state: 'running' } : checkedIn(await this.#part.check(check));
+      return check === undefined ? { state: 'running' } : checkProgressOf(await this.#part.check(check));
     const address = this.#part.peers.address(node, 'dfs');
     if (address === undefined) return { state: 'not-started', problem: 'down' };
     try {
-      return checkedIn(await this.#part.askAt(address, { kind: 'check-copies', ...defined({ check }) }));
+      return checkProgressOf(await this.#part.askAt(address, { kind: 'check-copies', ...defined({ check }) }));
     } catch {
       return { state: 'not-started', problem: 'silent' };
     }
@@ -305,7 +305,7 @@ export function putDocument({ name, version, bytes, sha256, replicas }: PutFileR
   return asDocument('dfs.put', { name, version, bytes, sha256, replicas });
 }
 
-function checkedIn(reply: MetaReply | undefined): CheckProgress {
+function checkProgressOf(reply: MetaReply | undefined): CheckProgress {
   if (reply?.kind === 'done') return { state: 'running' };
   if (reply?.kind !== 'copies-checked') return { state: 'not-started', problem: 'older' };
 

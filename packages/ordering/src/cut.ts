@@ -77,7 +77,7 @@ function draftOf(known: readonly (SenderState & { readonly rank: number })[]): S
   const decider = known.reduce((best, state) => (state.decided > best.decided ? state : best));
   const lowest = known.reduce((best, state) => (state.floor > best.floor ? state : best));
   const proposed = Math.min(...known.map((state) => state.proposed));
-  const isAgreed = Math.min(...known.map(({ decided }) => decided));
+  const decidedByAll = Math.min(...known.map(({ decided }) => decided));
   const keys: Key[] = [];
   let before = lowest.floorKey;
   const firstKey = lowest.floor + 1;
@@ -93,7 +93,7 @@ function draftOf(known: readonly (SenderState & { readonly rank: number })[]): S
     keys.push(key);
     before = key;
   }
-  const skipped = Math.min(Math.max(0, isAgreed - lowest.floor), keys.length);
+  const skipped = Math.min(Math.max(0, decidedByAll - lowest.floor), keys.length);
   const { have: count, rank: donor } = longest;
   return { count, donor, firstKey: firstKey + skipped, keys: keys.slice(skipped) };
 }

@@ -48,7 +48,7 @@ export interface JoinerOptions {
 /** Pause between two checks for missing seeds. Two parts of a cluster must find each other within ten seconds. */
 const checkIntervalMs = 5_000;
 /** The most missing seeds that one check contacts. */
-const joinsMax = 8;
+const seedsPerCheckMax = 8;
 
 /**
  * Joins the cluster, and tries again with growing pauses until this succeeds. A node that is one of its own seeds may
@@ -172,7 +172,7 @@ export class Joiner {
       ...[this.#options.swim.members()[0], ...alive].map((member) => member?.address),
       ...this.#reached,
     ]);
-    return addresses.filter((address) => !known.has(address)).slice(0, joinsMax);
+    return addresses.filter((address) => !known.has(address)).slice(0, seedsPerCheckMax);
   }
 
   /** A node without seeds stops looking for remembered addresses when there is another live member. */

@@ -1,7 +1,7 @@
 import { batch, signal, type Signal } from '@preact/signals';
 import type { ClusterOverview, StopCheckDocument } from '@grp/node/api';
 import { type Chart, type Distribution, Figures, type FiguresDocument } from '../../src/live/charts.ts';
-import { arrivalIn, failoverUrl, otherConsoles, type Failover } from '../../src/live/failover.ts';
+import { failoverUrl, otherConsoles, parseFailover, type Failover } from '../../src/live/failover.ts';
 import { firstThere, isThere } from '../browser.ts';
 
 /** `none`: the page is not served by a node, so there is no live cluster. */
@@ -72,7 +72,7 @@ export class LiveStore {
   constructor(token: string | undefined) {
     this.#token = tokenOfTab(token);
     this.hasToken = signal(this.#token !== undefined);
-    this.failover = signal(arrivalIn(location.hash));
+    this.failover = signal(parseFailover(location.hash));
     // Otherwise a copied URL would tell others that they come from a node that has gone.
     if (this.failover.value !== undefined) history.replaceState(null, '', '#/');
   }

@@ -1,7 +1,7 @@
 import { effect, signal } from '@preact/signals';
 import { type JSX, render } from 'preact';
 import { firstRoom } from '../../src/web/messages.ts';
-import { hashOf, parseLuggage, parsePlace } from '../../src/web/place.ts';
+import { hashOf, parsePendingInput, parsePlace } from '../../src/web/place.ts';
 import { createTheme } from '../browser.ts';
 import { Logo } from '../icons.tsx';
 import { Account, Invited, Login } from './account.tsx';
@@ -107,11 +107,11 @@ function Content(): JSX.Element {
   return <ChatPanel {...{ chat, room, at, searched, self: session.name }} files={storesFiles ? files : undefined} />;
 }
 
-const luggage = parseLuggage(location.hash);
+const pendingInput = parsePendingInput(location.hash);
 const place = signal(parsePlace(location.hash));
-if (luggage !== undefined) history.replaceState(null, '', hashOf(place.value));
+if (pendingInput !== undefined) history.replaceState(null, '', hashOf(place.value));
 
-const outbox = new Outbox(luggage);
+const outbox = new Outbox(pendingInput);
 function move(url: string): void {
   location.href = `${url}/${hashOf(place.value, outbox.pack())}`;
 }

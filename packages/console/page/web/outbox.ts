@@ -1,5 +1,5 @@
 import { signal } from '@preact/signals';
-import { draftIn, withDraft, parseWritten, type Luggage, type Unsent, type Written } from '../../src/web/place.ts';
+import { draftIn, withDraft, parseWritten, type PendingInput, type Unsent, type Written } from '../../src/web/place.ts';
 import { forgetOrRemember, remembered } from '../browser.ts';
 import type { Session } from './session.ts';
 
@@ -13,11 +13,11 @@ const keyOf = (name: string): string => `grp-written ${name}`;
 export class Outbox {
   readonly #written = signal(nothing);
   #session: Session | undefined;
-  #luggage: Luggage | undefined;
+  #pendingInput: PendingInput | undefined;
 
-  /** @param luggage what another node's page could not send */
-  constructor(luggage: Luggage | undefined) {
-    this.#luggage = luggage;
+  /** @param pendingInput what another node's page could not send */
+  constructor(pendingInput: PendingInput | undefined) {
+    this.#pendingInput = pendingInput;
     // Another tab of the same account has changed it. If that tab has moved to another node, this one keeps its copy.
     addEventListener('storage', ({ key, newValue }) => {
       if (this.#session === undefined || key !== keyOf(this.#session.name) || newValue === null) return;
@@ -27,8 +27,8 @@ export class Outbox {
 
   /** Somebody has logged in. */
   open(session: Session): void {
-    if (this.#luggage !== undefined) unpack(this.#luggage, session);
-    this.#luggage = undefined;
+    if (this.#pendingInput !== undefined) unpack(this.#pendingInput, session);
+    this.#pendingInput = undefined;
     if (session.name !== this.#session?.name) this.#written.value = parseWritten(remembered(keyOf(session.name)));
     this.#session = session;
   }
@@ -50,10 +50,10 @@ export class Outbox {
   }
 
   /** What the page takes along to another node. Nothing stays here, because it would be old when the page returns. */
-  pack(): Luggage {
-    const luggage = { name: this.#session?.name, proof: this.#session?.proof, ...this.#written.peek() };
+  pack(): PendingInput {
+    const pendingInput = { name: this.#session?.name, proof: this.#session?.proof, ...this.#written.peek() };
     this.clear();
-    return luggage;
+    return pendingInput;
   }
 
   /** Also before the logout, because others may use this browser afterwards. */
@@ -70,7 +70,7 @@ export class Outbox {
 }
 
 /** Adds what came from another node to what the browser has kept for its author. */
-function unpack({ name: author, proof, drafts, unsent }: Luggage, session: Session): void {
+function unpack({ name: author, proof, drafts, unsent }: PendingInput, session: Session): void {
   const name = author ?? session.name;
   const isProven = proof !== undefined && proof === session.proof;
   // Anybody can make a link with messages. So without a proof, a person has to send them.

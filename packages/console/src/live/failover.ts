@@ -37,7 +37,7 @@ function maySendToken(url: string): boolean {
 }
 
 /** Parses the fragment that `failoverUrl` wrote. Undefined: the page was not opened by a failover. */
-export function arrivalIn(hash: string): Failover | undefined {
+export function parseFailover(hash: string): Failover | undefined {
   const query = new URLSearchParams(hash.split('?', 2)[1] ?? '');
   const [from, since] = [query.get('from'), Number(query.get('since'))];
   const isTime = Number.isSafeInteger(since) && since > 0 && since < dateMsMax;

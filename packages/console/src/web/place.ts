@@ -28,7 +28,7 @@ export interface Unsent {
 }
 
 /** Data that a person takes to the page of another node, because the node of this page has failed. */
-export interface Luggage extends Written {
+export interface PendingInput extends Written {
   /** The account of its author. Undefined: it comes from a page of an older release. */
   readonly name?: string | undefined;
   /** Proves that it comes from a page with the same session, and not from a link that somebody else has made. */
@@ -47,22 +47,22 @@ export function parsePlace(hash: string): Place {
 }
 
 /** The URL of a place, with the data for another node. */
-export function hashOf(place: Place, luggage?: Luggage): string {
+export function hashOf(place: Place, pendingInput?: PendingInput): string {
   // Pages of older releases know only one draft.
-  const draft = luggage && draftIn(luggage, place.part === 'chat' ? place.room : undefined);
-  const query = luggage === undefined ? '' : `?${encodeURIComponent(JSON.stringify({ draft, ...luggage }))}`;
+  const draft = pendingInput && draftIn(pendingInput, place.part === 'chat' ? place.room : undefined);
+  const query = pendingInput === undefined ? '' : `?${encodeURIComponent(JSON.stringify({ draft, ...pendingInput }))}`;
   const { room, text, token, at } = { room: undefined, text: undefined, token: undefined, at: undefined, ...place };
   const path = [place.part, room ?? text ?? token, at].filter((step) => step !== undefined);
   return `#/${path.map(encodeURIComponent).join('/')}${query}`;
 }
 
 /** The data from another node. Undefined: the URL has none, or it is invalid. */
-export function parseLuggage(hash: string): Luggage | undefined {
+export function parsePendingInput(hash: string): PendingInput | undefined {
   const start = hash.indexOf('?');
   if (start < 0) return undefined;
   try {
     const text = decodeURIComponent(hash.slice(start + 1));
-    const { name, proof, draft, drafts } = JSON.parse(text) as Partial<Luggage> & { readonly draft?: unknown };
+    const { name, proof, draft, drafts } = JSON.parse(text) as Partial<PendingInput> & { readonly draft?: unknown };
     const place = parsePlace(hash);
     const written = parseWritten(text);
     const isOld = drafts === undefined && typeof draft === 'string' && place.part === 'chat';

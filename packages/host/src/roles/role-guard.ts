@@ -79,9 +79,9 @@ const asGiven = (result: unknown): unknown => result;
 
 /**
  * How each function of a role is guarded. `called`: the call that waits for it gets its error. `added`: the same, but
- * the host does not wait for a promise. `told`: nobody waits for it. `ending`: the node continues to stop.
+ * the host does not wait for a promise. `notified`: nobody waits for it. `ending`: the node continues to stop.
  */
-const guards: Readonly<Record<Hook, 'called' | 'added' | 'told' | 'ending' | Finding>> = {
+const guards: Readonly<Record<Hook, 'called' | 'added' | 'notified' | 'ending' | Finding>> = {
   listen: 'called',
   start: 'called',
   stop: 'ending',
@@ -99,7 +99,7 @@ const guards: Readonly<Record<Hook, 'called' | 'added' | 'told' | 'ending' | Fin
   summary: [checkSummary, (cause) => failure(cause).reason],
   status: [checkFields, () => ({})],
   joined: [asGiven, () => false],
-  noteJoined: 'told',
+  noteJoined: 'notified',
   lacksGroup: [asGiven, () => true],
   peers: [checkPeers, () => []],
   obstacles: 'called',
@@ -124,7 +124,7 @@ export function guardRole(name: string, given: RunningRole, report: Report): Run
 function guardHook(role: string, hook: string, run: AnyHook, guard: (typeof guards)[Hook], report: Report): AnyHook {
   const what = `The function ${hook} of the role ${role}`;
   const reportError = (cause: unknown): void => report(callbackError(what, cause));
-  if (guard === 'told') return guarded(report, what, run);
+  if (guard === 'notified') return guarded(report, what, run);
   if (guard === 'called') return (...args) => blamed(role, () => run(...args));
   if (guard === 'added')
     return (...args) => {
