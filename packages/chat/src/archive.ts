@@ -287,7 +287,7 @@ export class ArchiveReader {
       const value = JSON.parse(line) as unknown;
       if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Fields;
     } catch {
-      // told below
+      // reported below
     }
     throw this.#invalid('it is not a JSON object');
   }

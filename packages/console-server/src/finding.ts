@@ -4,7 +4,7 @@ import type { Advice } from './advice.ts';
 /** A problem of a cluster, as an operator needs to know it. All texts are parts of one line. */
 export interface Finding extends Advice {
   readonly level: 'well' | 'notice' | 'trouble';
-  /** Of a problem. `redundancy`: other nodes still give every service. Older releases do not report it. */
+  /** With the level `trouble`. `redundancy`: other nodes still give every service. Older releases do not report it. */
   readonly loses?: 'redundancy' | 'service';
   /** Without a full stop, because the time may follow. */
   readonly what: string;

@@ -48,7 +48,7 @@ export function waitsIn(facts: readonly (GroupFact | MemberFact)[]): readonly Wa
       for (const wait of unresolved) wait.to = at;
       unresolved = [];
     }
-    // A member that ends does not tell that it no longer waits.
+    // A member that ends does not report that it no longer waits.
     const gone = fact.kind === 'lost' || fact.kind === 'down' ? fact.node : undefined;
     const ended = open.get(gone ?? (fact.kind === 'unblocked' ? by : ''));
     if (ended === undefined) continue;

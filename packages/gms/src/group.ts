@@ -636,10 +636,7 @@ class GroupNode implements OpenedGroup<unknown> {
     this.#listeners.emit({ type: 'message', sequence, view, sender, payload });
   }
 
-  /**
-   * Frees frames at once. If that is left to the garbage collector, it takes half of the CPU time with messages of 1
-   * KB.
-   */
+  /** Frees frames at once. With messages of 1 KB, the garbage collector would take half of the CPU time for that. */
   #free(frames: readonly Uint8Array[]): void {
     if (this.#ports.links.copies !== true || !this.#outbox.isEmpty) return;
     for (const frame of frames) if (!this.#kept.has(frame)) freeBytes(frame);

@@ -412,7 +412,7 @@ function forgetFlush(group: GroupState): void {
 // A graceful leave. This member repeats its request until a view without it is decided. Then it waits until the others
 // have installed that view, because otherwise they would have to detect its end as a crash.
 
-/** Notifies the leader, and repeats it until the view has changed. */
+/** Sends the request to leave to the leader, and repeats it until the view has changed. */
 function announceLeave(group: GroupState, table: ViewTable): void {
   const { self, deadlines, now, config } = group;
   deadlines.set('leave', now + config.joinRetryMs);

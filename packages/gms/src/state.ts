@@ -56,7 +56,7 @@ export class GroupState {
   /** How many groups this member has created since its start. */
   foundings = 0;
   wasExcluded = false;
-  /** The application was told that the group is blocked, before this member was excluded. */
+  /** The application was notified that the group is blocked, before this member was excluded. */
   wasBlocked = false;
   wantsToLeave = false;
   /** This member leaves, and no member that stays has the state yet. */
@@ -189,7 +189,7 @@ class MulticastState {
   isOrdering = false;
   /** Since when the leader waits for the slowest member. */
   stalledSince: Millis | undefined;
-  /** The application was told that the send queue is full. */
+  /** The application was notified that the send queue is full. */
   isFlowBlocked = false;
 
   constructor(pace: Pace) {
@@ -317,7 +317,7 @@ class OpeningState {
   hasOpened = false;
   /** The most members that were in one view. */
   largest = 0;
-  /** The application was told that the group accepts no messages. */
+  /** The application was notified that the group accepts no messages. */
   hasReportedBlocked = false;
 }
 

@@ -54,7 +54,7 @@ interface Scheduled {
 
 /** A function is reported if it has not returned so long after its signal aborted. Commands are killed after 10 s. */
 const stuckSeconds = 12;
-/** The machine looks at the clock at least this often, because the clock may be changed. */
+/** The machine reads the clock at least this often, because the clock may be changed. */
 const checkIntervalMs = 5_000;
 const clockMs = 10_000;
 const retryMs = 1_000;

@@ -191,7 +191,7 @@ export class JobsMachine {
   #session: string | undefined;
   #phase: 'open' | 'draining' | 'closing' = 'open';
   #hasReportedClock = false;
-  /** The jobs that the next step looks at. */
+  /** The jobs that the next step checks. */
   #changed = new Set<Job>();
   readonly #deadlines = new Deadlines<Job>();
   /** The jobs with an attempt or a write. */

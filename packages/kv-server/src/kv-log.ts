@@ -104,7 +104,7 @@ function pollIntervalMs(isVoter: boolean, serverCount: number): number {
   return isVoter ? 10_000 : 5_000 * Math.max(2, serverCount - 6);
 }
 
-/** All servers of the store. Swim notices who is gone; without it, the last response tells. */
+/** All servers of the store. Swim notices who is gone; without it, the time of the last response decides. */
 function membersOf({
   group,
   membership,

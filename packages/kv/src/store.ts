@@ -26,7 +26,7 @@ const versionBytes = 200;
 /** What it takes in the heap, as measured with Node.js 24. A value that is an array adds the second figure. */
 const [versionHeapBytes, arrayHeapBytes] = [150, 180];
 
-/** Versions that `changedBetween` looks at before it gives up. */
+/** Versions that `changedBetween` scans before it gives up. */
 const boundStepsMax = 1_000;
 
 /** A version in memory. */
@@ -259,7 +259,7 @@ export class Store {
 
   /**
    * Bounds for the revisions from `from` on in which a range has changed; `first` is infinite if there are none. It
-   * looks at the keys if they are fewer than the changes, so that 10,000 quiet watches do not each read the history.
+   * scans the keys if they are fewer than the changes, so that 10,000 quiet watches do not each read the history.
    */
   changedBetween(range: KeyRange, from: number): { readonly first: number; readonly last: number } {
     const bounds = { first: Infinity, last: 0 };

@@ -207,7 +207,7 @@ export type FlushMessage = MessageOf<Exclude<Kind, OrderMessage['type'] | 'prepa
 /** Any message between members. */
 export type Message = OrderMessage | FlushMessage | MessageOf<'terms'>;
 
-/** How many rounds of a sender a receiver has. It notifies the sender. */
+/** How many rounds of a sender a receiver has. The receiver sends this to the sender as an ack. */
 export type Marks = RecordOf<typeof marks>;
 /** Messages that a sender sends together. They are numbered, proposed and acknowledged as one. */
 export type RoundBody = RecordOf<typeof round>;

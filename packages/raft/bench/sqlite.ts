@@ -89,7 +89,7 @@ class Group {
     for (const file of globSync(join(this.#folder, id, 'notes.sqlite*'))) rmSync(file);
   }
 
-  /** Inserts rows while `goesOn` holds, and returns their number. */
+  /** Inserts rows while `continues` holds, and returns their number. */
   async insert(clients: number, bytes: number, continues: (count: number) => boolean, pauseMs = 0): Promise<number> {
     const client = connectRaft({ servers: Object.values(this.#addresses).slice(0, 3), timeoutMs: 60_000 });
     const text = randomBytes(bytes / 2).toString('hex');

@@ -8,13 +8,13 @@ interface Seen {
   readonly version: number;
   /** Since when this server has seen no newer one, by its monotonic clock. */
   readonly since: Millis;
-  /** At the last check, it was too old by the wall clock. */
+  /** At the last sweep, it was too old by the wall clock. */
   readonly isOld: boolean;
 }
 
 /**
  * Deletes multipart uploads that have got no part for a long time. One reading of a clock never decides: an upload must be
- * too old at two checks in a row, or this server must have seen it unchanged for the whole time.
+ * too old at two sweeps in a row, or this server must have seen it unchanged for the whole time.
  */
 export class UploadExpiry {
   readonly #s3: Pick<S3, 'store' | 'clock'>;

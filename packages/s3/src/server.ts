@@ -283,7 +283,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
       await pause(keyPollMs, undefined, { signal, ref: false }).catch(() => {});
       for (const [response, id] of before) {
         if (signal.aborted || !this.#signed.has(response)) continue;
-        // If the store cannot respond now, the next check asks again.
+        // If the store cannot respond now, the next poll tries again.
         if ((await this.access.key(id).catch(() => null)) === undefined) response.destroy();
       }
     }

@@ -451,7 +451,7 @@ class StreamSocket implements ByteStream, Job {
     this.flow.send(segment);
   }
 
-  // While bytes wait to be acknowledged, looks from time to time whether any were.
+  // While bytes wait to be acknowledged, checks from time to time whether any were.
   #watch(): void {
     if (this.#watched || (this.#unackedBytes === 0 && this.#queuedBytes === 0)) return;
     this.#watched = true;

@@ -40,8 +40,9 @@ export function spread(
 }
 
 /**
- * Notifies the others of a member that has joined or returned, unless they have told this one. In a rush, single messages
- * would need a minute to reach all members of a large cluster. So this member compares its list with others instead.
+ * Notifies the others of a member that has joined or returned, unless they know of it already. In a rush, single
+ * messages would need a minute to reach all members of a large cluster. So this member compares its list with others
+ * instead.
  */
 export function spreadJoin(
   swim: SwimState,

@@ -113,7 +113,7 @@ export class Requests {
     this.#push({ type: 'join', ticket: own, addresses });
   }
 
-  /** Resolves when the machine has told the other members, after `timeoutMs`, or when `signal` aborts. */
+  /** Resolves when the machine has notified the other members, after `timeoutMs`, or when `signal` aborts. */
   leave(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
       const end = (): void => {

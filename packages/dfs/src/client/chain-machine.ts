@@ -60,7 +60,7 @@ interface Chain {
 
 /** After a chain has failed, the client sends this many frames itself. The number doubles with each further failure. */
 const pauseFramesMin = 8;
-/** A chain that has carried this many frames has worked, so the pause after it is the shortest again. */
+/** A chain that has transferred this many frames has worked, so the pause after it is the shortest again. */
 const provenFrames = 64;
 /** A server may be silent for `stallMs` and the time of so many frames: it can be the third one that gets a frame. */
 const timeoutFrames = 3;

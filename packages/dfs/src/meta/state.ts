@@ -186,7 +186,7 @@ export class MetaState {
   }
 
   /**
-   * The blobs that a server has, all or those with ids after `after` up to `through`. It looks at all blobs: an index for
+   * The blobs that a server has, all or those with ids after `after` up to `through`. It scans all blobs: an index for
    * each server would take as much memory as the blobs.
    */
   heldBy(node: ServerId, range?: { readonly after: BlobId; readonly through: BlobId }): Generator<BlobRecord> {

@@ -45,7 +45,7 @@ export interface ServerFacts extends PeerFacts, Verdict, LevelFacts {
   readonly firstLimits?: unknown;
 }
 
-/** The responses, by request. */
+/** The response for each kind of request. */
 export interface Responses extends GroupResponses {
   readonly server: ServerFacts;
   readonly forget: Forgetting;

@@ -111,7 +111,7 @@ export function groupObstacles(
   ];
 }
 
-/** Data is set aside while a node is stopped, so not even its last response would tell. */
+/** Data is set aside while a node is stopped, so not even its last response would show that. */
 function unseenDisk(groups: readonly JudgedGroup[], node: string): StopObstacle {
   const isRunning = groups.some(({ reports }) =>
     reports.some((report) => report.node === node && report.ageMs <= reportAgeMaxMs),

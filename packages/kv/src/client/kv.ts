@@ -509,7 +509,7 @@ function checkWait(call: string, options: ReadOptions): ReadOptions {
   return checkOptions(call, options, waitChecks);
 }
 
-/** Revisions alone do not tell, because a new store uses the same ones again. */
+/** Comparing revisions is not enough, because a new store uses the same ones again. */
 function hasSameEntries(
   one: AtRevision<readonly KeyValue[]>,
   { value: kvs }: AtRevision<readonly KeyValue[]>,

@@ -197,7 +197,7 @@ export class EtcdBackend implements KvBackend {
 }
 
 /**
- * Where etcd does not tell a quiet watch how far it has come, the history after its last event may be compacted when it
+ * Where etcd sends a quiet watch no progress notifications, the history after its last event may be compacted when it
  * connects again. It continues if an earlier connection has outlasted all those revisions without an event.
  */
 function skipsQuietPart(position: Position | undefined, presumed: number, { code, context }: GrpError): boolean {

@@ -37,7 +37,7 @@ interface WatchStreamsOptions {
   readonly open: (watches: readonly JsonObject[], signal: AbortSignal) => Promise<OpenedStream>;
   /** The store's revision, as a majority confirms it. */
   readonly revision: (signal: AbortSignal) => Promise<number>;
-  /** Told that watches wait because the servers are full. */
+  /** Called when watches wait because the servers are full. */
   readonly onFull: (error: GrpError) => void;
 }
 

@@ -26,7 +26,7 @@ export type ChangeResponse =
       readonly error: Pick<GrpError, 'code' | 'kind' | 'message'> & { readonly hint: string; readonly context: object };
     };
 
-/** The responses, by request. */
+/** The response for each kind of request. */
 export interface GroupResponses {
   readonly server: PeerAnswer & LevelFacts;
   readonly change: ChangeResponse;

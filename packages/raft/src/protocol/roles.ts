@@ -63,7 +63,7 @@ export function hearLeader(state: RaftState, leader: ServerId, rank?: number): v
   waitForElection(state, now + electionTimeoutMs(state) + graceMs + restMs);
 }
 
-/** A server that wants slow beats needs one heartbeat in this time. It is no setting, because the leader must have the same value. */
+/** The heartbeat interval with `wantsSlowBeats`. It is no setting, because the leader must have the same value. */
 export const slowBeatMs: Millis = 400;
 
 /** Whether this server asks for fewer heartbeats. No election and no commit waits for a learner. */

@@ -1,4 +1,4 @@
-// What a corrupt log still reports about itself: how far it went, and who votes.
+// What a corrupt log still shows about itself: how far it went, and who votes.
 import { GrpError } from '@grp/core';
 import type { LogInspection } from '@grp/storage';
 import type { ConfigurationEntry } from '../protocol/configurations.ts';

@@ -48,7 +48,7 @@ import { TrackerMachine } from './machine.ts';
 import type { GroupMetrics, TrackerHealth } from './reports.ts';
 import type { Effect, Input } from './state.ts';
 
-/** How often the tracker looks for its files. It reads the whole journal every hour. */
+/** How often the tracker checks that its files exist. It reads the whole journal every hour. */
 const checkIntervalMs = 10_000;
 const checksPerScrub = 360;
 

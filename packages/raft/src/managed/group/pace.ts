@@ -28,7 +28,7 @@ const perPeerMs: Millis = 200;
 /** The pause after a request is at least this many times as long as the request took, up to `quietMs`. */
 const slowFactor = 10;
 
-/** The time until the next poll. A poll looks at all peers, so a large group hurries less while it waits for a leader. */
+/** The time until the next poll. A poll checks all peers, so a large group hurries less while it waits for a leader. */
 export function pollPause(state: GroupState): Millis {
   const { status, peers, hasChecked, leavingSince } = state;
   if (!isBusy(state)) return quietMs;
@@ -53,12 +53,12 @@ export function duePeers(state: GroupState): readonly Peer[] {
   return [...state.peers.values()].filter((peer) => !peer.isAsked && (peer.hasNews || isDue(peer)));
 }
 
-/** Whether a peer is told at once that this server has another leader, or has caught up. */
+/** Whether a peer is notified at once that this server has another leader, or has caught up. */
 export function needsProgress(state: GroupState, peer: Peer): boolean {
   return state.peers.size <= fewPeersMax || isWithLeader(state, peer);
 }
 
-/** Whether a peer is told at once that this server has a new id, or has stored news of its group. */
+/** Whether a peer is notified at once that this server has a new id, or has stored news of its group. */
 export function needsMemory(state: GroupState, peer: Peer): boolean {
   return needsProgress(state, peer) || state.gaveWay !== undefined || !isLearner(state, peer);
 }

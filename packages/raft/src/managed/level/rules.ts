@@ -96,7 +96,7 @@ export function refusalToRise(
 /**
  * What a server at `level` does with a raft message for a peer. `hold`: the peer must first respond on this connection,
  * because a new connection may lead to another release.
- * @param peer its response, and the level that the request told it; undefined: there is no response yet
+ * @param peer its response, and the level that was sent to it; undefined: there is no response yet
  */
 export function passage(
   level: number,
