@@ -29,8 +29,8 @@ test('every event has a row', () => {
     refused: true,
     fault: true,
   };
-  for (const type of Object.keys(events))
-    expect(rowsOf(guide).some((row) => row.startsWith(`| \`${type}\` |`))).toBe(true);
+  const firstCells = rowsOf(guide).flatMap((row) => row.split('|')[1]?.trim().split(', ') ?? []);
+  for (const type of Object.keys(events)) expect(firstCells).toContain(`\`${type}\``);
 });
 
 test('every command and notice has a row in PROTOCOL.md, with all its fields', () => {
