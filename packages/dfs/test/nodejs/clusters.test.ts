@@ -117,6 +117,23 @@ test('the client of a program asks only servers of the store that its given serv
   peers.close();
 });
 
+test('the client of a program follows the given server that has responded last, also over an open connection', async () => {
+  const names = { given: recovered, leader: recovered, former: production };
+  const { world, own, asked } = await startServers(names, { given: 'a+0000abcd', leader: 'a+0000abcd', former: 'a+' });
+  const given = ['given', 'former'].map((node) => world.address(node, port));
+  const streams = stayingInFork(own.streams, given);
+  const peers = new Peers({ streams, clock: own.clock, config: transferConfig.defaults });
+  for (const to of ['given', 'former', 'leader', 'given', 'leader']) {
+    peers
+      .at(world.address(to, port))
+      .meta(encodeRequest({ kind: 'servers' }))
+      .catch(() => {});
+    await world.run(100);
+  }
+  expect(asked).toEqual(['given', 'former', 'given', 'leader']);
+  peers.close();
+});
+
 test.each<[string, (client: DfsClient) => Promise<unknown>]>([
   ['The put of a', (client) => client.put('a', Uint8Array.of(1))],
   ['The read of a', (client) => client.read('a')],

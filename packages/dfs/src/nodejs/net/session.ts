@@ -191,6 +191,9 @@ export class Session {
   #heard(frame: WireFrame): void {
     if (this.isClosed || this.#why !== undefined) return;
     if (this.peer !== undefined) {
+      // The response may name a leader, so its store counts, although another given server has connected later.
+      if (frame.kind === kinds.metaReply && this.#theirStore !== undefined)
+        this.#options.cluster?.store?.record(this.#theirStore);
       const isStore = frame.kind === kinds.cancel && frame.request === noRequest;
       return isStore ? this.#compareStores(frame) : this.#options.onFrame(frame, this);
     }
