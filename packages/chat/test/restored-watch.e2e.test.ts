@@ -1,4 +1,4 @@
-import { systemClock, type Address } from '@grp/core';
+import { GrpError, systemClock, type Address } from '@grp/core';
 import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
 import { ChatMachine } from '../src/chat-machine.ts';
@@ -91,4 +91,38 @@ test('a watch waits for a sequence that the room has not reached, and takes a de
   await chat.whileDisconnected(() => chat.writer.deleteMessage('general', 4));
   await chat.send('last', 1);
   await expect.poll(() => seen).toEqual(['next 1', 'last 0']);
+});
+
+test('a watch leaves a learnt server that still runs, when the given address has a restored chat', async () => {
+  const [given = '', learnt = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+  const serve = async (bind: string, machine: ChatMachine, storeName: string) => {
+    const log = Object.assign(new LocalLog(machine), {
+      propose: async (command: Uint8Array) => machine.apply(command, machine.view.appliedIndex + 1),
+      servers: () => [learnt],
+      storeName: () => storeName,
+    });
+    const server = createChatServer({ bind: bind as Address, machine, log, clock: systemClock() });
+    onTestFinished(() => server.close(0));
+    await server.start();
+    return { server, log };
+  };
+  const [original, restored] = [new ChatMachine(), new ChatMachine()];
+  const [first, remaining] = await Promise.all([serve(given, original, 'a+'), serve(learnt, original, 'a+')]);
+  const client = new ChatClient({ servers: [given] });
+  onTestFinished(() => client.close());
+  await client.register('ann', 'password of ann');
+  await client.login('ann', 'password of ann');
+  await first.server.close(0);
+  await client.send('general', 'saved');
+  const watch = client.watch('general', { after: 0 });
+  expect((await watch.next()).value?.text).toBe('saved');
+
+  restored.restore(Buffer.concat([...original.snapshot()]), { isFirst: true, isLast: true });
+  await serve(given, restored, 'a+0000abcd');
+  remaining.log.propose = () =>
+    Promise.reject(new GrpError({ code: 'RAFT_NO_LEADER', kind: 'no-quorum', message: 'No server leads.' }));
+  let next: string | undefined;
+  void watch.next().then(({ value }) => (next = value?.text));
+  // A busy client asks for the name of the chat once a second.
+  await expect.poll(async () => (await client.send('general', 'restored'), next)).toBe('restored');
 });

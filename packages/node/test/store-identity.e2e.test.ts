@@ -5,9 +5,9 @@ import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { ChatClient } from '@grp/chat';
-import type { Logger } from '@grp/core';
+import { systemClock, type Clock, type Logger } from '@grp/core';
 import { DfsClient } from '@grp/dfs/node';
-import { connectKv } from '@grp/kv';
+import { connectKv, httpTransport, type KvTransport } from '@grp/kv';
 import { connectRaft, openRaft } from '@grp/raft/node';
 import { freePorts } from '@grp/testkit/free-ports';
 import { recordingLogger } from '@grp/testkit/recording-logger';
@@ -214,6 +214,47 @@ test('the watches and the lease thread of kv do not use another store', longWait
   await ofThread.close();
   await kv.close();
   await watching.catch(() => {});
+});
+
+test('the watches of kv leave a store that still runs, and report that its revisions are gone', longWait, async () => {
+  const [first = 0, second = 0, given = 0] = await freePorts(3, 10);
+  await Promise.all([stores.kv.start(first), stores.kv.start(second)]);
+  const closeTunnel = await openTunnel(given, first + 7);
+  let skippedMs = 0;
+  const system = systemClock();
+  const clock: Clock = {
+    now: () => system.now() + skippedMs,
+    wallMs: () => system.wallMs(),
+    wakeAt: (at, wake) => system.wakeAt(at - skippedMs, wake),
+  };
+  // The first store becomes too busy for requests, but its streams continue.
+  let isBusy = false;
+  const http = httpTransport();
+  const transport: KvTransport = {
+    get: (...request) => http.get(...request),
+    post: (server, ...rest) =>
+      isBusy && server !== local(given) ? Promise.reject(new Error('busy')) : http.post(server, ...rest),
+  };
+  await using kv = connectKv({ servers: [local(given)], transport, clock });
+  for (let count = 0; count < 20; count++) await kv.put('colour', 'blue');
+  closeTunnel();
+  const revision = await kv.put('colour', 'green');
+  const watch = kv.watch('colour', { fromRevision: revision });
+  await watch.next();
+  const ended = watch.next().catch((cause: unknown) => cause);
+
+  await openTunnel(given, second + 7);
+  isBusy = true;
+  // The client asks for the status every 10 seconds.
+  skippedMs = 10_000;
+  await kv.put('colour', 'red');
+  const wentBack = { code: 'KV_COMPACTED', context: { wentBack: true } };
+  expect(await ended).toMatchObject(wentBack);
+  await expect(kv.watch('colour', { fromRevision: revision + 1 }).next()).rejects.toMatchObject(wentBack);
+
+  await using other = connectKv({ servers: [local(second + 7)] });
+  const written = await other.put('colour', 'yellow');
+  expect(await kv.watch('colour', { fromRevision: written }).next()).toMatchObject({ done: false });
 });
 
 test('a raft client does not use its session in a group that has replaced its own', longWait, async () => {

@@ -489,9 +489,11 @@ export class KvHttpClient implements KvBackend {
     }
   }
 
-  /** New watches must not expect the revisions of the former store, and open ones must not stay at its servers. */
+  /**
+   * Open watches must not stay at the servers of the former store. `#newest` stays, so that a watch that continues from a
+   * revision of that store fails, and does not wait for this revision in silence.
+   */
   #leaveFormerStore(): void {
-    this.#newest = 0;
     for (const connection of this.#streams) connection.abort();
   }
 
