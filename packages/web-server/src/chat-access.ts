@@ -32,6 +32,12 @@ export function createChatAccess({ servers, local, tls, vouch, clock }: ChatAcce
   let shared: ChatClient | undefined;
   /** The client with the previous TLS files, whose requests and streams continue. */
   let previous: ChatClient | undefined;
+  /** The addresses that `shared` was given. */
+  let given: readonly string[] = [];
+
+  function close(): void {
+    for (const client of [previous, shared]) client?.close();
+  }
 
   /**
    * Returns a client for one session, or for the login.
@@ -39,10 +45,16 @@ export function createChatAccess({ servers, local, tls, vouch, clock }: ChatAcce
    * @throws GrpError NODE_WEB_NO_CHAT
    */
   function as(session: PageSession | undefined, ip?: string): ChatClient {
+    const known = servers();
+    // Only its given servers can lead a client to a restored or recovered chat. The pages open their streams again.
+    if (known.length > 0 && !known.some((server) => given.includes(server))) {
+      close();
+      previous = shared = undefined;
+    }
     if (shared === undefined) {
-      const known = servers();
       if (known.length === 0) throw httpError('NODE_WEB_NO_CHAT');
       shared = new ChatClient({ servers: known, local: local(), tls: tls(), clock });
+      given = known;
     }
     if (ip === undefined) return shared.as(session?.token);
 
@@ -83,9 +95,7 @@ export function createChatAccess({ servers, local, tls, vouch, clock }: ChatAcce
       previous?.close();
       [previous, shared] = [shared, undefined];
     },
-    close(): void {
-      for (const client of [previous, shared]) client?.close();
-    },
+    close,
   };
 }
 
