@@ -40,6 +40,27 @@ test.each(['RAFT_NOT_LEADER', 'RAFT_NO_LEADER', 'RAFT_TRANSFERRING', 'RAFT_OVERW
   },
 );
 
+test.each([
+  ['the same group id', 'a', true],
+  ['no group id', undefined, true],
+  ['another group id', 'b', false],
+])('a learnt node with %s gets the request only if it may belong to the group', async (_, groupId, isAsked) => {
+  const [follower, learnt] = [await begin(), await begin()];
+  const { host } = new URL(learnt.url);
+  const servers = [
+    { leader: false, http: null },
+    { leader: true, http: host },
+  ];
+  follower.respond('POST /v1/raft/add', { status: 409, body: notLeader });
+  follower.respond('GET /v1/raft/status', { status: 200, body: { groupId: 'a', servers } });
+  learnt.respond('GET /v1/raft/status', { status: 200, body: { groupId } });
+  learnt.respond('POST /v1/raft/add', { status: 200, body: { done: true } });
+  const wait = { ...change, timeoutMs: isAsked ? 5_000 : 1_500 };
+  const response = groupOf(follower.url).ask((client) => client.post('/v1/raft/add', { id: 'n4' }), wait);
+  const refusal = { code: 'RAFT_NOT_LEADER', message: expect.stringContaining(`${host} does not belong`) };
+  expect(await response.catch((cause: unknown) => cause)).toMatchObject(isAsked ? { done: true } : refusal);
+});
+
 test('a node that has just started is asked again until it has the address of the leader', async () => {
   const [follower, leader] = [await begin(), await begin()];
   const names = (http: string | null, answeredAt: string | null): void =>

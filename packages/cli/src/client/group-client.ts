@@ -11,8 +11,9 @@ import {
 } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import { mayRetry } from '@grp/core/edge';
+import { otherStoreProblem } from '@grp/core/internal';
 import { cliError } from '../frame/errors.ts';
-import { probeMs } from './failure.ts';
+import { probeMs, reworded } from './failure.ts';
 import type { NodeClient } from './http-client.ts';
 
 /** The clients of at least one node. */
@@ -30,6 +31,9 @@ export interface GroupRequest {
 /** The fields of `GET /v1/raft/status` that a client needs. Older versions do not send the servers. */
 interface StatusDocument {
   readonly role: string;
+  readonly group?: string;
+  /** Missing: it is not final yet. */
+  readonly groupId?: string;
   readonly servers?: readonly Server[];
 }
 
@@ -100,15 +104,19 @@ function groupStatus(
 export class GroupClient {
   readonly #clients = new Map<string, NodeClient>();
   readonly #first: NodeClient;
+  readonly #given: readonly string[];
   readonly #servers: FailoverServers;
   readonly #clock: Clock = systemClock();
   readonly #random = systemRandom();
+  /** The last status of a given node that had a group id. */
+  #own: StatusDocument | undefined;
 
   /** @param clients for the first nodes, at least one */
   constructor(clients: NodeClients) {
     [this.#first] = clients;
     for (const client of clients) this.#clients.set(new URL(client.url).host, client);
-    this.#servers = new FailoverServers({ servers: [...this.#clients.keys()], random: this.#random });
+    this.#given = [...this.#clients.keys()];
+    this.#servers = new FailoverServers({ servers: this.#given, random: this.#random });
   }
 
   /**
@@ -122,9 +130,16 @@ export class GroupClient {
     let last: unknown;
     let noLeader: GrpError | undefined;
     let exhausted: GrpError | undefined;
+    let otherStore: string | undefined;
     const attempt = async (server: string, signal: AbortSignal): Promise<Document | Setback> => {
       const client = this.#at(server);
+      if (!this.#given.includes(server) && (await this.#isOtherGroup(client))) {
+        otherStore = otherStoreProblem(server);
+        return { type: 'setback', outcome: 'unreached', problem: otherStore };
+      }
+
       try {
+        signal.throwIfAborted();
         return await send(client, signal);
       } catch (cause) {
         last = signal.aborted ? last : cause;
@@ -147,6 +162,8 @@ export class GroupClient {
         // The leader's reason says more than a follower that only points to it.
         const isPointer = last instanceof GrpError && last.code === 'RAFT_NOT_LEADER';
         const cause = (reason === 'no-quorum' && noLeader) || (isPointer && exhausted) || last;
+        if (cause instanceof GrpError && otherStore !== undefined)
+          return reworded(cause, { message: `${cause.message} ${otherStore}.`, hint: cause.hint });
         return cause instanceof Error
           ? cause
           : cliError('CLI_NODE_TIMEOUT', { context: { url: this.#first.url, timeoutMs } });
@@ -185,9 +202,20 @@ export class GroupClient {
     return { type: 'setback', outcome: 'refused', problem, leader, noQuorum: code === 'RAFT_NO_LEADER' };
   }
 
+  /** Behind a tunnel, a learnt address can be that of a local node. */
+  async #isOtherGroup(client: NodeClient): Promise<boolean> {
+    const own = this.#own;
+    if (own === undefined) return false;
+    const status = await groupStatus(client, own.group, AbortSignal.timeout(statusMs));
+    return status?.groupId !== undefined && status.groupId !== own.groupId;
+  }
+
   /** Asks a node for the servers of its group. */
   async #learn(client: NodeClient, group: string | undefined): Promise<readonly Server[]> {
-    const servers = (await groupStatus(client, group, AbortSignal.timeout(statusMs)))?.servers ?? [];
+    const status = await groupStatus(client, group, AbortSignal.timeout(statusMs));
+    if (status?.groupId !== undefined && this.#given.includes(new URL(client.url).host)) this.#own = status;
+
+    const servers = status?.servers ?? [];
     this.#servers.learn(servers.flatMap(({ http }) => http ?? []));
     return servers;
   }
