@@ -64,6 +64,11 @@ test('a put does not report a failure if its first commit made a version that is
   expect(dfsChaosRun({ seed: 3_993, nodeCount: 5, durationMs: 15_000, network: { loss: 0 } }).violations).toEqual([]);
 });
 
+test('a drop may commit late, although all replicas have become corrupt since its proposal', () => {
+  const report = simProtocols['dfs']?.run('chaos', { seed: 763, nodeCount: 6, durationMs: 15_000 });
+  expect(report?.violations).toEqual([]);
+});
+
 test('the faults destroy all replicas of some versions, and the store reports just these', () => {
   const { violations, figures } = dfsChaosRun({
     seed: 1,

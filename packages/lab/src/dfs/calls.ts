@@ -104,6 +104,7 @@ export interface Store {
   readonly zoneOf?: (name: string) => string;
   /** Called when a server has read or copied a replica, and it is intact. */
   readonly onVerified?: (name: string, blob: BlobId) => void;
+  readonly onProposed?: (entry: Uint8Array) => void;
   readonly onStored: (name: string) => void;
   readonly onFatal: (name: string, cause: unknown) => void;
 }

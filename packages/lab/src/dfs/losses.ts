@@ -1,4 +1,5 @@
 import type { Millis } from '@grp/core';
+import { hexOf } from '@grp/core/wire';
 import type { BlobId, DfsMeta } from '@grp/dfs';
 import type { BlobDisk } from './blob-disk.ts';
 
@@ -9,7 +10,7 @@ export interface StoreView {
   disk(name: string): BlobDisk;
 }
 
-/** The longest time between a read of a replica and the commit of a drop that relies on it. */
+/** The longest time between a read of a replica and the proposal of a drop that relies on it. */
 const verifiedMs = 3_000;
 
 /**
@@ -24,6 +25,8 @@ export class Losses {
   /** For each wiped server, the process that the log knew then. Until that ends, the log cannot know of the wipe. */
   readonly #wipedLives = new Map<string, string | undefined>();
   readonly #verifiedAt = new Map<string, Millis>();
+  /** For each entry, when it was last proposed. */
+  readonly #proposedAt = new Map<string, Millis>();
 
   constructor(store: StoreView) {
     this.#store = store;
@@ -58,11 +61,16 @@ export class Losses {
     this.#verifiedAt.set(`${name} ${blob}`, now);
   }
 
+  proposed(entry: Uint8Array, now: Millis): void {
+    this.#proposedAt.set(hexOf(entry), now);
+  }
+
   /**
-   * Judges the deletions that the log has ordered after a position. Even corrupt bytes may only go while a good replica stays,
-   * or one that was good when it was just read. Returns the violations.
+   * Judges the deletions that an entry has ordered after a position. Even corrupt bytes may only go while a good replica
+   * stays, or one that was found good just before the proposal. The commit can come much later, because nobody can take a
+   * proposal back. Returns the violations.
    */
-  judgeDrops(position: number, now: Millis): readonly string[] {
+  judgeDrops(entry: Uint8Array, position: number, now: Millis): readonly string[] {
     const store = this.#store;
     const { blobs, servers, inline } = store.truth.state;
     const violations: string[] = [];
@@ -74,8 +82,9 @@ export class Losses {
         if (others.some((name) => store.disk(name).hasGood(blob))) continue;
 
         this.#excused.add(blob);
+        const decidedAt = this.#proposedAt.get(hexOf(entry)) ?? now;
         const wasGood = others.some(
-          (name) => now - (this.#verifiedAt.get(`${name} ${blob}`) ?? -Infinity) <= verifiedMs,
+          (name) => decidedAt - (this.#verifiedAt.get(`${name} ${blob}`) ?? -Infinity) <= verifiedMs,
         );
         if (!wasGood && inline.get(blob) === undefined)
           violations.push(`${id} must delete version ${record.version} of ${record.name}, but no good replica stays.`);

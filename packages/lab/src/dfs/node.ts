@@ -91,10 +91,12 @@ export class DfsNode {
   #ports(): MetaPorts {
     const { count } = this.#store;
     return {
-      propose: (command, done) =>
+      propose: (command, done) => {
+        this.#store.onProposed?.(command);
         this.raft.replica.propose({ type: 'command', session: 0, sequence: 0, acknowledged: 0, command }, (ended) =>
           this.#fromLog(ended, (failure) => done(failure ?? ('answer' in ended ? ended.answer : 'unknown'))),
-        ),
+        );
+      },
       barrier: (done) =>
         this.raft.replica.read(
           'read-index',

@@ -157,6 +157,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
       observe: (observation) => this.observe(observation),
       onApplied: (...applied) => this.#onApplied(...applied),
       zoneOf: (name) => this.zoneOf(name),
+      onProposed: (entry) => this.losses.proposed(entry, world.now),
       onVerified: (name, blob) => this.losses.verified(name, blob, world.now),
       onStored: (name) => this.onStored(name),
       onFatal: (name, cause) => this.#onFatal(name, cause),
@@ -291,7 +292,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     const known = this.#results.get(index) ?? this.truth.apply(entry, index);
     if (!this.#results.has(index)) {
       this.count('entries');
-      for (const problem of this.losses.judgeDrops(position, this.world.now))
+      for (const problem of this.losses.judgeDrops(entry, position, this.world.now))
         this.violate('acknowledged is kept', problem);
     }
     this.#results.set(index, known);
