@@ -86,7 +86,7 @@ const usual: Readonly<Record<string, string>> = {
 
 interface RoleDefinitions {
   readonly definitions: readonly { readonly name: string }[];
-  tablesOf(definition: object): Promise<ReadonlyMap<string, object>>;
+  loadTables(definition: object): Promise<ReadonlyMap<string, object>>;
 }
 
 /** The tables of a node, by their place in a config file, such as `dfs.limits`. The definitions of the roles name them. */
@@ -94,7 +94,7 @@ export async function nodeTables(tables: readonly SettingsTable[]): Promise<Read
   const node = await importPackage<RoleDefinitions>('@grp/node', './internal');
   const places = new Map<string, SettingsTable>();
   for (const definition of node.definitions) {
-    for (const [option, settings] of await node.tablesOf(definition)) {
+    for (const [option, settings] of await node.loadTables(definition)) {
       const place = option === 'config' ? definition.name : `${definition.name}.${option}`;
       const found = tables.find(({ names }) => names.join() === Object.keys(settings).join());
       if (found === undefined) throw new Error(`No call of defineConfig has the settings of ${place}.`);
