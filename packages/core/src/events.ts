@@ -54,6 +54,8 @@ export interface Listenable<Event> {
  */
 export class Events<Event> {
   readonly #listeners = new Set<(event: Event) => unknown>();
+  /** A copy of `#listeners` for `emit`, during which they can change. Undefined: they have changed since the last copy. */
+  #snapshot: readonly ((event: Event) => unknown)[] | undefined;
   readonly #closers = new Set<() => void>();
   readonly #onListenerError: (cause: unknown) => void;
   readonly #names: readonly string[] | undefined;
@@ -95,11 +97,15 @@ export class Events<Event> {
       ? (event: Event) => ((event as { readonly type?: unknown }).type === first ? listener(event) : undefined)
       : (event: Event) => listener(event);
     this.#listeners.add(own);
-    return () => void this.#listeners.delete(own);
+    this.#snapshot = undefined;
+    return () => {
+      this.#listeners.delete(own);
+      this.#snapshot = undefined;
+    };
   }
 
   emit(event: Event): void {
-    for (const listener of Array.from(this.#listeners)) {
+    for (const listener of (this.#snapshot ??= Array.from(this.#listeners))) {
       try {
         const result = listener(event);
         if (isThenable(result)) result.then(undefined, this.#onListenerError);
@@ -160,6 +166,7 @@ export class Events<Event> {
     this.#closed = true;
     for (const end of Array.from(this.#closers)) end();
     this.#listeners.clear();
+    this.#snapshot = undefined;
   }
 }
 
