@@ -4,5 +4,12 @@
  * @module
  */
 export { FailoverLog } from './failover-log.ts';
-export { isExpectedStore, isFinalName, otherStoreProblem, StoreIdentity, storeName } from './store-identity.ts';
+export {
+  isExpectedStore,
+  isFinalName,
+  isStoreName,
+  otherStoreProblem,
+  StoreIdentity,
+  storeName,
+} from './store-identity.ts';
 export type { KnownStore, StoreName } from './store-identity.ts';

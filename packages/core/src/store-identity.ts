@@ -19,6 +19,11 @@ export function storeName(id: string | undefined, isFinal: boolean): StoreName {
   return isFinal ? id : `${provisionalMark}${id}`;
 }
 
+/** Whether a text is a valid name of a server with a group. */
+export function isStoreName(text: string): boolean {
+  return namePattern.test(text);
+}
+
 /** Whether a client can demand this name of other servers. */
 export function isFinalName(name: StoreName): boolean {
   return name !== '' && !name.startsWith(provisionalMark);
@@ -73,7 +78,7 @@ export class StoreIdentity {
    * One that names no group leaves the id as it is, because it may be starting, or have an earlier release.
    */
   record(server: string, name: StoreName | undefined, isGiven: boolean = this.given.includes(server)): void {
-    if (typeof name !== 'string' || !namePattern.test(name)) return;
+    if (typeof name !== 'string' || !isStoreName(name)) return;
     if (!isGiven && storeName(name, false) !== this.#provisional) return;
     if (this.#id !== undefined && isExpectedStore(name, this.#id)) return;
 

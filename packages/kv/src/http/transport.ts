@@ -12,6 +12,7 @@ import {
   warn,
   type OptionChecks,
 } from '@grp/core/edge';
+import { isStoreName } from '@grp/core/internal';
 import { isKvErrorCode, kvError } from '../errors.ts';
 import { linesOf, responseLines } from './lines.ts';
 
@@ -63,7 +64,7 @@ const requestChecks = {
   signal: is.signal,
   timeoutMs: is.number({ min: -Infinity, max: Infinity }),
   onConnect: is.function,
-  storeId: is.string,
+  storeId: is.such('a store id', (id) => typeof id === 'string' && isStoreName(id)),
 };
 /** What Node.js accepts in a header. */
 const headerValue = /^[\t\x20-\x7e\x80-\xff]*$/;
