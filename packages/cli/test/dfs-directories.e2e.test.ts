@@ -181,6 +181,14 @@ async function dfsHere(...argv: readonly string[]) {
   return { code, ...lines[0] };
 }
 
+test.each([false, true])('stat calls the replicas of new small files live (verify: %s)', async (verify) => {
+  await dfsHere('put', '-r', folderWith(`small-${verify}`, { empty: '', short: 'a' }));
+  for (const name of ['empty', 'short']) {
+    const stat = () => dfsHere('stat', `small-${verify}/${name}`, ...(verify ? ['--verify'] : []));
+    await expect.poll(stat, { timeout: 10_000 }).toMatchObject({ code: 0, underReplicated: false });
+  }
+});
+
 test('put -r --skip-unchanged stores only new, changed and removed files', async () => {
   const dir = folderWith('nightly', {
     same: 'a',

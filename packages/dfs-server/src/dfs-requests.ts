@@ -139,13 +139,15 @@ export class DfsRequests {
 
   async stat({ name, verify = false, ...asking }: Asking & Named & { readonly verify?: boolean }) {
     assertName(name);
-    const [{ manifest, holders }, { versions }] = await Promise.all([
+    const [{ manifest, holders, content }, { versions }] = await Promise.all([
       this.#ask({ kind: 'lookup', name, readsParts: true }, 'found', asking),
       this.#ask({ kind: 'versions', name, limit: versionsMax }, 'versions-listed', asking),
     ]);
     const replicas = await Promise.all(
       manifest.holders.map((id) => {
-        const address = holders.find((one) => one.id === id)?.address;
+        // While the log has the content of a small file, the response has that instead of the holders' addresses.
+        const address =
+          content === undefined ? holders.find((one) => one.id === id)?.address : this.#part.peers.address(id, 'dfs');
         return this.#replica(id, address, verify ? manifest : undefined);
       }),
     );
