@@ -34,4 +34,4 @@ if (isMalformed(opened)) throw new Error(`refused: ${opened.malformed}`);
 for (const { message, malformed } of opened) console.log(message?.type ?? `refused: ${malformed}`);
 
 const unknownPeer = openDatagram(datagram, { label: 'green' });
-console.log(isMalformed(unknownPeer) ? `a stranger: ${unknownPeer.malformed}` : 'a stranger reads it');
+console.log(isMalformed(unknownPeer) ? `an unknown peer: ${unknownPeer.malformed}` : 'an unknown peer reads it');

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 const { folder, run, read } = examples('memberlist-wire');
 
 const printed: Readonly<Record<string, string>> = {
-  'say-hello.ts': 'ping\nsuspect\na stranger: label\n',
+  'say-hello.ts': 'ping\nsuspect\nan unknown peer: label\n',
 };
 
 test.each(readdirSync(folder))('%s prints what its reader expects', async (file) => {

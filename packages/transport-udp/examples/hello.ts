@@ -12,6 +12,6 @@ console.log(`listening, UDP and TCP: ${server.self.startsWith('127.0.0.1:')}`);
 const client = await openNetwork({ bind: '127.0.0.1:0' });
 const response = new Promise<Uint8Array>((resolve) => client.transport.onReceive((_, payload) => resolve(payload)));
 const ask = setInterval(() => client.transport.send(server.self, new TextEncoder().encode('hello')), 20);
-console.log(`answer: ${new TextDecoder().decode(await response)}`);
+console.log(`response: ${new TextDecoder().decode(await response)}`);
 clearInterval(ask);
 await Promise.all([client.close(), server.close()]);

@@ -5,7 +5,7 @@ const { run, read } = examples('transport-udp');
 
 test.each([
   ['ping.ts', 'ping-pong\n'],
-  ['hello.ts', 'listening, UDP and TCP: true\nanswer: hello\n'],
+  ['hello.ts', 'listening, UDP and TCP: true\nresponse: hello\n'],
   ['echo.ts', 'datagram: hello\nstream: a longer story (ended)\n'],
 ])('%s runs, and ends by itself', async (file, output) => {
   expect(await run(file)).toBe(output);
