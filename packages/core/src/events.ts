@@ -105,7 +105,8 @@ export class Events<Event> {
   }
 
   emit(event: Event): void {
-    for (const listener of (this.#snapshot ??= Array.from(this.#listeners))) {
+    this.#snapshot ??= Array.from(this.#listeners);
+    for (const listener of this.#snapshot) {
       try {
         const result = listener(event);
         if (isThenable(result)) result.then(undefined, this.#onListenerError);
