@@ -69,9 +69,12 @@ export class Master {
     this.give({ type: 'applied' });
   }
 
-  copied({ order }: Of<'copy'>): void {
-    const { id: node, incarnation } = order.to;
-    this.give({ type: 'copied', copy: order.copy, ack: { node, incarnation, epoch: order.epoch } });
+  copied(...copies: readonly Of<'copy'>[]): void {
+    const inputs = copies.map(({ order: { copy, to, epoch } }) => {
+      const ack = { node: to.id, incarnation: to.incarnation, epoch };
+      return { type: 'copied', copy, ack } as const;
+    });
+    this.give(...inputs);
   }
 
   verified(finding: CopyFinding): void {

@@ -64,6 +64,21 @@ describe('a copy', () => {
     expect(master.of('copy')).toHaveLength(9);
   });
 
+  test('shares a command with up to 127 that finish with it, and counts once if the log is busy at first', () => {
+    const master = new Master(3, { smallCopiesAsOne: 32 });
+    for (let blob = 1; blob <= 130; blob++) master.put(blob, 1, 2);
+    master.wait(1_100);
+    master.isLogBusy = true;
+    master.copied(...master.of('copy'));
+    expect(master.of('propose').map(({ command }) => 'items' in command && command.items.length)).toEqual([128, 2]);
+    expect(master.machine.status()).toMatchObject({ underReplicated: 130, copiesDone: 0 });
+
+    master.isLogBusy = false;
+    master.wait(1_000);
+    expect([master.of('propose').length, master.of('copy').length]).toEqual([4, 130]);
+    expect(master.machine.status()).toMatchObject({ idle: true, copiesDone: 130 });
+  });
+
   test('waits for a busy server in a zone without a replica', () => {
     const master = raisedInZoneA();
     master.wait(1_100);

@@ -20,7 +20,12 @@ interface ActiveCopy {
   readonly weight: number;
   /** Set when the copy is on disk. The log does not know it yet. */
   ack: Ack | undefined;
-  ackedAt?: Millis;
+}
+
+interface FinishedCopy {
+  readonly active: ActiveCopy;
+  readonly ack: Ack;
+  readonly at: Millis;
 }
 
 /**
@@ -38,12 +43,17 @@ const lateMax = 1_024;
 const measuredMs = 1_000;
 const copyMs = 20;
 const smallBytesMax = 65_536;
+/** Finished copies in one command. */
+const reportedMax = 128;
 
 /** Schedules copies. They run between many servers at the same time, up to a limit of bytes per second. */
 export class Repair {
   readonly #copies = new Map<number, ActiveCopy>();
   /** Copies that took too long, oldest first. The servers continue them, and they count when they are finished. */
   readonly #late = new Map<number, ActiveCopy>();
+  readonly #unreported: FinishedCopy[] = [];
+  /** The commands that the log has not recorded yet. One is given up when all its copies are forgotten. */
+  readonly #reports = new Set<readonly FinishedCopy[]>();
   /** Blobs whose last copy has failed, at most `lateMax`: when to try again, and how many took too long. */
   readonly #retries = new Map<BlobId, { readonly at: Millis; readonly timeouts: number }>();
   /** The weights of the copies of each server, and of all. */
@@ -84,7 +94,7 @@ export class Repair {
 
   work(context: MasterContext): void {
     this.#busyMs += context.now - (this.#busyAt ?? context.now);
-    this.#reportAll(context);
+    this.#report(context);
     this.#expire(context);
     this.#refill(context);
     for (const { deadline, ack } of this.#copies.values()) if (ack === undefined) context.wakeAt(deadline);
@@ -136,38 +146,49 @@ export class Repair {
   }
 
   copied(context: MasterContext, copy: number, ack: Ack): void {
-    // A copy that took too long still counts.
-    const active = this.#copies.get(copy) ?? this.#late.get(copy);
-    if (active === undefined) return;
+    const active = this.#find(copy);
+    if (active === undefined || active.ack !== undefined) return;
     // The servers can make the next copy while the log records this one.
-    if (this.#copies.has(copy) && active.ack === undefined) this.#unload(active);
-    [active.ack, active.ackedAt] = [ack, context.now];
-    this.#report(context, copy, active);
+    if (this.#copies.has(copy)) this.#unload(active);
+    active.ack = ack;
+    this.#unreported.push({ active, ack, at: context.now });
+  }
+
+  /** A copy that took too long still counts. */
+  #find(copy: number): ActiveCopy | undefined {
+    return this.#copies.get(copy) ?? this.#late.get(copy);
   }
 
   /**
-   * Reports finished copies to the log, and repeats this until the log responds. So a busy log does not cause another
-   * copy.
+   * Reports the copies that have finished since the last step in one command, and repeats this until the log responds. So a
+   * busy log does not cause another copy.
    */
-  #reportAll(context: MasterContext): void {
-    for (const copies of [this.#copies, this.#late])
-      for (const [copy, active] of copies) if (active.ack !== undefined) this.#report(context, copy, active);
+  #report(context: MasterContext): void {
+    while (this.#unreported.length > 0) this.#reports.add(this.#unreported.splice(0, reportedMax));
+
+    for (const report of this.#reports) {
+      const key = `holders ${report[0]?.active.order.copy}`;
+      if (context.isProposed(key)) continue;
+      const items = report.map(({ active, ack }) => ({ blob: active.order.blob, ack }));
+      context.propose(key, { kind: 'add-holders', items }, (result) => {
+        if (result === undefined && report.some(({ active }) => this.#find(active.order.copy))) return;
+        this.#reports.delete(report);
+        for (const finished of report) this.#onRecorded(context, finished);
+      });
+    }
   }
 
-  #report(context: MasterContext, copy: number, active: ActiveCopy): void {
-    const { ack, ackedAt: at = 0, leaving } = active;
-    if (ack === undefined) return;
-    const { blob, bytes, epoch } = active.order;
-    context.propose(`holder ${blob} ${ack.node}`, { kind: 'add-holders', items: [{ blob, ack }] }, (result) => {
-      if (result === undefined || !this.#end(copy)) return;
-      this.#retries.delete(blob);
-      context.findings.rewritten(context.state, blob, ack.node);
-      // With an earlier epoch, the server was still writing the copy from its client, and has fetched nothing.
-      if (ack.epoch < epoch) return;
-      this.copiesDone++;
-      this.copyBytesDone += bytes;
-      context.proofs.set(blob, { blob, node: ack.node, asOf: epoch, at, leaving });
-    });
+  #onRecorded(context: MasterContext, { active: { order, leaving }, ack, at }: FinishedCopy): void {
+    const { copy, blob, bytes, epoch } = order;
+    if (!this.#end(copy)) return;
+    this.#retries.delete(blob);
+    context.findings.rewritten(context.state, blob, ack.node);
+
+    // With an earlier epoch, the server was still writing the copy from its client, and has fetched nothing.
+    if (ack.epoch < epoch) return;
+    this.copiesDone++;
+    this.copyBytesDone += bytes;
+    context.proofs.set(blob, { blob, node: ack.node, asOf: epoch, at, leaving });
   }
 
   failed(context: MasterContext, copy: number, problem: CopyProblem): void {
