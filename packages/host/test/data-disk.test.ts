@@ -1,4 +1,5 @@
-import { readdir } from 'node:fs/promises';
+import { readdir, writeFile } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { hostConfig } from '../src/config.ts';
 import { DataDisk, openDataDir, type CheckDisk } from '../src/data/data-dir.ts';
@@ -71,6 +72,19 @@ test('a disk that does not respond is failing, and is not asked again meanwhile'
   await clock.advance(20_001);
   expect(watched.problem()).toBe('/data has not responded for 30 s; check this disk');
   expect(asked).toBe(1);
+});
+
+test('a check that is in progress writes nothing after the stop', async () => {
+  const folder = await openDataDir(await temporaryFolder());
+  onTestFinished(() => folder.release());
+  const written = sleep(100).then(() => writeFile(folder.file('disk-check'), ''));
+  const check: CheckDisk = () => written.then(() => ({ bytes: 1, freeBytes: 1 }));
+  const parts = { clock: new ManualClock(), logger: recordingLogger(), config: hostConfig.resolve({}) };
+  const watched = new DataDisk({ ...parts, dataDir: folder, check });
+
+  watched.watch();
+  await Promise.all([watched.stop(), written]);
+  expect(await readdir(folder.folder)).not.toContain('disk-check');
 });
 
 test('a real directory is measured, and nothing is left in it', async () => {

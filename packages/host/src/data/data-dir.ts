@@ -245,6 +245,7 @@ export class DataDisk {
   #measured: Measured = { bytes: 0, freeBytes: 0 };
   /** The error of the last check. */
   #failure: unknown;
+  #checking: Promise<void> | undefined;
   #checkingSince: number | undefined;
   /** How long the last checks took. */
   #tookMs: readonly number[] = [];
@@ -284,7 +285,7 @@ export class DataDisk {
   /** Checks the disk regularly, until `stop`. */
   watch(): void {
     const { clock, config } = this.#parts;
-    if (this.#checkingSince === undefined) void this.#checkNow();
+    if (this.#checkingSince === undefined) this.#checking = this.#checkNow();
     this.#cancel = clock.wakeAt(clock.now() + config.diskCheckMs, () => {
       this.#log();
       this.watch();
@@ -294,6 +295,7 @@ export class DataDisk {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#cancel();
+    await this.#checking; // it could create the file after the directory is released
     await rm(this.#parts.dataDir.file(checkFile), { force: true });
   }
 
