@@ -63,8 +63,8 @@ describe('close', () => {
     const { kv, after, keys } = remoteStore();
     const put = kv.put('session', 'cart', { ttlMs: 60_000 });
     const closing = kv.close();
-    expect(await after(0, kv.put('late', ''))).toBe('KV_CLOSED');
-    expect(await after(30, Promise.all([put, closing]))).toEqual([2, undefined]);
+    expect(await after(10, kv.put('late', ''))).toBe('KV_CLOSED');
+    expect(await after(20, Promise.all([put, closing]))).toEqual([2, undefined]);
     expect(await keys()).toEqual(['session']);
   });
 
@@ -115,6 +115,20 @@ describe('close', () => {
     await after(100, Promise.all([leading, job]));
     expect(await after(1_000, Promise.all([kv.close(), leading]))).toEqual([undefined, undefined]);
     expect(await keys()).toEqual([]);
+  });
+
+  test('is not starved by a leader that repeats a refused call without a pause', async () => {
+    const { kv, clock, after } = remoteStore();
+    let refusals = 0;
+    const leading = kv.election('e').lead('', async ({ signal }) => {
+      await sleep(clock, 500);
+      for (; !signal.aborted && refusals < 1_000; refusals++) await kv.put('late', '').catch(() => {});
+    });
+    const job = kv.once('a', { every: 60 }, () => sleep(clock, 1_000).then(() => false));
+    await after(100, Promise.all([leading, job]));
+    expect(await after(1_000, Promise.all([kv.close(), leading]))).toEqual([undefined, undefined]);
+    expect(refusals).toBeLessThan(100);
+    await expect(kv.get('late')).rejects.toMatchObject({ code: 'KV_CLOSED' }); // without a timer
   });
 
   test('gives a running job 3 seconds', async () => {

@@ -5,6 +5,7 @@ import { kvError } from '../errors.ts';
 
 /** Enough to ask a second server and to elect a leader, and far less than the time that platforms give a process to end. */
 const finishMs: Millis = 3_000;
+const refusalMs: Millis = 10;
 
 /**
  * The calls that have begun. While the store closes, new calls are refused, but a begun one can still send requests. For
@@ -16,6 +17,7 @@ export class Calls {
   #count = 0;
   /** Defined once `finish` has had to wait. It aborts when the last call has ended. */
   #finishing: AbortController | undefined;
+  #closed: AbortSignal | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -31,10 +33,16 @@ export class Calls {
    * @throws GrpError KV_CLOSED; the error of `work`
    */
   run<Result>(name: string, options: unknown, work: () => Promise<Result>): Promise<Result> {
-    return traced(name, options, () => {
-      this.throwIfClosing();
-      return this.track(work());
-    });
+    return traced(name, options, () => (this.isClosing ? this.#refuse() : this.track(work())));
+  }
+
+  /**
+   * Until the store is closed, a refusal takes a moment. A leader that repeats its call until its signal aborts would
+   * otherwise block the event loop, and the begun calls could never finish.
+   */
+  async #refuse(): Promise<never> {
+    await sleep(this.#clock, refusalMs, this.#closed);
+    throw kvError('KV_CLOSED');
   }
 
   /** Lets `finish` wait for this promise, too. */
@@ -65,6 +73,7 @@ export class Calls {
     if (this.#count === 0) return undefined;
 
     this.#finishing = new AbortController();
+    this.#closed = closed ?? this.#finishing.signal;
     return closed?.aborted === true ? undefined : sleep(this.#clock, finishMs, this.#finishing.signal);
   }
 
