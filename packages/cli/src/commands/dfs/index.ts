@@ -88,7 +88,9 @@ function reportText(dir: string, prefix: string, { files, bytes, missing, rename
   const whole = isUnmatched ? `No name in the store starts with ${shown(prefix)}.` : 'Nothing is missing.';
   return [
     `${dir}: ${plural(files, 'file')}, ${bytesText(bytes)}.`,
-    ...renamed.map(({ name, path }) => `${shown(name)} is not a valid path on all systems: written as ${path}`),
+    ...renamed.map(
+      ({ name, path }) => `${shown(name)} is taken, or not a valid path on all systems: written as ${path}`,
+    ),
     missing.length === 0 ? whole : `MISSING: ${missing.length} files.`,
     ...missing.map(({ name, version, problem }) => `  ${shown(name)} (version ${version}): ${shown(problem)}`),
   ].join('\n');
