@@ -16,6 +16,15 @@ describe('a server that is away', () => {
     expect(master.of('propose')).toMatchObject([{ command: { kind: 'down', node: 'n4', incarnation: 4 } }]);
   });
 
+  test('does not hide the replicas that another server lacks', () => {
+    const master = new Master(3);
+    master.put(1, 1, 2);
+    master.put(2, 1, 2, 3);
+    master.put(3, 2, 3);
+    master.up(2, 3);
+    expect(master.machine.status().underReplicated).toBe(1);
+  });
+
   test('has its replicas made elsewhere, those of blobs with the fewest holders first', () => {
     const master = new Master(5, { copiesMax: 1 });
     master.put(1, 1, 2, 3);

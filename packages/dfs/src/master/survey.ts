@@ -60,7 +60,9 @@ export function healthOf(context: MasterContext): Health {
     // The blobs that fit on a server leave the cohort, so in the end the first one stands for all.
     const verdict = decide({ factor, good, corrupt, bytes: sampleOf(state, cohort, 1)[0]?.bytes ?? 0 }, running);
     hasWork ||= verdict.kind === 'copy' || verdict.kind === 'drop';
-    if (good.length < Math.min(factor, Math.max(1, running.size))) counts.underReplicated += count;
+    // A holder that is away counts until it is declared down, both as a replica and as a server.
+    const serverCount = running.size + good.filter((id) => !running.has(id)).length;
+    if (good.length < Math.min(factor, Math.max(1, serverCount))) counts.underReplicated += count;
     if (good.length > factor) counts.overReplicated += count;
     if (corrupt.length > 0) counts.corrupt += count;
     if (verdict.need === 'zone') counts.misplaced += count;
