@@ -63,8 +63,8 @@ describe('close', () => {
     const { kv, after, keys } = remoteStore();
     const put = kv.put('session', 'cart', { ttlMs: 60_000 });
     const closing = kv.close();
-    expect(await after(10, kv.put('late', ''))).toBe('KV_CLOSED');
-    expect(await after(20, Promise.all([put, closing]))).toEqual([2, undefined]);
+    expect(await after(0, kv.put('late', ''))).toBe('KV_CLOSED');
+    expect(await after(30, Promise.all([put, closing]))).toEqual([2, undefined]);
     expect(await keys()).toEqual(['session']);
   });
 
@@ -127,7 +127,7 @@ describe('close', () => {
     const job = kv.once('a', { every: 60 }, () => sleep(clock, 1_000).then(() => false));
     await after(100, Promise.all([leading, job]));
     expect(await after(1_000, Promise.all([kv.close(), leading]))).toEqual([undefined, undefined]);
-    expect(refusals).toBeLessThan(100);
+    expect(refusals).toBeLessThan(200);
     await expect(kv.get('late')).rejects.toMatchObject({ code: 'KV_CLOSED' }); // without a timer
   });
 

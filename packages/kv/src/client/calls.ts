@@ -5,6 +5,7 @@ import { kvError } from '../errors.ts';
 
 /** Enough to ask a second server and to elect a leader, and far less than the time that platforms give a process to end. */
 const finishMs: Millis = 3_000;
+const instantRefusalsMax = 100;
 const refusalMs: Millis = 10;
 
 /**
@@ -15,6 +16,7 @@ export class Calls {
   readonly #clock: Clock;
   readonly #closeListeners = new Set<() => void>();
   #count = 0;
+  #refusalCount = 0;
   /** Defined once `finish` has had to wait. It aborts when the last call has ended. */
   #finishing: AbortController | undefined;
   #closed: AbortSignal | undefined;
@@ -37,11 +39,11 @@ export class Calls {
   }
 
   /**
-   * Until the store is closed, a refusal takes a moment. A leader that repeats its call until its signal aborts would
-   * otherwise block the event loop, and the begun calls could never finish.
+   * After many refusals, each takes a moment until the store is closed. A leader that repeats its call until its signal
+   * aborts would otherwise block the event loop, and the begun calls could never finish.
    */
   async #refuse(): Promise<never> {
-    await sleep(this.#clock, refusalMs, this.#closed);
+    if (++this.#refusalCount > instantRefusalsMax) await sleep(this.#clock, refusalMs, this.#closed);
     throw kvError('KV_CLOSED');
   }
 
