@@ -125,6 +125,8 @@ async function tryPair(older: Release, newer: Release, today: () => Release): Pr
     process.stdout.write(`${older.name} → ${newer.name}: ${what}\n`);
   };
   const isOlderOut = older.level < Math.min(2, newer.level);
+  // From 0.4.0 on, a group begins at a level that has these features, so they need no rise.
+  const beginsAtLevelOne = older.level < 6;
   try {
     for (const name of nodes) cluster.launch(name, older);
     for (const name of nodes) await cluster.ready(name);
@@ -135,7 +137,8 @@ async function tryPair(older: Release, newer: Release, today: () => Release): Pr
     await step('up: two of three nodes', ['c', 'a', 'b']);
     if (newer.name === 'today' && isOlderOut) await data.expectRefusal(/has an older release/);
     await cluster.stop('c');
-    if (newer.name === 'today') await data.expectRefusal(/c does not respond.*grp raft remove c --group/);
+    if (newer.name === 'today' && beginsAtLevelOne)
+      await data.expectRefusal(/c does not respond.*grp raft remove c --group/);
     await data.write('while one node was down');
     await cluster.roll(['c'], older);
     await step('late: the third node returned with the older release');
