@@ -160,8 +160,10 @@ async function tryPair(older: Release, newer: Release, today: () => Release): Pr
       await cluster.roll(['c'], guard);
       await step('down: the older release refused the directory');
     } else {
+      // Only at level 2 does a snapshot replace the mark.
       await eventually(async () => {
-        if (globSync('c/raft/*/log/9999*', { cwd: cluster.folder }).length > 0) throw new Error('c still has a mark');
+        const marks = globSync('c/raft/*/log/9999*', { cwd: cluster.folder });
+        if (beginsAtLevelOne && marks.length > 0) throw new Error('c still has a mark');
       });
       await cluster.roll(['c'], older);
       await step('down: one node');
