@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { closeSync, openSync, readdirSync, writeSync } from 'node:fs';
+import { closeSync, openSync, readdirSync, readSync, writeSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -149,7 +149,9 @@ describe('from one server to another', () => {
 function spoil(dir: string): void {
   const [name = ''] = readdirSync(join(dir, 'large'));
   const descriptor = openSync(join(dir, 'large', name), 'r+');
-  writeSync(descriptor, Buffer.from([0]), 0, 1, 3_000_005);
+  const byte = Buffer.alloc(1);
+  readSync(descriptor, byte, 0, 1, 3_000_005);
+  writeSync(descriptor, Buffer.of(byte.readUInt8() ^ 1), 0, 1, 3_000_005);
   closeSync(descriptor);
 }
 
