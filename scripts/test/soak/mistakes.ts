@@ -84,7 +84,7 @@ async function plant(copy: string, { file }: Mistake, test: string): Promise<Out
   }
 }
 
-/** Runs unit tests until the first failure. */
+/** Runs tests until the first failure. */
 async function runTests(root: string, files: readonly string[], limit: number): Promise<Outcome> {
   const before = process.cpuUsage();
   const seconds = (): number => {
@@ -99,7 +99,8 @@ async function runTests(root: string, files: readonly string[], limit: number): 
   // Threads, because their CPU time is that of this process.
   const run = { watch: false, bail: 1, cache: false, pool: 'threads', maxWorkers: 1 } as const;
   process.env['GRP_LONG'] = '1'; // with all seeds
-  const vitest = await createVitest({ root, project: ['unit', 'slow-unit', 'long-unit'], reporters: [{}], ...run });
+  const project = ['unit', 'slow-unit', 'long-unit', 'e2e'];
+  const vitest = await createVitest({ root, project, reporters: [{}], ...run });
   // A thread refuses the flags for the size of the heap.
   for (const { config } of vitest.projects)
     config.execArgv = config.execArgv.filter((flag) => !flag.includes('-space-size'));
