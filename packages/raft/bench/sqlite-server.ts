@@ -2,6 +2,7 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { peakBytes } from '@grp/testkit/peak-memory';
 import type { DatabaseStateMachine } from '../src/index.ts';
 import { openRaft } from '../src/nodejs/index.ts';
 
@@ -35,7 +36,7 @@ const calls = {
   facts: () => ({
     ...counts,
     term: server.raft.status().term,
-    peakMegabytes: Math.round((process.resourceUsage().maxRSS * 1_024) / 1e6),
+    peakMegabytes: Math.round(peakBytes() / 1e6),
     databaseMebibytes: Math.round(statSync(join(options.dataDir, 'notes.sqlite')).size / 2 ** 20),
   }),
   verify: () => server.verify({ timeoutMs: 1_800_000 }),

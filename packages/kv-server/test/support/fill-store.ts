@@ -1,6 +1,7 @@
 // Fills a store until it refuses, uses a lock and a job in it, and prints what the process then takes.
 // Arguments: the data directory, the length of the values, and the limit of an imitated container in MiB.
 import { getHeapStatistics } from 'node:v8';
+import { peakBytes } from '@grp/testkit/peak-memory';
 
 const [dataDir = '', valueBytes, containerMiB] = process.argv.slice(2);
 process.constrainedMemory = () => Number(containerMiB) * 1_048_576;
@@ -26,5 +27,5 @@ await (await kv.lock('report')).release();
 await using jobs = openJobs(kv);
 await jobs.once('report', { cron: '* * * * *' }, () => 'done');
 globalThis.gc?.();
-const [heapMiB, peakMiB] = [getHeapStatistics().used_heap_size / 1_048_576, process.resourceUsage().maxRSS / 1_024];
+const [heapMiB, peakMiB] = [getHeapStatistics().used_heap_size / 1_048_576, peakBytes() / 1_048_576];
 console.log(JSON.stringify({ codes: [...new Set(codes)], count, heapMiB, peakMiB }));

@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePorts } from '@grp/testkit/free-ports';
+import { peakBytes } from '@grp/testkit/peak-memory';
 import { until } from '@grp/testkit/until';
 import { connectRaft, openRaft } from '../../src/nodejs/index.ts';
 
@@ -37,7 +38,7 @@ async function serve(id: string, servers: Record<string, string>, dataDir: strin
   process.on('message', (order) => {
     if (order === 'snapshot') server.raft.snapshot();
     const { term, snapshotIndex } = server.raft.status();
-    process.send?.({ term, snapshotIndex, count: records.length, peakMb: process.resourceUsage().maxRSS / 1_000 });
+    process.send?.({ term, snapshotIndex, count: records.length, peakMb: peakBytes() / 1e6 });
   });
   process.send?.('open');
 }

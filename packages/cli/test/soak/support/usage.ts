@@ -1,4 +1,5 @@
 // A node that imports this responds to each message of its parent process with what it needs. Start it with --expose-gc.
+import { peakBytes } from '@grp/testkit/peak-memory';
 
 /** What a process needs. */
 export interface Usage {
@@ -15,8 +16,8 @@ process.on('message', () => {
   setTimeout(() => {
     globalThis.gc?.();
     const { heapUsed, arrayBuffers } = process.memoryUsage();
-    const peakBytes = process.resourceUsage().maxRSS * 1_024;
-    process.send?.({ liveBytes: heapUsed + arrayBuffers, peakBytes, cpuMs: (user + system) / 1_000 } satisfies Usage);
+    const liveBytes = heapUsed + arrayBuffers;
+    process.send?.({ liveBytes, peakBytes: peakBytes(), cpuMs: (user + system) / 1_000 } satisfies Usage);
   }, 100);
 });
 process.channel?.unref?.();
