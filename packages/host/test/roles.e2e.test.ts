@@ -1,4 +1,7 @@
 // Hosts with made-up roles, on real sockets.
+import { execFileSync } from 'node:child_process';
+import { closeSync, constants, openSync } from 'node:fs';
+import { join } from 'node:path';
 import { parseAddress } from '@grp/core';
 import { expect, onTestFinished, test } from 'vitest';
 import { createHost } from '../src/lifecycle/create-host.ts';
@@ -167,4 +170,18 @@ test('a replicated state survives a restart, and a command that throws is only r
   await first.host.stop({ leave: false });
   const { state } = await run();
   expect([await state?.read(({ count }) => count), await state?.propose(2)]).toEqual([3, 5]);
+});
+
+test.skipIf(process.platform === 'win32')('a role that cannot open is reported also while the disk hangs', async () => {
+  const dataDir = await temporaryFolder();
+  await (await open([made('base')()], { dataDir })).stop();
+  // A write to a named pipe waits for its reader.
+  const pipe = join(dataDir, 'disk-check');
+  execFileSync('mkfifo', [pipe]);
+  onTestFinished(() => closeSync(openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK)));
+  const oven = made('oven', () => {
+    throw new Error('no gas');
+  });
+
+  await expect(open([oven()], { dataDir })).rejects.toThrow('no gas');
 });

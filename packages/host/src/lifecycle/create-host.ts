@@ -1,11 +1,12 @@
 import { parseAddress, systemClock, systemRandom } from '@grp/core';
-import { opening } from '@grp/core/edge';
+import { opening, settlesWithin } from '@grp/core/edge';
 import { injectFaults, nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
 import { DataDisk, forbiddenIn, openDataDir } from '../data/data-dir.ts';
 import { History } from '../data/history.ts';
 import { checkHostOptions } from '../options/host-options.ts';
 import type { Host, HostOptions } from '../host.ts';
 import { openNetworks, type Networks } from '../network/networks.ts';
+import { closeStepMs } from './lifecycle.ts';
 import { OpenHost, type Opened } from './open-host.ts';
 import type { ResolvedOptions } from '../options/options.ts';
 import { openAddressKeeper } from '../network/own-address.ts';
@@ -66,7 +67,7 @@ export async function assembleHost(given: HostOptions, parts: HostParts): Promis
     return await host.open();
   } catch (cause) {
     await host?.abandon();
-    for (const { run } of opened.toReversed()) await run().catch(() => {});
+    for (const { run } of opened.toReversed()) await settlesWithin(clock, run(), { ms: closeStepMs }).catch(() => {});
     throw forbiddenIn(given.dataDir, cause) ?? cause;
   }
 }

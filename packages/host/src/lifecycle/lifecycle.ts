@@ -29,7 +29,8 @@ export interface LifecycleOptions {
   readonly onStopping: () => void;
 }
 
-const closeStepMs = 2_000;
+/** The time for each step that closes something, so that a disk that hangs does not keep the rest open. */
+export const closeStepMs = 2_000;
 // Additional time for roles that measure `timeoutMs` themselves.
 const leaveSlackMs = 500;
 /** Time between checks, because roles do not report every change. */
