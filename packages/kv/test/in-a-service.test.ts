@@ -117,12 +117,16 @@ describe('close', () => {
     expect(await keys()).toEqual([]);
   });
 
-  test('is not starved by a leader that repeats a refused call without a pause', async () => {
+  test.each<[string, (kv: Kv) => Promise<unknown>]>([
+    ['put', (kv) => kv.put('late', '')],
+    ['observe', (kv) => kv.observe('late').next()],
+    ['election.observe', (kv) => kv.election('e').observe().next()],
+  ])('is not starved by a leader that repeats %s without a pause', async (_, call) => {
     const { kv, clock, after } = remoteStore();
     let refusals = 0;
     const leading = kv.election('e').lead('', async ({ signal }) => {
       await sleep(clock, 500);
-      for (; !signal.aborted && refusals < 1_000; refusals++) await kv.put('late', '').catch(() => {});
+      for (; !signal.aborted && refusals < 1_000; refusals++) await call(kv).catch(() => {});
     });
     const job = kv.once('a', { every: 60 }, () => sleep(clock, 1_000).then(() => false));
     await after(100, Promise.all([leading, job]));

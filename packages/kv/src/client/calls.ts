@@ -38,13 +38,17 @@ export class Calls {
     return traced(name, options, () => (this.isClosing ? this.#refuse() : this.track(work())));
   }
 
+  async #refuse(): Promise<never> {
+    await this.countRefusal();
+    throw kvError('KV_CLOSED');
+  }
+
   /**
    * After many refusals, each takes a moment until the store is closed. A leader that repeats its call until its signal
    * aborts would otherwise block the event loop, and the begun calls could never finish.
    */
-  async #refuse(): Promise<never> {
+  async countRefusal(): Promise<void> {
     if (++this.#refusalCount > instantRefusalsMax) await sleep(this.#clock, refusalMs, this.#closed);
-    throw kvError('KV_CLOSED');
   }
 
   /** Lets `finish` wait for this promise, too. */

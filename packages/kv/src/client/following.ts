@@ -43,6 +43,8 @@ export async function* observed<State extends { readonly revision: number; reado
   { read, isSame }: { readonly read: () => Promise<State>; readonly isSame: (one: State, other: State) => boolean },
   signal: AbortSignal | undefined,
 ): AsyncGenerator<State, void, void> {
+  if (calls.isClosing) await calls.countRefusal();
+
   let state: State | undefined;
   let hasChanged = false;
   const isOver = (): boolean => signal?.aborted === true || calls.isClosing;
