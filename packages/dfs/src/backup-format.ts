@@ -171,7 +171,8 @@ export async function* savedVersions(
     const { file, parts, isAfterGap } = cursor;
     if (value.type === 'bytes') cursor.left -= value.bytes.length;
     else if (value.type === 'gap') passGap(cursor, corruption, value);
-    else if (record?.type === 'discard') cursor.left = 0;
+    // After a gap, this record may belong to another file.
+    else if (record?.type === 'discard' && !isAfterGap) cursor.left = 0;
     else if (record?.type === 'missing') onMissing?.(record);
     else if (record?.type === 'file') {
       noteSkipped(cursor, corruption);

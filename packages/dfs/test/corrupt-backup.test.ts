@@ -78,6 +78,14 @@ test('a gap hides no file behind a version that the backup could not read', asyn
   }
 });
 
+test('a gap between two versions that the backup could not read is reported', async () => {
+  const missing = Buffer.alloc(9_000);
+  const { bytes } = backupOf({ a: [missing], b: [Buffer.from('B')], c: [missing], d: [Buffer.from('D')] }, missing);
+  const versionOfC = bytes.lastIndexOf('"index"', bytes.lastIndexOf('discard'));
+  const { found, gaps } = await read(bytes.fill(0, bytes.indexOf('discard'), versionOfC));
+  expect([[...found.keys()], gaps]).toMatchObject([['d0'], [{ after: 'a', before: 'd' }]]);
+});
+
 test.each([10, 400_000])('a backup inside a backup stays content, with files of %i bytes', async (size) => {
   const inner = backupOf(Object.fromEntries('uvwxyz'.split('').map((name) => [name, [Buffer.alloc(size)]])));
   const { bytes } = backupOf({ a: [inner.bytes], b: [Buffer.alloc(2 * mebibyte)] });
