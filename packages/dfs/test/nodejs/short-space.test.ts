@@ -11,6 +11,8 @@ interface Scene {
   readonly opened: BlobStore;
   /** The free space that the disk reports, and whether it refuses seals. */
   readonly disk: { freeBytes: number; refusesSeals: boolean };
+  /** From now on, the disk is slow, and its free space follows its files. Returns what the store reports meanwhile. */
+  readonly follow: () => Promise<readonly number[]>;
   readonly storeMany: (count: number, bytes: number) => Promise<string[]>;
   /** Removes blobs, and polls the status as heartbeats do. Resolves with the bytes that the disk has gained. */
   readonly remove: (blobs: readonly string[]) => Promise<number>;
@@ -21,9 +23,10 @@ const [plenty, short] = [1e9, 1_000_000];
 /** Runs a story. After a power failure, the store must have the same blobs, all intact. */
 async function onDisk(story: (scene: Scene) => Promise<void>, reserveBytes = 0): Promise<void> {
   const disk = { freeBytes: plenty, refusesSeals: false };
+  let following: { readonly from: number; readonly beforeWrite: () => Promise<void> } | undefined;
   const through = (folder: StoreFolder): StoreFolder => ({
     ...folder,
-    freeBytes: async () => disk.freeBytes,
+    freeBytes: async () => disk.freeBytes + (following ? (await folder.freeBytes()) - following.from : 0),
     async open(name, how) {
       const file = await folder.open(name, how);
       const write = file.write.bind(file);
@@ -31,7 +34,7 @@ async function onDisk(story: (scene: Scene) => Promise<void>, reserveBytes = 0):
       file.write = (parts, offset) =>
         disk.refusesSeals && parts.length === 4 && parts[3]?.length === 16
           ? Promise.reject(Object.assign(new Error('no space'), { code: 'ENOSPC' }))
-          : write(parts, offset);
+          : (following?.beforeWrite().then(() => write(parts, offset)) ?? write(parts, offset));
       return file;
     },
   });
@@ -63,7 +66,19 @@ async function onDisk(story: (scene: Scene) => Promise<void>, reserveBytes = 0):
       await poll();
       return (await host.disk.freeBytes()) - before;
     };
-    return story({ opened, disk, storeMany, remove });
+    const follow: Scene['follow'] = async () => {
+      const reported: number[] = [];
+      await poll();
+      const beforeWrite = async (): Promise<void> => {
+        for (let turn = 0; turn < 2; turn++) {
+          reported.push(opened.status().freeBytes);
+          await sleep(host.clock, 300);
+        }
+      };
+      following = { from: await host.disk.freeBytes(), beforeWrite };
+      return reported;
+    };
+    return story({ opened, disk, follow, storeMany, remove }).finally(() => (following = undefined));
   });
 
   const kept = world.node('n').list(1_000);
@@ -123,9 +138,33 @@ test('while a backup keeps removed blobs, no rewrite uses the reserve', () =>
     const blobs = await storeMany(20, 60_000);
     const release = opened.keep(blobs);
     disk.freeBytes = short;
+    await remove(blobs.slice(0, 10));
+    expect(opened.status().compactions).toBe(0);
+
+    release();
+    expect(await remove([])).toBeGreaterThan(500_000);
+  }, short));
+
+test('while a backup keeps removed blobs, no early rewrite takes the space of puts', () =>
+  onDisk(async ({ opened, disk, storeMany, remove }) => {
+    const blobs = await storeMany(20, 60_000);
+    const release = opened.keep(blobs);
+    disk.freeBytes = short;
     await remove(blobs.slice(0, 4));
     expect(opened.status().compactions).toBe(0);
 
     release();
     expect(await remove([])).toBeGreaterThan(200_000);
-  }, short));
+  }));
+
+test('the copies of a rewrite do not make the server look full', () =>
+  onDisk(async ({ opened, disk, follow, storeMany, remove }) => {
+    const blobs = await storeMany(20, 60_000);
+    disk.freeBytes = 2 * short + 400_000;
+    const reported = await follow();
+    await remove(blobs.slice(0, 4));
+
+    expect(opened.status().compactions).toBe(1);
+    expect(Math.min(...reported)).toBeGreaterThan(300_000);
+    expect(Math.max(...reported)).toBeLessThanOrEqual(400_000 + 4 * 61_000);
+  }, 2 * short));

@@ -534,9 +534,11 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
 
   async #measure(): Promise<void> {
     const { folder, config } = this.#state;
+    const { loan } = this.#compaction; // it can end during the measurement
     const diskFreeBytes = await folder.freeBytes().catch(() => 0);
     this.#state.diskFreeBytes = diskFreeBytes;
-    this.#free = { bytes: Math.max(0, diskFreeBytes - config.reserveBytes), at: folder.now() };
+    const freeBytes = this.#compaction.freeBytesWithout(this.#compaction.loan ?? loan, diskFreeBytes);
+    this.#free = { bytes: Math.max(0, freeBytes - config.reserveBytes), at: folder.now() };
     this.#measuring = undefined;
     this.#compaction.poll();
   }

@@ -11,6 +11,15 @@ interface OutdatedCopy {
   readonly segment: number;
 }
 
+/** A rewrite in progress. Its copies take space until their segment is deleted. */
+export interface Loan {
+  /** The free space of the disk when it began. */
+  readonly freeBytes: number;
+  bytes: number;
+}
+
+/** The share of the reserve that a rewrite may borrow. The rest stays for the metadata's log. */
+const loanShare = 15 / 16;
 /** While space is short, this share of garbage is enough. Each byte that it frees then costs at most nine that are copied. */
 const shortGarbagePercent = 10;
 /** After a failure, only a removal or a seal starts another attempt earlier. */
@@ -28,6 +37,7 @@ export class Compaction {
   problem: Error | undefined;
   /** How many segments were rewritten so far. */
   doneCount = 0;
+  loan: Loan | undefined;
 
   constructor(state: StoreState, kept: KeptBlobs) {
     this.#state = state;
@@ -46,6 +56,18 @@ export class Compaction {
   /** Call it when the free space was measured. */
   poll(): void {
     if (this.#state.folder.now() - this.#failedAt >= backoffMs) this.start();
+  }
+
+  /**
+   * The free space of the disk without the copies of a rewrite, as far as the reserve holds them.
+   *
+   * Invariant: a rewrite does not make its server look full. Example: with 100 MiB for puts, it copies 150 MiB to free 30 MiB.
+   */
+  freeBytesWithout(loan: Loan | undefined, measuredBytes: number): number {
+    if (loan === undefined || this.#kept.hasRemoved) return measuredBytes;
+    const lentBytes = Math.min(loan.bytes, Math.floor(this.#state.config.reserveBytes * loanShare));
+    // The segment may be deleted already.
+    return Math.max(measuredBytes, Math.min(measuredBytes + lentBytes, loan.freeBytes));
   }
 
   /** Resolves when no segment is being rewritten. */
@@ -68,7 +90,7 @@ export class Compaction {
    *
    * Invariant: a rewrite begins only if its copies fit on the disk. Otherwise it would free nothing, and take the last space
    * of the metadata's log. Example: with 50 MiB free, a segment with 100 MiB of blobs waits, and one without blobs goes.
-   * While a backup keeps removed blobs, a rewrite may free nothing, so it does not use the reserve.
+   * While a backup keeps removed blobs, a rewrite may free nothing, so it is not early, and does not use the reserve.
    */
   #next(): Segment | undefined {
     const { segments, config, failure, lanes, index, diskFreeBytes } = this.#state;
@@ -78,9 +100,10 @@ export class Compaction {
     if (lost !== undefined) return lost;
 
     // Space is short a little before the master takes this server for full.
-    const isShort = diskFreeBytes - config.reserveBytes < config.bulkSegmentBytes + index.bytes / 16;
+    const { hasRemoved } = this.#kept;
+    const isShort = !hasRemoved && diskFreeBytes - config.reserveBytes < config.bulkSegmentBytes + index.bytes / 16;
     const percent = isShort ? Math.min(shortGarbagePercent, config.garbagePercent) : config.garbagePercent;
-    const roomBytes = Math.max(0, diskFreeBytes - config.reserveBytes / (this.#kept.hasRemoved ? 1 : 16));
+    const roomBytes = Math.max(0, diskFreeBytes - config.reserveBytes * (hasRemoved ? 1 : 1 - loanShare));
     const oldest = Math.min(...all.map(({ name }) => name.number));
 
     const due = all.filter(({ name, isSealed, totalBytes, liveBytes, removalBytes }) => {
@@ -101,7 +124,8 @@ export class Compaction {
           await this.#seal(segment);
           continue;
         }
-        await this.#rewrite(segment);
+        this.loan = { freeBytes: this.#state.diskFreeBytes, bytes: 0 };
+        await this.#rewrite(segment).finally(() => (this.loan = undefined));
         this.doneCount++;
         this.#state.diskFreeBytes = await this.#state.folder.freeBytes().catch(() => 0);
       } catch (cause) {
@@ -166,6 +190,7 @@ export class Compaction {
     if (!isHere()) return;
     const { small, bulk } = state.openLanes();
     const lane = header.payloadBytes <= state.config.smallBlobBytesMax ? small : bulk;
+    if (this.loan !== undefined) this.loan.bytes += header.payloadBytes;
     // Copied with its checksums, even if it is corrupt. The corruption is found when a client reads it.
     const location = await lane.append(header, header.payloadBytes > 0 ? [await payload()] : []);
     state.segments.account(location.segment, { total: location.recordBytes });
