@@ -32,3 +32,19 @@ test('to erase a file frees its room in the quota at once', async () => {
   await files.remove('a', { erase: 0 });
   await files.put('b', content);
 });
+
+test('larger puts that exceed a limit do not end a running upload', async () => {
+  const [port] = await freePorts(1, 9);
+  const at = { bind: `127.0.0.1:${port}`, dataDir: await temporaryFolder(), service: { replicasDefault: 1 } };
+  await using files = await openDfs({ ...at, limits: { filesMax: 1, tombstonesMax: 16 } });
+  const larger = Buffer.alloc(100_000);
+  await files.put('a', larger);
+
+  async function* slowly() {
+    yield Buffer.alloc(8_000_000);
+    for (let count = 0; count < 30; count++)
+      await expect(files.put('b', larger)).rejects.toMatchObject({ code: 'DFS_FULL' });
+    yield content;
+  }
+  expect(await files.put('a', slowly())).toMatchObject({ bytes: 8_000_001 });
+});

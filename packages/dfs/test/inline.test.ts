@@ -199,6 +199,19 @@ describe('the leader', () => {
       expect(service.log.meta.state.tombstones.size).toBe(0);
     });
 
+    test.each([{ filesMax: 1 }, { quotaBytes: 5 }])('gives a larger put beyond %o no servers', (limits) => {
+      const service = fullService(limits);
+      const open = { kind: 'open-put', name: 'f2', requestId: 'r2', bytesHint: 3, avoid: [] } as const;
+      expect(execute(service, service.ask(open))).toMatchObject([{ reply: { code: 'DFS_FULL' } }]);
+
+      for (const other of [{ avoid: ['n1'] }, { requestId: 'r1' }, { name: 'f1', bytesHint: 2 }])
+        expect(service.ask({ ...open, ...other })).toMatchObject([{ reply: { kind: 'placement' } }]);
+
+      const reading = service.ask(open);
+      makeRoom(service);
+      expect(execute(service, reading)).toMatchObject([{ reply: { kind: 'placement' } }]);
+    });
+
     test('refuses a delayed duplicate when there is room, but not a new put with the same request id', () => {
       const service = fullService();
       service.reply(put(2));

@@ -129,7 +129,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     }
     const refusal = hasDetails(request) && this.#leadership.leading ? this.#olderServer() : undefined;
     if (refusal !== undefined) return this.#give(ticket, refusal);
-    if (request.kind === 'open-put' && request.ifVersion === undefined && request.ifAbsent !== true)
+    if (request.kind === 'open-put' && !isConditional(request) && this.#overflow(request) === undefined)
       return this.#give(ticket, this.#place(request));
     if (request.kind === 'commit-put' && request.content !== undefined)
       return this.#onInlinePut(ticket, request, wallMs, isCurrent === true);
@@ -333,14 +333,21 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     if (request.kind === 'browse') return browse(state, request);
     if (request.kind === 'versions') return versionsOf(state, request.name, request.limit, request.before);
     const put = request as RequestOf<'open-put'>;
-    // If the condition of a put does not hold, the client need not send the content.
-    return this.#refusal(put) ?? this.#place(put);
+    // If the log would refuse the put, the client need not send the content, whose deletion would cost a tombstone.
+    return this.#refusal(put) ?? this.#overflow(put) ?? this.#place(put);
+  }
+
+  /** Undefined: the put is within the limits, or it has begun and asks for further servers. */
+  #overflow(request: RequestOf<'open-put'>): MetaReply | undefined {
+    const { name, bytesHint: bytes = 0, avoid } = request;
+    const full = avoid.length > 0 || this.#isRepeated(request) ? undefined : fullness(this.#state, { name, bytes });
+    return full && replyOf(request, full, this.#state, () => this.#view());
   }
 
   /** Undefined: the condition of the put holds in this replica of the metadata. */
   #refusal(request: RequestOf<'open-put' | 'commit-put'>): MetaReply | undefined {
     const { name, ifVersion, ifAbsent } = request;
-    if ((ifVersion === undefined && ifAbsent !== true) || this.#isRepeated(request)) return undefined;
+    if (!isConditional(request) || this.#isRepeated(request)) return undefined;
     return conflictOf(this.#state, name, { ifVersion, ifAbsent });
   }
 
@@ -377,6 +384,10 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   #give(ticket: number, reply: MetaReply): void {
     this.#effects.push({ type: 'reply', ticket, reply });
   }
+}
+
+function isConditional({ ifVersion, ifAbsent }: RequestOf<'open-put' | 'commit-put'>): boolean {
+  return ifVersion !== undefined || ifAbsent === true;
 }
 
 function isMasterRequest(request: MetaRequest): request is MasterRequest {

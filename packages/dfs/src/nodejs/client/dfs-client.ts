@@ -93,6 +93,8 @@ const lateMs = 20;
 const lateMax = 500;
 /** After the leader has refused content, small files go to the file servers first for this time. */
 const refusedMs = 2_000;
+/** After the store has refused a put for a limit, larger puts ask the leader first for this time. */
+const fullMs = 60_000;
 
 /**
  * A put copies content up to this size, so that the caller can reuse it. Copying more would slow down large puts, and
@@ -127,6 +129,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   #late: { readonly blob: BlobId; readonly ack: Ack }[] = [];
   #cancelLate: Cancel | undefined;
   #refusedUntil = -Infinity;
+  #fullUntil = -Infinity;
 
   /** @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN, CONFIG_INVALID, ADDRESS_INVALID, KEY_SIZE, DFS_SERVERS_MISSING */
   constructor(given: DfsClientOptions) {
@@ -225,7 +228,8 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
       requestId,
       replicas: replicas ?? view?.replicasDefault ?? serviceConfig.defaults.replicasDefault,
       bytesHint,
-      view,
+      // Without a view, a full store refuses the put before it has stored content, and so needs no tombstone.
+      view: !isInline && clock.now() < this.#fullUntil ? undefined : view,
       inline,
       config,
       random,
@@ -235,7 +239,10 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     };
     const onLate = (blob: BlobId, ack: Ack): void => this.#reportLate(blob, ack);
     const run = new PutRun(this.#context, { put, source, onProgress, onLate, ...common });
-    const { serversChangedAt, holders, hasStreamed, ...done } = await run.done;
+    const { serversChangedAt, holders, hasStreamed, ...done } = await run.done.catch((cause: unknown) => {
+      if (cause instanceof GrpError && cause.code === 'DFS_FULL') this.#fullUntil = clock.now() + fullMs;
+      throw cause;
+    });
     if (isInline && hasStreamed) this.#refusedUntil = clock.now() + refusedMs;
     this.#views.heard(serversChangedAt);
     return { name, ...done, replicas: holders };
