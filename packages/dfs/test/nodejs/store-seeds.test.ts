@@ -39,6 +39,10 @@ test.each([
   120_000,
 );
 
+test('a store starts on a full disk, although a crash has left copies that need a removal record', async () => {
+  expect((await storeRuns(234)).violations).toEqual([]);
+}, 120_000);
+
 test('a blob that is removed while it is copied stays away, even if the disk is full at that moment', async () => {
   const blob = 'ab'.repeat(16);
   /** What happens before each of the next writes of a record of the blob. */

@@ -203,7 +203,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     this.#damagedAtStart = damagedCount;
     await this.#measure();
     await this.#openLanes();
-    await Promise.all(removals.map((removal) => state.appendRemoval(removal, removal.segment)));
+    await this.#compaction.disownAll(removals);
     this.#compaction.start();
   }
 

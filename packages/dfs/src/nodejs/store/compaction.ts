@@ -1,4 +1,5 @@
 import { unlessMissing } from '@grp/core';
+import { isFull } from './errors.ts';
 import type { KeptBlobs } from './kept-blobs.ts';
 import { recordKinds } from './record.ts';
 import { readRecords, type FoundRecord } from './recovery.ts';
@@ -68,6 +69,17 @@ export class Compaction {
     const lentBytes = Math.min(loan.bytes, Math.floor(this.#state.config.reserveBytes * loanShare));
     // The segment may be deleted already.
     return Math.max(measuredBytes, Math.min(measuredBytes + lentBytes, loan.freeBytes));
+  }
+
+  /**
+   * Records the removal of copies that a crash has left. On a full disk, the store starts without these records, and the next
+   * rewrite appends them before it deletes a segment.
+   */
+  async disownAll(copies: readonly OutdatedCopy[]): Promise<void> {
+    for (const copy of copies) this.#outdated.add(copy);
+    const disown = (copy: OutdatedCopy): Promise<void> =>
+      this.#disown(copy).catch((cause: unknown) => (isFull(cause) ? undefined : Promise.reject(cause)));
+    await Promise.all(copies.map(disown));
   }
 
   /** Resolves when no segment is being rewritten. */
