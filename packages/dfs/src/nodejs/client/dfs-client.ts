@@ -228,7 +228,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
       requestId,
       replicas: replicas ?? view?.replicasDefault ?? serviceConfig.defaults.replicasDefault,
       bytesHint,
-      // Without a view, a full store refuses the put before it has stored content, and so needs no tombstone.
+      // A put without a view asks for its servers. A full store then refuses it early, which costs no tombstone.
       view: !isInline && clock.now() < this.#fullUntil ? undefined : view,
       inline,
       config,

@@ -16,6 +16,7 @@ interface OutdatedCopy {
 export interface Loan {
   /** The free space of the disk when it began. */
   readonly freeBytes: number;
+  /** The bytes that it has copied so far. */
   bytes: number;
 }
 
@@ -60,9 +61,10 @@ export class Compaction {
   }
 
   /**
-   * The free space of the disk without the copies of a rewrite, as far as the reserve holds them.
+   * The free space of the disk. The copies of a rewrite count as free while they fit into the reserve.
    *
-   * Invariant: a rewrite does not make its server look full. Example: with 100 MiB for puts, it copies 150 MiB to free 30 MiB.
+   * Invariant: such copies do not make the server look full. Example: 100 MiB are left for puts, and a rewrite copies 150 MiB.
+   * The server still reports 100 MiB.
    */
   freeBytesWithout(loan: Loan | undefined, measuredBytes: number): number {
     if (loan === undefined || this.#kept.hasRemoved) return measuredBytes;
@@ -102,7 +104,8 @@ export class Compaction {
    *
    * Invariant: a rewrite begins only if its copies fit on the disk. Otherwise it would free nothing, and take the last space
    * of the metadata's log. Example: with 50 MiB free, a segment with 100 MiB of blobs waits, and one without blobs goes.
-   * While a backup keeps removed blobs, a rewrite may free nothing, so it is not early, and does not use the reserve.
+   * While a backup keeps removed blobs, a rewrite may free nothing. It then waits for `garbagePercent`, and does not use
+   * the reserve.
    */
   #next(): Segment | undefined {
     const { segments, config, failure, lanes, index, diskFreeBytes } = this.#state;
