@@ -128,7 +128,7 @@ const releaseSteps = {
   },
   async clone({ work, run }: Machine, root: string) {
     const hasGenerator = (): boolean => globSync('node_modules/.pnpm/@11ty*', { cwd: work }).length > 0;
-    await run('git', ['clone', '--quiet', '--local', root, '.']);
+    await run('git', ['clone', '--quiet', root, '.']);
     await run('npm', ['run', 'demo']);
     if (hasGenerator()) throw new Error('npm run demo has installed the tools of the site');
     await run('npm', ['run', 'docs']);
@@ -182,7 +182,7 @@ const releaseSteps = {
   },
   async versions(machine: Machine, root: string) {
     const { work, run } = machine;
-    await run('git', ['clone', '--quiet', '--local', root, '.']);
+    await run('git', ['clone', '--quiet', root, '.']);
     shareDownloads(machine, root);
     writeFileSync(join(work, '.changeset/trial.md'), `---\n'@grp/core': patch\n---\n\nA trial.\n`);
     await run('npm', ['run', 'changeset', '--', 'version']);
