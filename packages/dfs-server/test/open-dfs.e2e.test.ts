@@ -26,3 +26,19 @@ test('openDfs says what it has waited for, and frees its directory', async () =>
       message: expect.stringContaining('dfs: metadata'),
     });
 });
+
+test('a loop that repeats a failing call does not starve close', async () => {
+  const files = await openDfs({ bind: '127.0.0.1:0', dataDir: await temporaryFolder(), replicas: 1 });
+  const begun = files.put('a', Buffer.alloc(100_000));
+  let isClosed = false;
+  const closing = files.close().then(() => (isClosed = true));
+
+  const deadline = Date.now() + 10_000;
+  const isOver = () => isClosed || Date.now() > deadline;
+  while (!isOver()) await files.put('b', Buffer.alloc(1), { signal: AbortSignal.abort() }).catch(() => {});
+  const hasClosedDuringLoop = isClosed;
+
+  await Promise.allSettled([closing, begun]);
+  expect(hasClosedDuringLoop).toBe(true);
+  expect(await begun).toMatchObject({ bytes: 100_000 });
+});
