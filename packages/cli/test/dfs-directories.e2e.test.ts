@@ -254,6 +254,9 @@ test('rm -r needs --yes, removes only its directory, and can be undone', async (
   expect(await dfsHere('rm', '-r', 'photos', '--yes')).toMatchObject({ code: 0, files: 3, bytes: 5, changed: [] });
   expect(await dfsHere('ls', 'photos')).toMatchObject({ files: [{ name: 'photos-old/3' }, { name: 'photos.txt' }] });
   expect(await dfsHere('rm', '-r', 'photos', '--yes')).toMatchObject(leadsTo('dfs ls'));
+  expect(await dfsHere('rm', '-r', 'photos', '--yes', '--erase')).toMatchObject({
+    error: { message: expect.stringContaining('"photos"'), hint: expect.stringContaining('without -r') },
+  });
   expect(await dfsHere('restore-version', 'photos/a/1', String(version))).toMatchObject({ code: 0 });
 
   expect(await dfsHere('rm', '-r', 'photos/', '--yes', '--erase')).toMatchObject({ code: 0, files: 1 });

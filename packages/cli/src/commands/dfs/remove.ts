@@ -23,12 +23,15 @@ import {
 
 type RemoveFlags = GlobalFlags & { readonly erase: boolean; readonly yes: boolean };
 
+const removedHint = 'To erase a file that is already removed, give its name without -r.';
+
 export function removeCommand(verb: string, summary: string) {
   return command(DfsCommand, {
     summary,
     hidden: verb === 'delete',
     description: `For an hour (default), you can read older versions with --version, and undo this with "dfs restore-version". Then they are deleted.
-With -r, removes each file below a directory in this way. It asks first; a script needs --yes. Exit code 1: you declined, or some files changed meanwhile, and stay.`,
+With -r, removes each file below a directory in this way. It asks first; a script needs --yes. Exit code 1: you declined, or some files changed meanwhile, and stay.
+${removedHint}`,
     examples: {
       'A file': `grp dfs ${verb} reports/2026/report.pdf`,
       'A directory': `grp dfs ${verb} -r photos`,
@@ -86,7 +89,7 @@ async function removeDirectory(grp: DfsCommand, name: string, flags: RemoveFlags
  * never empty, so no name means the whole store.
  * @throws GrpError DFS_NOT_FOUND
  */
-async function listDirectory(grp: DfsCommand, name: string, flags: GlobalFlags): Promise<readonly ListedFile[]> {
+async function listDirectory(grp: DfsCommand, name: string, flags: RemoveFlags): Promise<readonly ListedFile[]> {
   const below = await grp.request(dfsApi.ls, { prefix: name.endsWith('/') ? name : `${name}/` }, flags);
   const first = name.endsWith('/') ? [] : (await grp.request(dfsApi.ls, { prefix: name, limit: 1 }, flags)).files;
   const files = [...first.filter((file) => file.name.normalize() === name.normalize()), ...below.files];
@@ -94,8 +97,8 @@ async function listDirectory(grp: DfsCommand, name: string, flags: GlobalFlags):
 
   const { dfsError } = await import('@grp/dfs');
   throw dfsError('DFS_NOT_FOUND', {
-    context: { file: JSON.stringify(name) },
-    hint: 'Check the name: `dfs ls` lists the files.',
+    context: { name },
+    hint: `Check the name: \`dfs ls\` lists the files.${flags.erase ? ` ${removedHint}` : ''}`,
   });
 }
 
