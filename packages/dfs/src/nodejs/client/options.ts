@@ -60,7 +60,10 @@ export interface PutFileOptions
   readonly keep?: number | undefined;
   /** A repeated put with the same id gives the same version (default: a new id). */
   readonly requestId?: string | undefined;
-  /** The length, if it is known. Small files then need fewer round trips. Not needed for bytes in memory. */
+  /**
+   * The length, if it is known. Small files then need fewer round trips. Not needed for bytes in memory. The put can
+   * fail at once if the quota or the disks have no room for this length.
+   */
   readonly bytesHint?: number | undefined;
   /**
    * Frees the memory of each piece of a stream after its use, which saves a third of the CPU time. Nobody else may use
