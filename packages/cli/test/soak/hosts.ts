@@ -283,8 +283,8 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const)
     void Promise.all([...running].map((servers) => servers.close())).then(() => process.exit(130));
   });
 
-// The part `page` mostly waits, and takes as long as the others together.
-await Promise.all([runParts(['page']), runParts(['forms', 'upgrade'])]);
+// One after the other, because the nodes that one part starts would take the CPU while another part measures pauses.
+await runParts(['page', 'forms', 'upgrade']);
 process.stdout.write(`${JSON.stringify({ schema: 'grp.soak.hosts/3', roles: allRoles, figures, problems })}\n`);
 process.exitCode = problems.length === 0 ? 0 : 8;
 
