@@ -142,7 +142,10 @@ describe('a group of five processes', () => {
     await expect.poll(async () => (await viewAt('n3')).view?.members.length).toBe(3);
     expect((await runGrp('gms', 'mcast', 'majority', '--count', '10', '--node', 'n3', ...here)).code).toBe(0);
     await expect.poll(async () => (await viewAt('n1')).status).toBe('blocked');
-    const refused = await runGrp('gms', 'mcast', 'minority', '--node', 'n1', ...here);
+    // A member is also blocked before it knows that it is in the minority. The outcome is then unknown (exit code 5).
+    const send = () => runGrp('gms', 'mcast', 'minority', '--node', 'n1', ...here);
+    const first = await send();
+    const refused = first.code === 5 ? await send() : first;
     expect(refused).toMatchObject({
       code: 7,
       documents: [{ error: { code: 'GMS_NO_QUORUM', hint: expect.any(String) } }],
