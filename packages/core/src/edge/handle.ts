@@ -193,10 +193,12 @@ export function stoppable<Value>(
 ): AsyncGenerator<Value, void, void> {
   for (const name of ['return', 'throw'] as const) {
     const end = iteration[name].bind(iteration);
-    iteration[name] = (given: void | PromiseLike<void>) => {
+    const value = (given: void | PromiseLike<void>) => {
       stop();
       return end(given);
     };
+    // An assignment would throw where the inherited method is read-only.
+    Object.defineProperty(iteration, name, { value, writable: true, enumerable: true, configurable: true });
   }
   return iteration;
 }
