@@ -23,7 +23,7 @@ import {
 
 type RemoveFlags = GlobalFlags & { readonly erase: boolean; readonly yes: boolean };
 
-const removedHint = 'To erase a file that is already removed, give its name without -r.';
+const removedHint = 'To erase a file that is already removed, use --erase with its name, and without -r.';
 
 export function removeCommand(verb: string, summary: string) {
   return command(DfsCommand, {
