@@ -3,7 +3,7 @@
 //
 //   npm run soak -- node-versions [VERSION…]
 //
-// One JSON document on stdout, the tests on stderr. Exit code 0, or 8 when something does not work.
+// One JSON document on stdout, the tests on stderr. Exit code 0, or 8 when something does not work; 2: usage.
 import { execFileSync } from 'node:child_process';
 import { globSync, readFileSync } from 'node:fs';
 import { delimiter, dirname, resolve } from 'node:path';
@@ -14,6 +14,12 @@ const examples = globSync('packages/*/test/{,*/}*examples.e2e.test.ts').toSorted
 const testMs = 1_800_000;
 
 const given = process.argv.slice(2);
+const wrong = given.find((version) => !/^\d/.test(version));
+if (wrong !== undefined) {
+  process.stderr.write(`${wrong} is not a version. For example: npm run soak -- node-versions 20.19.0\n`);
+  process.exit(2);
+}
+
 const results: { readonly node: string; readonly ok: boolean; readonly problems: readonly string[] }[] = [];
 for (const version of given.length > 0 ? given : ['20.19.0', '22.12.0', process.versions.node, newest()]) {
   const isBefore = (other: string): boolean => version.localeCompare(other, 'en', { numeric: true }) < 0;
