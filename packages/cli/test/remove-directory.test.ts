@@ -2,7 +2,12 @@
 import { dfsError } from '@grp/dfs';
 import { expect, test } from 'vitest';
 import type { NodeClient } from '../src/client/http-client.ts';
-import { removalText, removeFiles, type RemovalReport } from '../src/commands/dfs/remove-directory.ts';
+import {
+  removalReportText,
+  removalText,
+  removeFiles,
+  type RemovalReport,
+} from '../src/commands/dfs/remove-directory.ts';
 import { cliError } from '../src/frame/errors.ts';
 import { grp } from './support/run.ts';
 
@@ -51,6 +56,12 @@ test('after Ctrl-C, the begun requests end, and no other begins', async () => {
 test('the prompt says how much goes, and whether it can be undone', () => {
   expect(removalText(files, false)).toBe('remove 40 files (40 B): a/0, a/1, a/2, a/3, a/4 and 35 more');
   expect(removalText(files.slice(0, 1), true)).toBe('permanently erase all versions of 1 file (1 B): a/0');
+});
+
+test('the report of an erasure says what to do about files that were removed before', () => {
+  const report = { files: 2, bytes: 2, changed: [] };
+  expect(removalReportText(report, true)).toContain('already removed');
+  expect(removalReportText(report, false)).toBe('Removed 2 files, 2 B.');
 });
 
 test.each(['', '/', '.', './', 'a/..'])('the name "%s" does not mean the whole store', async (name) => {

@@ -55,6 +55,7 @@ export async function removeFiles(options: RemovalOptions): Promise<void> {
   throw reworded(failure, { message, hint: [failure.hint, repeatHint].filter(Boolean).join(' ') });
 }
 
+export const removedHint = 'To erase a file that is already removed, use --erase with its name, and without -r.';
 export const repeatHint = 'Repeat the command for the other files.';
 
 async function removeFile(
@@ -90,6 +91,7 @@ export function removalText(files: readonly ListedFile[], erase: boolean): strin
 export function removalReportText({ files, bytes, changed }: RemovalReport, erase: boolean): string {
   return [
     `${erase ? 'Erased' : 'Removed'} ${plural(files, 'file')}, ${bytesText(bytes)}${erase ? ', with all versions' : ''}.`,
+    ...(erase ? [removedHint] : []),
     ...(changed.length === 0
       ? []
       : [`NOT REMOVED: ${plural(changed.length, 'file')} that somebody changed meanwhile.`]),

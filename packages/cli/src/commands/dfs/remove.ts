@@ -15,6 +15,7 @@ import { checkName, filePath } from './files.ts';
 import {
   removalReportText,
   removalText,
+  removedHint,
   removeFiles,
   repeatHint,
   type ListedFile,
@@ -22,8 +23,6 @@ import {
 } from './remove-directory.ts';
 
 type RemoveFlags = GlobalFlags & { readonly erase: boolean; readonly yes: boolean };
-
-const removedHint = 'To erase a file that is already removed, use --erase with its name, and without -r.';
 
 export function removeCommand(verb: string, summary: string) {
   return command(DfsCommand, {
