@@ -1,8 +1,10 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { systemClock, type Address } from '@grp/core';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { freePorts } from '@grp/testkit/free-ports';
 import { ChatMachine } from '../src/chat-machine.ts';
 import { ChatClient } from '../src/client/client.ts';
+import { ChatOperations } from '../src/server/operations.ts';
 import { createChatServer, type ChatServer } from '../src/server/server.ts';
 import { LocalLog } from './local-log.ts';
 
@@ -186,4 +188,12 @@ test('a search finds the newest messages with all words, and says when there are
   expect(more).toBe(true);
   expect(await client.search('größe nowhere')).toEqual({ messages: [], more: false });
   expect(await client.search(' ')).toEqual({ messages: [], more: false });
+});
+
+test('a search that takes longer than the attempt of another call still ends', async () => {
+  const slow = vi.spyOn(ChatOperations.prototype, 'search');
+  slow.mockImplementation(() => sleep(2_200, { messages: [], more: true }));
+  onTestFinished(() => slow.mockRestore());
+
+  expect(await client.search('rare')).toEqual({ messages: [], more: true });
 });
