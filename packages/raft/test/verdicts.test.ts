@@ -38,6 +38,23 @@ test.runIf(isLong).each<[string, keyof typeof faults, Parameters<typeof actOnVer
   expect(await checkersWith({})).toEqual([]);
 });
 
+test.each(['host', 'process'] as const)('the leader does not count on a %s that has just crashed', async (what) => {
+  for (const afterMs of [0, 300, 800]) {
+    const operator = new Operator(1);
+    await operator.found('join');
+    await operator.untilWritten();
+    await operator.world.run(2_000);
+    const leader = operator.nodes.find((name) => operator.platform.host(name).status()?.role === 'leader')!;
+    const [crashed, other] = operator.nodes.filter((name) => name !== leader) as [string, string];
+    await operator.untilSafe(leader);
+
+    operator.world.crash(crashed, what);
+    await operator.world.run(afterMs);
+    const judgement = await operator.judgementOf(leader);
+    expect(judgement?.obstacleTo(other)?.reason ?? `yes after ${afterMs} ms`).toMatch(`${crashed} does not run`);
+  }
+});
+
 test('a follower knows the voters of a leader that has started from a snapshot', async () => {
   const operator = new Operator(1);
   const { platform, world } = operator;

@@ -292,6 +292,7 @@ function onResponse(state: GroupState, from: string, response: PeerAnswer | 'sil
   peer.isAsked = false;
   peer.checkedAt = peer.askedAt;
   peer.tookMs = state.now - peer.askedAt;
+  peer.isUnreached = response === 'silent';
   if (response === 'silent' || response === 'refused') {
     peer.reach = 'silent';
     if (response === 'refused' && peer.facts === undefined) peer.refusals++;

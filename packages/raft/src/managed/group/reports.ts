@@ -64,6 +64,16 @@ function peerReport(state: GroupState, { facts, reach, heardAt }: KnownPeer): Se
   };
 }
 
+/**
+ * Whether a follower has missed its last request, and has not responded to the leader since the middle of that
+ * request (`silentMs` can be a heartbeat old). The leader waits longer before it moves votes, but a verdict must not.
+ * Example: c loses power, and a survey gives up on it after 1 s. If c still counted, the survey would allow b to stop.
+ */
+function hasFallenSilent({ now }: GroupState, peer: KnownPeer, silentMs: number): boolean {
+  const { reach, isUnreached, checkedAt, tookMs = 0 } = peer;
+  return reach === 'silent' && isUnreached === true && now - silentMs < checkedAt + tookMs / 2;
+}
+
 /** The reports of the servers of the configuration. The leader also knows how each of them follows it. */
 function serverReports(state: GroupState): readonly ServerReport[] {
   const { status } = state;
@@ -73,11 +83,14 @@ function serverReports(state: GroupState): readonly ServerReport[] {
     const { absentMs, isCaughtUp, isFull, isBarred } = healthOf(id);
     const peer = peerOf(state, id);
     if (absentMs !== undefined) return peer === undefined ? [] : [peerReport(state, peer)];
+    const silentMs = status.followers[id]?.silentMs ?? 0;
+    if (peer !== undefined && hasFallenSilent(state, peer, silentMs)) return [peerReport(state, peer)];
+
     // A mute server does not respond to requests, but follows the leader.
     const said: ServerReport =
       peer?.reach === 'answers'
         ? peerReport(state, peer)
-        : { node: nodeOf(state, id), id, ageMs: status.followers[id]?.silentMs ?? 0, state: 'member' };
+        : { node: nodeOf(state, id), id, ageMs: silentMs, state: 'member' };
     return [{ ...said, isCaughtUp, isFull, isBarred }];
   };
   const others = allServers(status.configuration).filter((id) => id !== status.id);

@@ -131,6 +131,8 @@ export interface Peer {
   checkedAt: Millis;
   /** How long that request took. */
   tookMs?: Millis;
+  /** That request timed out, or got no connection. A refusal, in contrast, comes from a process that runs. */
+  isUnreached?: boolean;
   /** Requests in a row that it refused, as a mute server does: see `hasMutePeer`. */
   refusals: number;
 }
