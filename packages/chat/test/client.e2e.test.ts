@@ -197,3 +197,11 @@ test('a search that takes longer than the attempt of another call still ends', a
 
   expect(await client.search('rare')).toEqual({ messages: [], more: true });
 });
+
+test('a search with a short timeout asks another server if the first one is silent', async () => {
+  const silent = vi.spyOn(ChatOperations.prototype, 'search');
+  silent.mockImplementationOnce(() => new Promise(() => {}));
+  onTestFinished(() => silent.mockRestore());
+
+  expect(await client.search('nowhere', { timeoutMs: 1_150 })).toEqual({ messages: [], more: false });
+});

@@ -159,9 +159,11 @@ type Call = <Name extends MethodName>(
 ) => Promise<ResponseOf<Name>>;
 
 const markTimeoutMs = 2_000;
-/** Calls for which a server hashes a password, or reads many messages. On a busy server, this can take seconds. */
-const slowCalls: readonly string[] = ['register', 'login', 'changePassword', 'deleteAccount', 'search'];
-const slowFactor = 4;
+/** Calls for which a server hashes a password. On a busy server, this takes a few hundred ms. */
+const hashing: readonly string[] = ['register', 'login', 'changePassword', 'deleteAccount'];
+const hashingFactor = 4;
+/** A search can take seconds on a busy server. Its attempts are longer, but a second server is asked as early as ever. */
+const searchFactor = 4;
 /** Most messages in one response. */
 const pageMax = 1_000;
 
@@ -565,10 +567,13 @@ export class ChatClient {
     { timeoutMs = this.#shared.config.timeoutMs, signal }: CallOptions = {},
   ): Promise<ResponseOf<Name>> {
     const token = this.#token;
-    // After a timeout, the next server would start over. On busy servers, none would ever finish, so these calls
+    // After a timeout, the next server would start a new hash. On busy servers, none would ever finish, so these calls
     // get more time.
-    const factor = slowCalls.includes(method) ? slowFactor : 1;
-    const attemptMs = Math.min(this.#shared.config.attemptMs * factor, timeoutMs);
+    const factor = hashing.includes(method) ? hashingFactor : 1;
+    const attemptMs = Math.min(
+      this.#shared.config.attemptMs * (method === 'search' ? searchFactor : factor),
+      timeoutMs,
+    );
     const parts = this.#parts();
     // A second attempt would go to the same local server.
     const hedgeMs = this.#shared.local?.isReady() === true ? attemptMs : parts.timings.hedgeMs * factor;
