@@ -29,7 +29,7 @@ export const clientConfig = defineConfig(
   {
     /** Timeout of a request, with all its attempts. It is longer than an election. */
     timeoutMs: setting(30_000, 'ms', [1, 3_600_000]),
-    /** Time for one server to respond. A login takes a few hundred ms. */
+    /** Time for one server to respond. A search, and a call with a password, get four times as long. */
     attemptMs: setting(2_000, 'ms', [10, 600_000]),
     /** How long the client waits for one server before it also asks the next one. */
     hedgeMs: setting(failoverDefaults.hedgeMs, 'ms', [10, 60_000]),

@@ -162,7 +162,7 @@ const markTimeoutMs = 2_000;
 /** Calls for which a server hashes a password. On a busy server, this takes a few hundred ms. */
 const hashing: readonly string[] = ['register', 'login', 'changePassword', 'deleteAccount'];
 const hashingFactor = 4;
-/** A search can take seconds on a busy server. Its attempts are longer, but a second server is asked as early as ever. */
+/** A search can take seconds on a busy server. This factor lengthens `attemptMs`, but not `hedgeMs`. */
 const searchFactor = 4;
 /** Most messages in one response. */
 const pageMax = 1_000;

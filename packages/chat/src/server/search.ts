@@ -23,7 +23,7 @@ interface Found extends Pick<SearchedRoom, 'label' | 'name'> {
 
 /** Most messages in one response. */
 export const searchLimit = 100;
-/** Messages that are read in one search. It then takes less than a second. */
+/** Messages that are read in one search. An idle server needs less than a second for them. */
 const readMax = 300_000;
 /** Other requests are served between two slices of this many messages. */
 const sliceMessages = 2_000;
