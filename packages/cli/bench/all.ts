@@ -1,6 +1,6 @@
 // The table of `docs/speed.md`: every headline figure beside the peers that are installed.
 // `npm run bench -- all [SECTION…] [--long] [--turns 5] [--alone] [--json] [--page FILE] [--save FILE] [--compare FILE]`
-//   SECTION    a name from `sections.ts`; without one, all but the long sections run, in at most 20 minutes
+//   SECTION    a name from `sections.ts`; without one, all but the long sections run, in about half an hour
 //   --long     also the long sections: a million keys under load, restarts with much data, a refill, a backup, and a network, which needs root
 //   --alone    measures no peer
 //   --page     also writes the rows that `speed-page.ts` chooses between the two markers of this page
@@ -57,8 +57,8 @@ async function runOnce({ name, of, isLong }: Section, args: readonly string[]): 
   let said = '';
   child.stderr.setEncoding('utf8').on('data', (more: string) => (said += more));
   const stop = (): void => void child.kill('SIGTERM');
-  // A section that takes so long hangs.
-  const timer = setTimeout(stop, Math.max(turns, 5) * (values.large || isLong === true ? 4 : 2) * 60_000);
+  // A section that takes so long hangs, even on a slow machine.
+  const timer = setTimeout(stop, Math.max(turns, 5) * (values.large || isLong === true ? 8 : 4) * 60_000);
   process.once('exit', stop);
   const [output, [code, signal]] = await Promise.all([text(child.stdout), once(child, 'exit')]);
   process.off('exit', stop);

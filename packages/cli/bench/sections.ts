@@ -15,7 +15,7 @@ export interface Section {
   readonly isLong?: boolean;
 }
 
-/** So that a run without `--long` takes at most 20 minutes. */
+/** So that a run without `--long` takes about half an hour. */
 const shortTurns = ['--seconds', '0.7'];
 
 export const sections: readonly Section[] = [
