@@ -49,7 +49,7 @@ grp swim members
 grp swim events --duration 100ms
 grp swim tags --set rack=a
 grp swim event deploy v1
-grp swim query load --timeout 1s
+grp swim query load --timeout 1s # again
 grp swim rtt
 grp swim health
 grp swim bandwidth
