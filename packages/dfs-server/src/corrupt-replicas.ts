@@ -43,6 +43,12 @@ export class CorruptReplicas {
       this.#found.set(blob, { epoch, scrub: this.#scrubCount });
   }
 
+  /** False after the replica was deleted or written again. */
+  has(blob: string): boolean {
+    const found = this.#found.get(blob);
+    return found !== undefined && found.epoch === this.#options.store.find(blob)?.epoch;
+  }
+
   /** A scrub has read everything. Replicas that nobody has found corrupt since the one before are intact again. */
   scrubbed(): void {
     for (const [blob, { scrub }] of this.#found) if (scrub < this.#scrubCount) this.#found.delete(blob);

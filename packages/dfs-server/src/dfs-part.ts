@@ -182,10 +182,11 @@ export class DfsPart {
     this.access = this.s3?.access ?? new Access(objects, clock);
     this.#local = { client: this.#openLocalClient(), group: this.group };
     this.unnamed = new UnnamedContent({ file: marks.unnamed, store, meta: this.meta, logger });
-    this.registration = this.#openRegistration(marks.corrupt);
+    const corrupt = new CorruptReplicas({ file: marks.corrupt, store, logger });
+    this.registration = this.#openRegistration(corrupt);
     this.leaderPort = this.#openLeaderPort();
     this.scrubber = this.#openScrubber();
-    this.#inline = this.#openInlineWriter();
+    this.#inline = this.#openInlineWriter(corrupt);
     this.#newDisk = this.#openNewDisk(marks.newDisk);
     store.onFailed = (cause) => context.fail(cause);
   }
@@ -392,7 +393,7 @@ export class DfsPart {
     });
   }
 
-  #openRegistration(corruptFile: string): Registration {
+  #openRegistration(corrupt: CorruptReplicas): Registration {
     const { name, network, clock, random, logger, membership } = this.#context;
     return new Registration({
       node: name,
@@ -407,7 +408,7 @@ export class DfsPart {
       random: random.fork('dfs-life'),
       logger,
       unnamed: this.unnamed,
-      corrupt: new CorruptReplicas({ file: corruptFile, store: this.store, logger }),
+      corrupt,
       onJoined: () => void this.#joined(),
     });
   }
@@ -436,7 +437,7 @@ export class DfsPart {
     });
   }
 
-  #openInlineWriter(): InlineWriter {
+  #openInlineWriter(corrupt: CorruptReplicas): InlineWriter {
     const { name, clock, logger, report: onError } = this.#context;
     return new InlineWriter({
       node: name,
@@ -447,6 +448,7 @@ export class DfsPart {
       onError,
       incarnation: () => this.registration.incarnation,
       ask: (request) => this.client.request(request, this.#stopping.signal),
+      isCorrupt: (blob) => corrupt.has(blob),
     });
   }
 

@@ -31,6 +31,7 @@ test('a server forgets a corrupt replica that was written again, or that a scrub
   for (const number of [0, 1]) corrupt.add(idOf(number));
   corrupt.scrubbed();
   epochs.set(idOf(0), 9);
+  expect([0, 1, 2].map((number) => corrupt.has(idOf(number)))).toEqual([false, true, false]);
   expect(corrupt.refresh()).toEqual([idOf(1)]);
   await corrupt.saving;
 });

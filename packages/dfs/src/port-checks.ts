@@ -18,13 +18,13 @@ interface Expected<Result> {
 }
 
 /** Guards a function whose result is needed at once. */
-export function guardSync<Result>(
+export function guardSync<Result, Args extends readonly unknown[] = []>(
   { what, gives, otherwise, report }: Expected<NoInfer<Result>>,
-  callback: () => Result,
-): () => Result {
-  return () => {
+  callback: (...args: Args) => Result,
+): (...args: Args) => Result {
+  return (...args) => {
     try {
-      const result = callNow(what, callback);
+      const result = callNow(what, () => callback(...args));
       checkValue(what, 'its result', result, gives);
       return result;
     } catch (cause) {

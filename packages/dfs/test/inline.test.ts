@@ -51,6 +51,20 @@ describe('content in a log entry', () => {
     expect([dueAt(log, 'n1'), dueAt(log, 'n2')]).toEqual([[blobId(1)], [blobId(1)]]);
   });
 
+  // Seed 412 of the scenario repair: the only holder had a corrupt replica, so no server could be the source of a copy.
+  test('is stored again by a holder that has found its replica corrupt', () => {
+    const log = new Log();
+    log.join(3);
+    log.put('a', 1, ['n1', 'n2'], { content, bytes: 3, replicas: 2 });
+    store(log, 'n1');
+    log.do(joinOf('n2', 'n2-2'));
+
+    const dueIfCorrupt = (node: string) => inlineFor(log.meta.state, node, Infinity, () => true);
+    expect(dueAt(log, 'n1')).toEqual([]);
+    expect(dueIfCorrupt('n1')).toEqual([{ blob: blobId(1), content, sha256 }]);
+    expect(dueIfCorrupt('n3')).toEqual([]);
+  });
+
   test('is let go when the missing holder is lost', () => {
     const log = logWithFile();
     store(log, 'n1');

@@ -69,6 +69,10 @@ test('a drop may commit late, although all replicas have become corrupt since it
   expect(report?.violations).toEqual([]);
 });
 
+test('a small file is repaired from the log if its only replica is corrupt', () => {
+  expect(runDfsScenario('repair', { seed: 412, nodeCount: 6, durationMs: 15_000 }).violations).toEqual([]);
+});
+
 test('the faults destroy all replicas of some versions, and the store reports just these', () => {
   const { violations, figures } = dfsChaosRun({
     seed: 1,

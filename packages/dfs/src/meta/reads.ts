@@ -50,11 +50,18 @@ export interface InlineBlob {
 /**
  * The content that this server has to store, because the log already counts its replica, or counts no replica at all,
  * as after a restart of all servers.
+ * @param isCorrupt whether the server has found its replica corrupt. It then stores the content again, because the repair
+ * copies only from servers, and the log may have the last good copy.
  */
-export function inlineFor({ inline, blobs }: MetaState, node: ServerId, limit = Infinity): readonly InlineBlob[] {
+export function inlineFor(
+  { inline, blobs }: MetaState,
+  node: ServerId,
+  limit = Infinity,
+  isCorrupt: (blob: BlobId) => boolean = () => false,
+): readonly InlineBlob[] {
   const due: InlineBlob[] = [];
   for (const { blob, content, storedBy } of inline.entries()) {
-    const record = storedBy.has(node) ? undefined : blobs.get(blob);
+    const record = storedBy.has(node) && !isCorrupt(blob) ? undefined : blobs.get(blob);
     if (record === undefined || (record.holders.length > 0 && !record.holders.includes(node))) continue;
     if (due.push({ blob, content, sha256: record.sha256 }) >= limit) break;
   }

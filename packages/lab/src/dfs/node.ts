@@ -294,7 +294,8 @@ function serveFiles(host: Host, store: Store, meta: DfsMeta, calls: Calls): Hand
     const { incarnation } = server;
     if (incarnation === undefined) return;
     const epoch = meta.state.position;
-    for (const { blob, content } of inlineFor(meta.state, host.name)) {
+    const isCorrupt = (blob: BlobId): boolean => disk.blobs.get(blob)?.isFound === true;
+    for (const { blob, content } of inlineFor(meta.state, host.name, Infinity, isCorrupt)) {
       const respond = (ack: Stored): unknown =>
         typeof ack !== 'string' && calls.request({ kind: 'add-holders', items: [{ blob, ack }] });
       store.count('inline-stored');

@@ -29,6 +29,8 @@ export interface InlineWriterOptions extends OpenOptions {
   /** Sends a request to the leader of the metadata service. Never rejects. */
   readonly ask: (request: MetaRequest) => Promise<MetaReply | undefined>;
   readonly clock: Clock;
+  /** Whether the stored replica is known to be corrupt. It is then written again, if the log still has its content. */
+  readonly isCorrupt?: (blob: string) => boolean;
 }
 
 const writerChecks: OptionChecks<InlineWriterOptions> = {
@@ -39,6 +41,7 @@ const writerChecks: OptionChecks<InlineWriterOptions> = {
   incarnation: required(is.function),
   ask: required(is.function),
   clock: required(isClock),
+  isCorrupt: is.function,
 };
 
 /** Files that arrive within this time share one sync. */
@@ -57,6 +60,7 @@ export class InlineWriter implements Closable {
   /** Resolves after `close`. */
   readonly closed: Promise<Error | undefined> = this.#ending.closed;
   readonly #options: InlineWriterOptions & { readonly logger: Logger };
+  readonly #isCorrupt: (blob: string) => boolean;
   readonly #unsubscribe: () => void;
   #cancel: (() => void) | undefined;
   #writing: Promise<void> | undefined;
@@ -73,6 +77,8 @@ export class InlineWriter implements Closable {
       incarnation: guardSync({ what: 'incarnation', gives: is.whole(), otherwise: 0, report }, options.incarnation),
       ask: resolving({ what: 'ask', gives: is.anything, otherwise: undefined, report }, options.ask),
     };
+    const { isCorrupt = () => false } = options;
+    this.#isCorrupt = guardSync({ what: 'isCorrupt', gives: is.flag, otherwise: false, report }, isCorrupt);
     this.#unsubscribe = options.meta.onApplied(() => this.#schedule());
   }
 
@@ -107,7 +113,7 @@ export class InlineWriter implements Closable {
     const incarnation = this.#options.incarnation();
     if (incarnation === 0) return;
     const ack = { node, incarnation, epoch: meta.state.position };
-    const blobs = inlineFor(meta.state, node, blobsPerPass);
+    const blobs = inlineFor(meta.state, node, blobsPerPass, this.#isCorrupt);
     const written = await Promise.all(blobs.map((blob) => this.#writeOne(blob, ack)));
     const items = written.flatMap((blob) => (blob === undefined ? [] : { blob, ack }));
     if (items.length > 0) await ask({ kind: 'add-holders', items });
@@ -115,7 +121,7 @@ export class InlineWriter implements Closable {
 
   async #writeOne({ blob, content, sha256 }: InlineBlob, { epoch }: Ack): Promise<string | undefined> {
     const { store, logger } = this.#options;
-    if (store.has(blob)) return blob;
+    if (store.has(blob) && !this.#isCorrupt(blob)) return blob;
     try {
       const writer = store.create(blob, epoch, content.length);
       const bytes = content.length;
