@@ -1,7 +1,9 @@
+import { setTimeout } from 'node:timers/promises';
 import { until } from '@grp/testkit/until';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { silentLogger, systemClock } from '@grp/core';
 import { InlineWriter } from '../../src/nodejs/index.ts';
+import { blobId, Log } from '../support.ts';
 import { startCluster, type Cluster } from './cluster.ts';
 import { sha256Of, tempFolder } from './store-support.ts';
 
@@ -58,4 +60,23 @@ test('a larger file and a missing one', async () => {
   await client.put('large', content);
   expect(content.equals(await client.read('large'))).toBe(true);
   await expect(client.read('missing')).rejects.toMatchObject({ code: 'DFS_NOT_FOUND' });
+});
+
+test('a replica that was corrupt is written once, and reported until the master responds', async () => {
+  const [blob, content, log] = [blobId(1), Buffer.from('abc'), new Log()];
+  log.join(2);
+  log.put('a', 1, ['n1', 'n2'], { content, bytes: 3, sha256: sha256Of(content), replicas: 2 });
+  const incarnation = log.meta.state.servers.get('n1')?.incarnation ?? 0;
+  const { store } = cluster.nodes[0]!;
+  const create = vi.spyOn(store, 'create');
+  const ask = vi.fn<() => Promise<{ kind: 'done' } | undefined>>().mockResolvedValue({ kind: 'done' });
+  ask.mockResolvedValueOnce(undefined);
+  const isCorrupt = () => create.mock.calls.length === 0;
+  const options = { node: 'n1', meta: log.meta, store, clock: systemClock(), incarnation: () => incarnation };
+  writers = [...writers, new InlineWriter({ ...options, ask, isCorrupt })];
+
+  log.do({ kind: 'add-holders', items: [{ blob, ack: { node: 'n1', incarnation, epoch: log.meta.state.position } }] });
+  await until(() => ask.mock.calls.length === 2);
+  await setTimeout(500);
+  expect([create.mock.calls.length, ask.mock.calls.length]).toEqual([1, 2]);
 });

@@ -62,6 +62,8 @@ export class InlineWriter implements Closable {
   readonly #options: InlineWriterOptions & { readonly logger: Logger };
   readonly #isCorrupt: (blob: string) => boolean;
   readonly #unsubscribe: () => void;
+  /** Replicas that were corrupt. They stay due until the master responds, or it would still count them as corrupt. */
+  #unreported: ReadonlySet<string> = new Set();
   #cancel: (() => void) | undefined;
   #writing: Promise<void> | undefined;
 
@@ -113,10 +115,14 @@ export class InlineWriter implements Closable {
     const incarnation = this.#options.incarnation();
     if (incarnation === 0) return;
     const ack = { node, incarnation, epoch: meta.state.position };
-    const blobs = inlineFor(meta.state, node, blobsPerPass, this.#isCorrupt);
+    const needsRepair = (blob: string): boolean => this.#unreported.has(blob) || this.#isCorrupt(blob);
+    const blobs = inlineFor(meta.state, node, blobsPerPass, needsRepair);
+    const repaired = blobs.map(({ blob }) => blob).filter(needsRepair);
+
     const written = await Promise.all(blobs.map((blob) => this.#writeOne(blob, ack)));
     const items = written.flatMap((blob) => (blob === undefined ? [] : { blob, ack }));
-    if (items.length > 0) await ask({ kind: 'add-holders', items });
+    const reply = items.length > 0 ? await ask({ kind: 'add-holders', items }) : undefined;
+    this.#unreported = new Set(reply?.kind === 'done' ? [] : repaired);
   }
 
   async #writeOne({ blob, content, sha256 }: InlineBlob, { epoch }: Ack): Promise<string | undefined> {
