@@ -25,6 +25,8 @@ export interface JoinerOptions {
   readonly seeds: readonly string[];
   /** Addresses from before the restart. Without seeds, the node tries them in the background and is ready anyway. */
   readonly remembered: readonly string[];
+  /** The node has been a member, so it has also joined when another member finds it. Default: it remembers addresses. */
+  readonly wasMember?: boolean | undefined;
   /**
    * Looks up the current addresses of the seeds. Without it, missing seeds are contacted only while there is no live
    * member.
@@ -49,6 +51,8 @@ export interface JoinerOptions {
 const checkIntervalMs = 5_000;
 /** The most missing seeds that one check contacts. */
 const seedsPerCheckMax = 8;
+/** About so many members check their aliases in one interval, however large the cluster is. */
+const aliasCheckersMax = 16;
 
 /**
  * Joins the cluster, and tries again with growing pauses until this succeeds. A node that is one of its own seeds may
@@ -65,8 +69,14 @@ export class Joiner {
   #startedAt = 0;
   #joined = false;
   #isFirst = false;
-  /** Seeds that have responded to such a check. Their members may be in the list with another address. */
-  readonly #reached = new Set<Address>();
+  #isAttempting = false;
+  /** When each seed was last contacted by such a check. */
+  readonly #triedAt = new Map<Address, Millis>();
+  /**
+   * Seeds that have responded, but are in the list with another address, for example behind a load balancer. Each has the
+   * ids of the members that were live then: one of them is the seed.
+   */
+  readonly #aliases = new Map<Address, readonly string[]>();
 
   constructor(options: JoinerOptions) {
     this.#options = options;
@@ -102,6 +112,14 @@ export class Joiner {
     this.#options.onJoined(result);
   }
 
+  /** The member list has changed. A node that has been a member needs no seed once it has found another one. */
+  noteMembers(): void {
+    const { swim, remembered, wasMember = remembered.length > 0 } = this.#options;
+    // A running attempt may still find that the name is taken.
+    if (this.#joined || !wasMember || this.#isAttempting || this.#abort.signal.aborted) return;
+    if (swim.members().filter(({ status }) => status === 'alive').length > 1) this.noteJoined();
+  }
+
   /** Cancels the current attempt and all further ones. More calls do nothing. */
   stop(): void {
     this.#abort.abort();
@@ -111,9 +129,11 @@ export class Joiner {
     const { clock, random, config } = this.#options;
     let pauseMs: number = config.joinRetryMinMs;
     for (let attempt = 2; ; attempt++) {
+      this.noteMembers();
       // Between 50 and 100 % of the pause, so that nodes that started together do not all try at the same time.
       await sleep(clock, pauseMs * (0.5 + fraction(random) / 2), this.#abort.signal);
-      if (this.#abort.signal.aborted || this.#joined || this.#foundMeanwhile()) return;
+      this.noteMembers();
+      if (this.#abort.signal.aborted || this.#joined) return;
       if (!(await this.#attempt(attempt))) return;
       await this.#noteFirst();
       pauseMs = Math.min(pauseMs * 2, this.#isFirst ? checkIntervalMs : config.joinRetryMaxMs);
@@ -142,9 +162,12 @@ export class Joiner {
       if (signal.aborted) return;
       if (resolve === undefined) await this.#rejoin(this.#alive().length > 0 ? [] : seeds);
       else {
-        const onEarly = ({ addresses }: EarlySeeds): void => void this.#rejoin(this.#missing(addresses));
+        const onEarly = ({ addresses }: EarlySeeds): void => void this.#rejoin(this.#nextMissing(addresses));
         const resolved = await resolveEarly({ resolve, clock }, seeds, onEarly).catch(() => undefined);
-        await this.#rejoin(this.#missing(resolved?.addresses ?? []));
+        if (resolved === undefined) continue;
+
+        this.#forgetOutdated(new Set(resolved.addresses));
+        await this.#rejoin(this.#nextMissing(resolved.addresses));
       }
     }
   }
@@ -155,9 +178,11 @@ export class Joiner {
     if (missing.length === 0 || signal.aborted) return;
 
     const result = await swim.join(missing, { timeoutMs: config.joinTimeoutMs, signal }).catch(() => undefined);
-    for (const address of result?.contacted ?? []) this.#reached.add(address);
-    if (result !== undefined && result.contacted.length > 0)
-      logger.log('info', `${logPrefix}.rejoined`, { through: result.contacted.join(',') });
+    if (result === undefined || result.contacted.length === 0) return;
+
+    const ids = this.#alive().map(({ id }) => id);
+    for (const address of this.#unlisted(result.contacted)) if (ids.length > 0) this.#aliases.set(address, ids);
+    logger.log('info', `${logPrefix}.rejoined`, { through: result.contacted.join(',') });
   }
 
   #alive(): readonly Member[] {
@@ -165,26 +190,37 @@ export class Joiner {
     return others.filter(({ status }) => status === 'alive' || status === 'suspect');
   }
 
-  #missing(addresses: readonly Address[]): readonly Address[] {
-    const alive = this.#alive();
-    if (alive.length === 0) this.#reached.clear();
-    const known = new Set([
-      ...[this.#options.swim.members()[0], ...alive].map((member) => member?.address),
-      ...this.#reached,
-    ]);
-    return addresses.filter((address) => !known.has(address)).slice(0, seedsPerCheckMax);
+  #unlisted(addresses: readonly Address[]): readonly Address[] {
+    const listed = new Set([this.#options.swim.members()[0], ...this.#alive()].map((member) => member?.address));
+    return addresses.filter((address) => !listed.has(address));
   }
 
-  /** A node without seeds stops looking for remembered addresses when there is another live member. */
-  #foundMeanwhile(): boolean {
-    const { seeds, swim } = this.#options;
-    return seeds.length === 0 && swim.members().filter(({ status }) => status === 'alive').length > 1;
+  /** The missing seeds that have waited longest, so that each gets its turn. */
+  #nextMissing(addresses: readonly Address[]): readonly Address[] {
+    const next = this.#unlisted(addresses)
+      .filter((address) => !this.#aliases.has(address))
+      .toSorted((a, b) => (this.#triedAt.get(a) ?? 0) - (this.#triedAt.get(b) ?? 0))
+      .slice(0, seedsPerCheckMax);
+    for (const address of next) this.#triedAt.set(address, this.#options.clock.now());
+    return next;
+  }
+
+  /** Forgets addresses that are no seeds any more, and aliases whose member may have ended. */
+  #forgetOutdated(seeds: ReadonlySet<Address>): void {
+    for (const table of [this.#triedAt, this.#aliases])
+      for (const address of table.keys()) if (!seeds.has(address)) table.delete(address);
+    if (this.#aliases.size === 0) return;
+
+    const live = new Set<string>(this.#alive().map(({ id }) => id));
+    if (fraction(this.#options.random) * live.size > aliasCheckersMax) return;
+    for (const [address, ids] of this.#aliases) if (ids.some((id) => !live.has(id))) this.#aliases.delete(address);
   }
 
   /** True: the attempt failed, and another one may succeed. */
   async #attempt(attempt: number): Promise<boolean> {
     const { swim, seeds, remembered, logger, logPrefix, config } = this.#options;
     const { signal } = this.#abort;
+    this.#isAttempting = true;
     try {
       const result = await swim.join([...seeds, ...remembered], { timeoutMs: config.joinTimeoutMs, signal });
       logger.log('info', `${logPrefix}.joined`, { through: result.contacted.join(','), attempt });
@@ -192,8 +228,7 @@ export class Joiner {
       return false;
     } catch (cause) {
       if (signal.aborted) return false;
-      // A node warns after every failed attempt. The library warns only when the reason changes.
-      const isRepeated = logPrefix === 'swim' && attempt > 1 && causeText(cause) === causeText(this.lastFailure);
+      const isRepeated = attempt > 1 && causeText(cause) === causeText(this.lastFailure);
       this.lastFailure = cause;
       const kind = cause instanceof GrpError ? cause.kind : 'failure';
       if (cause instanceof GrpError && (kind === 'conflict' || (kind === 'usage' && seeds.length > 0))) {
@@ -205,6 +240,8 @@ export class Joiner {
         message: causeText(cause),
       });
       return !(cause instanceof GrpError && cause.code === 'SWIM_STOPPED');
+    } finally {
+      this.#isAttempting = false;
     }
   }
 }

@@ -9,7 +9,7 @@ import { FakeSwim, member } from '@grp/testkit/fake-swim';
 const longest: Random = { nextU32: () => 0xff_ff_ff_ff, fork: () => longest };
 const unreachable = new GrpError({ code: 'SWIM_JOIN_FAILED', kind: 'unreachable', message: 'Nobody.' });
 
-type Extra = Partial<Pick<JoinerOptions, 'resolve' | 'expect'>>;
+type Extra = Partial<Pick<JoinerOptions, 'resolve' | 'expect' | 'wasMember'>>;
 
 function setUp(seeds: readonly string[], remembered: readonly string[] = [], extra: Extra = {}) {
   const [clock, swim, logger] = [new ManualClock(), new FakeSwim(), recordingLogger()];
@@ -181,5 +181,58 @@ test('a seed that is not in the list is asked every five seconds, also when othe
   const before = swim.calls.length;
   await clock.advance(20_000);
   expect(swim.calls.length).toBe(before);
+  joiner.stop();
+});
+
+test.each([true, false])(
+  'being found counts as joined only for a node that has been a member: %s',
+  async (wasMember) => {
+    const { joiner, swim, clock, heard } = setUp(['a:1'], [], { resolve: asWritten, wasMember });
+    swim.onJoin = () => Promise.reject(unreachable);
+    await joiner.start();
+    await clock.advance(20_000);
+    expect(joiner.ready).toBe(false);
+
+    swim.others = [member('cid')];
+    joiner.noteMembers();
+    expect([joiner.ready, heard.joined]).toEqual([wasMember, Number(wasMember)]);
+
+    swim.calls.length = 0;
+    await clock.advance(20_000);
+    expect(swim.calls).toContainEqual(['join', ['a:1'], 5_000]);
+    joiner.stop();
+  },
+);
+
+test('an absent seed gives one warning', async () => {
+  const { joiner, swim, clock, logger } = setUp(['a:1']);
+  swim.onJoin = () => Promise.reject(unreachable);
+  await joiner.start();
+  await clock.advance(2_000);
+  expect(logger.lines.map(({ level }) => level)).toEqual(['warn', 'info', 'info', 'info']);
+  joiner.stop();
+});
+
+test('twenty missing seeds are contacted in turn, eight at a time', async () => {
+  const seeds = Array.from({ length: 20 }, (_, index) => `a:${index + 1}`);
+  const { joiner, swim, clock } = setUp(seeds, [], { resolve: asWritten });
+  await joiner.start();
+  swim.onJoin = () => Promise.reject(unreachable);
+  await clock.advance(15_000);
+  expect(swim.calls.slice(1).flatMap(([, some]) => some)).toEqual([...seeds, ...seeds.slice(0, 4)]);
+  joiner.stop();
+});
+
+test('a seed that is listed with another address is contacted again only after a member has ended', async () => {
+  const { joiner, swim, clock, attempts } = setUp(['a:1'], [], { resolve: asWritten });
+  swim.onJoin = () => Promise.resolve({ contacted: ['a:1' as Address], failed: [] });
+  swim.others = [member('bob'), member('cid')];
+  await joiner.start();
+  await clock.advance(60_000);
+  expect(attempts()).toBe(2);
+
+  swim.others = [member('bob', { status: 'left' }), member('cid')];
+  await clock.advance(60_000);
+  expect(attempts()).toBe(3);
   joiner.stop();
 });
