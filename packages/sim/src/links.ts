@@ -52,7 +52,7 @@ export interface Pair {
 
 /** One direction between two hosts, with its settings and its queue. */
 export class Link {
-  readonly settings: LinkSettings;
+  settings: LinkSettings;
   #freeAt: Millis = 0;
 
   constructor(settings: LinkSettings) {
@@ -134,7 +134,12 @@ export class Links {
   }
 
   #refresh(): void {
-    this.#pairs.clear();
+    for (const [key, link] of this.#pairs) {
+      const settings = this.#settingsOf(Math.floor(key / 65_536), key % 65_536);
+      // A slow line keeps its queue.
+      if (settings.bandwidth === Infinity) this.#pairs.delete(key);
+      else link.settings = settings;
+    }
     this.#shared = new Link(this.#common);
     // Links without a bandwidth limit have no state, so all pairs can share one object.
     this.#uniform = this.#rules.length === 0 && this.#common.bandwidth === Infinity;

@@ -10,6 +10,7 @@ import {
   type Streams,
 } from '@grp/core';
 import { simError } from './errors.ts';
+import type { Link } from './links.ts';
 import { Timer, type SimProcess, type CrashKind, type Job } from './process.ts';
 import { type Endpoint, type Network, type NetworkHost, loopbackMs } from './network.ts';
 import { drawDelay } from './random.ts';
@@ -417,7 +418,7 @@ class StreamSocket implements ByteStream, Job {
     const other = this.other;
     if (this.state !== 'open' || other === undefined) return;
     while (this.#queuedBytes > 0 && this.#credit > 0) {
-      const bytes = this.#take(Math.min(this.#credit, segmentBytesMax));
+      const bytes = this.#take(Math.min(this.#credit, this.flow.segmentBytes));
       this.#credit -= bytes.length;
       this.#sendCounted(bytes.length, { sizeBytes: bytes.length, land: () => other.onData(bytes) });
     }
@@ -448,7 +449,7 @@ class StreamSocket implements ByteStream, Job {
   #sendCounted(sizeBytes: number, segment: Segment): void {
     if (this.#unackedBytes === 0) this.#progressAt = this.proc.engine.now;
     this.#unackedBytes += sizeBytes;
-    this.flow.send(segment);
+    this.flow.queue(segment);
   }
 
   // While bytes wait to be acknowledged, checks from time to time whether any were.
@@ -528,6 +529,9 @@ class Flow {
   #stalledSince: Millis = 0;
   #waitMs: Millis = 0;
   #dead = false;
+  /** Segments in the sender's kernel, which wait for a slow line. */
+  #queued: Segment[] = [];
+  #isSending = false;
   readonly #retry: Task = { run: () => this.#tryAgain() };
 
   constructor(options: SimStreamsOptions, from: NetworkHost, to: NetworkHost) {
@@ -541,9 +545,37 @@ class Flow {
     return this.#to.up && this.#options.network.reachable(this.#from, this.#to);
   }
 
-  send(segment: Segment, firstRetryMs: Millis = this.#options.settings.retryMs): void {
-    if (this.#dead) return;
-    let delayMs = this.#travelMs(segment.sizeBytes);
+  /** On a slow line, bytes arrive bit by bit: a segment is one packet, or as much as the line carries in 5 ms. */
+  get segmentBytes(): number {
+    return Math.min(segmentBytesMax, Math.max(1_460, Math.floor(this.#bandwidth() / 200)));
+  }
+
+  /** Sends data. Each flow has one segment at a time on a slow line, so the flows share it. */
+  queue(segment: Segment): void {
+    this.#queued.push(segment);
+    this.#sendQueued();
+  }
+
+  #sendQueued(): void {
+    while (!this.#isSending && this.#queued.length > 0) {
+      if (this.#stalled.length > 0 && this.#bandwidth() < Infinity) return;
+      const waitMs = this.send(this.#queued.shift() as Segment);
+      if (waitMs === 0) continue;
+
+      this.#isSending = true;
+      const run = (): void => {
+        this.#isSending = false;
+        this.#sendQueued();
+      };
+      this.#engine.schedule(this.#engine.now + waitMs, { run });
+    }
+  }
+
+  /** Sends a segment ahead of the queued ones. Returns the ms until the line has taken it. */
+  send(segment: Segment, firstRetryMs: Millis = this.#options.settings.retryMs): Millis {
+    if (this.#dead) return 0;
+    const waitMs = this.#occupy(segment.sizeBytes);
+    let delayMs = waitMs + this.#delayMs();
     const { random, settings } = this.#options;
     const loss = this.#loss();
     // A lost segment comes after the next retry; five in a row are as many as TCP would mind.
@@ -554,12 +586,13 @@ class Flow {
       this.#engine.trace.event('stream.retry', this.#engine.now, this.#from);
     }
     this.#arriveIn(delayMs, () => this.#arrive(segment, firstRetryMs));
+    return waitMs;
   }
 
   /** Sends a segment once, after those that are on their way, and never repeats it. */
   sendOnce(land: () => void): void {
     if (chance(this.#options.random, this.#loss())) return;
-    this.#arriveIn(this.#travelMs(0), () => {
+    this.#arriveIn(this.#occupy(0) + this.#delayMs(), () => {
       if (this.reachable) land();
     });
   }
@@ -568,19 +601,29 @@ class Flow {
   kill(): void {
     this.#dead = true;
     this.#stalled = [];
+    this.#queued = [];
   }
 
-  #travelMs(sizeBytes: number): Millis {
-    const { network, random } = this.#options;
-    if (this.#from === this.#to) return loopbackMs;
-    const link = network.links.between(this.#from.index, this.#to.index);
-    const waitMs = link.enqueue(this.#engine.now, sizeBytes + headerBytes, Infinity) ?? 0;
-    return waitMs + drawDelay(random, link.settings.delay);
+  /** Undefined within one host. */
+  #link(): Link | undefined {
+    return this.#from === this.#to ? undefined : this.#options.network.links.between(this.#from.index, this.#to.index);
+  }
+
+  #occupy(sizeBytes: number): Millis {
+    return this.#link()?.enqueue(this.#engine.now, sizeBytes + headerBytes, Infinity) ?? 0;
+  }
+
+  #delayMs(): Millis {
+    const link = this.#link();
+    return link === undefined ? loopbackMs : drawDelay(this.#options.random, link.settings.delay);
+  }
+
+  #bandwidth(): number {
+    return this.#link()?.settings.bandwidth ?? Infinity;
   }
 
   #loss(): number {
-    if (this.#from === this.#to) return 0;
-    return this.#options.network.links.between(this.#from.index, this.#to.index).settings.loss;
+    return this.#link()?.settings.loss ?? 0;
   }
 
   #arriveIn(delayMs: Millis, arrive: () => void): void {
@@ -614,6 +657,7 @@ class Flow {
       const segments = this.#stalled;
       this.#stalled = [];
       for (const segment of segments) segment.land();
+      this.#sendQueued();
     } else if (engine.now - this.#stalledSince >= settings.timeoutMs) this.kill();
     else {
       this.#waitMs = Math.min(this.#waitMs * 2, settings.retryMsMax);

@@ -1,5 +1,5 @@
 import { below, chance, pick, sample, type Millis, type Random } from '@grp/core';
-import type { World } from '@grp/sim';
+import type { PairNames, World } from '@grp/sim';
 
 /** The parts of a run that faults need. */
 export interface ChaosTarget {
@@ -51,6 +51,23 @@ export function cut(healChance: number): (run: ChaosTarget, name: string) => voi
   return ({ world: { network, names }, random }, name) => {
     if (chance(random, healChance)) network.heal();
     else network.cut({ from: name, to: pick(random, names) as string });
+  };
+}
+
+/**
+ * Limits the lines from this node, to it, both, or all lines, to one of these bandwidths in bytes per second (default: 1
+ * and 10 Mbit/s). With this probability, it makes all lines fast again.
+ */
+export function slowLine(
+  healChance: number,
+  bandwidths: readonly number[] = [125_000, 1_250_000],
+): (run: ChaosTarget, name: string) => void {
+  return ({ world: { network }, random }, name) => {
+    if (chance(random, healChance)) return network.set({ bandwidth: Infinity });
+
+    const bandwidth = pick(random, bandwidths) as number;
+    const choices: readonly PairNames[][] = [[{ from: name }], [{ to: name }], [{ from: name }, { to: name }], [{}]];
+    for (const pair of pick(random, choices) ?? []) network.set({ bandwidth }, pair);
   };
 }
 
