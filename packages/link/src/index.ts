@@ -8,6 +8,7 @@
 export {
   createLinks,
   type LinkEvent,
+  type LinkProgress,
   type Links,
   type LinksOptions,
   type OpenedLinks,

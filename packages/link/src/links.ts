@@ -87,6 +87,21 @@ export type LinkEvent =
 
 const eventNames: readonly LinkEvent['type'][] = ['message', 'reset', 'writable', 'trouble'];
 
+/**
+ * How far the messages to and from one peer have come. The counts include headers, but no acks, keepalives or repeated
+ * packets. They can fall after a reset or `forget`, so only a rise is progress.
+ */
+export interface LinkProgress {
+  /** Accepted by `send`, and not yet acknowledged. */
+  readonly queuedBytes: number;
+  /** Acknowledged by the peer's process. The kernel of a frozen process acknowledges nothing here. */
+  readonly acknowledgedBytes: number;
+  /** Includes the parts of unfinished messages. */
+  readonly receivedBytes: number;
+  /** A message of the peer has arrived in part, or waits for an earlier one. */
+  readonly isReceiving: boolean;
+}
+
 /** Sends messages to any peer, in order and exactly once, until the peer restarts. */
 export interface Links extends FifoTransport {
   /** A message of at most this size travels in one datagram. */
@@ -103,6 +118,13 @@ export interface Links extends FifoTransport {
   onTrouble(listener: (peer: Address, reason: Trouble) => void): Cancel;
   /** Drops everything kept for a peer; a later message begins a new session. */
   forget(peer: string): void;
+  /** Tells a slow peer from a silent one. */
+  progress?(peer: string): LinkProgress;
+  /**
+   * Follows the messages that were sent to this peer so far. The function returns true while one of them is under way:
+   * until the peer has acknowledged them, or a reset or `forget` has dropped them. Later messages do not count.
+   */
+  track?(peer: string): () => boolean;
   stats(): LinkStats;
 }
 
@@ -259,6 +281,29 @@ class LinkDriver implements OpenedLinks {
     if (this.#state !== 'open') return;
     this.#streams?.drop(peer as Address);
     this.#engine.forget(peer as Address);
+  }
+
+  progress(peer: string): LinkProgress {
+    checkValue('links.progress', 'the address', peer, is.string);
+    const known = this.#engine.peers.get(peer as Address);
+    const { sender, receiver } = this.#streams?.of(peer as Address) ?? {};
+    return {
+      queuedBytes: (known?.send.heldBytes ?? 0) + (sender?.heldBytes ?? 0),
+      acknowledgedBytes: (known?.send.releasedBytes ?? 0) + (sender?.releasedBytes ?? 0),
+      receivedBytes: (known?.receivedBytes ?? 0) + (receiver?.receivedBytes ?? 0),
+      isReceiving: known?.receive.isQuiet === false || receiver?.isQuiet === false,
+    };
+  }
+
+  track(peer: string): () => boolean {
+    if (typeof peer !== 'string') checkValue('links.track', 'the address', peer, is.string);
+    // A peer reads a stream only after all datagrams, so the last message is in the stream if any is.
+    const sender = this.#streams?.of(peer as Address).sender;
+    const queue = sender !== undefined && sender.heldBytes > 0 ? sender : this.#engine.peers.get(peer as Address)?.send;
+    if (queue === undefined) return () => false;
+
+    const end = queue.releasedBytes + queue.heldBytes;
+    return () => queue.heldBytes > 0 && queue.releasedBytes < end;
   }
 
   stats(): LinkStats {

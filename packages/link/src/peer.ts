@@ -97,6 +97,8 @@ export class Peer {
   greetedAt: Millis = 0;
   greetCount = 0;
   heardAt: Millis;
+  /** The bytes of all new data packets. */
+  receivedBytes = 0;
   #keepaliveAt: Millis = never;
   #problemAt: Millis = never;
   problemCount = 0;
@@ -171,7 +173,8 @@ export class Peer {
       const receipt = receive.accept(packet, now);
       if (receipt === 'broken') return this.#tear('receive.broken', now);
       if (receipt === 'duplicate') this.drop('receive.duplicate');
-      else if (receipt !== 'taken') return this.drop(`receive.${receipt}`);
+      else if (receipt === 'taken') this.receivedBytes += packet.length;
+      else return this.drop(`receive.${receipt}`);
     } else if (((packet[offsets.type] as number) & packetFlags.ackNow) !== 0) receive.ackDue = true;
     this.#takeAcks(packet, type, now);
     if (receive.ackDue || send.heldBytes > send.inFlightBytes) this.touch();

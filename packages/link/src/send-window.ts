@@ -58,6 +58,8 @@ export class SendWindow {
   #mask = rowsMin - 1;
 
   #formedBytes = 0;
+  /** The bytes of all packets that have left the queue, with headers. */
+  releasedBytes = 0;
   inFlightBytes = 0;
   #lostCount = 0;
   #receivedCount = 0;
@@ -262,6 +264,7 @@ export class SendWindow {
 
   #release(number: number, { bytes, chunk }: Packet): void {
     this.#formedBytes -= bytes.length;
+    this.releasedBytes += bytes.length;
     this.#packets[number & this.#mask] = undefined;
     this.#packer.release(chunk);
   }

@@ -99,6 +99,11 @@ export class PeerStreams {
     return sender?.isOpen === true ? sender.send(message) : undefined;
   }
 
+  /** The two streams of a peer. */
+  of(peer: Address): { readonly sender: Sender | undefined; readonly receiver: Receiver | undefined } {
+    return { sender: this.#senders.get(peer), receiver: this.#receivers.get(peer) };
+  }
+
   flush(): void {
     for (const sender of this.#senders.values()) sender.flush();
   }
@@ -212,9 +217,10 @@ class Sender {
   /** Bytes written since the stream's buffer was full. */
   #blockedBytes = 0;
   #isBlocked = false;
-  // Both count bytes modulo 2³².
   #sentBytes = 0;
-  #ackedBytes = 0;
+  /** Bytes that the peer has acknowledged. */
+  releasedBytes = 0;
+  #isClosed = false;
   /** The peer reads this stream: it has acknowledged something. Until then, the links watch the peer. */
   #isRead = false;
   #silentMs = 0;
@@ -229,7 +235,7 @@ class Sender {
       onData: (bytes) => this.#receive(bytes),
       onDrain: () => this.#drained(),
       onClose: () => {
-        this.#cancelWatch?.();
+        this.#stop();
         onClose();
       },
     };
@@ -239,7 +245,12 @@ class Sender {
 
   /** The peer has everything that was sent. */
   get isFlushed(): boolean {
-    return this.#sentBytes === this.#ackedBytes;
+    return this.#sentBytes === this.releasedBytes;
+  }
+
+  /** Bytes that wait, or that the peer has not acknowledged. */
+  get heldBytes(): number {
+    return this.#isClosed ? 0 : this.#sentBytes - this.releasedBytes + this.#block.used - this.#flushed;
   }
 
   /** The peer accepts messages on this stream, after the ticket. */
@@ -272,7 +283,7 @@ class Sender {
     const block = this.#block;
     const size = block.used - this.#flushed;
     if (size === 0) return;
-    this.#sentBytes = (this.#sentBytes + size) >>> 0;
+    this.#sentBytes += size;
     const hasRoom = this.#write(block, block.bytes.subarray(this.#flushed, block.used));
     this.#flushed = block.used;
     if (!hasRoom) this.#isBlocked = true;
@@ -282,8 +293,13 @@ class Sender {
 
   /** The peer gets a reset, unless everything has been sent. */
   close(): void {
-    this.#cancelWatch?.();
+    this.#stop();
     this.#stream.abort();
+  }
+
+  #stop(): void {
+    this.#isClosed = true;
+    this.#cancelWatch?.();
   }
 
   #write(block: Block, bytes: Uint8Array): boolean {
@@ -334,7 +350,8 @@ class Sender {
     }
     const usable = this.#ticket === undefined ? 0 : rest.length - (rest.length % ackBytes);
     if (usable > 0) {
-      this.#ackedBytes = new ByteReader(rest, usable - ackBytes).u32();
+      const acked = new ByteReader(rest, usable - ackBytes).u32(); // modulo 2³²
+      this.releasedBytes = this.#sentBytes - ((this.#sentBytes - acked) >>> 0);
       this.#isRead = true;
       if (this.isFlushed) this.#options.onFlushed();
     }
@@ -343,10 +360,10 @@ class Sender {
 
   #watch(): void {
     const { clock, settings, listeners } = this.#options;
-    const acked = this.#ackedBytes;
+    const acked = this.releasedBytes;
     this.#cancelWatch = clock.wakeAt(clock.now() + settings.silentMs, () => {
       this.#cancelWatch = undefined;
-      const isSilent = this.#isRead && !this.isFlushed && acked === this.#ackedBytes;
+      const isSilent = this.#isRead && !this.isFlushed && acked === this.releasedBytes;
       this.#silentMs = isSilent ? this.#silentMs + settings.silentMs : 0;
       if (this.#silentMs >= silentMsMax) return this.#stream.abort();
       if (isSilent) listeners.trouble(this.#peer, 'silent');
@@ -368,7 +385,7 @@ class Receiver {
   #isGreeted = false;
   /** Received before the ticket; at first, the greeting. */
   #early: Uint8Array = new Uint8Array(0);
-  #receivedBytes = 0;
+  receivedBytes = 0;
   #cancelTimer: Cancel | undefined;
 
   constructor(options: PeerStreamsOptions, stream: ByteStream, onClose: (from: Address) => void) {
@@ -388,6 +405,11 @@ class Receiver {
       },
     };
     this.#cancelTimer = clock.wakeAt(clock.now() + ticketMs, () => stream.abort());
+  }
+
+  /** No message has arrived in part. */
+  get isQuiet(): boolean {
+    return this.#reader.pendingBytes === 0;
   }
 
   /** The ticket has arrived over the links, and with it every message that was sent before this stream. */
@@ -427,7 +449,7 @@ class Receiver {
 
   #take(from: Address, bytes: Uint8Array): void {
     const { clock, listeners } = this.#options;
-    this.#receivedBytes = (this.#receivedBytes + bytes.length) >>> 0;
+    this.receivedBytes += bytes.length;
     const messages = this.#reader.push(bytes);
     freeBytes(bytes);
     if (messages === undefined) return this.#stream.abort();
@@ -439,6 +461,6 @@ class Receiver {
   }
 
   #acknowledge(): void {
-    this.#stream.write(new ByteWriter(ackBytes).u32(this.#receivedBytes).finish());
+    this.#stream.write(new ByteWriter(ackBytes).u32(this.receivedBytes >>> 0).finish());
   }
 }

@@ -3,7 +3,7 @@ import { below } from '@grp/core';
 import { createLinks, type Links } from '@grp/link';
 import { createWorld, type World } from '@grp/sim';
 import { scaled } from '@grp/testkit/long';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { bytesOf, port } from './world.ts';
 
 interface Node {
@@ -205,3 +205,46 @@ test.each([1, 2, 3, 4, 5, 6, 7, 8].slice(0, scaled(8)))(
     expect(last).toBe(10_000);
   },
 );
+
+describe.each(['datagrams', 'a stream'])('a long message over %s on a slow line', (way) => {
+  async function begin() {
+    const w = streamWorld({ network: { bandwidth: 125_000 }, ...(way === 'datagrams' && { old: 'b' }) });
+    await send(w, { count: 40 });
+    await w.run(2_000);
+    const [a, b] = w.names.map((name) => w.node(name).links) as [Required<Links>, Required<Links>];
+    a.send(b.self, bytesOf('long'.padEnd(90_000)));
+    return { w, a, b, isUnderWay: a.track(b.self) };
+  }
+
+  test('advances on both sides before it is delivered', async () => {
+    const { w, a, b } = await begin();
+    const [sent, received] = [a.progress(b.self), b.progress(a.self)];
+    expect(sent.queuedBytes).toBeGreaterThan(90_000);
+    expect(received.isReceiving).toBe(false);
+
+    await w.run(650);
+    expect(w.node('b').log).not.toContain('long');
+    expect(a.progress(b.self).acknowledgedBytes).toBeGreaterThan(sent.acknowledgedBytes);
+    expect(b.progress(a.self).receivedBytes).toBeGreaterThan(received.receivedBytes);
+    expect(b.progress(a.self).isReceiving).toBe(true);
+  });
+
+  test('is under way until it is delivered, whatever follows it', async () => {
+    const { w, a, b, isUnderWay } = await begin();
+    await w.runUntil(() => a.send(b.self, bytesOf('next'.padEnd(60_000))), { everyMs: 10 });
+    await w.runUntil(() => !isUnderWay(), { everyMs: 1 });
+    expect(w.node('b').log.at(-1)).toBe('long');
+  });
+
+  test('does not advance while the receiver is frozen, and ends with forget', async () => {
+    const { w, a, b, isUnderWay } = await begin();
+    const before = a.progress(b.self).acknowledgedBytes;
+    w.pause('b');
+    await w.run(1_200);
+    expect([a.progress(b.self).acknowledgedBytes, isUnderWay()]).toEqual([before, true]);
+
+    a.forget(b.self);
+    a.send(b.self, bytesOf('later'));
+    expect(isUnderWay()).toBe(false);
+  });
+});

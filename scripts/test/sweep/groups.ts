@@ -205,6 +205,8 @@ export const linksSubject = subject<Opened<typeof openLinks>, Opened<typeof open
   methods: {
     send: (_, peer) => [peer.self, bytes],
     forget: ['127.0.0.1:1'],
+    progress: ['127.0.0.1:1'],
+    track: ['127.0.0.1:1'],
     ...Object.fromEntries(['onWritable', 'onTrouble', 'onReset', 'onReceive'].map((name) => [name, [nothing]])),
     ...without('flush', 'stats', 'close'),
   },
