@@ -16,6 +16,7 @@ function forgetful(isUncertain: boolean) {
   const session = new ClientSession({
     clock: { ...systemClock(), now: () => 0, wakeAt: () => () => {} },
     generation: () => 0,
+    timedOut: () => raftError('RAFT_NO_LEADER'),
     open: async () => ++sessions,
     send: async ({ session: id, sequence, acknowledged }: Command) => {
       sent.push(`${id}.${sequence} (${acknowledged})`);
@@ -43,19 +44,29 @@ test('a command that may have been executed in a closed session is not sent agai
   expect(sent).toEqual(['1.1 (1)', '1.2 (2)', '2.1 (1)']);
 });
 
-test('a command that no server responds to fails after its own time', async () => {
-  const world = createWorld({
-    seed: 1,
-    nodes: ['a'],
-    start: ({ clock, random, streams }) =>
-      new RaftClient({ clock, random, streams: streams(1) }, { servers: ['10.9.9.9:1'], timeoutMs: 5_000 }),
-  });
-  const ended: number[] = [];
-  for (const options of [{ timeoutMs: 500 }, {}])
-    world
-      .node('a')
-      .propose(result, { session: 'none', ...options })
-      .catch(() => ended.push(world.now));
-  await world.run(10_000);
-  expect(ended.map((at) => Math.round(at / 100))).toEqual([5, 50]);
+test.each([{ session: 'none' } as const, {}])(
+  'a command with %o that no server responds to fails after its own time',
+  async (how) => {
+    const world = createWorld({
+      seed: 1,
+      nodes: ['a'],
+      start: ({ clock, random, streams }) =>
+        new RaftClient({ clock, random, streams: streams(1) }, { servers: ['10.9.9.9:1'], timeoutMs: 5_000 }),
+    });
+    const ended: number[] = [];
+    for (const options of [{}, { timeoutMs: 500 }, { timeoutMs: 7_000 }])
+      world
+        .node('a')
+        .propose(result, { ...how, ...options })
+        .catch(() => ended.push(world.now));
+    await world.run(10_000);
+    expect(ended.map((at) => Math.round(at / 100))).toEqual([5, 50, 70]);
+  },
+);
+
+test('the first commands keep their order if only one has a signal', async () => {
+  const { session } = forgetful(true);
+  const timeouts = [{ deadline: 5_000, signal: new AbortController().signal }, { deadline: 5_000 }];
+  const outcomes = await Promise.allSettled(timeouts.map((timeout) => session.propose(result, timeout)));
+  expect(outcomes.map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);
 });

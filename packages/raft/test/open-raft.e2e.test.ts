@@ -292,3 +292,8 @@ test('a copy of a directory stops beside its original, and counts as moved witho
   const moved = await open('c', { ...addresses, c: address }, copied);
   await expect.poll(() => moved.read({ name: 'visits' }, { isStale: true })).toBe(3);
 });
+
+test('a leader reaches itself if nothing listens at its address in the list', async () => {
+  const server = await open('a', await freeAddresses(['a']), { bind: '127.0.0.1:0' });
+  expect(await server.propose({ name: 'visits', add: 1 })).toBe(1);
+});

@@ -1,8 +1,10 @@
 import { GrpError, type Clock, type Millis } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
+import { within } from '@grp/core/edge';
 import { raftError } from '../errors.ts';
 import { sessionLimits } from '../state/sessions.ts';
 import type { Command, LogIndex } from '../protocol/types.ts';
+import { tickMs } from './connection.ts';
 
 /** Requests of a client that wait for a connection, or for a number in the session. More are refused. */
 export const waitingMax = 65_536;
@@ -19,6 +21,8 @@ interface ClientSessionPorts {
   readonly open: (timeout: RequestTimeout) => Promise<LogIndex>;
   /** Sends a command until it has a response. @throws GrpError RAFT_SESSION_REFUSED if the session has ended */
   readonly send: (command: Command, timeout: RequestTimeout, generation: number) => Promise<Uint8Array>;
+  /** The error of a command that has waited in vain for a session. */
+  readonly timedOut: () => GrpError;
   /** Changes when the group is replaced, which ends its sessions. */
   readonly generation: () => number;
 }
@@ -58,33 +62,30 @@ export class ClientSession {
   }
 
   /**
-   * The first commands wait for the same session. If it cannot be opened, each command tries again until its own
-   * timeout.
+   * The first commands wait for the same session, each with its own timeout and signal. If it cannot be opened, those
+   * with time left try again.
    */
   async #numbers({ deadline, signal }: RequestTimeout): Promise<CommandNumbers> {
-    const { clock, open, generation } = this.#ports;
+    const { clock, timedOut } = this.#ports;
     for (;;) {
-      const opening = (this.#opening ??= open({ deadline }).then(
-        (session) => new CommandNumbers(session, generation()),
-      ));
+      const opening = (this.#opening ??= this.#open(deadline));
+      // At least one tick, as for a request that is sent.
+      const timeoutMs = Math.max(tickMs, deadline - clock.now());
       try {
-        return (this.#current = await orAborted(opening, signal));
+        return (this.#current = await within({ signal, timeoutMs }, { clock, timedOut }, () => opening));
       } catch (cause) {
-        if (signal?.aborted === true) throw cause;
-        if (this.#opening === opening) this.#opening = undefined;
         const isTemporary = cause instanceof GrpError && cause.code === 'RAFT_NO_LEADER';
-        if (!isTemporary || clock.now() >= deadline) throw cause;
+        if (!isTemporary || signal?.aborted === true || clock.now() >= deadline) throw cause;
       }
     }
   }
-}
 
-function orAborted<Value>(promise: Promise<Value>, signal: AbortSignal | undefined): Promise<Value> {
-  if (signal === undefined) return promise;
-  const aborted = withResolvers<never>();
-  const abort = (): void => aborted.reject(signal.reason);
-  signal.addEventListener('abort', abort, { once: true });
-  return Promise.race([promise, aborted.promise]).finally(() => signal.removeEventListener('abort', abort));
+  #open(deadline: Millis): Promise<CommandNumbers> {
+    const { open, generation } = this.#ports;
+    const opening = open({ deadline }).then((session) => new CommandNumbers(session, generation()));
+    opening.catch(() => (this.#opening = undefined));
+    return opening;
+  }
 }
 
 /** Numbers the commands of one session, and holds back those that the servers would refuse because too many are open. */

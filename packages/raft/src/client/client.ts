@@ -222,6 +222,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       clock: ports.clock,
       open: async (timeout) => (await this.#ask({ type: 'register' }, timeout)).index,
       send: async (command, timeout, generation) => (await this.#ask(command, timeout, generation)).answer,
+      timedOut: () => this.#noLeaderError(),
       generation: () => this.#store.generation,
     });
   }
@@ -546,10 +547,13 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
 
   /** The request has timed out. */
   #fail({ payload, isUncertain, fail }: Asked): void {
-    if (payload.type === 'command' && isUncertain) return fail(raftError('RAFT_OUTCOME_UNKNOWN'));
+    fail(payload.type === 'command' && isUncertain ? raftError('RAFT_OUTCOME_UNKNOWN') : this.#noLeaderError());
+  }
+
+  #noLeaderError(): GrpError {
     const refused = this.#refused === undefined ? '' : ` (${otherStoreProblem(this.#refused)})`;
     const id = `The client of the Raft group ${this.#group} asked ${this.#servers.all.join(', ')}${refused} and`;
-    return fail(raftError('RAFT_NO_LEADER', { context: { id } }));
+    return raftError('RAFT_NO_LEADER', { context: { id } });
   }
 }
 

@@ -330,11 +330,13 @@ async function openParts<Command, Answer, Query, Result>(
   await startServer(server, folder, options);
   if (autopilot) ends.push(() => giveUpVote(server));
 
+  const own = localAddress(port.bound);
+  const addresses = Object.values({ ...servers, [id]: own });
   // The server itself warns when its group has no leader.
-  const asked = { servers: Object.values(servers), group, codec, logger: silentLogger, ...defined({ timeoutMs }) };
+  const asked = { servers: addresses, group, codec, logger: silentLogger, ...defined({ timeoutMs }) };
   const leader = (): string | undefined => {
     if (leaderId === undefined || server.refusal !== undefined) return undefined;
-    return leaderId === server.identity?.id ? servers[id] : network.addressOf(server.wireName, leaderId);
+    return leaderId === server.identity?.id ? own : network.addressOf(server.wireName, leaderId);
   };
   const client = withoutTracing(
     new RaftClient<Command, Answer, Query, Result>({ streams, clock, resolve, leader }, asked),
@@ -342,6 +344,11 @@ async function openParts<Command, Answer, Query, Result>(
   ends.push(() => client.close());
   const raft = lastingRaft(server, events, closed.promise);
   return { server, raft, network, client, values, hasLeader: () => leaderId !== undefined };
+}
+
+/** Where a server reaches itself. Its address in `servers` may have port 0, or be that of a router. */
+function localAddress(bound: string): string {
+  return bound.replace(/^0\.0\.0\.0:/, '127.0.0.1:').replace(/^\[::\]:/, '[::1]:');
 }
 
 /** The state machine, and a `fault` that first marks a corrupt database, because `onFault` may end the process. */
