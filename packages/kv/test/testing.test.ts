@@ -52,3 +52,12 @@ test('a store writes before, with and after fake timers, whose clock jumps', asy
   await write();
   expect(await kv.get('a')).toMatchObject({ version: 8 });
 });
+
+test.each(['put', 'get'])('a loop of %s lets the event loop run', async (call) => {
+  await using kv = memoryKv();
+  const stop = new AbortController();
+  setImmediate(() => stop.abort());
+  for (let count = 0; count < 5_000 && !stop.signal.aborted; count++)
+    await (call === 'put' ? kv.put('a', '') : kv.get('a'));
+  expect(stop.signal.aborted).toBe(true);
+});

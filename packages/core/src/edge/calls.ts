@@ -1,10 +1,11 @@
-// What every public call of a client passes through: its errors name the caller, tracing tools can see it, and
-// `close` waits for it.
+// What every public call of a client passes through: its errors name the caller, tracing tools can see it, a
+// loop of it lets the event loop run, and `close` waits for it.
 import { withResolvers, type Resolvers } from '../compat.ts';
 import { GrpError } from '../errors.ts';
 import type { Clock, Millis } from '../ports.ts';
 import { nodeProcess } from './context.ts';
 import { settlesWithin } from './handle.ts';
+import { turnToAwait, type TurnLimit } from './turns.ts';
 
 /** The message on the tracing channel. It has no arguments and no result, because they can be secret. */
 interface CallMessage {
@@ -18,6 +19,9 @@ const channels = nodeProcess
 
 /** Numbers the calls in the order of their start. */
 let callCount = 0;
+/** Like the event loop, these limits belong to the whole thread. A failure costs far more time, because of its stack. */
+const successes: TurnLimit = { callsMax: 2_000, unwatchedMax: 500, count: 0 };
+const failures: TurnLimit = { callsMax: 100, unwatchedMax: 0, count: 0 };
 
 /**
  * Runs a public call. If it fails with a `GrpError`, the stack gets the functions that await the call. `work` begins at
@@ -30,8 +34,14 @@ export async function namingCaller<Result>(
 ): Promise<Result> {
   const call = ++callCount;
   try {
-    return await work();
+    const result = await work();
+    const turn = turnToAwait(successes, call, callCount);
+    if (turn !== undefined) await turn;
+    return result;
   } catch (cause) {
+    const turn = turnToAwait(failures, call, callCount);
+    if (turn !== undefined) await turn;
+
     const { signal = options } = Object(options) as { readonly signal?: unknown }; // older forms take only a signal
     const isReason = cause === (signal as Partial<AbortSignal> | null | undefined)?.reason;
     throw cause instanceof GrpError && !isReason ? withCallers(cause, call) : cause;

@@ -5,8 +5,6 @@ import { kvError } from '../errors.ts';
 
 /** Enough to ask a second server and to elect a leader, and far less than the time that platforms give a process to end. */
 const finishMs: Millis = 3_000;
-const instantRefusalsMax = 100;
-const refusalMs: Millis = 10;
 
 /**
  * The calls that have begun. While the store closes, new calls are refused, but a begun one can still send requests. For
@@ -16,10 +14,8 @@ export class Calls {
   readonly #clock: Clock;
   readonly #closeListeners = new Set<() => void>();
   #count = 0;
-  #refusalCount = 0;
   /** Defined once `finish` has had to wait. It aborts when the last call has ended. */
   #finishing: AbortController | undefined;
-  #closed: AbortSignal | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -35,20 +31,7 @@ export class Calls {
    * @throws GrpError KV_CLOSED; the error of `work`
    */
   run<Result>(name: string, options: unknown, work: () => Promise<Result>): Promise<Result> {
-    return traced(name, options, () => (this.isClosing ? this.#refuse() : this.track(work())));
-  }
-
-  async #refuse(): Promise<never> {
-    await this.countRefusal();
-    throw kvError('KV_CLOSED');
-  }
-
-  /**
-   * After many refusals, each takes a moment until the store is closed. A leader that repeats its call until its signal
-   * aborts would otherwise block the event loop, and the begun calls could never finish.
-   */
-  async countRefusal(): Promise<void> {
-    if (++this.#refusalCount > instantRefusalsMax) await sleep(this.#clock, refusalMs, this.#closed);
+    return traced(name, options, () => (this.isClosing ? Promise.reject(kvError('KV_CLOSED')) : this.track(work())));
   }
 
   /** Lets `finish` wait for this promise, too. */
@@ -79,7 +62,6 @@ export class Calls {
     if (this.#count === 0) return undefined;
 
     this.#finishing = new AbortController();
-    this.#closed = closed ?? this.#finishing.signal;
     return closed?.aborted === true ? undefined : sleep(this.#clock, finishMs, this.#finishing.signal);
   }
 

@@ -1,7 +1,7 @@
 // Watches for code that needs the state of keys, not each change. It reads again whenever it may have missed one.
 import { GrpError, sleep, type Clock, type Millis } from '@grp/core';
 import { anySignal, sharedAbortController } from '@grp/core/compat';
-import { stoppable } from '@grp/core/edge';
+import { stoppable, namingCaller } from '@grp/core/edge';
 import type { KvBackend, WatchedRange, WatchOptions } from '../backend.ts';
 import type { Event } from '../messages.ts';
 import type { Calls } from './calls.ts';
@@ -43,7 +43,8 @@ export async function* observed<State extends { readonly revision: number; reado
   { read, isSame }: { readonly read: () => Promise<State>; readonly isSame: (one: State, other: State) => boolean },
   signal: AbortSignal | undefined,
 ): AsyncGenerator<State, void, void> {
-  if (calls.isClosing) await calls.countRefusal();
+  // It counts as a refused call, so that a loop of empty iterations lets the store close.
+  if (calls.isClosing) return namingCaller(undefined, () => calls.throwIfClosing()).catch(() => {});
 
   let state: State | undefined;
   let hasChanged = false;
