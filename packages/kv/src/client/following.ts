@@ -44,7 +44,7 @@ export async function* observed<State extends { readonly revision: number; reado
   signal: AbortSignal | undefined,
 ): AsyncGenerator<State, void, void> {
   // It counts as a refused call, so that a loop of empty iterations lets the store close.
-  if (calls.isClosing) return namingCaller(undefined, () => calls.throwIfClosing()).catch(() => {});
+  if (calls.isClosing) await namingCaller(undefined, () => calls.throwIfClosing()).catch(() => {});
 
   let state: State | undefined;
   let hasChanged = false;
