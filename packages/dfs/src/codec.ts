@@ -69,7 +69,7 @@ function wrongIn(request: MetaRequest): string | undefined {
     case 'remove':
       return wrongRequestId(request.requestId) ?? wrongDetails(request);
     case 'annotate':
-      return wrongDetails(request);
+      return (request.requestId === undefined ? undefined : wrongRequestId(request.requestId)) ?? wrongDetails(request);
     case 'abandon-put':
       return wrongBlob(request.blob) ?? tooMany(request.holders.length, replicasMax);
     case 'add-holders':
@@ -95,6 +95,10 @@ function wrongIn(request: MetaRequest): string | undefined {
       return 'only a file server checks its replicas';
     case 'heartbeat':
       return tooMany(request.corrupt?.blobs.length ?? 0, itemsMax) ?? first(request.corrupt?.blobs ?? [], wrongBlob);
+    case 'repair-status': {
+      const { blobs = [] } = request.corruptOf ?? {};
+      return tooMany(blobs.length, itemsMax) ?? first(blobs, wrongBlob);
+    }
     case 'rot-report':
       return wrongBlob(request.blob);
     case 'join':

@@ -37,6 +37,23 @@ export interface Conditions {
   readonly ifAbsent?: boolean | undefined;
 }
 
+/** The bucket as an S3 server has seen it. Its write happens only if that is still so. Leaders up to 0.5.0 ignore this. */
+export interface BucketCondition {
+  readonly name: string;
+  /** The time of its creation, as text. It tells the bucket from a later one with the same name. */
+  readonly created: string;
+  readonly versioning?: string | undefined;
+  /** It must have neither files nor uploads. */
+  readonly isEmpty?: boolean | undefined;
+}
+
+const bucketShape = message<BucketCondition>({
+  name: text(1),
+  created: text(2),
+  versioning: optional(text(3)),
+  isEmpty: optional(bool(4)),
+});
+
 const nothing = message({});
 const blobIds = message({ blobs: hexes(1) });
 
@@ -97,6 +114,8 @@ export const requestShape = union({
       at: optional(uint(18)),
       /** The number that the version has in a backup: below the position, and above the file's newest version. */
       restoredVersion: optional(uint(19)),
+      /** With it, `keep` counts only in a bucket without versioning. */
+      ifBucket: optional(nested(20, bucketShape)),
     }),
   ],
   /** A put will never commit this blob. It gets a tombstone, and its replicas are deleted. */
@@ -133,12 +152,21 @@ export const requestShape = union({
       at: optional(uint(7)),
       /** As in `commit-put`. With it, also a file that does not exist gets a deletion marker. */
       restoredVersion: optional(uint(8)),
+      ifBucket: optional(nested(9, bucketShape)),
     }),
   ],
   stat: [9, message({ name: text(1) })],
   servers: [10, nothing],
   /** With `node`, the response also says what its leaving means for the files. `intent`: `stop`, `discard-disk` or `retire`. */
-  'repair-status': [11, message({ node: optional(text(1)), intent: optional(text(2)) })],
+  'repair-status': [
+    11,
+    message({
+      node: optional(text(1)),
+      intent: optional(text(2)),
+      /** Asks for `corrupt-listed` instead. Masters up to 0.5.0 ignore it. */
+      corruptOf: optional(nested(3, blobIds)),
+    }),
+  ],
   /**
    * The blobs of a server, after a join and every few minutes. The response names blobs that it may delete. The report
    * contains all blobs with `after` < id ≤ `through`. If a blob is missing that the server should have according to the
@@ -206,7 +234,18 @@ export const requestShape = union({
     }),
   ],
   /** Replaces the attributes of a version, without its content. */
-  annotate: [17, message({ name: text(1), version: uint(2), attributes: text(3) })],
+  annotate: [
+    17,
+    message({
+      name: text(1),
+      version: uint(2),
+      attributes: text(3),
+      /** The version must still have these; empty: none. Leaders up to 0.5.0 ignore this field and the next. */
+      ifAttributes: optional(text(4)),
+      /** A repeated request with the same id gets `conflict`. */
+      requestId: optional(text(5)),
+    }),
+  ],
   /**
    * The file server that gets it deletes none of these blobs in the next 60 s, because somebody reads them. It replaces the last
    * request of this reader, so one without blobs frees them.
@@ -378,6 +417,8 @@ export const replyShape = union({
       unrepairable: optional(nested(5, message({ versions: list(1, message({ name: text(1), version: uint(2) })) }))),
     }),
   ],
+  /** The replicas of the blobs in `corruptOf` that the master knows to be corrupt or missing. */
+  'corrupt-listed': [21, message({ replicas: list(1, message({ blob: hex(1), node: text(2) })) })],
 });
 
 /** A reply of the metadata service. */

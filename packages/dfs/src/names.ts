@@ -24,6 +24,15 @@ export function nameProblem(name: string): string | undefined {
 
 /** Names that begin with it belong to the store: keys, buckets, and the parts of files. Lists do not show them. */
 export const ownPrefix = '/s3/';
+/** A bucket is a file below this prefix. Its attributes are its settings, in JSON. */
+export const bucketPrefix = `${ownPrefix}bucket/`;
+/** An unfinished upload is a file below this prefix and the name of its bucket. It owns its parts. */
+export const uploadPrefix = `${ownPrefix}upload/`;
+
+/** The name of the bucket that a file would be in. Empty: none. */
+export function bucketNameOf(name: string): string {
+  return name.slice(0, Math.max(0, name.indexOf('/')));
+}
 
 /** Records of the store itself have the name of an object, and an id. */
 const ownNameBytesMax = 1_200;

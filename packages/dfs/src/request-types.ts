@@ -41,6 +41,12 @@ function recordWith(fields: Readonly<Record<string, Holds>>): Holds {
 
 const isAck = recordWith({ node: isId, incarnation: isCount, epoch: isCount });
 const isHeld = recordWith({ blob: isString, epoch: isCount, bytes: isCount, sha256: isString });
+export const isBucketCondition = recordWith({
+  name: isId,
+  created: isId,
+  versioning: (value) => value === undefined || isId(value),
+  isEmpty: (value) => value === undefined || isBoolean(value),
+});
 
 /** A field has the same type in all requests that have it. */
 const fields: Readonly<Record<FieldOf<MetaRequest>, Holds>> = {
@@ -61,6 +67,7 @@ const fields: Readonly<Record<FieldOf<MetaRequest>, Holds>> = {
   check: isId,
   content: (value) => is.bytes.holds(value),
   corrupt: recordWith({ blobs: listOf(isString) }),
+  corruptOf: recordWith({ blobs: listOf(isString) }),
   delimiter: isString,
   epoch: isCount,
   erase: isCount,
@@ -68,6 +75,8 @@ const fields: Readonly<Record<FieldOf<MetaRequest>, Holds>> = {
   history: isBoolean,
   holders: listOf(isId),
   ifAbsent: isBoolean,
+  ifAttributes: isText,
+  ifBucket: isBucketCondition,
   ifVersion: isCount,
   incarnation: isCount,
   inlineMax: isCount,

@@ -122,6 +122,101 @@ describe('commands', () => {
   });
 });
 
+describe('a write into a bucket', () => {
+  const [name, record] = ['photos/a', '/s3/bucket/photos'];
+  const seen = { name: 'photos', created: '7' };
+  const enabled = { name: record, keep: 1, attributes: '{"createdAt":7,"versioning":"Enabled"}' };
+
+  /** A bucket without versioning, with one object. */
+  function withBucket() {
+    const service = new Service();
+    const { state } = service.log.meta;
+    let number = 0;
+    const put = (more: object = {}) => ({ ...service.commit(++number), name, ...more }) as MetaRequest;
+    /** Applies entries until none is proposed, and returns the kinds of the replies. */
+    const drain = (first: readonly RequestEffect[]): readonly string[] => {
+      const effects = [...first];
+      for (const effect of effects) if (effect.type === 'propose') effects.push(...service.apply(effect));
+      return repliesOf(effects).map(({ kind }) => kind);
+    };
+    const send = (...requests: readonly MetaRequest[]) =>
+      service.give(...requests.map((one) => service.ask(++number, one)));
+    const run = (...requests: readonly MetaRequest[]) => drain(send(...requests));
+
+    run(put({ name: record, attributes: '{"createdAt":7}' }), put({ keep: 1, attributes: 'private' }));
+    return { service, state, put, send, drain, run };
+  }
+
+  test('keeps all versions if versioning is pending, in the same step or in flight', () => {
+    const [one, other] = [withBucket(), withBucket()];
+    one.run(one.put(enabled), one.put());
+    other.drain([...other.send(other.put(enabled)), ...other.send({ kind: 'remove', name, requestId: 'q' })]);
+    expect([one, other].map(({ state }) => state.files.countOf(name))).toEqual([2, 2]);
+  });
+
+  test.each(['an earlier leader', 'a lost response'])('waits for an entry of %s', (cause) => {
+    const { service, state, put, send, drain } = withBucket();
+    if (cause === 'an earlier leader')
+      for (const leading of [false, true]) service.give({ type: 'leadership', leading, serving: true, leader: 'h:1' });
+    else {
+      const [{ entry }] = send(put(enabled)) as [RequestEffect & { type: 'propose' }];
+      service.give({ type: 'not-proposed', entry, failure: 'unknown' });
+    }
+
+    const effects = send(put());
+    service.log.put(record, 99, ['n1', 'n2'], enabled);
+    expect(drain(effects)).toEqual(['committed']);
+    expect(state.files.countOf(name)).toBe(2);
+  });
+
+  test('goes to the leader if it has reached a follower', () => {
+    const { service, put, send } = withBucket();
+    service.give({ type: 'leadership', leading: false, serving: true, leader: 'h:2' });
+    const [{ entry }] = send(put()) as [RequestEffect & { type: 'propose' }];
+    expect(service.give({ type: 'not-proposed', entry, failure: 'not-leader' })).toMatchObject([
+      { reply: { leader: 'h:2' } },
+    ]);
+  });
+
+  test('shares its entry with others, and waits for none of them', () => {
+    const { put, send } = withBucket();
+    expect([...send(put(), put()), ...send(put())].map((effect) => decodeProposed(effect).length)).toEqual([2, 1]);
+  });
+
+  test('is refused if the bucket has changed, unless it has succeeded before', () => {
+    const { state, put, run } = withBucket();
+    const first = put({ keep: 1, ifBucket: seen });
+    expect(run(first, put(enabled), first)).toEqual(['committed', 'committed', 'committed']);
+
+    const erase = { kind: 'remove', name, requestId: 'q', erase: 0, ifBucket: seen } as const;
+    const replaced = put({ ifBucket: { ...seen, created: '6', versioning: 'Enabled' } });
+    const stale = [put({ keep: 1, ifBucket: seen }), erase, { ...erase, name: 'photos/b', requestId: 'p' }, replaced];
+    expect(run(...stale)).toEqual(stale.map(() => 'conflict'));
+    expect(state.files.countOf(name)).toBe(1);
+  });
+
+  test.each([true, false])('and the deletion of the bucket never both succeed (write first: %s)', (isFirst) => {
+    const { put, run } = withBucket();
+    run({ kind: 'remove', name, requestId: 'p', erase: 0 });
+    const both: MetaRequest[] = [
+      put({ ifBucket: seen }),
+      { kind: 'remove', name: record, requestId: 'q', erase: 0, ifBucket: { ...seen, isEmpty: true } },
+    ];
+    expect(run(...(isFirst ? both : both.toReversed()))).toEqual(['committed', 'conflict']);
+  });
+
+  test('of attributes undoes no other one, also not as a delayed duplicate', () => {
+    const { state, run } = withBucket();
+    const version = state.newest(name)?.version ?? 0;
+    const change = (ifAttributes: string, attributes: string) =>
+      ({ kind: 'annotate', name, version, ifAttributes, attributes, requestId: attributes }) as const;
+
+    expect(run(change('private', 'public'), change('private', 'tagged'))).toEqual(['committed', 'conflict']);
+    expect(run(change('public', 'private'), change('private', 'public'))).toEqual(['committed', 'conflict']);
+    expect(state.newest(name)?.attributes).toBe('private');
+  });
+});
+
 describe('reads', () => {
   test('that arrive while a barrier is on its way share the next one', () => {
     const service = new Service();

@@ -41,6 +41,8 @@ const manifest: Manifest = {
   parts: { prefix: '/s3/part/7/', bytes: 2 ** 45 },
 };
 
+const ifBucket = { name: 'b', created: '17', versioning: 'Enabled', isEmpty: true };
+
 const requests: readonly MetaRequest[] = [
   {
     kind: 'open-put',
@@ -79,6 +81,10 @@ const requests: readonly MetaRequest[] = [
   { kind: 'browse', prefix: 'b/', after: 'b/a', afterVersion: 7, delimiter: '/', limit: 3, history: true },
   { kind: 'remove', name: 'b/k', requestId: 'q', attributes: '', keep: 9, erase: 0, at: 5 },
   { kind: 'annotate', name: 'b/k', version: 7, attributes: 'x' },
+  { kind: 'annotate', name: 'b/k', version: 7, attributes: 'x', ifAttributes: '', requestId: 'q' },
+  { kind: 'remove', name: 'b/k', requestId: 'q', ifBucket },
+  { kind: 'commit-put', name: 'b/k', requestId: 'r', blob, epoch: 5, bytes: 0, sha256, acks: [], ifBucket },
+  { kind: 'repair-status', corruptOf: { blobs: [blob] } },
   { kind: 'abandon-put', blob, holders: ['n1'] },
   { kind: 'add-holders', items: [{ blob, ack }] },
   { kind: 'lookup', name: 'x', version: 3 },
@@ -123,6 +129,7 @@ const replies: readonly MetaReply[] = [
   { kind: 'conflict', version: 0, deleted: false },
   { kind: 'stale-epoch', view, valid: ['n1'] },
   { kind: 'tombstoned' },
+  { kind: 'corrupt-listed', replicas: [{ blob, node: 'n1' }] },
   { kind: 'not-leader' },
   { kind: 'not-leader', leader: 'h:2' },
   { kind: 'copies-checked', copies: 3, damaged: 2, lostFiles: 1, problem: 'full' },

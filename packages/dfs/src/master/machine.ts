@@ -2,7 +2,7 @@ import type { Machine, Millis, Wake } from '@grp/core';
 import { serviceConfig } from '../config.ts';
 import { viewOf, type FreeBytes } from '../meta/reads.ts';
 import { failed, type MetaReply, type RequestOf } from '../messages.ts';
-import type { Departure, RepairStatus, ServerId } from '../model.ts';
+import type { BlobId, Departure, RepairStatus, ServerId } from '../model.ts';
 import type { MasterRequest } from '../service/requests.ts';
 import { Ages } from './ages.ts';
 import { Backlog } from './backlog.ts';
@@ -150,8 +150,14 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     else if (request.kind === 'hold-report') this.#reports.onHoldReport(context, ticket, request);
     else if (request.kind === 'heartbeat') context.reply(ticket, this.#onHeartbeat(request));
     else if (request.kind === 'rot-report') context.reply(ticket, recordRot(context, request));
+    else if (request.corruptOf !== undefined) context.reply(ticket, this.#listCorrupt(request.corruptOf.blobs));
     else if (request.node !== undefined) this.#onDeparture(ticket, request.node, request.intent);
     else context.reply(ticket, { kind: 'repair-status-reply', status: this.status() });
+  }
+
+  #listCorrupt(blobs: readonly BlobId[]): MetaReply {
+    const corruptOf = (blob: BlobId) => this.#context.replicasOf(blob)?.corrupt.map((node) => ({ blob, node })) ?? [];
+    return { kind: 'corrupt-listed', replicas: blobs.flatMap(corruptOf) };
   }
 
   #onDeparture(ticket: number, node: ServerId, asked = 'stop'): void {

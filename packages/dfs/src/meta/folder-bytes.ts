@@ -1,9 +1,6 @@
 // The sums of buckets, for quotas and for their list. They follow each change, so that a request need not visit files or uploads.
-import { ownPrefix } from '../names.ts';
+import { ownPrefix, uploadPrefix } from '../names.ts';
 import type { VersionRecord } from './records.ts';
-
-/** An unfinished upload is a file below this prefix and the name of its bucket. It owns its parts. */
-const uploadPrefix = `${ownPrefix}upload/`;
 
 /** The first directory of a name; for the store's own files, the whole directory. */
 function folderOf(name: string): string {

@@ -1,10 +1,9 @@
 import { parseRecord } from '@grp/core';
 import type { MetaRequest } from '../messages.ts';
-import { ownPrefix } from '../names.ts';
+import { bucketPrefix, ownPrefix } from '../names.ts';
 
 /** Releases of level 1 keep at most so many versions of a file. */
 const firstKeepMax = 1_000;
-const bucketPrefix = `${ownPrefix}bucket/`;
 
 /** The format level that the log must have before it takes this request. */
 export function levelOf(request: MetaRequest): number {

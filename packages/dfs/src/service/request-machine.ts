@@ -12,6 +12,7 @@ import { placeReplicas } from '../placement.ts';
 import { requestProblem } from '../codec.ts';
 import { hasDetails } from './levels.ts';
 import type { LogFailure, RequestEffect, RequestInput, MasterRequest } from './requests.ts';
+import { isAllowed, lockOf, refusalCommand, refused, withVersioning, type WriteLock } from './write-rules.ts';
 
 /** Options of `RequestMachine`. */
 export interface RequestMachineOptions {
@@ -40,6 +41,7 @@ interface Waiter {
   readonly request: MetaRequest | undefined;
   /** The conflict or the limit that a read has found, if the command only records it. */
   readonly refusal?: MetaReply;
+  readonly lock?: WriteLock | undefined;
   readonly wallMs?: number;
 }
 
@@ -65,6 +67,11 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   #waiting: Waiter[] = [];
   #reading: Reader[] = [];
   #number = 0;
+  /**
+   * Set while the log may have entries that this machine does not track: those of an earlier leader, or ones without a
+   * response. When an entry with a higher number is applied, they are applied, too, or never will be.
+   */
+  #inDoubtTo: number | undefined = 0;
   /** Requests that have no response yet. */
   waitingCount = 0;
   #leadership: Omit<Extract<RequestInput, { type: 'leadership' | 'standing' }>, 'type'> = {
@@ -108,6 +115,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
         return this.#onBarrier(input.barrier, input.failure);
       case 'leadership':
       case 'standing':
+        if (!input.leading || !this.#leadership.leading) this.#inDoubtTo = this.#number;
         this.#leadership = input;
         return;
       case 'wake':
@@ -231,18 +239,48 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
       return this.#give(ticket, failureReply('busy', this.#leadership.leader));
     this.waitingCount++;
     if (command === undefined) this.#reading.push(queued);
-    else this.#waiting.push({ ...queued, command });
+    else this.#waiting.push({ ...queued, command, lock: queued.refusal ? undefined : lockOf(queued.request) });
   }
 
   #sendEntries(now: Millis): void {
-    const { entriesInFlightMax, requestTimeoutMs } = this.#options.config;
-    while (this.#waiting.length > 0 && this.#entries.size < entriesInFlightMax) {
-      const waiters = this.#waiting.splice(0, this.#nextCount());
+    while (this.#waiting.length > 0 && this.#entries.size < this.#options.config.entriesInFlightMax) {
+      const waiters = this.#waiting.splice(0, this.#decidableCount(this.#nextCount())).map((one) => this.#decide(one));
+      // The next write waits for the entries in flight. If there are none, an empty one ends the doubt.
+      if (waiters.length === 0 && this.#entries.size > 0) return;
+
       const entry = ++this.#number;
       this.#entries.set(entry, waiters);
-      this.#deadlines.set(`entry ${entry}`, now + requestTimeoutMs);
-      this.#effects.push({ type: 'propose', entry, bytes: encodeCommands(waiters.map(({ command }) => command)) });
+      this.#deadlines.set(`entry ${entry}`, now + this.#options.config.requestTimeoutMs);
+      this.#effects.push({ type: 'propose', entry, bytes: encodeCommands(commandsOf(waiters)) });
     }
+  }
+
+  /**
+   * How many of the first `max` waiting commands can be decided now.
+   *
+   * Invariant: no pending command changes what a decision reads. Example: versioning is being turned on. A put into this
+   * bucket waits until that entry is applied, and then keeps all versions.
+   */
+  #decidableCount(max: number): number {
+    const held = new Map<string, WriteLock>();
+    for (const waiters of this.#entries.values()) for (const { lock } of waiters) if (lock) held.set(lock.name, lock);
+
+    for (let count = 0; count < max; count++) {
+      const { lock } = this.#waiting[count] as Waiter;
+      if (lock === undefined) continue;
+      if (this.#inDoubtTo !== undefined) return count;
+      const other = held.get(lock.name);
+      if (other !== undefined && (other.isExclusive || lock.isExclusive)) return count;
+      held.set(lock.name, lock);
+    }
+    return max;
+  }
+
+  #decide(waiter: Waiter): Waiter {
+    const { request, command, lock } = waiter;
+    if (request === undefined || lock === undefined) return waiter;
+    if (isAllowed(this.#state, request)) return { ...waiter, command: withVersioning(this.#state, request, command) };
+    return { ...waiter, command: refused(command), refusal: { kind: 'conflict', version: 0, deleted: false } };
   }
 
   /** How many commands fit in the next entry. */
@@ -253,6 +291,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     for (let bytes = 0; count < Math.min(entryCommandsMax, this.#waiting.length) && bytes < entryBytesMax; count++) {
       const { command } = this.#waiting[count] as Waiter;
       if ('name' in command) characters += command.name.length;
+      if (command.kind === 'annotate') characters += command.name.length; // see `commandsOf`
       if ('attributes' in command) characters += command.attributes?.length ?? 0;
       if (count > 0 && characters > entryCharactersMax) break;
       if (command.kind === 'put') bytes += command.content?.length ?? 0;
@@ -277,11 +316,15 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   #onProposed(entry: number, result: Uint8Array): void {
     const waiters = this.#takeEntry(entry);
     const results = decodeResults(result);
+    if (entry > (this.#inDoubtTo ?? Infinity)) this.#inDoubtTo = undefined;
     for (const [index, waiter] of waiters.entries()) this.#finish(waiter, results?.[index], 'unknown');
   }
 
   #failEntry(entry: number, failure: LogFailure): void {
-    for (const waiter of this.#takeEntry(entry)) this.#finish(waiter, undefined, failure);
+    // An empty entry stands for the commands that wait for it.
+    const blocked = this.#entries.get(entry)?.length === 0 ? this.#waiting.splice(0) : [];
+    this.#inDoubtTo = this.#number;
+    for (const waiter of [...this.#takeEntry(entry), ...blocked]) this.#finish(waiter, undefined, failure);
   }
 
   #takeEntry(entry: number): readonly Waiter[] {
@@ -302,7 +345,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     const reply = result === undefined ? undefined : replyOf(request, result, this.#state, () => this.#view());
     const { serversChangedAt, forgottenTo } = this.#state;
     if (reply?.kind === 'committed') this.#give(ticket, { ...reply, serversChangedAt });
-    else if (reply?.kind === 'conflict') this.#give(ticket, refusal ?? reply);
+    else if (result?.kind === 'conflict' && refusal !== undefined) this.#give(ticket, refusal);
     else if (reply?.kind === 'tombstoned' && forgottenTo !== undefined) this.#give(ticket, { ...reply, forgottenTo });
     else this.#give(ticket, reply ?? failureReply(failure, this.#leadership.leader));
   }
@@ -395,15 +438,15 @@ function isMasterRequest(request: MetaRequest): request is MasterRequest {
   return kind === 'heartbeat' || kind === 'hold-report' || kind === 'rot-report' || kind === 'repair-status';
 }
 
-/**
- * Makes the log remember that a put was refused: a removal with its request id, under a condition that never holds. The put
- * itself would also cost a tombstone, and too many of those end the long uploads of other clients.
- *
- * Invariant: a request has one result. Example: a put with `ifAbsent` is refused, and the file is removed. A delayed duplicate
- * of the put must not succeed now.
- */
-function refusalCommand({ name, requestId }: RequestOf<'commit-put'>): Command {
-  return { kind: 'remove', name, requestId, ifVersion: Number.MAX_SAFE_INTEGER, at: 0 };
+/** The commands of one entry. That of `annotate` has no request id, so a further one at the end records it. */
+function commandsOf(waiters: readonly Waiter[]): readonly Command[] {
+  if (waiters.length === 0) return [{ kind: 'add-holders', items: [] }];
+
+  const commands = waiters.map(({ command }) => command);
+  for (const { request } of waiters)
+    if (request?.kind === 'annotate' && request.requestId !== undefined)
+      commands.push(refusalCommand({ name: request.name, requestId: request.requestId }));
+  return commands;
 }
 
 /** The command for a request that changes the metadata. Undefined for a request that only reads. */

@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file grp/dfs/v1/service.proto.
  */
 export const file_grp_dfs_v1_service: GenFile = /*@__PURE__*/
-  fileDesc("ChhncnAvZGZzL3YxL3NlcnZpY2UucHJvdG8SCmdycC5kZnMudjEi7gcKB1JlcXVlc3QSJwoIb3Blbl9wdXQYASABKAsyEy5ncnAuZGZzLnYxLk9wZW5QdXRIABIrCgpjb21taXRfcHV0GAIgASgLMhUuZ3JwLmRmcy52MS5Db21taXRQdXRIABItCgthYmFuZG9uX3B1dBgDIAEoCzIWLmdycC5kZnMudjEuQWJhbmRvblB1dEgAEi0KC2FkZF9ob2xkZXJzGAQgASgLMhYuZ3JwLmRmcy52MS5BZGRIb2xkZXJzSAASJAoGbG9va3VwGAUgASgLMhIuZ3JwLmRmcy52MS5Mb29rdXBIABIgCgRsaXN0GAYgASgLMhAuZ3JwLmRmcy52MS5MaXN0SAASKAoIdmVyc2lvbnMYByABKAsyFC5ncnAuZGZzLnYxLlZlcnNpb25zSAASJAoGcmVtb3ZlGAggASgLMhIuZ3JwLmRmcy52MS5SZW1vdmVIABIgCgRzdGF0GAkgASgLMhAuZ3JwLmRmcy52MS5TdGF0SAASJgoHc2VydmVycxgKIAEoCzITLmdycC5kZnMudjEuU2VydmVyc0gAEjgKDXJlcGFpcl9zdGF0dXMYCyABKAsyHy5ncnAuZGZzLnYxLlJlcGFpclN0YXR1c1JlcXVlc3RIABItCgtob2xkX3JlcG9ydBgMIAEoCzIWLmdycC5kZnMudjEuSG9sZFJlcG9ydEgAEisKCnJvdF9yZXBvcnQYDSABKAsyFS5ncnAuZGZzLnYxLlJvdFJlcG9ydEgAEiAKBGpvaW4YDiABKAsyEC5ncnAuZGZzLnYxLkpvaW5IABIqCgloZWFydGJlYXQYDyABKAsyFS5ncnAuZGZzLnYxLkhlYXJ0YmVhdEgAEiQKBmJyb3dzZRgQIAEoCzISLmdycC5kZnMudjEuQnJvd3NlSAASKAoIYW5ub3RhdGUYESABKAsyFC5ncnAuZGZzLnYxLkFubm90YXRlSAASMQoNZm9yZ2V0X3NlcnZlchgSIAEoCzIYLmdycC5kZnMudjEuRm9yZ2V0U2VydmVySAASLwoMc2V0X3JlcGxpY2FzGBMgASgLMhcuZ3JwLmRmcy52MS5TZXRSZXBsaWNhc0gAEiYKB2FkdmFuY2UYFCABKAsyEy5ncnAuZGZzLnYxLkFkdmFuY2VIABIrCgprZWVwX2Jsb2JzGB4gASgLMhUuZ3JwLmRmcy52MS5LZWVwQmxvYnNIABIvCgxjaGVja19jb3BpZXMYHyABKAsyFy5ncnAuZGZzLnYxLkNoZWNrQ29waWVzSAASJwoIa2VlcF9hbGwYICABKAsyEy5ncnAuZGZzLnYxLktlZXBBbGxIAEIGCgRraW5kIv0GCgVSZXBseRIqCglwbGFjZW1lbnQYASABKAsyFS5ncnAuZGZzLnYxLlBsYWNlbWVudEgAEioKCWNvbW1pdHRlZBgCIAEoCzIVLmdycC5kZnMudjEuQ29tbWl0dGVkSAASKAoIY29uZmxpY3QYAyABKAsyFC5ncnAuZGZzLnYxLkNvbmZsaWN0SAASLQoLc3RhbGVfZXBvY2gYBCABKAsyFi5ncnAuZGZzLnYxLlN0YWxlRXBvY2hIABIsCgp0b21ic3RvbmVkGAUgASgLMhYuZ3JwLmRmcy52MS5Ub21ic3RvbmVkSAASKwoKbm90X2xlYWRlchgGIAEoCzIVLmdycC5kZnMudjEuTm90TGVhZGVySAASJAoGZmFpbGVkGAcgASgLMhIuZ3JwLmRmcy52MS5GYWlsZWRIABIiCgVmb3VuZBgIIAEoCzIRLmdycC5kZnMudjEuRm91bmRIABIpCglub3RfZm91bmQYCSABKAsyFC5ncnAuZGZzLnYxLk5vdEZvdW5kSAASJAoGbGlzdGVkGAogASgLMhIuZ3JwLmRmcy52MS5MaXN0ZWRIABI1Cg92ZXJzaW9uc19saXN0ZWQYCyABKAsyGi5ncnAuZGZzLnYxLlZlcnNpb25zTGlzdGVkSAASMwoOc2VydmVyc19saXN0ZWQYDCABKAsyGS5ncnAuZGZzLnYxLlNlcnZlcnNMaXN0ZWRIABI8ChNyZXBhaXJfc3RhdHVzX3JlcGx5GA0gASgLMh0uZ3JwLmRmcy52MS5SZXBhaXJTdGF0dXNSZXBseUgAEiAKBGRvbmUYDiABKAsyEC5ncnAuZGZzLnYxLkRvbmVIABIoCgh1bndhbnRlZBgPIAEoCzIULmdycC5kZnMudjEuVW53YW50ZWRIABIkCgZqb2luZWQYECABKAsyEi5ncnAuZGZzLnYxLkpvaW5lZEgAEigKCGV4cGVsbGVkGBEgASgLMhQuZ3JwLmRmcy52MS5FeHBlbGxlZEgAEiIKBWFsaXZlGBIgASgLMhEuZ3JwLmRmcy52MS5BbGl2ZUgAEiYKB2Jyb3dzZWQYEyABKAsyEy5ncnAuZGZzLnYxLkJyb3dzZWRIABIzCg5jb3BpZXNfY2hlY2tlZBgUIAEoCzIZLmdycC5kZnMudjEuQ29waWVzQ2hlY2tlZEgAQgYKBGtpbmQiNwoDQWNrEgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSDQoFZXBvY2gYAyABKAQibAoKRmlsZVNlcnZlchIKCgJpZBgBIAEoCRITCgtpbmNhcm5hdGlvbhgCIAEoBBIPCgdhZGRyZXNzGAMgASgJEgwKBHpvbmUYBCABKAkSEgoKZnJlZV9ieXRlcxgFIAEoBBIKCgJ1cBgGIAEoCCJ4CgpTZXJ2ZXJWaWV3Eg0KBWVwb2NoGAEgASgEEicKB3NlcnZlcnMYAiADKAsyFi5ncnAuZGZzLnYxLkZpbGVTZXJ2ZXISHQoQcmVwbGljYXNfZGVmYXVsdBgDIAEoBEgAiAEBQhMKEV9yZXBsaWNhc19kZWZhdWx0IiYKBVBhcnRzEg4KBnByZWZpeBgBIAEoCRINCgVieXRlcxgCIAEoBCKMAgoITWFuaWZlc3QSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEhEKBGJsb2IYAyABKAxIAIgBARINCgVieXRlcxgEIAEoBBIOCgZzaGEyNTYYBSABKAwSDwoHaG9sZGVycxgGIAMoCRIQCghyZXBsaWNhcxgHIAEoBBIKCgJhdBgIIAEoBBITCgZhdXRob3IYCSABKAlIAYgBARIXCgphdHRyaWJ1dGVzGAogASgJSAKIAQESJQoFcGFydHMYCyABKAsyES5ncnAuZGZzLnYxLlBhcnRzSAOIAQFCBwoFX2Jsb2JCCQoHX2F1dGhvckINCgtfYXR0cmlidXRlc0IICgZfcGFydHMi8AEKB09wZW5QdXQSDAoEbmFtZRgBIAEoCRISCgpyZXF1ZXN0X2lkGAIgASgJEhUKCHJlcGxpY2FzGAMgASgESACIAQESEQoEa2VlcBgEIAEoBEgBiAEBEhcKCmJ5dGVzX2hpbnQYBSABKARIAogBARINCgVhdm9pZBgGIAMoCRIXCgppZl92ZXJzaW9uGAcgASgESAOIAQESFgoJaWZfYWJzZW50GAggASgISASIAQFCCwoJX3JlcGxpY2FzQgcKBV9rZWVwQg0KC19ieXRlc19oaW50Qg0KC19pZl92ZXJzaW9uQgwKCl9pZl9hYnNlbnQixQQKCUNvbW1pdFB1dBIMCgRuYW1lGAEgASgJEhIKCnJlcXVlc3RfaWQYAiABKAkSDAoEYmxvYhgDIAEoDBINCgVlcG9jaBgEIAEoBBINCgVieXRlcxgFIAEoBBIOCgZzaGEyNTYYBiABKAwSHQoEYWNrcxgHIAMoCzIPLmdycC5kZnMudjEuQWNrEhUKCHJlcGxpY2FzGAggASgESACIAQESEQoEa2VlcBgJIAEoBEgBiAEBEhcKCmlmX3ZlcnNpb24YCiABKARIAogBARIWCglpZl9hYnNlbnQYCyABKAhIA4gBARIUCgdjb250ZW50GAwgASgMSASIAQESEwoGYXV0aG9yGA0gASgJSAWIAQESFwoKYXR0cmlidXRlcxgOIAEoCUgGiAEBEiUKBXBhcnRzGA8gASgLMhEuZ3JwLmRmcy52MS5QYXJ0c0gHiAEBEhUKCHBhcnRzX29mGBAgASgJSAiIAQESFQoIcGFydHNfYXQYESABKARICYgBARIPCgJhdBgSIAEoBEgKiAEBEh0KEHJlc3RvcmVkX3ZlcnNpb24YEyABKARIC4gBAUILCglfcmVwbGljYXNCBwoFX2tlZXBCDQoLX2lmX3ZlcnNpb25CDAoKX2lmX2Fic2VudEIKCghfY29udGVudEIJCgdfYXV0aG9yQg0KC19hdHRyaWJ1dGVzQggKBl9wYXJ0c0ILCglfcGFydHNfb2ZCCwoJX3BhcnRzX2F0QgUKA19hdEITChFfcmVzdG9yZWRfdmVyc2lvbiIrCgpBYmFuZG9uUHV0EgwKBGJsb2IYASABKAwSDwoHaG9sZGVycxgCIAMoCSI1CgdIb2xkaW5nEgwKBGJsb2IYASABKAwSHAoDYWNrGAIgASgLMg8uZ3JwLmRmcy52MS5BY2siMAoKQWRkSG9sZGVycxIiCgVpdGVtcxgBIAMoCzITLmdycC5kZnMudjEuSG9sZGluZyKKAQoGTG9va3VwEgwKBG5hbWUYASABKAkSFAoHdmVyc2lvbhgCIAEoBEgAiAEBEhcKCmlubGluZV9tYXgYAyABKARIAYgBARIYCgtyZWFkc19wYXJ0cxgEIAEoCEgCiAEBQgoKCF92ZXJzaW9uQg0KC19pbmxpbmVfbWF4Qg4KDF9yZWFkc19wYXJ0cyJDCgRMaXN0Eg4KBnByZWZpeBgBIAEoCRISCgVhZnRlchgCIAEoCUgAiAEBEg0KBWxpbWl0GAMgASgEQggKBl9hZnRlciI9CghBbm5vdGF0ZRIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSEgoKYXR0cmlidXRlcxgDIAEoCSIqCglLZWVwQmxvYnMSDgoGcmVhZGVyGAEgASgMEg0KBWJsb2JzGAIgAygMIisKC0NoZWNrQ29waWVzEhIKBWNoZWNrGAEgASgJSACIAQFCCAoGX2NoZWNrIqwBCg1Db3BpZXNDaGVja2VkEg4KBmNvcGllcxgBIAEoBBIPCgdkYW1hZ2VkGAIgASgEEhIKCmxvc3RfZmlsZXMYAyABKAQSFAoHcHJvYmxlbRgEIAEoCUgAiAEBEjMKDHVucmVwYWlyYWJsZRgFIAEoCzIYLmdycC5kZnMudjEuVW5yZXBhaXJhYmxlSAGIAQFCCgoIX3Byb2JsZW1CDwoNX3VucmVwYWlyYWJsZSJsCgxVbnJlcGFpcmFibGUSMgoIdmVyc2lvbnMYASADKAsyIC5ncnAuZGZzLnYxLlVucmVwYWlyYWJsZS5WZXJzaW9uGigKB1ZlcnNpb24SDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEIhwKDEZvcmdldFNlcnZlchIMCgRub2RlGAEgASgJIjcKB0tlZXBBbGwSDgoGcmVhZGVyGAEgASgMEhIKBWVwb2NoGAIgASgESACIAQFCCAoGX2Vwb2NoIhsKB0FkdmFuY2USEAoIcG9zaXRpb24YASABKAQiLgoLU2V0UmVwbGljYXMSEAoIcmVwbGljYXMYASABKAQSDQoFYmxvYnMYAiADKAwiuwEKBkJyb3dzZRIOCgZwcmVmaXgYASABKAkSEgoFYWZ0ZXIYAiABKAlIAIgBARIaCg1hZnRlcl92ZXJzaW9uGAMgASgESAGIAQESFgoJZGVsaW1pdGVyGAQgASgJSAKIAQESDQoFbGltaXQYBSABKAQSFAoHaGlzdG9yeRgGIAEoCEgDiAEBQggKBl9hZnRlckIQCg5fYWZ0ZXJfdmVyc2lvbkIMCgpfZGVsaW1pdGVyQgoKCF9oaXN0b3J5IkcKCFZlcnNpb25zEgwKBG5hbWUYASABKAkSDQoFbGltaXQYAiABKAQSEwoGYmVmb3JlGAMgASgESACIAQFCCQoHX2JlZm9yZSKAAgoGUmVtb3ZlEgwKBG5hbWUYASABKAkSEgoKcmVxdWVzdF9pZBgCIAEoCRIXCgppZl92ZXJzaW9uGAMgASgESACIAQESFwoKYXR0cmlidXRlcxgEIAEoCUgBiAEBEhEKBGtlZXAYBSABKARIAogBARISCgVlcmFzZRgGIAEoBEgDiAEBEg8KAmF0GAcgASgESASIAQESHQoQcmVzdG9yZWRfdmVyc2lvbhgIIAEoBEgFiAEBQg0KC19pZl92ZXJzaW9uQg0KC19hdHRyaWJ1dGVzQgcKBV9rZWVwQggKBl9lcmFzZUIFCgNfYXRCEwoRX3Jlc3RvcmVkX3ZlcnNpb24iFAoEU3RhdBIMCgRuYW1lGAEgASgJIgkKB1NlcnZlcnMiUQoTUmVwYWlyU3RhdHVzUmVxdWVzdBIRCgRub2RlGAEgASgJSACIAQESEwoGaW50ZW50GAIgASgJSAGIAQFCBwoFX25vZGVCCQoHX2ludGVudCJGCghIZWxkQmxvYhIMCgRibG9iGAEgASgMEg0KBWVwb2NoGAIgASgEEg0KBWJ5dGVzGAMgASgEEg4KBnNoYTI1NhgEIAEoDCKjAQoKSG9sZFJlcG9ydBIMCgRub2RlGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEg0KBWFzX29mGAMgASgEEhIKBWFmdGVyGAQgASgMSACIAQESFAoHdGhyb3VnaBgFIAEoDEgBiAEBEiMKBWJsb2JzGAYgAygLMhQuZ3JwLmRmcy52MS5IZWxkQmxvYkIICgZfYWZ0ZXJCCgoIX3Rocm91Z2giPAoJUm90UmVwb3J0EgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSDAoEYmxvYhgDIAEoDCJVCgRKb2luEgwKBG5vZGUYASABKAkSDAoEbGlmZRgCIAEoCRIPCgdhZGRyZXNzGAMgASgJEgwKBHpvbmUYBCABKAkSEgoKZnJlZV9ieXRlcxgFIAEoBCKlAgoJSGVhcnRiZWF0EgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSEgoKZnJlZV9ieXRlcxgDIAEoBBIaCg1zdG9yZXNfaW5saW5lGAQgASgISACIAQESGgoNa2VlcHNfZGV0YWlscxgFIAEoCEgBiAEBEhgKC2lzX3JldGlyaW5nGAYgASgISAKIAQESFgoJaXNfY2xvc2VkGAcgASgISAOIAQESKQoHY29ycnVwdBgIIAEoCzITLmdycC5kZnMudjEuQmxvYklkc0gEiAEBQhAKDl9zdG9yZXNfaW5saW5lQhAKDl9rZWVwc19kZXRhaWxzQg4KDF9pc19yZXRpcmluZ0IMCgpfaXNfY2xvc2VkQgoKCF9jb3JydXB0IhgKB0Jsb2JJZHMSDQoFYmxvYnMYASADKAwiZwoJUGxhY2VtZW50EgwKBGJsb2IYASABKAwSDQoFZXBvY2gYAiABKAQSJwoHdGFyZ2V0cxgDIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlchIUCgx3cml0ZV9xdW9ydW0YBCABKAQiSQoJQ29tbWl0dGVkEg8KB3ZlcnNpb24YASABKAQSDwoHaG9sZGVycxgCIAMoCRIaChJzZXJ2ZXJzX2NoYW5nZWRfYXQYAyABKAQiLAoIQ29uZmxpY3QSDwoHdmVyc2lvbhgBIAEoBBIPCgdkZWxldGVkGAIgASgIIkEKClN0YWxlRXBvY2gSJAoEdmlldxgBIAEoCzIWLmdycC5kZnMudjEuU2VydmVyVmlldxINCgV2YWxpZBgCIAMoCSI4CgpUb21ic3RvbmVkEhkKDGZvcmdvdHRlbl90bxgBIAEoBEgAiAEBQg8KDV9mb3Jnb3R0ZW5fdG8iKwoJTm90TGVhZGVyEhMKBmxlYWRlchgBIAEoCUgAiAEBQgkKB19sZWFkZXIiQAoGRmFpbGVkEgwKBGNvZGUYASABKAkSDwoHbWVzc2FnZRgCIAEoCRIXCg9vdXRjb21lX3Vua25vd24YAyABKAgiegoFRm91bmQSJgoIbWFuaWZlc3QYASABKAsyFC5ncnAuZGZzLnYxLk1hbmlmZXN0EicKB2hvbGRlcnMYAiADKAsyFi5ncnAuZGZzLnYxLkZpbGVTZXJ2ZXISFAoHY29udGVudBgDIAEoDEgAiAEBQgoKCF9jb250ZW50IjIKCE5vdEZvdW5kEhcKCmRlbGV0ZWRfYXQYASABKARIAIgBAUINCgtfZGVsZXRlZF9hdCJYCgtGaWxlU3VtbWFyeRIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSDQoFYnl0ZXMYAyABKAQSCgoCYXQYBCABKAQSDwoHaG9sZGVycxgFIAMoCSI+CgZMaXN0ZWQSJgoFZmlsZXMYASADKAsyFy5ncnAuZGZzLnYxLkZpbGVTdW1tYXJ5EgwKBG1vcmUYAiABKAgiUQoHQnJvd3NlZBImCgh2ZXJzaW9ucxgBIAMoCzIULmdycC5kZnMudjEuTWFuaWZlc3QSEAoIcHJlZml4ZXMYAiADKAkSDAoEbW9yZRgDIAEoCCI4Cg5WZXJzaW9uc0xpc3RlZBImCgh2ZXJzaW9ucxgBIAMoCzIULmdycC5kZnMudjEuTWFuaWZlc3QiVQoNU2VydmVyc0xpc3RlZBIkCgR2aWV3GAEgASgLMhYuZ3JwLmRmcy52MS5TZXJ2ZXJWaWV3EhMKBmxlYWRlchgCIAEoCUgAiAEBQgkKB19sZWFkZXIi6gMKDFJlcGFpclN0YXR1cxIMCgRpZGxlGAEgASgIEg0KBWZpbGVzGAIgASgEEhAKCHZlcnNpb25zGAMgASgEEg0KBWJsb2JzGAQgASgEEhgKEHVuZGVyX3JlcGxpY2F0ZWQYBSABKAQSDAoEbG9zdBgGIAEoBBIPCgdjb3B5aW5nGAcgASgEEhMKC2NvcGllc19kb25lGAggASgEEhcKD2NvcHlfYnl0ZXNfZG9uZRgJIAEoBBIZChFkZWxldGlvbnNfcGVuZGluZxgKIAEoBBIUCgxyb3RfcmVwb3J0ZWQYCyABKAQSJwoHc2VydmVycxgMIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlchIcCg9vdmVyX3JlcGxpY2F0ZWQYDSABKARIAIgBARIUCgdjb3JydXB0GA4gASgESAGIAQESFgoJbWlzcGxhY2VkGA8gASgESAKIAQESFAoHYmxvY2tlZBgQIAEoBEgDiAEBEi4KDHVucmVwYWlyYWJsZRgRIAEoCzITLmdycC5kZnMudjEuQmxvYklkc0gEiAEBQhIKEF9vdmVyX3JlcGxpY2F0ZWRCCgoIX2NvcnJ1cHRCDAoKX21pc3BsYWNlZEIKCghfYmxvY2tlZEIPCg1fdW5yZXBhaXJhYmxlIsABCglEZXBhcnR1cmUSEAoIdmVyc2lvbnMYASABKAQSEwoLbGFzdF9jb3BpZXMYAiABKAQSDQoFYnl0ZXMYAyABKAQSDQoFbmFtZXMYBCADKAkSFAoHd2FpdF9tcxgFIAEoBEgAiAEBEhcKD3NlcnZlcnNfbWlzc2luZxgGIAEoBBIRCglpc19jbG9zZWQYByABKAgSFAoHY29ycnVwdBgIIAEoBEgBiAEBQgoKCF93YWl0X21zQgoKCF9jb3JydXB0InoKEVJlcGFpclN0YXR1c1JlcGx5EigKBnN0YXR1cxgBIAEoCzIYLmdycC5kZnMudjEuUmVwYWlyU3RhdHVzEi0KCWRlcGFydHVyZRgCIAEoCzIVLmdycC5kZnMudjEuRGVwYXJ0dXJlSACIAQFCDAoKX2RlcGFydHVyZSIGCgREb25lIigKCFVud2FudGVkEg0KBWVwb2NoGAEgASgEEg0KBWJsb2JzGAIgAygMIh0KBkpvaW5lZBITCgtpbmNhcm5hdGlvbhgBIAEoBCIKCghFeHBlbGxlZCIYCglTZXJ2ZXJJZHMSCwoDaWRzGAEgAygJIlEKBUFsaXZlEg0KBWVwb2NoGAEgASgEEiwKCHJldGlyaW5nGAIgASgLMhUuZ3JwLmRmcy52MS5TZXJ2ZXJJZHNIAIgBAUILCglfcmV0aXJpbmdiBnByb3RvMw");
+  fileDesc("ChhncnAvZGZzL3YxL3NlcnZpY2UucHJvdG8SCmdycC5kZnMudjEi7gcKB1JlcXVlc3QSJwoIb3Blbl9wdXQYASABKAsyEy5ncnAuZGZzLnYxLk9wZW5QdXRIABIrCgpjb21taXRfcHV0GAIgASgLMhUuZ3JwLmRmcy52MS5Db21taXRQdXRIABItCgthYmFuZG9uX3B1dBgDIAEoCzIWLmdycC5kZnMudjEuQWJhbmRvblB1dEgAEi0KC2FkZF9ob2xkZXJzGAQgASgLMhYuZ3JwLmRmcy52MS5BZGRIb2xkZXJzSAASJAoGbG9va3VwGAUgASgLMhIuZ3JwLmRmcy52MS5Mb29rdXBIABIgCgRsaXN0GAYgASgLMhAuZ3JwLmRmcy52MS5MaXN0SAASKAoIdmVyc2lvbnMYByABKAsyFC5ncnAuZGZzLnYxLlZlcnNpb25zSAASJAoGcmVtb3ZlGAggASgLMhIuZ3JwLmRmcy52MS5SZW1vdmVIABIgCgRzdGF0GAkgASgLMhAuZ3JwLmRmcy52MS5TdGF0SAASJgoHc2VydmVycxgKIAEoCzITLmdycC5kZnMudjEuU2VydmVyc0gAEjgKDXJlcGFpcl9zdGF0dXMYCyABKAsyHy5ncnAuZGZzLnYxLlJlcGFpclN0YXR1c1JlcXVlc3RIABItCgtob2xkX3JlcG9ydBgMIAEoCzIWLmdycC5kZnMudjEuSG9sZFJlcG9ydEgAEisKCnJvdF9yZXBvcnQYDSABKAsyFS5ncnAuZGZzLnYxLlJvdFJlcG9ydEgAEiAKBGpvaW4YDiABKAsyEC5ncnAuZGZzLnYxLkpvaW5IABIqCgloZWFydGJlYXQYDyABKAsyFS5ncnAuZGZzLnYxLkhlYXJ0YmVhdEgAEiQKBmJyb3dzZRgQIAEoCzISLmdycC5kZnMudjEuQnJvd3NlSAASKAoIYW5ub3RhdGUYESABKAsyFC5ncnAuZGZzLnYxLkFubm90YXRlSAASMQoNZm9yZ2V0X3NlcnZlchgSIAEoCzIYLmdycC5kZnMudjEuRm9yZ2V0U2VydmVySAASLwoMc2V0X3JlcGxpY2FzGBMgASgLMhcuZ3JwLmRmcy52MS5TZXRSZXBsaWNhc0gAEiYKB2FkdmFuY2UYFCABKAsyEy5ncnAuZGZzLnYxLkFkdmFuY2VIABIrCgprZWVwX2Jsb2JzGB4gASgLMhUuZ3JwLmRmcy52MS5LZWVwQmxvYnNIABIvCgxjaGVja19jb3BpZXMYHyABKAsyFy5ncnAuZGZzLnYxLkNoZWNrQ29waWVzSAASJwoIa2VlcF9hbGwYICABKAsyEy5ncnAuZGZzLnYxLktlZXBBbGxIAEIGCgRraW5kIrIHCgVSZXBseRIqCglwbGFjZW1lbnQYASABKAsyFS5ncnAuZGZzLnYxLlBsYWNlbWVudEgAEioKCWNvbW1pdHRlZBgCIAEoCzIVLmdycC5kZnMudjEuQ29tbWl0dGVkSAASKAoIY29uZmxpY3QYAyABKAsyFC5ncnAuZGZzLnYxLkNvbmZsaWN0SAASLQoLc3RhbGVfZXBvY2gYBCABKAsyFi5ncnAuZGZzLnYxLlN0YWxlRXBvY2hIABIsCgp0b21ic3RvbmVkGAUgASgLMhYuZ3JwLmRmcy52MS5Ub21ic3RvbmVkSAASKwoKbm90X2xlYWRlchgGIAEoCzIVLmdycC5kZnMudjEuTm90TGVhZGVySAASJAoGZmFpbGVkGAcgASgLMhIuZ3JwLmRmcy52MS5GYWlsZWRIABIiCgVmb3VuZBgIIAEoCzIRLmdycC5kZnMudjEuRm91bmRIABIpCglub3RfZm91bmQYCSABKAsyFC5ncnAuZGZzLnYxLk5vdEZvdW5kSAASJAoGbGlzdGVkGAogASgLMhIuZ3JwLmRmcy52MS5MaXN0ZWRIABI1Cg92ZXJzaW9uc19saXN0ZWQYCyABKAsyGi5ncnAuZGZzLnYxLlZlcnNpb25zTGlzdGVkSAASMwoOc2VydmVyc19saXN0ZWQYDCABKAsyGS5ncnAuZGZzLnYxLlNlcnZlcnNMaXN0ZWRIABI8ChNyZXBhaXJfc3RhdHVzX3JlcGx5GA0gASgLMh0uZ3JwLmRmcy52MS5SZXBhaXJTdGF0dXNSZXBseUgAEiAKBGRvbmUYDiABKAsyEC5ncnAuZGZzLnYxLkRvbmVIABIoCgh1bndhbnRlZBgPIAEoCzIULmdycC5kZnMudjEuVW53YW50ZWRIABIkCgZqb2luZWQYECABKAsyEi5ncnAuZGZzLnYxLkpvaW5lZEgAEigKCGV4cGVsbGVkGBEgASgLMhQuZ3JwLmRmcy52MS5FeHBlbGxlZEgAEiIKBWFsaXZlGBIgASgLMhEuZ3JwLmRmcy52MS5BbGl2ZUgAEiYKB2Jyb3dzZWQYEyABKAsyEy5ncnAuZGZzLnYxLkJyb3dzZWRIABIzCg5jb3BpZXNfY2hlY2tlZBgUIAEoCzIZLmdycC5kZnMudjEuQ29waWVzQ2hlY2tlZEgAEjMKDmNvcnJ1cHRfbGlzdGVkGBUgASgLMhkuZ3JwLmRmcy52MS5Db3JydXB0TGlzdGVkSABCBgoEa2luZCI3CgNBY2sSDAoEbm9kZRgBIAEoCRITCgtpbmNhcm5hdGlvbhgCIAEoBBINCgVlcG9jaBgDIAEoBCJsCgpGaWxlU2VydmVyEgoKAmlkGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEg8KB2FkZHJlc3MYAyABKAkSDAoEem9uZRgEIAEoCRISCgpmcmVlX2J5dGVzGAUgASgEEgoKAnVwGAYgASgIIngKClNlcnZlclZpZXcSDQoFZXBvY2gYASABKAQSJwoHc2VydmVycxgCIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlchIdChByZXBsaWNhc19kZWZhdWx0GAMgASgESACIAQFCEwoRX3JlcGxpY2FzX2RlZmF1bHQiJgoFUGFydHMSDgoGcHJlZml4GAEgASgJEg0KBWJ5dGVzGAIgASgEIowCCghNYW5pZmVzdBIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSEQoEYmxvYhgDIAEoDEgAiAEBEg0KBWJ5dGVzGAQgASgEEg4KBnNoYTI1NhgFIAEoDBIPCgdob2xkZXJzGAYgAygJEhAKCHJlcGxpY2FzGAcgASgEEgoKAmF0GAggASgEEhMKBmF1dGhvchgJIAEoCUgBiAEBEhcKCmF0dHJpYnV0ZXMYCiABKAlIAogBARIlCgVwYXJ0cxgLIAEoCzIRLmdycC5kZnMudjEuUGFydHNIA4gBAUIHCgVfYmxvYkIJCgdfYXV0aG9yQg0KC19hdHRyaWJ1dGVzQggKBl9wYXJ0cyLwAQoHT3BlblB1dBIMCgRuYW1lGAEgASgJEhIKCnJlcXVlc3RfaWQYAiABKAkSFQoIcmVwbGljYXMYAyABKARIAIgBARIRCgRrZWVwGAQgASgESAGIAQESFwoKYnl0ZXNfaGludBgFIAEoBEgCiAEBEg0KBWF2b2lkGAYgAygJEhcKCmlmX3ZlcnNpb24YByABKARIA4gBARIWCglpZl9hYnNlbnQYCCABKAhIBIgBAUILCglfcmVwbGljYXNCBwoFX2tlZXBCDQoLX2J5dGVzX2hpbnRCDQoLX2lmX3ZlcnNpb25CDAoKX2lmX2Fic2VudCKIBQoJQ29tbWl0UHV0EgwKBG5hbWUYASABKAkSEgoKcmVxdWVzdF9pZBgCIAEoCRIMCgRibG9iGAMgASgMEg0KBWVwb2NoGAQgASgEEg0KBWJ5dGVzGAUgASgEEg4KBnNoYTI1NhgGIAEoDBIdCgRhY2tzGAcgAygLMg8uZ3JwLmRmcy52MS5BY2sSFQoIcmVwbGljYXMYCCABKARIAIgBARIRCgRrZWVwGAkgASgESAGIAQESFwoKaWZfdmVyc2lvbhgKIAEoBEgCiAEBEhYKCWlmX2Fic2VudBgLIAEoCEgDiAEBEhQKB2NvbnRlbnQYDCABKAxIBIgBARITCgZhdXRob3IYDSABKAlIBYgBARIXCgphdHRyaWJ1dGVzGA4gASgJSAaIAQESJQoFcGFydHMYDyABKAsyES5ncnAuZGZzLnYxLlBhcnRzSAeIAQESFQoIcGFydHNfb2YYECABKAlICIgBARIVCghwYXJ0c19hdBgRIAEoBEgJiAEBEg8KAmF0GBIgASgESAqIAQESHQoQcmVzdG9yZWRfdmVyc2lvbhgTIAEoBEgLiAEBEjMKCWlmX2J1Y2tldBgUIAEoCzIbLmdycC5kZnMudjEuQnVja2V0Q29uZGl0aW9uSAyIAQFCCwoJX3JlcGxpY2FzQgcKBV9rZWVwQg0KC19pZl92ZXJzaW9uQgwKCl9pZl9hYnNlbnRCCgoIX2NvbnRlbnRCCQoHX2F1dGhvckINCgtfYXR0cmlidXRlc0IICgZfcGFydHNCCwoJX3BhcnRzX29mQgsKCV9wYXJ0c19hdEIFCgNfYXRCEwoRX3Jlc3RvcmVkX3ZlcnNpb25CDAoKX2lmX2J1Y2tldCJ8Cg9CdWNrZXRDb25kaXRpb24SDAoEbmFtZRgBIAEoCRIPCgdjcmVhdGVkGAIgASgJEhcKCnZlcnNpb25pbmcYAyABKAlIAIgBARIVCghpc19lbXB0eRgEIAEoCEgBiAEBQg0KC192ZXJzaW9uaW5nQgsKCV9pc19lbXB0eSIrCgpBYmFuZG9uUHV0EgwKBGJsb2IYASABKAwSDwoHaG9sZGVycxgCIAMoCSI1CgdIb2xkaW5nEgwKBGJsb2IYASABKAwSHAoDYWNrGAIgASgLMg8uZ3JwLmRmcy52MS5BY2siMAoKQWRkSG9sZGVycxIiCgVpdGVtcxgBIAMoCzITLmdycC5kZnMudjEuSG9sZGluZyKKAQoGTG9va3VwEgwKBG5hbWUYASABKAkSFAoHdmVyc2lvbhgCIAEoBEgAiAEBEhcKCmlubGluZV9tYXgYAyABKARIAYgBARIYCgtyZWFkc19wYXJ0cxgEIAEoCEgCiAEBQgoKCF92ZXJzaW9uQg0KC19pbmxpbmVfbWF4Qg4KDF9yZWFkc19wYXJ0cyJDCgRMaXN0Eg4KBnByZWZpeBgBIAEoCRISCgVhZnRlchgCIAEoCUgAiAEBEg0KBWxpbWl0GAMgASgEQggKBl9hZnRlciKTAQoIQW5ub3RhdGUSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEhIKCmF0dHJpYnV0ZXMYAyABKAkSGgoNaWZfYXR0cmlidXRlcxgEIAEoCUgAiAEBEhcKCnJlcXVlc3RfaWQYBSABKAlIAYgBAUIQCg5faWZfYXR0cmlidXRlc0INCgtfcmVxdWVzdF9pZCIqCglLZWVwQmxvYnMSDgoGcmVhZGVyGAEgASgMEg0KBWJsb2JzGAIgAygMIisKC0NoZWNrQ29waWVzEhIKBWNoZWNrGAEgASgJSACIAQFCCAoGX2NoZWNrIqwBCg1Db3BpZXNDaGVja2VkEg4KBmNvcGllcxgBIAEoBBIPCgdkYW1hZ2VkGAIgASgEEhIKCmxvc3RfZmlsZXMYAyABKAQSFAoHcHJvYmxlbRgEIAEoCUgAiAEBEjMKDHVucmVwYWlyYWJsZRgFIAEoCzIYLmdycC5kZnMudjEuVW5yZXBhaXJhYmxlSAGIAQFCCgoIX3Byb2JsZW1CDwoNX3VucmVwYWlyYWJsZSJsCgxVbnJlcGFpcmFibGUSMgoIdmVyc2lvbnMYASADKAsyIC5ncnAuZGZzLnYxLlVucmVwYWlyYWJsZS5WZXJzaW9uGigKB1ZlcnNpb24SDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEIhwKDEZvcmdldFNlcnZlchIMCgRub2RlGAEgASgJIjcKB0tlZXBBbGwSDgoGcmVhZGVyGAEgASgMEhIKBWVwb2NoGAIgASgESACIAQFCCAoGX2Vwb2NoIhsKB0FkdmFuY2USEAoIcG9zaXRpb24YASABKAQiLgoLU2V0UmVwbGljYXMSEAoIcmVwbGljYXMYASABKAQSDQoFYmxvYnMYAiADKAwiuwEKBkJyb3dzZRIOCgZwcmVmaXgYASABKAkSEgoFYWZ0ZXIYAiABKAlIAIgBARIaCg1hZnRlcl92ZXJzaW9uGAMgASgESAGIAQESFgoJZGVsaW1pdGVyGAQgASgJSAKIAQESDQoFbGltaXQYBSABKAQSFAoHaGlzdG9yeRgGIAEoCEgDiAEBQggKBl9hZnRlckIQCg5fYWZ0ZXJfdmVyc2lvbkIMCgpfZGVsaW1pdGVyQgoKCF9oaXN0b3J5IkcKCFZlcnNpb25zEgwKBG5hbWUYASABKAkSDQoFbGltaXQYAiABKAQSEwoGYmVmb3JlGAMgASgESACIAQFCCQoHX2JlZm9yZSLDAgoGUmVtb3ZlEgwKBG5hbWUYASABKAkSEgoKcmVxdWVzdF9pZBgCIAEoCRIXCgppZl92ZXJzaW9uGAMgASgESACIAQESFwoKYXR0cmlidXRlcxgEIAEoCUgBiAEBEhEKBGtlZXAYBSABKARIAogBARISCgVlcmFzZRgGIAEoBEgDiAEBEg8KAmF0GAcgASgESASIAQESHQoQcmVzdG9yZWRfdmVyc2lvbhgIIAEoBEgFiAEBEjMKCWlmX2J1Y2tldBgJIAEoCzIbLmdycC5kZnMudjEuQnVja2V0Q29uZGl0aW9uSAaIAQFCDQoLX2lmX3ZlcnNpb25CDQoLX2F0dHJpYnV0ZXNCBwoFX2tlZXBCCAoGX2VyYXNlQgUKA19hdEITChFfcmVzdG9yZWRfdmVyc2lvbkIMCgpfaWZfYnVja2V0IhQKBFN0YXQSDAoEbmFtZRgBIAEoCSIJCgdTZXJ2ZXJzIo4BChNSZXBhaXJTdGF0dXNSZXF1ZXN0EhEKBG5vZGUYASABKAlIAIgBARITCgZpbnRlbnQYAiABKAlIAYgBARIsCgpjb3JydXB0X29mGAMgASgLMhMuZ3JwLmRmcy52MS5CbG9iSWRzSAKIAQFCBwoFX25vZGVCCQoHX2ludGVudEINCgtfY29ycnVwdF9vZiJrCg1Db3JydXB0TGlzdGVkEjMKCHJlcGxpY2FzGAEgAygLMiEuZ3JwLmRmcy52MS5Db3JydXB0TGlzdGVkLlJlcGxpY2EaJQoHUmVwbGljYRIMCgRibG9iGAEgASgMEgwKBG5vZGUYAiABKAkiRgoISGVsZEJsb2ISDAoEYmxvYhgBIAEoDBINCgVlcG9jaBgCIAEoBBINCgVieXRlcxgDIAEoBBIOCgZzaGEyNTYYBCABKAwiowEKCkhvbGRSZXBvcnQSDAoEbm9kZRgBIAEoCRITCgtpbmNhcm5hdGlvbhgCIAEoBBINCgVhc19vZhgDIAEoBBISCgVhZnRlchgEIAEoDEgAiAEBEhQKB3Rocm91Z2gYBSABKAxIAYgBARIjCgVibG9icxgGIAMoCzIULmdycC5kZnMudjEuSGVsZEJsb2JCCAoGX2FmdGVyQgoKCF90aHJvdWdoIjwKCVJvdFJlcG9ydBIMCgRub2RlGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEgwKBGJsb2IYAyABKAwiVQoESm9pbhIMCgRub2RlGAEgASgJEgwKBGxpZmUYAiABKAkSDwoHYWRkcmVzcxgDIAEoCRIMCgR6b25lGAQgASgJEhIKCmZyZWVfYnl0ZXMYBSABKAQipQIKCUhlYXJ0YmVhdBIMCgRub2RlGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEhIKCmZyZWVfYnl0ZXMYAyABKAQSGgoNc3RvcmVzX2lubGluZRgEIAEoCEgAiAEBEhoKDWtlZXBzX2RldGFpbHMYBSABKAhIAYgBARIYCgtpc19yZXRpcmluZxgGIAEoCEgCiAEBEhYKCWlzX2Nsb3NlZBgHIAEoCEgDiAEBEikKB2NvcnJ1cHQYCCABKAsyEy5ncnAuZGZzLnYxLkJsb2JJZHNIBIgBAUIQCg5fc3RvcmVzX2lubGluZUIQCg5fa2VlcHNfZGV0YWlsc0IOCgxfaXNfcmV0aXJpbmdCDAoKX2lzX2Nsb3NlZEIKCghfY29ycnVwdCIYCgdCbG9iSWRzEg0KBWJsb2JzGAEgAygMImcKCVBsYWNlbWVudBIMCgRibG9iGAEgASgMEg0KBWVwb2NoGAIgASgEEicKB3RhcmdldHMYAyADKAsyFi5ncnAuZGZzLnYxLkZpbGVTZXJ2ZXISFAoMd3JpdGVfcXVvcnVtGAQgASgEIkkKCUNvbW1pdHRlZBIPCgd2ZXJzaW9uGAEgASgEEg8KB2hvbGRlcnMYAiADKAkSGgoSc2VydmVyc19jaGFuZ2VkX2F0GAMgASgEIiwKCENvbmZsaWN0Eg8KB3ZlcnNpb24YASABKAQSDwoHZGVsZXRlZBgCIAEoCCJBCgpTdGFsZUVwb2NoEiQKBHZpZXcYASABKAsyFi5ncnAuZGZzLnYxLlNlcnZlclZpZXcSDQoFdmFsaWQYAiADKAkiOAoKVG9tYnN0b25lZBIZCgxmb3Jnb3R0ZW5fdG8YASABKARIAIgBAUIPCg1fZm9yZ290dGVuX3RvIisKCU5vdExlYWRlchITCgZsZWFkZXIYASABKAlIAIgBAUIJCgdfbGVhZGVyIkAKBkZhaWxlZBIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSFwoPb3V0Y29tZV91bmtub3duGAMgASgIInoKBUZvdW5kEiYKCG1hbmlmZXN0GAEgASgLMhQuZ3JwLmRmcy52MS5NYW5pZmVzdBInCgdob2xkZXJzGAIgAygLMhYuZ3JwLmRmcy52MS5GaWxlU2VydmVyEhQKB2NvbnRlbnQYAyABKAxIAIgBAUIKCghfY29udGVudCIyCghOb3RGb3VuZBIXCgpkZWxldGVkX2F0GAEgASgESACIAQFCDQoLX2RlbGV0ZWRfYXQiWAoLRmlsZVN1bW1hcnkSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEg0KBWJ5dGVzGAMgASgEEgoKAmF0GAQgASgEEg8KB2hvbGRlcnMYBSADKAkiPgoGTGlzdGVkEiYKBWZpbGVzGAEgAygLMhcuZ3JwLmRmcy52MS5GaWxlU3VtbWFyeRIMCgRtb3JlGAIgASgIIlEKB0Jyb3dzZWQSJgoIdmVyc2lvbnMYASADKAsyFC5ncnAuZGZzLnYxLk1hbmlmZXN0EhAKCHByZWZpeGVzGAIgAygJEgwKBG1vcmUYAyABKAgiOAoOVmVyc2lvbnNMaXN0ZWQSJgoIdmVyc2lvbnMYASADKAsyFC5ncnAuZGZzLnYxLk1hbmlmZXN0IlUKDVNlcnZlcnNMaXN0ZWQSJAoEdmlldxgBIAEoCzIWLmdycC5kZnMudjEuU2VydmVyVmlldxITCgZsZWFkZXIYAiABKAlIAIgBAUIJCgdfbGVhZGVyIuoDCgxSZXBhaXJTdGF0dXMSDAoEaWRsZRgBIAEoCBINCgVmaWxlcxgCIAEoBBIQCgh2ZXJzaW9ucxgDIAEoBBINCgVibG9icxgEIAEoBBIYChB1bmRlcl9yZXBsaWNhdGVkGAUgASgEEgwKBGxvc3QYBiABKAQSDwoHY29weWluZxgHIAEoBBITCgtjb3BpZXNfZG9uZRgIIAEoBBIXCg9jb3B5X2J5dGVzX2RvbmUYCSABKAQSGQoRZGVsZXRpb25zX3BlbmRpbmcYCiABKAQSFAoMcm90X3JlcG9ydGVkGAsgASgEEicKB3NlcnZlcnMYDCADKAsyFi5ncnAuZGZzLnYxLkZpbGVTZXJ2ZXISHAoPb3Zlcl9yZXBsaWNhdGVkGA0gASgESACIAQESFAoHY29ycnVwdBgOIAEoBEgBiAEBEhYKCW1pc3BsYWNlZBgPIAEoBEgCiAEBEhQKB2Jsb2NrZWQYECABKARIA4gBARIuCgx1bnJlcGFpcmFibGUYESABKAsyEy5ncnAuZGZzLnYxLkJsb2JJZHNIBIgBAUISChBfb3Zlcl9yZXBsaWNhdGVkQgoKCF9jb3JydXB0QgwKCl9taXNwbGFjZWRCCgoIX2Jsb2NrZWRCDwoNX3VucmVwYWlyYWJsZSLAAQoJRGVwYXJ0dXJlEhAKCHZlcnNpb25zGAEgASgEEhMKC2xhc3RfY29waWVzGAIgASgEEg0KBWJ5dGVzGAMgASgEEg0KBW5hbWVzGAQgAygJEhQKB3dhaXRfbXMYBSABKARIAIgBARIXCg9zZXJ2ZXJzX21pc3NpbmcYBiABKAQSEQoJaXNfY2xvc2VkGAcgASgIEhQKB2NvcnJ1cHQYCCABKARIAYgBAUIKCghfd2FpdF9tc0IKCghfY29ycnVwdCJ6ChFSZXBhaXJTdGF0dXNSZXBseRIoCgZzdGF0dXMYASABKAsyGC5ncnAuZGZzLnYxLlJlcGFpclN0YXR1cxItCglkZXBhcnR1cmUYAiABKAsyFS5ncnAuZGZzLnYxLkRlcGFydHVyZUgAiAEBQgwKCl9kZXBhcnR1cmUiBgoERG9uZSIoCghVbndhbnRlZBINCgVlcG9jaBgBIAEoBBINCgVibG9icxgCIAMoDCIdCgZKb2luZWQSEwoLaW5jYXJuYXRpb24YASABKAQiCgoIRXhwZWxsZWQiGAoJU2VydmVySWRzEgsKA2lkcxgBIAMoCSJRCgVBbGl2ZRINCgVlcG9jaBgBIAEoBBIsCghyZXRpcmluZxgCIAEoCzIVLmdycC5kZnMudjEuU2VydmVySWRzSACIAQFCCwoJX3JldGlyaW5nYgZwcm90bzM");
 
 /**
  * @generated from message grp.dfs.v1.Request
@@ -299,6 +299,12 @@ export type Reply = Message<"grp.dfs.v1.Reply"> & {
      */
     value: CopiesChecked;
     case: "copiesChecked";
+  } | {
+    /**
+     * @generated from field: grp.dfs.v1.CorruptListed corrupt_listed = 21;
+     */
+    value: CorruptListed;
+    case: "corruptListed";
   } | { case: undefined; value?: undefined };
 };
 
@@ -672,6 +678,13 @@ export type CommitPut = Message<"grp.dfs.v1.CommitPut"> & {
    * @generated from field: optional uint64 restored_version = 19;
    */
   restoredVersion?: bigint | undefined;
+
+  /**
+   * With it, `keep` counts only in a bucket without versioning.
+   *
+   * @generated from field: optional grp.dfs.v1.BucketCondition if_bucket = 20;
+   */
+  ifBucket?: BucketCondition | undefined;
 };
 
 /**
@@ -680,6 +693,44 @@ export type CommitPut = Message<"grp.dfs.v1.CommitPut"> & {
  */
 export const CommitPutSchema: GenMessage<CommitPut> = /*@__PURE__*/
   messageDesc(file_grp_dfs_v1_service, 8);
+
+/**
+ * The bucket as an S3 server has seen it. Leaders up to 0.5.0 ignore it.
+ *
+ * @generated from message grp.dfs.v1.BucketCondition
+ */
+export type BucketCondition = Message<"grp.dfs.v1.BucketCondition"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * The time of its creation, as text.
+   *
+   * @generated from field: string created = 2;
+   */
+  created: string;
+
+  /**
+   * @generated from field: optional string versioning = 3;
+   */
+  versioning?: string | undefined;
+
+  /**
+   * It must have neither files nor uploads.
+   *
+   * @generated from field: optional bool is_empty = 4;
+   */
+  isEmpty?: boolean | undefined;
+};
+
+/**
+ * Describes the message grp.dfs.v1.BucketCondition.
+ * Use `create(BucketConditionSchema)` to create a new message.
+ */
+export const BucketConditionSchema: GenMessage<BucketCondition> = /*@__PURE__*/
+  messageDesc(file_grp_dfs_v1_service, 9);
 
 /**
  * @generated from message grp.dfs.v1.AbandonPut
@@ -701,7 +752,7 @@ export type AbandonPut = Message<"grp.dfs.v1.AbandonPut"> & {
  * Use `create(AbandonPutSchema)` to create a new message.
  */
 export const AbandonPutSchema: GenMessage<AbandonPut> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 9);
+  messageDesc(file_grp_dfs_v1_service, 10);
 
 /**
  * @generated from message grp.dfs.v1.Holding
@@ -723,7 +774,7 @@ export type Holding = Message<"grp.dfs.v1.Holding"> & {
  * Use `create(HoldingSchema)` to create a new message.
  */
 export const HoldingSchema: GenMessage<Holding> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 10);
+  messageDesc(file_grp_dfs_v1_service, 11);
 
 /**
  * @generated from message grp.dfs.v1.AddHolders
@@ -740,7 +791,7 @@ export type AddHolders = Message<"grp.dfs.v1.AddHolders"> & {
  * Use `create(AddHoldersSchema)` to create a new message.
  */
 export const AddHoldersSchema: GenMessage<AddHolders> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 11);
+  messageDesc(file_grp_dfs_v1_service, 12);
 
 /**
  * @generated from message grp.dfs.v1.Lookup
@@ -774,7 +825,7 @@ export type Lookup = Message<"grp.dfs.v1.Lookup"> & {
  * Use `create(LookupSchema)` to create a new message.
  */
 export const LookupSchema: GenMessage<Lookup> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 12);
+  messageDesc(file_grp_dfs_v1_service, 13);
 
 /**
  * @generated from message grp.dfs.v1.List
@@ -801,7 +852,7 @@ export type List = Message<"grp.dfs.v1.List"> & {
  * Use `create(ListSchema)` to create a new message.
  */
 export const ListSchema: GenMessage<List> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 13);
+  messageDesc(file_grp_dfs_v1_service, 14);
 
 /**
  * Replaces the attributes of a version.
@@ -823,6 +874,20 @@ export type Annotate = Message<"grp.dfs.v1.Annotate"> & {
    * @generated from field: string attributes = 3;
    */
   attributes: string;
+
+  /**
+   * The version must still have these; empty: none. Leaders up to 0.5.0 ignore this field and the next.
+   *
+   * @generated from field: optional string if_attributes = 4;
+   */
+  ifAttributes?: string | undefined;
+
+  /**
+   * A repeated request with the same id gets Conflict.
+   *
+   * @generated from field: optional string request_id = 5;
+   */
+  requestId?: string | undefined;
 };
 
 /**
@@ -830,7 +895,7 @@ export type Annotate = Message<"grp.dfs.v1.Annotate"> & {
  * Use `create(AnnotateSchema)` to create a new message.
  */
 export const AnnotateSchema: GenMessage<Annotate> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 14);
+  messageDesc(file_grp_dfs_v1_service, 15);
 
 /**
  * The file server that gets it deletes none of these blobs in the next 60 s. It replaces the last request of this reader.
@@ -854,7 +919,7 @@ export type KeepBlobs = Message<"grp.dfs.v1.KeepBlobs"> & {
  * Use `create(KeepBlobsSchema)` to create a new message.
  */
 export const KeepBlobsSchema: GenMessage<KeepBlobs> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 15);
+  messageDesc(file_grp_dfs_v1_service, 16);
 
 /**
  * The file server that gets it begins to read all its replicas, and reports the corrupt ones.
@@ -875,7 +940,7 @@ export type CheckCopies = Message<"grp.dfs.v1.CheckCopies"> & {
  * Use `create(CheckCopiesSchema)` to create a new message.
  */
 export const CheckCopiesSchema: GenMessage<CheckCopies> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 16);
+  messageDesc(file_grp_dfs_v1_service, 17);
 
 /**
  * The result of CheckCopies. Until there is one, the response is Done.
@@ -920,7 +985,7 @@ export type CopiesChecked = Message<"grp.dfs.v1.CopiesChecked"> & {
  * Use `create(CopiesCheckedSchema)` to create a new message.
  */
 export const CopiesCheckedSchema: GenMessage<CopiesChecked> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 17);
+  messageDesc(file_grp_dfs_v1_service, 18);
 
 /**
  * @generated from message grp.dfs.v1.Unrepairable
@@ -939,7 +1004,7 @@ export type Unrepairable = Message<"grp.dfs.v1.Unrepairable"> & {
  * Use `create(UnrepairableSchema)` to create a new message.
  */
 export const UnrepairableSchema: GenMessage<Unrepairable> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 18);
+  messageDesc(file_grp_dfs_v1_service, 19);
 
 /**
  * @generated from message grp.dfs.v1.Unrepairable.Version
@@ -961,7 +1026,7 @@ export type Unrepairable_Version = Message<"grp.dfs.v1.Unrepairable.Version"> & 
  * Use `create(Unrepairable_VersionSchema)` to create a new message.
  */
 export const Unrepairable_VersionSchema: GenMessage<Unrepairable_Version> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 18, 0);
+  messageDesc(file_grp_dfs_v1_service, 19, 0);
 
 /**
  * Removes a server that is permanently lost from the list of servers. Needs format level 4.
@@ -980,7 +1045,7 @@ export type ForgetServer = Message<"grp.dfs.v1.ForgetServer"> & {
  * Use `create(ForgetServerSchema)` to create a new message.
  */
 export const ForgetServerSchema: GenMessage<ForgetServer> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 19);
+  messageDesc(file_grp_dfs_v1_service, 20);
 
 /**
  * As KeepBlobs, for all blobs that were stored in this epoch or before. Without an epoch, it frees them.
@@ -1004,7 +1069,7 @@ export type KeepAll = Message<"grp.dfs.v1.KeepAll"> & {
  * Use `create(KeepAllSchema)` to create a new message.
  */
 export const KeepAllSchema: GenMessage<KeepAll> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 20);
+  messageDesc(file_grp_dfs_v1_service, 21);
 
 /**
  * Raises the position to this one, so that a restore can use the numbers below it. Needs format level 6.
@@ -1023,7 +1088,7 @@ export type Advance = Message<"grp.dfs.v1.Advance"> & {
  * Use `create(AdvanceSchema)` to create a new message.
  */
 export const AdvanceSchema: GenMessage<Advance> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 21);
+  messageDesc(file_grp_dfs_v1_service, 22);
 
 /**
  * Sets the replication factor of the versions with these blobs, at most 1,000. Needs format level 5.
@@ -1047,7 +1112,7 @@ export type SetReplicas = Message<"grp.dfs.v1.SetReplicas"> & {
  * Use `create(SetReplicasSchema)` to create a new message.
  */
 export const SetReplicasSchema: GenMessage<SetReplicas> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 22);
+  messageDesc(file_grp_dfs_v1_service, 23);
 
 /**
  * @generated from message grp.dfs.v1.Browse
@@ -1089,7 +1154,7 @@ export type Browse = Message<"grp.dfs.v1.Browse"> & {
  * Use `create(BrowseSchema)` to create a new message.
  */
 export const BrowseSchema: GenMessage<Browse> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 23);
+  messageDesc(file_grp_dfs_v1_service, 24);
 
 /**
  * @generated from message grp.dfs.v1.Versions
@@ -1118,7 +1183,7 @@ export type Versions = Message<"grp.dfs.v1.Versions"> & {
  * Use `create(VersionsSchema)` to create a new message.
  */
 export const VersionsSchema: GenMessage<Versions> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 24);
+  messageDesc(file_grp_dfs_v1_service, 25);
 
 /**
  * @generated from message grp.dfs.v1.Remove
@@ -1169,6 +1234,11 @@ export type Remove = Message<"grp.dfs.v1.Remove"> & {
    * @generated from field: optional uint64 restored_version = 8;
    */
   restoredVersion?: bigint | undefined;
+
+  /**
+   * @generated from field: optional grp.dfs.v1.BucketCondition if_bucket = 9;
+   */
+  ifBucket?: BucketCondition | undefined;
 };
 
 /**
@@ -1176,7 +1246,7 @@ export type Remove = Message<"grp.dfs.v1.Remove"> & {
  * Use `create(RemoveSchema)` to create a new message.
  */
 export const RemoveSchema: GenMessage<Remove> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 25);
+  messageDesc(file_grp_dfs_v1_service, 26);
 
 /**
  * @generated from message grp.dfs.v1.Stat
@@ -1193,7 +1263,7 @@ export type Stat = Message<"grp.dfs.v1.Stat"> & {
  * Use `create(StatSchema)` to create a new message.
  */
 export const StatSchema: GenMessage<Stat> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 26);
+  messageDesc(file_grp_dfs_v1_service, 27);
 
 /**
  * @generated from message grp.dfs.v1.Servers
@@ -1206,7 +1276,7 @@ export type Servers = Message<"grp.dfs.v1.Servers"> & {
  * Use `create(ServersSchema)` to create a new message.
  */
 export const ServersSchema: GenMessage<Servers> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 27);
+  messageDesc(file_grp_dfs_v1_service, 28);
 
 /**
  * @generated from message grp.dfs.v1.RepairStatusRequest
@@ -1225,6 +1295,13 @@ export type RepairStatusRequest = Message<"grp.dfs.v1.RepairStatusRequest"> & {
    * @generated from field: optional string intent = 2;
    */
   intent?: string | undefined;
+
+  /**
+   * Asks for CorruptListed instead. Masters up to 0.5.0 ignore it.
+   *
+   * @generated from field: optional grp.dfs.v1.BlobIds corrupt_of = 3;
+   */
+  corruptOf?: BlobIds | undefined;
 };
 
 /**
@@ -1232,7 +1309,48 @@ export type RepairStatusRequest = Message<"grp.dfs.v1.RepairStatusRequest"> & {
  * Use `create(RepairStatusRequestSchema)` to create a new message.
  */
 export const RepairStatusRequestSchema: GenMessage<RepairStatusRequest> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 28);
+  messageDesc(file_grp_dfs_v1_service, 29);
+
+/**
+ * The replicas that the master knows to be corrupt or missing.
+ *
+ * @generated from message grp.dfs.v1.CorruptListed
+ */
+export type CorruptListed = Message<"grp.dfs.v1.CorruptListed"> & {
+  /**
+   * @generated from field: repeated grp.dfs.v1.CorruptListed.Replica replicas = 1;
+   */
+  replicas: CorruptListed_Replica[];
+};
+
+/**
+ * Describes the message grp.dfs.v1.CorruptListed.
+ * Use `create(CorruptListedSchema)` to create a new message.
+ */
+export const CorruptListedSchema: GenMessage<CorruptListed> = /*@__PURE__*/
+  messageDesc(file_grp_dfs_v1_service, 30);
+
+/**
+ * @generated from message grp.dfs.v1.CorruptListed.Replica
+ */
+export type CorruptListed_Replica = Message<"grp.dfs.v1.CorruptListed.Replica"> & {
+  /**
+   * @generated from field: bytes blob = 1;
+   */
+  blob: Uint8Array;
+
+  /**
+   * @generated from field: string node = 2;
+   */
+  node: string;
+};
+
+/**
+ * Describes the message grp.dfs.v1.CorruptListed.Replica.
+ * Use `create(CorruptListed_ReplicaSchema)` to create a new message.
+ */
+export const CorruptListed_ReplicaSchema: GenMessage<CorruptListed_Replica> = /*@__PURE__*/
+  messageDesc(file_grp_dfs_v1_service, 30, 0);
 
 /**
  * @generated from message grp.dfs.v1.HeldBlob
@@ -1264,7 +1382,7 @@ export type HeldBlob = Message<"grp.dfs.v1.HeldBlob"> & {
  * Use `create(HeldBlobSchema)` to create a new message.
  */
 export const HeldBlobSchema: GenMessage<HeldBlob> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 29);
+  messageDesc(file_grp_dfs_v1_service, 31);
 
 /**
  * @generated from message grp.dfs.v1.HoldReport
@@ -1306,7 +1424,7 @@ export type HoldReport = Message<"grp.dfs.v1.HoldReport"> & {
  * Use `create(HoldReportSchema)` to create a new message.
  */
 export const HoldReportSchema: GenMessage<HoldReport> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 30);
+  messageDesc(file_grp_dfs_v1_service, 32);
 
 /**
  * @generated from message grp.dfs.v1.RotReport
@@ -1333,7 +1451,7 @@ export type RotReport = Message<"grp.dfs.v1.RotReport"> & {
  * Use `create(RotReportSchema)` to create a new message.
  */
 export const RotReportSchema: GenMessage<RotReport> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 31);
+  messageDesc(file_grp_dfs_v1_service, 33);
 
 /**
  * @generated from message grp.dfs.v1.Join
@@ -1370,7 +1488,7 @@ export type Join = Message<"grp.dfs.v1.Join"> & {
  * Use `create(JoinSchema)` to create a new message.
  */
 export const JoinSchema: GenMessage<Join> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 32);
+  messageDesc(file_grp_dfs_v1_service, 34);
 
 /**
  * @generated from message grp.dfs.v1.Heartbeat
@@ -1432,7 +1550,7 @@ export type Heartbeat = Message<"grp.dfs.v1.Heartbeat"> & {
  * Use `create(HeartbeatSchema)` to create a new message.
  */
 export const HeartbeatSchema: GenMessage<Heartbeat> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 33);
+  messageDesc(file_grp_dfs_v1_service, 35);
 
 /**
  * @generated from message grp.dfs.v1.BlobIds
@@ -1449,7 +1567,7 @@ export type BlobIds = Message<"grp.dfs.v1.BlobIds"> & {
  * Use `create(BlobIdsSchema)` to create a new message.
  */
 export const BlobIdsSchema: GenMessage<BlobIds> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 34);
+  messageDesc(file_grp_dfs_v1_service, 36);
 
 /**
  * @generated from message grp.dfs.v1.Placement
@@ -1481,7 +1599,7 @@ export type Placement = Message<"grp.dfs.v1.Placement"> & {
  * Use `create(PlacementSchema)` to create a new message.
  */
 export const PlacementSchema: GenMessage<Placement> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 35);
+  messageDesc(file_grp_dfs_v1_service, 37);
 
 /**
  * @generated from message grp.dfs.v1.Committed
@@ -1508,7 +1626,7 @@ export type Committed = Message<"grp.dfs.v1.Committed"> & {
  * Use `create(CommittedSchema)` to create a new message.
  */
 export const CommittedSchema: GenMessage<Committed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 36);
+  messageDesc(file_grp_dfs_v1_service, 38);
 
 /**
  * @generated from message grp.dfs.v1.Conflict
@@ -1530,7 +1648,7 @@ export type Conflict = Message<"grp.dfs.v1.Conflict"> & {
  * Use `create(ConflictSchema)` to create a new message.
  */
 export const ConflictSchema: GenMessage<Conflict> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 37);
+  messageDesc(file_grp_dfs_v1_service, 39);
 
 /**
  * @generated from message grp.dfs.v1.StaleEpoch
@@ -1552,7 +1670,7 @@ export type StaleEpoch = Message<"grp.dfs.v1.StaleEpoch"> & {
  * Use `create(StaleEpochSchema)` to create a new message.
  */
 export const StaleEpochSchema: GenMessage<StaleEpoch> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 38);
+  messageDesc(file_grp_dfs_v1_service, 40);
 
 /**
  * @generated from message grp.dfs.v1.Tombstoned
@@ -1571,7 +1689,7 @@ export type Tombstoned = Message<"grp.dfs.v1.Tombstoned"> & {
  * Use `create(TombstonedSchema)` to create a new message.
  */
 export const TombstonedSchema: GenMessage<Tombstoned> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 39);
+  messageDesc(file_grp_dfs_v1_service, 41);
 
 /**
  * @generated from message grp.dfs.v1.NotLeader
@@ -1588,7 +1706,7 @@ export type NotLeader = Message<"grp.dfs.v1.NotLeader"> & {
  * Use `create(NotLeaderSchema)` to create a new message.
  */
 export const NotLeaderSchema: GenMessage<NotLeader> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 40);
+  messageDesc(file_grp_dfs_v1_service, 42);
 
 /**
  * @generated from message grp.dfs.v1.Failed
@@ -1615,7 +1733,7 @@ export type Failed = Message<"grp.dfs.v1.Failed"> & {
  * Use `create(FailedSchema)` to create a new message.
  */
 export const FailedSchema: GenMessage<Failed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 41);
+  messageDesc(file_grp_dfs_v1_service, 43);
 
 /**
  * @generated from message grp.dfs.v1.Found
@@ -1644,7 +1762,7 @@ export type Found = Message<"grp.dfs.v1.Found"> & {
  * Use `create(FoundSchema)` to create a new message.
  */
 export const FoundSchema: GenMessage<Found> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 42);
+  messageDesc(file_grp_dfs_v1_service, 44);
 
 /**
  * @generated from message grp.dfs.v1.NotFound
@@ -1661,7 +1779,7 @@ export type NotFound = Message<"grp.dfs.v1.NotFound"> & {
  * Use `create(NotFoundSchema)` to create a new message.
  */
 export const NotFoundSchema: GenMessage<NotFound> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 43);
+  messageDesc(file_grp_dfs_v1_service, 45);
 
 /**
  * @generated from message grp.dfs.v1.FileSummary
@@ -1698,7 +1816,7 @@ export type FileSummary = Message<"grp.dfs.v1.FileSummary"> & {
  * Use `create(FileSummarySchema)` to create a new message.
  */
 export const FileSummarySchema: GenMessage<FileSummary> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 44);
+  messageDesc(file_grp_dfs_v1_service, 46);
 
 /**
  * @generated from message grp.dfs.v1.Listed
@@ -1720,7 +1838,7 @@ export type Listed = Message<"grp.dfs.v1.Listed"> & {
  * Use `create(ListedSchema)` to create a new message.
  */
 export const ListedSchema: GenMessage<Listed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 45);
+  messageDesc(file_grp_dfs_v1_service, 47);
 
 /**
  * @generated from message grp.dfs.v1.Browsed
@@ -1747,7 +1865,7 @@ export type Browsed = Message<"grp.dfs.v1.Browsed"> & {
  * Use `create(BrowsedSchema)` to create a new message.
  */
 export const BrowsedSchema: GenMessage<Browsed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 46);
+  messageDesc(file_grp_dfs_v1_service, 48);
 
 /**
  * @generated from message grp.dfs.v1.VersionsListed
@@ -1764,7 +1882,7 @@ export type VersionsListed = Message<"grp.dfs.v1.VersionsListed"> & {
  * Use `create(VersionsListedSchema)` to create a new message.
  */
 export const VersionsListedSchema: GenMessage<VersionsListed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 47);
+  messageDesc(file_grp_dfs_v1_service, 49);
 
 /**
  * @generated from message grp.dfs.v1.ServersListed
@@ -1788,7 +1906,7 @@ export type ServersListed = Message<"grp.dfs.v1.ServersListed"> & {
  * Use `create(ServersListedSchema)` to create a new message.
  */
 export const ServersListedSchema: GenMessage<ServersListed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 48);
+  messageDesc(file_grp_dfs_v1_service, 50);
 
 /**
  * @generated from message grp.dfs.v1.RepairStatus
@@ -1887,7 +2005,7 @@ export type RepairStatus = Message<"grp.dfs.v1.RepairStatus"> & {
  * Use `create(RepairStatusSchema)` to create a new message.
  */
 export const RepairStatusSchema: GenMessage<RepairStatus> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 49);
+  messageDesc(file_grp_dfs_v1_service, 51);
 
 /**
  * The versions that would have too few replicas without one server.
@@ -1947,7 +2065,7 @@ export type Departure = Message<"grp.dfs.v1.Departure"> & {
  * Use `create(DepartureSchema)` to create a new message.
  */
 export const DepartureSchema: GenMessage<Departure> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 50);
+  messageDesc(file_grp_dfs_v1_service, 52);
 
 /**
  * @generated from message grp.dfs.v1.RepairStatusReply
@@ -1969,7 +2087,7 @@ export type RepairStatusReply = Message<"grp.dfs.v1.RepairStatusReply"> & {
  * Use `create(RepairStatusReplySchema)` to create a new message.
  */
 export const RepairStatusReplySchema: GenMessage<RepairStatusReply> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 51);
+  messageDesc(file_grp_dfs_v1_service, 53);
 
 /**
  * @generated from message grp.dfs.v1.Done
@@ -1982,7 +2100,7 @@ export type Done = Message<"grp.dfs.v1.Done"> & {
  * Use `create(DoneSchema)` to create a new message.
  */
 export const DoneSchema: GenMessage<Done> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 52);
+  messageDesc(file_grp_dfs_v1_service, 54);
 
 /**
  * @generated from message grp.dfs.v1.Unwanted
@@ -2004,7 +2122,7 @@ export type Unwanted = Message<"grp.dfs.v1.Unwanted"> & {
  * Use `create(UnwantedSchema)` to create a new message.
  */
 export const UnwantedSchema: GenMessage<Unwanted> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 53);
+  messageDesc(file_grp_dfs_v1_service, 55);
 
 /**
  * @generated from message grp.dfs.v1.Joined
@@ -2021,7 +2139,7 @@ export type Joined = Message<"grp.dfs.v1.Joined"> & {
  * Use `create(JoinedSchema)` to create a new message.
  */
 export const JoinedSchema: GenMessage<Joined> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 54);
+  messageDesc(file_grp_dfs_v1_service, 56);
 
 /**
  * @generated from message grp.dfs.v1.Expelled
@@ -2034,7 +2152,7 @@ export type Expelled = Message<"grp.dfs.v1.Expelled"> & {
  * Use `create(ExpelledSchema)` to create a new message.
  */
 export const ExpelledSchema: GenMessage<Expelled> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 55);
+  messageDesc(file_grp_dfs_v1_service, 57);
 
 /**
  * @generated from message grp.dfs.v1.ServerIds
@@ -2051,7 +2169,7 @@ export type ServerIds = Message<"grp.dfs.v1.ServerIds"> & {
  * Use `create(ServerIdsSchema)` to create a new message.
  */
 export const ServerIdsSchema: GenMessage<ServerIds> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 56);
+  messageDesc(file_grp_dfs_v1_service, 58);
 
 /**
  * @generated from message grp.dfs.v1.Alive
@@ -2075,5 +2193,5 @@ export type Alive = Message<"grp.dfs.v1.Alive"> & {
  * Use `create(AliveSchema)` to create a new message.
  */
 export const AliveSchema: GenMessage<Alive> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 57);
+  messageDesc(file_grp_dfs_v1_service, 59);
 
