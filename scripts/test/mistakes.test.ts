@@ -5,7 +5,8 @@ import { readMistakes } from './soak/support/mistakes.ts';
 import { Mutator, type Mutant } from './soak/support/mutator.ts';
 
 const mistakes = readMistakes();
-const check = (patches: readonly string[]) => spawnSync('git', ['apply', '--check', ...patches], { encoding: 'utf8' });
+const check = (patches: readonly string[]) =>
+  spawnSync('git', ['apply', '-C1', '--check', ...patches], { encoding: 'utf8' });
 
 /** Patches that apply. Git can check several at once if each changes other files. */
 function thatApply(): ReadonlySet<string> {

@@ -76,11 +76,11 @@ const notTested: Outcome = { failure: undefined, seconds: 0 };
 
 async function plant(copy: string, { file }: Mistake, test: string): Promise<Outcome> {
   const patch = resolve(file);
-  execFileSync('git', ['apply', patch], { cwd: copy });
+  execFileSync('git', ['apply', '-C1', patch], { cwd: copy });
   try {
     return await runTests(copy, [test], secondsMax);
   } finally {
-    execFileSync('git', ['apply', '--reverse', patch], { cwd: copy });
+    execFileSync('git', ['apply', '-C1', '--reverse', patch], { cwd: copy });
   }
 }
 
