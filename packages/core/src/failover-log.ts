@@ -9,7 +9,7 @@ const intervalMs: Millis = 5_000;
 const otherStoreIntervalMs: Millis = 600_000;
 
 const otherStoreHint =
-  'The client sends no requests there. This is normal behind a tunnel, and for a moment after a restore. If the store was restored or recovered, one of the given addresses must reach it.';
+  'The client sends no requests there. This is normal behind a tunnel, and for a moment after a restore. If the store was restored, one of the given addresses must reach it.';
 
 /** Logs addresses and problems, but no part of a request. `skipped` counts the lines that were left out before one. */
 export class FailoverLog {

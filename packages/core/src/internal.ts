@@ -11,5 +11,7 @@ export {
   otherStoreProblem,
   StoreIdentity,
   storeName,
+  successorMark,
 } from './store-identity.ts';
+export { ClientStore, type ClientStorePorts } from './client-store.ts';
 export type { KnownStore, StoreName } from './store-identity.ts';

@@ -2,6 +2,7 @@
 //
 // Invariant: a request has no effect at a learnt address whose server has another store id than a given address has
 // named last. For example, a node behind an SSH tunnel calls itself 127.0.0.1:7953, and a local node has that port.
+// The one exception is a group that was recovered from the client's own, once no known address serves that any more.
 
 /**
  * What a server says about its store: the id of its Raft group, with the lineage. It begins with `?` while it can still
@@ -37,6 +38,26 @@ export function isFinalName(name: StoreName): boolean {
 export function isExpectedStore(name: StoreName | undefined, expected: string | undefined): boolean {
   return name === undefined || expected === undefined || name === expected || name === `${provisionalMark}${expected}`;
 }
+
+/**
+ * How the id of a group ends that was recovered from this store. So the store `a+1` is followed by `b.a-1+2`, and that by
+ * `c.b-2+3`. A restored group and a fork have no such ending.
+ */
+export function successorMark(formerStore: string): string {
+  return `.${formerStore.replace(/(?:\.[^+]*)?\+/, '-')}`;
+}
+
+function isSuccessor(id: string, formerStore: string): boolean {
+  return id.includes(`${successorMark(formerStore)}+`);
+}
+
+/** What a probe has found at an address. */
+interface Found {
+  readonly server: string;
+  readonly name: StoreName;
+}
+
+const isServing = ({ name }: Found): boolean => isStoreName(name) && isFinalName(name);
 
 /** The state of a `StoreIdentity`, for another thread. */
 export interface KnownStore {
@@ -82,9 +103,36 @@ export class StoreIdentity {
     if (!isGiven && storeName(name, false) !== this.#provisional) return;
     if (this.#id !== undefined && isExpectedStore(name, this.#id)) return;
 
+    // A server of the former group has returned after a recovery, and is fenced.
+    if (this.#id !== undefined && !isFinalName(name) && isSuccessor(this.#id, name.slice(1))) return;
+
     if (this.#id !== undefined) this.#generation++;
     // The servers of a new group may still have different ids, so none of them can be demanded.
     [this.#id, this.#provisional] = isFinalName(name) ? [name, undefined] : [undefined, name];
+  }
+
+  /**
+   * The store that the client takes after a probe; undefined: it keeps its own.
+   *
+   * Invariant: a probe never moves a client away from a store that still serves. For example, a load balancer leads to an
+   * empty store by mistake, while the real one responds at a learnt address.
+   */
+  nextStore(found: readonly Found[]): Found | undefined {
+    const id = this.#id;
+    const serving = found.filter(isServing);
+    const atGiven = serving.filter(({ server }) => this.given.includes(server));
+    const isAtGiven = ({ name }: Found): boolean => atGiven.some((one) => one.name === name);
+    if (id === undefined)
+      return serving.find(({ name }) => storeName(name, false) === this.#provisional) ?? serving.find(isAtGiven);
+    if (serving.some(({ name }) => name === id)) return undefined;
+
+    const atLearnt = serving.filter((one) => !atGiven.includes(one));
+    return atLearnt.find(isAtGiven) ?? atLearnt.find(({ name }) => isSuccessor(name, id));
+  }
+
+  /** A given address that leads to another store than the client's. */
+  otherGiven(found: readonly Found[]): Found | undefined {
+    return found.find((one) => this.given.includes(one.server) && isServing(one) && one.name !== this.#id);
   }
 }
 

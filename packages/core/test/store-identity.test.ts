@@ -1,7 +1,7 @@
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { describe, expect, test } from 'vitest';
-import { FailoverLog, isExpectedStore, StoreIdentity, storeName } from '../src/internal.ts';
+import { ClientStore, FailoverLog, isExpectedStore, StoreIdentity, storeName, successorMark } from '../src/internal.ts';
 
 const [given, learnt] = ['tunnel:1', 'node:2'];
 
@@ -51,6 +51,70 @@ describe('the store of a client', () => {
     const store = new StoreIdentity({ given: [given], id: 'a+' });
     store.record(given, name);
     expect([store.id, store.generation]).toEqual([id, generation]);
+  });
+});
+
+describe('the probes of a client', () => {
+  const second = 'node:3';
+  const recovered = `b${successorMark('a+')}+1`;
+
+  /** An address without a name never responds. */
+  function open(first: string, names: Record<string, string | undefined>) {
+    const [clock, logger, asked] = [new ManualClock(), recordingLogger(), [] as string[]];
+    const nameAt = async (server: string) => (asked.push(server), names[server] ?? new Promise<never>(() => {}));
+    const servers = () => [learnt, second, given];
+    const store = new ClientStore({ given: [given] }, { clock, logger, prefix: 'kv', servers, nameAt, onChange() {} });
+    store.record(given, first);
+    const repeat = async (seconds: number, event: 'used' | 'refused') => {
+      for (let tick = 0; tick < 4 * seconds; tick++) {
+        store[event]();
+        await new Promise(setImmediate);
+        clock.advanceSync(250);
+      }
+    };
+    return { store, logger, asked, repeat };
+  }
+
+  test.each<[string, string, (string | undefined)[], string, string[]]>([
+    ['follow its recovered group', 'a+', [undefined, recovered], recovered, ['store-changed']],
+    ['follow it beside a fenced server', 'a+', ['?a+', recovered], recovered, ['store-changed']],
+    ['follow a second recovery', recovered, [undefined, 'c.b-1+2'], 'c.b-1+2', ['store-changed']],
+    ['follow a restore that a given address names', 'a+', ['c+1', 'c+1'], 'c+1', ['store-changed']],
+    ['stay while the former group serves', 'a+', [undefined, recovered, 'a+'], 'a+', []],
+    ['wait until the recovered group serves', 'a+', [undefined, `?${recovered}`], 'a+', []],
+    ['do not follow a fork', 'a+', [undefined, 'c+1'], 'a+', []],
+    ['do not follow the recovery of another lineage', 'a+', [undefined, 'b.a-7+1'], 'a+', []],
+    ['stay and warn after a cutover', 'a+', ['c+', 'c+', 'a+'], 'a+', ['stores-differ']],
+    ['stay at a new store after a cutover', '?a+', ['c+', 'a+'], 'a+', ['stores-differ']],
+  ])('%s', async (_, first, [atGiven, atLearnt, atSecond], id, events) => {
+    const { store, logger, repeat } = open(first, { [given]: atGiven, [learnt]: atLearnt, [second]: atSecond });
+    await repeat(10, 'refused');
+    expect([store.id, logger.events()]).toEqual([id, events.map((event) => `kv.client-${event}`)]);
+  });
+
+  test('are soon without a final id, and then rare, and only warn', async () => {
+    const names = { [given]: 'b+', [learnt]: 'b+', [second]: 'b+' };
+    const { store, logger, asked, repeat } = open('?a+', names);
+    await repeat(1, 'used');
+    expect([store.id, asked.splice(0).length, logger.lines]).toEqual(['b+', 3, []]);
+
+    names[given] = 'c+';
+    await repeat(65, 'used');
+    expect([store.id, asked, logger.events()]).toEqual(['b+', [given, given], ['kv.client-stores-differ']]);
+  });
+
+  test('end with the client', async () => {
+    const { store, asked, repeat } = open('a+', { [learnt]: recovered });
+    await repeat(1, 'refused');
+    store.close();
+    await repeat(10, 'refused');
+    expect([store.id, asked.length]).toEqual(['a+', 3]);
+  });
+
+  test('are not undone by a fenced server that returns at a given address', () => {
+    const { store } = open(recovered, {});
+    store.record(given, '?a+');
+    expect([store.id, store.generation]).toEqual([recovered, 0]);
   });
 });
 

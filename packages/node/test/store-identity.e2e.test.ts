@@ -8,11 +8,12 @@ import { ChatClient } from '@grp/chat';
 import { systemClock, type Clock, type Logger } from '@grp/core';
 import { DfsClient } from '@grp/dfs/node';
 import { connectKv, httpTransport, type KvTransport } from '@grp/kv';
-import { connectRaft, openRaft } from '@grp/raft/node';
+import { connectRaft, openRaft, recoverRaft } from '@grp/raft/node';
 import { freePorts } from '@grp/testkit/free-ports';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
+import { goOnFromSurvivor } from '../src/index.ts';
 import { startNode, untilReady } from './support/raft-nodes.ts';
 
 interface Client {
@@ -24,8 +25,9 @@ interface Client {
 interface Store {
   /** Of the port for clients. */
   readonly offset: number;
-  /** Starts a new, empty store. Returns the function that stops it. */
-  start(port: number): Promise<() => Promise<void>>;
+  /** Starts a store, by default an empty one. Returns the function that stops it. */
+  start(port: number, dataDir?: string): Promise<() => Promise<void>>;
+  recover(port: number, dataDir: string): Promise<unknown>;
   connect(options: { readonly servers: string[]; readonly logger: Logger }): Client;
 }
 
@@ -45,8 +47,8 @@ async function hasFinalId(dataDir: string): Promise<boolean> {
 }
 
 function nodeWith(role: 'kv' | 'chat' | 'dfs'): Store['start'] {
-  return async (port) => {
-    const dataDir = await temporaryFolder();
+  return async (port, dataDir) => {
+    dataDir ??= await temporaryFolder();
     const node = await startNode({ name: 'a', roles: [role], bind: local(port), http: local(port + 7), dataDir });
     await untilReady([node]);
     await untilFinalId(dataDir);
@@ -54,10 +56,24 @@ function nodeWith(role: 'kv' | 'chat' | 'dfs'): Store['start'] {
   };
 }
 
+const recoverNode: Store['recover'] = (_, dataDir) => goOnFromSurvivor({ dataDir, confirm: async () => {} });
+
+function raftOptions(port: number, dataDir: string) {
+  let keys: string[] = [];
+  const stateMachine = {
+    apply: (key: string) => keys.push(key),
+    query: (key: string) => keys.includes(key),
+    snapshot: () => keys,
+    restore: (saved: string[]) => void (keys = saved),
+  };
+  return { id: 'a', servers: { a: local(port) }, dataDir, stateMachine };
+}
+
 const stores = {
   kv: {
     offset: 7,
     start: nodeWith('kv'),
+    recover: recoverNode,
     connect(options) {
       const kv = connectKv(options);
       return {
@@ -70,6 +86,7 @@ const stores = {
   dfs: {
     offset: 6,
     start: nodeWith('dfs'),
+    recover: recoverNode,
     connect(options) {
       const files = new DfsClient({ ...options, replicas: 1 });
       return {
@@ -84,6 +101,7 @@ const stores = {
   chat: {
     offset: 5,
     start: nodeWith('chat'),
+    recover: recoverNode,
     connect(options) {
       const chat = new ChatClient(options);
       return {
@@ -95,16 +113,10 @@ const stores = {
   },
   raft: {
     offset: 0,
-    async start(port) {
-      let keys: string[] = [];
-      const stateMachine = {
-        apply: (key: string) => keys.push(key),
-        query: (key: string) => keys.includes(key),
-        snapshot: () => keys,
-        restore: (saved: string[]) => void (keys = saved),
-      };
-      const dataDir = await temporaryFolder();
-      const server = await openRaft({ id: 'a', servers: { a: local(port) }, dataDir, stateMachine });
+    recover: (port, dataDir) => recoverRaft(raftOptions(port, dataDir), { acceptDataLoss: true }),
+    async start(port, dataDir?: string) {
+      dataDir ??= await temporaryFolder();
+      const server = await openRaft(raftOptions(port, dataDir));
       onTestFinished(() => server.close());
       await server.ready();
       await untilFinalId(dataDir);
@@ -181,6 +193,29 @@ test.each(Object.entries<Store>(stores))(
     await client.write('followed');
     expect(await direct.has('followed')).toBe(true);
     expect(JSON.stringify(logger.lines)).not.toMatch(/stray|password/);
+  },
+);
+
+test.each(Object.entries<Store>(stores))(
+  'the client of %s follows its recovered store to a learnt address, and warns',
+  longWait,
+  async (name, store) => {
+    const [base = 0, given = 0] = await freePorts(2, 10);
+    const [logger, dataDir] = [recordingLogger(), await temporaryFolder()];
+    const stop = await store.start(base, dataDir);
+    const closeTunnel = await openTunnel(given, base + store.offset);
+    const client = clientAt(store, given, logger);
+    await writeSome(client, 'first');
+    closeTunnel();
+    await client.write('failover');
+
+    await stop();
+    await store.recover(base, dataDir);
+    await store.recover(base, dataDir); // an operator may repeat it
+    await store.start(base, dataDir);
+    await client.write('followed', 30_000);
+    expect(await client.has('first1')).toBe(true);
+    expect(logger.events()).toContain(`${name}.client-store-changed`);
   },
 );
 

@@ -18,7 +18,7 @@ import {
   connectivityState,
 } from '@grpc/grpc-js';
 import { bypassesProxy, detached } from '@grp/core/edge';
-import { FailoverLog, otherStoreProblem, StoreIdentity } from '@grp/core/internal';
+import { ClientStore, FailoverLog, otherStoreProblem } from '@grp/core/internal';
 import { create, decodeShape, encodeShape, type Shape } from '@grp/core/wire';
 import {
   ConverseRequest,
@@ -58,29 +58,37 @@ interface ChannelsOptions extends Pick<OpenOptions, 'logger'> {
   readonly servers: readonly string[];
 }
 
-/** While servers of another chat respond, the given ones are asked for their chat so often. */
-const confirmEveryMs = 250;
-
 /** The connections to all servers. Each is opened when it is first used. */
 export class Channels {
   readonly #securityOf: (server: string) => Security;
   readonly #clock: Clock;
   readonly #route = new ProxyRoute();
   readonly #connections = new Map<string, Connection>();
-  readonly #store: StoreIdentity;
+  readonly #store: ClientStore;
   readonly #failovers: FailoverLog;
   /** The open streams. */
   readonly #streams = new Set<ConverseStream>();
-  /** The given addresses that are being asked for their chat. */
-  readonly #confirming = new Map<string, AbortController>();
-  #confirmedAt = -Infinity;
+  /** The addresses that a server has listed last. */
+  #listed: readonly string[] = [];
 
   constructor(
     clock: Clock,
     securityOf: (server: string) => Security,
     { servers, logger }: ChannelsOptions = { servers: [] },
   ) {
-    this.#store = new StoreIdentity({ given: servers });
+    this.#store = new ClientStore(
+      { given: servers },
+      {
+        clock,
+        logger,
+        prefix: 'chat',
+        servers: () => [...this.#listed, ...this.#connections.keys()],
+        nameAt: (server, signal) => this.#nameAt(server, signal),
+        onChange: () => {
+          for (const stream of this.#streams) stream.cancel(); // their watches continue in the new chat
+        },
+      },
+    );
     this.#failovers = new FailoverLog(logger, clock, 'chat');
     this.#clock = clock;
     this.#securityOf = securityOf;
@@ -112,7 +120,7 @@ export class Channels {
           signal.removeEventListener('abort', onAbort);
           if (error === null) {
             connection.heard();
-            if (method === 'listServers') this.#recordStore(server, (response as ResponseOf<'listServers'>).storeId);
+            if (method === 'listServers') this.#recordList(server, response as ResponseOf<'listServers'>);
             else this.#failovers.succeeded(server);
             resolve(response as ResponseOf<Name>);
             return;
@@ -150,7 +158,7 @@ export class Channels {
   }
 
   close(): void {
-    for (const request of this.#confirming.values()) request.abort();
+    this.#store.cancelProbe();
     for (const connection of this.#connections.values()) connection.close();
     this.#connections.clear();
   }
@@ -162,7 +170,7 @@ export class Channels {
     else if ('type' in outcome && !ownEnds.includes(error.code)) connection.drop(client);
     if (!('type' in outcome) || error.code === status.CANCELLED) return outcome;
 
-    this.#recordStore(server, textOf(error, trailers.store));
+    if (this.#connections.size > 0) this.#store.record(server, textOf(error, trailers.store));
     if (textOf(error, trailers.code) !== 'CHAT_OTHER_STORE') return this.#logged(server, outcome);
     this.#failovers.otherStore(server);
     return outcome;
@@ -173,41 +181,48 @@ export class Channels {
     return setback;
   }
 
-  /** A server has named its chat. If a learnt one names another than the client's, the chat may have been restored. */
-  #recordStore(server: string, name = ''): void {
-    const store = this.#store;
-    const { generation } = store;
-    store.record(server, name);
-    // Their watches continue in the new chat.
-    if (store.generation !== generation) for (const stream of this.#streams) stream.cancel();
-    if (name !== '' && name !== store.id && !store.given.includes(server)) this.#confirmStore();
+  #recordList(server: string, { servers, storeId }: ResponseOf<'listServers'>): void {
+    this.#listed = servers;
+    if (storeId !== '') this.#store.record(server, storeId);
+    if (this.#connections.size > 0) this.#store.used(); // not after `close`
   }
 
-  /** Asks the given addresses which chat they have now. */
-  #confirmStore(): void {
-    const now = this.#clock.now();
-    if (now - this.#confirmedAt < confirmEveryMs || this.#connections.size === 0) return;
-    this.#confirmedAt = now;
+  /** Uses a new connection, because a load balancer keeps an open one at its former target. */
+  async #nameAt(server: string, signal: AbortSignal): Promise<string | undefined> {
+    // gRPC cannot give up a connection that the server does not accept, so a test connection is opened first.
+    const viaProxy = this.#route.isProxied(server);
+    const problem = viaProxy ? undefined : await tryConnection(server, failoverDefaults.dialMs);
+    if (problem !== undefined || signal.aborted) return undefined;
 
-    for (const server of this.#store.given) {
-      if (this.#confirming.has(server)) continue;
-      const request = new AbortController();
-      this.#confirming.set(server, request);
-      const listServers = { server, method: 'listServers', request: {}, token: undefined } as const;
-      const wait = { timeoutMs: failoverDefaults.silentMs, signal: request.signal };
-      const end = (): void => void this.#confirming.delete(server);
-      detached(() => this.unary(listServers, wait)).then(end, end);
-    }
+    const client = this.#newClient(server, viaProxy);
+    const [name, , shape] = methods.listServers;
+    return new Promise((resolve) => {
+      const call = client.makeUnaryRequest(
+        `/${serviceName}/${name}`,
+        () => Buffer.alloc(0),
+        (bytes) => read(shape, bytes),
+        {},
+        (_, response) => resolve(response?.storeId),
+      );
+      signal.addEventListener('abort', () => {
+        call.cancel();
+        client.close();
+      });
+    });
   }
 
   #connection(server: string): Connection {
     const known = this.#connections.get(server);
     if (known !== undefined) return known;
-    const { credentials, options: more } = this.#securityOf(server);
-    const create = (viaProxy: boolean): Client => new Client(server, credentials, { ...options(viaProxy), ...more });
+    const create = (viaProxy: boolean): Client => this.#newClient(server, viaProxy);
     const connection = new Connection({ server, clock: this.#clock, route: this.#route, create });
     this.#connections.set(server, connection);
     return connection;
+  }
+
+  #newClient(server: string, viaProxy: boolean): Client {
+    const { credentials, options: more } = this.#securityOf(server);
+    return new Client(server, credentials, { ...options(viaProxy), ...more });
   }
 }
 

@@ -1,9 +1,9 @@
 // Connections between clusters, and the warning of a client that waits.
-import type { Logger, Streams } from '@grp/core';
+import type { Clock, Logger, Streams } from '@grp/core';
 import { createWorld } from '@grp/sim';
 import { expect, test } from 'vitest';
 import { createFileServer, DfsClient, Peers, transferConfig } from '../../src/nodejs/index.ts';
-import { stayingInFork, withGate, type ClusterName } from '../../src/nodejs/net/cluster.ts';
+import { stayingInStore, withGate, type ClusterName } from '../../src/nodejs/net/cluster.ts';
 import { encodeRequest } from '../../src/protocol.ts';
 import { openSimulated } from './simulated-folder.ts';
 
@@ -78,6 +78,12 @@ test.each<[string, ClusterName | undefined, ClusterName | undefined, boolean]>([
   },
 );
 
+/** Without probes. */
+function streamsOfProgram({ streams, clock }: { streams: Streams; clock: Clock }, given: readonly string[]): Streams {
+  return stayingInStore(streams, given, { clock, logger: undefined, servers: () => [], nameAt: async () => '' })
+    .streams;
+}
+
 test.each([
   [fork, ['given', 'same']],
   [recovered, ['given', 'same', 'original', 'older']],
@@ -88,7 +94,7 @@ test.each([
     original: production,
     older: undefined,
   });
-  const streams = stayingInFork(own.streams, [world.address('given', port)]);
+  const streams = streamsOfProgram(own, [world.address('given', port)]);
   for (const to of ['given', 'same', 'original', 'older']) await ask(streams, to);
   expect(asked).toEqual(expected);
 });
@@ -97,7 +103,7 @@ test('the client of a program asks only servers of the store that its given serv
   const stores = { given: 'a+', same: 'a+', other: 'b+', starting: '' };
   const names = { given: production, same: production, other: production, starting: production, released: production };
   const { world, own, asked } = await startServers(names, stores);
-  const streams = stayingInFork(own.streams, [world.address('given', port)]);
+  const streams = streamsOfProgram(own, [world.address('given', port)]);
   const peers = new Peers({ streams, clock: own.clock, config: transferConfig.defaults });
   const askAll = async (): Promise<string[]> => {
     for (const to of Object.keys(names)) {
@@ -121,7 +127,7 @@ test('the client of a program follows the given server that has responded last, 
   const names = { given: recovered, leader: recovered, former: production };
   const { world, own, asked } = await startServers(names, { given: 'a+0000abcd', leader: 'a+0000abcd', former: 'a+' });
   const given = ['given', 'former'].map((node) => world.address(node, port));
-  const streams = stayingInFork(own.streams, given);
+  const streams = streamsOfProgram(own, given);
   const peers = new Peers({ streams, clock: own.clock, config: transferConfig.defaults });
   for (const to of ['given', 'former', 'leader', 'given', 'leader']) {
     peers

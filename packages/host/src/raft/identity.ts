@@ -71,12 +71,13 @@ export function nodeFormat(dataDir: string, group: string): FolderFormat {
       const [text = '', sum] = written.split('\n');
       return sum === checksum(text) ? parseRecord(text) : undefined;
     },
-    recordOf: ({ id, bootstrap, lineage, former, formerLineage, forkedAt }) => ({
+    recordOf: ({ id, bootstrap, lineage, former, formerLineage, formerStore, forkedAt }) => ({
       id,
       bootstrap,
       lineage,
       former,
       formerLineage,
+      formerStore,
       forkedAt,
     }),
     identityIn: (record) => record as unknown as Identity,

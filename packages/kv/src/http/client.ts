@@ -4,6 +4,7 @@ import {
   failoverDefaults,
   FailoverServers,
   GrpError,
+  silentLogger,
   systemClock,
   systemRandom,
   type Clock,
@@ -15,11 +16,11 @@ import {
 import { anySignal, sharedAbortController } from '@grp/core/compat';
 import { detached, mayRetry, Stalls, warn, within, type Stall } from '@grp/core/edge';
 import {
+  ClientStore,
   FailoverLog,
   isExpectedStore,
   isFinalName,
   otherStoreProblem,
-  StoreIdentity,
   type KnownStore,
 } from '@grp/core/internal';
 import { create } from '@grp/core/wire';
@@ -98,8 +99,6 @@ type Lane = keyof typeof runningMax;
 const silentMs = failoverDefaults.silentMs;
 const silentMsMax = 16_000;
 const learnEveryMs = 10_000;
-/** While servers of another store respond, the given ones are asked for their store so often. */
-const confirmEveryMs = 250;
 /** A store that has no final id yet is asked again after this time. */
 const foundingMs = 500;
 /** A read or a write takes some milliseconds, a change of leaders some hundred. */
@@ -130,7 +129,7 @@ const unreached = 'Check the addresses of the servers, and that they run. An una
 /** Speaks to the servers of a store as if they were one. */
 export class KvHttpClient implements KvBackend {
   readonly #servers: FailoverServers;
-  readonly #store: StoreIdentity;
+  readonly #store: ClientStore;
   readonly #failovers: FailoverLog;
   readonly #stalls: Stalls;
   /** The connections of the open watch streams. */
@@ -146,9 +145,8 @@ export class KvHttpClient implements KvBackend {
   readonly #watches: WatchStreams;
   readonly #options: KvHttpOptions;
   #learntAt = -Infinity;
-  #confirmedAt = -Infinity;
-  /** The given addresses that are being asked for their store. */
-  readonly #confirming = new Set<string>();
+  /** The servers that have been asked since `#learntAt`. */
+  readonly #learntFrom = new Set<string>();
   #warnedAt = -Infinity;
   /** The greatest revision in any response. */
   #newest = 0;
@@ -159,7 +157,17 @@ export class KvHttpClient implements KvBackend {
     const { servers, clock = systemClock(), random = systemRandom(), timeoutMs = timeoutMsDefault } = options;
     this.#options = options;
     this.#servers = new FailoverServers({ servers, random });
-    this.#store = new StoreIdentity(options.store ?? { given: servers });
+    this.#store = new ClientStore(options.store ?? { given: servers }, {
+      clock,
+      logger: options.store === undefined ? options.logger : silentLogger, // the client of the main thread warns
+      prefix: 'kv',
+      servers: () => this.#servers.all,
+      nameAt: async (server, signal) => {
+        const status: StatusDocument = await jsonFrom(await options.transport.get(server, '/v1/kv/status', { signal }));
+        return status.storeId;
+      },
+      onChange: () => this.#leaveFormerStore(),
+    });
     this.#failovers = new FailoverLog(options.logger, clock, 'kv');
     this.#stalls = new Stalls(clock, options.logger, 'kv.stalled');
     this.#transport = options.transport;
@@ -279,6 +287,7 @@ export class KvHttpClient implements KvBackend {
 
   close(): void {
     this.#over.abort(kvError('KV_CLOSED'));
+    this.#store.close();
   }
 
   #noted<Result extends { readonly revision: number }>(response: Result): Result {
@@ -294,6 +303,7 @@ export class KvHttpClient implements KvBackend {
         const lines = await this.#post(server, name, body, { signal: over, timeoutMs: leftMs });
         const response = await jsonFrom(lines);
         this.#learn(server);
+        this.#store.used();
         return response;
       };
       return this.#call(signal, leftMs, lane === 'renewal' ? this.#withAttemptTimeout(ask) : ask);
@@ -361,7 +371,7 @@ export class KvHttpClient implements KvBackend {
         lines.return?.().catch(() => {});
         connection.abort();
       };
-      return { first, lines, close };
+      return { first, lines, close, onLine: () => this.#store.used() };
     } finally {
       for (const connection of unused) connection.abort();
     }
@@ -416,7 +426,7 @@ export class KvHttpClient implements KvBackend {
           otherStore = failed.problem;
           this.#failovers.otherStore(server);
           this.#learntAt = -Infinity;
-          this.#confirmStore();
+          this.#store.refused();
         } else if (!over.aborted) this.#failovers.retry(server, failed.problem);
         return failed;
       }
@@ -448,40 +458,28 @@ export class KvHttpClient implements KvBackend {
     return signal === undefined ? this.#over.signal : anySignal([signal, this.#over.signal]);
   }
 
-  /** Asks now and then where the servers are. */
+  /** Asks each server in use now and then where the servers are. After a failover, it may have another store. */
   #learn(server: string): void {
     const now = this.#clock.now();
-    if (now - this.#learntAt < learnEveryMs) return;
-    this.#learntAt = now;
+    if (now - this.#learntAt >= learnEveryMs) {
+      this.#learntAt = now;
+      this.#learntFrom.clear();
+    }
+    if (this.#learntFrom.has(server)) return;
+
+    this.#learntFrom.add(server);
     void detached(() => this.#readStatus(server));
   }
 
-  /** Asks the given addresses which store they have now. After a restore, that is the store of the server that has refused. */
-  #confirmStore(): void {
-    const now = this.#clock.now();
-    if (now - this.#confirmedAt < confirmEveryMs) return;
-    this.#confirmedAt = now;
-
-    for (const server of this.#store.given) {
-      if (this.#confirming.has(server)) continue;
-      this.#confirming.add(server);
-      const read = this.#withAttemptTimeout((to, signal) => this.#readStatus(to, signal));
-      void detached(() => read(server, this.#over.signal).finally(() => this.#confirming.delete(server)));
-    }
-  }
-
   /** Learns the store and the addresses of its servers. Never rejects. */
-  async #readStatus(server: string, signal = this.#over.signal): Promise<void> {
+  async #readStatus(server: string): Promise<void> {
     const store = this.#store;
     try {
-      const { servers = [], storeId } = await this.#status(server, { signal, timeoutMs: hedgeMs });
-      const { generation } = store;
+      const { servers = [], storeId } = await this.#status(server, { signal: this.#over.signal, timeoutMs: hedgeMs });
       store.record(server, storeId);
-      if (store.generation !== generation) this.#leaveFormerStore();
       if (storeId !== undefined && !isFinalName(storeId))
         this.#learntAt = this.#clock.now() - learnEveryMs + foundingMs;
 
-      if (!store.given.includes(server) && storeId !== undefined && storeId !== store.id) this.#confirmStore();
       if (isExpectedStore(storeId, store.expectedAt(server)))
         this.#servers.learn(servers.flatMap(({ http }) => http ?? []));
     } catch {
@@ -494,6 +492,7 @@ export class KvHttpClient implements KvBackend {
    * revision of that store fails, and does not wait for this revision in silence.
    */
   #leaveFormerStore(): void {
+    this.#learntFrom.clear();
     for (const connection of this.#streams) connection.abort();
   }
 

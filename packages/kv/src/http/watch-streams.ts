@@ -26,6 +26,7 @@ import { receivedBytes } from './lines.ts';
 export interface OpenedStream {
   readonly first: WatchLine;
   readonly lines: AsyncIterator<string>;
+  readonly onLine?: () => void;
   /** @param isSilent its server should not be asked first any more */
   readonly close: (isSilent?: boolean) => void;
 }
@@ -357,6 +358,7 @@ export class WatchStreams {
   async #read(stream: Stream): Promise<void> {
     try {
       for await (const text of { [Symbol.asyncIterator]: () => stream.opened.lines }) {
+        stream.opened.onLine?.();
         if (stream.watches.size === 0) return;
         stream.silentChecks = 0;
         this.#take(stream, JSON.parse(text) as WatchLine, text.length);

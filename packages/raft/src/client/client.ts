@@ -38,7 +38,7 @@ import {
   type OptionChecks,
   type Stall,
 } from '@grp/core/edge';
-import { FailoverLog, isExpectedStore, otherStoreProblem, StoreIdentity } from '@grp/core/internal';
+import { ClientStore, FailoverLog, isExpectedStore, otherStoreProblem } from '@grp/core/internal';
 import { errorOfText } from '../state/callbacks.ts';
 import {
   responseTimeoutMs,
@@ -54,7 +54,7 @@ import {
   type WaitOptions,
 } from '../checks.ts';
 import { ClientSession, waitingMax, type RequestTimeout } from './client-session.ts';
-import { ClientConnection, isQuery, tickMs, type Asked, type DoneResponse } from './connection.ts';
+import { ClientConnection, isQuery, storeNameAt, tickMs, type Asked, type DoneResponse } from './connection.ts';
 import { answerLost, raftError, readTimedOut, sessionRefused } from '../errors.ts';
 import { dialer, type Dial, type ResolveAddress } from '../network/dial.ts';
 import type { LogIndex } from '../protocol/types.ts';
@@ -169,7 +169,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   readonly #ports: RaftClientPorts;
   readonly #dial: Dial;
   readonly #servers: FailoverServers;
-  readonly #store: StoreIdentity;
+  readonly #store: ClientStore;
   /** The last server of another store, until a request succeeds. */
   #refused: Address | undefined;
   readonly #failovers: FailoverLog;
@@ -206,7 +206,17 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     this.#ports = ports;
     this.#dial = dialer(ports, ports.resolve);
     this.#servers = new FailoverServers({ servers: [...servers], random });
-    this.#store = new StoreIdentity({ given: servers });
+    this.#store = new ClientStore(
+      { given: servers },
+      {
+        clock: ports.clock,
+        logger: checked.logger,
+        prefix: 'raft',
+        servers: () => this.#servers.all,
+        nameAt: (server, signal) => storeNameAt(this.#dial, server as Address, { group, label: options.label }, signal),
+        onChange: (server) => this.#leaveFormerStore(server),
+      },
+    );
     this.#failovers = new FailoverLog(checked.logger, ports.clock, 'raft');
     this.#backoff = new FailoverBackoff({ ...pauses, random });
     this.#group = group;
@@ -306,6 +316,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       this.#cancelPause?.();
       this.#cancelSweep?.();
       this.#stalls.stop();
+      this.#store.close();
       for (const connection of [this.#current, ...this.#old]) connection?.close();
       this.#old.clear();
       for (const asked of this.#waiting.splice(0)) asked.fail(timeoutError(asked));
@@ -410,29 +421,34 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     );
   }
 
-  /** A server has named its store. Closes the connections to other stores, and all of them if the store was replaced. */
+  /** A server has named its store. Closes the connections to other stores. */
   #checkStore(named: ClientConnection): void {
     const store = this.#store;
-    const { generation } = store;
     // The leader that the program names is given, too.
     const isGiven = (address: Address): boolean => store.given.includes(address) || address === this.#ports.leader?.();
     store.record(named.address, named.storeName, isGiven(named.address));
-    const isReplaced = store.generation !== generation;
 
     for (const connection of [this.#current, ...this.#old]) {
       if (connection === undefined) continue;
       const { address, storeName } = connection;
-      const isOther = !isGiven(address) && !isExpectedStore(storeName, store.id);
-      if (!isOther && !isReplaced) continue;
+      if (isGiven(address) || isExpectedStore(storeName, store.id)) continue;
 
-      if (isOther) this.#servers.failed(address);
+      this.#servers.failed(address);
       // A server without a group may still join this one.
-      if (isOther && storeName !== '') this.#failovers.otherStore((this.#refused = address));
-      this.#old.delete(connection);
-      if (connection === this.#current) this.#current = undefined;
-      connection.close();
+      if (storeName !== '') this.#failovers.otherStore((this.#refused = address));
+      this.#disconnect(connection);
     }
-    if (isReplaced) this.#servers.lead(named.address);
+  }
+
+  #leaveFormerStore(successor: string): void {
+    for (const connection of [this.#current, ...this.#old]) if (connection !== undefined) this.#disconnect(connection);
+    this.#servers.lead(successor);
+  }
+
+  #disconnect(connection: ClientConnection): void {
+    this.#old.delete(connection);
+    if (connection === this.#current) this.#current = undefined;
+    connection.close();
   }
 
   /** New requests use another connection. Requests on this one may still get a response. */
@@ -459,6 +475,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       this.#servers.worked(address);
       this.#failovers.succeeded(address);
       this.#refused = undefined;
+      if (this.#ports.leader === undefined) this.#store.used(); // a follower knows its group
       this.#stalls.progress();
       return asked.done(response);
     }

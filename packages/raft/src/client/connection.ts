@@ -241,3 +241,18 @@ export class ClientConnection {
     }
   }
 }
+
+/** Asks a server for its store, on a connection that lasts until `signal` aborts. */
+export function storeNameAt(
+  dial: Dial,
+  address: Address,
+  hello: Omit<frames.ClientHello, 'wantsServers'>,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  return new Promise((resolve) => {
+    const end = (): void => resolve(connection.storeName);
+    const listener = { named: end, learn: end, gone: end, settle() {}, opened() {} };
+    const connection = new ClientConnection(dial, address, { ...hello, checksStore: true }, listener);
+    signal.addEventListener('abort', () => connection.close());
+  });
+}

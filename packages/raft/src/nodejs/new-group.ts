@@ -6,6 +6,7 @@ import { inspectLog, newestLevel, type LogInspection } from '@grp/storage';
 import { levelMark, nodeDisk, renameFile, syncFolder } from '@grp/storage/node';
 import { raftError } from '../errors.ts';
 import { firstLevel, levelInEntry } from '../managed/level/rules.ts';
+import { groupKey } from '../managed/group/identity.ts';
 import { wireGroup } from '../managed/lineage.ts';
 import type { AskServer } from '../managed/rpc.ts';
 import { lossText } from '../server/loss.ts';
@@ -174,8 +175,14 @@ export async function continueAlone(folder: ServerFolder, continuation: Continua
     await draft.withLog((log) => goOnAlone(log, survivor));
   }
 
+  const formerStore = await storeOf(folder, identity);
   await swapLog(folder, {
-    identity: { id, bootstrap: undefined, lineage, ...(replacesGroup && fencingOf(identity, remains)) },
+    identity: {
+      id,
+      bootstrap: undefined,
+      lineage,
+      ...(replacesGroup && { ...fencingOf(identity, remains), formerStore }),
+    },
     write: keepsEntries ? copyEntries : writeSnapshot,
     keepIn: remains.logKeptIn,
   });
@@ -193,6 +200,12 @@ function withLevels(machine: StateMachine, raiseLevel: Continuation['raiseLevel'
     snapshot: () => machine.snapshot(),
     restore: (piece, place) => machine.restore(piece, place),
   };
+}
+
+/** The store id that clients know. After a recovery whose server has not run yet, that is still the former one. */
+async function storeOf(folder: ServerFolder, { lineage, formerStore }: Identity): Promise<string | undefined> {
+  const { groupId } = await folder.readMemory();
+  return (groupId?.state === 'final' ? undefined : formerStore) ?? groupKey({ groupId, lineage });
 }
 
 /** The servers that must stop when they return. A repeated recovery finds no others, and keeps those of the first one. */

@@ -58,8 +58,8 @@ export function programFormat(folder: string, owner: Owner): FolderFormat {
       return { id, group: owner.group, voters: bootstrap?.voters ?? [], ...lineages };
     },
     identityIn(record) {
-      const { id, voters, lineage, former, formerLineage } = record as unknown as OwnerRecord;
-      return voters && { ...firstVoter({ ...owner, id }, voters), lineage, former, formerLineage };
+      const { id, voters, lineage, former, formerLineage, formerStore } = record as unknown as OwnerRecord;
+      return voters && { ...firstVoter({ ...owner, id }, voters), lineage, former, formerLineage, formerStore };
     },
     unusable(problem, lost) {
       if (lost === 'log') return raftError('RAFT_FOLDER_INCOMPLETE', { context: { folder, problem } });

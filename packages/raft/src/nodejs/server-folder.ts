@@ -36,6 +36,8 @@ export interface Identity {
   readonly former?: readonly string[] | undefined;
   /** The lineage of that group, if it had one. */
   readonly formerLineage?: string | undefined;
+  /** The store id of that group, by which its clients recognize the new one. */
+  readonly formerStore?: string | undefined;
   /** For a fork: the last entry that it has from the original. */
   readonly forkedAt?: number | undefined;
 }

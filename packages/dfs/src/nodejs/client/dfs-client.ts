@@ -55,7 +55,8 @@ import {
 import { assertName, assertStoredName } from '../../names.ts';
 import { guardSync, isReply, resolving } from '../../port-checks.ts';
 import { refusalOf } from '../../request-types.ts';
-import { stayingInFork } from '../net/cluster.ts';
+import { stayingInStore } from '../net/cluster.ts';
+import { storeNameAt } from '../net/session.ts';
 import { transferConfig } from '../net/config.ts';
 import { Peers } from '../net/peer.ts';
 import { FrameBuffers } from '../store/frame-buffers.ts';
@@ -120,6 +121,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   readonly #report: Report;
   readonly #events: Events<DfsClientEvent>;
   readonly #meta: MetaClient;
+  readonly #gated: ReturnType<typeof stayingInStore>;
   readonly #views: ServerViews;
   readonly #parts: PartTables;
   readonly #named: NamedReads;
@@ -151,7 +153,13 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     const report = reporterOf({ onError: options.onError, logger });
     const plain = options.streams ?? (this.#dialed = dialStreams({ logger }));
     const streams = keyring === undefined ? plain : sealStreams({ streams: plain, keyring, clock, logger });
-    const peers = new Peers({ streams: stayingInFork(streams, servers), config: transfer, clock });
+    this.#gated = stayingInStore(streams, servers, {
+      clock,
+      logger: options.logger,
+      servers: () => this.#meta.addresses,
+      nameAt: (address, signal) => storeNameAt(streams, address, signal),
+    });
+    const peers = new Peers({ streams: this.#gated.streams, config: transfer, clock });
     const here = { near, store, ...guardedHere(options, report) };
     const { onFatal = (cause) => report(callbackError('A transfer', cause)) } = options;
     const memory = { buffers: new FrameBuffers(), garbage: new YoungGarbage() };
@@ -457,6 +465,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     this.#cancelLate?.();
     this.#views.close();
     this.#meta.close();
+    this.#gated.store?.close();
     this.#context.waits.stop();
     this.#events.close();
     this.#context.peers.close();

@@ -123,6 +123,11 @@ export class MetaClient {
     }
   }
 
+  /** The given and the learnt addresses. */
+  get addresses(): readonly string[] {
+    return this.#servers.all.filter((address) => address !== localAddress);
+  }
+
   /** The node that gets the next request first. Undefined: none is known to be better than the others. */
   get firstAddress(): string | undefined {
     return this.#leader ?? this.#servers.leader;

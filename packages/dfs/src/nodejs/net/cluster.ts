@@ -1,7 +1,7 @@
 // Whose cluster a connection reaches. A copy of a cluster has the addresses of the original in its metadata, so without
 // this check its puts and deletions would go there.
 import type { Streams } from '@grp/core';
-import { isExpectedStore, StoreIdentity, type StoreName } from '@grp/core/internal';
+import { ClientStore, isExpectedStore, type ClientStorePorts, type StoreName } from '@grp/core/internal';
 
 /** What a node says about its cluster when a connection begins. */
 export interface ClusterName {
@@ -20,7 +20,7 @@ export interface ClusterGate {
   /** For a server: what it says to clients about its store. */
   readonly storeName?: (() => StoreName) | undefined;
   /** For the client of a program. */
-  readonly store?: StoreIdentity | undefined;
+  readonly store?: ClientStore | undefined;
 }
 
 /** How a connection compares stores. */
@@ -67,7 +67,10 @@ function clientCheck({ store }: ClusterGate, address: string): StoreCheck | unde
   if (store === undefined) return undefined;
   return {
     own: () => store.expectedAt(address),
-    record: (name) => store.record(address, name),
+    record(name) {
+      store.record(address, name);
+      store.used();
+    },
     admits: (name) => isExpectedStore(name, store.expectedAt(address)),
   };
 }
@@ -92,14 +95,25 @@ export function isOtherCluster(
  * For the client of a program, which stays in the store of the servers that it was given. If they are a fork, it also names
  * their cluster: the fork may still list servers of the original, and those up to 0.4.0 compare no store ids.
  */
-export function stayingInFork(streams: Streams, given: readonly string[]): Streams {
-  if (gates.has(streams)) return streams;
+export function stayingInStore(
+  streams: Streams,
+  given: readonly string[],
+  ports: Omit<ClientStorePorts, 'prefix' | 'onChange'>,
+): { readonly streams: Streams; readonly store?: ClientStore } {
+  if (gates.has(streams)) return { streams };
   let fork: ClusterName | undefined;
-  return withGate(streams, {
-    store: new StoreIdentity({ given }),
+  const onChange = (server: string): void => {
+    if (!given.includes(server)) fork = undefined; // a recovered fork has another lineage
+  };
+  const store = new ClientStore({ given }, { ...ports, prefix: 'dfs', onChange });
+
+  const gate: ClusterGate = {
+    store,
     nameFor: (address = '') => (given.includes(address) ? undefined : fork),
-    onNamed(address, theirs) {
+    onNamed(address, theirs, isRefused) {
       if (given.includes(address)) fork = theirs?.isFork === true ? theirs : undefined;
+      else if (isRefused) store.refused();
     },
-  });
+  };
+  return { streams: withGate(streams, gate), store };
 }

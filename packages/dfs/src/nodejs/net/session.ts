@@ -1,4 +1,4 @@
-import type { ByteStream, Clock, StreamEnd, StreamHandlers } from '@grp/core';
+import type { Address, ByteStream, Clock, StreamEnd, StreamHandlers, Streams } from '@grp/core';
 import { nextTurn } from '@grp/core/edge';
 import {
   bodies,
@@ -18,7 +18,7 @@ import {
   type WireFrame,
 } from './frames.ts';
 import { isOtherCluster, type ClusterCheck, type ClusterName } from './cluster.ts';
-import type { TransferConfig } from './config.ts';
+import { transferConfig, type TransferConfig } from './config.ts';
 import type { FrameBuffers } from '../store/frame-buffers.ts';
 
 /** Smaller parts are joined before they are written, because a copy costs less than a system call. */
@@ -413,4 +413,20 @@ export function sendKeepalives(session: Pick<Session, 'send'>, clock: Clock): ()
   };
   let cancel = wait();
   return () => cancel();
+}
+
+/** Asks a server for its store, on a connection that lasts until `signal` aborts. */
+export function storeNameAt(streams: Streams, address: string, signal: AbortSignal): Promise<string | undefined> {
+  return new Promise((resolve) => {
+    const store = { own: () => undefined, record: resolve, admits: () => true };
+    const session = new Session({
+      node: '',
+      windowBytes: transferConfig.defaults.windowBytes,
+      cluster: { own: undefined, onNamed() {}, store },
+      onFrame() {},
+      onClose: () => resolve(undefined),
+    });
+    session.attach(streams.dial(address as Address, session.handlers));
+    signal.addEventListener('abort', () => session.close());
+  });
 }

@@ -6,7 +6,7 @@ import { isListOf, isOptional, isText, isWhole } from '../shapes.ts';
 
 /** The identity of a group. Two groups with the same name have different ids. */
 export interface GroupId {
-  /** The time of its creation, then random digits. So the older of two groups has the smaller value. */
+  /** The time of its creation, random digits, and after a recovery a `successorMark`. The older group has the smaller value. */
   readonly value: string;
   /**
    * `final`: all voters have stored this value, and it never changes. Before that, it is a proposal: `founded` in a

@@ -4,6 +4,7 @@
 // and takes the smallest that it hears from another voter. When all voters have stored the same id, it is final.
 // An id never changes and tells the group's age, so a proposal starts as a mere reading of one clock, until it is compared.
 import { foundingPatienceMs, type Millis, type Random } from '@grp/core';
+import { successorMark } from '@grp/core/internal';
 import { currentNodeOf, firstNodeOf, type NodeName } from '@grp/core/judgement';
 import { allVoters, majority } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';
@@ -49,7 +50,7 @@ function isReading({ value }: GroupId): boolean {
  * The proposal that follows from the median of the voters' readings; undefined: more of them are needed. Of two, the later
  * one counts, because a group that seems older than it is could beat the real one.
  */
-function comparedId({ now, startedAt }: GroupState, own: GroupId, others: readonly (GroupId | undefined)[]) {
+function comparedId({ now, startedAt, identity }: GroupState, own: GroupId, others: readonly (GroupId | undefined)[]) {
   const values = [own, ...others].flatMap((id) => (id !== undefined && isReading(id) ? id.value : [])).toSorted();
   const median = values[values.length >> 1] as string;
   const parseTime = (value: string): number => Number.parseInt(value.slice(1, 12), 16);
@@ -59,7 +60,9 @@ function comparedId({ now, startedAt }: GroupState, own: GroupId, others: readon
     agreeing.length >= majority(others.length + 1) ||
     (values.length > 1 && now - startedAt >= clockTimeoutMs);
   if (!isEnough) return undefined;
-  return { value: `0${median.slice(1)}`, state: others.length === 0 ? 'final' : own.state } satisfies GroupId;
+
+  const mark = identity?.formerStore === undefined ? '' : successorMark(identity.formerStore);
+  return { value: `0${median.slice(1)}${mark}`, state: others.length === 0 ? 'final' : own.state } satisfies GroupId;
 }
 
 /** The group's id in the greeting of a stream; empty: this server has none. */

@@ -98,6 +98,8 @@ export interface ServerIdentity {
   readonly former?: readonly ServerId[] | undefined;
   /** The lineage of that group, if it had one. */
   readonly formerLineage?: string | undefined;
+  /** The store id of that group, by which its clients recognize the new one. */
+  readonly formerStore?: string | undefined;
 }
 
 /** What is known about one address. */
