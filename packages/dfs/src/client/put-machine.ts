@@ -10,7 +10,7 @@ import {
 } from '../model.ts';
 import { replicasMax } from '../codec.ts';
 import { writeQuorumOf } from '../meta/records.ts';
-import type { MetaReply, RequestOf, Conditions, MetaRequest } from '../messages.ts';
+import type { BucketCondition, MetaReply, RequestOf, Conditions, MetaRequest } from '../messages.ts';
 import { placeReplicas } from '../placement.ts';
 import { finalFailure, type Failure } from './failure.ts';
 import { PutStreams, type StreamProblem } from './put-streams.ts';
@@ -304,6 +304,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
       partsAt,
       at,
       restoredVersion,
+      ifBucket: this.#options.ifBucket && { ...this.#options.ifBucket },
       attributes: typeof attributes === 'function' ? attributes() : attributes,
       blob: this.#blob,
       epoch: this.#epoch,
@@ -482,6 +483,8 @@ export interface PutOptions extends Conditions, Omit<Details, 'attributes'> {
   readonly attributes?: string | (() => string) | undefined;
   /** The file that must own the parts. With `parts`, this file takes them over; otherwise, it becomes one of them. */
   readonly partsOf?: string | undefined;
+  /** For an S3 server: the bucket as it must be. Its fields are read after the source has ended. */
+  readonly ifBucket?: BucketCondition | undefined;
   /** No part may be newer than this version. */
   readonly partsAt?: number | undefined;
   /** The time of the version in Unix ms, for a restore (default: now). */

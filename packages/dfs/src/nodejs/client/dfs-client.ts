@@ -393,6 +393,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
         erase,
         at,
         restoredVersion,
+        ifBucket: checked.ifBucket,
       } as const;
       const { version } = await this.#expect('committed', request, checked);
       return { version };

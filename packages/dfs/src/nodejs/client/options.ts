@@ -7,11 +7,11 @@ import type { PutOptions } from '../../client/put-machine.ts';
 import { attributesMax, authorMax, listLimitMax, replicasMax, requestIdMax } from '../../codec.ts';
 import type { ClientConfig } from '../../config.ts';
 import { dfsError } from '../../errors.ts';
-import type { Conditions, FoundReply, MetaReply, MetaRequest } from '../../messages.ts';
+import type { BucketCondition, Conditions, FoundReply, MetaReply, MetaRequest } from '../../messages.ts';
 import { keepsAll } from '../../meta/records.ts';
 import type { FileServer, ServerId } from '../../model.ts';
 import { isClock, isRandom, isSettings, isStore, isStreams } from '../../port-checks.ts';
-import { timeMax } from '../../request-types.ts';
+import { isBucketCondition, timeMax } from '../../request-types.ts';
 import type { TransferConfig } from '../net/config.ts';
 import type { BlobStore } from '../store/blob-store.ts';
 import type { GetFound } from './get-run.ts';
@@ -53,6 +53,7 @@ export interface PutFileOptions
   extends
     WaitOptions,
     Conditions,
+    Pick<PutOptions, 'ifBucket'>,
     Pick<PutOptions, 'author' | 'attributes' | 'parts' | 'partsOf' | 'partsAt' | 'sha256' | 'at' | 'restoredVersion'> {
   /** Replication factor (default: that of the client). */
   readonly replicas?: number | undefined;
@@ -142,6 +143,8 @@ export interface RemoveFileOptions extends WaitOptions {
   readonly at?: number;
   /** For a restore: the number that the deletion marker had. */
   readonly restoredVersion?: number;
+  /** For an S3 server: the bucket as it must be. */
+  readonly ifBucket?: BucketCondition;
 }
 
 /**
@@ -197,6 +200,7 @@ const changeChecks = {
   keep: is.whole({ min: 1, max: keepsAll }),
   at: is.number({ min: 0, max: timeMax }),
   restoredVersion: is.whole({ min: 1 }),
+  ifBucket: is.such('the name and state of a bucket', isBucketCondition),
 };
 
 export const putChecks: OptionChecks<PutFileOptions> = {
