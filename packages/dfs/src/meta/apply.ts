@@ -60,7 +60,7 @@ function applyPut(state: MetaState, command: CommandOf<'put'>): Result {
   const refusal = conflictOf(state, name, command) ?? fullness(state, command);
   if (refusal === undefined) return commit(state, command, valid);
   state.bury(blob, valid);
-  if (refusal.kind === 'conflict') state.remember(requestId, refusal);
+  if (refusal.kind === 'conflict') state.remember(requestId, refusal, name);
   return refusal;
 }
 
@@ -73,7 +73,7 @@ function commit(state: MetaState, command: CommandOf<'put'>, holders: readonly S
   if (command.content !== undefined && state.rules.keepsInline) state.inline.add(blob, command.content);
   state.addVersion(name, record, keep);
   const outcome: Remembered = { kind: 'committed', version, holders: record.holders };
-  state.remember(command.requestId, outcome);
+  state.remember(command.requestId, outcome, name);
   return outcome;
 }
 
@@ -160,7 +160,7 @@ function applyRemove(state: MetaState, command: CommandOf<'remove'>): Result {
       version: newest?.version ?? 0,
       deleted: newest !== undefined && !isThere,
     };
-    state.remember(requestId, outcome);
+    state.remember(requestId, outcome, name);
     return outcome;
   }
   const version = restoredVersion ?? state.position;
@@ -178,7 +178,7 @@ function applyRemove(state: MetaState, command: CommandOf<'remove'>): Result {
   else if (erase === 0) state.forgetFile(name);
   else state.forgetVersion(name, erase);
   const outcome: Remembered = { kind: 'committed', version, holders: [] };
-  state.remember(requestId, outcome);
+  state.remember(requestId, outcome, name);
   return outcome;
 }
 

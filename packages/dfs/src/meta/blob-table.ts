@@ -269,6 +269,16 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
       }
   }
 
+  /** Whether any file has a version with this number and with content. It scans all blobs. */
+  hasVersion(version: number): boolean {
+    for (let from = 0; from < this.#slotCount; from += chunkSlots) {
+      const { names, numbers } = this.#chunks.of(from);
+      for (let at = 0; at < chunkSlots; at++)
+        if (names[at] !== 0 && numbers[(at * recordWords) / 2 + numbersAt + field.version] === version) return true;
+    }
+    return false;
+  }
+
   values(): Generator<BlobRecord> {
     return this.where(() => true);
   }

@@ -181,3 +181,18 @@ export function answerLocally(state: MetaState, request: MetaRequest, reached: r
       return failed('DFS_META_NO_QUORUM', 'this replica is read-only');
   }
 }
+
+/**
+ * The log remembers outcomes by request id alone. For example, a photo and its thumbnail are put with one id: the log stores
+ * only the photo, and gives both its version. After a snapshot, the only proof is that another file has this version.
+ */
+export function isIdOfOtherFile({ requests, files, blobs }: MetaState, request: MetaRequest): boolean {
+  if (request.kind !== 'commit-put' && request.kind !== 'remove') return false;
+  const { requestId, name, restoredVersion } = request;
+  const isOther = requests.hasOtherName(requestId, name);
+  if (isOther !== undefined) return isOther;
+
+  const result = requests.get(requestId);
+  if (result?.kind !== 'committed' || restoredVersion !== undefined) return false;
+  return files.version(name, result.version) === undefined && blobs.hasVersion(result.version);
+}

@@ -9,6 +9,8 @@ const packedId = /^[\da-f]{32}$/;
 interface Chunk {
   readonly words: Uint32Array;
   readonly versions: Float64Array;
+  /** A hash of the file's name. 0: unknown, because snapshots do not have it. So no command may depend on it. */
+  readonly names: Uint32Array;
   /** For a version, its holders. For a conflict, whether the newest version is a deletion marker. */
   readonly outcomes: (readonly ServerId[] | boolean)[];
 }
@@ -47,8 +49,16 @@ export class RequestTable {
     return slot === undefined ? undefined : outcomeAt(this.#chunks, slot);
   }
 
+  /** Whether the id was used for another name. Undefined: the table does not know the name. */
+  hasOtherName(requestId: string, name: string): boolean | undefined {
+    const slot = this.#slotOf(requestId);
+    if (slot === undefined) return false;
+    const hash = this.#chunks[Math.floor(slot / chunkSlots)]?.names[slot % chunkSlots];
+    return hash === 0 ? undefined : hash !== fnv1a(name) >>> 0;
+  }
+
   /** The id must not be there yet. Forgets the oldest outcome if there are too many. */
-  add(requestId: string, outcome: Remembered): void {
+  add(requestId: string, outcome: Remembered, name?: string): void {
     this.addedCount++;
     const slot = this.#slotAfter(this.size);
     const isPacked = packedId.test(requestId);
@@ -56,6 +66,7 @@ export class RequestTable {
     const at = slot % chunkSlots;
     chunk.words.set(isPacked ? wordsOf(requestId) : [fnv1a(requestId), 0, 0, 0], at * idWords);
     if (!isPacked) this.#texts.set(slot, requestId);
+    chunk.names[at] = name === undefined ? 0 : fnv1a(name);
     chunk.versions[at] = outcome.version;
     chunk.outcomes[at] = outcome.kind === 'committed' ? outcome.holders : outcome.deleted;
     this.#index.add(this.#wordAt(slot), slot);
@@ -100,11 +111,16 @@ export class RequestTable {
 }
 
 function newChunk(): Chunk {
-  return { words: new Uint32Array(chunkSlots * idWords), versions: new Float64Array(chunkSlots), outcomes: [] };
+  return {
+    words: new Uint32Array(chunkSlots * idWords),
+    versions: new Float64Array(chunkSlots),
+    names: new Uint32Array(chunkSlots),
+    outcomes: [],
+  };
 }
 
-function copyOf({ words, versions, outcomes }: Chunk): Chunk {
-  return { words: words.slice(), versions: versions.slice(), outcomes: [...outcomes] };
+function copyOf({ words, versions, names, outcomes }: Chunk): Chunk {
+  return { words: words.slice(), versions: versions.slice(), names, outcomes: [...outcomes] };
 }
 
 function outcomeAt(chunks: readonly (Chunk | undefined)[], slot: number): Remembered {

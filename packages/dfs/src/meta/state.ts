@@ -242,8 +242,8 @@ export class MetaState {
     while (this.tombstones.size > this.config.tombstonesMax) this.#forgetTombstone();
   }
 
-  remember(requestId: string, outcome: Remembered): void {
-    this.requests.add(requestId, outcome);
+  remember(requestId: string, outcome: Remembered, name?: string): void {
+    this.requests.add(requestId, outcome, name);
   }
 
   /**
