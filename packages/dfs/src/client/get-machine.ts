@@ -7,9 +7,10 @@ import type { ClientConfig } from '../config.ts';
 
 /**
  * `finding`: the lookup runs. `taking`: the caller checks content that came with the lookup. `digesting`: it computes
- * the SHA-256 of the whole file. `checking`: the get is done, and waits for the check of a second replica.
+ * the SHA-256 of the whole file. `checking`: the get is done, and waits for the check of a second replica. `supplying`:
+ * the caller reads the parts of an object, each with a get that has its own deadlines.
  */
-type Phase = 'idle' | 'finding' | 'taking' | 'reading' | 'digesting' | 'checking' | 'closed';
+type Phase = 'idle' | 'finding' | 'taking' | 'supplying' | 'reading' | 'digesting' | 'checking' | 'closed';
 
 // The stall time halves when data has arrived without a stall for this many stall times.
 const steadyFactor = 10;
@@ -80,7 +81,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     if (this.#phase === 'closed' || this.#phase === 'idle') return undefined;
     const { getTimeoutMs } = this.#options.config;
     if (this.#phase === 'checking') return this.#progressAt + this.#options.config.lateMs;
-    if (this.#isPaused) return undefined;
+    if (this.#isPaused || this.#phase === 'supplying') return undefined;
     const stalls = this.#read === undefined ? Infinity : this.#movedAt + this.#stallMs();
     return Math.min(this.#progressAt + getTimeoutMs, stalls, this.#askAgainAt ?? Infinity);
   }
@@ -105,6 +106,8 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
         return;
       case 'taken':
         return this.#onTaken(input.isGood);
+      case 'supplied':
+        return this.#phase === 'supplying' ? this.#finish() : undefined;
       case 'whole':
         return this.#onWhole(input.sha256);
       case 'checked':
@@ -123,7 +126,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
       if (this.#check === undefined || this.#progressAt + lateMs <= this.#now) this.#close();
       return;
     }
-    if (this.#isPaused) return;
+    if (this.#isPaused || this.#phase === 'supplying') return;
     if (this.#askAgainAt !== undefined && this.#askAgainAt <= this.#now) this.#find();
     if (this.#read !== undefined && this.#movedAt + this.#stallMs() <= this.#now) {
       this.#stalls++;
@@ -194,6 +197,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
       this.#offset = offset;
       this.#length = Math.min(length ?? Infinity, manifest.bytes - offset);
       this.#effects.push({ type: 'found', manifest, offset, length: this.#length });
+      if (manifest.parts !== undefined && this.#options.suppliesParts === true) return void (this.#phase = 'supplying');
       if (this.#length === 0) return this.#finishReading();
     }
     if (content !== undefined && this.#given === 0) {
@@ -382,6 +386,8 @@ export interface GetOptions {
   readonly takesContent?: boolean | undefined;
   /** The caller handles responses with `parts` itself. */
   readonly readsParts?: boolean | undefined;
+  /** After the effect `found` with `parts`, the caller gives the consumer their bytes, and responds with `supplied`. */
+  readonly suppliesParts?: boolean | undefined;
   readonly config: ClientConfig;
 }
 
@@ -400,6 +406,7 @@ export type GetInput =
   | { readonly type: 'paused'; readonly paused: boolean }
   /** Whether the content in the response had the right SHA-256. If so, the consumer has received it. */
   | { readonly type: 'taken'; readonly isGood: boolean }
+  | { readonly type: 'supplied' }
   /** The response to `digest-whole`: the SHA-256 of everything that the consumer has received. */
   | { readonly type: 'whole'; readonly sha256: string }
   | { readonly type: 'checked'; readonly check: number; readonly sha256: string }

@@ -156,7 +156,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
 
   #compare(sha256: string): void {
     const { sha256: expected = sha256 } = this.#options;
-    if (sha256 === expected) return;
+    if (sha256 === expected.toLowerCase()) return;
     this.#fail({ code: 'DFS_SOURCE_CHANGED', context: { problem: `its SHA-256 is ${sha256}, not ${expected}` } });
   }
 

@@ -254,6 +254,15 @@ describe('a stream that a failed put was lent', () => {
       expect(String(await buffer(source))).toBe('rest');
     }));
 
+  test('can be dropped at once after a timeout', () =>
+    inStore(async (scene) => {
+      const source = new PassThrough();
+      expect(await codeOf(() => silentClient(scene).put('a', source, { timeoutMs: 10 }))).toBe('DFS_TIMEOUT');
+      source.resume();
+      await sleep(scene.clock, 1_000);
+      expect(source.isPaused()).toBe(false);
+    }));
+
   test('is not cancelled if it is a web stream', () =>
     inStore(async ({ client, clock }) => {
       const cancel = vi.fn<() => void>();
@@ -302,4 +311,19 @@ test('a client reports changes of the servers, and of its end', () =>
     expect([await client.closed, errors.length]).toEqual([error, 2]);
     await scene.client.close();
     expect(await scene.client.closed).toBeUndefined();
+  }));
+
+test('a put has the chunks that its stream yields while it looks for servers', () =>
+  inStore(async ({ client }) => {
+    const source = new PassThrough().end('content');
+    const put = client.put('a', source);
+    source.read();
+    expect(await put).toMatchObject({ bytes: 7 });
+  }));
+
+test('a put takes a SHA-256 in capitals, and ignores a hint for content whose length it knows', () =>
+  inStore(async ({ client }) => {
+    const options = { sha256: hash('sha256', 'x').toUpperCase(), bytesHint: 2 ** 52 };
+    for (const content of [bytes('x'), new Blob(['x'])])
+      expect(await client.put('a', content, options)).toMatchObject({ bytes: 1 });
   }));

@@ -107,6 +107,16 @@ test('a get of a deleted file in parts fails, instead of ending without its cont
     await expect(client.get('a', { known }).stream.toArray()).rejects.toMatchObject({ code: 'DFS_NOT_FOUND' });
   }));
 
+test('a get of a file in parts that is destroyed before its lookup keeps nothing on the servers', () =>
+  inStore(async ({ client, clock, readable }) => {
+    const blobs = await stored(client, [randomBytes(20_000), randomBytes(20_000)]);
+    client.get('a').stream.destroy();
+    await sleep(clock, 1_000);
+    await client.remove('a', { erase: 0 });
+    await sleep(clock, keptMs / 2);
+    expect(await readable(blobs)).toBe(0);
+  }));
+
 test('a server keeps a limited number of blobs for readers', () =>
   inStore(async ({ clock, stores }) => {
     const readers = new Readers(stores[0] as BlobStore, clock, 2);

@@ -30,7 +30,7 @@ export class ContentStream extends Readable {
     super.pipe(to, options);
     if (isFirst && keepsNothing(to)) {
       this.#sink = { to, listener: this.listeners('data')[0] };
-      to.once('finish', () => this.#freeWritten(to));
+      this.once('end', () => this.#freeWritten(to)).once('close', () => this.#leave(to));
     }
     return to;
   }
@@ -57,6 +57,13 @@ export class ContentStream extends Readable {
     const listeners = this.listeners('data');
     const isPlain = this.readableFlowing === true && !Object.hasOwn(this, 'emit');
     return isPlain && listeners.length === 1 && listeners[0] === listener;
+  }
+
+  /** A sink that stays open gets no listener, which would keep the last pieces for as long as it lives. */
+  #leave(to: Writable): void {
+    this.#freeWritten(to);
+    if (to.writableEnded && !to.writableFinished) to.once('finish', () => this.#freeWritten(to));
+    else this.#passed.length = 0;
   }
 
   /** A sink writes in order, so the bytes that it still has are the last ones. */

@@ -60,7 +60,7 @@ import { storeNameAt } from '../net/session.ts';
 import { transferConfig } from '../net/config.ts';
 import { Peers } from '../net/peer.ts';
 import { FrameBuffers } from '../store/frame-buffers.ts';
-import { GetRun, PartTables, type GetFound, type GetRunOptions } from './get-run.ts';
+import { GetRun, type GetFound, type GetRunOptions } from './get-run.ts';
 import { failureOf, MetaClient, type ClientContext } from './meta-client.ts';
 import { NamedReads } from './named-reads.ts';
 import {
@@ -83,6 +83,7 @@ import {
   type RemoveFileOptions,
   type VersionsOptions,
 } from './options.ts';
+import { PartTables } from './parts.ts';
 import { PutRun } from './put-run.ts';
 import { computeCrcs, openSource } from './put-source.ts';
 import { ServerViews } from './server-views.ts';
@@ -197,18 +198,14 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     return traced('dfs.put', options, async () => {
       this.#assertName(name);
       const checked = checkCallOptions('put', options, putChecks);
-      const put = this.#within('put', checked, (signal) =>
-        from instanceof Blob
-          ? this.#put(name, from.stream(), { ...checked, bytesHint: checked.bytesHint ?? from.size }, signal)
-          : this.#put(name, from, checked, signal),
-      );
+      const put = this.#within('put', checked, (signal) => this.#put(name, from, checked, signal));
       return this.#context.waits.during(put, `The put of ${name}`, is.bytes.holds(from) ? enoughServers : undefined);
     });
   }
 
   async #put(
     name: string,
-    from: Uint8Array | Readable | AsyncIterable<Uint8Array>,
+    from: Uint8Array | Blob | Readable | AsyncIterable<Uint8Array>,
     { signal: cancel, timeoutMs: _timeoutMs, freesPieces = false, onProgress: notify, ...asked }: PutFileOptions,
     signal: Signal,
   ): Promise<PutFileResult> {
@@ -217,7 +214,8 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     // With `freesPieces`, the caller does not change the bytes, so only inline content is copied.
     const isCopied = given !== undefined && given.length <= (freesPieces ? inlineBytesMax : copiedBytesMax);
     const bytes = isCopied ? Buffer.from(given) : given;
-    const { replicas = this.#replicas, requestId = blobIdFrom(random), bytesHint = bytes?.length } = asked;
+    const { replicas = this.#replicas, requestId = blobIdFrom(random) } = asked;
+    const bytesHint = bytes?.length ?? (from instanceof Blob ? from.size : asked.bytesHint);
     const parts = asked.parts && { ...asked.parts };
     const isInline = bytes !== undefined && bytes.length <= inlineBytesMax && clock.now() >= this.#refusedUntil;
     const inline = isInline ? { content: bytes, sha256: hash('sha256', bytes, 'hex') } : undefined;
@@ -225,10 +223,16 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     const source = openSource(bytes ?? from, { name, frees: freesPieces, signal: cancel, crcs });
     const onProgress = notify && guarded(this.#report, 'onProgress', notify);
     const common = this.#common(signal);
+    // After a timeout, the stream is the program's again at once.
+    const release = (): void => source.stop();
+    signal?.addEventListener('abort', release);
     const view = await this.#viewFor(name, replicas, common.signal).catch((cause: unknown) => {
-      source.stop();
+      signal?.removeEventListener('abort', release);
+      release();
       throw cause;
     });
+    signal?.removeEventListener('abort', release);
+
     const put = {
       ...asked,
       ...(typeof asked.attributes === 'function' && { attributes: bindContext(asked.attributes) }),
@@ -270,6 +274,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     Error.captureStackTrace(origin);
     const run = this.#get(name, { ...checked, version }, { origin });
     traced('dfs.get', undefined, () => outcomeOf(run.stream)).catch(() => {});
+    if (checked.signal !== undefined) run.abortUntilRead(checked.signal);
     if (timeoutMs !== undefined) {
       const ended = (): Promise<unknown> => new Promise((resolve) => run.stream.once('close', resolve));
       this.#within('get', { timeoutMs }, ended).catch((cause: unknown) => run.fail(cause));
@@ -285,7 +290,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   read(
     name: string,
     options?: ReadFileOptions & { readonly into?: Uint8Array<ArrayBuffer> | undefined },
-  ): Promise<Uint8Array<ArrayBuffer>>;
+  ): Promise<Uint8Array<any>>; // oxlint-disable-line typescript/no-explicit-any -- `new Response` needs an ArrayBuffer, and a subclass may return any memory
   /** The same, where `into` may be shared memory. */
   read(name: string, options?: ReadFileOptions): Promise<Uint8Array>;
   read(name: string, options?: ReadFileOptions): Promise<Uint8Array> {

@@ -1,5 +1,4 @@
 import { createHash, hash, type Hash } from 'node:crypto';
-import { Readable } from 'node:stream';
 import { drive, GrpError, type Driver } from '@grp/core';
 import { anySignal, withResolvers } from '@grp/core/compat';
 import {
@@ -10,11 +9,11 @@ import {
   type ReadProblem,
 } from '../../client/get-machine.ts';
 import { ContentStream } from './content-stream.ts';
-import { failureOf, type ClientContext, type MetaClient } from './meta-client.ts';
+import { failureOf, type ClientContext } from './meta-client.ts';
 import { keepBlobs } from './keep-blobs.ts';
+import { readParts, type PartsOptions } from './parts.ts';
 import type { FoundReply } from '../../messages.ts';
-import { inlineBytesMax } from '../../meta/inline-content.ts';
-import type { FileServer, Manifest, Parts, ServerId } from '../../model.ts';
+import type { Manifest, ServerId } from '../../model.ts';
 import {
   getHere,
   IncomingGet,
@@ -32,13 +31,7 @@ export interface GetFound {
   readonly length: number;
 }
 
-export interface GetRunOptions {
-  readonly get: GetOptions;
-  readonly meta: MetaClient;
-  readonly parts: PartTables;
-  /** The file servers that run, as far as the client knows. */
-  readonly servers: () => Promise<readonly FileServer[]>;
-  readonly signal: AbortSignal;
+export interface GetRunOptions extends PartsOptions {
   /** Has the stack of the program's call. No function awaits a stream, so its errors name that call instead. */
   readonly origin?: { readonly stack?: string } | undefined;
   /** Returns the memory for content of this length. The stream then has views of it. */
@@ -52,67 +45,6 @@ export interface GetRunOptions {
  * stored digest.
  */
 const deepCheckBytesMax = 1_048_576;
-
-/** The most files whose lists of parts are cached. Each has at most 10,000 parts, and each part needs about 0.2 KB. */
-const tablesMax = 32;
-const partsPerRequest = 1_000;
-
-type Range = Pick<GetFound, 'offset' | 'length'>;
-
-/** A part of a file, and which of its bytes are read. Undefined: all. */
-interface Piece {
-  readonly manifest: Manifest;
-  readonly range: Range | undefined;
-}
-
-/** The parts of files. They never change, so a client that reads many ranges asks for them once. */
-export class PartTables {
-  readonly #meta: MetaClient;
-  readonly #known = new Map<string, Promise<readonly Manifest[]>>();
-
-  constructor(meta: MetaClient) {
-    this.#meta = meta;
-  }
-
-  /**
-   * The parts that overlap this range. Undefined: the file was deleted.
-   * @param isFresh bypasses the cache, so that the holders are current
-   */
-  async within(
-    { prefix, bytes: all }: Parts,
-    { offset, length }: Range,
-    isFresh: boolean,
-  ): Promise<readonly Piece[] | undefined> {
-    const known = (isFresh ? undefined : this.#known.get(prefix)) ?? this.#ask(prefix);
-    this.#known.delete(prefix);
-    this.#known.set(prefix, known);
-    if (this.#known.size > tablesMax) this.#known.delete(this.#known.keys().next().value as string);
-    known.catch(() => this.#known.delete(prefix));
-    const pieces: Piece[] = [];
-    let at = 0;
-    for (const manifest of await known) {
-      const { bytes } = manifest;
-      const [first, last] = [Math.max(0, offset - at), Math.min(bytes, offset + length - at)];
-      const range = first === 0 && last === bytes ? undefined : { offset: first, length: last - first };
-      if (last > first) pieces.push({ manifest, range });
-      at += bytes;
-    }
-    if (at === all) return pieces;
-    this.#known.delete(prefix);
-    return undefined;
-  }
-
-  async #ask(prefix: string): Promise<readonly Manifest[]> {
-    const parts: Manifest[] = [];
-    for (let after: string | undefined; ;) {
-      const request = { kind: 'browse', prefix, after, limit: partsPerRequest } as const;
-      const { versions, more } = await this.#meta.expect('browsed', request, undefined);
-      parts.push(...versions);
-      after = versions.at(-1)?.name;
-      if (!more) return parts;
-    }
-  }
-}
 
 /** Runs the machine of a get. `stream` has the content. It fails if the content is not complete. */
 export class GetRun {
@@ -162,6 +94,7 @@ export class GetRun {
         ...options.get,
         takesContent: true,
         readsParts: true,
+        suppliesParts: true,
         keptAboveBytes: context.transfer.windowBytes,
       }),
       clock: context.clock,
@@ -173,13 +106,8 @@ export class GetRun {
     });
     const { signal, get } = options;
     this.#lookedUp = get.known;
-    const known = get.known?.manifest;
-    if (known?.parts !== undefined) {
-      void this.#join(known, known.parts);
-      return;
-    }
     if (signal.aborted) this.#onAbort();
-    signal.addEventListener('abort', this.#onAbort, { once: true });
+    else signal.addEventListener('abort', this.#onAbort, { once: true });
     this.#driver.push({ type: 'start' });
   }
 
@@ -189,7 +117,7 @@ export class GetRun {
         return void this.#ask(effect);
       case 'found':
         this.#found = { manifest: effect.manifest, offset: effect.offset, length: effect.length };
-        return this.#keepLong(effect.length);
+        return effect.manifest.parts === undefined ? this.#keepLong(effect.length) : void this.#supply(this.#found);
       case 'take': {
         const { content, sha256 } = effect;
         const { offset = 0, length = 0 } = this.#found ?? {};
@@ -219,9 +147,7 @@ export class GetRun {
 
   async #ask({ call, request }: Extract<GetEffect, { type: 'request' }>): Promise<void> {
     const reply = await this.#options.meta.ask(request);
-    const manifest = reply?.kind === 'found' ? reply.manifest : undefined;
     if (reply?.kind === 'found') this.#lookedUp = reply;
-    if (manifest?.parts !== undefined) return this.#join(manifest, manifest.parts);
     this.#driver.push(reply === undefined ? { type: 'unanswered', call } : { type: 'reply', call, reply });
   }
 
@@ -238,77 +164,24 @@ export class GetRun {
     void keepBlobs(this.#context, [found], this.#over.signal);
   }
 
-  /** Reads a file in parts: one get after the other. */
-  async #join(manifest: Manifest, parts: Parts): Promise<void> {
-    const { get, signal } = this.#options;
-    this.#driver.stop();
-    signal.removeEventListener('abort', this.#onAbort);
-    const { offset = 0, length: wanted = Infinity } = get.range ?? {};
-    const length = Math.max(0, Math.min(wanted, manifest.bytes - offset));
-    this.#found = { manifest, offset, length };
+  /** Gives the consumer the bytes of a multipart object. The end of the stream stops it, whatever the reason. */
+  async #supply(found: GetFound): Promise<void> {
     this.#over?.abort();
     this.#over = new AbortController();
-    const over = anySignal([signal, this.#over.signal]);
+    const options = { ...this.#options, into: undefined, origin: undefined, signal: this.#over.signal };
+    const open = (get: GetOptions): ContentStream => new GetRun(this.#context, { ...options, get }).stream;
+
     try {
-      for (const content of await this.#openParts(manifest, parts, { offset, length }, over))
-        for await (const piece of content()) {
-          this.#notifyFound();
-          const room = new Promise<void>((resolve) => (this.#onRoom = resolve));
-          if (!this.#push(piece as Uint8Array)) await room;
-        }
-      this.#end();
+      for await (const piece of readParts(this.#context, options, found, open)) {
+        if (this.#isOver) return;
+        this.#notifyFound();
+        const room = new Promise<void>((resolve) => (this.#onRoom = resolve));
+        if (!this.#push(piece)) await room;
+      }
+      this.#driver.push({ type: 'supplied' });
     } catch (cause) {
       this.fail(cause);
     }
-  }
-
-  /** Makes sure that all parts stay readable. Returns a function for each, which begins to read it. @throws GrpError */
-  async #openParts(
-    { name, version }: Manifest,
-    parts: Parts,
-    wanted: Range,
-    over: AbortSignal,
-  ): Promise<(() => Readable)[]> {
-    const { get, meta, parts: tables } = this.#options;
-    const isLong = wanted.length > this.#context.transfer.windowBytes;
-    const pieces = await tables.within(parts, wanted, isLong);
-    if (pieces === undefined) throw failureOf({ code: 'DFS_NOT_FOUND', context: { version } }, name);
-    const isKept = isLong || pieces.length > 1;
-    const servers = isKept ? await this.#options.servers() : [];
-    const kept = pieces.map(({ manifest }): FoundReply => ({
-      kind: 'found',
-      manifest,
-      holders: servers.filter(({ id }) => manifest.holders.includes(id)),
-    }));
-    const reads = pieces.map(({ manifest, range }, index) => (): Readable => {
-      const isWhole = get.isWhole && range === undefined;
-      const part = {
-        ...get,
-        name: manifest.name,
-        version: manifest.version,
-        range,
-        isWhole,
-        known: undefined,
-        kept: kept[index],
-      };
-      return new GetRun(this.#context, {
-        ...this.#options,
-        into: undefined,
-        origin: undefined,
-        signal: over,
-        get: part,
-      }).stream;
-    });
-    if (!isKept) return reads;
-    await keepBlobs(this.#context, kept, over);
-    // A short last part is read at once. It may be only in the log so far, where no server can keep it.
-    if ((pieces.at(-1)?.manifest.bytes ?? Infinity) <= inlineBytesMax) {
-      const content = await reads.pop()?.().toArray();
-      reads.push(() => Readable.from(content ?? []));
-    }
-    // If the version still exists now, no server was told to delete a part before it began to keep it.
-    await meta.expect('found', { kind: 'lookup', name, version, readsParts: true }, over);
-    return reads;
   }
 
   #end(): void {
@@ -400,10 +273,9 @@ export class GetRun {
     this.#begun.resolve(this.#found);
   }
 
-  /** The consumer wants more. */
+  /** The consumer wants more. This counts even if `unshift` has filled the buffer, because Node.js asks only once for each `push`. */
   #wanted(): void {
     this.#onRoom();
-    if (this.stream.readableLength >= frameBytes) return;
     this.#credit();
     if (!this.#isFull) return;
     this.#isFull = false;
@@ -435,6 +307,18 @@ export class GetRun {
         code === 'DFS_BLOB_NOT_FOUND' ? 'missing' : code === 'DFS_BLOB_DAMAGED' ? 'bad' : 'unreachable';
       this.#driver.push({ type: 'check-failed', check, problem });
     }
+  }
+
+  /** The program's signal also ends a stream whose whole content waits in its buffer. The client's `close` does not. */
+  abortUntilRead(signal: AbortSignal): void {
+    const abort = (): void => {
+      if (this.stream.destroyed || this.stream.readableLength === 0) return;
+      this.fail(failureOf({ code: 'DFS_ABORTED', context: {} }, this.#options.get.name, signal));
+    };
+    // A signal of its own, because Node.js warns if many gets listen to the same one.
+    const own = anySignal([signal]);
+    own.addEventListener('abort', abort, { once: true });
+    this.stream.once('close', () => own.removeEventListener('abort', abort));
   }
 
   /** Ends the get with an error. */

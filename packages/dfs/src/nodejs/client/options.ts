@@ -59,10 +59,10 @@ export interface PutFileOptions
   readonly replicas?: number | undefined;
   /** How many versions to keep from now on, including this one. */
   readonly keep?: number | undefined;
-  /** A repeated put with the same id gives the same version (default: a new id). */
+  /** A repeated put with the same id gives the first one's version. Each change needs its own id (default: a new one). */
   readonly requestId?: string | undefined;
   /**
-   * The length, if it is known. Small files then need fewer round trips. Not needed for bytes in memory. The put can
+   * The length of a stream, if it is known; not an upper limit. Small files then need fewer round trips. The put can
    * fail at once if the quota or the disks have no room for this length.
    */
   readonly bytesHint?: number | undefined;

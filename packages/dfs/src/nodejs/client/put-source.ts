@@ -63,11 +63,14 @@ export async function computeCrcs(content: Uint8Array, clock: Clock): Promise<re
 }
 
 /**
- * The source for the content of a put: bytes, a Node.js or web stream, or an async iterable.
+ * The source for the content of a put: bytes, a `Blob`, a Node.js or web stream, or an async iterable. It has all that a
+ * stream yields from now on, so call it before any `await`.
  * @throws GrpError DFS_REQUEST_INVALID if it is something else; DFS_SOURCE_CHANGED if the stream can no longer be read
  */
 export function openSource(from: unknown, { name, frees, signal, crcs }: SourceOptions): PutSource {
   if (is.bytes.holds(from)) return bytesSource(from as Uint8Array, crcs);
+  if (from instanceof Blob) return iterableSource(from.stream(), { frees, isLent: false });
+
   const changed = (problem: string, cause?: unknown): Error =>
     dfsError('DFS_SOURCE_CHANGED', { context: { name, problem }, hint: readHint, cause });
   if (begun.has(from as object)) throw changed('a put that failed has already read from it');
@@ -79,32 +82,31 @@ export function openSource(from: unknown, { name, frees, signal, crcs }: SourceO
       // As in `stream.pipeline`: a signal destroys streams, but the request of a server still needs its response.
       if (signal?.aborted === true && !isServerRequest(from)) from.destroy();
     };
-    return streamSource(from, { frees, wasRead: false, onLeft });
+    return streamSource(from, { frees, isLent: !frees, wasRead: false, onLeft });
   }
   if (typeof from !== 'object' || from === null || !(Symbol.asyncIterator in from)) {
     const problem = 'the content is not a Uint8Array, a Blob, a stream or an async iterable';
     throw dfsError('DFS_REQUEST_INVALID', { context: { name, problem }, hint: 'For a text, put Buffer.from(text).' });
   }
   try {
-    return iterableSource(from as AsyncIterable<unknown>, frees);
+    return iterableSource(from as AsyncIterable<unknown>, { frees, isLent: !frees });
   } catch (cause) {
     throw changed(causeText(cause), cause);
   }
 }
 
 /** Throws if somebody else is reading a web stream. */
-function iterableSource(from: AsyncIterable<unknown>, frees: boolean): PutSource {
+function iterableSource(from: AsyncIterable<unknown>, { frees, isLent }: ChunkOwner): PutSource {
   const web = 'getReader' in from ? (from as ReadableStream<unknown>) : undefined;
   const wasRead = web !== undefined && Readable.isDisturbed(web as never);
   const iterator = web?.values({ preventCancel: true }) ?? from[Symbol.asyncIterator]();
-  const isCopied = web === undefined && !frees;
   const pieces: AsyncIterableIterator<unknown> = {
     [Symbol.asyncIterator]: () => pieces,
     async next() {
       const next = await iterator.next();
-      // A generator may fill the same memory again.
+      // Copied here, because the stream below reads ahead.
       const { value } = next as { readonly value: unknown };
-      return isCopied && is.bytes.holds(value) ? { ...next, value: Buffer.from(value as Uint8Array) } : next;
+      return isLent && is.bytes.holds(value) ? { ...next, value: Buffer.from(value as Uint8Array) } : next;
     },
     return: async () => (await iterator.return?.()) ?? { done: true, value: undefined },
   };
@@ -114,7 +116,7 @@ function iterableSource(from: AsyncIterable<unknown>, frees: boolean): PutSource
     if (web !== undefined || (iterator as object) === from) begun.add(from);
     stream.destroy();
   };
-  return streamSource(stream, { frees, wasRead, onLeft });
+  return streamSource(stream, { frees, isLent: false, wasRead, onLeft });
 }
 
 /** Of `node:http` or `node:http2`. The response that a client gets has no method. */
@@ -165,83 +167,125 @@ function bytesSource(content: Uint8Array, crcs: readonly number[] | undefined): 
   };
 }
 
-interface StreamOptions {
+interface ChunkOwner {
   readonly frees: boolean;
+  /** The program may fill the memory of a chunk again. */
+  readonly isLent: boolean;
+}
+
+interface StreamOptions extends ChunkOwner {
   /** Somebody has read from the web stream before. If nothing is left, this was not an empty file. */
   readonly wasRead: boolean;
   /** Called if the put no longer reads the stream, although it has not ended. */
   readonly onLeft: (readBytes: number) => void;
 }
 
-/** A stream, read once. */
-function streamSource(stream: Readable, { frees, wasRead, onLeft }: StreamOptions): PutSource {
+/**
+ * A stream, read once.
+ *
+ * Invariant: no chunk and no end is missed, and no frame is reported before the first `demand`, when no server could take it.
+ * For example, Node.js resumes the output of a child that exits while the put still looks for servers.
+ */
+function streamSource(stream: Readable, { wasRead, onLeft, ...owner }: StreamOptions): PutSource {
   const digest = createHash('sha256');
+  const frames = frameCutter(owner, (frame) => events?.onFrame(frame));
+  /** Chunks that came before the first `demand`, although the stream was paused. */
+  const early: Uint8Array[] = [];
   let events: SourceEvents | undefined;
-  let parts: Uint8Array[] = [];
-  let partBytes = 0;
+  let failure: Parameters<SourceEvents['onFailed']> | undefined;
+  let state: 'reading' | 'ended' | 'over' = 'reading';
   let readBytes = 0;
   let demanded = 0;
-  let isOver = false;
+
   const stop = (): void => {
-    if (isOver) return;
-    isOver = true;
-    if (events !== undefined) stream.off('data', onChunk).off('end', onEnd).off('close', onClose).pause();
-    parts = [];
+    if (state === 'over') return;
+    state = 'over';
+    stream.off('data', onChunk).off('end', onEnd).off('close', onClose).off('resume', holdBack).pause();
     onLeft(readBytes);
   };
   const fail = (problem: string, cause?: unknown): void => {
-    if (isOver) return;
+    if (state !== 'reading') return;
     stop();
+    failure = [problem, cause];
     events?.onFailed(problem, cause);
   };
   const onClose = (): void => fail('the stream was closed before its end');
-  const emit = (): void => {
-    const frame = { parts, bytes: partBytes };
-    parts = [];
-    partBytes = 0;
-    events?.onFrame(frame);
-    if (frees) for (const part of frame.parts) freeMemory(part);
+  /** Also if somebody else resumes the stream, such as a pipe into a faster destination. */
+  const holdBack = (): void => {
+    if (state === 'reading' && readBytes >= demanded) stream.pause();
   };
   const onChunk = (chunk: unknown): void => {
-    if (isOver) return;
+    if (state !== 'reading') return;
     const bytes =
       typeof chunk === 'string' ? Buffer.from(chunk, stream.readableEncoding ?? 'utf8') : (chunk as Uint8Array);
     if (!is.bytes.holds(bytes)) return fail('it gave something else than bytes');
+
     digest.update(bytes);
     readBytes += bytes.length;
-    for (let at = 0; at < bytes.length;) {
-      const part = bytes.subarray(at, at + frameBytes - partBytes);
-      parts.push(part);
-      partBytes += part.length;
-      at += part.length;
-      if (partBytes === frameBytes) emit();
-    }
-    if (!isOver && readBytes >= demanded) stream.pause();
+    if (demanded === 0) early.push(Buffer.from(bytes));
+    else frames.add(bytes);
+    holdBack();
   };
   const onEnd = (): void => {
     if (wasRead && readBytes === 0) return fail('the stream was already read');
-    if (isOver) return;
-    isOver = true;
-    if (partBytes > 0) emit();
+    if (state === 'over') return;
+    state = demanded === 0 ? 'ended' : 'over';
+    if (state === 'ended') return;
+    frames.flush();
     events?.onEnd(readBytes, digest.digest('hex'));
   };
-  // Also before `start` and after the put, because nobody else may listen, and Node.js would end the process.
-  stream.on('error', (cause) => (events === undefined ? undefined : fail(causeText(cause), cause)));
+
+  // It stays after the put, because nobody else may listen, and Node.js would end the process.
+  stream.on('error', (cause) => fail(causeText(cause), cause));
+  stream.pause();
+  stream.on('end', onEnd).on('close', onClose).on('resume', holdBack).on('data', onChunk);
+  holdBack(); // other implementations resume with each listener
+  // A generator takes hold of its own source only when it is asked for a chunk.
+  if (stream.readableObjectMode) stream.read(0);
   return {
     frames: undefined,
     start(given) {
       events = given;
-      const problem = problemOf(stream);
-      if (problem !== undefined) return fail(problem, stream.errored ?? undefined);
-      stream.on('end', onEnd);
-      stream.on('close', onClose);
-      stream.on('data', onChunk);
-      stream.pause();
+      if (failure !== undefined) given.onFailed(...failure);
     },
     demand(bytes) {
       demanded = Math.max(demanded, bytes);
-      if (!isOver && readBytes < demanded) stream.resume();
+      for (const chunk of early.splice(0)) frames.add(chunk);
+      if (state === 'ended') onEnd();
+      else if (state === 'reading' && readBytes < demanded) stream.resume();
     },
     stop,
   };
+}
+
+/** Cuts chunks into frames. Of a lent chunk, it copies the rest that has to wait for the next one. */
+function frameCutter({ frees, isLent }: ChunkOwner, onFrame: SourceEvents['onFrame']) {
+  let parts: Uint8Array[] = [];
+  let bytes = 0;
+  let isFirst = true;
+  /** For the copies of all frames but the first, because most streams are short. */
+  let memory: Uint8Array | undefined;
+
+  const copyOf = (part: Uint8Array): Uint8Array => {
+    if (isFirst) return Buffer.from(part);
+    memory ??= Buffer.allocUnsafe(frameBytes);
+    memory.set(part, bytes);
+    return memory.subarray(bytes, bytes + part.length);
+  };
+  const flush = (): void => {
+    const frame = { parts, bytes };
+    [parts, bytes, isFirst] = [[], 0, false];
+    if (frame.bytes > 0) onFrame(frame);
+    if (frees) for (const part of frame.parts) freeMemory(part);
+  };
+  const add = (chunk: Uint8Array): void => {
+    for (let at = 0; at < chunk.length;) {
+      const part = chunk.subarray(at, at + frameBytes - bytes);
+      parts.push(isLent && bytes + part.length < frameBytes ? copyOf(part) : part);
+      bytes += part.length;
+      at += part.length;
+      if (bytes === frameBytes) flush();
+    }
+  };
+  return { add, flush };
 }
