@@ -147,6 +147,7 @@ export class SendWindow {
     if (isBeyond) return false;
     let ackedBytes = 0;
     let sampleAt = -1;
+    const hasGap = this.#receivedCount > 0;
     for (let number = this.#first; number !== cumulative; number = (number + 1) | 0) {
       const packet = this.#at(number);
       const { state, bytes } = packet;
@@ -159,7 +160,7 @@ export class SendWindow {
     if (cumulative >>> 0 < this.#first >>> 0) this.#firstEpoch = (this.#firstEpoch + 1) & 0xffff;
     this.#first = cumulative;
     if (sampleAt >= 0) this.roundTrips.sample(now - sampleAt);
-    this.#progress(ackedBytes, now);
+    this.#progress(ackedBytes, now, hasGap);
     if (this.#receivedCount > 0) this.#findLost(now);
     return true;
   }
@@ -190,7 +191,7 @@ export class SendWindow {
       selected.state = received;
       if (this.#receivedCount++ === 0 || ((number - this.#highestReceived) | 0) > 0) this.#highestReceived = number;
     }
-    if (ackedBytes > 0) this.#progress(ackedBytes, now);
+    if (ackedBytes > 0) this.#progress(ackedBytes, now, true);
     if (this.#receivedCount > 0) this.#findLost(now);
   }
 
@@ -322,11 +323,13 @@ export class SendWindow {
     if (now - sentAt < smoothedMs / 2) this.#reordering = Math.min(2 * this.#reordering, reorderingMax);
   }
 
-  #progress(ackedBytes: number, now: Millis): void {
+  #progress(ackedBytes: number, now: Millis, hasGap: boolean): void {
     this.congestion.acknowledged(ackedBytes, this.#wasFull);
     this.#wasFull = false;
     this.#fruitlessCount = 0;
-    this.roundTrips.progress();
+    // The ack of a repeated packet may be the late one of its first copy. If that ended the backoff, a timeout that is too
+    // short for a busy line would repeat every packet, and none could be measured (RFC 6298 §5). A gap shows a real loss.
+    if (hasGap || this.heldBytes === 0) this.roundTrips.endBackoff();
     this.#probed = false;
     this.retransmitAt = this.#first === this.#next ? Infinity : now + this.#timeoutMs();
   }
@@ -401,7 +404,7 @@ class RoundTrips {
 
   /** A packet that was sent only once has been acknowledged. Others are not measured (Karn's algorithm). */
   sample(ms: Millis): void {
-    this.#probeBackoff = 1;
+    this.#backoff = this.#probeBackoff = 1;
     if (this.smoothedMs === undefined) {
       this.smoothedMs = ms;
       this.#variationMs = ms / 2;
@@ -413,8 +416,7 @@ class RoundTrips {
     this.#timeoutMs = Math.min(rtoMaxMs, Math.max(rtoMinMs, this.smoothedMs + 4 * this.#variationMs));
   }
 
-  /** Something new was acknowledged. */
-  progress(): void {
+  endBackoff(): void {
     this.#backoff = 1;
   }
 

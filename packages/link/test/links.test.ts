@@ -179,3 +179,16 @@ describe('sealed', () => {
     expect(refused.length).toBeGreaterThan(1);
   });
 });
+
+test('a slow line that is full in both directions carries each byte about once', () => {
+  const w = createWorld({ seed: 1, nodes: ['a', 'b'], network: { bandwidth: 125_000, delay: 10 }, start: linkNode() });
+  const [a, b] = [w.node('a'), w.node('b')];
+  // The short messages measure the round trip of the idle line.
+  for (const bytes of [1, 1, 1, 1_000_000]) {
+    a.links.send(b.links.self, new Uint8Array(bytes));
+    b.links.send(a.links.self, new Uint8Array(bytes));
+    w.runFor(300);
+  }
+  w.runFor(10_000); // the line needs 8 s
+  expect([a.received.length, b.received.length]).toEqual([4, 4]);
+});
