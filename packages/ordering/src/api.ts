@@ -43,7 +43,10 @@ export interface Delivery {
   readonly sender: NodeId;
   /** Counts the messages of the sender, from 1 after each start. Without gaps while it stays a member. */
   readonly sequence: number;
-  /** How many messages the group has delivered with this one; in total order the same at every member. */
+  /**
+   * How many messages the group has delivered with this one; in total order the same at every member. With a sequencer, a
+   * member that returns skips the positions of messages that it has delivered before.
+   */
   readonly position: number;
   /** The receiver may keep it. */
   readonly payload: Uint8Array;
@@ -58,7 +61,10 @@ export type OrderingStatus = 'idle' | 'active' | 'flushing' | 'excluded' | 'clos
 /** An installed view. */
 export interface InstalledView {
   readonly view: OrderingView;
-  /** How many messages the group had delivered before this view. A new member has missed them. */
+  /**
+   * How many messages the group had delivered before this view. A new member has missed them. It starts at 0 again if all
+   * members that knew it are gone.
+   */
   readonly position: number;
   /** True for a new member: it never gets messages from before this view. */
   readonly isFresh: boolean;
@@ -154,7 +160,7 @@ export interface OrderingStatistics {
   /** Rounds that a flush dropped, because what came before them was lost with their sender. */
   readonly droppedRounds: number;
   readonly flushes: { readonly count: number; readonly lastMs: number };
-  /** Whom this member waits for: to deliver own messages, or to end a flush. */
+  /** Whom this member waits for: to deliver messages, or to end a flush. They may in turn wait for another member. */
   readonly waitingFor: readonly NodeId[];
   /** Rejected messages, by reason. They were corrupt, outdated or forged. */
   readonly refused: Readonly<Record<string, number>>;
@@ -189,15 +195,15 @@ export interface Ordering {
    */
   hold(isHeld: boolean): void;
   /**
-   * Resolves when all members have delivered all messages that this member has sent so far. Rejects with the reason of
-   * `signal` if that aborts.
+   * Resolves when all members have delivered all messages that this member has sent so far, except those that the event
+   * `unsettled` has already named. Rejects with the reason of `signal` if that aborts.
    * @throws GrpError ORDERING_EXCLUDED, ORDERING_CLOSED, ORDERING_TIMEOUT
    */
   settled(options?: WaitOptions): Promise<void>;
   /** The own messages that still wait for acknowledgements, oldest first. After `close`, those that may be lost. */
   unsettled(): readonly UnsettledMessage[];
   statistics(): OrderingStatistics;
-  /** Ends at once; the links stay open. Idempotent. */
+  /** Sends the acknowledgements that this member owes, and ends at once. The links stay open. Idempotent. */
   close(): void;
   /** Resolves when the member has ended: with the error that has ended it, or with `undefined`. */
   readonly closed: Promise<Error | undefined>;
@@ -221,4 +227,13 @@ export interface Links {
    * turn.
    */
   flush?(): void;
+  /** Drops all that is kept for a peer. Called when it has left the group. */
+  forget?(peer: Address): void;
+  /**
+   * The function returns true until the messages that were sent to this peer so far have arrived or are lost. Ordering
+   * does not repeat them meanwhile. Without it, copies can fill a slow line.
+   */
+  track?(peer: Address): () => boolean;
+  /** With `track`: the bytes from this peer so far, and whether one of its messages has arrived in part. */
+  progress?(peer: Address): { readonly receivedBytes: number; readonly isReceiving: boolean };
 }

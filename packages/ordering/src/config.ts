@@ -31,7 +31,7 @@ export const orderingConfig = defineConfig(
     gapMs: setting(50, 'ms', [1, 60_000]),
     /** How long messages may be missing before the event `gap` reports them. */
     gapReportMs: setting(5_000, 'ms', [10, 600_000]),
-    /** Time before a round is sent again that a link lost when it was reset. It doubles up to 16 times. */
+    /** Time before an unacknowledged round is sent again, unless it is still under way. It doubles up to 16 times. */
     resendMs: setting(1_000, 'ms', [10, 60_000]),
     /** Time before a message of a view change is sent again. Longer in groups of more than 16. */
     flushRetryMs: setting(200, 'ms', [5, 60_000]),

@@ -50,6 +50,7 @@ import type {
   UnsettledMessage,
 } from './api.ts';
 import { orderingConfig, type OrderingConfig } from './config.ts';
+import { LinkQueues } from './link-queues.ts';
 import { commonEvents, Listeners } from './listeners.ts';
 import { OrderingMachine } from './machine.ts';
 import { decodeMessage, encodeMessage, membersMax, type Message } from './messages.ts';
@@ -109,7 +110,7 @@ export function createOrdering(options: OrderingOptions): Ordering {
 }
 
 /** `end` follows the effects of each step. */
-type NodeEffect = Effect | { readonly type: 'end'; readonly lastSettled: number };
+type NodeEffect = Effect | { readonly type: 'end' };
 
 /** The views whose members `setView` remembers. */
 const usedViewsMax = 64;
@@ -128,6 +129,7 @@ export class OrderingNode implements Ordering {
    */
   readonly #flushes: boolean;
   readonly #links: Links;
+  readonly #queues: LinkQueues;
   readonly #clock: Clock;
   readonly #report: Report;
   readonly #logger: Logger;
@@ -148,7 +150,12 @@ export class OrderingNode implements Ordering {
    */
   readonly #unsettled: Uint8Array[] = [];
   #queuedBytes = 0;
-  #settledSequence = 0;
+  /** The view with the highest number that `setView` has got. */
+  #latestView: OrderingView | undefined;
+  /** This step has begun or ended a view change. */
+  #hasViewChanged = false;
+  /** The effects of this step that are still to be performed, the next one last. */
+  #remaining: NodeEffect[] = [];
   /** An input was added during this step, so another step follows at once. */
   #isStepDue = false;
   /** The machine's view, and the copy that the program gets. */
@@ -165,13 +172,15 @@ export class OrderingNode implements Ordering {
     this.#copies = payloads === 'copied';
     this.#flushes = defer !== undefined;
     this.#links = links;
+    this.#queues = new LinkQueues(links);
     this.#clock = clock;
     this.#logger = logger;
     this.#warn = (warning) => warnThrough(options.logger, 'ordering.warning', warning);
     this.#stalls = new Stalls(clock, options.logger, 'ordering.stalled');
     this.#report = reporterOf({ onError, logger }, 'ordering.listener');
     this.#config = orderingConfig.resolve(config);
-    this.#machine = new OrderingMachine({ self: { ...this.self }, order, sequencer, previous, config });
+    const lines = links.track === undefined ? undefined : this.#queues;
+    this.#machine = new OrderingMachine({ self: { ...this.self }, order, sequencer, previous, config, lines });
     this.#events = new Listeners(['deliver', 'unsettled', ...commonEvents], this.#report);
     this.#driver = drive<Input, NodeEffect>({
       machine: this.#watched(),
@@ -183,7 +192,10 @@ export class OrderingNode implements Ordering {
     this.#cancels = [
       links.onReceive((from, bytes) => this.#push({ type: 'receive', from, message: decodeMessage(bytes) })),
       links.onWritable((peer) => this.#push({ type: 'writable', peer })),
-      links.onReset((peer) => this.#push({ type: 'reset', peer })),
+      links.onReset((peer) => {
+        this.#queues.reset(peer);
+        this.#push({ type: 'reset', peer });
+      }),
     ];
   }
 
@@ -222,7 +234,9 @@ export class OrderingNode implements Ordering {
     this.#checkOpen();
     checkView(view);
     this.#noteUse(view);
-    this.#push({ type: 'view', view: copyOf(view) });
+    const copy = copyOf(view);
+    if (copy.number > (this.#latestView?.number ?? 0)) this.#latestView = copy;
+    this.#push({ type: 'view', view: copy });
   }
 
   hold(isHeld: boolean): void {
@@ -251,7 +265,7 @@ export class OrderingNode implements Ordering {
 
   async #settled(signal: AbortSignal | undefined): Promise<void> {
     const sequence = this.#sentCount;
-    if (this.#settledSequence >= sequence) return;
+    if (this.#unsettled.length === 0) return;
     const { promise, resolve, reject } = withResolvers<void>();
     const waiter = { sequence, resolve, reject };
     const onAbort = (): void => reject(signal?.reason);
@@ -270,10 +284,17 @@ export class OrderingNode implements Ordering {
     return this.#unsettled.map((payload, index) => ({ sequence: first + index, payload: new Uint8Array(payload) }));
   }
 
-  /** Drops the own messages up to this one. */
-  #forget(sequence: number): void {
+  /** Drops the own messages up to this one, and ends the waits for them. */
+  #settle(sequence: number): void {
     const count = this.#unsettled.length - (this.#sentCount - sequence);
-    if (count > 0) this.#unsettled.splice(0, count);
+    if (count <= 0) return;
+
+    this.#unsettled.splice(0, count);
+    for (const waiter of this.#waiting) {
+      if (waiter.sequence > sequence) break;
+      this.#waiting.delete(waiter);
+      waiter.resolve();
+    }
   }
 
   statistics(): OrderingStatistics {
@@ -291,8 +312,20 @@ export class OrderingNode implements Ordering {
       this.#rejectWaiting(orderingError('ORDERING_CLOSED'));
       this.#events.close();
       for (const cancel of this.#cancels) cancel();
+      if (error === undefined) this.#sendOwed();
     };
     this.#ending.end(release, error).catch(() => {}); // `closed` has the error
+  }
+
+  /** A listener can close the member in the middle of a step, so the rest of that step is owed, too. */
+  #sendOwed(): void {
+    try {
+      for (const effect of [...this.#remaining.toReversed(), ...this.#machine.finish()])
+        if (effect.type === 'transmit') this.#transmit(effect.to, effect.message);
+    } catch (cause) {
+      // The program may have closed its links first.
+      this.#logger.log('debug', 'ordering.unsent', { cause: causeText(cause) });
+    }
   }
 
   #noteUse({ number, members }: OrderingView): void {
@@ -309,19 +342,24 @@ export class OrderingNode implements Ordering {
   }
 
   #perform(effect: NodeEffect): void {
+    this.#remaining.pop();
+    this.#hasViewChanged ||= effect.type === 'flush' || effect.type === 'install' || effect.type === 'excluded';
     switch (effect.type) {
       case 'end':
-        this.#forget(effect.lastSettled);
-        return this.#flushes && !this.#isStepDue ? this.#links.flush?.() : undefined;
+        if (this.#flushes && !this.#isStepDue) this.#links.flush?.();
+        return this.#hasViewChanged ? this.#forgetDeparted() : undefined;
       case 'transmit':
         return this.#transmit(effect.to, effect.message);
       case 'deliver':
         return this.#events.emit('deliver', this.#copies ? effect.deliveries.map(withOwnBytes) : effect.deliveries);
+      case 'skip': {
+        const { view, sender, sequence, position } = effect.delivery;
+        return this.#logger.log('info', 'ordering.skipped', { view, sender, sequence, position });
+      }
       case 'install': {
         const { installed } = effect;
         const { number: view, members } = installed.view;
         this.#logger.log('info', 'ordering.view', { view, members: members.length, position: installed.position });
-        if (installed.unknownCount > 0) this.#rejectWaiting(orderingError('ORDERING_EXCLUDED', { context: { view } }));
         return this.#events.emit('view', { ...installed, view: this.#show(installed.view) });
       }
       case 'flush':
@@ -336,14 +374,25 @@ export class OrderingNode implements Ordering {
         const { number, peer, difference } = effect;
         return this.#warn(orderingError('ORDERING_MEMBERS_DISAGREE', { context: { number, peer, difference } }));
       }
-      case 'unsettled': {
-        const messages = this.unsettled().filter(({ sequence }) => sequence >= effect.from && sequence <= effect.to);
-        this.#forget(effect.to);
-        return this.#events.emit('unsettled', { messages });
-      }
+      case 'unsettled':
+        return this.#reportUnsettled(effect.to);
       case 'settled':
-        return this.#settle(effect.sequence);
+        this.#settle(effect.sequence);
+        return this.#events.emit('settled', { sequence: effect.sequence });
     }
+  }
+
+  #reportUnsettled(to: number): void {
+    const messages = this.unsettled().filter(({ sequence }) => sequence <= to);
+    this.#rejectWaiting(orderingError('ORDERING_EXCLUDED', { context: { view: this.#latestView?.number ?? 0 } }));
+    this.#settle(to);
+    this.#events.emit('unsettled', { messages });
+  }
+
+  #forgetDeparted(): void {
+    this.#hasViewChanged = false;
+    const members = [this.#machine.view, this.#latestView].flatMap((view) => view?.members ?? []);
+    this.#queues.keepOnly(new Set(members.map(({ address }) => address)));
   }
 
   #push(input: Input): boolean {
@@ -362,12 +411,13 @@ export class OrderingNode implements Ordering {
     return {
       step: (inputs, now) => {
         this.#isStepDue = false;
-        const effects = machine.step(inputs, now);
+        const effects: NodeEffect[] = [...machine.step(inputs, now), { type: 'end' }];
+        this.#remaining = effects.toReversed();
         const { progress } = machine;
         if (progress !== before) this.#stalls.progress();
         before = progress;
         this.#stalls.set(describe, progress !== undefined);
-        return [...effects, { type: 'end', lastSettled: machine.lastSettled }];
+        return effects;
       },
       nextDeadline: () => machine.nextDeadline(),
     };
@@ -376,18 +426,8 @@ export class OrderingNode implements Ordering {
   #transmit(to: readonly Address[], message: Message): void {
     const bytes = encodeMessage(message);
     const round = message.type === 'data' ? message.round : undefined;
-    for (const peer of to) if (!this.#links.send(peer, bytes)) this.#push({ type: 'full', peer, round });
-  }
-
-  #settle(sequence: number): void {
-    this.#settledSequence = sequence;
-    this.#forget(sequence);
-    for (const waiter of this.#waiting) {
-      if (waiter.sequence > sequence) continue;
-      this.#waiting.delete(waiter);
-      waiter.resolve();
-    }
-    this.#events.emit('settled', { sequence });
+    for (const peer of to)
+      if (!this.#queues.send(peer, message, bytes)) this.#push({ type: 'full', peer, round, message });
   }
 
   #rejectWaiting(cause: Error): void {
@@ -477,7 +517,8 @@ export const orderingError = defineErrors({
   },
   ORDERING_EXCLUDED: {
     kind: 'conflict',
-    message: 'The view $view does not contain this member. Its last messages may or may not have been delivered.',
+    message:
+      'The view $view, or one before it, does not contain this member. Its last messages may or may not have been delivered.',
     hint: 'Install a new view that contains this member.',
   },
 });

@@ -1,10 +1,20 @@
 import type { Address, NodeId } from '@grp/core';
 import type { OrderingMember, OrderingView } from './api.ts';
 import { addOtherViews, fallbackCut, hasMissedView, isBaseAmbiguous, type GivenState } from './merge.ts';
-import type { FlushMessage, MessageOf, PrepareMessage, RoundBody, SenderCut } from './messages.ts';
+import type { FlushMessage, Message, MessageOf, PrepareMessage, RoundBody, SenderCut } from './messages.ts';
 import { holdRound, type HeldRound, type SenderLog } from './orders.ts';
 import { fits } from './receiving.ts';
-import { FlushState, paceMembers, refuse, transmit, type Epoch, type MemberState } from './state.ts';
+import { isLike, isUnderWay, seemsLost, transmitOnce } from './repeats.ts';
+import {
+  FlushState,
+  paceMembers,
+  refuse,
+  resendDoublingsMax,
+  transmit,
+  type Debt,
+  type Epoch,
+  type MemberState,
+} from './state.ts';
 import { sendTerms } from './terms.ts';
 import { install } from './views.ts';
 import { baseOf, computeCut } from './cut.ts';
@@ -74,8 +84,11 @@ export function askAgain(state: MemberState, only?: Address): void {
   const { target, cut, states, ready } = state.flush;
   if (target === undefined || !leads(state, target)) return;
   const heard = cut === undefined ? states : ready;
-  const to = othersOf(target).filter((peer, index) => !heard.has(index + 1) && (only ?? peer) === peer);
-  transmit(state, to, cut ?? { type: 'request', view: target.number });
+  const message: Message = cut ?? { type: 'request', view: target.number };
+  const to = othersOf(target)
+    .filter((peer, index) => !heard.has(index + 1) && (only ?? peer) === peer)
+    .filter((peer) => !isUnderWay(state, peer, isLike(message)));
+  transmit(state, to, message);
 
   const fallback = fallbackCut(state);
   if (fallback !== undefined) transmit(state, to, fallback);
@@ -87,7 +100,7 @@ export function onFlushMessage(state: MemberState, from: Address, message: Flush
   const { type, view } = message;
   // A member has missed that the view was installed, perhaps long ago.
   if (type === 'ready' && epoch?.view.number === view && epoch.rank === 0 && epoch.peers.has(from))
-    return transmit(state, [from], { type: 'install', view, position: epoch.position });
+    return transmitOnce(state, [from], { type: 'install', view, position: epoch.position });
   if (target === undefined || view !== target.number) return refuse(state, 'other-view');
   const rank = flush.ranks.get(from);
   if (rank === undefined) return refuse(state, 'stranger');
@@ -95,7 +108,7 @@ export function onFlushMessage(state: MemberState, from: Address, message: Flush
   if (type === 'refill') return onRefill(state, target, rank, message);
   if (type === 'able' || type === 'state' || type === 'ready') return onResponse(state, target, rank, message);
   if (rank !== 0) return refuse(state, 'not-coordinator');
-  if (type === 'request') sendState(state, target);
+  if (type === 'request') onRequest(state, target, from);
   else if (type === 'prepare') onPrepare(state, target, message);
   else onInstall(state, target, message.position);
 }
@@ -106,16 +119,22 @@ function sendToLeader(state: MemberState, response: FlushResponse): void {
   const { target } = state.flush;
   if (target === undefined) return;
   if (leads(state, target)) onResponse(state, target, 0, response);
-  else
-    transmit(
-      state,
-      target.members.slice(0, 1).map(({ address }) => address),
-      response,
-    );
+  else if (response.type === 'ready') transmitOnce(state, awaited(state, target), response);
+  else transmit(state, awaited(state, target), response);
 }
 
 function sendReady(state: MemberState, { number: view }: OrderingView, position: number): void {
   sendToLeader(state, { type: 'ready', view, position });
+}
+
+/**
+ * The leader drops a state that arrives before it has the view, so its first request always gets a response. Further ones
+ * get none while that is under way.
+ */
+function onRequest(state: MemberState, target: OrderingView, leader: Address): void {
+  if (state.flush.isAsked && isUnderWay(state, leader, ({ type }) => type === 'state')) return;
+  state.flush.isAsked = true;
+  sendState(state, target);
 }
 
 function sendState(state: MemberState, target: OrderingView): void {
@@ -220,11 +239,13 @@ function fetchMissing(state: MemberState, target: OrderingView, prepare: Prepare
   let isComplete = true;
   for (const [sender, log] of epoch?.logs.entries() ?? []) {
     const { count: to, donor } = prepare.senders[sender] ?? noCut;
+    refillFromLate(state, epoch as Epoch, sender, to);
     if (log.have >= to) continue;
     isComplete = false;
     if (only !== undefined && only !== sender) continue;
     const { address } = members[donor] as OrderingMember;
-    transmit(state, [address], { type: 'fetch', view, base, sender, from: log.have + 1, to });
+    if (isFetchDue(state, address, sender))
+      transmit(state, [address], { type: 'fetch', view, base, sender, from: log.have + 1, to });
   }
   if (!isComplete) return;
   const plan = epoch?.rule.plan(prepare.senders) ?? [];
@@ -234,9 +255,39 @@ function fetchMissing(state: MemberState, target: OrderingView, prepare: Prepare
   sendReady(state, target, position);
 }
 
+function refillFromLate(state: MemberState, epoch: Epoch, sender: number, to: number): void {
+  const log = epoch.logs[sender] as SenderLog;
+  const { late } = epoch.debts[sender] as Debt;
+  for (let round = late.get(log.have + 1); round !== undefined && round.round <= to; round = late.get(log.have + 1)) {
+    late.delete(round.round);
+    refill(state, epoch, sender, log, round);
+  }
+}
+
+/** A response is long, so a request is repeated only when it has seemed lost 1, 2, 4, 8, 16, 32, 48 … times. */
+function isFetchDue(state: MemberState, donor: Address, sender: number): boolean {
+  const { fetches } = state.flush;
+  const last = fetches.get(sender);
+  if (last === undefined) {
+    fetches.set(sender, { wait: {}, misses: 0 });
+    return true;
+  }
+
+  if (!seemsLost(state, donor, last.wait, ({ type }) => type === 'fetch')) return false;
+  last.misses++;
+  return Number.isInteger(Math.log2(last.misses)) || last.misses % 2 ** resendDoublingsMax === 0;
+}
+
 function onFetch(state: MemberState, from: Address, { view, base, sender, from: first, to }: MessageOf<'fetch'>): void {
   const log = state.epoch?.view.number === base ? state.epoch.logs[sender] : undefined;
   if (log === undefined) return refuse(state, 'fetch'); // the member asks again later, when this one may have the rounds
+
+  const hasRounds = (sent: Message): boolean =>
+    sent.type === 'refill'
+      ? sent.view === view && sent.sender === sender && sent.rounds.some(({ round }) => round >= first)
+      : sent.type === 'data' && sent.view === base && sender === state.epoch?.rank && sent.round >= first;
+  if (isUnderWay(state, from, hasRounds)) return;
+
   const rounds: RoundBody[] = [];
   let bytes = 0;
   for (let at = Math.max(first, log.floor + 1); at <= Math.min(to, log.have) && bytes < refillBytes; at++) {
@@ -257,7 +308,10 @@ function onRefill(state: MemberState, target: OrderingView, rank: number, messag
     return refuse(state, 'refill');
   const before = log.have;
   for (const round of rounds) if (round.round <= cut.count) refill(state, epoch, sender, log, round);
-  if (log.have > before && flush.stored?.view.number !== target.number) fetchMissing(state, target, prepare, sender);
+  if (log.have === before || flush.stored?.view.number === target.number) return;
+
+  flush.fetches.delete(sender);
+  fetchMissing(state, target, prepare, sender);
 }
 
 function refill(state: MemberState, epoch: Epoch, sender: number, log: SenderLog, round: RoundBody): void {

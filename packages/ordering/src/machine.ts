@@ -1,22 +1,24 @@
-import type { Machine, Millis, Wake } from '@grp/core';
+import type { Machine, Millis, NodeId, Wake } from '@grp/core';
 import type { Order, OrderingMember, OrderingStatistics, OrderingStatus, OrderingView } from './api.ts';
 import { orderingConfig, type OrderingConfig } from './config.ts';
 import { askAgain, beginFlush, endFlush, onFlushMessage, retryFlush, waitingFor } from './flush.ts';
 import { tagOf } from './merge.ts';
+import type { SenderLog } from './orders.ts';
 import { acknowledge, askForGaps, remind, resend } from './receiving.ts';
-import { catchUp, onFull, onWritable, resendDue, sendStable } from './sending.ts';
-import { hasRoom, submitAgain } from './sequencer.ts';
+import { catchUp, onFull, onWritable, resendDue, sendLastStable, sendStable } from './sending.ts';
+import { hasRoom, submitDue } from './sequencer.ts';
 import {
   MemberState,
   refuse,
-  resendDoublingsMax,
   type Effect,
   type Epoch,
   type Input,
+  type Lines,
+  type Receiver,
   type TimerName,
 } from './state.ts';
 import { onTerms } from './terms.ts';
-import { dropEarly, lastSettled, loseOwn, receiveOrdered, settle } from './views.ts';
+import { dropEarly, lastSettled, loseOwn, receiveOrdered, reportSettled, settle } from './views.ts';
 
 /** Options of `OrderingMachine`. */
 export interface OrderingMachineOptions {
@@ -27,6 +29,8 @@ export interface OrderingMachineOptions {
   /** See `OrderingOptions`. */
   readonly previous?: { readonly id: string; readonly view: number } | undefined;
   readonly config?: Partial<OrderingConfig> | undefined;
+  /** Without it, timers alone decide when a message is repeated. */
+  readonly lines?: Lines | undefined;
 }
 
 /**
@@ -37,8 +41,9 @@ export class OrderingMachine implements Machine<Input, Effect> {
   readonly #state: MemberState;
 
   /** @throws GrpError CONFIG_INVALID */
-  constructor({ self, order, sequencer = false, previous, config }: OrderingMachineOptions) {
+  constructor({ self, order, sequencer = false, previous, config, lines }: OrderingMachineOptions) {
     this.#state = new MemberState(self, order, orderingConfig.resolve(config), sequencer);
+    this.#state.lines = lines;
     if (previous !== undefined) this.#state.lastViewTag = tagOf(previous.view, previous.id);
   }
 
@@ -76,7 +81,7 @@ export class OrderingMachine implements Machine<Input, Effect> {
 
   /** What this member waits for, in words. Undefined: it is a sequencer that the program has put on hold. */
   get waitsFor(): string | undefined {
-    return waitsFor(this.#state);
+    return awaitedBy(this.#state).text;
   }
 
   step(inputs: readonly (Input | Wake)[], now: Millis): readonly Effect[] {
@@ -86,6 +91,18 @@ export class OrderingMachine implements Machine<Input, Effect> {
     for (const input of inputs) take(state, input);
     settle(state);
     for (let due = state.timers.takeDue(now); due !== undefined; due = state.timers.takeDue(now)) onTimer(state, due);
+    reportSettled(state);
+    return state.effects;
+  }
+
+  /** The last step of a member that closes. It transmits the acknowledgements that wait for a timer. */
+  finish(): readonly Effect[] {
+    const state = this.#state;
+    state.effects = [];
+    if (state.epoch === undefined || state.flush.target !== undefined) return [];
+
+    acknowledge(state, state.epoch);
+    sendLastStable(state, state.epoch);
     return state.effects;
   }
 
@@ -111,7 +128,7 @@ function take(state: MemberState, input: Input | Wake): void {
       state.isHeld = input.isHeld;
       return;
     case 'full':
-      if (epoch !== undefined) onFull(epoch, input.peer, input.round);
+      if (epoch !== undefined) onFull(epoch, input.peer, input.round, input.message);
       return;
     case 'writable':
     case 'reset': {
@@ -171,9 +188,9 @@ function onTimer(state: MemberState, timer: TimerName): void {
     return settle(state);
   }
   if (epoch === undefined || state.flush.target !== undefined) return;
-  if (timer === 'submit' && epoch.submissions !== undefined) {
-    epoch.submissions.attempts = Math.min(epoch.submissions.attempts + 1, resendDoublingsMax);
-    submitAgain(state, epoch);
+  if (timer === 'submit') {
+    submitDue(state, epoch);
+    settle(state);
   } else if (timer === 'catch-up') catchUp(state, epoch);
   else if (timer === 'resend') resendDue(state, epoch);
   else if (timer === 'stable') sendStable(state, epoch);
@@ -224,7 +241,7 @@ function statisticsOf(state: MemberState, status: OrderingStatus): OrderingStati
     },
     droppedRounds: counters.droppedRounds,
     flushes: { count: counters.flushes, lastMs: counters.lastFlushMs },
-    waitingFor: state.flush.target === undefined ? lagging(epoch) : waitingFor(state),
+    waitingFor: progressOf(state) === undefined ? [] : awaitedBy(state).members,
     refused: Object.fromEntries(state.refused),
   };
 }
@@ -243,23 +260,39 @@ function progressOf({ flush, epoch, outbox, lastSequence, position }: MemberStat
   return held > 0 ? position : undefined;
 }
 
-function waitsFor(state: MemberState): string | undefined {
-  const { flush, epoch, isHeld } = state;
-  if (flush.target !== undefined) return `${waitingFor(state).join(', ')} to install view ${flush.target.number}`;
-  if (epoch === undefined) return 'a call of setView with a view that contains it';
-  if (isHeld && epoch.sequencer !== undefined) return undefined;
-  // In total order, one member without the messages keeps all others from delivering them.
-  const without = lagging(epoch, 'have');
-  const late = without.length > 0 ? without : lagging(epoch);
-  if (late.length > 0) return `${late.join(', ')} to deliver its messages`;
-  const { members } = epoch.view;
-  if (epoch.isSequenced) return `the sequencer ${members[0]?.id}, or for a member that the sequencer waits for`;
-  const senders = members.filter((_, rank) => (epoch.logs[rank]?.heldBack().rounds ?? 0) > 0);
-  return `${senders.map(({ id }) => id).join(', ')}, whose messages it cannot deliver yet, or for a member that they wait for`;
+/** The members that one waits for, and the same in words. */
+interface Awaited {
+  readonly members: readonly NodeId[];
+  readonly text: string | undefined;
 }
 
-/** The members that have not delivered, or not received, all messages of this one. */
-function lagging(epoch: Epoch | undefined, mark: 'delivered' | 'have' = 'delivered'): OrderingStatistics['waitingFor'] {
-  const late = epoch?.receivers.filter(({ marks }) => marks[mark] < epoch.own.have) ?? [];
-  return late.flatMap(({ rank }) => epoch?.view.members[rank]?.id ?? []);
+function awaitedBy(state: MemberState): Awaited {
+  const { flush, epoch, isHeld } = state;
+  const named = (members: readonly NodeId[], rest: string): Awaited => ({ members, text: members.join(', ') + rest });
+  if (flush.target !== undefined) return named(waitingFor(state), ` to install view ${flush.target.number}`);
+  if (epoch === undefined) return named([], 'a call of setView with a view that contains it');
+
+  const { own, logs, total, sequencer } = epoch;
+  if (epoch.isSequenced && sequencer === undefined) {
+    const members = othersWith(epoch, ({ rank }) => rank === 0);
+    return { members, text: `the sequencer ${members[0]}, or for a member that the sequencer waits for` };
+  }
+
+  // In total order, one member without the messages keeps all others from delivering them. So does a sender whose round
+  // has no agreed number.
+  const without = othersWith(epoch, ({ marks }) => marks.have < own.have);
+  const late = without.length > 0 ? without : othersWith(epoch, ({ marks }) => marks.delivered < own.delivered);
+  if (isHeld && sequencer !== undefined) return { members: late, text: undefined };
+  if (late.length > 0) return named(late, ' to deliver its messages');
+
+  const senders = othersWith(epoch, ({ rank }) => {
+    const { have, ahead, decided, delivered } = logs[rank] as SenderLog;
+    return have + ahead > (total === undefined ? delivered : decided);
+  });
+  if (senders.length === 0) return named([], 'the next attempt to send its messages');
+  return named(senders, ', whose messages it cannot deliver yet, or for a member that they wait for');
+}
+
+function othersWith({ receivers, view }: Epoch, holds: (receiver: Receiver) => boolean): readonly NodeId[] {
+  return receivers.filter(holds).map(({ rank }) => (view.members[rank] as OrderingMember).id);
 }

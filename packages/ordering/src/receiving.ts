@@ -2,6 +2,7 @@ import type { Millis } from '@grp/core';
 import type { Gap, OrderingMember } from './api.ts';
 import { compareKeys, greaterKey, noKey, type MessageOf, type RoundBody } from './messages.ts';
 import { CausalOrder, holdRound, roundBytes, type HeldRound, type SenderLog } from './orders.ts';
+import { isUnderWay } from './repeats.ts';
 import { areSenders } from './sequencer.ts';
 import { arm, refuse, resendDoublingsMax, transmit, type Debt, type Epoch, type MemberState } from './state.ts';
 
@@ -27,6 +28,23 @@ export function onData(state: MemberState, epoch: Epoch, sender: number, data: M
   watchGap(state, epoch, sender);
 }
 
+/** Keeps a round that arrives after the flush has begun, so that this member need not fetch it. */
+export function keepLate(state: MemberState, epoch: Epoch, sender: number, data: MessageOf<'data'>): void {
+  const debt = epoch.debts[sender] as Debt;
+  const bytes = debt.lateBytes + roundBytes(data.payloads);
+  const hasRoom = bytes + (epoch.logs[sender] as SenderLog).bytes <= state.config.holdBackBytesMax;
+  if (!hasRoom || debt.late.has(data.round) || problemOf(state, epoch, sender, data) !== undefined) return;
+  debt.late.set(data.round, data);
+  debt.lateBytes = bytes;
+}
+
+export function onStable({ logs, submissions }: Epoch, sender: number, stable: number): void {
+  const log = logs[sender] as SenderLog;
+  log.raiseFloor(stable);
+  // The last mark of a sequencer can name a round that arrives in the same step, and is not delivered yet.
+  if (submissions !== undefined) submissions.stable = Math.max(submissions.stable, Math.min(stable, log.have));
+}
+
 function problemOf({ config }: MemberState, epoch: Epoch, sender: number, data: MessageOf<'data'>): string | undefined {
   const { total, logs, isSequenced } = epoch;
   const log = logs[sender] as SenderLog;
@@ -50,9 +68,13 @@ export function fits({ isSequenced, logs, rule }: Epoch, { vector, payloads }: R
 function accept(state: MemberState, epoch: Epoch, sender: number, round: HeldRound): void {
   const { rule, total, isPair } = epoch;
   rule.accept(round);
-  if (total === undefined) return;
-  offer(state, epoch, sender, round);
   const debt = epoch.debts[sender] as Debt;
+  if (total === undefined) {
+    debt.hasNews = true;
+    return arm(state, 'ack', state.now + epoch.ackDelayMs);
+  }
+
+  offer(state, epoch, sender, round);
   if (isPair) debt.early.set(round.round, greaterKey({ counter: round.counter, proposer: sender }, round.key));
   decide(state, epoch, sender);
 }
@@ -164,12 +186,14 @@ export function resend(state: MemberState, epoch: Epoch, sender: number): void {
 
 /** The `ack` timer. */
 export function acknowledge(state: MemberState, epoch: Epoch): void {
-  for (const [sender, { unackedRounds }] of epoch.debts.entries())
-    if (unackedRounds > 0) sendMarks(state, epoch, sender, 0);
+  for (const [sender, { unackedRounds, hasNews }] of epoch.debts.entries())
+    if (unackedRounds > 0 || hasNews) sendMarks(state, epoch, sender, 0);
 }
 
 function sendMarks(state: MemberState, epoch: Epoch, sender: number, ask: number): void {
-  (epoch.debts[sender] as Debt).unackedRounds = 0;
+  const debt = epoch.debts[sender] as Debt;
+  debt.unackedRounds = 0;
+  debt.hasNews = false;
   const { marks } = epoch.logs[sender] as SenderLog;
   transmit(state, [addressOf(epoch, sender)], { type: 'ack', view: epoch.view.number, ...marks, ask });
 }
@@ -210,7 +234,8 @@ export function askForGaps(state: MemberState, epoch: Epoch): void {
     const dueAt = (): Millis => gapSince + config.gapMs * 2 ** debt.askedCount;
     if (dueAt() <= now) {
       debt.askedCount = Math.min(debt.askedCount + 1, gapDoublingsMax);
-      sendMarks(state, epoch, sender, (epoch.logs[sender] as SenderLog).firstAhead() - 1);
+      const isAsking = isUnderWay(state, addressOf(epoch, sender), (sent) => sent.type === 'ack' && sent.ask > 0);
+      if (!isAsking) sendMarks(state, epoch, sender, (epoch.logs[sender] as SenderLog).firstAhead() - 1);
     }
     if (now - gapSince >= config.gapReportMs && !debt.isReported) {
       debt.isReported = true;

@@ -1,6 +1,7 @@
 import { invariant, type Address, type Millis } from '@grp/core';
-import { greaterKey, type Key, type Marks, type MessageOf } from './messages.ts';
+import { greaterKey, type Key, type Marks, type Message, type MessageOf } from './messages.ts';
 import { holdRound, type HeldRound } from './orders.ts';
+import { isUnderWay, recheckMs, seemsLost, transmitOnce } from './repeats.ts';
 import { submitAgain, takeOrdered, takeOwn } from './sequencer.ts';
 import { arm, refuse, resendDoublingsMax, transmit, type Epoch, type MemberState, type Receiver } from './state.ts';
 
@@ -40,10 +41,16 @@ function maySend(state: MemberState, epoch: Epoch): boolean {
 function hasMajority({ now, config, isHeld }: MemberState, epoch: Epoch): boolean {
   const { doubtful, receivers } = epoch;
   if (epoch.isSequenced && isHeld) return false;
-  if (doubtful === undefined || now - doubtful.at < config.resendMs) return true;
-  const count = 1 + receivers.filter(({ marks }) => marks.have >= doubtful.round).length;
-  if (count * 2 <= receivers.length + 1) return false;
-  epoch.doubtful = undefined;
+
+  for (let [oldest] = doubtful; oldest !== undefined; [oldest] = doubtful) {
+    const { round, at } = oldest;
+    if (round > epoch.stable) {
+      if (now - at < config.resendMs) break;
+      const count = 1 + receivers.filter(({ marks }) => marks.have >= round).length;
+      if (count * 2 <= receivers.length + 1) return false;
+    }
+    doubtful.shift();
+  }
   return true;
 }
 
@@ -53,8 +60,7 @@ function sendRound(state: MemberState, epoch: Epoch): void {
   const round = own.have + 1;
   const taken = sequencer === undefined ? takeOwn(state) : takeOrdered(state.config, sequencer);
   const held = holdRound({ round, counter, vector, ...taken }, rank);
-  epoch.lastSequence = held.firstSequence + held.payloads.length - 1;
-  if (epoch.isSequenced) epoch.doubtful ??= { round, at: state.now };
+  if (epoch.isSequenced) epoch.doubtful.push({ round, at: state.now });
   invariant(own.insert(held) && own.advance() === held, 'own rounds come in their order');
   epoch.held++;
   rule.accept(held);
@@ -76,13 +82,18 @@ function dataOf({ view, stable }: Epoch, held: HeldRound): MessageOf<'data'> {
 }
 
 /** The link to this peer has refused a message. `round` is set if it was a round. */
-export function onFull(epoch: Epoch, peer: Address, round: number | undefined): void {
+export function onFull(epoch: Epoch, peer: Address, round: number | undefined, message?: Message): void {
   const receiver = epoch.peers.get(peer);
   if (receiver === undefined) return;
   receiver.isFull = true;
   if (round !== undefined) receiver.handed = Math.min(receiver.handed, round - 1);
   epoch.isBehind = true;
-  if (receiver.rank === 0 && epoch.submissions !== undefined) epoch.submissions.isFull = true;
+
+  const { submissions } = epoch;
+  if (receiver.rank > 0 || submissions === undefined) return;
+  submissions.isFull = true;
+  if (message === undefined || message.type === 'submit')
+    submissions.refusedFrom = Math.min(submissions.refusedFrom, message?.first ?? 0);
 }
 
 /** The link to this receiver has room again. `isLost`: it may have lost messages. */
@@ -93,7 +104,8 @@ export function onWritable(state: MemberState, epoch: Epoch, receiver: Receiver,
   resendKeys(state, epoch, receiver);
   if (receiver.rank > 0 || epoch.submissions === undefined) return;
   epoch.submissions.isFull = false;
-  submitAgain(state, epoch);
+  submitAgain(state, epoch, isLost ? 0 : epoch.submissions.refusedFrom);
+  epoch.submissions.refusedFrom = Infinity;
 }
 
 /** Sends rounds for which links had no room before. */
@@ -105,7 +117,12 @@ export function catchUp(state: MemberState, epoch: Epoch): void {
     if (receiver.handed >= own.have) continue;
     epoch.isBehind = true;
     if (receiver.isFull) continue;
-    receiver.handed = sendAgain(state, epoch, receiver.address, Math.max(receiver.handed, own.floor) + 1);
+    receiver.handed = sendAgain(
+      state,
+      epoch,
+      receiver.address,
+      Math.max(receiver.handed, receiver.marks.have, own.floor) + 1,
+    );
     if (receiver.handed < own.have) arm(state, 'catch-up', state.now);
   }
 }
@@ -114,8 +131,12 @@ export function catchUp(state: MemberState, epoch: Epoch): void {
 function sendAgain(state: MemberState, epoch: Epoch, to: Address, from: number): number {
   const last = Math.min(epoch.own.have, from + resentRoundsMax - 1);
   for (let round = from; round <= last; round++)
-    transmit(state, [to], dataOf(epoch, epoch.own.get(round) as HeldRound));
+    transmitOnce(state, [to], dataOf(epoch, epoch.own.get(round) as HeldRound), isRound(epoch, round));
   return last;
+}
+
+function isRound({ view }: Epoch, round: number): (message: Message) => boolean {
+  return (message) => message.type === 'data' && message.view === view.number && message.round === round;
 }
 
 /** Handles proposals. Only the first one of each member for a round counts. */
@@ -156,6 +177,7 @@ export function onMarks(state: MemberState, epoch: Epoch, receiver: Receiver, ma
   if (marks.have > have || marks.decided > decided) {
     receiver.progressAt = state.now;
     receiver.attempts = 0;
+    receiver.wait = undefined;
   }
   // Marks only rise, but messages may arrive in another order.
   receiver.marks = {
@@ -177,6 +199,7 @@ export function onMarks(state: MemberState, epoch: Epoch, receiver: Receiver, ma
  */
 export function onAsk(state: MemberState, epoch: Epoch, receiver: Receiver): void {
   if (state.now - receiver.respondedAt < state.config.gapMs) return;
+  if (isUnderWay(state, receiver.address, isRound(epoch, firstMissing(epoch, receiver)))) return;
   receiver.respondedAt = state.now;
   resend(state, epoch, receiver);
 }
@@ -193,8 +216,6 @@ export function settleRounds(state: MemberState, epoch: Epoch): void {
   epoch.stable = stable;
   own.raiseFloor(stable);
   scheduleStable(state, epoch);
-  if (!epoch.isSequenced && state.outbox.length === 0 && stable === own.have)
-    state.effects.push({ type: 'settled', sequence: epoch.lastSequence });
 }
 
 function scheduleStable(state: MemberState, { receivers, stable, ackDelayMs }: Epoch): void {
@@ -207,6 +228,19 @@ export function sendStable(state: MemberState, { receivers, stable, view }: Epoc
   for (const receiver of late) receiver.sentStable = stable;
   const to = late.map(({ address }) => address);
   transmit(state, to, { type: 'stable', view: view.number, stable });
+}
+
+/**
+ * The member closes, and waits for no more acks. It tells each receiver what all the others have delivered, because the
+ * receiver knows its own part.
+ */
+export function sendLastStable(state: MemberState, { receivers, own, view }: Epoch): void {
+  for (const receiver of receivers) {
+    const others = receivers.filter((other) => other !== receiver);
+    const stable = Math.min(own.delivered, ...others.map(({ marks }) => marks.delivered));
+    if (stable > receiver.sentStable)
+      transmit(state, [receiver.address], { type: 'stable', view: view.number, stable });
+  }
 }
 
 // Restarts the resend timeout of the receivers that were up to date before this message.
@@ -229,9 +263,11 @@ export function resendDue(state: MemberState, epoch: Epoch): void {
     const hasAll = marks.have >= own.have && marks.decided >= own.decided && firstWithout(epoch, rank) === undefined;
     if (hasAll) continue;
     if (dueAt(receiver) <= now) {
-      receiver.attempts = Math.min(receiver.attempts + 1, resendDoublingsMax);
-      receiver.progressAt = now;
-      resend(state, epoch, receiver);
+      if (seemsLost(state, receiver.address, (receiver.wait ??= {}), isRound(epoch, firstMissing(epoch, receiver)))) {
+        receiver.attempts = Math.min(receiver.attempts + 1, resendDoublingsMax);
+        receiver.progressAt = now;
+        resend(state, epoch, receiver);
+      } else receiver.progressAt += now + recheckMs(state) - dueAt(receiver);
     }
     next = Math.min(next, dueAt(receiver));
   }
@@ -243,11 +279,15 @@ function firstWithout({ polls }: Epoch, rank: number): number | undefined {
   return polls.find(({ heard }) => !heard.has(rank))?.round;
 }
 
+/** A round also counts as missing if its proposal is, even if later proposals have arrived. */
+function firstMissing(epoch: Epoch, { marks, rank }: Receiver): number {
+  return Math.max(Math.min(marks.have + 1, firstWithout(epoch, rank) ?? Infinity), epoch.own.floor + 1);
+}
+
 function resend(state: MemberState, epoch: Epoch, receiver: Receiver): void {
-  const { address, marks, rank } = receiver;
-  // Sends a round again if its proposal is missing, even if later proposals have arrived.
-  const from = Math.max(Math.min(marks.have + 1, firstWithout(epoch, rank) ?? Infinity), epoch.own.floor + 1);
-  state.counters.roundsResent += Math.max(0, sendAgain(state, epoch, address, from) - from + 1);
+  const before = state.effects.length;
+  sendAgain(state, epoch, receiver.address, firstMissing(epoch, receiver));
+  state.counters.roundsResent += state.effects.length - before;
   resendKeys(state, epoch, receiver);
 }
 

@@ -1,6 +1,7 @@
 import type { OrderingConfig } from './config.ts';
-import type { MessageOf } from './messages.ts';
-import { arm, refuse, transmit, type Epoch, type MemberState, type NewRound } from './state.ts';
+import type { Message, MessageOf, RoundBody } from './messages.ts';
+import { recheckMs, seemsLost, transmitOnce } from './repeats.ts';
+import { arm, refuse, resendDoublingsMax, type Epoch, type MemberState, type NewRound } from './state.ts';
 
 // Where rounds come from. Without a sequencer, each member sends its own messages. With one, the members submit them to it,
 // and it sends the messages of all.
@@ -40,18 +41,36 @@ export function submitWaiting(state: MemberState, epoch: Epoch): void {
   }
 }
 
-/** Sends all messages again that have not come back. */
-export function submitAgain(state: MemberState, epoch: Epoch): void {
-  for (const round of epoch.submissions?.underWay ?? []) submit(state, epoch, round);
+/** Sends the messages again that have not come back, from this sequence on. */
+export function submitAgain(state: MemberState, epoch: Epoch, from: number): void {
+  for (const round of epoch.submissions?.underWay ?? []) if (round.firstSequence >= from) submit(state, epoch, round);
 }
 
+/** The `submit` timer. */
+export function submitDue(state: MemberState, epoch: Epoch): void {
+  const { submissions, sequencer, others } = epoch;
+  if (submissions === undefined) return;
+
+  const peer = sequencer === undefined ? others[0] : undefined;
+  if (peer !== undefined && !seemsLost(state, peer, (submissions.wait ??= {}), ({ type }) => type === 'submit'))
+    return arm(state, 'submit', state.now + recheckMs(state));
+
+  submissions.attempts = Math.min(submissions.attempts + 1, resendDoublingsMax);
+  submitAgain(state, epoch, 0);
+}
+
+// The sequencer can refuse its own messages like those of any member, so they need the timer, too.
 function submit(state: MemberState, epoch: Epoch, { firstSequence: first, payloads }: NewRound): void {
   const { submissions, sequencer, view, others } = epoch;
   if (submissions === undefined) return;
   const message = { type: 'submit', view: view.number, start: submissions.start, first, payloads } as const;
-  if (sequencer !== undefined) return onSubmit(state, epoch, 0, message);
+  const isCopy = (sent: Message): boolean =>
+    sent.type === 'submit' && sent.view === view.number && sent.first === first;
   arm(state, 'submit', state.now + state.config.resendMs * 2 ** submissions.attempts);
-  if (!submissions.isFull) transmit(state, others.slice(0, 1), message);
+
+  if (sequencer !== undefined) onSubmit(state, epoch, 0, message);
+  else if (submissions.isFull) submissions.refusedFrom = Math.min(submissions.refusedFrom, first);
+  else transmitOnce(state, others.slice(0, 1), message, isCopy);
 }
 
 /** An own message has come back from the sequencer. */
@@ -65,6 +84,7 @@ export function onOwnDelivered(
   if (submissions === undefined) return;
   submissions.delivered = sequence;
   submissions.attempts = 0;
+  submissions.wait = undefined;
   submissions.underWay = submissions.underWay.filter(
     (sent) => sent.firstSequence + sent.payloads.length - 1 > sequence,
   );
@@ -73,16 +93,14 @@ export function onOwnDelivered(
   else timers.set('submit', now + config.resendMs);
 }
 
-/** Reports own messages that all members have delivered. */
-export function settleOwn({ effects }: MemberState, { submissions, logs }: Epoch): void {
+/** Finds the own messages that all members have delivered. */
+export function settleOwn({ submissions, logs }: Epoch): void {
   if (submissions === undefined) return;
-  const floor = logs[0]?.floor ?? 0;
-  const before = submissions.settled;
+  const floor = Math.max(logs[0]?.floor ?? 0, submissions.stable);
   for (let [next] = submissions.unsettled; next !== undefined && next.round <= floor; [next] = submissions.unsettled) {
     submissions.settled = next.sequence;
     submissions.unsettled.shift();
   }
-  if (submissions.settled > before) effects.push({ type: 'settled', sequence: submissions.settled });
 }
 
 /** The view ends: the next one sends the messages that this one did not deliver. */
@@ -138,6 +156,24 @@ export function takeOrdered(
   const firstSequence = sequencer.count + 1;
   sequencer.count += payloads.length;
   return { firstSequence, payloads, vector };
+}
+
+/** Consecutive messages of the member with this rank. `first` is the sequence of the first. */
+export interface Run {
+  readonly rank: number;
+  readonly first: number;
+  readonly payloads: readonly Uint8Array[];
+}
+
+/** Splits a round of the sequencer by sender. */
+export function runsOf({ vector, payloads }: RoundBody): Run[] {
+  const runs: Run[] = [];
+  for (let at = 0, from = 0; at < vector.length; at += 3) {
+    const [rank, first, count] = vector.slice(at, at + 3) as [number, number, number];
+    runs.push({ rank, first, payloads: payloads.slice(from, from + count) });
+    from += count;
+  }
+  return runs;
 }
 
 /** Whether triples of rank, first sequence and number describe the senders of so many payloads. */

@@ -1,4 +1,4 @@
-import { Deadlines, type Address, type Millis } from '@grp/core';
+import { Deadlines, type Address, type Millis, type NodeId } from '@grp/core';
 import type { Delivery, Gap, InstalledView, Order, OrderingMember, OrderingView } from './api.ts';
 import type { OrderingConfig } from './config.ts';
 import {
@@ -16,6 +16,21 @@ import { CausalOrder, fifoOrder, SenderLog, TotalOrder, type HeldRound, type Ord
 // What a member knows, and what goes into and out of its machine. The rules are functions in the other files: each takes
 // this state first.
 
+/** What the network knows about unfinished messages. The machine only reads it, before it repeats a message. */
+export interface Lines {
+  /** The messages to this peer that have neither arrived nor are lost. */
+  underWay(peer: Address): readonly Message[];
+  /** All bytes from this peer so far, if one of its messages has arrived in part. */
+  arrivedBytes(peer: Address): number | undefined;
+}
+
+/** What `seemsLost` has seen while one response is overdue. */
+export interface Wait {
+  wasQuiet?: boolean;
+  /** The peer's `arrivedBytes`, and when they last changed. */
+  arrival?: { readonly firstBytes: number; readonly lastBytes: number; readonly at: Millis };
+}
+
 /** Everything that one member knows. */
 export class MemberState {
   readonly self: OrderingMember;
@@ -23,6 +38,7 @@ export class MemberState {
   readonly config: OrderingConfig;
   /** Total order: this member can work with a sequencer. */
   readonly isAble: boolean;
+  lines: Lines | undefined;
   /** The time of this step. */
   now: Millis = 0;
   readonly timers = new Deadlines<TimerName>();
@@ -33,6 +49,10 @@ export class MemberState {
   outboxBytes = 0;
   /** The number of the last own message. It counts from 1 after each start. */
   lastSequence = 0;
+  /** The sequence in the last effect `settled`. */
+  reportedSettled = 0;
+  /** Checksums of delivered messages that may come again, by sender and sequence. See `duplicates.ts`. */
+  readonly deliveredApart = new Map<NodeId, Map<number, number>>();
   /** The installed view. */
   epoch: Epoch | undefined;
   /** Messages that the group has delivered, as far as this member knows. */
@@ -122,12 +142,10 @@ export class Epoch {
   /** Own rounds that all members have delivered. */
   stable = 0;
   unstableBytes = 0;
-  /** The sequence of the last message in a round. */
-  lastSequence = 0;
   /** Some links may not have accepted all own rounds yet. */
   isBehind = false;
-  /** With a sequencer: a round that no majority has acknowledged yet, and when it was sent. */
-  doubtful: { readonly round: number; readonly at: Millis } | undefined;
+  /** With a sequencer: the rounds that may lack the acks of a majority, and when they were sent. */
+  readonly doubtful: { readonly round: number; readonly at: Millis }[] = [];
 
   // Receiving: by rank, what this member owes to each sender, and expects from it.
   readonly debts: readonly Debt[];
@@ -186,10 +204,11 @@ export class Receiver {
   marks: Marks = { have: 0, decided: 0, delivered: 0, floor: 0 };
   /** The last stable mark that was sent to it. */
   sentStable = 0;
-  /** When it last received a missing round or proposal. */
+  /** When it last received a missing round or proposal. A busy line moves this time forward. */
   progressAt: Millis = 0;
   /** Resends since then. */
   attempts = 0;
+  wait: Wait | undefined;
   respondedAt: Millis = -Infinity;
 
   constructor(address: Address, rank: number) {
@@ -210,6 +229,11 @@ export interface Poll {
 export class Debt {
   /** Rounds received since marks were last sent to the sender. Infinity: send them at once. */
   unackedRounds = 0;
+  /** A round has arrived since then, and may wait for those of other senders. */
+  hasNews = false;
+  /** Rounds that have arrived during a flush, by number, and their bytes. They count only if the cut has them. */
+  readonly late = new Map<number, MessageOf<'data'>>();
+  lateBytes = 0;
   /** Proposals of this step, for consecutive rounds. */
   proposed: { readonly round: number; readonly counters: number[] } | undefined;
   /** Agreed numbers that arrived before those of earlier rounds. */
@@ -240,7 +264,12 @@ class Submissions {
   unsettled: { readonly round: number; readonly sequence: number }[] = [];
   /** The link to the sequencer takes nothing at the moment. */
   isFull = false;
+  /** The sequence of the first message that this link has not taken. */
+  refusedFrom = Infinity;
+  /** The last round that all other members have delivered, as the sequencer has said in `stable`. */
+  stable = 0;
   attempts = 0;
+  wait: Wait | undefined;
 
   /** @param before the sequence of the last message of earlier views */
   constructor(before: number) {
@@ -278,10 +307,14 @@ export class FlushState {
   startedAt: Millis = 0;
   /** How often the timer `flush` has ended for this target. */
   retryCount = 0;
+  /** The leader has asked for the state of this member. */
+  isAsked = false;
   /** The cut of the target, once it has arrived. */
   prepare: PrepareMessage | undefined;
   /** The last complete cut. */
   stored: StoredCut | undefined;
+  /** By sender, the last request for its rounds, and how often that has seemed lost. */
+  readonly fetches = new Map<number, { readonly wait: Wait; misses: number }>();
 
   // What the leader, the first member of the target, has heard, by rank.
   readonly states = new Map<number, MessageOf<'state'>>();
@@ -326,8 +359,8 @@ export type Input =
   | { readonly type: 'view'; readonly view: OrderingView }
   /** With a sequencer: it orders no messages while it is held. */
   | { readonly type: 'hold'; readonly isHeld: boolean }
-  /** A link refused a message for this peer. `round` is set if it was a round. */
-  | { readonly type: 'full'; readonly peer: Address; readonly round: number | undefined }
+  /** A link refused a message for this peer. `round` is set if it was a round. With `message`, less is sent again. */
+  | { readonly type: 'full'; readonly peer: Address; readonly round: number | undefined; readonly message?: Message }
   /** A link has room again, or it may have lost messages in both directions. */
   | { readonly type: 'writable' | 'reset'; readonly peer: Address };
 
@@ -336,6 +369,8 @@ export type Effect =
   /** Send the message to each of these peers. */
   | { readonly type: 'transmit'; readonly to: readonly Address[]; readonly message: Message }
   | { readonly type: 'deliver'; readonly deliveries: readonly Delivery[] }
+  /** The group has ordered a message again that this member delivered before it was away. It needs no action. */
+  | { readonly type: 'skip'; readonly delivery: Delivery }
   | { readonly type: 'install'; readonly installed: InstalledView }
   /** A flush has started. Until `install`, only messages of the last view are delivered. */
   | { readonly type: 'flush'; readonly number: number }

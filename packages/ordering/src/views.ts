@@ -1,11 +1,12 @@
 import type { Address } from '@grp/core';
 import type { Delivery, OrderingMember } from './api.ts';
+import { forgetJoiners, isDuplicate, rememberUnstable } from './duplicates.ts';
 import { recordInstalled } from './merge.ts';
 import type { OrderMessage } from './messages.ts';
 import { roundBytes, type HeldRound } from './orders.ts';
 import * as receiving from './receiving.ts';
 import * as sending from './sending.ts';
-import { onOwnDelivered, onSubmit, putBack, settleOwn, submitWaiting } from './sequencer.ts';
+import { onOwnDelivered, onSubmit, putBack, runsOf, settleOwn, submitWaiting, type Run } from './sequencer.ts';
 import { Epoch, refuse, type MemberState, type StoredCut } from './state.ts';
 
 // How views begin and end, and what happens in them.
@@ -13,7 +14,7 @@ import { Epoch, refuse, type MemberState, type StoredCut } from './state.ts';
 /** Ends the last view with this cut, and starts the next one. */
 export function install(state: MemberState, { view, prepare, plan, isFresh }: StoredCut, position: number): void {
   if (isFresh) loseOwn(state);
-  else if (state.epoch !== undefined) finish(state, state.epoch, plan);
+  else if (state.epoch !== undefined) finish(state, state.epoch, plan, view.members);
   const { unknownCount } = state;
   const merged = state.hasMissedView && !isFresh ? { isMerged: true } : {};
   state.unknownCount = 0;
@@ -23,9 +24,6 @@ export function install(state: MemberState, { view, prepare, plan, isFresh }: St
   state.epoch = new Epoch(state, view, prepare);
   state.effects.push({ type: 'install', installed: { view, position, isFresh, unknownCount, ...merged } });
   if (state.flush.target !== undefined) return;
-  // All members of the last view that are left have delivered the same messages.
-  if (state.lastSequence > 0 && state.outbox.length === 0)
-    state.effects.push({ type: 'settled', sequence: state.lastSequence });
   const { early } = state;
   dropEarly(state);
   for (const { from, message } of early) receiveOrdered(state, from, message);
@@ -41,16 +39,26 @@ export function lastSettled({ epoch, lastSequence, outbox }: MemberState): numbe
   return oldest === undefined ? lastSequence - outbox.length : oldest.firstSequence - 1;
 }
 
+/** The only source of the effect `settled`. While this member is excluded, nothing is settled. */
+export function reportSettled(state: MemberState): void {
+  const sequence = lastSettled(state);
+  if (state.epoch === undefined || sequence <= state.reportedSettled) return;
+  state.reportedSettled = sequence;
+  state.effects.push({ type: 'settled', sequence });
+}
+
 /** The group continues without this member. Each own message is now either acknowledged by all members, or reported. */
 export function loseOwn(state: MemberState): void {
   const { epoch, lastSequence } = state;
   if (epoch === undefined) return;
 
+  reportSettled(state);
   const settled = lastSettled(state);
   if (settled < lastSequence) state.effects.push({ type: 'unsettled', from: settled + 1, to: lastSequence });
   state.unknownCount += lastSequence - settled;
   state.outbox = [];
   state.outboxBytes = 0;
+  rememberUnstable(state, epoch, [state.self]);
 }
 
 export function dropEarly(state: MemberState): void {
@@ -59,12 +67,15 @@ export function dropEarly(state: MemberState): void {
 }
 
 // Delivers the rest of the last view, and drops rounds that nobody can deliver.
-function finish(state: MemberState, epoch: Epoch, plan: readonly HeldRound[]): void {
+function finish(state: MemberState, epoch: Epoch, plan: readonly HeldRound[], next: readonly OrderingMember[]): void {
   receiving.dropAhead(state, epoch);
   const held = epoch.logs.reduce((sum, log) => sum + log.heldBack().rounds, 0);
   state.counters.droppedRounds += held - plan.length;
   for (const round of plan) deliver(state, epoch, round);
   putBack(state, epoch);
+
+  rememberUnstable(state, epoch, next, plan);
+  forgetJoiners(state, epoch, next);
 }
 
 /** Handles a message of this view, or keeps it for the next one. */
@@ -72,8 +83,11 @@ export function receiveOrdered(state: MemberState, from: Address, message: Order
   const { epoch, flush } = state;
   if (flush.stored?.view.number === message.view) return keepEarly(state, from, message);
   if (epoch?.view.number !== message.view) return refuse(state, message.view < state.lastView ? 'stale' : 'other-view');
-  if (flush.target !== undefined) return refuse(state, 'stale');
   const peer = epoch.peers.get(from);
+  if (flush.target !== undefined) {
+    if (peer !== undefined && message.type === 'data') receiving.keepLate(state, epoch, peer.rank, message);
+    return refuse(state, 'stale');
+  }
   if (peer === undefined) return refuse(state, 'stranger');
   const { rank } = peer;
   switch (message.type) {
@@ -84,7 +98,7 @@ export function receiveOrdered(state: MemberState, from: Address, message: Order
     case 'final':
       return receiving.onFinal(state, epoch, rank, message);
     case 'stable':
-      return epoch.logs[rank]?.raiseFloor(message.stable);
+      return receiving.onStable(epoch, rank, message.stable);
     case 'propose':
       sending.onMarks(state, epoch, peer, message);
       return sending.onProposal(state, epoch, rank, message);
@@ -119,40 +133,36 @@ export function settle(state: MemberState): void {
     sending.settleRounds(state, epoch);
     submitWaiting(state, epoch);
   } while (sending.sendRounds(state, epoch));
-  settleOwn(state, epoch);
+  settleOwn(epoch);
   receiving.flushProposals(state, epoch);
   if (epoch.held > counters.heldRoundsMax) counters.heldRoundsMax = epoch.held;
 }
 
-function deliver(
-  state: MemberState,
-  epoch: Epoch,
-  { round, sender, firstSequence, payloads, vector }: HeldRound,
-): void {
-  if (!epoch.isSequenced) return deliverRun(state, epoch, sender, firstSequence, payloads);
-  for (let at = 0, from = 0; at < vector.length; at += 3) {
-    const [rank, first, count] = vector.slice(at, at + 3) as [number, number, number];
-    deliverRun(state, epoch, rank, first, payloads.slice(from, from + count));
-    if (rank === epoch.rank) onOwnDelivered(state, epoch, first + count - 1, round);
-    from += count;
+function deliver(state: MemberState, epoch: Epoch, held: HeldRound): void {
+  const { round, sender, firstSequence, payloads } = held;
+  if (!epoch.isSequenced) return deliverRun(state, epoch, { rank: sender, first: firstSequence, payloads });
+  for (const run of runsOf(held)) {
+    deliverRun(state, epoch, run);
+    if (run.rank === epoch.rank) onOwnDelivered(state, epoch, run.first + run.payloads.length - 1, round);
   }
 }
 
 /** Neighbouring deliveries become one effect. */
-function deliverRun(
-  state: MemberState,
-  { view }: Epoch,
-  rank: number,
-  first: number,
-  payloads: readonly Uint8Array[],
-): void {
+function deliverRun(state: MemberState, { view }: Epoch, { rank, first, payloads }: Run): void {
   const { effects, counters } = state;
   const { id: sender } = view.members[rank] as OrderingMember;
-  let last = effects.at(-1);
-  if (last?.type !== 'deliver') effects.push((last = { type: 'deliver', deliveries: [] }));
-  const deliveries = last.deliveries as Delivery[];
+  const mayRepeat = state.deliveredApart.has(sender);
   let sequence = first;
-  for (const payload of payloads)
-    deliveries.push({ view: view.number, sender, sequence: sequence++, position: ++state.position, payload });
-  counters.delivered += payloads.length;
+  for (const payload of payloads) {
+    const delivery = { view: view.number, sender, sequence: sequence++, position: ++state.position, payload };
+    if (mayRepeat && isDuplicate(state, delivery)) {
+      effects.push({ type: 'skip', delivery });
+      continue;
+    }
+
+    const last = effects.at(-1);
+    if (last?.type === 'deliver') (last.deliveries as Delivery[]).push(delivery);
+    else effects.push({ type: 'deliver', deliveries: [delivery] });
+    counters.delivered++;
+  }
 }

@@ -184,3 +184,57 @@ test('a member sends only the rest again if a dead sequencer has ordered a part 
   group.flow();
   expect(group.delivered).toMatchObject({ b: ['c1', 'b1', 'b2'], c: ['c1', 'b1', 'b2'] });
 });
+
+test('the sequencer submits its own message again if its queue was full', () => {
+  const group = withSequencer('ab', { payloadBytesMax: 32_768, windowBytesMax: 65_536, holdBackBytesMax: 131_072 });
+  const text = 'x'.repeat(30_000);
+  group.step('a', { type: 'hold', isHeld: true });
+  group.send('b', text, text, text, text);
+  group.flow();
+  group.send('a', text);
+  expect(group.machine('a').statistics().refused).toEqual({ 'submit-full': 1 });
+
+  group.step('a', { type: 'hold', isHeld: false });
+  for (let waits = 0; waits < 12; waits++) {
+    group.wait(100);
+    group.flow();
+  }
+  expect(group.delivered['b']).toHaveLength(5);
+});
+
+test('a sequencer stops resendMs after its first round without a majority, whatever came before', () => {
+  const group = withSequencer('abc');
+  group.send('a', 'acknowledged');
+  group.flow();
+  group.wait(100);
+  group.flow();
+  group.send('a', 'lost');
+  group.wait(1_000);
+  group.send('a', 'too late');
+  expect(group.delivered['a']).toEqual(['acknowledged', 'lost']);
+});
+
+test.each(['a', 'd'])('%s does not deliver a message again that the group orders after its return', (name) => {
+  const group = withSequencer('abcd');
+  group.send('b', 'same');
+  group.flow(of('submit data', '>ad'));
+  group.view(2, 'bc', 'abcd');
+  group.lose();
+  group.found('abcd', 3);
+  group.send('b', 'same');
+  group.flow();
+  expect(group.delivered).toMatchObject({ [name]: ['same', 'same'], c: ['same', 'same'] });
+});
+
+test('the same holds for a sequencer that had a view of its own meanwhile', () => {
+  const group = withSequencer('abc');
+  group.send('b', 'one');
+  group.flow(of('submit'));
+  group.lose();
+  group.found('a', 2);
+  group.view(3, 'cb');
+  group.flow(({ message }) => message.type !== 'submit');
+  group.lose();
+  group.found('abc', 4);
+  expect(group.delivered).toEqual({ a: ['one'], b: ['one'], c: ['one'] });
+});

@@ -1,4 +1,4 @@
-import { below, chance, pick, silentLogger, type Cancel, type NodeId, type Random, type Transport } from '@grp/core';
+import { below, chance, pick, type Cancel, type Logger, type NodeId, type Random, type Transport } from '@grp/core';
 import {
   createOrdering,
   decodeMessage,
@@ -328,6 +328,7 @@ export class OrderingSubject {
   #datagramsLeft = Infinity;
   #sentMessages = 0;
   #hasView = false;
+  readonly #delivered = new Set<string>();
 
   constructor(host: Host, options: OrderingSubjectOptions) {
     this.#host = host;
@@ -339,7 +340,8 @@ export class OrderingSubject {
     // Short queues, so that they fill up and refuse messages.
     const narrow = { transport, clock, random: random.fork('link'), config: { queueBytesMax: 4_096 } };
     const links = under === 'bare' ? bareLinks(transport) : createLinks(narrow);
-    this.group = createOrdering({ order, sequencer, self: this.member, links, clock, config, logger: silentLogger });
+    const logger = this.#skipLogger();
+    this.group = createOrdering({ order, sequencer, self: this.member, links, clock, config, logger });
     this.#record({ type: 'start' });
     this.#listen();
   }
@@ -353,12 +355,13 @@ export class OrderingSubject {
     return this.#datagramsLeft < Infinity;
   }
 
-  /** Sends the next message; its text is its name. */
-  send(): void {
+  /** Sends the next message; its text is its name. Over links, which split long messages, it has at least `bytes`. */
+  send(bytes = 0): void {
     if (!this.isAlive) return;
     const message = `${this.id}:${++this.#sentMessages}`;
     this.#record({ type: 'send', message, payload: message });
-    if (!this.group.send(new TextEncoder().encode(message))) this.faults.push(`${message} was refused`);
+    const padded = message.padEnd(this.#options.below === 'link' ? bytes : 0);
+    if (!this.group.send(new TextEncoder().encode(padded))) this.faults.push(`${message} was refused`);
   }
 
   /** Crashes after this many datagrams, for example in the middle of a multicast or a flush. */
@@ -396,15 +399,30 @@ export class OrderingSubject {
     });
     group.on('deliver', (deliveries) => {
       for (const { view, sender, position, payload } of deliveries) {
-        const message = new TextDecoder().decode(payload);
+        const message = nameOf(payload);
+        if (this.#delivered.has(message)) this.faults.push(`${message} was delivered twice`);
+        this.#delivered.add(message);
         const sequence = this.#options.order === 'total' ? { sequence: position } : {};
         this.#record({ type: 'deliver', message, payload: message, sender, view, ...sequence });
       }
     });
     group.on('unsettled', ({ messages }) => {
-      for (const { payload } of messages) this.#options.report?.(new TextDecoder().decode(payload));
+      for (const { payload } of messages) this.#options.report?.(nameOf(payload));
     });
     group.on('failed', ({ cause }) => this.faults.push(cause instanceof Error ? (cause.stack ?? cause.message) : '?'));
+  }
+
+  /** A member may skip only a message that it has delivered before. The checkers still judge its place in the order. */
+  #skipLogger(): Logger {
+    return {
+      log: (_, event, { view, sender, sequence, position } = {}) => {
+        if (event !== 'ordering.skipped') return;
+        const message = `${sender}:${sequence}`;
+        if (!this.#delivered.has(message)) this.faults.push(`${message} was skipped, but never delivered`);
+        const place = { sender: String(sender), view: Number(view), sequence: Number(position) };
+        this.#record({ type: 'deliver', message, payload: message, ...place });
+      },
+    };
   }
 
   #record(event: Untimed<GroupEvent>): void {
@@ -423,6 +441,10 @@ export class OrderingSubject {
       },
     };
   }
+}
+
+function nameOf(payload: Uint8Array): string {
+  return new TextDecoder().decode(payload).trimEnd();
 }
 
 type Untimed<Event> = Event extends { readonly node: string } ? Omit<Event, 'at' | 'node'> : never;

@@ -1,5 +1,5 @@
 import { below, chance, pick, sample } from '@grp/core';
-import { chaos, cut, kindsOf, type Faults } from '../engine/chaos.ts';
+import { chaos, cut, kindsOf, slowLine, type Faults } from '../engine/chaos.ts';
 import type { RunReport } from '../engine/run.ts';
 import { OrderingRun, type OrderingRunOptions } from './run.ts';
 
@@ -29,11 +29,16 @@ const faults = {
     else if (run.canDoWithout([name]) && run.running().includes(name)) run.leave(name);
   },
   exclude,
+  line(run, name) {
+    slowLine(0.3, [12_500, 125_000])(run, name);
+    run.count('line');
+    if (run.running().includes(name)) run.world.node(name).send(below(run.random, 30_000));
+  },
 } satisfies Faults<OrderingRun, string>;
 
 /**
- * Random crashes, restarts, leaves, pauses, partitions and false exclusions under load and loss. In the end, the faults
- * stop.
+ * Random crashes, restarts, leaves, pauses, partitions, slow lines and false exclusions under load and loss. In the end,
+ * the faults stop.
  */
 export function orderingChaosRun(options: OrderingScenarioOptions): RunReport {
   const run = new OrderingRun(options);
