@@ -1,11 +1,12 @@
 import { unlessMissing } from '@grp/core';
+import { salvage } from './bad-sectors.ts';
 import { isFull } from './errors.ts';
 import type { KeptBlobs } from './kept-blobs.ts';
 import { recordKinds } from './record.ts';
-import { readRecords, type FoundRecord } from './recovery.ts';
+import { readRecords, reportUnreadable, type FoundRecord } from './recovery.ts';
 import type { Segment, StoreState } from './segments.ts';
 
-/** The copy of a blob that was removed or replaced while it was copied. */
+/** A record that no longer counts: its blob has moved, or was removed or replaced while it was copied. */
 interface OutdatedCopy {
   readonly blob: string;
   readonly epoch: number;
@@ -166,16 +167,18 @@ export class Compaction {
     // If the file is missing, its blobs count as corrupt.
     const file = await segments.retain(number).catch(unlessMissing);
     try {
-      for await (const found of file === undefined ? [] : readRecords(file, salt)) {
+      const salvaged = file && (await salvage(file));
+      for await (const found of salvaged === undefined ? [] : readRecords(salvaged, salt)) {
         const move = this.#move(segment, found);
         move.catch(() => {}); // it may fail before it is awaited
         moves.push(move);
         if (moves.length >= 64) await Promise.all(moves.splice(0));
       }
+      await Promise.all(moves);
+      if (salvaged !== undefined) reportUnreadable(this.#state, salvaged);
     } finally {
       file?.release();
     }
-    await Promise.all(moves);
     if (this.isStopped && segments.get(number) === undefined) return;
     if (segment.liveBytes > 0) {
       // Corrupt blobs stay in the old segment. A client that reads them gets an error.
@@ -184,8 +187,12 @@ export class Compaction {
       segments.giveUp(segment);
       return;
     }
-    for (const copy of this.#outdated) await this.#disown(copy); // the disk was full at the first attempt
+    // Invariant: no removal record is deleted while another segment has an unmarked record of its blob. Example: a segment
+    // stays for one unreadable blob. Another blob was moved out of it, and is removed later.
+    const others = [...this.#outdated].filter((copy) => copy.segment !== number);
+    await Promise.all(others.map((copy) => this.#disown(copy)));
     await segments.remove(number);
+    for (const copy of this.#outdated) if (copy.segment === number) this.#outdated.delete(copy);
     await folder.sync();
   }
 
@@ -207,7 +214,9 @@ export class Compaction {
     const lane = header.payloadBytes <= state.config.smallBlobBytesMax ? small : bulk;
     if (this.loan !== undefined) this.loan.bytes += header.payloadBytes;
     // Copied with its checksums, even if it is corrupt. The corruption is found when a client reads it.
-    const location = await lane.append(header, header.payloadBytes > 0 ? [await payload()] : []);
+    const content = header.payloadBytes > 0 ? await payload() : Buffer.alloc(0);
+    if (content === undefined) return; // it stays, because the disk may read it later
+    const location = await lane.append(header, content.length > 0 ? [content] : []);
     state.segments.account(location.segment, { total: location.recordBytes });
     const located = state.index.get(header.blob);
     if (!isHere() || located === undefined) {
@@ -216,6 +225,7 @@ export class Compaction {
       return this.#disown(copy);
     }
     state.index.set(header.blob, { ...located, ...location });
+    this.#outdated.add({ blob: header.blob, epoch: header.epoch, segment: number });
     state.segments.account(location.segment, { live: location.recordBytes });
     state.segments.account(number, { live: -located.recordBytes });
   }

@@ -40,3 +40,8 @@ export function isFull(cause: unknown): boolean {
 export function isTransient(cause: unknown): boolean {
   return ['EMFILE', 'ENFILE', 'ENOMEM', 'EAGAIN'].includes(codeOf(cause));
 }
+
+/** Whether a read has failed because of the place that it reads: a bad sector, or a wrong checksum of the file system. */
+export function isUnreadable(cause: unknown): boolean {
+  return ['EIO', 'ENODATA', 'EILSEQ'].includes(codeOf(cause));
+}

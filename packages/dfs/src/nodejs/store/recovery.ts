@@ -1,9 +1,10 @@
 // Reads the directory at the start, and the records of a segment that is rewritten.
 import { crc32 } from 'node:zlib';
+import { salvage, type SalvagedFile } from './bad-sectors.ts';
 import { frameBytes } from './config.ts';
-import { storeError } from './errors.ts';
+import { isUnreadable, storeError } from './errors.ts';
 import type { StoreFile } from './files.ts';
-import { frameCrc, frameLength } from './frame-buffers.ts';
+import { blockBytes, frameCrc, frameLength } from './frame-buffers.ts';
 import {
   decodeHeader,
   decodeTrailer,
@@ -159,23 +160,34 @@ async function readSegment(state: StoreState, name: SegmentName, isDoubtful: boo
   const segment = state.segments.add(name);
   state.number = Math.max(state.number, name.number);
   const scanned = await state.segments.use(name.number, async (file) => {
-    const found = await scan(file, name.salt);
-    if (isDoubtful) await writeAgain(file);
+    const salvaged = await salvage(file);
+    const found = await scan(salvaged, name.salt);
+    if (isDoubtful) await writeAgain(file, salvaged);
     // If only the process was killed, records may be in the system's memory, but not on disk.
     if (isDoubtful || !found.isSealed) await file.sync();
-    return found;
+    if (salvaged.badBlocks.size === 0) return found;
+
+    reportUnreadable(state, salvaged);
+    return { ...found, damagedCount: Math.max(1, found.damagedCount) };
   });
   segment.isSealed = true; // nothing more is appended to it
   segment.totalBytes = scanned.end;
   return scanned;
 }
 
-/** Writes the content of a file over itself, so that the next sync stores all of it. */
-async function writeAgain(file: StoreFile): Promise<void> {
+export function reportUnreadable({ logger }: StoreState, { path: file, badBlocks }: SalvagedFile): void {
+  const hint = 'The repair replaces the replicas in these blocks. Check the disk.';
+  if (badBlocks.size > 0) logger.log('warn', 'dfs.blocks-unreadable', { file, blocks: badBlocks.size, hint });
+}
+
+/** Writes the readable content of a file over itself, so that the next sync stores all of it. */
+async function writeAgain(file: StoreFile, salvaged: SalvagedFile): Promise<void> {
   const buffer = Buffer.allocUnsafeSlow(windowBytes);
-  for (let at = 0, got = await file.read(buffer, at); got > 0; got = await file.read(buffer, at)) {
-    await file.write([buffer.subarray(0, got)], at);
-    at += got;
+  for (let at = 0; at < salvaged.size; at += windowBytes) {
+    const bytes = buffer.subarray(0, await salvaged.read(buffer, at));
+    const step = salvaged.badBlocks.size === 0 ? windowBytes : blockBytes;
+    for (let from = 0; from < bytes.length; from += step)
+      if (!salvaged.badBlocks.has(at + from)) await file.write([bytes.subarray(from, from + step)], at + from);
   }
 }
 
@@ -211,6 +223,9 @@ async function seemsFinished({ folder }: StoreState, name: string): Promise<bool
       differences.push(table.readUInt32LE(4 * index) ^ frameCrc('0'.repeat(32), index, [frame]));
     }
     return differences[0] === differences[1];
+  } catch (cause) {
+    if (isUnreadable(cause)) return true;
+    throw cause;
   } finally {
     file.release();
   }
@@ -233,26 +248,27 @@ interface ScannedSegment {
 /** The header at the start of the bytes. Throws if a newer release has written it. */
 type HeaderParser = (bytes: Buffer) => FoundHeader | undefined;
 
-async function scan(file: StoreFile, salt: number): Promise<ScannedSegment> {
+async function scan(file: SalvagedFile, salt: number): Promise<ScannedSegment> {
   const parseHeader: HeaderParser = (bytes) =>
     decodeHeader(bytes, salt, (version) => {
       throw storeError('DFS_STORE_NEWER', { context: { file: file.path, version } });
     });
-  const size = await file.size();
+  const { size } = file;
   return (await fromSeal(file, size, parseHeader)) ?? fromRecords(file, size, parseHeader);
 }
 
 export interface FoundRecord {
   readonly header: RecordHeader;
   readonly offset: number;
-  readonly payload: () => Promise<Buffer>;
+  /** Undefined: the disk cannot read all of it. */
+  readonly payload: () => Promise<Buffer | undefined>;
 }
 
 /**
  * The records that a start would find in a segment, also those behind a gap. A blob with a corrupt header is left out.
  * A removal is not, because the seal says all about it.
  */
-export async function* readRecords(file: StoreFile, salt: number): AsyncGenerator<FoundRecord> {
+export async function* readRecords(file: SalvagedFile, salt: number): AsyncGenerator<FoundRecord> {
   const { entries } = await scan(file, salt);
   const head = Buffer.alloc(headerBytesMax);
   for (let at = 0; at + sealEntryBytes <= entries.length; at += sealEntryBytes) {
@@ -260,10 +276,11 @@ export async function* readRecords(file: StoreFile, salt: number): AsyncGenerato
     const { offset } = entry;
     const header = decodeHeader(head.subarray(0, await file.read(head, offset)), salt);
     if (header !== undefined) {
-      const payload = async (): Promise<Buffer> => {
+      const payload = async (): Promise<Buffer | undefined> => {
         const bytes = Buffer.alloc(header.payloadBytes);
-        await file.read(bytes, offset + payloadOffset(header.layout, header.table.length));
-        return bytes;
+        const from = offset + payloadOffset(header.layout, header.table.length);
+        await file.read(bytes, from);
+        return [...file.badBlocks].some((at) => at + blockBytes > from && at < from + bytes.length) ? undefined : bytes;
       };
       yield { header, offset, payload };
     } else if (entry.kind === recordKinds.removed)
@@ -271,7 +288,11 @@ export async function* readRecords(file: StoreFile, salt: number): AsyncGenerato
   }
 }
 
-async function fromSeal(file: StoreFile, size: number, parseHeader: HeaderParser): Promise<ScannedSegment | undefined> {
+async function fromSeal(
+  file: SalvagedFile,
+  size: number,
+  parseHeader: HeaderParser,
+): Promise<ScannedSegment | undefined> {
   if (size < sealTrailerBytes + recordHeaderBytes) return undefined;
   const trailer = Buffer.alloc(sealTrailerBytes);
   await file.read(trailer, size - sealTrailerBytes);
@@ -292,7 +313,7 @@ async function fromSeal(file: StoreFile, size: number, parseHeader: HeaderParser
  * interrupted, and the blob was never acknowledged, so it is ignored. Otherwise, the blob is corrupt. It is kept, so
  * that readers get an error.
  */
-async function fromRecords(file: StoreFile, size: number, parseHeader: HeaderParser): Promise<ScannedSegment> {
+async function fromRecords(file: SalvagedFile, size: number, parseHeader: HeaderParser): Promise<ScannedSegment> {
   const window = new Window(file, size);
   const entries = new SealTable();
   const corruptAt: number[] = [];
@@ -328,13 +349,13 @@ async function fromRecords(file: StoreFile, size: number, parseHeader: HeaderPar
 
 /** A file read in large pieces, from the start to the end. */
 class Window {
-  readonly #file: StoreFile;
+  readonly #file: SalvagedFile;
   readonly #size: number;
   readonly #buffer: Buffer;
   #from = 0;
   #length = 0;
 
-  constructor(file: StoreFile, size: number) {
+  constructor(file: SalvagedFile, size: number) {
     this.#file = file;
     this.#size = size;
     this.#buffer = Buffer.allocUnsafeSlow(Math.min(windowBytes, Math.max(size, 1)));
