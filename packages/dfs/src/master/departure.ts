@@ -4,8 +4,8 @@ import { writeQuorumOf } from '../meta/records.ts';
 import type { MetaState } from '../meta/state.ts';
 import type { Departure, ServerId } from '../model.ts';
 import type { MasterContext } from './context.ts';
-import { decide } from './rule.ts';
-import { cohortsOf, sampleOf } from './survey.ts';
+import type { RunningServer } from './rule.ts';
+import { cohortsOf, sampleOf, type Cohort } from './survey.ts';
 
 /** `stop`: the server returns with its disk. `retire`: its replicas are being moved, and then its disk is given up. */
 export const intents = ['stop', 'discard-disk', 'retire'] as const;
@@ -26,56 +26,85 @@ export interface DepartureRequest {
 const sampleBlobs = 256;
 const namesMax = 3;
 
+/** Versions that have too few replicas without the server. */
+interface Shortfall {
+  readonly count: number;
+  readonly bytes: number;
+  readonly names: readonly string[];
+  /** The replicas of each that other servers keep, and how many more it needs. */
+  readonly kept: number;
+  readonly missing: number;
+  /** All their replicas are corrupt. */
+  readonly isCorrupt: boolean;
+  readonly isRepairable: boolean;
+}
+
 /** The versions that have too few replicas without a server. */
 export function departureOf(context: MasterContext, request: DepartureRequest): Omit<Departure, 'isClosed'> {
-  const { state, running } = context;
+  const { running } = context;
   const { node, intent, speed } = request;
   const others = [...running.values()].filter(
     ({ id, isRetiring }) => id !== node && (intent === 'stop' || !isRetiring),
   );
-  const total = { versions: 0, lastCopies: 0, corrupt: 0, bytes: 0, copies: 0, copyBytes: 0 };
+  const cohorts = cohortsOf(context).filter((cohort) => isAffected(cohort, request));
+  const shortfalls = cohorts.flatMap((cohort) => shortfallOf(context.state, cohort, request, others) ?? []);
+  const sum = (of: (one: Shortfall) => number): number => shortfalls.reduce((total, one) => total + of(one), 0);
+
+  // Only the operator can help corrupt versions, so `names` then has no others.
+  const corrupt = sum(({ isCorrupt, count }) => (isCorrupt ? count : 0));
+  const names = shortfalls.flatMap((one) => (one.isCorrupt || corrupt === 0 ? one.names : []));
+
+  const factorMax = cohorts.reduce((max, { factor }) => Math.max(max, factor), request.replicasDefault);
+  const waitMs = Math.max(
+    sum(({ bytes, missing }) => bytes * missing) / speed.bytesPerMs,
+    sum(({ count, missing }) => count * missing) / speed.copiesPerMs,
+  );
+  return {
+    versions: sum(({ count }) => count),
+    lastCopies: sum(({ kept, count }) => (kept === 0 ? count : 0)),
+    bytes: sum(({ bytes }) => bytes),
+    names: [...new Set(names)].slice(0, namesMax),
+    serversMissing: intent === 'retire' ? Math.max(0, writeQuorumOf(factorMax) - others.length) : 0,
+    ...(shortfalls.every(({ isRepairable }) => isRepairable) && { waitMs: Math.ceil(waitMs) }),
+    ...(corrupt > 0 && { corrupt }),
+  };
+}
+
+function isAffected({ good, corrupt }: Cohort, { node, intent }: DepartureRequest): boolean {
+  // A disk can have replicas that the log does not count, for example while its server is down.
+  if (intent === 'discard-disk') return true;
+  return good.includes(node) || (intent === 'retire' && corrupt.includes(node));
+}
+
+/** Undefined: these versions do not need the server. */
+function shortfallOf(
+  state: MetaState,
+  cohort: Cohort,
+  { node, intent }: DepartureRequest,
+  others: readonly RunningServer[],
+): Shortfall | undefined {
+  const { good, corrupt, factor, count } = cohort;
+  // The master may soon delete a surplus replica, and then keeps that of a server that does not retire.
+  const othersMax = good.includes(node) && intent !== 'retire' ? factor - 1 : factor;
+  const kept = Math.min(othersMax, others.filter(({ id, isHeard }) => isHeard && good.includes(id)).length);
+  const needed = copiesNeeded(intent, factor, others.length);
+  // A surplus or corrupt replica may be the best one, until the master has verified another one and dropped it.
+  const isUndropped = corrupt.includes(node) || (intent === 'retire' && kept >= factor);
+  if (kept >= needed && !isUndropped) return undefined;
+
+  const sample = sampleOf(state, cohort, sampleBlobs);
   const names = new Set<string>();
-  let serversNeeded = intent === 'retire' ? writeQuorumOf(request.replicasDefault) : 0;
-  let isRepairable = true;
-
-  for (const cohort of cohortsOf(context)) {
-    const { good: holders, factor: replicas, count } = cohort;
-    const isHolder = holders.includes(node);
-    const isCorrupt = cohort.corrupt.includes(node) && intent !== 'stop';
-    // A disk can have replicas that the log does not count, for example while its server is down.
-    if (!isHolder && !isCorrupt && intent !== 'discard-disk') continue;
-    // The master may soon delete a surplus replica, and then keeps that of a server that does not retire.
-    const othersMax = isHolder && intent !== 'retire' ? replicas - 1 : replicas;
-    const kept = Math.min(othersMax, others.filter(({ id, isHeard }) => isHeard && holders.includes(id)).length);
-    const needed = copiesNeeded(intent, replicas, others.length);
-    if (intent === 'retire') serversNeeded = Math.max(serversNeeded, writeQuorumOf(replicas));
-    // A surplus replica may be the only intact one, until the master has verified another one and dropped it.
-    const isUndropped = intent === 'retire' && kept >= replicas;
-    if (kept >= needed && !isUndropped && !isCorrupt) continue;
-
-    const sample = sampleOf(state, cohort, sampleBlobs);
-    const bytes = Math.ceil((sample.reduce((sum, one) => sum + one.bytes, 0) * count) / sample.length);
-    const firstBytes = sample[0]?.bytes ?? 0;
-    const isLost = decide({ ...cohort, bytes: firstBytes }, running).kind === 'lost';
-    // Only the operator can help these, so `names` has no others. Their cohorts come first.
-    const isUnrepairable = isLost && cohort.corrupt.length > 0;
-    if (isUnrepairable) total.corrupt += count;
-    if (isUnrepairable || total.corrupt === 0)
-      for (const { blob } of sample) if (names.size < namesMax) names.add(state.blobs.get(blob)?.name ?? '');
-    total.versions += count;
-    total.lastCopies += kept === 0 ? count : 0;
-    total.bytes += bytes;
-    total.copies += count * Math.max(0, needed - kept);
-    total.copyBytes += bytes * Math.max(0, needed - kept);
-    const possible = others.filter(({ id, roomBytes }) => roomBytes >= firstBytes || holders.includes(id)).length;
-    if (isLost || Math.min(othersMax, possible) < needed) isRepairable = false;
-  }
-
-  const waitMs = Math.ceil(Math.max(total.copyBytes / speed.bytesPerMs, total.copies / speed.copiesPerMs));
-  const { versions, lastCopies, bytes, corrupt } = total;
-  const serversMissing = Math.max(0, serversNeeded - others.length);
-  const optional = { ...(isRepairable && { waitMs }), ...(corrupt > 0 && { corrupt }) };
-  return { versions, lastCopies, bytes, names: [...names], serversMissing, ...optional };
+  for (const { blob } of sample) if (names.size < namesMax) names.add(state.blobs.get(blob)?.name ?? '');
+  const possible = others.filter(({ id, roomBytes }) => roomBytes >= (sample[0]?.bytes ?? 0) || good.includes(id));
+  return {
+    count,
+    bytes: Math.ceil((sample.reduce((sum, one) => sum + one.bytes, 0) * count) / sample.length),
+    names: [...names],
+    kept,
+    missing: Math.max(0, needed - kept),
+    isCorrupt: good.length === 0 && corrupt.length > 0,
+    isRepairable: good.length > 0 && Math.min(othersMax, possible.length) >= needed,
+  };
 }
 
 /**
