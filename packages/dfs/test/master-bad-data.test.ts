@@ -225,3 +225,34 @@ describe('the balancer', () => {
     expect(balance(master, [9_000, 9_000, 2_000])).toEqual([8_000, 8_000, 0]);
   });
 });
+
+test('the balancer passes over thousands of files that are not worth a move', () => {
+  const master = new Master(2, { rebalanceIntervalMs: 1_000 });
+  for (let blob = 1; blob <= 2_540; blob++)
+    master.log.put(`f${blob}`, blob, ['n1'], { replicas: 1, bytes: blob > 2_500 ? 100 : 0 });
+  master.serve(10_000);
+  expect([...master.log.meta.state.servers.values()].map(({ heldBytes }) => heldBytes)).toEqual([2_100, 1_900]);
+});
+
+test('a failed copy of 100 GB does not pause the repair of other files', () => {
+  const master = new Master(4);
+  master.log.put('huge', 1, ['n1', 'n2'], { bytes: 1e11 });
+  master.put(2, 1, 2);
+  master.wait(2_000);
+  expect(master.of('copy')).toHaveLength(1);
+
+  master.give({ type: 'not-copied', copy: master.of('copy')[0]?.order.copy ?? 0, problem: 'target-unreachable' });
+  master.wait(100);
+  expect(master.of('copy').map(({ order }) => order.blob)).toContain(blobId(2));
+});
+
+test('a large file whose copies always fail does not starve the others', () => {
+  const master = new Master(3);
+  master.log.put('huge', 1, ['n1', 'n2'], { bytes: 1e11 });
+  master.put(2, 1, 2);
+  for (let step = 0; step < 50 && master.of('copy').every(({ order }) => order.blob === blobId(1)); step++) {
+    master.give({ type: 'not-copied', copy: master.of('copy').at(-1)?.order.copy ?? 0, problem: 'target-full' });
+    master.wait(100);
+  }
+  expect(master.of('copy').map(({ order }) => order.blob)).toContain(blobId(2));
+});

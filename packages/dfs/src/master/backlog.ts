@@ -1,17 +1,26 @@
 import type { Millis } from '@grp/core';
 import type { BlobGroup } from '../meta/blob-table.ts';
 import type { BlobId } from '../model.ts';
+import { decideMove, isComplete, isUseful, planMove, type Move } from './balance.ts';
 import type { MasterContext } from './context.ts';
 import type { Drops } from './drops.ts';
 import type { Outcome, Repair } from './repair.ts';
-import { decide, type CopyVerdict, type DropVerdict } from './rule.ts';
+import {
+  decide,
+  type CopyVerdict,
+  type DropVerdict,
+  type Replicas,
+  type RunningServers,
+  type Verdict,
+} from './rule.ts';
 import { cohortsOf, sampleOf, type Cohort } from './survey.ts';
 
 interface Queue {
   readonly cohort: Cohort;
   readonly verdict: CopyVerdict | DropVerdict;
-  /** The lowest comes first: the number of good replicas. Moves to another zone come last. */
+  /** The lowest comes first: the number of good replicas. Moves to another zone follow, and then those that balance. */
   readonly rank: number;
+  readonly move?: Move;
   /** Taken from the cohort when its servers are first free. */
   page?: BlobId[];
 }
@@ -23,7 +32,7 @@ const surveyedPerMs = 10;
 const [queuedMax, pageMin, pageMax] = [4_000, 32, 1_000];
 
 /**
- * Finds the versions that need a copy or a drop.
+ * Finds the versions that need a copy or a drop, or that balance the servers.
  *
  * Invariant: a version that cannot be repaired never stops the repair of another. So each cohort has a queue of its own, and
  * lost and blocked ones have none. Example: 300 versions have their only replica on a disk that hangs.
@@ -33,18 +42,19 @@ export class Backlog {
   #surveyAt: Millis = 0;
   /** Another one means that the servers have changed. */
   #healthy: WeakSet<BlobGroup> | undefined;
-  /** The next page begins after the last blob that was lost or blocked, and later if the page had only such blobs. */
+  /** The next page begins after the last blob that was lost, blocked or not worth a move, and later if the page had only such blobs. */
   readonly #cursors = new WeakMap<BlobGroup, { readonly after: BlobId; readonly at: Millis }>();
-
-  get hasDrops(): boolean {
-    return this.#queues.some(({ verdict }) => verdict.kind === 'drop');
-  }
+  #balanceAt: Millis = 0;
+  #balanceTurn = 0;
+  #lastMove: Move | undefined;
 
   work(context: MasterContext, repair: Repair, drops: Drops): void {
     if (context.healthy !== this.#healthy) [this.#healthy, this.#surveyAt] = [context.healthy, 0];
     const isDue = context.now >= this.#surveyAt;
     if (isDue) this.#survey(context);
     if (!isDue || this.#queues.length > 0) context.wakeAt(this.#surveyAt);
+    if (context.now >= this.#balanceAt) this.#queueMoves(context, repair);
+    context.wakeAt(this.#balanceAt);
 
     const queues = this.#queues;
     for (let at = 0; at < queues.length; at++) {
@@ -73,15 +83,32 @@ export class Backlog {
     this.#surveyAt = now + Math.max(pauseMs, this.#queues.length > 0 ? surveyMs : 0);
   }
 
+  /** The queues last until the next survey. The sizes of the servers are only right while no copy or drop is pending. */
+  #queueMoves(context: MasterContext, repair: Repair): void {
+    this.#balanceAt = context.now + context.config.rebalanceIntervalMs;
+    const isPending = this.#queues.some(({ verdict, move }) => verdict.kind === 'drop' || move !== undefined);
+    if (isPending || repair.copying + context.proofs.size + context.reporting.size > 0) return;
+
+    const last = this.#lastMove;
+    if (last !== undefined && !(last.keepsTurn && last.movedBytes > 0)) this.#balanceTurn++;
+    const move = (this.#lastMove = planMove(context, this.#balanceTurn));
+    if (move === undefined) return;
+
+    for (const cohort of cohortsOf(context)) {
+      const verdict = decideMove(context, move, cohort);
+      if (verdict !== undefined) this.#queues.push({ cohort, verdict, rank: Infinity, move });
+    }
+  }
+
   /** False: no copy or read can begin now. */
   #startOne(context: MasterContext, queue: Queue, repair: Repair, drops: Drops): boolean {
     const { now, config } = context;
-    const usual = queue.verdict;
-    if (queue.page?.length === 0) return false;
+    const { verdict: usual, move } = queue;
+    if (queue.page?.length === 0 || (move !== undefined && isComplete(move))) return false;
     if (!(usual.kind === 'copy' ? repair.canStart(context, usual) : drops.canStart(context, usual))) return false;
 
     const servers = repair.usableServers(context);
-    let isStuck = queue.page === undefined;
+    let isStuck = queue.page === undefined && move === undefined;
     let after: BlobId | undefined;
     let outcome: Outcome = 'skipped';
     const page = (queue.page ??= this.#pageOf(context, queue));
@@ -89,13 +116,14 @@ export class Backlog {
     while (outcome === 'skipped' && page.length > 0) {
       const blob = page.shift() as BlobId;
       const replicas = context.replicasOf(blob);
-      const verdict = replicas && decide(replicas, servers);
+      const verdict = replicas && (move ? moveOf(context, move, replicas, servers) : decide(replicas, servers));
       // A page comes from the whole group, so it also has the versions whose replicas are all corrupt.
       if (verdict?.kind === 'blocked' || verdict?.kind === 'lost') after = blob;
       else isStuck = false;
 
       if (verdict?.kind === 'copy') outcome = repair.start(context, blob, verdict);
       if (verdict?.kind === 'drop' && !repair.isCopying(blob)) outcome = drops.start(context, blob, verdict);
+      if (outcome === 'started' && move !== undefined) move.movedBytes += replicas?.bytes ?? 0;
       if (outcome === 'busy') page.unshift(blob);
       if (outcome === 'again') page.push(blob);
     }
@@ -103,10 +131,11 @@ export class Backlog {
     return outcome === 'started' || outcome === 'again';
   }
 
-  #pageOf({ state, now, settled }: MasterContext, { cohort, verdict }: Queue): BlobId[] {
+  #pageOf({ state, now, settled }: MasterContext, { cohort, verdict, move }: Queue): BlobId[] {
     const { after, at = now } = this.#cursors.get(cohort.group) ?? {};
     const size = Math.min(pageMax, Math.max(pageMin, queuedMax / this.#queues.length));
     if (cohort.blobs !== undefined) return cohort.blobs.map(({ blob }) => blob);
+    if (move !== undefined) return sampleOf(state, cohort, size, after).map(({ blob }) => blob);
 
     // The writer of a new version may still be sending its last replica.
     return (at > now ? [] : sampleOf(state, cohort, size, after))
@@ -114,4 +143,10 @@ export class Backlog {
       .toSorted((a, b) => a.version - b.version)
       .map(({ blob }) => blob);
   }
+}
+
+/** A version that is not worth a move counts as blocked, so that the next page begins behind it. */
+function moveOf(context: MasterContext, move: Move, replicas: Replicas, usable: RunningServers): Verdict {
+  const fits = isUseful(move, replicas.bytes) && replicas.bytes <= (usable.get(move.to.id)?.roomBytes ?? -1);
+  return (fits ? decideMove(context, move, replicas) : undefined) ?? { kind: 'blocked', reason: 'no-room' };
 }

@@ -6,7 +6,6 @@ import type { BlobId, Departure, RepairStatus, ServerId } from '../model.ts';
 import type { MasterRequest } from '../service/requests.ts';
 import { Ages } from './ages.ts';
 import { Backlog } from './backlog.ts';
-import { rebalance } from './balance.ts';
 import { logBusy, MasterContext, type MasterEffect, type MasterInput, type MasterOptions } from './context.ts';
 import { Deletions, purgeRemoved } from './deletions.ts';
 import { departureOf, intents } from './departure.ts';
@@ -40,8 +39,6 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   #reports = new Reports();
   #drops = new Drops();
   #backlog = new Backlog();
-  #rebalanceTurn = 0;
-  #rebalanceAt: Millis = 0;
   #purgeAt: Millis = 0;
 
   constructor(options: MasterOptions) {
@@ -212,15 +209,9 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     this.#backlog.work(context, this.#repair, this.#drops);
 
     const { now, config } = context;
-    if (now >= this.#rebalanceAt) {
-      this.#rebalanceAt = now + config.rebalanceIntervalMs;
-      const isQuiet =
-        this.#repair.copying + context.proofs.size + context.reporting.size === 0 && !this.#backlog.hasDrops;
-      if (isQuiet && !rebalance(context, this.#repair, this.#rebalanceTurn)) this.#rebalanceTurn++;
-    }
     if (now >= this.#purgeAt)
       this.#purgeAt = now + (purgeRemoved(context, this.#ages) ? purgeAgainMs : config.rebalanceIntervalMs);
-    context.wakeAt(Math.min(this.#rebalanceAt, this.#purgeAt));
+    context.wakeAt(this.#purgeAt);
   }
 
   /**

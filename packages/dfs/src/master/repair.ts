@@ -13,7 +13,7 @@ interface ActiveCopy {
   readonly order: CopyOrder;
   readonly deadline: Millis;
   /** Set if the copy balances the servers: the holder that can delete its replica afterwards. */
-  readonly leaving?: ServerId;
+  readonly leaving: ServerId | undefined;
   /** Whether it makes a missing replica. */
   readonly isUrgent: boolean;
   /** What it counts in the limits of copies, in small copies. */
@@ -114,7 +114,7 @@ export class Repair {
   /** Whether the limits allow such a copy now. A server that is reporting its replicas probably has this one. */
   canStart(context: MasterContext, { need, sources, targets }: CopyVerdict): boolean {
     if (this.#tokens <= 0) context.wakeAt(context.now - (this.#tokens * 1_000) / context.config.repairBytesPerSecond);
-    if (this.#isFull(context) || this.#tokens <= 0 || (need === 'zone' && this.#urgentCount > 0)) return false;
+    if (this.#isFull(context) || this.#tokens <= 0 || (need !== 'replica' && this.#urgentCount > 0)) return false;
     const hasTarget = targets.some((id) => !this.#isLoaded(context, id) && !context.reporting.has(id));
     return hasTarget && sources.some((id) => !this.#isLoaded(context, id) && !this.#isAvoided(context, id));
   }
@@ -123,7 +123,7 @@ export class Repair {
     const { factor = 0, good = [] } = context.replicasOf(blob) ?? {};
     const coming = [...(this.#targets.get(blob) ?? [])];
     const taken = [...good.filter((id) => !context.retiring.has(id)), ...coming];
-    const missing = verdict.need === 'zone' ? 1 - coming.length : factor - taken.length;
+    const missing = verdict.need === 'replica' ? factor - taken.length : 1 - coming.length;
     if (missing <= 0 || (this.#retries.get(blob)?.at ?? 0) > context.now) return 'skipped';
     if (!this.canStart(context, verdict)) return 'busy';
 
@@ -131,18 +131,8 @@ export class Repair {
     const from = this.#sourceOf(context, blob, verdict.sources);
     const to = from && this.#targetFor(context, blob, verdict.targets, taken);
     if (from === undefined || typeof to !== 'object') return to === 'busy' ? to : 'skipped';
-    this.#begin(context, { record, from, to }, { isUrgent: verdict.need === 'replica' });
+    this.#begin(context, { record, from, to }, { isUrgent: verdict.need === 'replica', leaving: verdict.leaving });
     return missing > 1 ? 'again' : 'started';
-  }
-
-  /** Copies a blob, so that `leaving` can delete its replica. False: not possible now. */
-  move(context: MasterContext, blob: BlobId, leaving: ServerId, target: ServerId): boolean {
-    const record = context.state.blobs.get(blob) as BlobRecord;
-    const [from, to] = [this.#sourceOf(context, blob, record.holders), this.#targetFor(context, blob, [target], [])];
-    if (this.#tokens <= 0 || this.#isFull(context) || this.#isAvoided(context, target)) return false;
-    if (from === undefined || typeof to !== 'object') return false;
-    this.#begin(context, { record, from, to }, { isUrgent: false, leaving });
-    return true;
   }
 
   copied(context: MasterContext, copy: number, ack: Ack): void {
@@ -196,14 +186,17 @@ export class Repair {
     const active = this.#copies.get(copy);
     if (active === undefined) return;
     this.#end(copy);
-    const { blob, from, to } = active.order;
+    const { blob, bytes, from, to } = active.order;
     const { now, config } = context;
+    // The other copies must not wait for bytes that will never be sent.
+    this.#tokens += Math.min(bytes, Math.max(0, -this.#tokens));
     // The target says that the source's replica is bad. The source checks its replica before it is given up.
     if (problem === 'source-bad') context.suspect(blob, from.id);
     const avoided = problem === 'source-unreachable' || problem === 'source-bad' ? from.id : to.id;
     this.#avoidedUntil.set(avoided, now + config.retryMs);
-    // Another source or target may still work, so the blob is hardly delayed.
-    this.#retry(blob, now + config.retryMs / 10, 0);
+    // Another source or target may still work, so the blob is hardly delayed. But one that takes all tokens lets the
+    // others go first, also those that wait for the avoided server.
+    this.#retry(blob, now + (bytes > config.repairBurstBytes ? 2 * config.retryMs : config.retryMs / 10), 0);
   }
 
   #retry(blob: BlobId, at: Millis, timeouts: number): void {

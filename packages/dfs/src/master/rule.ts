@@ -32,7 +32,9 @@ type Need = 'replica' | 'zone';
 
 export interface CopyVerdict {
   readonly kind: 'copy';
-  readonly need: Need;
+  readonly need: Need | 'balance';
+  /** For `balance`: the holder that can delete its replica afterwards. */
+  readonly leaving?: ServerId;
   readonly sources: readonly ServerId[];
   readonly targets: readonly ServerId[];
 }
