@@ -44,7 +44,7 @@ export async function asked<Kind extends MetaReply['kind']>(
 
 /** @throws GrpError if the request has failed, and would fail again */
 export function throwIfFinal(reply: MetaReply | undefined): void {
-  const final = reply?.kind === 'failed' ? finalFailure(reply) : undefined;
+  const final = reply?.kind === 'failed' || reply?.kind === 'conflict' ? finalFailure(reply) : undefined;
   if (final !== undefined) throw dfsError(final.code, { context: final.context });
 }
 

@@ -1,4 +1,4 @@
-import { hash } from 'node:crypto';
+import { hash, randomUUID } from 'node:crypto';
 import { defined, type Clock } from '@grp/core';
 import type { DfsMeta, Manifest, MetaRequest } from '@grp/dfs';
 import type { DfsClient, GetFileOptions } from '@grp/dfs/node';
@@ -79,13 +79,13 @@ export function objectStore(options: StoreOptions): ObjectStore {
       const own = (): BucketSpace => options.meta.state.spaceOf(bucket);
       return mayLag && !differs() ? own() : readCurrent(options.group, clock, own);
     },
-    async annotate({ name, version }, attributes) {
-      const request = { kind: 'annotate', name, version, attributes } as const;
+    async annotate({ name, version, attributes: ifAttributes = '' }, attributes) {
+      const request = { kind: 'annotate', name, version, attributes, ifAttributes, requestId: randomUUID() } as const;
       await asked(options, { request, kind: 'committed', clock });
     },
-    async remove(name, { erase, attributes, ifVersion }) {
+    async remove(name, { erase, attributes, ifVersion, ifBucket }) {
       const keep = erase === undefined ? keepsAll : undefined;
-      return orUndefined(client.remove(name, defined({ erase, attributes, keep, ifVersion })));
+      return orUndefined(client.remove(name, defined({ erase, attributes, keep, ifVersion, ifBucket })));
     },
   };
 }

@@ -1,10 +1,18 @@
 import { randomBytes } from 'node:crypto';
-import { defineErrors, defined, GrpError, isGranted, type Clock, type Right } from '@grp/core';
+import { defineErrors, defined, isGranted, type Clock, type Right } from '@grp/core';
 import { callNow, checkOptions, checkValue, is } from '@grp/core/edge';
 import { bucketChecks, isBucket, isClock, isRight, isRightOrList, isStore, limitChecks } from './checks.ts';
-import { S3Error } from './errors.ts';
+import { isConflict, S3Error } from './errors.ts';
 import { parseInfo, type CannedAcl } from './attributes.ts';
-import { sumBytes, filesWith, versionsWith, type BucketSpace, type ObjectStore, type StoredVersion } from './ports.ts';
+import {
+  sumBytes,
+  filesWith,
+  versionsWith,
+  type BucketSpace,
+  type ObjectStore,
+  type StoreCondition,
+  type StoredVersion,
+} from './ports.ts';
 
 export const bucketNameRule =
   'It has 3 to 63 lower-case letters, digits, hyphens and dots, begins and ends with a letter or digit, and is no IP address.';
@@ -225,7 +233,7 @@ export class Access {
       await this.#write(bucketPrefix + name, created, 0);
       return { name, ...created };
     } catch (cause) {
-      if (cause instanceof GrpError && cause.kind === 'conflict') return undefined;
+      if (isConflict(cause)) return undefined;
       throw cause;
     }
   }
@@ -245,7 +253,7 @@ export class Access {
         else await this.#write(file.name, changed, file.version);
         return { ...changed, name };
       } catch (cause) {
-        if (tries === triesMax || !(cause instanceof GrpError) || cause.kind !== 'conflict') throw cause;
+        if (tries === triesMax || !isConflict(cause)) throw cause;
       }
     }
   }
@@ -321,9 +329,10 @@ export class Access {
   }
 
   /** Its objects become ordinary files; S3 only deletes buckets without objects. */
-  async removeBucket(name: string): Promise<void> {
+  async removeBucket(name: string, condition?: Pick<StoreCondition, 'ifBucket'>): Promise<void> {
     checkValue('removeBucket', 'name', name, is.string);
-    if (!(await this.#remove(bucketPrefix + name))) throw s3Error('S3_BUCKET_UNKNOWN', { context: { name } });
+    const checked = checkOptions('removeBucket', condition, { ifBucket: is.recordOf(is.anything) });
+    if (!(await this.#remove(bucketPrefix + name, checked))) throw s3Error('S3_BUCKET_UNKNOWN', { context: { name } });
   }
 
   /** Whether the bucket has no object; with `history`, also no older version of one. */
@@ -351,8 +360,8 @@ export class Access {
   }
 
   /** False: there is no such record. */
-  async #remove(name: string): Promise<boolean> {
-    const removed = await this.#store.remove(name, { erase: 0 });
+  async #remove(name: string, condition: StoreCondition = {}): Promise<boolean> {
+    const removed = await this.#store.remove(name, { ...condition, erase: 0 });
     if (removed !== undefined) this.#note(name, removed.version);
     return removed !== undefined;
   }
@@ -361,6 +370,12 @@ export class Access {
     this.#changed.set(name, version);
     if (this.#changed.size > changesMax) this.#changed.delete(this.#changed.keys().next().value as string);
   }
+}
+
+/** A bucket with all changes that were acknowledged, on whichever server. */
+export async function findBucket(store: ObjectStore, name: string): Promise<Bucket | undefined> {
+  const file = await store.find(bucketPrefix + name);
+  return file && bucketOf(file);
 }
 
 function keyOf(file: StoredVersion): SecretKey {
@@ -373,7 +388,7 @@ export async function orConflict<Result>(change: Promise<Result>): Promise<Resul
   try {
     return await change;
   } catch (cause) {
-    if (cause instanceof GrpError && cause.kind === 'conflict') return undefined;
+    if (isConflict(cause)) return undefined;
     throw cause;
   }
 }

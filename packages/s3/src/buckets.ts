@@ -4,7 +4,8 @@ import { parseInfo, type CannedAcl } from './attributes.ts';
 import { parseAcl, bucketFor } from './authorization.ts';
 import { header, parseNumber, type S3Response, type Call, type S3 } from './calls.ts';
 import { browse, parseEncoding, lastOf, listedTime } from './paging.ts';
-import { S3Error } from './errors.ts';
+import { writeTo } from './destination.ts';
+import { isConflict, S3Error } from './errors.ts';
 import { expireUploads } from './multipart.ts';
 import { etagOf, versionIdOf } from './object-info.ts';
 import { aclAsked, aclDocument, readContent, readDocument, lookUp, numberOfId } from './objects.ts';
@@ -92,14 +93,21 @@ function withAcl(bucket: Bucket, user: string, acl: CannedAcl): Partial<Bucket> 
 }
 
 export async function deleteBucket(s3: S3, call: Call): Promise<S3Response> {
-  const { name, versioning } = await bucketFor(s3, call, 'owner');
-  if (!(await s3.access.isEmpty(name, versioning !== undefined)))
-    throw new S3Error('BucketNotEmpty', 'The bucket still has objects or old versions.');
-  // Files that `grp dfs rm` has removed keep their versions for a while. They would keep the name of the bucket taken.
-  for await (const { name: file, version, isDeleted } of versionsWith(s3.store, `${name}/`, false))
-    if (isDeleted) await orConflict(s3.store.remove(file, { erase: 0, ifVersion: version }));
-  await expireUploads(s3, Infinity, name);
-  await s3.access.removeBucket(name);
+  const to = { bucket: await bucketFor(s3, call, 'owner') };
+  const notEmpty = new S3Error('BucketNotEmpty', 'The bucket still has objects or old versions.');
+
+  await writeTo(s3, to, async (ifBucket) => {
+    const { name, versioning } = to.bucket;
+    if (!(await s3.access.isEmpty(name, versioning !== undefined))) throw notEmpty;
+    // Files that `grp dfs rm` has removed keep their versions for a while. They would keep the name of the bucket taken.
+    if (versioning === undefined)
+      for await (const { name: file, version, isDeleted } of versionsWith(s3.store, `${name}/`, false))
+        if (isDeleted) await orConflict(s3.store.remove(file, { erase: 0, ifVersion: version, ifBucket }));
+    await expireUploads(s3, Infinity, name);
+    await s3.access.removeBucket(name, { ifBucket: { ...ifBucket, isEmpty: true } });
+  }).catch((cause: unknown) => {
+    throw isConflict(cause) ? notEmpty : cause;
+  });
   return { status: 204 };
 }
 

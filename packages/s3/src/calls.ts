@@ -54,6 +54,14 @@ export function nameOf({ bucket, key }: Pick<Call, 'bucket' | 'key'>): string {
   return `${bucket}/${key}`;
 }
 
+const keyBytesMax = 1_024;
+
+/** @throws S3Error KeyTooLongError */
+export function checkKey(key: string): void {
+  if (Buffer.byteLength(key) > keyBytesMax)
+    throw new S3Error('KeyTooLongError', `The key of an object has at most ${keyBytesMax} bytes.`);
+}
+
 export function header(call: Pick<Call, 'headers'>, name: string): string | undefined {
   const value = call.headers[name];
   return value === undefined ? undefined : String(value);

@@ -1,8 +1,7 @@
 // What S3 makes of ranges and conditions. `core/src/edge/http-conditions.ts` has the rules.
-import { GrpError } from '@grp/core';
 import { evaluateConditions, ifRangeHolds, parseByteRange, wholeSeconds, type Validators } from '@grp/core/edge';
 import { header, nameOf, type Call, type S3 } from './calls.ts';
-import { S3Error } from './errors.ts';
+import { isConflict, S3Error } from './errors.ts';
 import { etagOf } from './object-info.ts';
 import type { ByteRange, StoreCondition, StoredVersion } from './ports.ts';
 
@@ -75,8 +74,7 @@ export async function changeIf<Result>(
     try {
       return await change({ ifVersion: current?.version ?? 0 });
     } catch (cause) {
-      const isChanged = cause instanceof GrpError && cause.kind === 'conflict';
-      if (!isChanged || !isRepeatable || tries === triesMax) throw cause;
+      if (!isConflict(cause) || !isRepeatable || tries === triesMax) throw cause;
     }
   }
 }

@@ -1,14 +1,15 @@
 import { randomBytes } from 'node:crypto';
 import { defined, sleep } from '@grp/core';
 import { parseInfo, type ObjectInfo } from './attributes.ts';
-import { parseAcl, bucketFor, requireBucket, checkListable, checkReadable } from './authorization.ts';
+import { parseAcl, requireBucket, checkListable, checkReadable } from './authorization.ts';
 import { parseChoice, header, nameOf, type S3Response, type Call, type S3 } from './calls.ts';
-import { changeIf, checkRead } from './conditions.ts';
+import { checkRead } from './conditions.ts';
+import { destinationOf, type Destination } from './destination.ts';
 import { listedTime } from './paging.ts';
 import { algorithmNamed } from './checksums.ts';
 import { S3Error } from './errors.ts';
 import { checksumXml, copySource, parseInfoHeaders, versionIdOf } from './object-info.ts';
-import { afterChange, keeping, store, versionFor, versionHeader, type Stored } from './objects.ts';
+import { givesIds, putVersion, store, versionFor, versionHeader, whileReplaced, type Stored } from './objects.ts';
 import { copied } from './payload.ts';
 import type { StoreCondition, StoredVersion } from './ports.ts';
 import { xmlDocument } from './xml.ts';
@@ -44,37 +45,43 @@ function infoOfCopy(call: Call, source: StoredVersion, isReplaced: boolean): Obj
 }
 
 export async function copyObject(s3: S3, call: Call): Promise<S3Response> {
-  const bucket = await bucketFor(s3, call, 'write');
+  const to = await destinationOf(s3, call);
+  return whileReplaced(() => copyVersion(s3, call, to));
+}
+
+async function copyVersion(s3: S3, call: Call, to: Destination): Promise<S3Response> {
   const { version: source, headers } = await sourceFor(s3, call);
   const name = nameOf(call);
   const isReplaced = parseChoice(call, 'x-amz-metadata-directive', directives) === 'REPLACE';
   const algorithm = algorithmNamed(header(call, 'x-amz-checksum-algorithm'));
-  const newest = source.name === name ? await s3.store.find(name) : undefined;
-  if (newest?.version === source.version && !isReplaced && algorithm === undefined)
+  const { versionId } = copySource(header(call, 'x-amz-copy-source') ?? '');
+  if (
+    source.name === name &&
+    !isReplaced &&
+    (algorithm ?? versionId ?? header(call, 'x-amz-storage-class')) === undefined
+  )
     throw new S3Error('InvalidRequest', 'To copy an object to itself, replace its metadata.');
-  const { keepsAll, isVersioned } = keeping(bucket);
   const given = infoOfCopy(call, source, isReplaced);
   // The number of a version is known only at the end. A response that begins earlier names an id that the version then gets.
   let id: string | undefined;
   let isFixed = false;
   const info = (): ObjectInfo => {
     isFixed = true;
-    return { ...given, isVersioned, versionId: id };
+    return { ...given, isVersioned: id !== undefined || givesIds(to.bucket), versionId: id };
   };
   const earlyHeaders = (): Record<string, string> => {
-    if (isVersioned && !isFixed) id = `0-${randomBytes(8).toString('hex')}`;
+    if (givesIds(to.bucket) && !isFixed) id = `0-${randomBytes(8).toString('hex')}`;
     return { ...headers, ...defined({ 'x-amz-version-id': id }) };
   };
-  const put = async (condition: StoreCondition): Promise<Stored> => {
+  const put = async (how: StoreCondition): Promise<Stored> => {
     const content = await s3.store.read(source, undefined, call.signal);
     const payload = copied(content, source.bytes, algorithm ?? parseInfo(source).checksum?.algorithm);
-    return store(s3, { bucket, name, payload, info }, { ...condition, keepsAll, signal: call.signal });
+    return store(s3, { to, name, payload, info }, { ...how, signal: call.signal });
   };
   const copy = async (): Promise<CopyResponse> => {
-    const stored = await changeIf(s3, call, false, put);
-    await afterChange(s3, bucket, name, stored.version);
+    const stored = await putVersion(s3, call, { to, isRepeatable: true }, put);
     const body = await copyResult(s3, 'CopyObjectResult', name, stored);
-    return { headers: { ...headers, ...versionHeader(bucket, stored.version) }, body };
+    return { headers: { ...headers, ...versionHeader(to.bucket, stored.version) }, body };
   };
   return respondInTime(s3, copy(), earlyHeaders);
 }

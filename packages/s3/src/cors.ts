@@ -74,10 +74,10 @@ export function corsHeaders(
   method: string,
   { origin = '', 'access-control-request-method': wanted, ...headers }: IncomingHttpHeaders,
 ): Record<string, string> {
-  const isAsked = method === 'OPTIONS';
-  if (isAsked && (origin === '' || wanted === undefined))
+  const isPreflight = method === 'OPTIONS';
+  if (isPreflight && (origin === '' || wanted === undefined))
     throw new S3Error('BadRequest', 'The headers Origin and Access-Control-Request-Method are needed.');
-  const sent = isAsked ? (headers['access-control-request-headers'] ?? '').toLowerCase().split(/[\s,]+/) : [];
+  const sent = isPreflight ? (headers['access-control-request-headers'] ?? '').toLowerCase().split(/[\s,]+/) : [];
   const names = sent.filter((name) => name !== '');
   const rule = bucket?.cors?.find(
     (one) =>
@@ -85,17 +85,17 @@ export function corsHeaders(
       one.methods.includes(wanted ?? method) &&
       names.every((name) => one.headers?.some((pattern) => matches(pattern.toLowerCase(), name))),
   );
-  if (rule === undefined && isAsked)
+  if (rule === undefined && isPreflight)
     throw new S3Error('AccessForbidden', `No CORS rule of the bucket allows ${wanted} for pages of ${origin}.`);
   if (rule === undefined) return {};
   const isForAll = rule.origins.includes('*');
   return defined({
     'access-control-allow-origin': isForAll ? '*' : origin,
     'access-control-allow-credentials': isForAll ? undefined : 'true',
-    'access-control-allow-methods': isAsked ? rule.methods.join(', ') : undefined,
+    'access-control-allow-methods': isPreflight ? rule.methods.join(', ') : undefined,
     'access-control-allow-headers': names.length === 0 ? undefined : names.join(', '),
     'access-control-expose-headers': rule.exposed?.join(', '),
-    'access-control-max-age': isAsked ? rule.seconds?.toString() : undefined,
+    'access-control-max-age': isPreflight ? rule.seconds?.toString() : undefined,
     vary: 'Origin, Access-Control-Request-Headers, Access-Control-Request-Method',
   });
 }

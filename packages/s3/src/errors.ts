@@ -89,6 +89,12 @@ export function s3ErrorOf(cause: unknown): S3Error {
       `${cause.message} Start more nodes, or start a node that stays alone with --dfs-replicas 1.`,
     );
   if (cause.code === 'DFS_FULL') return new S3Error('QuotaExceeded', cause.message);
+  if (cause.code === 'DFS_ABORTED') return new S3Error('ServiceUnavailable', cause.message); // the node is stopping
   if (cause.code === 'DFS_BUSY') return new S3Error('SlowDown', cause.message);
   return new S3Error(codesOfKinds[cause.kind] ?? 'InternalError', cause.message);
+}
+
+/** Whether the store has refused a change because its condition does not hold. */
+export function isConflict(cause: unknown): boolean {
+  return cause instanceof GrpError && cause.kind === 'conflict';
 }

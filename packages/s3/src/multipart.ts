@@ -1,5 +1,5 @@
 import { createHash, randomBytes } from 'node:crypto';
-import { defined, GrpError } from '@grp/core';
+import { defined } from '@grp/core';
 import { wholeSeconds } from '@grp/core/edge';
 import { uploadPrefix, type Bucket } from './access.ts';
 import {
@@ -12,13 +12,14 @@ import {
 } from './attributes.ts';
 import { parseAcl, bucketFor } from './authorization.ts';
 import { parseChoice, header, nameOf, parseNumber, type S3Response, type Call, type S3 } from './calls.ts';
-import { changeIf, parseRange } from './conditions.ts';
+import { parseRange } from './conditions.ts';
+import { destinationOf, writeTo, type Destination } from './destination.ts';
 import { browse, parseEncoding, lastOf, listedTime } from './paging.ts';
 import { algorithmNamed, checksumAlgorithms, combinedCrc, createChecksum, isCombinable } from './checksums.ts';
 import { respondInTime, copyResult, sourceFor, type CopyResponse } from './copies.ts';
-import { S3Error } from './errors.ts';
+import { isConflict, S3Error } from './errors.ts';
 import { checksumElement, checksumHeaders, checksumXml, parseInfoHeaders } from './object-info.ts';
-import { afterChange, readDocument, keeping, store, versionHeader, type Stored } from './objects.ts';
+import { givesIds, putVersion, readDocument, store, versionHeader, whileReplaced, type Stored } from './objects.ts';
 import { copied, type Payload } from './payload.ts';
 import { filesWith, versionWith, type StoredVersion } from './ports.ts';
 import { textIn, texts, xmlDocument, type XmlElement } from './xml.ts';
@@ -50,7 +51,7 @@ function numberOf({ name }: StoredVersion): number {
 }
 
 export async function createUpload(s3: S3, call: Call): Promise<S3Response> {
-  await bucketFor(s3, call, 'write');
+  const to = await destinationOf(s3, call);
   const algorithm = algorithmNamed(header(call, 'x-amz-checksum-algorithm'));
   const asked = parseChoice(call, 'x-amz-checksum-type', checksumTypes);
   if (algorithm === undefined && asked !== undefined)
@@ -68,7 +69,9 @@ export async function createUpload(s3: S3, call: Call): Promise<S3Response> {
     initiator: call.user,
   });
   const parts = { prefix: `${partPrefix}${id}/`, bytes: 0 };
-  await s3.store.put(uploadName(call, id), new Uint8Array(0), { attributes, parts });
+  await writeTo(s3, to, (ifBucket) =>
+    s3.store.put(uploadName(call, id), new Uint8Array(0), { attributes, parts, ifBucket }),
+  );
   const headers = algorithm && { 'x-amz-checksum-algorithm': algorithm.toUpperCase(), 'x-amz-checksum-type': type };
   const result = { Bucket: call.bucket, Key: call.key, UploadId: id };
   return { ...(headers && { headers }), body: xmlDocument('InitiateMultipartUploadResult', result) };
@@ -115,7 +118,7 @@ async function storePart(
 ): Promise<Stored> {
   // The checksum of the object is made of those of its parts, also of parts that come without one.
   payload.algorithm = upload.info.wantedChecksum?.algorithm;
-  const content = { bucket, name, payload, info: () => ({}) };
+  const content = { to: { bucket }, name, payload, info: () => ({}) };
   return store(s3, content, { partsOf: upload.file.name, signal }).catch((cause: unknown) => {
     // The upload was completed or aborted meanwhile.
     throw isConflict(cause) ? noUpload() : cause;
@@ -130,6 +133,10 @@ export async function uploadPart(s3: S3, call: Call): Promise<S3Response> {
 /** Stores a part from another object. */
 export async function copyPart(s3: S3, call: Call): Promise<S3Response> {
   const target = await targetOfPart(s3, call);
+  return whileReplaced(() => copyToPart(s3, call, target));
+}
+
+async function copyToPart(s3: S3, call: Call, target: PartTarget): Promise<S3Response> {
   const { version, headers } = await sourceFor(s3, call);
   const text = header(call, 'x-amz-copy-source-range');
   if (text !== undefined && !/^bytes=\d+-\d+$/.test(text))
@@ -144,10 +151,6 @@ export async function copyPart(s3: S3, call: Call): Promise<S3Response> {
     return { headers, body: await copyResult(s3, 'CopyPartResult', target.name, stored) };
   };
   return respondInTime(s3, copy(), () => headers);
-}
-
-function isConflict(cause: unknown): boolean {
-  return cause instanceof GrpError && cause.kind === 'conflict';
 }
 
 const partsShape = {
@@ -221,27 +224,37 @@ function checkWhole(call: Call, checksum: ObjectChecksum | undefined): void {
 
 /** Makes an object of the parts. A client that missed the response gets it again. */
 export async function completeUpload(s3: S3, call: Call): Promise<S3Response> {
-  const bucket = await bucketFor(s3, call, 'write');
+  const to = await destinationOf(s3, call);
   const document = await readDocument(call, 'CompleteMultipartUpload', partsShape, false);
   const upload = await findUpload(s3, call);
-  if (upload === undefined) {
-    const prefix = `${partPrefix}${call.query.get('uploadId')}/`;
-    const done = await versionWith(s3.store, nameOf(call), ({ parts }) => parts?.prefix === prefix);
-    if (done === undefined) throw noUpload();
-    checkWhole(call, parseInfo(done).checksum);
-    return completed(call, bucket, done.version, parseInfo(done));
+  try {
+    if (upload !== undefined) return await joinParts(s3, call, { to, upload, document });
+  } catch (cause) {
+    // If another request has completed or aborted the upload meanwhile, that is the reason.
+    if (!(isConflict(cause) || cause instanceof S3Error) || (await findUpload(s3, call))) throw cause;
   }
+
+  const prefix = `${partPrefix}${call.query.get('uploadId')}/`;
+  const done = await versionWith(s3.store, nameOf(call), ({ parts }) => parts?.prefix === prefix);
+  if (done === undefined) throw noUpload();
+  checkWhole(call, parseInfo(done).checksum);
+  return completed(call, to.bucket, done.version, parseInfo(done));
+}
+
+async function joinParts(
+  s3: S3,
+  call: Call,
+  { to, upload, document }: { readonly to: Destination; readonly upload: Upload; readonly document: XmlElement },
+): Promise<S3Response> {
   const stored = await filesWith(s3.store, upload.prefix);
   const parts = chosenParts(stored, document);
   const checksum = checksumOf(upload.info, parts, parseChoice(call, 'x-amz-checksum-type', checksumTypes));
   checkWhole(call, checksum);
   const etags = parts.map((part) => parseInfo(part).etag).join('');
   const etag = `${createHash('md5').update(Buffer.from(etags, 'hex')).digest('hex')}-${parts.length}`;
-  const { keepsAll, isVersioned } = keeping(bucket);
   const info: ObjectInfo = {
     etag,
     checksum,
-    isVersioned,
     partCount: parts.length,
     initiator: undefined,
     wantedChecksum: undefined,
@@ -251,30 +264,22 @@ export async function completeUpload(s3: S3, call: Call): Promise<S3Response> {
   if (wanted !== undefined && Number(wanted) !== size)
     throw new S3Error('InvalidRequest', `The parts have ${size} bytes.`);
   const chosen = new Set(parts);
-  const put = async (condition: object) => {
+  const put = async (how: object) => {
     for (const part of stored) if (!chosen.has(part)) await s3.store.remove(part.name, { erase: 0 });
     // Readers of older releases, and people, see one digest for the whole object.
     const content = createHash('sha256')
       .update(parts.map(({ sha256 }) => sha256).join(''))
       .digest();
     return s3.store.put(nameOf(call), content, {
-      ...condition,
-      keepsAll,
-      attributes: encodeAttributes(info, upload.file.attributes),
+      ...how,
+      attributes: encodeAttributes({ ...info, isVersioned: givesIds(to.bucket) }, upload.file.attributes),
       parts: { prefix: upload.prefix, bytes: size },
       partsOf: upload.file.name,
       partsAt: Math.max(...parts.map((part) => part.version)),
     });
   };
-  try {
-    const { version } = await changeIf(s3, call, true, put);
-    await afterChange(s3, bucket, nameOf(call), version);
-    return completed(call, bucket, version, info);
-  } catch (cause) {
-    // Somebody else has completed or aborted it.
-    if (isConflict(cause) && !(await findUpload(s3, call))) throw noUpload();
-    throw cause;
-  }
+  const { version } = await putVersion(s3, call, { to, isRepeatable: true }, put);
+  return completed(call, to.bucket, version, info);
 }
 
 function completed(call: Call, bucket: Bucket, version: number, { etag, checksum }: ObjectInfo): S3Response {

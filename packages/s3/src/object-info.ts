@@ -106,12 +106,18 @@ export function idOfNumber(version: number, { restored }: Numbering): string {
   return restored === undefined ? String(version) : `${version}-${restored}`;
 }
 
+/** Whether no S3 client has stored a version. Objects have an ETag, and deletion markers at most their id. */
+export function isPlainFile(version: Pick<StoredVersion, 'attributes'>): boolean {
+  const { etag, isVersioned } = parseInfo(version);
+  return etag === undefined && isVersioned !== true && version.attributes !== '{}';
+}
+
 /** The id of a version. Those from a time without versions are called `null`. */
 export function versionIdOf(version: Pick<StoredVersion, 'version' | 'attributes'>, bucket: Numbering): string {
   checkValue('versionIdOf', 'version', version, isVersion);
   checkValue('versionIdOf', 'bucket', bucket, isNumbering);
   const { isVersioned, versionId } = parseInfo(version);
-  return version.attributes === undefined || isVersioned ? (versionId ?? idOfNumber(version.version, bucket)) : 'null';
+  return isVersioned || isPlainFile(version) ? (versionId ?? idOfNumber(version.version, bucket)) : 'null';
 }
 
 /** Bucket, key and version in the header of a copy. @throws S3Error InvalidArgument */

@@ -3,9 +3,10 @@ import { defined, GrpError } from '@grp/core';
 import type { Bucket } from './access.ts';
 import { encodeAttributes, parseInfo, type CannedAcl, type ObjectChecksum, type ObjectInfo } from './attributes.ts';
 import { parseAcl, bucketFor, requireBucket, checkListable, checkReadable, onlyCanned } from './authorization.ts';
-import { parseChoice, header, nameOf, parseNumber, type S3Response, type Call, type S3 } from './calls.ts';
+import { checkKey, parseChoice, header, nameOf, parseNumber, type S3Response, type Call, type S3 } from './calls.ts';
 import { changeIf, checkRead, checkRemoval, rangeFor } from './conditions.ts';
-import { S3Error } from './errors.ts';
+import { destinationOf, refresh, writeTo, type Destination } from './destination.ts';
+import { isConflict, S3Error } from './errors.ts';
 import {
   checkedTags,
   checksumHeaders,
@@ -13,6 +14,7 @@ import {
   etagOf,
   headersOf,
   idOfNumber,
+  isPlainFile,
   parseInfoHeaders,
   versionIdOf,
 } from './object-info.ts';
@@ -36,6 +38,8 @@ const documentBytesMax = 4_194_304;
 const keysMax = 1_000;
 const atOnce = 32;
 const triesMax = 10;
+/** Of those who change the attributes of a version at once, one succeeds each time. */
+const annotationsMax = 100;
 
 /** The content of a request that is no object. */
 export function readContent({ payload }: Call, hasChecksum = true): Promise<Buffer> {
@@ -56,7 +60,7 @@ export async function readDocument(call: Call, name: string, shape: XmlShape, ha
 
 /** An object, or a part of one, that is to be stored. */
 interface Content {
-  readonly bucket: Bucket;
+  readonly to: Destination;
   /** In the store. */
   readonly name: string;
   readonly payload: Payload;
@@ -73,15 +77,16 @@ type Put = Omit<StorePut, 'attributes' | 'length'>;
 
 /** Reads the content of a request while the store stores it. @throws S3Error EntityTooLarge, QuotaExceeded */
 export async function store(s3: S3, content: Content, put: Put): Promise<Stored> {
-  const { bucket, name, payload } = content;
+  const { to, name, payload } = content;
   if ((payload.length ?? 0) > putBytesMax)
     throw new S3Error('EntityTooLarge', 'An object of more than 5 GiB needs a multipart upload.');
   const replaced = put.keepsAll === true ? undefined : name;
-  return s3.access.withinQuota(bucket, { bytes: payload.length, replaced }, () => send(s3, content, put));
+  return s3.access.withinQuota(to.bucket, { bytes: payload.length, replaced }, () => send(s3, content, put));
 }
 
 /** The attributes are sent after the content. */
-async function send({ store }: S3, { name, payload, info }: Content, put: Put): Promise<Stored> {
+async function send(s3: S3, { to, name, payload, info }: Content, put: Put): Promise<Stored> {
+  const { store } = s3;
   const { length } = payload;
   const attributes = (): string => encodeAttributes({ ...info(), ...payload.digests });
   const options = { ...put, ...defined({ length, sha256: payload.takeSha256() }) };
@@ -90,7 +95,13 @@ async function send({ store }: S3, { name, payload, info }: Content, put: Put): 
     const { version } = await store.put(name, bytes, { ...options, attributes: attributes() });
     return { version, digests: payload.digests };
   }
-  const content = Readable.from(payload.blocks(), { objectMode: false, highWaterMark: 2 * gatheredBytesMax });
+
+  // A stream cannot be sent again, so its condition must be as new as possible.
+  async function* blocks(): AsyncGenerator<Buffer> {
+    yield* payload.blocks();
+    if (put.ifBucket !== undefined) await refresh(s3, to);
+  }
+  const content = Readable.from(blocks(), { objectMode: false, highWaterMark: 2 * gatheredBytesMax });
   const { version } = await store.put(name, content, { ...options, attributes }).catch((cause: unknown) => {
     const { errored } = content;
     content.on('error', () => {}).destroy();
@@ -100,13 +111,13 @@ async function send({ store }: S3, { name, payload, info }: Content, put: Put): 
   return { version, digests: payload.digests };
 }
 
-/** How a new version is kept, according to the bucket. */
-export function keeping({ versioning }: Bucket): { readonly keepsAll: boolean; readonly isVersioned: boolean } {
-  return { keepsAll: versioning !== undefined, isVersioned: versioning === 'Enabled' };
+/** Whether new versions get ids of their own. */
+export function givesIds({ versioning }: Bucket): boolean {
+  return versioning === 'Enabled';
 }
 
 /** In a bucket whose versions are suspended, a new version without an id replaces the last one without an id. */
-export async function afterChange({ store }: S3, bucket: Bucket, name: string, version: number): Promise<void> {
+async function afterChange({ store }: S3, bucket: Bucket, name: string, version: number): Promise<void> {
   if (bucket.versioning !== 'Suspended') return;
   let isFound = false;
   for await (const one of store.versions(name)) {
@@ -119,7 +130,7 @@ export async function afterChange({ store }: S3, bucket: Bucket, name: string, v
 }
 
 export function versionHeader(bucket: Bucket, version: number): Record<string, string> {
-  return bucket.versioning === 'Enabled' ? { 'x-amz-version-id': idOfNumber(version, bucket) } : {};
+  return givesIds(bucket) ? { 'x-amz-version-id': idOfNumber(version, bucket) } : {};
 }
 
 /** Names the version that a request was about. */
@@ -127,21 +138,39 @@ function foundHeader(bucket: Bucket, version: StoredVersion): Record<string, str
   return bucket.versioning === undefined ? {} : { 'x-amz-version-id': versionIdOf(version, bucket) };
 }
 
+/** Stores a new version of an object, under the conditions of its request and the versioning of its bucket. */
+export async function putVersion<Result extends { readonly version: number }>(
+  s3: S3,
+  call: Call,
+  { to, isRepeatable }: { readonly to: Destination; readonly isRepeatable: boolean },
+  put: (how: StoreCondition & Pick<StorePut, 'keepsAll'>) => Promise<Result>,
+): Promise<Result> {
+  const stored = await changeIf(s3, call, isRepeatable, (condition) =>
+    writeTo(
+      s3,
+      to,
+      (ifBucket) => put({ ...condition, ifBucket, keepsAll: ifBucket.versioning !== undefined }),
+      isRepeatable,
+    ),
+  );
+  await afterChange(s3, to.bucket, nameOf(call), stored.version);
+  return stored;
+}
+
 export async function putObject(s3: S3, call: Call): Promise<S3Response> {
-  const bucket = await bucketFor(s3, call, 'write');
-  const name = nameOf(call);
-  const { keepsAll, isVersioned } = keeping(bucket);
-  const given = { ...parseInfoHeaders(call.headers), isVersioned, acl: parseAcl(call) };
+  const to = await destinationOf(s3, call);
+  const given = { ...parseInfoHeaders(call.headers), acl: parseAcl(call) };
   const { signal, payload } = call;
+  const content = { to, name: nameOf(call), payload, info: () => ({ ...given, isVersioned: givesIds(to.bucket) }) };
   const isRepeatable = (payload.length ?? Infinity) <= gatheredBytesMax;
-  const put = (condition: StoreCondition) =>
-    store(s3, { bucket, name, payload, info: () => given }, { ...condition, keepsAll, signal });
-  const { version, digests } = await changeIf(s3, call, isRepeatable, put);
-  await afterChange(s3, bucket, name, version);
+
+  const { version, digests } = await putVersion(s3, call, { to, isRepeatable }, (how) =>
+    store(s3, content, { ...how, signal }),
+  );
   const headers = {
     etag: `"${digests.etag}"`,
     ...checksumHeaders(digests.checksum),
-    ...versionHeader(bucket, version),
+    ...versionHeader(to.bucket, version),
   };
   return { status: 200, headers };
 }
@@ -156,6 +185,11 @@ function wantedBy({ key, query }: Call): Wanted {
   return { key, versionId: query.get('versionId') };
 }
 
+/** Without versioning, `null` is the id of the newest version. */
+function isNewest({ versioning }: Bucket, versionId: string | undefined): versionId is 'null' | undefined {
+  return versionId === undefined || (versioning === undefined && versionId === 'null');
+}
+
 /** The version with this id, or the newest one; also a deletion marker. @throws S3Error InvalidArgument */
 export async function lookUp(
   { store }: S3,
@@ -164,7 +198,7 @@ export async function lookUp(
   isRead = false,
 ): Promise<StoredVersion | undefined> {
   const name = nameOf({ bucket: bucket.name, key });
-  if (versionId === undefined) return store.find(name, { isRead });
+  if (isNewest(bucket, versionId)) return store.find(name, { isRead });
   if (!/^(?:null|\d{1,15}(?:-[\da-f]{1,32})?)$/.test(versionId))
     throw new S3Error('InvalidArgument', 'The version id is not valid.');
   const version = numberOfId(versionId, bucket);
@@ -216,7 +250,7 @@ async function partFor(s3: S3, version: StoredVersion, text: string): Promise<Pa
   if (!Number.isInteger(number) || number < 1) throw new S3Error('InvalidArgument', 'partNumber must be 1 to 10000.');
   const parts = await listParts(s3, version);
   if (version.parts !== undefined && parts.length < (parseInfo(version).partCount ?? 0))
-    throw new S3Error('NoSuchKey', 'The object was replaced meanwhile.');
+    throw new GrpError({ code: 'DFS_NOT_FOUND', kind: 'not-found', message: 'The object was replaced meanwhile.' });
   const part = parts[number - 1];
   if (part === undefined) throw new S3Error('InvalidPart', `The object has ${parts.length} parts.`);
   const offset = parts.slice(0, number - 1).reduce((sum, { bytes }) => sum + bytes, 0);
@@ -235,16 +269,21 @@ export const replacedHeaders = [
   'content-encoding',
 ];
 
-/** Responds to GET and HEAD. Between the look-up and the first byte, a newer version may have replaced the object. */
-export async function getObject(s3: S3, call: Call): Promise<S3Response> {
-  for (let tries = 1; ; tries++) {
+/** Repeats a look-up and a read if a newer version replaces the object between them. @throws S3Error ServiceUnavailable */
+export async function whileReplaced(read: () => Promise<S3Response>): Promise<S3Response> {
+  for (let tries = 0; tries < triesMax; tries++) {
     try {
-      return await getVersion(s3, call);
+      return await read();
     } catch (cause) {
-      const isReplaced = cause instanceof GrpError && cause.kind === 'not-found' && !call.query.has('versionId');
-      if (!isReplaced || tries === triesMax) throw cause;
+      if (!(cause instanceof GrpError) || cause.kind !== 'not-found') throw cause;
     }
   }
+  throw new S3Error('ServiceUnavailable', 'The object is replaced faster than it can be read. Repeat the request.');
+}
+
+/** Responds to GET and HEAD. */
+export function getObject(s3: S3, call: Call): Promise<S3Response> {
+  return whileReplaced(() => getVersion(s3, call));
 }
 
 async function getVersion(s3: S3, call: Call): Promise<S3Response> {
@@ -295,22 +334,32 @@ interface Deleted {
 }
 
 /** Deletes an object or one of its versions. In a bucket with versions, the object gets a deletion marker. */
-async function remove(s3: S3, call: Call, bucket: Bucket, versionId: string | undefined): Promise<Deleted> {
+function remove(s3: S3, call: Call, bucket: Bucket, versionId: string | undefined): Promise<Deleted> {
+  const to = { bucket };
+  return writeTo(s3, to, (ifBucket) => removeFrom(s3, call, to.bucket, { versionId, ifBucket }));
+}
+
+async function removeFrom(
+  s3: S3,
+  call: Call,
+  bucket: Bucket,
+  { versionId, ifBucket }: Pick<Wanted, 'versionId'> & StoreCondition,
+): Promise<Deleted> {
   const name = nameOf(call);
   const { versioning } = bucket;
-  if (versionId !== undefined && (versioning !== undefined || versionId !== 'null')) {
+  if (!isNewest(bucket, versionId)) {
     const version = await lookUp(s3, bucket, { key: call.key, versionId });
     if (version !== undefined) {
       checkRemoval(call, version);
-      await s3.store.remove(name, { erase: version.version });
+      await s3.store.remove(name, { erase: version.version, ifBucket });
     }
     return { version: versionId, isMarker: version?.isDeleted === true };
   }
-  const { isVersioned } = keeping(bucket);
+  const isVersioned = givesIds(bucket);
   const removal = versioning === undefined ? { erase: 0 } : { attributes: encodeAttributes({ isVersioned }) };
   // With a condition, an object that has never existed gets no deletion marker.
   const removed = await changeIf(s3, call, true, async (condition) =>
-    condition.ifVersion === 0 ? undefined : s3.store.remove(name, { ...condition, ...removal }),
+    condition.ifVersion === 0 ? undefined : s3.store.remove(name, { ...condition, ...removal, ifBucket }),
   );
   if (versioning === undefined || removed === undefined) return { isMarker: false };
   await afterChange(s3, bucket, name, removed.version);
@@ -346,6 +395,7 @@ export async function deleteObjects(s3: S3, call: Call): Promise<S3Response> {
     };
     const fields = { Key: key, VersionId: versionId };
     try {
+      checkKey(key);
       const one = { ...call, key, headers: defined(conditions) };
       const { version, isMarker } = await remove(s3, one, bucket, versionId);
       const marker = isMarker ? { DeleteMarker: true, DeleteMarkerVersionId: version } : {};
@@ -415,7 +465,7 @@ export async function objectAcl(s3: S3, call: Call): Promise<S3Response> {
   const version = await versionFor(s3, bucket, wantedBy(call));
   if (call.method === 'GET')
     return { headers: foundHeader(bucket, version), body: aclDocument(bucket, parseInfo(version).acl) };
-  await annotate(s3, version, { acl: await aclAsked(call, bucket) });
+  await annotate(s3, call, { bucket, version }, { acl: await aclAsked(call, bucket) });
   return { status: 200 };
 }
 
@@ -435,14 +485,38 @@ export async function objectTags(s3: S3, call: Call): Promise<S3Response> {
         )
       : undefined;
   const pairs = (set?.children ?? []).map((tag) => [textIn(tag, 'Key') ?? '', textIn(tag, 'Value') ?? ''] as const);
-  await annotate(s3, version, { tags: pairs.length === 0 ? undefined : checkedTags(pairs) });
-  return { status: method === 'PUT' ? 200 : 204, headers: foundHeader(bucket, version) };
+  const tagged = await annotate(
+    s3,
+    call,
+    { bucket, version },
+    { tags: pairs.length === 0 ? undefined : checkedTags(pairs) },
+  );
+  return { status: method === 'PUT' ? 200 : 204, headers: foundHeader(bucket, tagged) };
 }
 
-async function annotate({ store }: S3, version: StoredVersion, change: ObjectInfo): Promise<void> {
-  // A file without attributes keeps the id and the ETag that it had.
-  const before = version.attributes ?? encodeAttributes({ isVersioned: true, etag: etagOf(version) });
-  await store.annotate(version, encodeAttributes(change, before));
+/** Changes some attributes, and begins again if somebody else was faster. Returns the version. @throws S3Error SlowDown */
+async function annotate(
+  s3: S3,
+  call: Call,
+  found: { readonly bucket: Bucket; readonly version: StoredVersion },
+  change: ObjectInfo,
+): Promise<StoredVersion> {
+  let { version } = found;
+  for (let tries = 0; tries < annotationsMax; tries++) {
+    // A plain file keeps the id and the ETag that it had.
+    const identity = isPlainFile(version) && { isVersioned: true, etag: etagOf(version) };
+    const attributes = encodeAttributes({ ...identity, ...change }, version.attributes);
+    try {
+      if (tries === 0 || attributes !== version.attributes) await s3.store.annotate(version, attributes);
+      return version;
+    } catch (cause) {
+      if (!isConflict(cause)) throw cause;
+    }
+
+    version = await versionFor(s3, found.bucket, wantedBy(call));
+    await refresh(s3, { bucket: found.bucket }); // the user has no rights to a later bucket with this name
+  }
+  throw new S3Error('SlowDown', 'Too many requests change this object at once.');
 }
 
 const groups = 'http://acs.amazonaws.com/groups/global/';

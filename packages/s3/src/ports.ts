@@ -56,6 +56,20 @@ export interface Browsed {
 export interface StoreCondition {
   /** The newest version; 0: there is none. */
   readonly ifVersion?: number | undefined;
+  /**
+   * The bucket as the server has seen it. Read its fields after the content, because they follow the bucket until then.
+   * With `versioning`, an object keeps all versions. If a store ignores this, a write can act on outdated settings.
+   */
+  readonly ifBucket?:
+    | {
+        readonly name: string;
+        /** Its `createdAt`, as text. */
+        readonly created: string;
+        readonly versioning?: string | undefined;
+        /** It must have neither files nor uploads. */
+        readonly isEmpty?: boolean | undefined;
+      }
+    | undefined;
 }
 
 export interface StorePut extends StoreCondition {
@@ -113,7 +127,7 @@ export interface ObjectStore {
   read(version: StoredVersion, range: ByteRange | undefined, signal?: AbortSignal): Promise<Readable | Uint8Array>;
   /** May free the memory of each piece of a stream. When it has ended, it no longer uses the content. */
   put(name: string, content: Uint8Array | Readable, put: StorePut): Promise<{ readonly version: number }>;
-  /** Replaces the attributes of a version, without its content. */
+  /** Replaces the attributes of a version, without its content. It should be a `conflict` if they have changed since `find`. */
   annotate(version: StoredVersion, attributes: string): Promise<void>;
   /** Undefined: there was nothing to remove. */
   remove(name: string, removal: StoreRemoval): Promise<{ readonly version: number } | undefined>;

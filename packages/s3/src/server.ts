@@ -38,7 +38,7 @@ import {
   type Report,
 } from '@grp/core/edge';
 import { Access, type AccessKey } from './access.ts';
-import type { S3Response, Call, S3 } from './calls.ts';
+import { checkKey, type S3Response, type Call, type S3 } from './calls.ts';
 import { isClock, isStore } from './checks.ts';
 import { corsHeaders } from './cors.ts';
 import { S3Error, s3ErrorOf } from './errors.ts';
@@ -134,7 +134,6 @@ function parseTarget(
   return at === -1 ? { bucket: rest, key: '' } : { bucket: rest.slice(0, at), key: rest.slice(at + 1) };
 }
 
-const keyBytesMax = 1_024;
 /** Content that is read after an error, so that the client reads the response instead of failing to send. */
 const drainMs = 1_000;
 const keyPollMs = 1_000;
@@ -376,8 +375,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
       this.#signed.set(response, key.id);
       if (authorization.isPresigned) headers = headersFor(sent, authorization, headers);
     }
-    if (Buffer.byteLength(target.key) > keyBytesMax)
-      throw new S3Error('KeyTooLongError', `The key of an object has at most ${keyBytesMax} bytes.`);
+    checkKey(target.key);
     const body = request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>;
     const payload = new Payload({ body, headers, authorization, signer, onRead, md5Thread: this.#md5Thread });
     const isSecure = this.#listener?.isSecure ?? this.#hasTls;

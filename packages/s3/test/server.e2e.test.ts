@@ -5,7 +5,7 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { freePorts } from '@grp/testkit/free-ports';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { silentLogger, systemClock, type Logger } from '@grp/core';
+import { GrpError, silentLogger, systemClock, type Logger } from '@grp/core';
 import { Access } from '../src/access.ts';
 import { expireUploads } from '../src/multipart.ts';
 import type { ObjectStore, StoredVersion } from '../src/ports.ts';
@@ -549,4 +549,35 @@ test('wrong values for the server, its keys and its buckets are refused, and not
   ];
   for (const [code, call] of calls) await expect(async () => call()).rejects.toMatchObject({ code });
   expect([await access.keys(), await access.buckets()]).toEqual(before);
+});
+
+test.each([
+  [1, '200 '],
+  [10, '503 ServiceUnavailable'],
+])('a copy whose source is replaced %i times before its first byte gets %s', async (count, expected) => {
+  const bucket = await newBucket();
+  await ann.send('PUT', `${bucket}/a`, { body: 'x' });
+  const [uploadId = ''] = (await ann.send('POST', `${bucket}/b`, { query: { uploads: '' } })).all('UploadId');
+  const gone = new GrpError({ code: 'DFS_NOT_FOUND', kind: 'not-found', message: 'It was replaced.' });
+
+  for (const query of [{}, { uploadId, partNumber: '1' }]) {
+    using read = vi.spyOn(store, 'read');
+    for (let left = count; left > 0; left--) read.mockRejectedValueOnce(gone);
+    const headers = { 'x-amz-copy-source': `${bucket}/a` };
+    expect(await codeOf(ann.send('PUT', `${bucket}/b`, { query, headers }))).toBe(expected);
+  }
+});
+
+test('an object can be copied onto itself with a storage class or its version id', async () => {
+  const key = `${await newBucket()}/a`;
+  await ann.send('PUT', key, { body: 'x' });
+  for (const more of [{ 'x-amz-storage-class': 'STANDARD' }, { 'x-amz-copy-source': `${key}?versionId=null` }])
+    expect(await codeOf(ann.send('PUT', key, { headers: { 'x-amz-copy-source': key, ...more } }))).toBe('200 ');
+});
+
+test('a key that is too long fails only its own part of a deletion', async () => {
+  const body = `<Delete><Object><Key>a</Key></Object><Object><Key>${'k'.repeat(1_025)}</Key></Object></Delete>`;
+  expect(await codeOf(ann.send('POST', await newBucket(), { query: { delete: '' }, body }))).toBe(
+    '200 KeyTooLongError',
+  );
 });
