@@ -1,5 +1,6 @@
 import { defined, type Clock } from '@grp/core';
-import { assertName, type Manifest, type MetaReply, type MetaRequest } from '@grp/dfs';
+import { assertName, type MetaReply, type MetaRequest } from '@grp/dfs';
+import { isRemovalFinal, listRemoved } from '@grp/dfs/internal';
 import type { PutFileResult } from '@grp/dfs/node';
 import { assertStoredName, replicationOf, writeQuorumOf } from '@grp/dfs/protocol';
 import { asDocument } from '@grp/host';
@@ -8,9 +9,10 @@ import { copiedAttributes } from '@grp/s3/internal';
 import { asked, readCurrent, throwIfFinal } from './asked.ts';
 import type { DfsPart } from './dfs-part.ts';
 import { goneVersions, type GoneVersion } from './gone.ts';
+import { replicaStates } from './replica-states.ts';
 import type { CheckResult } from './scrubber.ts';
 import { setReplicas, type Ask } from './set-replicas.ts';
-import { bucketNameOf, wholeFactsOf } from './version-facts.ts';
+import { bucketNameOf, partsOf, wholeFactsOf } from './version-facts.ts';
 
 /** Response after a file was stored. */
 export type PutDocument = ReturnType<typeof putDocument>;
@@ -43,13 +45,6 @@ type CheckProgress =
   | { readonly state: 'not-started'; readonly problem: NotAsked }
   | { readonly state: 'running' }
   | { readonly state: 'finished'; readonly result: Checked };
-
-/** The state of one replica: `live`, `down`, or after a check `missing` or `altered`. */
-export interface ReplicaState {
-  readonly node: string;
-  readonly state: 'live' | 'down' | 'missing' | 'altered';
-  readonly sha256?: string;
-}
 
 interface Asking {
   /** Use this node's own replica of the metadata. This needs no majority, but the last changes may be missing. */
@@ -94,15 +89,27 @@ export class DfsRequests {
     this.#clock = clock;
   }
 
-  async list({ prefix = '', after, limit = filesMax, ...asking }: Asking & Page & { prefix: string | undefined }) {
-    const { files, more } = await this.#ask({ kind: 'list', prefix, after, limit }, 'listed', asking);
-    const last = files.at(-1)?.name;
+  async list(input: Asking & Page & { prefix: string | undefined; removed?: boolean }) {
+    const { prefix = '', after, limit = filesMax, removed = false, ...asking } = input;
+    const { meta, group } = this.#part;
+    const page = { prefix, after, limit };
+
+    let found: ReturnType<typeof listRemoved>;
+    if (!removed) {
+      const { files, more } = await this.#ask({ kind: 'list', ...page }, 'listed', asking);
+      found = { files, next: more ? files.at(-1)?.name : undefined };
+    } else if (asking.local) found = listRemoved(meta.state, page);
+    else found = await readCurrent(group, this.#clock, () => listRemoved(meta.state, page));
+
+    const { next } = found;
+    const files = found.files.map(({ name, version, bytes, holders, at, removedAs }) => {
+      const removalIsFinal = isRemovalFinal(meta.state, name) || undefined;
+      return { name, version, bytes, replicas: holders, at: isoTime(at), ...defined({ removalIsFinal, removedAs }) };
+    });
     return asDocument('dfs.ls', {
-      files: files.map(({ name, version, bytes, holders, at }) => {
-        return { name, version, bytes, replicas: holders, at: isoTime(at) };
-      }),
-      ...(more && last !== undefined && { next: last }),
-      ...(last === undefined && prefix !== '' && after === undefined && { unmatchedPrefix: prefix }),
+      files,
+      ...(next !== undefined && { next }),
+      ...(files.length === 0 && !removed && prefix !== '' && after === undefined && { unmatchedPrefix: prefix }),
       ...(asking.local && { local: true }),
     });
   }
@@ -139,18 +146,15 @@ export class DfsRequests {
 
   async stat({ name, verify = false, ...asking }: Asking & Named & { readonly verify?: boolean }) {
     assertName(name);
-    const [{ manifest, holders, content }, { versions }] = await Promise.all([
+    const [{ manifest }, { versions }] = await Promise.all([
       this.#ask({ kind: 'lookup', name, readsParts: true }, 'found', asking),
       this.#ask({ kind: 'versions', name, limit: versionsMax }, 'versions-listed', asking),
     ]);
-    const replicas = await Promise.all(
-      manifest.holders.map((id) => {
-        // While the log has the content of a small file, the response has that instead of the holders' addresses.
-        const address =
-          content === undefined ? holders.find((one) => one.id === id)?.address : this.#part.peers.address(id, 'dfs');
-        return this.#replica(id, address, verify ? manifest : undefined);
-      }),
-    );
+    const { group, meta } = this.#part;
+    const parts = manifest.parts && (await readCurrent(group, this.#clock, () => partsOf(manifest, meta)));
+    const blobs = [{ ...manifest, blob: manifest.blob as string }, ...(parts ?? [])];
+    const { replicas, replicasLive } = await replicaStates(this.#part, blobs, { verify, signal: asking.signal });
+
     const { version, bytes, sha256, at, replicas: replicasWanted } = manifest;
     return asDocument('dfs.stat', {
       name: manifest.name,
@@ -160,8 +164,9 @@ export class DfsRequests {
       at: isoTime(at),
       versions: versions.length,
       replicasWanted,
-      underReplicated: replicas.filter(({ state }) => state === 'live').length < replicasWanted,
+      underReplicated: replicasLive < replicasWanted,
       replicas,
+      ...(parts && { parts: { count: parts.length, replicasLive } }),
     });
   }
 
@@ -282,24 +287,6 @@ export class DfsRequests {
 
   #ask<Kind extends MetaReply['kind']>(request: MetaRequest, kind: Kind, { local, signal }: Asking) {
     return asked(local ? this.#part.local : this.#part, { request, kind, clock: this.#clock, signal });
-  }
-
-  /**
-   * @param address undefined: in the log, the server is down
-   * @param version the version whose replica the server checks; undefined: none
-   */
-  async #replica(node: string, address: string | undefined, version: Manifest | undefined): Promise<ReplicaState> {
-    // Swim detects failed servers earlier than the log.
-    if (address === undefined || !this.#part.peers.up().includes(node)) return { node, state: 'down' };
-    if (version?.blob === undefined) return { node, state: 'live' };
-    try {
-      const sha256 = await this.#part.digest(address, version.blob);
-      return { node, state: sha256 === version.sha256 ? 'live' : 'altered', sha256 };
-    } catch (cause) {
-      const { code } = cause as { readonly code?: string };
-      if (code === 'DFS_BLOB_NOT_FOUND') return { node, state: 'missing' };
-      return { node, state: code === 'DFS_BLOB_DAMAGED' ? 'altered' : 'down' };
-    }
   }
 }
 

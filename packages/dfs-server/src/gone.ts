@@ -2,6 +2,7 @@
 // that it is gone.
 import { GrpError, sleep, type Clock } from '@grp/core';
 import type { DfsMeta } from '@grp/dfs';
+import { ownPrefix } from '@grp/dfs/protocol';
 import type { DfsPeers } from './peers.ts';
 
 /** A version whose content no file server has, although all of them run. */
@@ -103,7 +104,20 @@ async function confirmGone(store: Store, blobs: readonly string[], clock: Clock,
       return record === undefined ? [] : [{ name: record.name, version: record.version }];
     }),
   );
-  return found.flat();
+  return asObjects(store, found.flat());
+}
+
+/** Names each part by its object. Parts of an unfinished upload keep their names. */
+function asObjects({ meta }: Store, versions: readonly GoneVersion[]): readonly GoneVersion[] {
+  const prefixOf = ({ name }: GoneVersion): string => name.slice(0, name.lastIndexOf('/') + 1);
+  const prefixes = new Set(versions.map(prefixOf).filter((prefix) => prefix.startsWith(ownPrefix)));
+  if (prefixes.size === 0) return versions;
+
+  const objects = [...meta.state.blobs.ownersOf(prefixes)].filter(({ name }) => !name.startsWith(ownPrefix));
+  return versions.map((one) => {
+    const { name, version } = objects.find(({ parts }) => parts?.prefix === prefixOf(one)) ?? one;
+    return { name, version };
+  });
 }
 
 function withoutCopy({ meta: { state } }: Store): readonly string[] {

@@ -2,6 +2,7 @@ import { Readable } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { Clock } from '@grp/core';
 import type { DfsMeta } from '@grp/dfs';
+import { versionsPerRecord } from '@grp/dfs/internal';
 import { ownPrefix } from '@grp/dfs/protocol';
 import { asDocument } from '@grp/host';
 import { inQuery } from '@grp/host/internal';
@@ -39,10 +40,11 @@ export function inventoryRoute(app: FastifyInstance, { group, meta, access }: Df
 type Describe = (name: string, version: Parameters<typeof factsOf>[0]) => object;
 
 const flushLength = 65_536;
-/** A file can have 100,000 versions. To write its whole line at once would take too long. */
-const versionsPerRecord = 1_000;
 
-/** @param hasObjects also what S3 clients need: keys, buckets, and the attributes of objects */
+/**
+ * A file can have 100,000 versions, which come in several records. So its line stays open until the next name.
+ * @param hasObjects also what S3 clients need: keys, buckets, and the attributes of objects
+ */
 async function* generateLines(
   head: object,
   files: ReturnType<DfsMeta['state']['files']['capture']>,
@@ -50,19 +52,19 @@ async function* generateLines(
   describe: Describe,
 ): AsyncGenerator<string> {
   let held = JSON.stringify(head);
-  let [last, end] = ['', ''];
+  let openName: string | undefined;
+  const endLine = (): string => (openName === undefined ? '\n' : ']}\n');
+
   for (const { name, keep, versions } of files) {
     if (name.startsWith(ownPrefix) && !(hasObjects && /^\/s3\/(?:key|bucket)\//.test(name))) continue;
-    const listed = versions.map((version) => describe(name, version));
-    held +=
-      name === last
-        ? `,${JSON.stringify(listed).slice(1, -1)}`
-        : `${end}\n${JSON.stringify({ name, keep, versions: listed }).slice(0, -2)}`;
-    [last, end] = [name, ']}'];
+    held += name === openName ? ',' : `${endLine()}{"name":${JSON.stringify(name)},"keep":${keep},"versions":[`;
+    held += versions.map((version) => JSON.stringify(describe(name, version))).join(',');
+    openName = name;
+
     if (held.length < flushLength) continue;
     yield held;
     held = '';
     await turn(); // a fast reader would keep the node busy
   }
-  yield `${held}${end}\n`;
+  yield held + endLine();
 }

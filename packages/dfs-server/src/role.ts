@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { invariant } from '@grp/core';
-import { declareAllDown, DfsMeta, serviceConfig, type RepairStatus } from '@grp/dfs';
+import { declareAllDown, dfsError, DfsMeta, serviceConfig, type RepairStatus } from '@grp/dfs';
 import { openBlobStore, type DfsClient } from '@grp/dfs/node';
 import { serve, type Registry, type RoleContext, type Router, type RunningRole } from '@grp/host';
 import { byLabel, httpError, nodeError } from '@grp/host/api';
@@ -201,6 +201,8 @@ function followRights(app: FastifyInstance, access: Access, accountOf: (request:
   app.addHook('preHandler', async (request) => {
     const [file, user, { version }] = [fileIn(request), userOf(request), request.query as { version?: number }];
     const right = request.method === 'GET' || request.method === 'HEAD' ? 'read' : 'write';
+    if ((request.query as { removed?: boolean }).removed)
+      throw dfsError('DFS_REQUEST_INVALID', { context: { problem: 'only an operator can list removed files' } });
     if (!isList(request) && !(await access.allows(user, file, right, version)))
       throw httpError('NODE_BUCKET_DENIED', { context: { bucket: file.slice(0, file.indexOf('/')), user, right } });
   });

@@ -21,7 +21,7 @@ export const fileQuery = {
     'if-version': whole('only if this is the newest version; 0: if there is none', 0, Number.MAX_SAFE_INTEGER),
     'if-absent': toggle('only if there is no such file'),
     replicas: whole('replication factor: number of replicas (default: 3)', 1, 16),
-    keep: whole('number of versions to keep of this file (default: 5)', 1, 100_000),
+    keep: whole('number of versions to keep of this file (default: 5; all in a bucket with versioning)', 1, 100_000),
     'request-id': { ...anyText(''), schema: { type: 'string', pattern: '^[!-~]{1,64}$' } as const },
   },
   delete: {
@@ -52,12 +52,14 @@ export const dfsApi = {
     args: { prefix: optional(anyText('what the names begin with')) },
     flags: {
       local,
+      removed: toggle('list removed files instead, each with the version for "dfs restore-version"'),
       limit: whole('at most this many (default: all)', 1, 10_000),
       after: anyText('only names after this one', 'FILE'),
     },
     answer: (dfs: DfsRequests, input, { signal }) => dfs.list({ ...input, signal }),
     text: ({ files, next, unmatchedPrefix }, { table }) => {
-      if (files.length === 0) return unmatchedPrefix === undefined ? 'No files.' : unmatchedText(unmatchedPrefix);
+      if (files.length === 0 && next === undefined)
+        return unmatchedPrefix === undefined ? 'No files.' : unmatchedText(unmatchedPrefix);
       const drawn = table(files, [
         { title: 'NAME', text: (file) => file.name },
         { title: 'VERSION', text: ({ version }) => String(version), align: 'right' },
@@ -99,7 +101,7 @@ Removing a file also creates a version. To save several: grp dfs get-versions NA
     summary: "Show a file's version, checksum and replicas",
     right: 'read',
     description:
-      'A replica is live or down. With --verify, the nodes read their replicas, which can then also be missing or altered.',
+      'A replica is live, down, or altered if it is known to be bad. With --verify, the nodes read their replicas, which can then also be missing. For an object in parts, each node shows its worst part.',
     examples: {
       'A file': 'grp dfs stat reports/2026/report.pdf',
       'And read all replicas': 'grp dfs stat config.json --verify --json',
@@ -109,9 +111,8 @@ Removing a file also creates a version. To save several: grp dfs get-versions NA
     answer: (dfs: DfsRequests, input, { signal }) => dfs.stat({ ...input, signal }),
     text: (stat, { table }) => {
       const { version, bytes, sha256, at, replicas, replicasWanted, underReplicated } = stat;
-      const state = underReplicated
-        ? `under-replicated: ${replicas.length} of ${replicasWanted}`
-        : `${replicasWanted} wanted`;
+      const live = stat.parts?.replicasLive ?? replicas.filter((replica) => replica.state === 'live').length;
+      const state = underReplicated ? `under-replicated: ${live} of ${replicasWanted}` : `${replicasWanted} wanted`;
       const rows = table(replicas, [
         { title: 'REPLICA', text: ({ node }) => node },
         { title: 'STATE', text: (replica) => replica.state },
@@ -249,13 +250,14 @@ function stateLines(status: RepairDocument & Partial<CheckReach>): readonly stri
 
   const goneLines = [
     'All file servers run, and none has the content of these versions:',
-    ...gone.map((one) => lossLine('GONE', one)),
+    ...new Set(gone.map((one) => lossLine('GONE', one))),
   ];
   const corruptLines = [
     'The last replica of these versions is corrupt (each node names up to 20):',
     ...new Set(corrupt.map((one) => lossLine('CORRUPT', one))),
   ];
-  const more = lost - gone.length - (corruptLines.length - 1);
+  // `lost` counts each part of an object.
+  const more = lost - Math.max(named.length, gone.length + corruptLines.length - 1);
   return [
     ...(gone.length > 0 ? goneLines : []),
     ...(corrupt.length > 0 ? corruptLines : []),

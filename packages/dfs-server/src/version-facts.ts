@@ -4,6 +4,8 @@ import type { BlobRecord, VersionRecord } from '@grp/dfs/internal';
 import { isoTime } from '@grp/host/api';
 import { restoredAttributes, versionIdOf, type BackedUpVersion, type Bucket } from '@grp/s3';
 
+export { bucketNameOf } from '@grp/dfs/internal';
+
 // What a backup notes of each version, and what a restore makes of it.
 
 /** More lengths of parts would not fit into a header. Clients cut objects into equal parts, so two are usual. */
@@ -56,11 +58,6 @@ export function factsWithParts(
   const partBytes = isWhole && lengths.length <= lengthsMax ? lengths : undefined;
   const id = bucket && versionIdOf(version, bucket);
   return { ...factsOf(version), ...defined({ attributes, author, parts: parts && true, partBytes, id }) };
-}
-
-/** The name of the bucket that a file would be in. */
-export function bucketNameOf(name: string): string {
-  return name.slice(0, Math.max(0, name.indexOf('/')));
 }
 
 /** The header `grp-restored`: the facts of the version that a put or a removal restores, without its attributes. */

@@ -9,3 +9,7 @@ export { keptMs } from './nodejs/net/readers.ts';
 export { decodeResults, encodeCommands, type Command } from './meta/commands.ts';
 export { withGate, type ClusterGate, type ClusterName } from './nodejs/net/cluster.ts';
 export { putReplica } from './nodejs/net/put-replica.ts';
+export { versionsPerRecord } from './meta/file-table.ts';
+export { bucketNameOf } from './names.ts';
+export { isRemovalFinal } from './service/write-rules.ts';
+export { listRemoved } from './meta/reads.ts';

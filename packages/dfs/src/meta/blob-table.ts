@@ -177,6 +177,16 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     }
   }
 
+  /** The versions that own the parts with these prefixes. It scans all blobs, because only reports of losses need it. */
+  *ownersOf(prefixes: ReadonlySet<string>): Generator<BlobRecord> {
+    for (let first = 0; first < this.#slotCount; first += chunkSlots) {
+      const { details, names } = this.#chunks.of(first);
+      for (const [index, one] of details.entries())
+        if (one?.parts !== undefined && names[index] !== 0 && prefixes.has(one.parts.prefix))
+          yield this.at(first + index);
+    }
+  }
+
   /** Adds a record, or replaces the one with the same id. Returns the list of holders that is kept. */
   set(record: BlobRecord): readonly ServerId[] {
     const known = this.slotOf(record.blob);

@@ -9,12 +9,12 @@ import { keepsAll, type BlobRecord, type FileRecord, type VersionRecord } from '
 export const versionsPerCommand = 1_000;
 
 /** A deletion marker, or the slot of the blob's record. */
-type KeptVersion = VersionRecord | Slot;
+type PackedVersion = VersionRecord | Slot;
 
 interface ManyVersions {
   readonly keep: number;
   /** Later versions are added to the same list, so what was captured before has only the first `count` of them. */
-  readonly versions: KeptVersion[];
+  readonly versions: PackedVersion[];
   readonly count: number;
 }
 
@@ -22,13 +22,17 @@ interface ManyVersions {
  * A file in the table. Most files have one version, so the slot of its blob is enough: `slot` if the file keeps the
  * default number of versions, and `−1 − slot` if it keeps only one, as objects do.
  */
-type KeptFile = ManyVersions | Slot;
+type PackedFile = ManyVersions | Slot;
 
 /** In snapshots, a file with more versions comes in several records. */
 export const versionsPerRecord = 1_000;
 
-function slotIn(kept: number): Slot {
-  return kept < 0 ? -1 - kept : kept;
+function isMarker(version: PackedVersion | undefined): boolean {
+  return typeof version === 'object';
+}
+
+function slotIn(packed: number): Slot {
+  return packed < 0 ? -1 - packed : packed;
 }
 
 /** All files by name, in the order of their creation. The records of their versions are in the table of blobs. */
@@ -37,7 +41,7 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
   readonly #blobs: BlobTable;
   readonly #keepVersions: number;
   /** By the slots of the names. */
-  readonly #chunks = new Chunks<(KeptFile | undefined)[]>((chunk) => [...(chunk ?? [])]);
+  readonly #chunks = new Chunks<(PackedFile | undefined)[]>((chunk) => [...(chunk ?? [])]);
   readonly #order = new Rings();
   #first: Slot | undefined;
   size = 0;
@@ -52,12 +56,12 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
   }
 
   has(name: string): boolean {
-    return this.#keptOf(name) !== undefined;
+    return this.#packedOf(name) !== undefined;
   }
 
   get(name: string): FileRecord | undefined {
-    const kept = this.#keptOf(name);
-    return kept === undefined ? undefined : this.#record(name, kept, (slot) => this.#blobs.at(slot));
+    const packed = this.#packedOf(name);
+    return packed === undefined ? undefined : this.#record(name, packed, (slot) => this.#blobs.at(slot));
   }
 
   /** How many versions a file has. */
@@ -65,9 +69,14 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
     return this.#manyOf(name).versions.length;
   }
 
+  /** How many versions a file keeps, deletion markers included. */
+  keepOf(name: string): number {
+    return this.#manyOf(name).keep;
+  }
+
   newest(name: string): VersionRecord | undefined {
-    const kept = this.#keptOf(name);
-    const newest = typeof kept === 'number' ? slotIn(kept) : kept?.versions.at(-1);
+    const packed = this.#packedOf(name);
+    const newest = typeof packed === 'number' ? slotIn(packed) : packed?.versions.at(-1);
     return newest === undefined ? undefined : this.#versionOf(newest);
   }
 
@@ -80,41 +89,40 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
   *history(name: string, before?: number): Generator<VersionRecord> {
     const { versions } = this.#manyOf(name);
     const end = before === undefined ? versions.length : this.#positionOf(versions, before);
-    for (let index = end - 1; index >= 0; index--) yield this.#versionOf(versions[index] as KeptVersion);
+    for (let index = end - 1; index >= 0; index--) yield this.#versionOf(versions[index] as PackedVersion);
   }
 
   /** Whether the master has to purge this file: because it was removed, or still has versions beyond the limit. */
   isPurged(name: string): boolean {
     const { keep, versions } = this.#manyOf(name);
-    return versions.length > keep || (keep < keepsAll && typeof versions.at(-1) === 'object');
+    return versions.length > keep || (keep < keepsAll && isMarker(versions.at(-1)));
   }
 
   /** Adds a file, or later versions of one. Their blobs must be in the table of blobs. */
   extend({ name, versions, keep }: FileRecord): void {
     const known = this.#manyOf(name).versions;
-    for (const version of versions) known.push(this.#keptVersion(version));
-    this.#keep(name, { keep, versions: known });
+    for (const version of versions) known.push(this.#pack(version));
+    this.#set(name, { keep, versions: known });
   }
 
   /** Adds a file with one version, whose blob is in this slot. */
   addPlain(name: string, keep: number, slot: Slot): void {
-    this.#keep(name, { keep, versions: [slot] });
+    this.#set(name, { keep, versions: [slot] });
   }
 
   /** Adds the newest version, whose blob is in the table of blobs. Returns the versions beyond the limit. */
   add(name: string, version: VersionRecord, keep?: number): readonly VersionRecord[] {
     const { versions, keep: usual } = this.#manyOf(name);
-    const kept = keep ?? usual;
-    versions.push(this.#keptVersion(version));
-    return this.trim(name, { keep: kept, versions });
+    versions.push(this.#pack(version));
+    return this.trim(name, { keep: keep ?? usual, versions });
   }
 
   /** Removes the oldest versions beyond the limit, and returns them. If there are very many, some stay for the next call. */
   trim(name: string, { keep, versions }: Omit<ManyVersions, 'count'> = this.#manyOf(name)): readonly VersionRecord[] {
     let first = Math.min(versionsPerCommand, Math.max(0, versions.length - keep));
     // A deletion marker hides older versions. As the oldest version it is useless.
-    if (keep < keepsAll) while (first < versions.length - 1 && typeof versions[first] === 'object') first++;
-    this.#keep(name, { keep, versions: first === 0 ? versions : versions.slice(first) });
+    if (keep < keepsAll) while (first < versions.length - 1 && isMarker(versions[first])) first++;
+    this.#set(name, { keep, versions: first === 0 ? versions : versions.slice(first) });
     return versions.slice(0, first).map((one) => this.#versionOf(one));
   }
 
@@ -122,7 +130,7 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
   removeVersion(name: string, version: number): boolean {
     const { keep, versions } = this.#manyOf(name);
     if (versions.length === 1) return false;
-    this.#keep(name, { keep, versions: versions.toSpliced(this.#positionOf(versions, version), 1) });
+    this.#set(name, { keep, versions: versions.toSpliced(this.#positionOf(versions, version), 1) });
     return true;
   }
 
@@ -166,23 +174,23 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
     return (function* () {
       let slot = first as Slot;
       for (let left = count; left > 0; left--) {
-        const kept = chunkOf(slot)[slot % chunkSlots] as KeptFile;
-        const versionCount = typeof kept === 'number' ? 1 : kept.count;
+        const packed = chunkOf(slot)[slot % chunkSlots] as PackedFile;
+        const versionCount = typeof packed === 'number' ? 1 : packed.count;
         for (let from = 0; from < versionCount; from += versionsMax)
-          yield record(nameAt(slot), kept, blobAt, from, from + versionsMax);
+          yield record(nameAt(slot), packed, blobAt, from, from + versionsMax);
         slot = next(slot);
       }
     })();
   }
 
-  #record(name: string, kept: KeptFile, blobAt: (slot: Slot) => BlobRecord, from = 0, to = Infinity): FileRecord {
-    if (typeof kept === 'number')
-      return { name, versions: [blobAt(slotIn(kept))], keep: kept < 0 ? 1 : this.#keepVersions };
-    const versions = kept.versions.slice(from, Math.min(to, kept.count));
-    return { name, versions: versions.map((one) => (typeof one === 'number' ? blobAt(one) : one)), keep: kept.keep };
+  #record(name: string, packed: PackedFile, blobAt: (slot: Slot) => BlobRecord, from = 0, to = Infinity): FileRecord {
+    if (typeof packed === 'number')
+      return { name, versions: [blobAt(slotIn(packed))], keep: packed < 0 ? 1 : this.#keepVersions };
+    const versions = packed.versions.slice(from, Math.min(to, packed.count));
+    return { name, versions: versions.map((one) => (typeof one === 'number' ? blobAt(one) : one)), keep: packed.keep };
   }
 
-  #keep(name: string, { keep, versions }: Omit<ManyVersions, 'count'>): void {
+  #set(name: string, { keep, versions }: Omit<ManyVersions, 'count'>): void {
     const slot = this.#names.add(name);
     if (versions.length > versionsPerRecord) this.hasLong = true;
     const chunk = this.#chunks.changeable(slot);
@@ -197,23 +205,23 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
       : keep === this.#keepVersions
         ? only
         : -1 - only;
-    this.#names.hide(slot, typeof versions.at(-1) === 'object');
+    this.#names.hide(slot, isMarker(versions.at(-1)));
   }
 
-  #keptVersion(version: VersionRecord): KeptVersion {
+  #pack(version: VersionRecord): PackedVersion {
     return (version.blob === undefined ? undefined : this.#blobs.slotOf(version.blob)) ?? version;
   }
 
-  #versionOf(kept: KeptVersion): VersionRecord {
-    return typeof kept === 'number' ? this.#blobs.at(kept) : kept;
+  #versionOf(packed: PackedVersion): VersionRecord {
+    return typeof packed === 'number' ? this.#blobs.at(packed) : packed;
   }
 
   /** How many versions have lower numbers. */
-  #positionOf(versions: readonly KeptVersion[], version: number): number {
+  #positionOf(versions: readonly PackedVersion[], version: number): number {
     let [low, high] = [0, versions.length];
     while (low < high) {
       const middle = (low + high) >> 1;
-      if (this.#versionOf(versions[middle] as KeptVersion).version < version) low = middle + 1;
+      if (this.#versionOf(versions[middle] as PackedVersion).version < version) low = middle + 1;
       else high = middle;
     }
     return low;
@@ -221,13 +229,13 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
 
   /** The versions of a file as a list; without a file, an empty one. */
   #manyOf(name: string): ManyVersions {
-    const kept = this.#keptOf(name);
-    if (typeof kept === 'object') return kept;
-    const keep = kept !== undefined && kept < 0 ? 1 : this.#keepVersions;
-    return kept === undefined ? { keep, versions: [], count: 0 } : { keep, versions: [slotIn(kept)], count: 1 };
+    const packed = this.#packedOf(name);
+    if (typeof packed === 'object') return packed;
+    const keep = packed !== undefined && packed < 0 ? 1 : this.#keepVersions;
+    return packed === undefined ? { keep, versions: [], count: 0 } : { keep, versions: [slotIn(packed)], count: 1 };
   }
 
-  #keptOf(name: string): KeptFile | undefined {
+  #packedOf(name: string): PackedFile | undefined {
     const slot = this.#names.slotOf(name);
     return slot === undefined ? undefined : this.#chunks.of(slot)?.[slot % chunkSlots];
   }

@@ -90,11 +90,42 @@ export function listFiles(
   return { kind: 'listed', files, more: false };
 }
 
-/** The names of present files with a prefix, without the store's own. */
-function* visibleNames(state: MetaState, prefix: string, from = prefix): Generator<string> {
-  for (const name of state.namesWith(prefix, from, false)) {
+/** A page of removed files ends after so many names, because the node does nothing else meanwhile. */
+const namesScannedMax = 10_000;
+
+/** `removedAs`: the version of the deletion marker. A page can be empty although it has a `next`. */
+interface RemovedPage {
+  readonly files: readonly (FileSummary & { readonly removedAs?: number })[];
+  readonly next?: string | undefined;
+}
+
+/** As `listFiles`, for removed files that still have content: each with its last version before the removal. */
+export function listRemoved(
+  state: MetaState,
+  { prefix, after, limit }: Omit<RequestOf<'list'>, 'kind'>,
+  scannedMax = namesScannedMax,
+): RemovedPage {
+  const files: RemovedPage['files'][number][] = [];
+  let scanned = 0;
+  for (const name of visibleNames(state, prefix, after, true)) {
+    if (name === after) continue;
+    const { blob, version: removedAs } = state.newest(name) as VersionRecord;
+    // An overdue file was erased, and only waits for its purge.
+    for (const record of blob === undefined && !state.overdue.has(name) ? state.files.history(name) : []) {
+      if (record.blob === undefined) continue;
+      files.push({ ...state.manifest(name, record), removedAs });
+      break;
+    }
+    if (files.length === limit || ++scanned === scannedMax) return { files, next: name };
+  }
+  return { files };
+}
+
+/** The names of files with a prefix, without the store's own. */
+function* visibleNames(state: MetaState, prefix: string, from = prefix, withRemoved = false): Generator<string> {
+  for (const name of state.namesWith(prefix, from, withRemoved)) {
     if (name.startsWith(ownPrefix)) {
-      yield* state.namesWith(prefix, nameAfterAll(ownPrefix) as string, false);
+      yield* state.namesWith(prefix, nameAfterAll(ownPrefix) as string, withRemoved);
       return;
     }
     yield name;

@@ -74,10 +74,15 @@ export function withVersioning(state: MetaState, request: MetaRequest, command: 
 }
 
 /** Whether its bucket keeps the versions of a file. Suspended versioning still protects the files from before. */
-export function isProtected(state: MetaState, name: string): boolean {
+function isProtected(state: MetaState, name: string): boolean {
   const bucket = bucketIn(state, bucketNameOf(name));
   if (bucket?.versioning !== 'Suspended') return bucket?.versioning === 'Enabled';
   return (state.newest(name)?.version ?? Infinity) < bucket.changedAt;
+}
+
+/** Whether a plain removal deletes the content at once, because its marker takes the place of the only version. */
+export function isRemovalFinal(state: MetaState, name: string): boolean {
+  return state.files.keepOf(name) === 1 && !isProtected(state, name);
 }
 
 function bucketIn(state: MetaState, name: string) {
