@@ -1,4 +1,4 @@
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test } from 'vitest';
@@ -68,3 +68,33 @@ test.runIf(process.platform === 'linux')(
     expect(places.renamed.map(({ name }) => name)).toEqual(['a/b', 'a/c/d', `e/${long}`]);
   },
 );
+
+const alike = ['VERSION', 'version/a', '\u00E9', 'e\u0301', 'x\\y'];
+
+function renamedOf(places: ReturnType<typeof exportPlaces>): readonly string[] {
+  for (const name of alike) places.pathOf(name);
+  return places.renamed.map(({ name }) => name);
+}
+
+test.runIf(process.platform === 'linux')(
+  'only the file system decides what is renamed, but earlier numbers stay',
+  async () => {
+    const out = await temporaryFolder();
+    expect([renamedOf(exportPlaces(out)), readdirSync(out)]).toEqual([[], []]);
+
+    const strict = { foldsCase: true, foldsAccents: true, holdsBackslash: false };
+    for (const rules of [strict, undefined])
+      expect(renamedOf(exportPlaces(out, undefined, rules))).toEqual(['version/a', 'e\u0301', 'x\\y']);
+  },
+);
+
+test('the marker of a directory is that directory, unless a file has its name', async () => {
+  const out = await temporaryFolder();
+  mkdirSync(join(out, 'old'));
+  writeFileSync(join(out, 'file'), '');
+  const places = exportPlaces(out);
+
+  expect(places.pathOf('new/', true)).toBe(join(out, 'new/'));
+  for (const name of ['new/a', 'old/', 'file/', 'new/../']) places.pathOf(name, true);
+  expect(places.renamed.map(({ name }) => name)).toEqual(['file/', 'new/../']);
+});

@@ -1,5 +1,5 @@
 // Copies the newest versions of files into a directory, also from a store without a majority.
-import { dirname } from 'node:path';
+import { dirname, sep } from 'node:path';
 import { GrpError, problemOf } from '@grp/core';
 import { dfsApi, type ListDocument } from '@grp/node/api';
 import type { NodeClient } from '../../client/http-client.ts';
@@ -39,7 +39,12 @@ export async function exportFiles(options: ExportOptions) {
     for await (const file of files) {
       signal.throwIfAborted();
       const { name, version, bytes } = file;
-      const written = await exportFile(options, file, places.pathOf(name), local || file.replicas.length === 0);
+      const written = await exportFile(
+        options,
+        file,
+        places.pathOf(name, bytes === 0),
+        local || file.replicas.length === 0,
+      );
       if (typeof written === 'string') missing.push({ name, version, bytes, problem: written });
       else if (written !== undefined) {
         done.files++;
@@ -90,6 +95,7 @@ async function exportFile(
   path: string,
   local: boolean,
 ): Promise<Found | string | undefined> {
+  const isFolder = path.endsWith(sep);
   let target: Target | undefined;
   let isCreatingFolder = false;
   try {
@@ -102,9 +108,9 @@ async function exportFile(
       signal,
       onFound: async () => {
         isCreatingFolder = true;
-        await makeFolder(dirname(path), { isPlain: true });
+        await makeFolder(isFolder ? path : dirname(path), { isPlain: true });
         isCreatingFolder = false;
-        target = await openTarget(path, name, { isPrivate: true, isNameGiven: false });
+        if (!isFolder) target = await openTarget(path, name, { isPrivate: true, isNameGiven: false });
       },
       write: async (bytes) => {
         await target?.write(bytes);

@@ -56,7 +56,7 @@ Exit code 1: some files could not be read. The command lists them; all others ar
 const DfsExport = command(DfsCommand, {
   summary: 'Save all readable files into a directory, and list the others',
   description: `Saves the newest version of each file. Works without a majority: the names then come from one node, and the latest changes may be missing. Use --node to try several nodes, and keep the best result.
-A name that cannot be a path gets a number in DIR/grp-renamed, and keeps it in later exports.
+A name that the file system of DIR cannot hold gets a number in DIR/grp-renamed, and keeps it in later exports.
 Exit code 1: some files are missing.`,
   examples: {
     Everything: 'grp dfs export rescued',
@@ -88,9 +88,7 @@ function reportText(dir: string, prefix: string, { files, bytes, missing, rename
   const whole = isUnmatched ? `No name in the store starts with ${shown(prefix)}.` : 'Nothing is missing.';
   return [
     `${dir}: ${plural(files, 'file')}, ${bytesText(bytes)}.`,
-    ...renamed.map(
-      ({ name, path }) => `${shown(name)} is taken, or not a valid path on all systems: written as ${path}`,
-    ),
+    ...renamed.map(({ name, path }) => `${shown(name)} is taken, or not a valid path here: written as ${path}`),
     missing.length === 0 ? whole : `MISSING: ${missing.length} files.`,
     ...missing.map(({ name, version, problem }) => `  ${shown(name)} (version ${version}): ${shown(problem)}`),
   ].join('\n');
