@@ -35,7 +35,11 @@ export abstract class DfsCommand extends GrpCommand {
   ): Promise<Result> {
     const { name, prefix = '', local }: { name?: string; prefix?: string; local?: boolean } = input;
     this.sayIfLocal(local);
-    const stored = name === undefined ? input : { ...input, name: await this.storedName(flags, name, local) };
+    const stored = {
+      ...input,
+      ...(name !== undefined && { name: await this.storedName(flags, name, local) }),
+      ...(Reflect.get(input, 'removed') === false && { removed: undefined }), // nodes up to 0.5.0 refuse the parameter
+    };
     const ask = (given: Given<Args, Flags>) => this.ask(flags, (client) => client.ask(route, given));
     let response = await allPages(route, stored, ask);
     for (const form of unicodeVariants(prefix))

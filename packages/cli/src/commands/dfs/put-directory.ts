@@ -180,7 +180,7 @@ async function putFile(
   count(bytes - countedBytes);
 }
 
-/** Whether the replicas of a file must be read, because a corrupt one also counts as `live`. The store names only some losses. */
+/** Whether the replicas of a file must be read, because nodes up to 0.5.0 call a corrupt one `live`. The store names only some losses. */
 export function mayBeLost({ lost, gone = [] }: Pick<RepairDocument, 'lost' | 'gone'>, name: string): boolean {
   return lost > gone.length || gone.some((one) => one.name === name);
 }

@@ -11,7 +11,10 @@ const filesAtOnce = 8;
 const namesShownMax = 5;
 
 /** A file, as it was when the person confirmed its removal. */
-export type ListedFile = Pick<ListDocument['files'][number], 'name' | 'version' | 'bytes'>;
+export type ListedFile = Pick<
+  ListDocument['files'][number],
+  'name' | 'version' | 'bytes' | 'removalIsFinal' | 'removedAs'
+>;
 
 /** The result of `dfs rm -r`. */
 export interface RemovalReport {
@@ -55,15 +58,20 @@ export async function removeFiles(options: RemovalOptions): Promise<void> {
   throw reworded(failure, { message, hint: [failure.hint, repeatHint].filter(Boolean).join(' ') });
 }
 
-export const removedHint = 'To erase a file that is already removed, use --erase with its name, and without -r.';
+export const removedHint =
+  '"dfs ls --removed" lists the files that are already removed. To erase them, add --removed to -r --erase, or name one without -r.';
 export const repeatHint = 'Repeat the command for the other files.';
 
 async function removeFile(
   { erase, send, report }: RemovalOptions,
-  { name, version, bytes }: ListedFile,
+  { name, version, bytes, removedAs }: ListedFile,
 ): Promise<void> {
   // The same id for every attempt, so that a repeated request does not conflict with itself.
-  const path = filePath(name, { 'if-version': version, erase: erase || undefined, 'request-id': randomUUID() });
+  const path = filePath(name, {
+    'if-version': removedAs ?? version,
+    erase: erase || undefined,
+    'request-id': randomUUID(),
+  });
   const isPath = await checkName(name).then(Boolean, () => false); // S3 clients can store other names
 
   try {
@@ -82,16 +90,31 @@ async function removeFile(
 /** What the command is about to do, such as `remove 2 files (5 B): a/1, a/2`. */
 export function removalText(files: readonly ListedFile[], erase: boolean): string {
   const size = `${plural(files.length, 'file')} (${bytesText(files.reduce((sum, { bytes }) => sum + bytes, 0))})`;
+  if (erase) return `permanently erase all versions of ${size}: ${namesText(files)}`;
+  return [`remove ${size}: ${namesText(files)}`, finalText(files)].filter(Boolean).join('. ');
+}
+
+/** The warning before a removal without `--erase`. Undefined: it can be undone. */
+export function finalText(files: readonly ListedFile[]): string | undefined {
+  const final = files.filter(({ removalIsFinal }) => removalIsFinal);
+  if (final.length === 0) return undefined;
+  return `There is no undo for ${plural(final.length, 'file')} of which the store keeps only one version: ${namesText(final)}`;
+}
+
+function namesText(files: readonly ListedFile[]): string {
   const names = files.slice(0, namesShownMax).map(({ name }) => shown(name));
-  const more = files.length > namesShownMax ? ` and ${files.length - namesShownMax} more` : '';
-  return `${erase ? `permanently erase all versions of ${size}` : `remove ${size}`}: ${names.join(', ')}${more}`;
+  return names.join(', ') + (files.length > namesShownMax ? ` and ${files.length - namesShownMax} more` : '');
 }
 
 /** The report, for people. */
-export function removalReportText({ files, bytes, changed }: RemovalReport, erase: boolean): string {
+export function removalReportText(
+  { files, bytes, changed }: RemovalReport,
+  erase: boolean,
+  wereRemoved = false,
+): string {
   return [
     `${erase ? 'Erased' : 'Removed'} ${plural(files, 'file')}, ${bytesText(bytes)}${erase ? ', with all versions' : ''}.`,
-    ...(erase ? [removedHint] : []),
+    ...(erase && !wereRemoved ? [removedHint] : []),
     ...(changed.length === 0
       ? []
       : [`NOT REMOVED: ${plural(changed.length, 'file')} that somebody changed meanwhile.`]),

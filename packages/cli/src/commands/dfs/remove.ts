@@ -13,6 +13,7 @@ import { flagsOf } from '../../frame/route-command.ts';
 import { DfsCommand, transferTimeoutMs } from './base.ts';
 import { checkName, filePath } from './files.ts';
 import {
+  finalText,
   removalReportText,
   removalText,
   removedHint,
@@ -22,13 +23,14 @@ import {
   type RemovalReport,
 } from './remove-directory.ts';
 
-type RemoveFlags = GlobalFlags & { readonly erase: boolean; readonly yes: boolean };
+type RemoveFlags = GlobalFlags & { readonly erase: boolean; readonly yes: boolean; readonly removed: boolean };
 
 export function removeCommand(verb: string, summary: string) {
   return command(DfsCommand, {
     summary,
     hidden: verb === 'delete',
-    description: `For an hour (default), you can read older versions with --version, and undo this with "dfs restore-version". Then they are deleted.
+    description: `For an hour (default), you can read older versions with --version, and undo this with "dfs restore-version". Then they are deleted, unless their bucket has versioning.
+There is no undo for a file that keeps only one version, such as an S3 object in a bucket without versioning. The command says so first; "dfs ls --json" shows it as removalIsFinal.
 With -r, removes each file below a directory in this way. It asks first; a script needs --yes. Exit code 1: you declined, or some files changed meanwhile, and stay.
 ${removedHint}`,
     examples: {
@@ -40,16 +42,27 @@ ${removedHint}`,
     flags: {
       recursive: Flags.boolean({ char: 'r', description: 'remove a directory with all files below it' }),
       yes: toggle('with -r: do not ask'),
+      removed: toggle('with -r --erase: erase the files that are already removed, and no others'),
       ...flagsOf(fileQuery.delete),
     },
     async run({ args, flags }) {
+      if (flags.removed && !(flags.recursive && flags.erase)) throw usageError('--removed needs -r and --erase.');
       if (flags.recursive) {
         if (flags['if-version'] !== undefined) throw usageError('--if-version is for a single file, not for -r.');
         return removeDirectory(this, args.name, flags);
       }
 
       const query = { 'if-version': flags['if-version'], erase: flags.erase || undefined };
-      const path = filePath(await this.storedName(flags, args.name), query);
+      const name = await this.storedName(flags, args.name);
+      if (!flags.erase && !this.jsonEnabled()) {
+        const { files } = await this.ask(flags, (client) => client.ask(dfsApi.ls, { prefix: name, limit: 1 }));
+        warnIfFinal(
+          this,
+          files.filter((file) => file.name === name),
+        );
+      }
+
+      const path = filePath(name, query);
       const remove = (client: NodeClient) => client.delete<{ readonly name: string; readonly version: number }>(path);
       const recursive = (prefix: string): string =>
         `To remove its files: ${this.commandText(`rm -r ${shellWord(prefix)}`, flags)}`;
@@ -61,6 +74,11 @@ ${removedHint}`,
   });
 }
 
+function warnIfFinal(grp: DfsCommand, files: readonly ListedFile[]): void {
+  const warning = finalText(files);
+  if (warning !== undefined) grp.say(`${warning}.`);
+}
+
 async function removeDirectory(grp: DfsCommand, name: string, flags: RemoveFlags): Promise<object | undefined> {
   const { erase } = flags;
   const files = await listDirectory(grp, await checkName(name), flags);
@@ -69,6 +87,7 @@ async function removeDirectory(grp: DfsCommand, name: string, flags: RemoveFlags
     process.exitCode = 1;
     return undefined;
   }
+  if (flags.yes && !erase) warnIfFinal(grp, files);
 
   const group = new GroupClient(await grp.clients(flags));
   const send = (request: (client: NodeClient) => Promise<object>) =>
@@ -80,7 +99,9 @@ async function removeDirectory(grp: DfsCommand, name: string, flags: RemoveFlags
     throw cutShort(`${report.files} of the ${files.length} files are removed`, repeatHint);
 
   if (report.changed.length > 0) process.exitCode = 1;
-  return grp.show(document('grp.dfs.rm-directory/1', { name, ...report }), () => removalReportText(report, erase));
+  return grp.show(document('grp.dfs.rm-directory/1', { name, ...report }), () =>
+    removalReportText(report, erase, flags.removed),
+  );
 }
 
 /**
@@ -89,8 +110,11 @@ async function removeDirectory(grp: DfsCommand, name: string, flags: RemoveFlags
  * @throws GrpError DFS_NOT_FOUND
  */
 async function listDirectory(grp: DfsCommand, name: string, flags: RemoveFlags): Promise<readonly ListedFile[]> {
-  const below = await grp.request(dfsApi.ls, { prefix: name.endsWith('/') ? name : `${name}/` }, flags);
-  const first = name.endsWith('/') ? [] : (await grp.request(dfsApi.ls, { prefix: name, limit: 1 }, flags)).files;
+  const { removed } = flags;
+  const below = await grp.request(dfsApi.ls, { prefix: name.endsWith('/') ? name : `${name}/`, removed }, flags);
+  const first = name.endsWith('/')
+    ? []
+    : (await grp.request(dfsApi.ls, { prefix: name, limit: 1, removed }, flags)).files;
   const files = [...first.filter((file) => file.name.normalize() === name.normalize()), ...below.files];
   if (files.length > 0) return files;
 

@@ -187,7 +187,8 @@ With --watch, the list is updated. Without a terminal or with --json, each chang
   }),
   'swim:tags': command(GrpCommand, {
     summary: swimApi.tags.summary,
-    description: 'Changes reach all lists. All tags together can have 512 bytes.',
+    description:
+      'Changes reach all lists. All tags together can have 512 bytes. A file server uses a new zone only after a restart.',
     examples: {
       'Show them': 'grp swim tags',
       'Set two and drop one': 'grp swim tags --set rack=a,zone=west --delete old',
@@ -201,6 +202,10 @@ With --watch, the list is updated. Without a terminal or with --json, each chang
       const change = { set: parseTags(flags.set ?? []), delete: flags.delete ?? [] };
       const unchanged = flags.set === undefined && flags.delete === undefined;
       const response = unchanged ? await client.ask(swimApi.tags, {}) : await client.ask(swimApi.changeTags, change);
+      if ('zone' in change.set || change.delete.includes('zone'))
+        this.say(
+          'A file server reads its zone only at its start. If this node is one, change its --tag, and restart it.',
+        );
       return this.show(response, () => sanitizeText(tagsText(response.tags)) || 'no tags');
     },
   }),
