@@ -3,7 +3,7 @@ import type { ServiceConfig } from '../config.ts';
 import { conflictOf, fullness } from '../meta/apply.ts';
 import { decodeResults, encodeCommands, type Command, type Result } from '../meta/commands.ts';
 import type { DfsMeta } from '../meta/meta.ts';
-import { browse, listFiles, lookup, stat, versionsOf, viewOf, type FreeBytes } from '../meta/reads.ts';
+import { browse, isIdOfOtherFile, listFiles, lookup, stat, versionsOf, viewOf, type FreeBytes } from '../meta/reads.ts';
 import { writeQuorumOf } from '../meta/records.ts';
 import type { MetaState } from '../meta/state.ts';
 import { failed, type MetaReply, type MetaRequest, type RequestOf } from '../messages.ts';
@@ -342,6 +342,9 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
       // An earlier attempt was before the refusal in the log, so its result counts.
       if (this.#isRepeated(request)) return this.#onInlinePut(ticket, request, wallMs, false);
     }
+    if (result !== undefined && isIdOfOtherFile(this.#state, request))
+      return this.#give(ticket, failed('DFS_REQUEST_INVALID', 'its requestId was already used for another name'));
+
     const reply = result === undefined ? undefined : replyOf(request, result, this.#state, () => this.#view());
     const { serversChangedAt, forgottenTo } = this.#state;
     if (reply?.kind === 'committed') this.#give(ticket, { ...reply, serversChangedAt });
