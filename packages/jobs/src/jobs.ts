@@ -27,7 +27,7 @@ import {
 import { zoneOfStart } from './crontab.ts';
 import { jobError } from './errors.ts';
 import { hostZones } from './host-zones.ts';
-import { JobsMachine, type HostTime, type JobsEffect, type JobsInput, type JobView } from './machine.ts';
+import { JobsMachine, type HostTime, type JobsEffect, type JobsInput, type JobView, type JobWrite } from './machine.ts';
 import {
   checkJob,
   closeWaitMs,
@@ -50,6 +50,8 @@ interface Scheduled {
   readonly work: JobFunction;
   readonly timeLimitMs: Millis | undefined;
   abort?: AbortController;
+  /** The last writes with news that have got no response. They can take effect until the record changes. */
+  unconfirmed?: readonly JobWrite[];
 }
 
 /** A function is reported if it has not returned so long after its signal aborted. Commands are killed after 10 s. */
@@ -60,6 +62,7 @@ const clockMs = 10_000;
 const retryMs = 1_000;
 /** How long `close` waits until the store knows how the last runs have ended. */
 const closeMs = 3_000;
+const unconfirmedMax = 64;
 const outputMax = 4_000;
 
 /** The jobs of this process. */
@@ -133,6 +136,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
    * For a program that cron starts on each host at the scheduled time. Runs the function if the run of this time is
    * still to be done, and otherwise waits until another host has ended it. So this host takes over if that one crashes.
    * Without `timeZone`, the schedule counts in the zone of the host, as for cron.
+   * It does not wait if the job is paused, or if this run is skipped.
    * Returns the last run; undefined: the job is paused and has never run.
    * @throws GrpError as `schedule`; JOB_STOPPED if the jobs are closed meanwhile; JOB_WAIT_TIMEOUT
    * @param wait ends only the wait. To stop the run, too, close the jobs.
@@ -251,9 +255,29 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   }
 
   #push(input: JobsInput): void {
-    if ('view' in input) this.#revision = Math.max(this.#revision, input.view.revision);
+    if ('view' in input) this.#see(input.view);
     this.#inbox.push(input);
     this.#step();
+  }
+
+  /** Reports a write without a response if the record shows that it has taken effect. */
+  #see({ name, revision, record }: JobView): void {
+    this.#revision = Math.max(this.#revision, revision);
+    const job = this.#jobs.get(name);
+    if (job?.unconfirmed === undefined || record === undefined) return;
+
+    const decided = job.unconfirmed.filter((write) => write.revision < record.revision);
+    job.unconfirmed = job.unconfirmed.filter((write) => !decided.includes(write));
+    const done = decided.find((write) => {
+      const field = write.news?.state === 'failing' ? 'failingSince' : 'succeededAt';
+      return write.record[field] === record.value?.[field];
+    });
+    if (done !== undefined) this.#report(done);
+  }
+
+  #report({ notices, news }: JobWrite): void {
+    for (const notice of notices) this.#reporter.notice(notice);
+    if (news !== undefined) this.#reporter.news(news);
   }
 
   /** It has no async context, because a step serves all jobs, whichever call has caused it. */
@@ -294,15 +318,16 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
       records.writeJob(this.#store, write, { signal: this.#closed.signal }).then(
         (view) => {
           const hasTakenEffect = view.record?.value === write.record;
-          if (hasTakenEffect) {
-            for (const notice of write.notices) this.#reporter.notice(notice);
-            if (write.news !== undefined) this.#reporter.news(write.news);
-          }
+          if (hasTakenEffect) this.#report(write);
           this.#isAway = false;
           this.#push({ type: 'written', view });
         },
         // Whether it took effect is not known. The state tells.
-        (cause: unknown) => void this.#pause(cause).then(() => this.#read(write.name, 'written')),
+        (cause: unknown) => {
+          const job = this.#jobs.get(write.name) as Scheduled;
+          if (write.news !== undefined) job.unconfirmed = [...(job.unconfirmed ?? []), write].slice(-unconfirmedMax);
+          void this.#pause(cause).then(() => this.#read(write.name, 'written'));
+        },
       );
     }
   }
@@ -465,6 +490,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
         this.#revision = Math.max(this.#revision, at);
         for (const change of list) {
           const input = records.changeOf(change.key, change.type === 'put' ? change.entry : undefined, at);
+          if (input?.type === 'view') this.#see(input.view);
           if (input !== undefined) this.#inbox.push(input);
         }
         this.#step();

@@ -1,13 +1,16 @@
 import { Deadlines, invariant, type Millis } from '@grp/core';
 import { isRunOfStart } from './crontab.ts';
 import { changeOfTimes } from './earlier-rules.ts';
+import { countRuns, storedSchedule, withLeftOut, withOwed } from './owed.ts';
 import {
+  awaitsRetry,
   dueRun,
   giveUp,
   nextStep,
   recordEnd,
   recordProblem,
   replaceWith,
+  whileWorking,
   wouldPause,
   type AttemptEnd,
   type JobSituation,
@@ -275,9 +278,21 @@ export class JobsMachine {
     const job = this.#jobs.get(name);
     const record = job?.record?.value;
     if (job === undefined || record === undefined || job.isWriting || job.attempt !== undefined) return false;
-    if (isOpen(record.run) && record.run.at <= at) return false;
-    if (record.paused === true || throughOf(record) >= at) return true;
+
+    const { run } = record;
+    const { definition } = job;
     const now = this.clusterTime(time);
+    const isHeld = job.hold.value !== undefined;
+    const takesRequest = record.asked !== undefined && definition.mayRun && !isHeld;
+    if (isOpen(run) && run.at <= at) {
+      // The starts of a run stand by for its attempt. Later ones must not pile up behind it.
+      const isOwn = run.at === at || isRunOfStart(record, definition, job.schedule, at);
+      if (record.paused === true) return !(isOwn && isHeld) && !takesRequest;
+      return !isOwn && definition.overlap === 'skip' && now >= at && (isHeld || awaitsRetry(run, now));
+    }
+
+    if (throughOf(record) >= at) return true;
+    if (record.paused === true) return !takesRequest || isOpen(run);
     return now >= at && dueRun(job.schedule, withSchedule(record, job, at - 1), now, job.definition).at === undefined;
   }
 
@@ -423,11 +438,21 @@ export class JobsMachine {
       const isNew = record.problem === undefined && this.#canWrite(job, now);
       return isNew ? [this.#write(job, recordProblem(record, attempt.problem, now), 'keep')] : [];
     }
-    if (attempt.isOverdue === true || only !== undefined || record.paused === true) return [];
-    const next = parseTimes(job, record).next(throughOf(record)) ?? Infinity;
-    job.until = Math.max(next, attempt.run.startedAt) + overdueMs;
-    if (now < job.until) return [];
-    job.until = Infinity;
+    if (only !== undefined || record.paused === true) return [];
+
+    const schedule = parseTimes(job, record);
+    if (record.run !== undefined && this.#phase === 'open' && this.#canWrite(job, now)) {
+      const step = whileWorking(record.run, job.definition, { record, schedule, now });
+      if (step.type === 'write') return [this.#write(job, step.record, 'keep')];
+      job.until = step.until;
+    }
+
+    if (attempt.isOverdue === true) return [];
+    const overdueAt = Math.max(schedule.next(throughOf(record)) ?? Infinity, attempt.run.startedAt) + overdueMs;
+    if (now < overdueAt) {
+      job.until = Math.min(job.until, overdueAt);
+      return [];
+    }
     attempt.isOverdue = true;
     return job.wasOverdue ? [] : [{ type: 'notice', notice: { type: 'overdue', name } }];
   }
@@ -575,8 +600,16 @@ function hasSchedule(record: JobRecord, { definition }: Job): boolean {
 /** The record with the schedule of this host, whose runs begin after `since`. */
 function withSchedule(record: JobRecord, job: Job, since: Millis): JobRecord {
   if (hasSchedule(record, job)) return record;
-  const { cron, timeZone } = job.definition;
-  return { ...record, cron, timeZone, through: Math.max(record.through, since) };
+  const { cron, timeZone, only } = job.definition;
+  if (since <= record.through) return { ...record, cron, timeZone };
+
+  // Nobody knows when a crontab was changed. If a daily line moves from 2:00 to 3:00, it must not run twice that day.
+  const former = parseTimes(job, record);
+  const passed =
+    only === undefined
+      ? withOwed(record, former, since)
+      : withLeftOut(record, countRuns(former, throughOf(record), since - 1));
+  return { ...passed, cron, timeZone, through: since };
 }
 
 /** How the times of a job that an earlier release has stored are different now, unless people have been warned. */
@@ -596,15 +629,6 @@ function see(job: Job, { revision, record, hold }: JobView): void {
 function parseTimes(job: Job, record: JobRecord): Schedule {
   if (hasSchedule(record, job)) return job.schedule;
   const text = `${record.timeZone} ${record.cron}`;
-  if (job.stored?.text !== text) {
-    let schedule = job.schedule;
-    try {
-      schedule = parseSchedule(record);
-    } catch {
-      // A later version of this package may know more kinds of schedules. The hosts that have it start the runs.
-      schedule = { next: () => undefined };
-    }
-    job.stored = { text, schedule };
-  }
+  if (job.stored?.text !== text) job.stored = { text, schedule: storedSchedule(record) };
   return job.stored.schedule;
 }

@@ -3,8 +3,8 @@ import { checkOptions, checkValue, is, waitChecks } from '@grp/core/edge';
 import { jobError } from './errors.ts';
 import type { JobView, JobWrite } from './machine.ts';
 import { memo } from './memo.ts';
+import { storedSchedule, withOwed } from './owed.ts';
 import type { JobStore, JobStoreEntry, JobStoreOperation, JobStoreOptions } from './ports.ts';
-import { parseSchedule } from './schedule.ts';
 import { isOpen, overdueMs, throughOf, type JobRecord, type JobRun } from './state.ts';
 
 /** All keys of jobs begin with this. */
@@ -139,7 +139,7 @@ export async function writeJob(
 }
 
 /** A job, for people. */
-export interface JobStatus extends Omit<JobRecord, 'shifted' | 'rules'> {
+export interface JobStatus extends Omit<JobRecord, 'shifted' | 'rules' | 'owed' | 'leftOut' | 'pausedAt'> {
   readonly name: string;
   /** The next scheduled time; undefined: there is none, or the job is paused. */
   readonly next?: Millis | undefined;
@@ -164,7 +164,7 @@ export async function listJobs(
     const name = key.slice(stateKey('').length);
     const record = key.startsWith(stateKey('')) ? parseJobRecord(value) : undefined;
     if (record === undefined) return [];
-    const { shifted: _shifted, rules: _rules, ...shown } = record;
+    const { shifted: _shifted, rules: _rules, owed: _owed, leftOut: _leftOut, pausedAt: _pausedAt, ...shown } = record;
     const next = nextOf(record);
     const isOverdue = next !== undefined && next < now - overdueMs;
     return [{ ...shown, through: throughOf(record), name, next, isRunning: held.has(name), isOverdue }];
@@ -180,11 +180,7 @@ function nextOf(record: JobRecord): Millis | undefined {
 /** Each scrape lists all jobs, and few of them have run since the last one. */
 const nextTime = memo(nextTimesMax, (key: string): Millis | undefined => {
   const [cron, timeZone, through] = JSON.parse(key) as [string, string, Millis];
-  try {
-    return parseSchedule({ cron, timeZone }).next(through);
-  } catch {
-    return undefined;
-  }
+  return storedSchedule({ cron, timeZone }).next(through);
 });
 
 /** The last runs of a job, the newest first. At most 100 are kept. @throws GrpError JOB_NOT_FOUND; as the store */
@@ -222,23 +218,25 @@ export async function changeJob(
     const { record } = await readJob(store, name, options);
     if (record?.value === undefined) throw jobError('JOB_NOT_FOUND', { context: { name } });
     const { value: old, revision } = record;
-    const change = {
-      run: { asked: now },
-      pause: { paused: true },
-      // Runs that were due during the pause are left out.
-      resume: old.paused === true ? { paused: undefined, through: Math.max(old.through, now) } : {},
-      remove: {},
-    }[action];
     const steps: JobStoreOperation[] =
       action === 'remove'
         ? [
             { delete: stateKey(name) },
             ...Array.from({ length: runsMax }, (_, index) => ({ delete: runKey(name, index) })),
           ]
-        : [{ put: stateKey(name), value: JSON.stringify({ ...old, ...change }) }];
+        : [{ put: stateKey(name), value: JSON.stringify(changed(old, action, now)) }];
     if ((await store.txn({ if: [{ key: stateKey(name), revision }], do: steps }, options)).succeeded) return;
   }
   throw jobError('JOB_BUSY', { context: { name } });
+}
+
+function changed(old: JobRecord, action: 'run' | 'pause' | 'resume', now: Millis): JobRecord {
+  if (action === 'run') return { ...old, asked: now };
+  if (action === 'pause') return old.paused === true ? old : { ...old, paused: true, pausedAt: now };
+  if (old.paused !== true) return old;
+
+  const resumed = now > old.through ? { ...withOwed(old, storedSchedule(old), now), through: now } : old;
+  return { ...resumed, paused: undefined, pausedAt: undefined };
 }
 
 /** A job that nobody has run for so long although it was due, and again since then, is removed. */

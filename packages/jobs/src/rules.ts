@@ -8,6 +8,7 @@
 //
 // A run is open while it works or waits. A job has at most one open run, and a host holds it while it works.
 import { invariant, type Millis } from '@grp/core';
+import { countRuns, firstOwed, withLeftOut, withoutOwed } from './owed.ts';
 import { hasFixedTimes, lastTime, type Schedule } from './schedule.ts';
 import {
   isOpen,
@@ -26,7 +27,6 @@ const retryPauseMaxMs = 3_600_000;
 const retryWaitMaxMs = 2 * retryPauseMaxMs;
 /** A run that has ended its host so often is given up, because it may end all hosts one after another. */
 const crashesMax = 3;
-const missedCountMax = 100;
 
 /** What to do for a job now. */
 export type JobStep =
@@ -59,12 +59,16 @@ export function nextStep(policy: JobPolicy, situation: JobSituation): JobStep {
   const { run } = record;
   const due = record.paused === true ? { next: Infinity } : dueRun(schedule, record, now, policy);
   if (isOpen(run)) {
-    const stopAt = policy.overlap === 'stop' ? due.next : Infinity;
-    return isHeld ? whileWorking(run, stopAt, situation) : whileWaiting(run, stopAt, policy, situation);
+    if (isHeld) return whileWorking(run, policy, situation);
+    return whileWaiting(run, policy.overlap === 'stop' ? due.next : Infinity, policy, situation);
   }
   // The job was removed during a run, which still works.
   if (isHeld) return waitForChange;
   if (record.asked !== undefined) return beginRequestedRun(record.asked, situation);
+
+  const takesOwed = policy.missed === 'all' && record.paused !== true;
+  const owedAt = takesOwed ? firstOwed(record, now - policy.notLaterThan - 1, now) : undefined;
+  if (owedAt !== undefined) return beginCountingRun(withoutOwed(record, owedAt), owedAt, situation);
   return due.at === undefined ? waitUntil(due.next) : beginScheduledRun(due.at, situation);
 }
 
@@ -93,12 +97,22 @@ export function dueRun(
  */
 export function wouldPause(schedule: Schedule, record: JobRecord, now: Millis): boolean {
   const through = throughOf(record);
-  return through > now + onTimeMs && countBetween(schedule, now, through) > 1 && !hasFixedTimes(record.cron);
+  return through > now + onTimeMs && countRuns(schedule, now, through - 1) > 1 && !hasFixedTimes(record.cron);
 }
 
-/** Another host works on the run. It is asked to stop at `stopAt`, when the next run is due. */
-function whileWorking(run: JobRun, stopAt: Millis, { record, now }: JobSituation): JobStep {
-  if (run.stop === true) return waitForChange;
+/** This host or another works on the run. With `overlap: 'stop'`, it is asked to stop when a further run becomes due. */
+export function whileWorking(
+  run: JobRun,
+  policy: JobPolicy,
+  { record, schedule, now }: Pick<JobSituation, 'record' | 'schedule' | 'now'>,
+): JobStep {
+  if (policy.overlap !== 'stop' || run.stop === true || record.paused === true) return waitForChange;
+
+  // A job that catches up has due runs all the time. They would stop each run at its start.
+  const stopAt = Math.max(
+    dueRun(schedule, record, now, policy).next,
+    schedule.next(Math.min(run.startedAt, now)) ?? Infinity,
+  );
   if (stopAt <= now) return replaceWith({ ...record, run: { ...run, stop: true } });
   return waitUntil(stopAt);
 }
@@ -111,11 +125,19 @@ function whileWaiting(run: JobRun, stopAt: Millis, { afterCrash }: JobPolicy, si
   const isTooDangerous = hasCrashed && (afterCrash === 'report' || (crashes ?? 0) >= crashesMax);
   const isSuperseded = stopAt <= now || run.stop === true;
   if (isTooDangerous || isSuperseded) return giveUp(record, run, now);
-  if (record.paused === true) return waitForChange;
-  const { retryAt = now } = run;
-  if (retryAt > now && retryAt <= now + retryWaitMaxMs) return waitUntil(Math.min(retryAt, stopAt));
+
+  // In a pause, a request cannot wait for the end of this run. So it gets the next attempt.
+  const isAsked = record.paused === true && record.asked !== undefined;
+  if (record.paused === true && !isAsked) return waitForChange;
+  if (!isAsked && awaitsRetry(run, now)) return waitUntil(Math.min(run.retryAt ?? now, stopAt));
   if (!mayRun) return { type: 'wait', until: stopAt, needsHost: true };
-  return beginAttempt(record, { ...run, attempt: run.attempt + 1, crashes }, situation);
+  const next = { ...run, attempt: run.attempt + 1, crashes };
+  return beginAttempt(isAsked ? { ...record, asked: undefined } : record, next, situation);
+}
+
+/** Whether the next attempt of a run may not begin yet. */
+export function awaitsRetry({ retryAt = -Infinity }: JobRun, now: Millis): boolean {
+  return retryAt > now && retryAt <= now + retryWaitMaxMs;
 }
 
 /** Ends a run that nobody works on, without another attempt. */
@@ -135,8 +157,12 @@ function beginScheduledRun(at: Millis, situation: JobSituation): JobStep {
   const { record, schedule, now } = situation;
   invariant(at > throughOf(record), 'a scheduled run begins once');
   invariant(at <= now, 'no run begins before its time');
-  const missed = countBetween(schedule, throughOf(record), at);
-  return beginRun(withThrough(record, at), { at, by: 'schedule', missed: missed > 0 ? missed : undefined }, situation);
+  const counted = withLeftOut(withoutOwed(record), countRuns(schedule, throughOf(record), at - 1));
+  return beginCountingRun(withThrough(counted, at), at, situation);
+}
+
+function beginCountingRun({ leftOut: missed, ...record }: JobRecord, at: Millis, situation: JobSituation): JobStep {
+  return beginRun(record, { at, by: 'schedule', missed }, situation);
 }
 
 function beginRun(record: JobRecord, run: Pick<JobRun, 'at' | 'by' | 'missed'>, situation: JobSituation): JobStep {
@@ -161,17 +187,6 @@ function beginAttempt(record: JobRecord, run: Omit<JobRun, 'host' | 'startedAt'>
     missed: run.missed,
   };
   return { type: 'write', record: { ...record, run: attempt, problem: undefined }, takes: true };
-}
-
-/** The number of scheduled times between two times, up to `missedCountMax`. */
-function countBetween(schedule: Schedule, after: Millis, before: Millis): number {
-  let count = 0;
-  let at = schedule.next(after) ?? Infinity;
-  while (at < before && count < missedCountMax) {
-    count++;
-    at = schedule.next(at) ?? Infinity;
-  }
-  return count;
 }
 
 /** The end of an attempt. */
@@ -217,7 +232,8 @@ function retryTime({ result, failures, stop }: JobRun, now: Millis, policy: JobP
 /** Leaves out the runs that have become due. */
 function withoutDueRuns(record: JobRecord, schedule: Schedule, now: Millis): JobRecord {
   const first = schedule.next(throughOf(record)) ?? Infinity;
-  return first > now ? record : withThrough(record, lastTime(schedule, first, now));
+  const counted = withLeftOut(withoutOwed(record), countRuns(schedule, throughOf(record), now));
+  return first > now ? counted : withThrough(counted, lastTime(schedule, first, now));
 }
 
 /** The record of a job that fails although no run has ended. */

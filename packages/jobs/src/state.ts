@@ -35,10 +35,20 @@ export interface JobRun {
   readonly stop?: boolean | undefined;
 }
 
+/** The times of a schedule after `after`, up to `until`. */
+export interface OwedRuns extends Required<ScheduleText> {
+  readonly after: Millis;
+  readonly until: Millis;
+}
+
 /** What the store keeps about a job. */
 export interface JobRecord extends Required<ScheduleText> {
-  /** Every run that was scheduled until then has been started or left out. */
+  /** Every run that was scheduled until then has been started or left out, or is in `owed`. */
   readonly through: Millis;
+  /** The runs that were due before a pause or a new schedule, the oldest first. Hosts up to 0.5.0 only keep this field. */
+  readonly owed?: readonly OwedRuns[] | undefined;
+  /** How many runs were left out that no run counts as `missed` yet. */
+  readonly leftOut?: number | undefined;
   /** `through` was set to `stored` for hosts of an earlier release, and means `exact`. */
   readonly shifted?: { readonly stored: Millis; readonly exact: Millis } | undefined;
   /** 2: nobody has to be warned that the times of the job differ from those of an earlier release. */
@@ -46,6 +56,7 @@ export interface JobRecord extends Required<ScheduleText> {
   /** The number of runs so far. */
   readonly number: number;
   readonly paused?: boolean | undefined;
+  readonly pausedAt?: Millis | undefined;
   /** When somebody asked for a run. */
   readonly asked?: Millis | undefined;
   /** The last run. */

@@ -9,6 +9,7 @@ import {
   type JobsOptions,
   type JobStore,
 } from '../src/index.ts';
+import { owedMax } from '../src/owed.ts';
 import { kvError, memoryKv, type KvLease } from '@grp/testkit/memory-kv';
 import { pino } from 'pino';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -357,4 +358,130 @@ test('after ready, a job that was just scheduled can be changed', async () => {
     clock.advance(100),
   ]);
   expect(await listRuns(kv, 'report')).toMatchObject([{ by: 'hand', result: 'ok' }]);
+});
+
+describe('policies together', () => {
+  const minutely = { cron: '* * * * *' };
+  const broken = (): never => {
+    throw new Error('no database');
+  };
+  /** Each run as its minute, and the number of runs that were left out before it. */
+  const history = async (kv: JobStore): Promise<string> =>
+    (await listRuns(kv, 'bill'))
+      .map(({ at, missed }) => `${new Date(at).getUTCMinutes()}${missed === undefined ? '' : `(${missed})`}`)
+      .toReversed()
+      .join(' ');
+
+  /** The run of minute 5 is done, and no host runs afterwards. */
+  async function behind() {
+    const world = start();
+    const first = world.open('a');
+    first.schedule('bill', minutely, () => {});
+    await until(world.clock, 5);
+    await world.clock.advance(1_000);
+    await first.close();
+    const change = async (minute: number, action: 'pause' | 'resume'): Promise<void> => {
+      await until(world.clock, minute);
+      await changeJob(world.kv, 'bill', action, { now: world.clock.wallMs() });
+    };
+    return { ...world, change };
+  }
+
+  test.each([
+    [{ missed: 'all' }, '5 6(2) 7 8 11'],
+    [{ missed: 'all', notLaterThanMs: 150_000 }, '5 8(4) 11'],
+    [{ missed: 'last' }, '5 11(5)'],
+  ] as const)('with %o, the runs before a pause are done or counted', async (options, expected) => {
+    const { clock, kv, open, change } = await behind();
+    await change(8, 'pause');
+    await change(9, 'pause');
+    await change(10, 'resume');
+    open('a').schedule('bill', { ...minutely, ...options }, () => {});
+    await clock.advance(61_000);
+    expect(await history(kv)).toBe(expected);
+  });
+
+  test('the runs before too many pauses are counted', async () => {
+    const { clock, kv, open, change } = await behind();
+    for (let minute = 6; minute < 8 + owedMax; minute++)
+      for (const action of ['pause', 'resume'] as const) await change(minute, action);
+    open('a').schedule('bill', { ...minutely, missed: 'all' }, () => {});
+    await clock.advance(50_000);
+    expect(await history(kv)).toMatch(/^5 6\(2\) 7 .* 20 21$/);
+  });
+
+  test.each([
+    [{ missed: 'all' }, '5 6 7 8 10'],
+    [{ missed: 'last' }, '5 8(2) 10'],
+  ] as const)('with %o, the runs before a new schedule are done or counted', async (options, expected) => {
+    const { clock, kv, open } = await behind();
+    await until(clock, 8);
+    open('a').schedule('bill', { cron: '*/5 * * * *', ...options }, () => {});
+    await until(clock, 11);
+    expect(await history(kv)).toBe(expected);
+  });
+
+  test('a single host stops a run for the next one, but not for those that it has missed', async () => {
+    const { clock, kv, open } = await behind();
+    await until(clock, 8);
+    const work = ({ run, signal }: JobContext) => sleep(clock, run.number === 4 ? dayMs : 1_000, signal);
+    open('a').schedule('bill', { ...minutely, overlap: 'stop', missed: 'all' }, work);
+    await clock.advance(70_000);
+    expect((await listRuns(kv, 'bill')).map(({ result }) => result)).toEqual(['ok', 'stopped', 'ok', 'ok', 'ok']);
+  });
+
+  test('skipped starts end and are counted, while a start of the run stands by', async () => {
+    const { clock, kv, open } = start();
+    const ended: string[] = [];
+    for (const [host, minute] of Object.entries({ a: 5, standby: 5, b: 6, c: 7, d: 8 })) {
+      await until(clock, minute);
+      const options = { ...minutely, timeZone: 'UTC', overlap: 'skip' } as const;
+      void open(host)
+        .once('bill', options, () => sleep(clock, 150_000))
+        .then(() => ended.push(host));
+    }
+    await clock.advance(10_000);
+    expect([ended.slice(0, 2), ended.length, await history(kv)]).toEqual([['b', 'c'], 4, '5 8(2)']);
+  });
+
+  test('the starts of a job that is paused before a retry end, and one takes a request', async () => {
+    const { clock, kv, open } = start();
+    const results: unknown[] = [];
+    const startAt = async (minute: number, work: () => void): Promise<void> => {
+      await until(clock, minute);
+      const jobs = open(`host${minute}`);
+      const options = { ...minutely, timeZone: 'UTC', retries: 1, retryPauseMs: 600_000 };
+      void jobs.once('bill', options, work).then((run) => (results.push(run?.result), jobs.close()));
+      await clock.advance(5_000);
+    };
+    await startAt(5, broken);
+    await changeJob(kv, 'bill', 'pause', { now: clock.wallMs() });
+    await startAt(6, () => {});
+    await changeJob(kv, 'bill', 'run', { now: clock.wallMs() });
+    await startAt(7, () => {});
+    expect(results).toEqual(['failed', 'failed', 'ok']);
+  });
+
+  test.each(['at once', 'later', 'never'])(
+    'a failure is reported once if its write times out, and takes effect %s',
+    async (when) => {
+      const { clock, kv, open, news } = start();
+      let stalled: Parameters<JobStore['txn']>[0] | undefined;
+      const store: JobStore = {
+        watch: (...args) => kv.watch(...args),
+        lease: (...args) => kv.lease(...args),
+        async txn(request, options) {
+          if (!JSON.stringify(request.do?.[0], ['value']).includes('failingSince')) return kv.txn(request, options);
+          if (stalled !== undefined && when === 'later') await kv.txn(stalled);
+          if (stalled !== undefined) return kv.txn(request, options);
+          stalled = request;
+          if (when === 'at once') await kv.txn(request);
+          throw new Error('timed out');
+        },
+      };
+      open('a', { store }).schedule('bill', minutely, broken);
+      await until(clock, 8);
+      expect(news).toEqual(['failing no database']);
+    },
+  );
 });

@@ -20,7 +20,9 @@ function tookText({ startedAt, endedAt }: Pick<JobRun, 'startedAt' | 'endedAt'>)
 function endedText(name: string, run: JobRun | undefined): string {
   if (run === undefined) return `${name} is paused, and has never run.`;
   const { host, startedAt, result } = run;
-  return `${name} ran on ${host} at ${timeOf(startedAt)}: ${result ?? 'not ended'}.`;
+  if (result === undefined || run.retryAt !== undefined)
+    return `Nothing to do for ${name}: its run on ${host} at ${timeOf(startedAt)} has not ended.`;
+  return `${name} ran on ${host} at ${timeOf(startedAt)}: ${result}.`;
 }
 
 /** What `job ls` says about the state of a job. */
