@@ -64,6 +64,7 @@ export function forwardingLog(
     leadingTerm: () => own.leadingTerm?.(),
     leader: () => own.leader(),
     servers: () => own.servers?.() ?? [],
+    storeName: () => group.manager.storeName,
     levels: levels && {
       get current() {
         return levels.current;

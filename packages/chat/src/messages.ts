@@ -89,6 +89,7 @@ export const methods = {
       next: uint(5),
       incarnation: optional(text(6)),
       createdAtMs: optional(uint(7)),
+      isOriginalChat: bool(8),
     }),
   ],
   setMember: ['SetMember', message({ requestId, room, name: text(3), isRemoved: bool(4) }), done],

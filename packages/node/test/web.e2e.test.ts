@@ -6,11 +6,26 @@ import { join } from 'node:path';
 import { ChatClient } from '@grp/chat';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createNode, type Node } from '../src/node.ts';
+import { goOnFromSurvivor } from '../src/recovery.ts';
 
 const password = 'correct horse';
 let node: Node;
 let web: string;
 let folder: string;
+
+async function start(): Promise<void> {
+  node = await createNode({
+    roles: ['chat', 'dfs'],
+    bind: '127.0.0.1:0',
+    dataDir: join(folder, 'data'),
+    web: '127.0.0.1:0',
+    webFiles: true,
+    console: join(folder, 'page'),
+  });
+  await node.start();
+  await node.ready();
+  web = node.status().web as string;
+}
 
 beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'grp-web-'));
@@ -19,17 +34,7 @@ beforeAll(async () => {
   // A test of the page itself is in the package of the console.
   await writeFile(join(page, 'web.html'), '<title>grp</title>');
   await writeFile(join(page, 'index.html'), '<title>console</title>');
-  node = await createNode({
-    roles: ['chat', 'dfs'],
-    bind: '127.0.0.1:0',
-    dataDir: join(folder, 'data'),
-    web: '127.0.0.1:0',
-    webFiles: true,
-    console: page,
-  });
-  await node.start();
-  await node.ready();
-  web = node.status().web as string;
+  await start();
   const chat = new ChatClient({ servers: [`127.0.0.1:${node.status().ports.chat}`] });
   await chat.register('Ann', password);
   chat.close();
@@ -192,7 +197,7 @@ async function store(name: string, person: Asking): Promise<{ readonly version: 
   return (await ask(`/v1/dfs/files/${name}?replicas=1`, { ...person, method: 'PUT', body: {} })).json() as never;
 }
 
-test('the files of a missing room are closed, also to whoever takes its name', async () => {
+test('a recovery closes the files of a missing room, also to whoever takes its name', async () => {
   const [dora, emil] = [await arrive('dora'), await arrive('emil')];
   const name = '.rooms/hr/pay.txt';
   const { version } = await store(name, dora);
@@ -208,6 +213,12 @@ test('the files of a missing room are closed, also to whoever takes its name', a
     expect(await list()).not.toContain('pay');
   };
 
+  expect((await ask(`/v1/dfs/files/${name}`, emil)).status).toBe(200);
+  expect(await list()).toContain('pay');
+
+  await node.stop();
+  await goOnFromSurvivor({ dataDir: join(folder, 'data'), group: 'chat', confirm: async () => {} });
+  await start();
   await expectClosed();
   await ask('/api/messages', {
     ...emil,

@@ -38,12 +38,14 @@ export function isSinceRoom({ room, nowMs }: RoomVisit, at: number): boolean {
 }
 
 /**
- * Invariant: a version from before the room is open to others only if its own author has sent it to this room. For
- * example, cleo takes the name of ann's lost room, and names ann's file in a message. It stays closed to her.
+ * Invariant: if the chat may have lost rooms, a version from before the room is open to others only if its own author has
+ * sent it to this room. For example, cleo takes the name of ann's lost room, and names ann's file in a message. It stays
+ * closed to her. A chat that was begun anew counts as an original, but all its accounts are younger than such files.
  */
 export async function isOpen(visit: RoomVisit, file: FileVersion): Promise<boolean> {
   if (isSinceRoom(visit, file.at)) return true;
-  if (file.author === visit.user && (await hasSameAuthor(visit, file))) return true;
+  const needsNoMessage = visit.room.isOriginalChat === true || file.author === visit.user;
+  if (needsNoMessage && (await hasSameAuthor(visit, file))) return true;
 
   // A message is older than its room if the clock has been set back since.
   const messages = await visit.firstMessages();

@@ -12,6 +12,8 @@ test.each([
   ['is closed if that account sends it', { messages: said('ann', ' (version 8)'), registeredAt: 5_000 }, false],
   ['is open to its author if the clocks differ a little', { createdAt: 0, user: 'ann', registeredAt: 600 }, true],
   ['is closed in a later room', {}, false],
+  ['is open in a later room of a chat that was never restored', { isOriginalChat: true }, true],
+  ['is closed in a chat that was begun anew', { isOriginalChat: true, registeredAt: 5_000 }, false],
   ['is open if its author has sent it', { messages: said('ann', ' (version 8, 9 bytes)') }, true],
   ['is open if its author has sent it with an old page', { messages: said('ann', ' 80x60') }, true],
   ['is closed if its author has sent another version', { messages: said('ann', ' (version 80)') }, false],
@@ -23,7 +25,14 @@ test.each([
   ['of a room with members is open at an older server', { createdAt: undefined, members: ['ann'] }, true],
 ])('a file %s', async (_, given, expected) => {
   const { user, createdAt, members, messages } = { user: 'cleo', createdAt: 200, members: [], messages: [], ...given };
-  const room = { id: 'hr', invitedOnly: false, members, invitations: [], createdAt };
+  const room = {
+    id: 'hr',
+    invitedOnly: false,
+    members,
+    invitations: [],
+    createdAt,
+    isOriginalChat: 'isOriginalChat' in given,
+  };
   const wasRegistered = async (_name: string, byMs: number) => ({ registeredAt: 0, ...given }).registeredAt <= byMs;
 
   expect(await isOpen({ user, room, nowMs: 300, firstMessages: async () => messages, wasRegistered }, file)).toBe(

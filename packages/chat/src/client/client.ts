@@ -328,7 +328,9 @@ export class ChatClient {
       const { identity, ...options } = checked('describeRoom', { room }, given, { identity: is.boolean });
       const { id, invitedOnly, members, invitations, ...more } = await call('describeRoom', { room }, options);
       const details = { id, invitedOnly, members, invitations: invitations.map(invitationOf) };
-      return identity === true ? { ...details, incarnation: more.incarnation, createdAt: more.createdAtMs } : details;
+      if (identity !== true) return details;
+      const { incarnation, createdAtMs: createdAt, isOriginalChat } = more;
+      return { ...details, incarnation, createdAt, ...(isOriginalChat && { isOriginalChat }) };
     });
   }
 

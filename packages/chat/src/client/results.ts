@@ -41,6 +41,8 @@ export interface ChatRoomDetails {
   readonly incarnation?: string | undefined;
   /** With `identity`: Unix ms, or 0 for a missing room. Servers up to 0.4.0 send neither this nor `incarnation`. */
   readonly createdAt?: number | undefined;
+  /** With `identity`: the chat was never restored, recovered or forked, so it has lost no room of this name. */
+  readonly isOriginalChat?: boolean | undefined;
 }
 
 /** A link with which people can join a room. */

@@ -383,6 +383,7 @@ export class ChatOperations {
       next: end < (room?.members.size ?? 0) ? end : 0,
       incarnation: room && incarnationOf(view(), name),
       createdAtMs: room?.createdAtMs ?? 0,
+      isOriginalChat: this.#options.log.storeName?.().endsWith('+') === true, // the lineage follows the plus
     };
   }
 
