@@ -73,10 +73,11 @@ test('no variable and no file makes a removal recursive', async () => {
 test('all flags of 0.4.0 take shared values', () => {
   const later = [
     'dfs:put --skip-unchanged',
+    'dfs:restore --no-s3-keys',
     ...['dfs:rm', 'dfs:delete'].flatMap((id) => [`${id} --recursive`, `${id} --yes`]),
   ];
   const undeclared = Object.entries(COMMANDS).flatMap(([id, { flags }]) =>
     Object.keys(flags).flatMap((flag) => (sharedEffect(id, flag) === undefined ? `${id} --${flag}` : [])),
   );
-  expect(undeclared).toEqual(later);
+  expect(undeclared.toSorted()).toEqual(later.toSorted());
 });

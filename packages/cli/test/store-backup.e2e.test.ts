@@ -199,8 +199,15 @@ test('a restore says which part it takes, and fails if a new store gets none of 
   expect(await fresh.dfs('restore', path, '--json')).toMatchObject({
     code: 1,
     lines: [{ put: 3, conflicts: [], skippedKeys: [key.id], lacksKeys: true }],
-    stderr: expect.stringContaining('--s3-keys'),
+    stderr: expect.stringMatching(/--s3-keys.*--no-s3-keys/),
   });
+  const [empty, staging] = await Promise.all([openStore(1), openStore(1)]);
+  await staging.withBucket('docs');
+  for (const store of [empty, staging])
+    expect(await store.dfs('restore', path, '--no-s3-keys', '--json')).toMatchObject({
+      code: 0,
+      lines: [{ skippedKeys: [key.id], lacksKeys: false }],
+    });
   expect(await fresh.dfs('restore', path, '--s3-keys', '--json')).toMatchObject({ code: 0, lines: [{ put: 1 }] });
 });
 

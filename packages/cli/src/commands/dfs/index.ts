@@ -319,7 +319,7 @@ const DfsRestore = command(DfsCommand, {
   summary: 'Restore a backup into a running file store, or check it',
   description: `Versions return with their numbers, times, attributes and S3 ids. No file of the store is overwritten, but versions without an intact replica are repaired. If the command is interrupted, repeat it: it continues.
 Old numbers need format level 6, which release 0.3.0 cannot open.
-Exit code 1: the store has other versions of a file, a version stays unreadable, files in the backup are missing or corrupt, or a new store needs --s3-keys. The command lists them.`,
+Exit code 1: the store has other versions of a file, a version stays unreadable, files in the backup are missing or corrupt, or a new store needs --s3-keys or --no-s3-keys. The command lists them.`,
   examples: {
     'Check the backup': 'grp dfs restore files.backup --check',
     'Through a node on another host': 'grp dfs restore files.backup --node http://10.0.0.1:7953',
@@ -333,13 +333,14 @@ Exit code 1: the store has other versions of a file, a version stays unreadable,
     prefix: several('restore the files whose names start with this', 'PREFIX'),
     bucket: several('restore this bucket, with its settings', 'NAME'),
     's3-keys': toggle('also restore S3 keys, even revoked ones (default: only with all files, into a new store)'),
+    'no-s3-keys': toggle('restore no S3 keys, even with --s3-keys'),
     'dry-run': toggle('compare, and list what would be restored'),
   },
   async run({ args: { file }, flags }) {
     const { checkFiles, restoreFiles } = await import('./restore-report.ts');
     if (flags.check) return checkFiles(this, file);
     const { only: names = [], prefix: prefixes = [], bucket: buckets = [], 's3-keys': withKeys } = flags;
-    const choice = { names, prefixes, buckets, withKeys };
+    const choice = { names, prefixes, buckets, withKeys, withoutKeys: flags['no-s3-keys'] };
     return restoreFiles(this, { path: file, clients: await this.clients(flags), choice, dryRun: flags['dry-run'] });
   },
 });

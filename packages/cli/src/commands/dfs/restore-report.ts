@@ -77,7 +77,9 @@ export async function restoreFiles(
     process.exitCode = 1;
   if (report.lacksKeys) {
     process.exitCode = 1;
-    process.stderr.write('grp: The S3 clients of the backup have no access without their keys. Add --s3-keys.\n');
+    process.stderr.write(
+      'grp: The S3 clients of the backup have no access without their keys. Add --s3-keys, or --no-s3-keys to leave them out.\n',
+    );
   }
   return grp.show(document('grp.dfs.restore/1', { file, dryRun, ...report }), () => reportText(report, options));
 }
@@ -106,6 +108,7 @@ function reportText(
     loweredFrom !== undefined &&
       `Too few file servers run, so the files get a lower replication factor. When more have joined: ${dfs} setrep ${loweredFrom}`,
     skippedKeys.length > 0 &&
+      choice?.withoutKeys !== true &&
       `Left out S3 keys that may have been revoked: ${skippedKeys.map(shown).join(', ')}. To restore all, add --s3-keys; for one: --only ${keyPrefix}ID`,
     ...conflicts.map((name) => `UNCHANGED ${shown(name)}: the store has ${why(name)}.`),
     !conflicts.every(isBucket) &&

@@ -41,6 +41,8 @@ interface Choice {
   readonly buckets: readonly string[];
   /** S3 keys return, although the store may have revoked them. */
   readonly withKeys: boolean;
+  /** No S3 key returns, also not into a new store. */
+  readonly withoutKeys?: boolean;
 }
 
 const everything: Choice = { names: [], prefixes: [], buckets: [], withKeys: false };
@@ -197,7 +199,11 @@ export async function restoreStore(options: StoreRestoreOptions) {
   return {
     ...counts,
     // A store without the backup's files has hardly revoked its keys, and the clients of S3 need them.
-    lacksKeys: isWhole(choice) && tally.skippedKeys.size > 0 && !(hadFile && tally.present + tally.repaired.length > 0),
+    lacksKeys:
+      isWhole(choice) &&
+      choice.withoutKeys !== true &&
+      tally.skippedKeys.size > 0 &&
+      !(hadFile && tally.present + tally.repaired.length > 0),
     present: Math.max(0, tally.present),
     restored: [...tally.restored].filter((name) => !tally.conflicts.has(name)),
     // The store may have just the version that is corrupt here. Nobody must be advised to erase it.
@@ -411,7 +417,8 @@ async function isDue(run: Run, file: CurrentFile, saved: SavedVersion, unreadabl
     return false;
   }
 
-  if (name.startsWith(keyPrefix) && target.hadKeys && !choice.withKeys && !choice.names.includes(name)) {
+  const mayBeRevoked = target.hadKeys && !choice.withKeys && !choice.names.includes(name);
+  if (name.startsWith(keyPrefix) && (mayBeRevoked || choice.withoutKeys === true)) {
     tally.skippedKeys.add(name.slice(keyPrefix.length));
     return false;
   }
