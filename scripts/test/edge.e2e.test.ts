@@ -149,7 +149,8 @@ describe('a function of the program has the async context of its registration, o
         return ((...args) => {
           const present = request.getStore();
           called.add(what);
-          if (present !== undefined && present !== own) wrong.add(`${what} of ${own} ran as ${present}`);
+          const needsOwn = /^the option (?:log|onError)$/.test(what);
+          if ((needsOwn || present !== undefined) && present !== own) wrong.add(`${what} of ${own} ran as ${present}`);
           return work?.(...args);
         }) as NonNullable<typeof work>;
       };

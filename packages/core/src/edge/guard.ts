@@ -11,7 +11,7 @@ export type Report = (error: GrpError) => void;
 
 /**
  * The `Report` of a handle: it logs the error, and passes it to the program's `onError`, or else emits a process
- * warning. `onError` has no async context.
+ * warning. `onError` has the async context that `openChecks` has given it, and never that of this call.
  * @param event the name of the line in the log
  */
 export function reporterOf(
@@ -79,18 +79,36 @@ export function guarded<Args extends readonly unknown[]>(
 
 /**
  * Like `loggerOf`. If the logger throws, the line is lost, and the first such error becomes a process warning. The logger
- * has no async context.
+ * has the async context that `openChecks` has given it, and never that of this call.
  */
 export function guardedLogger(given: AnyLogger | undefined): Logger {
+  return detached(() => boundLogger(given));
+}
+
+/** The loggers and functions that have their context. A handle passes them on to its parts, which check them again. */
+const bound = new WeakSet<object>([silentLogger]);
+
+/** Gives `onError` the present async context, unless it has one. */
+export function boundHandler(given: Report): Report {
+  const handler = bound.has(given) ? given : bindContext(given);
+  bound.add(handler);
+  return handler;
+}
+
+/** Guards a logger, and gives it the present async context, unless it has one. */
+export function boundLogger(given: AnyLogger | undefined): Logger {
   const logger = loggerOf(given);
-  if (logger === silentLogger) return logger;
+  if (bound.has(logger)) return logger;
+
   let hasFailed = false;
   const report: Report = (error) => {
     if (!hasFailed) warn(error);
     hasFailed = true;
   };
   const log: Logger['log'] = (...line) => logger.log(...line);
-  return { log: detached(() => guarded(report, 'The logger', log)) };
+  const wrapper = { log: guarded(report, 'The logger', log) };
+  bound.add(wrapper);
+  return wrapper;
 }
 
 /**

@@ -5,6 +5,7 @@ import type { AnyLogger } from '../logger.ts';
 import type { Cancel, Clock } from '../ports.ts';
 import { is, type OptionChecks } from './checks.ts';
 import { detached } from './context.ts';
+import { boundHandler, boundLogger } from './guard.ts';
 
 /** The options that every opener takes. */
 export interface OpenOptions {
@@ -35,14 +36,17 @@ export interface Closable {
 /** A promise for the end of a client. It also fits the type `void`, which released programs expect. */
 export type Closing = Promise<void> & void;
 
-/** The checks of the options that every opener takes. */
+/** The checks of the options that every opener takes. Run them at the call, whose async context they keep. */
 export const openChecks: OptionChecks<OpenOptions> = {
   signal: is.signal,
-  logger: is.such(
-    'a Logger, a logger of pino, or console',
-    (value) => is.objectWith('log').holds(value) || is.objectWith('debug', 'info', 'warn', 'error').holds(value),
-  ),
-  onError: is.function,
+  logger: {
+    ...is.such(
+      'a Logger, a logger of pino, or console',
+      (value) => is.objectWith('log').holds(value) || is.objectWith('debug', 'info', 'warn', 'error').holds(value),
+    ),
+    read: boundLogger,
+  },
+  onError: { ...is.function, read: boundHandler },
 };
 
 /** The checks of the options of a call that waits. */

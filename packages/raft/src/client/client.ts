@@ -139,7 +139,7 @@ export const clientChecks: OptionChecks<RaftClientOptions> = {
   timeoutMs: is.timeout,
   codec: codecCheck,
   logger: openChecks.logger,
-  onError: is.function,
+  onError: openChecks.onError,
 };
 
 // All waiting requests share one attempt, so attempts can be frequent. An election takes a few hundred ms.

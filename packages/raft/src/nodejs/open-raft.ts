@@ -150,7 +150,10 @@ export interface RaftServer<Command, Answer, Query, Result = Answer> extends Lis
 export function openRaft<Command, Answer, Query = Command, Result = Answer>(
   options: RaftServerOptions<Command, Answer, Query, Result> | OpenRaftOptions<Command, Answer, Query, Result>,
 ): Promise<RaftServer<Command, Answer, Query, Result>> {
-  return namingCaller(options, () => detached(() => openServer(checkedOptions('openRaft', options))));
+  return namingCaller(options, () => {
+    const checked = checkedOptions('openRaft', options);
+    return detached(() => openServer(checked));
+  });
 }
 
 async function openServer<Command, Answer, Query, Result>(

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { freeMemory, GrpError, type OpenOptions } from '@grp/core';
-import { checkOptions, checkValue, guarded, is, reporterOf, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, checkValue, guarded, is, openChecks, reporterOf, type OptionChecks } from '@grp/core/edge';
 import { isStore } from '../../port-checks.ts';
 import type { BlobReader } from './blob-reader.ts';
 import type { BlobStore } from './blob-store.ts';
@@ -38,7 +38,7 @@ export interface ScrubOptions extends Pick<OpenOptions, 'onError'> {
 const scrubChecks: OptionChecks<ScrubOptions> = {
   bytesPerSecond: is.number({ min: 1, max: Infinity }),
   onDamaged: is.function,
-  onError: is.function,
+  onError: openChecks.onError,
   signal: is.signal,
 };
 

@@ -6,7 +6,7 @@
  * @module
  */
 import type { NodeId } from '@grp/core';
-import { checkOptions, checkValue, guarded, is, warn } from '@grp/core/edge';
+import { checkOptions, checkValue, guarded, is, openChecks, warn } from '@grp/core/edge';
 import {
   ClusterAdapterWithHeartbeat,
   MessageType,
@@ -42,7 +42,7 @@ export function gmsAdapter(
   options: GmsAdapterOptions = {},
 ): (namespace: { readonly name: string }) => Adapter {
   checkValue('gmsAdapter', 'the group', group, is.objectWith('on', 'post'));
-  const checked = checkOptions('gmsAdapter', options, { onError: is.function });
+  const checked = checkOptions('gmsAdapter', options, { onError: openChecks.onError });
   const onError = guarded(warn, 'onError', checked.onError ?? ((error: Error) => process.emitWarning(error)));
   const connection = new Connection(group, (cause) =>
     onError(cause instanceof Error ? cause : new Error(String(cause))),
