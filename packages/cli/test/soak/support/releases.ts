@@ -23,6 +23,7 @@ export const releaseLevels: Readonly<Record<string, number>> = {
   cd3d4ef7: 4,
   a8d621eb: 5,
   '475ed8a7': 6,
+  da865171: 6,
   today: 6,
 };
 
