@@ -5,7 +5,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { systemClock, type Address } from '@grp/core';
 import { credentials } from '@grpc/grpc-js';
-import { isLong } from '@grp/testkit/long';
+import { isLong, busyMs } from '@grp/testkit/long';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { freePorts } from '@grp/testkit/free-ports';
 import { ChatMachine } from '../src/chat-machine.ts';
@@ -164,7 +164,7 @@ describe('a server without a response', () => {
       await serve(new ChatMachine(), port);
       const healedAt = performance.now();
       await sent;
-      expect(performance.now() - healedAt).toBeLessThan(5_000);
+      expect(performance.now() - healedAt).toBeLessThan(3_000 + busyMs);
     },
   );
 });
@@ -226,6 +226,6 @@ test('a server that wants a certificate from its clients is reported as that, at
   };
   const begun = performance.now();
   await expect(ask(credentials.createSsl(cert))).rejects.toThrow(/certificate required/);
-  expect(performance.now() - begun).toBeLessThan(10_000); // the client would wait for 30 s
+  expect(performance.now() - begun).toBeLessThan(8_000 + busyMs); // the client would wait for 30 s
   await expect(ask(credentials.createSsl(cert, key, cert))).resolves.toBeUndefined();
 });

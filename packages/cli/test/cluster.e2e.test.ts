@@ -146,7 +146,8 @@ describe('a detached cluster', () => {
 
   test('reports a node that crashed by itself', async () => {
     const [, , n3] = await nodes();
-    process.kill(n3?.pid ?? 0, 'SIGKILL');
+    expect(n3?.pid).toBeGreaterThan(0);
+    process.kill(n3?.pid as number, 'SIGKILL');
     await expect.poll(async () => (await nodes())[2]).toMatchObject({ state: 'exited', exitCode: null });
   });
 

@@ -1,5 +1,5 @@
 import type { Browser, Page } from 'playwright-core';
-import { isLong } from '@grp/testkit/long';
+import { isLong, busyMs } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { noBrowser, openBrowser } from '@grp/testkit/browser';
 import { cutParts, findings } from './support/findings.ts';
@@ -97,7 +97,7 @@ describe.runIf(noBrowser === undefined && isLong)(`the console of 50 nodes (npm 
     server.child.kill('SIGKILL');
     const began = performance.now();
     await page.getByText(`Cut off from ${serverName} since`).waitFor();
-    expect(performance.now() - began).toBeLessThan(3_000);
+    expect(performance.now() - began).toBeLessThan(1_000 + busyMs);
     const filter = `getComputedStyle(document.querySelector('[data-stale=true]')).filter`;
     expect(await page.evaluate(filter)).toContain('grayscale');
     await page.getByText(`${serverName} has not responded since`).waitFor();

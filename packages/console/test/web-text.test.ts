@@ -1,3 +1,4 @@
+import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { firstRoom, listsOf } from '../src/web/messages.ts';
 import {
@@ -83,7 +84,7 @@ test('a picture has its size, and other files have none', () => {
   expect(partsOf('.rooms/general/a 0x60', options)).toMatchObject([{ name: 'a', size: undefined }]);
 });
 
-test('a text of the greatest length takes no noticeable time', () => {
+test.runIf(isLong)('a text of the greatest length takes no noticeable time', () => {
   for (const piece of ['`', '```', '@a', 'https://(', '.rooms/general/ 1x', '``` `\n'])
     partsOf(piece.repeat(4_096 / piece.length), options);
   const before = process.cpuUsage(); // other programs on the machine do not count

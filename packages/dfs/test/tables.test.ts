@@ -1,4 +1,6 @@
 import { seededRandom } from '@grp/sim';
+import { isLong } from '@grp/testkit/long';
+import { collectGarbage } from '@grp/testkit/garbage';
 import { describe, expect, test } from 'vitest';
 import { blobIdFrom } from '../src/model.ts';
 import { BlobTable } from '../src/meta/blob-table.ts';
@@ -116,11 +118,12 @@ describe('the table of blobs', () => {
     expect(slots.map((slot) => captured(slot))).toEqual(records);
   });
 
-  test('a report during a snapshot does not copy the records', () => {
+  test.runIf(isLong)('a report during a snapshot does not copy the records', async () => {
     const table = new BlobTable();
     const blobs = Array.from({ length: 20_000 }, () => blobIdFrom(random));
     for (const blob of blobs) table.set({ ...recordOf(blob), attributes: 'a'.repeat(50) });
     table.capture();
+    await collectGarbage();
     const before = process.memoryUsage().arrayBuffers;
     for (let at = 0; at < blobs.length; at += 1_000) table.setHolders(blobs[at] as string, ['n9'], 9);
     expect((process.memoryUsage().arrayBuffers - before) / blobs.length).toBeLessThan(20);

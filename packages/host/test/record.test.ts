@@ -2,6 +2,8 @@ import { mkdtempSync, readFileSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger } from '@grp/core';
+import { isLong } from '@grp/testkit/long';
+import { keptBytes } from '@grp/testkit/garbage';
 import { describe, expect, test } from 'vitest';
 import { nodeError } from '../src/errors.ts';
 import { digestOf, noteEvent, Recorder, tapLogger, tapStateMachine } from '../src/data/record.ts';
@@ -93,10 +95,10 @@ describe('recorder', () => {
 
   test('keeps in memory what its buffer takes, and no more, however much happens', async () => {
     const { recorder } = await openRecorder('memory', { bufferBytesMax: 65_536, bytesMax: 1_000_000_000 });
-    const before = process.memoryUsage().heapUsed;
+    const before = isLong ? await keptBytes() : 0;
     for (let count = 0; count < 200_000; count++) recorder.departure('swim', '127.0.0.1:7956', message);
     expect(recorder.omittedCount).toBeGreaterThan(199_000);
-    expect(process.memoryUsage().heapUsed - before).toBeLessThan(128 * 1_048_576); // what is not collected yet is in it
+    if (isLong) expect((await keptBytes()) - before).toBeLessThan(8 * 1_048_576);
     await recorder.close();
   });
 

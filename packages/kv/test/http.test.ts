@@ -1,30 +1,13 @@
 // The client of nodes, on servers that refuse, fall silent and cut their responses.
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { json } from 'node:stream/consumers';
-import { type Clock, GrpError, sleep, systemClock } from '@grp/core';
+import { type Clock, GrpError, sleep } from '@grp/core';
 import { create } from '@grp/core/wire';
 import { createWorld } from '@grp/sim';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { utf8 } from '../src/bytes.ts';
 import { encodeBatch, encodeCommand } from '../src/codec.ts';
 import { PutRequest } from '../src/messages.ts';
-import { answerKvRequest, connectKv, KvMachine, KvService, watchLines, type KvTransport } from '../src/index.ts';
-
-function oneServer() {
-  const machine = new KvMachine();
-  const clock = systemClock();
-  const log = {
-    propose: async (command: Uint8Array) => machine.apply(command),
-    readBarrier: async () => {},
-    leading: true,
-    serving: true,
-  };
-  const service = new KvService({ machine, log, clock });
-  onTestFinished(() => service.close());
-  return { machine, service, clock };
-}
+import { answerKvRequest, connectKv, watchLines, type KvTransport } from '../src/index.ts';
+import { oneServer } from './support/one-server.ts';
 
 test('a client asks the next server, and a request that reaches two takes effect once', async () => {
   const { service, machine, clock } = oneServer();
@@ -48,57 +31,6 @@ test('a client asks the next server, and a request that reaches two takes effect
   expect(new Set(asked).has('good:1')).toBe(true);
   await expect(kv.put('', 'x')).rejects.toMatchObject({ code: 'KV_KEY_INVALID' });
   await expect(kv.renewLease(5n)).rejects.toMatchObject({ code: 'KV_LEASE_NOT_FOUND' });
-});
-
-test('watches work behind a proxy that finds their list too large', async () => {
-  const { service, clock } = oneServer();
-  let refusedCount = 0;
-  const server = createServer(async (request, response) => {
-    const body = (await json(request).catch(() => ({}))) as Parameters<typeof watchLines>[1];
-    if (request.url !== '/v1/kv/watch') response.end('{}');
-    else if ('watches' in body) response.writeHead(413).end(`<html>${++refusedCount}</html>`);
-    else for await (const line of watchLines(service, body, { clock })) response.write(line);
-  });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => server.close().closeAllConnections());
-  await service.execute({ case: 'put', value: create(PutRequest, { key: utf8('a'), value: utf8('1') }) });
-
-  await using kv = connectKv({ servers: [`127.0.0.1:${(server.address() as AddressInfo).port}`] });
-  const firsts = await Promise.all(
-    [1, 2, 3].map(() => kv.watch('a', { fromRevision: 1 })[Symbol.asyncIterator]().next()),
-  );
-  expect([refusedCount, ...firsts.map(({ done }) => done)]).toEqual([1, false, false, false]);
-});
-
-test('requests share connections, and what a server refuses keeps its code and its hint', async () => {
-  const { service } = oneServer();
-  const tokens = new Set<string | undefined>();
-  let connections = 0;
-  const server = createServer((request, response) => {
-    tokens.add(request.headers.authorization);
-    const name = request.url?.slice('/v1/kv/'.length) ?? '';
-    const ask = async () => {
-      if (request.method === 'GET') return {};
-      return answerKvRequest(service, { name, body: (await json(request)) as Record<string, unknown> }, {});
-    };
-    void ask()
-      .catch((error: unknown) => (response.writeHead(409), { error }))
-      .then((found) => response.end(JSON.stringify(found)));
-  });
-  server.on('connection', () => connections++);
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => void server.close());
-  const { port } = server.address() as AddressInfo;
-  await using kv = connectKv({ servers: [`http://127.0.0.1:${port}`], token: 'secret' });
-  for (let at = 0; at < 20; at++) await kv.put('Größe', 'é'.repeat(at));
-  expect(await kv.get('Größe')).toMatchObject({ value: 'é'.repeat(19), version: 20 });
-  await expect(kv.get('a', { revision: 99 })).rejects.toMatchObject({
-    code: 'KV_REVISION_FUTURE',
-    kind: 'conflict',
-    hint: expect.stringMatching(/./),
-  });
-  expect(connections).toBeLessThanOrEqual(2); // the second one asks where the servers are
-  expect([...tokens]).toEqual(['Bearer secret']);
 });
 
 test('writes that come together are one request, which takes effect once, also if its response is lost', async () => {

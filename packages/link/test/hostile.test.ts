@@ -3,6 +3,8 @@ import { wake } from '@grp/core';
 import { LinkMachine } from '@grp/link/protocol';
 import { seededRandom } from '@grp/sim';
 import * as fc from 'fast-check';
+import { isLong } from '@grp/testkit/long';
+import { keptBytes } from '@grp/testkit/garbage';
 import { describe, expect, test } from 'vitest';
 import { address, Pair, type Packet } from './pair.ts';
 
@@ -89,14 +91,14 @@ test('a proven peer that contradicts itself loses its session, on both sides, an
   expect(pair.peer('b').drops).toEqual({ 'receive.broken': 1 });
 });
 
-test('a peer that claims a long message and sends none of it costs no memory to speak of', () => {
+test.runIf(isLong)('a peer that claims a long message and sends none of it costs no memory to speak of', async () => {
   const pair = new Pair({ maxPayloadBytes: 16_777_216, reassemblyBytesMax: 16_777_216 });
   pair.meet();
   pair.say('a', new Uint8Array(16_777_216));
-  const { heapUsed, external } = process.memoryUsage();
+  const before = await keptBytes();
   pair.carry((_, index) => index === 0);
-  const after = process.memoryUsage();
-  expect(after.heapUsed + after.external - heapUsed - external).toBeLessThan(2_000_000);
+  expect((await keptBytes()) - before).toBeLessThan(2_000_000);
+  expect(pair.log).toEqual([]);
 });
 
 test('an ack of what was never sent is counted and ignored', () => {

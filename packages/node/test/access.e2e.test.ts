@@ -435,17 +435,20 @@ test('a right of a bucket is not taken from a name that only looks like its user
 test('a token that may read gets no secret of an S3 key', async () => {
   const { id, secret } = await operate<Key>('dfs/key', { user: 'backup' });
   const name = encodeURIComponent(`/s3/key/${id}`);
-  for (const path of [
+  const paths = [
     `ls?prefix=${name}`,
     `stat?name=${name}`,
     `versions?name=${name}`,
     `files/${name}`,
     'store',
     'buckets',
-  ])
-    expect(JSON.stringify(await ask(ports.http, `GET /v1/dfs/${path}`, { token: secrets.reader }))).not.toContain(
-      secret,
-    );
+  ];
+  const responses = await Promise.all(
+    paths.map((path) => ask(ports.http, `GET /v1/dfs/${path}`, { token: secrets.reader })),
+  );
+
+  expect(responses.map(({ status }) => status)).toEqual([200, 400, 200, 403, 200, 200]);
+  expect(JSON.stringify(responses)).not.toContain(secret);
 });
 
 test("a client that offers HTTP/2 and HTTP/1.1, as proxies do, gets HTTP/2 on etcd's port", async () => {

@@ -5,6 +5,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import type { Address } from '@grp/core';
+import { busyMs } from '@grp/testkit/long';
 import { expect, onTestFinished, test } from 'vitest';
 import { testCertificate, testKey } from '@grp/testkit/certificate';
 import { freeAddress } from '@grp/testkit/free-ports';
@@ -94,7 +95,7 @@ test('a client that never finishes its request does not keep the node from stopp
   await get(node, '/livez');
   const begun = performance.now();
   await node.stop();
-  expect(performance.now() - begun).toBeLessThan(5_000);
+  expect(performance.now() - begun).toBeLessThan(3_000 + busyMs);
 });
 
 test('a client that is too slow with its request is cut off', async () => {

@@ -2,14 +2,14 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePorts } from '@grp/testkit/free-ports';
-import { isLong } from '@grp/testkit/long';
+import { isLong, busyMs } from '@grp/testkit/long';
 import { expect, onTestFinished, test } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { createNode, type Node } from '../src/node.ts';
 import { post } from './support/http-client.ts';
 
 /** Without a majority no write would get through before a server is back: here that is never waited for. */
-const pauseMsMax = 10_000;
+const pauseMsMax = 8_000 + busyMs;
 
 test.each(isLong ? [3, 5] : [3])(
   'a restart of %d servers, one after the other as /readyz allows, never stops the writes and loses none',

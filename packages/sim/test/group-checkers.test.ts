@@ -335,4 +335,4 @@ test('a run of 20,000 events is judged without a time that grows with its square
     events.push(send(message), ...everywhere(message, 1, number, members));
   }
   expect(judge([...events, calm])).toEqual({});
-}, 60_000);
+});

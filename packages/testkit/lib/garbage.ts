@@ -13,3 +13,10 @@ export async function collectGarbage(): Promise<void> {
     gc();
   }
 }
+
+/** The bytes of all objects and buffers that are still in use. */
+export async function keptBytes(): Promise<number> {
+  await collectGarbage();
+  const { heapUsed, arrayBuffers } = process.memoryUsage();
+  return heapUsed + arrayBuffers;
+}

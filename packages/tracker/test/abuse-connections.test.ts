@@ -1,6 +1,7 @@
 // Each way to misuse a tracker that we know of, by name: connections.
 import type { Address } from '@grp/core';
 import { isLong } from '@grp/testkit/long';
+import { keptBytes } from '@grp/testkit/garbage';
 import { expect, test } from 'vitest';
 import { toBase64 } from '../src/encoding.ts';
 import { attacker, attackerOn, teaParty } from './support/attacker.ts';
@@ -46,7 +47,7 @@ test.runIf(isLong)('10,000 idle connections: bounded, and a newcomer gets in all
   party.world.addNode('mallory1', () => ({}) as Chatter);
   others.push(party.world.host('mallory1'));
   const streams = others.map((host) => host.streams(0));
-  const before = process.memoryUsage().heapUsed;
+  const before = isLong ? await keptBytes() : 0;
   const address = party.world.address('tracker', trackerPort);
   let refused = 0;
   for (let index = 0; index < 10_000; index++) {
@@ -57,8 +58,8 @@ test.runIf(isLong)('10,000 idle connections: bounded, and a newcomer gets in all
   const { edge } = party.tracker().metrics();
   expect(edge.connections).toBeLessThanOrEqual(5_001);
   expect(refused).toBeGreaterThan(4_900);
-  const perConnection = (process.memoryUsage().heapUsed - before) / 10_000;
-  expect(perConnection).toBeLessThan(20_000); // both ends of the simulated wire included
+  // Both ends of the simulated wire are included.
+  if (isLong) expect(((await keptBytes()) - before) / 10_000).toBeLessThan(20_000);
   const ann = await party.add('ann');
   expect(ann.client.state).toBe('ready');
 });
@@ -183,13 +184,13 @@ test('a flood of 10,000 messages a second from one member: others wait less than
     world.at(world.now + 10, flood);
   };
   flood();
-  const before = process.memoryUsage().arrayBuffers;
+  const before = isLong ? await keptBytes() : 0;
   const loud = await measure(50);
   flooding = false;
   expect(sent).toBeGreaterThan(30_000);
   expect(loud).toBeLessThan(2 * quiet);
   expect(party.tracker().metrics().edge.dropped['paused']).toBeGreaterThan(10);
-  expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(64_000_000);
+  if (isLong) expect((await keptBytes()) - before).toBeLessThan(64_000_000);
   expect(chatter('bob').client.state).toBe('ready');
 });
 

@@ -12,7 +12,7 @@ import { parseAddress, type Address, type Streams } from '@grp/core';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { msUntil, until } from '@grp/testkit/until';
 import { openNetwork, type Network } from '@grp/transport-udp';
-import { isLong } from '@grp/testkit/long';
+import { isLong, busyMs } from '@grp/testkit/long';
 import { afterEach, describe, expect, test } from 'vitest';
 import {
   createTracker,
@@ -91,7 +91,7 @@ describe.each([
     const start = performance.now();
     await bob.stop();
     await until(() => members(ann).length === 1, 'bob has left');
-    expect([heard, performance.now() - start < 5_000]).toEqual([['hello'], true]); // a silent client is lost after 7 s
+    expect([heard, performance.now() - start < 3_000 + busyMs]).toEqual([['hello'], true]); // a silent client is lost after 7 s
   });
 
   test('the tracker stops in order, with clients connected, and at once', async () => {
@@ -99,7 +99,7 @@ describe.each([
     const start = performance.now();
     await tracker.stop();
     await until(() => ann.state === 'lost', 'the client hears it');
-    expect(performance.now() - start).toBeLessThan(5_000);
+    expect(performance.now() - start).toBeLessThan(3_000 + busyMs);
   });
 });
 

@@ -5,7 +5,18 @@
 // Each mistake is a patch in `packages/*/test/mistakes`, which names the test file that should fail. The patches are applied
 // in a copy of this directory. Exit code 0, or 8 if a test fails without a mistake, or a mistake is not noticed; 2: usage.
 import { execFileSync } from 'node:child_process';
-import { cpSync, existsSync, globSync, mkdtempSync, readdirSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { inspect } from 'node:util';
@@ -76,11 +87,16 @@ const notTested: Outcome = { failure: undefined, seconds: 0 };
 
 async function plant(copy: string, { file }: Mistake, test: string): Promise<Outcome> {
   const patch = resolve(file);
+  const changed = [...readFileSync(patch, 'utf8').matchAll(/^--- a\/(.+)$/gm)].map(([, name = '']) =>
+    resolve(copy, name),
+  );
+  const originals = changed.map((path) => [path, readFileSync(path)] as const);
   execFileSync('git', ['apply', '-C1', patch], { cwd: copy });
   try {
     return await runTests(copy, [test], secondsMax);
   } finally {
-    execFileSync('git', ['apply', '-C1', '--reverse', patch], { cwd: copy });
+    // With so little context, the reversed patch could match another place.
+    for (const [path, content] of originals) writeFileSync(path, content);
   }
 }
 

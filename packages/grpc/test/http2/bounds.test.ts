@@ -2,6 +2,7 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { array, assert, constantFrom, integer, oneof, property, record, uint8Array } from 'fast-check';
+import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { GrpcCall, serveUnary } from '../../src/call.ts';
 import { literalHeader } from '../../src/http2/headers.ts';
@@ -234,19 +235,22 @@ test('many small responses need little more memory than their bytes, and leave t
     receive(frame(types.window, 0, 0, number(2 ** 30)), frame(types.window, 0, 1, number(2 ** 30))),
   );
   expect(sent()).toHaveLength(Math.ceil(1_000_000 / 16_384));
-  expect(took).toBeLessThan(1_000);
+  if (isLong) expect(took).toBeLessThan(1_000);
 });
 
-test('responses that wait for their own windows cost nothing when the window of the connection grows', () => {
-  const { streams, receive } = open({ streamsMax: 10_000 });
-  receive(frame(types.settings, 0, 0, setting(4, 0)));
-  for (let id = 1; id < 15_000; id += 2) receive(frame(types.headers, 5, id, block));
-  for (const stream of streams) stream.write([block]);
-  const updates = Array.from({ length: 5_000 }, () => frame(types.window, 0, 0, number(1_024)));
-  expect(cpuMs(() => receive(...updates))).toBeLessThan(500);
-});
+test.runIf(isLong)(
+  'responses that wait for their own windows cost nothing when the window of the connection grows',
+  () => {
+    const { streams, receive } = open({ streamsMax: 10_000 });
+    receive(frame(types.settings, 0, 0, setting(4, 0)));
+    for (let id = 1; id < 15_000; id += 2) receive(frame(types.headers, 5, id, block));
+    for (const stream of streams) stream.write([block]);
+    const updates = Array.from({ length: 5_000 }, () => frame(types.window, 0, 0, number(1_024)));
+    expect(cpuMs(() => receive(...updates))).toBeLessThan(500);
+  },
+);
 
-test('settings that change the windows again and again are as cheap as one change', () => {
+test.runIf(isLong)('settings that change the windows again and again are as cheap as one change', () => {
   const { receive } = open({ streamsMax: 10_000 });
   for (let id = 1; id < 20_000; id += 2) receive(frame(types.headers, 4, id, block));
   const many = Buffer.concat(Array.from({ length: 2_730 }, (_, at) => setting(4, 65_535 + (at % 2))));
