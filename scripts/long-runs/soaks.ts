@@ -69,6 +69,11 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
     systems: { what: 'the command on Linux, and on Windows under Wine', judges: ['cli', 'storage'], minutes: 5 },
   },
   'Size and time': {
+    'full-load': {
+      what: 'each system for a minute, as fast as backpressure allows',
+      judges: [...stores, 'gms', 'ordering', 'link'],
+      minutes: 11,
+    },
     years: { what: 'full stores, and steady use', judges: stores, minutes: 30 },
     ageing: {
       what: 'handles that stay open do not grow, on a fast clock',
