@@ -81,6 +81,8 @@ export const trackerConfig = defineConfig(
     groupKeepMs: setting(604_800_000, 'ms', [1_000, 31_536_000_000]),
     /** Most entries in each list of a group: bans, invitations and roles. This limits its memory. */
     listedMax: setting(256, 'bans, invitations and roles per channel, each', [1, 4_096]),
+    /** Most absent and former members that the tracker remembers. It first forgets those that have left by themselves. */
+    departuresMax: setting(10_000, 'absent and former members of all channels', [1, 100_000]),
     /** Most reserved nicks. Each needs about 300 bytes. */
     nicksMax: setting(10_000, 'reserved nicks', [1, 1_000_000]),
     /** How long an unused nick stays reserved: 30 days by default. Only time in which the tracker runs counts. */

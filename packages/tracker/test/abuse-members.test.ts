@@ -84,7 +84,7 @@ test('a tracker that sends escape sequences does not reach the screen of its cli
     text: '\u001b[2Jx\u202e',
     by: '\u001b]0;pwned\u0007m',
   });
-  expect(reported).toMatchObject({ text: 'x', by: 'm' });
+  expect(reported).toMatchObject([{ text: 'x', by: 'm' }]);
 });
 
 test('a forged view: without a majority, with foreign signatures, doubled, of another group or number', async () => {

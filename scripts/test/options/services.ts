@@ -144,6 +144,14 @@ export const ofTrackerClient: Effects<TrackerClient> = {
     await open(same);
     await expect(open({ ...same, yields: true })).rejects.toMatchObject({ code: 'TRACKER_NICK_TAKEN' });
   },
+  async enforcesModeration({ open, scene }) {
+    const tracker = await served(scene);
+    const owner = await open({ tracker: tracker.address, enforcesModeration: true });
+    const listener = await openClient(scene, tracker);
+    for (const client of [owner, listener]) await client.join('tea', { create: true });
+    await owner.request('policy', { group: 'tea', moderated: true });
+    await listener.send('tea', owner.session?.id ?? '', 'received');
+  },
   async recreate({ open, scene }) {
     const tracker = await freeAddress();
     const first = await served(scene, { bind: tracker });

@@ -153,6 +153,7 @@ export const clientChecks: OptionChecks<TrackerClientOptions> = {
   trackerKey: secret(is.bytes),
   yields: is.flag,
   recreate: is.flag,
+  enforcesModeration: is.flag,
   config: configCheck,
 };
 

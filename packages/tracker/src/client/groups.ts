@@ -1,4 +1,4 @@
-import { sanitizeText, type Address, type GrpError, type NodeId } from '@grp/core';
+import { defined, sanitizeText, type Address, type GrpError, type NodeId } from '@grp/core';
 import { foldName } from '../names.ts';
 import type { Succession } from '../succession.ts';
 import {
@@ -55,6 +55,7 @@ export type TrackerEvent =
     }
   /** A member has a new role, status message or address. */
   | { readonly type: 'member'; readonly group: string; readonly member: TrackerMember }
+  /** `by` is empty if the topic has changed while this client was away. */
   | { readonly type: 'topic'; readonly group: string; readonly text: string; readonly by: string }
   | { readonly type: 'policy'; readonly group: string; readonly info: GroupInfo }
   /** Send this ticket to peers from now on. */
@@ -109,8 +110,10 @@ export interface ClientGroup extends JoinedGroup {
   info: GroupInfo;
   view: TrackerView;
   ticket: string | undefined;
-  /** The command with which the group was joined, to join it again with a new session. */
-  request: CommandBody<'join'>;
+  /** The limit with which this client would have created the group. */
+  limit: number | undefined;
+  /** The group's present key, if this client has it. */
+  key: string | undefined;
   /** The parts so far of a view that arrives in several lines. */
   parts:
     | { readonly number: number; readonly count: number; readonly members: TrackerMember[]; next: number }
@@ -140,17 +143,32 @@ export function expectGroup(groups: ClientGroups, request: CommandBody<'join'>):
   const { group, order = 'fifo', access = 'open' } = request;
   const info = { group, order, access, moderated: false, secret: false, limit: 0, members: 0, topic: '' };
   const view = { number: 0, members: [] };
-  const fresh = { info, view, ticket: undefined, parts: undefined, successions: [], isJoined: false, request };
-  const known = Object.assign(groups.get(folded) ?? fresh, { request });
+  const fresh = { info, view, ticket: undefined, parts: undefined, successions: [], isJoined: false };
+  const known = groups.get(folded) ?? { ...fresh, limit: request.limit, key: undefined };
   groups.set(folded, known);
   return known;
 }
 
 /** The command to join a group again with a new session. View numbers continue above the known ones. */
-export function rejoinOf({ request, view, info }: ClientGroup): CommandBody<'join'> {
-  const access = info.access === 'key' && request.key === undefined ? 'invite' : info.access;
-  const { isis: _wanted, ...rest } = request;
-  return { ...rest, order: info.order, ...(info.isis === true && { isis: true }), access, after: view.number };
+export function rejoinOf({ key, limit, view, info }: ClientGroup): CommandBody<'join'> {
+  const { group, order, isis, secret } = info;
+  const access = info.access === 'key' && key === undefined ? 'invite' : info.access;
+  return { group, order, access, secret, ...defined({ isis, key, limit }), after: view.number, back: true };
+}
+
+const settings = ['group', 'order', 'isis', 'access', 'keyChanges', 'moderated', 'secret', 'limit'] as const;
+
+/** Takes the present settings of a group. Returns an event for each change that a member has missed. */
+export function setInfo(held: ClientGroup, given: GroupInfo): readonly TrackerEvent[] {
+  const [before, info] = [held.info, safeInfo(given)];
+  held.info = info;
+  if (info.keyChanges !== before.keyChanges) held.key = undefined;
+  if (!held.isJoined) return [];
+
+  const events: TrackerEvent[] = [];
+  if (settings.some((name) => info[name] !== before[name])) events.push({ type: 'policy', group: info.group, info });
+  if (info.topic !== before.topic) events.push({ type: 'topic', group: info.group, text: info.topic, by: '' });
+  return events;
 }
 
 /**
@@ -160,41 +178,53 @@ export function rejoinOf({ request, view, info }: ClientGroup): CommandBody<'joi
 export function onGroupNotice(
   groups: ClientGroups,
   notice: Exclude<Notice, NoticeOf<'greeting' | 'gap' | 'bye' | 'relay' | 'motd' | 'invite'>>,
-): TrackerEvent | 'resync' | undefined {
+): readonly TrackerEvent[] | 'resync' {
   const held = groups.get(foldName(notice.group));
-  if (held === undefined) return undefined;
+  if (held === undefined) return [];
   const { group } = held.info;
   switch (notice.on) {
     case 'view':
-      if (notice.number <= held.view.number) return undefined;
-      return notice.base === held.view.number ? follow(held, notice) : 'resync';
+      if (notice.number <= held.view.number) return [];
+      return notice.base === held.view.number ? [follow(held, notice)] : 'resync';
     case 'members':
-      return addPart(held, notice);
-    case 'member': {
-      const member = safeMember(notice.member);
-      const members = held.view.members.map((old) => (old.id === member.id ? member : old));
-      held.view = { ...held.view, members };
-      return { type: 'member', group, member };
-    }
+      return notice.number > held.view.number ? addPart(held, notice) : refreshMembers(held, notice.members);
+    case 'member':
+      return [setMember(held, safeMember(notice.member))];
     case 'ticket':
       held.ticket = notice.ticket;
-      return { type: 'ticket', group, ticket: notice.ticket };
+      return [{ type: 'ticket', group, ticket: notice.ticket }];
     case 'topic': {
       const text = safe(notice.text, textLimits.topic);
       held.info = { ...held.info, topic: text };
-      return { type: 'topic', group, text, by: safe(notice.by, 64) };
+      return [{ type: 'topic', group, text, by: safe(notice.by, 64) }];
     }
-    case 'policy':
-      held.info = safeInfo(notice.info);
-      return { type: 'policy', group, info: held.info };
+    case 'policy': {
+      const missed = setInfo(held, notice.info);
+      return notice.back === true ? missed : [{ type: 'policy', group, info: held.info }];
+    }
     case 'removed': {
       groups.delete(foldName(group));
+      if (!held.isJoined) return []; // the response to the join decides
       const { reason, by, text } = notice;
-      return { type: 'removed', group, reason, by: safe(by, 64), text: safe(text, textLimits.reason) };
+      return [{ type: 'removed', group, reason, by: safe(by, 64), text: safe(text, textLimits.reason) }];
     }
     default:
-      return undefined;
+      return [];
   }
+}
+
+function setMember(held: ClientGroup, member: TrackerMember): TrackerEvent {
+  held.view = { ...held.view, members: held.view.members.map((old) => (old.id === member.id ? member : old)) };
+  return { type: 'member', group: held.info.group, member };
+}
+
+/** Roles, addresses and status messages change without a new view, so a known view can have news. */
+function refreshMembers(held: ClientGroup, members: readonly TrackerMember[]): readonly TrackerEvent[] {
+  const hasChanged = ({ id, role, reflexive, away }: TrackerMember): boolean =>
+    held.view.members.some(
+      (old) => old.id === id && (old.role !== role || old.reflexive !== reflexive || old.away !== away),
+    );
+  return members.map(safeMember).flatMap((member) => (hasChanged(member) ? [setMember(held, member)] : []));
 }
 
 /** Uses a valid succession. */
@@ -207,14 +237,13 @@ export function succeed(held: ClientGroup, succession: Succession): TrackerEvent
   return event;
 }
 
-function addPart(held: ClientGroup, { number, part, parts, members }: NoticeOf<'members'>): TrackerEvent | undefined {
+function addPart(held: ClientGroup, { number, part, parts, members }: NoticeOf<'members'>): readonly TrackerEvent[] {
   const { view: before, info } = held;
-  if (number <= before.number) return undefined; // the view is older than the known one, or equal
   if (part === 0) held.parts = { number, count: parts, members: [], next: 0 };
   const found = held.parts;
-  if (found?.number !== number || found.next !== part || found.count !== parts) return undefined;
+  if (found?.number !== number || found.next !== part || found.count !== parts) return [];
   found.members.push(...members.map((member) => safeMember(member)));
-  if (++found.next < parts) return undefined;
+  if (++found.next < parts) return [];
   held.parts = undefined;
   held.view = { number, members: found.members };
   held.successions = held.successions.filter((succession) => succession.number > number);
@@ -224,7 +253,7 @@ function addPart(held: ClientGroup, { number, part, parts, members }: NoticeOf<'
   };
   const joined = missing(held.view, before).map((member) => ({ member, isBack: false }));
   const left = missing(before, held.view).map((member) => ({ member, reason: 'lost' as const, text: '' }));
-  return { type: 'view', group: info.group, view: held.view, isFresh: true, joined, left };
+  return [{ type: 'view', group: info.group, view: held.view, isFresh: true, joined, left }];
 }
 
 function follow(

@@ -1,6 +1,8 @@
 import {
   Deadlines,
+  formatAddress,
   fraction,
+  tryParseAddress,
   type Address,
   type Clock,
   type GrpError,
@@ -17,6 +19,7 @@ import { utf8 } from '@grp/core/wire';
 import type { TrackerClientConfig } from '../config.ts';
 import { fromBase64, sameBytes, statement, toBase64 } from '../encoding.ts';
 import { fromWire, trackerError } from '../errors.ts';
+import { isOwnAddress } from '../hosts.ts';
 import { foldName } from '../names.ts';
 import type { Body, Caller, Signer, TrackerCrypto } from '../ports.ts';
 import { checkSuccession, helloDomain, welcomeDomain, type Succession } from '../succession.ts';
@@ -87,6 +90,11 @@ export interface TrackerClientOptions extends Pick<OpenOptions, 'onError'> {
   readonly yields?: boolean | undefined;
   /** Whether this client creates its groups again if the tracker has lost them (default true). */
   readonly recreate?: boolean | undefined;
+  /**
+   * True: in a moderated group, this program drops the messages of members without a role. The tracker then relays their
+   * bytes to it, such as acknowledgements.
+   */
+  readonly enforcesModeration?: boolean | undefined;
   readonly config?: Partial<TrackerClientConfig> | undefined;
 }
 
@@ -142,6 +150,11 @@ export class ClientMachine implements Machine<ClientInput, ClientEffect> {
   trackerKey: Uint8Array = new Uint8Array(0);
   nonce: Uint8Array = new Uint8Array(0);
   motd = '';
+  observed: Address | undefined;
+  /** The own address that this client has registered last. */
+  address: Address | undefined;
+  /** The status message, which a new session sets again. */
+  away = '';
   /** To resume the session. */
   credentials: { readonly id: NodeId; readonly token: string } | undefined;
   session: groups.TrackerSession | undefined;
@@ -367,15 +380,27 @@ function onResponse(state: ClientMachine, { command, caller }: PendingRequest, b
     state.wallOffsetMs = (result as ResultOf<'beat'>).wallMs - state.now;
     return;
   }
-  // If the client has sent `leave` meanwhile, it does not need the group.
-  if (command.do === 'join' && find(state, 'leave', command.group) === undefined) {
-    const known = state.groups.get(foldName(command.group));
-    const group = known ?? groups.expectGroup(state.groups, command);
-    group.info = groups.safeInfo(result as GroupInfo);
-    group.isJoined = true;
-    if (known === undefined) ask(state, { do: 'view', group: command.group });
+  if (command.do === 'join') onJoined(state, command, result as ResultOf<'join'>);
+  else if (command.do === 'away') state.away = command.text ?? '';
+  else if (command.do === 'policy' && command.key !== undefined) {
+    const group = groups.joinedGroup(state.groups, command.group);
+    // A repeated response can be older than the last change of the key.
+    if (group !== undefined && group.info.keyChanges === (result as GroupInfo).keyChanges) group.key = command.key;
   }
   respond(state, caller, result);
+}
+
+function onJoined(state: ClientMachine, command: Extract<Command, { do: 'join' }>, result: ResultOf<'join'>): void {
+  // If the client has sent `leave` meanwhile, it does not need the group.
+  if (find(state, 'leave', command.group) !== undefined) return;
+
+  const { lacksKey = false, ...info } = result;
+  const known = state.groups.get(foldName(command.group));
+  const group = known ?? groups.expectGroup(state.groups, command);
+  for (const missed of groups.setInfo(group, info)) event(state, missed);
+  if (command.key !== undefined) group.key = lacksKey ? undefined : command.key;
+  group.isJoined = true;
+  if (known === undefined) ask(state, { do: 'view', group: command.group });
 }
 
 function onError(state: ClientMachine, pending: PendingRequest | undefined, error: GrpError): void {
@@ -390,8 +415,8 @@ function onError(state: ClientMachine, pending: PendingRequest | undefined, erro
   onGivenUp(state, pending);
   respond(state, caller, error);
   if (caller !== undefined || command.do !== 'join') return;
-  // A group that could not be joined again under a new session.
-  state.groups.delete(foldName(command.group));
+  // A group that could not be joined again under a new session. A notice may have given the reason already.
+  if (!state.groups.delete(foldName(command.group))) return;
   const group = groups.safe(command.group, nameLengthMax);
   event(state, { type: 'removed', group, reason: 'lost', by: '', text: error.message });
 }
@@ -428,7 +453,7 @@ function onNotice(state: ClientMachine, notice: Notice, n: number | undefined): 
   if (!state.groups.has(foldName(notice.group)) && !isWanted(state, notice)) return;
   const reported = groups.onGroupNotice(state.groups, notice);
   if (reported === 'resync') ask(state, { do: 'view', group: notice.group });
-  else if (reported !== undefined) event(state, reported);
+  else for (const one of reported) event(state, one);
 }
 
 /** Whether the client wants to be in this group. If not, a cancelled join has succeeded or a `leave` was lost. */
@@ -440,7 +465,8 @@ function isWanted(state: ClientMachine, { on, group }: { readonly on: string; re
   return joining !== undefined;
 }
 
-function onGreeting(state: ClientMachine, { nonce, key, motd, beatMs }: Extract<Notice, { on: 'greeting' }>): void {
+function onGreeting(state: ClientMachine, greeting: Extract<Notice, { on: 'greeting' }>): void {
+  const { nonce, key, motd, beatMs, observed } = greeting;
   if (state.link !== 'greeting') return;
   const { trackerKey: wanted } = state.options;
   const trackerKey = fromBase64(key) ?? new Uint8Array(0);
@@ -450,6 +476,7 @@ function onGreeting(state: ClientMachine, { nonce, key, motd, beatMs }: Extract<
   state.nonce = fromBase64(nonce) ?? new Uint8Array(0);
   state.motd = safeMotd(motd);
   state.beatMs = beatMs;
+  state.observed = observed;
   state.link = 'registering';
   register(state);
 }
@@ -457,23 +484,35 @@ function onGreeting(state: ClientMachine, { nonce, key, motd, beatMs }: Extract<
 /** Sends `resume` if there is a session, otherwise `hello`. There is at most one such request on each connection. */
 function register(state: ClientMachine): void {
   const { credentials, trackerKey, nonce, isYielding, seen } = state;
-  const { nick, address, signer, nickToken, reserve, yields } = state.options;
+  const { nick, signer, nickToken, reserve, yields, enforcesModeration } = state.options;
+  const address = presentAddress(state);
+  const announced = enforcesModeration === true && { enforcesModeration };
   const proofOf = (...parts: readonly string[]): string =>
     toBase64(signer.sign(statement(helloDomain, [trackerKey, nonce, ...parts])));
   if (credentials !== undefined) {
     const { id: session, token } = credentials;
-    return request(state, { do: 'resume', session, token, proof: proofOf(session), seen });
+    return request(state, { do: 'resume', session, token, proof: proofOf(session), seen, ...announced });
   }
   request(state, {
     do: 'hello',
     nick,
-    address: address as Address,
+    address,
+    ...announced,
     key: toBase64(signer.publicKey),
     proof: proofOf(nick, address),
     ...(nickToken !== undefined && { nickToken }),
     ...(reserve === true && { reserve }),
     ...((isYielding || yields === true) && { yields: true }),
   });
+}
+
+/** If the host has lost the public address with which it began, the one that the tracker sees takes its place. */
+function presentAddress({ options, session, observed }: ClientMachine): Address {
+  const given = options.address as Address;
+  if (session === undefined || observed === undefined || isOwnAddress(given, observed)) return given;
+
+  const [host, port] = [tryParseAddress(observed)?.host, tryParseAddress(given)?.port];
+  return host === undefined || port === undefined ? given : formatAddress(host, port);
 }
 
 type Welcome = ResultOf<'resume'> & Partial<ResultOf<'hello'>>;
@@ -498,6 +537,11 @@ function onWelcome(state: ClientMachine, welcome: Welcome, isResumed: boolean): 
   state.deadlines.set('beat', state.now + state.beatMs);
   if (isFirst) respond(state, state.starter, session);
   else event(state, { type: 'back', session, isResumed });
+
+  const address = presentAddress(state);
+  if (isResumed && address !== state.address) request(state, { do: 'address', reflexive: address });
+  state.address = address;
+
   if (!isResumed) joinAgain(state);
   else
     for (const { successions } of groups.joinedGroups(state.groups))
@@ -511,7 +555,10 @@ function joinAgain(state: ClientMachine): void {
   for (const group of state.groups.values())
     Object.assign(group, { ticket: undefined, parts: undefined, successions: [] });
   for (const pending of state.requests.values())
-    if (pending.wasSent && !sessionless.has(pending.command.do)) lose(state, pending);
+    if (pending.caller === undefined && pending.command.do !== 'leave') remove(state, pending);
+    else if (pending.wasSent && !sessionless.has(pending.command.do)) lose(state, pending);
+
+  if (state.away !== '') request(state, { do: 'away', text: state.away });
   // Without a timeout, because nothing else would bring this client back into its groups.
   for (const join of again) request(state, { ...join, do: 'join', create: state.options.recreate !== false });
 }

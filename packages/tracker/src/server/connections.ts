@@ -3,7 +3,7 @@ import { TokenBucket, utf8 } from '@grp/core/wire';
 import type { TrackerConfig } from '../config.ts';
 import { LineReader } from '../wire/fields.ts';
 import { decodeCommand, lineBytesMax } from '../wire/messages.ts';
-import { hostOf } from './hosts.ts';
+import { hostOf } from '../hosts.ts';
 import type { EvictReason, Input } from './state.ts';
 
 type Open = ReturnType<typeof opened>;

@@ -1,37 +1,40 @@
-import { defined, GrpError, sanitizeText } from '@grp/core';
+import { defined, GrpError, sanitizeText, type NodeId } from '@grp/core';
 import { trackerError } from '../errors.ts';
 import { checkName, foldName } from '../names.ts';
 import { checkSuccession } from '../succession.ts';
-import { textLimits, type CommandBody, type GroupRole, type PolicyChange } from '../wire/messages.ts';
-import { isTrackerHost } from './hosts.ts';
-import { floorKey, groupKey, saveGroup, totalsKey, viewKey } from './records.ts';
+import { shownLimits, textLimits, type CommandBody, type GroupRole, type PolicyChange } from '../wire/messages.ts';
+import { isTrackerHost } from '../hosts.ts';
+import { isBanned, isTargetOfBan, rankOf, ranks } from './admission.ts';
+import {
+  absentOf,
+  checkReturn,
+  depart,
+  departuresOf,
+  expel,
+  expelDenied,
+  forgetMembers,
+  hashGroupKey,
+  isAbsent,
+  join,
+  peopleOf,
+  rejoin,
+} from './membership.ts';
+import { departureKey, floorKey, groupKey, saveGroup, totalsKey, viewKey } from './records.ts';
 import {
   groupInfo,
+  isExpired,
   lineOf,
   newGroup,
   sessionsOf,
   type Actor,
   type Group,
   type MemberActor,
+  type Person,
   type Reply,
   type Session,
   type TrackerState,
 } from './state.ts';
-import {
-  adoptView,
-  commitViews,
-  hashGroupKey,
-  join,
-  matchesBan,
-  memberChanged,
-  memberOf,
-  pack,
-  rankOf,
-  ranks,
-  removeMember,
-  sendSnapshot,
-  sendTickets,
-} from './views.ts';
+import { adoptView, memberChanged, memberOf, pack, sendSnapshot, sendTickets } from './views.ts';
 
 // The commands about groups.
 
@@ -43,8 +46,10 @@ function findGroup({ groups }: TrackerState, { session, isAdmin }: Actor, name: 
   return group;
 }
 
-function knows(group: Group, { id, folded, key }: Session): boolean {
-  return group.members.has(id) || group.invited.has(folded) || rankOf(group, key) >= ranks.moderator;
+function knows(group: Group, session: Session): boolean {
+  return (
+    session.groups.has(group.folded) || group.invited.has(session.folded) || rankOf(group, session) >= ranks.moderator
+  );
 }
 
 function unknownGroup(name: string): GrpError {
@@ -55,6 +60,11 @@ function shown(name: string): string {
   return sanitizeText(name, { lengthMax: 32 });
 }
 
+/** Folding can make a text longer than the journal allows. No valid nick is that long. */
+function foldNick(nick: string): string {
+  return foldName(nick).slice(0, 512);
+}
+
 /** Finds a group of this session. @throws GrpError TRACKER_NOT_MEMBER */
 function ownGroup({ id, groups }: Session, name: string): Group {
   const group = groups.get(foldName(name));
@@ -62,16 +72,18 @@ function ownGroup({ id, groups }: Session, name: string): Group {
   throw trackerError('TRACKER_NOT_MEMBER', { group: group?.name ?? '' });
 }
 
-function findMember(tracker: TrackerState, group: Group, nick: string): Session {
-  const session = tracker.nicks.get(foldName(nick))?.session;
-  if (session !== undefined && group.members.has(session.id)) return session;
+/** Also finds an absent member. @throws GrpError TRACKER_MEMBER_UNKNOWN */
+function findMember(tracker: TrackerState, group: Group, nick: string): Person {
+  const folded = foldNick(nick);
+  const member = peopleOf(tracker, group).findLast((person) => person.folded === folded);
+  if (member !== undefined) return member;
   throw trackerError('TRACKER_MEMBER_UNKNOWN', { group: group.name });
 }
 
 /** `allowed` if the actor has this role or a higher one, otherwise the code of the error. */
 function checkRole(group: Group, { session, isAdmin }: Actor, role: GroupRole) {
-  const rank = isAdmin ? Infinity : session === undefined ? -1 : rankOf(group, session.key);
-  const isInside = rank >= ranks.moderator || (session !== undefined && group.members.has(session.id));
+  const rank = isAdmin ? Infinity : session === undefined ? -1 : rankOf(group, session);
+  const isInside = rank >= ranks.moderator || session?.groups.has(group.folded) === true;
   if (isInside && rank >= ranks[role]) return 'allowed';
   return isInside ? 'TRACKER_NOT_ALLOWED' : 'TRACKER_NOT_MEMBER';
 }
@@ -83,10 +95,10 @@ function requireRole(group: Group, actor: Actor, role: GroupRole): void {
 }
 
 /** A moderator can remove only members with a lower role. @throws GrpError TRACKER_NOT_ALLOWED, TRACKER_NOT_MEMBER */
-function requireAbove(group: Group, actor: Actor, key: string): void {
+function requireAbove(group: Group, actor: Actor, target: Person): void {
   requireRole(group, actor, 'moderator');
   const { session, isAdmin } = actor;
-  if (!isAdmin && session !== undefined && rankOf(group, session.key) <= rankOf(group, key))
+  if (!isAdmin && session !== undefined && rankOf(group, session) <= rankOf(group, target))
     throw trackerError('TRACKER_NOT_ALLOWED', { group: group.name });
 }
 
@@ -102,23 +114,23 @@ function safeTopic(text: string): string {
   return sanitizeText(text, { lengthMax: textLimits.topic }).trim();
 }
 
-export function isInside(tracker: TrackerState, { id }: Session, name: string): boolean {
-  return tracker.groups.get(foldName(name))?.members.has(id) === true;
-}
-
 export function create(tracker: TrackerState, actor: Actor, command: CommandBody<'create'>): Reply {
   const { group, ownerToken } = makeGroup(tracker, actor, command);
-  return { ...groupInfo(group), ownerToken };
+  const [unreserved = []] = pack(unreservedOf(tracker, group), listsBytesMax);
+  return { ...groupInfo(group), ownerToken, ...(unreserved.length > 0 && { unreserved }) };
 }
 
 /** Joins a group, and first creates it if it does not exist and the command allows this. */
-export function joinOrCreate(tracker: TrackerState, actor: MemberActor, command: CommandBody<'join'>): Reply {
+export function joinOrCreate(tracker: TrackerState, actor: MemberActor, given: CommandBody<'join'>): Reply {
+  const folded = foldName(given.group);
+  const command = { ...given, back: checkReturn(tracker, actor.session, folded, given) };
+
   // Not `findGroup`, because a client with the key or an invitation can join a secret group.
-  const group = tracker.groups.get(foldName(command.group));
+  const group = tracker.groups.get(folded);
   if (group === undefined) {
     if (command.create !== true) throw unknownGroup(command.group);
-    const { group: name, order, isis, key, limit, access = key === undefined ? 'open' : 'key' } = command;
-    const made = makeGroup(tracker, actor, { group: name, access, ...defined({ order, isis, key, limit }) });
+    const { group: name, order, isis, key, limit, secret, access = key === undefined ? 'open' : 'key' } = command;
+    const made = makeGroup(tracker, actor, { group: name, access, ...defined({ order, isis, key, limit, secret }) });
     const answer: Actor['answer'] = (body) => actor.answer({ ...body, ownerToken: made.ownerToken });
     return join(tracker, { ...actor, answer }, made.group, command);
   }
@@ -134,9 +146,12 @@ export function joinOrCreate(tracker: TrackerState, actor: MemberActor, command:
 
 export function leave(tracker: TrackerState, actor: MemberActor, { group: name, reason }: CommandBody<'leave'>): Reply {
   const { session, answer } = actor;
-  const group = session.groups.get(foldName(name));
-  if (group === undefined) throw trackerError('TRACKER_NOT_MEMBER', { group: shown(name) });
-  removeMember(tracker, group, session, { reason: 'leave', text: safeReason(reason), done: () => answer({}) });
+  const group = tracker.groups.get(foldName(name));
+  const departure = tracker.departures.get(departureKey(foldName(name), session));
+  const isMember = session.groups.has(foldName(name)) || (departure !== undefined && isAbsent(departure));
+  if (group === undefined || !isMember) throw trackerError('TRACKER_NOT_MEMBER', { group: shown(name) });
+
+  depart(tracker, group, session, { reason: 'leave', text: safeReason(reason), done: () => answer({}) });
   return 'later';
 }
 
@@ -145,20 +160,54 @@ export function policy(
   actor: Actor,
   command: CommandBody<'policy'> & { readonly do?: 'policy' },
 ): Reply {
-  const { do: _verb, group: name, ...change } = command;
+  const { do: _verb, group: name, after = 0, ...change } = command;
   const group = findGroup(tracker, actor, name);
   if (Object.keys(change).length > 0) {
     requireRole(group, actor, 'owner');
     changePolicy(tracker, group, change);
     saveGroup(tracker, group);
     tracker.notify(sessionsOf(group), 'policy', { group: group.name, info: groupInfo(group) });
+    if (change.deny !== undefined) expelDenied(tracker, group, byWhom(actor));
   }
-  if (checkRole(group, actor, 'moderator') !== 'allowed') return { ...groupInfo(group) };
-  const first = (items: readonly string[]): readonly string[] =>
-    items.slice(0, shownMax).map((item) => item.slice(0, shownLengthMax));
-  const { allow, deny } = group.policy;
-  const bans = group.bans.map(({ nick }) => nick);
-  return { ...groupInfo(group), allow: first(allow), deny: first(deny), bans: first(bans) };
+
+  const isModerator = checkRole(group, actor, 'moderator') === 'allowed';
+  return { ...groupInfo(group), ...(isModerator && pageOfLists(tracker, group, after)) };
+}
+
+/** The rest of a line is for the group's name and topic. */
+const listsBytesMax = 6_000;
+
+/** The entries of each list from the index `after` on, as many as fit into a response. */
+function pageOfLists(tracker: TrackerState, group: Group, after: number) {
+  const { allow, deny, allowTyped = allow, denyTyped = deny } = group.policy;
+  const nicksOf = (items: Iterable<{ readonly nick: string }>) => [...new Set(Array.from(items, ({ nick }) => nick))];
+  const lists = Object.entries({
+    allow: allowTyped,
+    deny: denyTyped,
+    bans: nicksOf(group.bans),
+    invited: nicksOf(group.invited.values()),
+    absent: nicksOf(absentOf(tracker, group)),
+    unreserved: unreservedOf(tracker, group),
+  });
+
+  const rows = Array.from({ length: shownLimits.count }, (_, row) =>
+    lists.flatMap(([, list]) => list[after + row] ?? []),
+  );
+  const next = after + (pack(rows, listsBytesMax)[0]?.length ?? 0);
+  const pageOf = (list: readonly string[]) =>
+    list.slice(after, next).map((entry) => entry.slice(0, shownLimits.length));
+  return {
+    ...Object.fromEntries(lists.map(([name, list]) => [name, pageOf(list)])),
+    ...(lists.some(([, list]) => list.length > next) && { next }),
+  };
+}
+
+/** The allowed nicks that anybody can take. */
+function unreservedOf(tracker: TrackerState, { policy: { allow, allowTyped = allow } }: Group): readonly string[] {
+  return allowTyped.filter((pattern) => {
+    const known = tracker.nicks.get(foldNick(pattern));
+    return isNickPattern(pattern) && (known?.reserved === undefined || isExpired(tracker, known));
+  });
 }
 
 export function topic(tracker: TrackerState, actor: Actor, { group: name, text }: CommandBody<'topic'>): Reply {
@@ -175,52 +224,63 @@ export function topic(tracker: TrackerState, actor: Actor, { group: name, text }
 export function role(tracker: TrackerState, actor: Actor, command: CommandBody<'role'>): Reply {
   const group = findGroup(tracker, actor, command.group);
   const target = findMember(tracker, group, command.nick);
-  const isForOwners = Math.max(ranks[command.role], rankOf(group, target.key)) >= ranks.moderator;
+  const isForOwners = Math.max(ranks[command.role], rankOf(group, target)) >= ranks.moderator;
   requireRole(group, actor, isForOwners ? 'owner' : 'moderator');
-  setRole(tracker, group, target, command.role);
+  setRole(tracker, group, target.key, command.role);
   return {};
 }
 
 export function kick(tracker: TrackerState, actor: Actor, command: CommandBody<'kick'>): Reply {
   const group = findGroup(tracker, actor, command.group);
   const target = findMember(tracker, group, command.nick);
-  requireAbove(group, actor, target.key);
-  const text = safeReason(command.reason);
-  removeMember(tracker, group, target, { reason: 'kick', by: byWhom(actor), text, done: () => actor.answer({}) });
-  return 'later';
+  requireAbove(group, actor, target);
+
+  if (group.invited.delete(target.folded)) saveGroup(tracker, group);
+  // Absent members can have the same nick, with other keys.
+  const hit = peopleOf(tracker, group).filter(
+    (one) => one.folded === target.folded && rankOf(group, one) <= rankOf(group, target),
+  );
+  expel(tracker, group, hit, { reason: 'kick', by: byWhom(actor), text: safeReason(command.reason) });
+  return {};
 }
 
 export function ban(tracker: TrackerState, actor: Actor, command: CommandBody<'ban'>): Reply {
   const group = findGroup(tracker, actor, command.group);
-  const folded = foldName(command.nick);
-  const known = tracker.nicks.get(folded);
-  const target = known?.session;
-  const key = target?.key ?? known?.reserved?.key ?? '';
-  requireAbove(group, actor, key);
-  const { listedMax } = tracker.config;
-  if (group.bans.length >= listedMax) throw trackerError('TRACKER_LIMIT', { max: listedMax, what: 'bans' });
-  const host = target === undefined || isTrackerHost(target.host) ? undefined : target.host;
-  const nick = target?.nick ?? shown(command.nick);
-  group.bans = [...group.bans.filter((old) => old.folded !== folded), { nick, folded, key, ...defined({ host }) }];
+  const target = lastUserOf(tracker, group, command.nick);
+  requireAbove(group, actor, target);
+
+  // A nick can have several entries, so a second ban only adds to the first.
+  const { nick, folded, key } = target;
+  const host = target.host === '' || isTrackerHost(target.host) ? undefined : target.host;
+  const isKnown = group.bans.some(
+    (old) => old.folded === folded && (key === '' || (old.key === key && old.host === host)),
+  );
+  const { listedMax: max } = tracker.config;
+  if (!isKnown && group.bans.length >= max) throw trackerError('TRACKER_LIMIT', { max, what: 'bans' });
+  if (!isKnown) group.bans = [...group.bans, { nick, folded, key, ...defined({ host }) }];
+  group.roles.delete(key);
   group.invited.delete(folded);
   saveGroup(tracker, group);
-  const removal = { reason: 'ban', by: byWhom(actor), text: safeReason(command.reason) } as const;
-  // A ban also covers the host. Other members at this host are removed, too, except moderators and owners.
-  const hit = sessionsOf(group).filter(
-    (session) => matchesBan(group, session) && rankOf(group, session.key) < ranks.moderator,
+
+  const hit = peopleOf(tracker, group).filter((person) => isBanned(group, person));
+  expel(tracker, group, hit, { reason: 'ban', by: byWhom(actor), text: safeReason(command.reason) });
+  const [others = []] = pack(
+    hit.flatMap((one) => (one.folded === folded ? [] : [one.nick])).slice(0, shownLimits.count),
   );
-  for (const session of hit) removeMember(tracker, group, session, removal);
-  commitViews(tracker, group);
-  const others = hit.flatMap((session) => (session === target ? [] : [session.nick])).slice(0, shownMax);
   return { ...defined({ host }), ...(others.length > 0 && { others }) };
 }
 
-/**
- * Responses show only the start of a list, and of each entry, so that they fit into a line. The whole list still
- * applies.
- */
-const shownMax = 24;
-const shownLengthMax = 80;
+/** Who has this nick, or had it last in this group. What the tracker does not know is empty. */
+function lastUserOf(tracker: TrackerState, group: Group, nick: string): Person {
+  const folded = foldNick(nick);
+  const { session, reserved } = tracker.nicks.get(folded) ?? {};
+  const former = departuresOf(tracker, group).findLast(
+    (one) => one.folded === folded && one.key === (reserved?.key ?? one.key),
+  );
+  return (
+    session ?? former ?? { id: '' as NodeId, nick: shown(nick) || '?', folded, key: reserved?.key ?? '', host: '' }
+  );
+}
 
 function notListed(what: 'ban' | 'invitation', nick: string, group: Group): GrpError {
   return new GrpError({
@@ -234,7 +294,7 @@ function notListed(what: 'ban' | 'invitation', nick: string, group: Group): GrpE
 export function unban(tracker: TrackerState, actor: Actor, { group: name, nick }: CommandBody<'unban'>): Reply {
   const group = findGroup(tracker, actor, name);
   requireRole(group, actor, 'moderator');
-  const left = group.bans.filter(({ folded }) => folded !== foldName(nick));
+  const left = group.bans.filter(({ folded }) => folded !== foldNick(nick));
   if (left.length === group.bans.length) throw notListed('ban', nick, group);
   group.bans = left;
   saveGroup(tracker, group);
@@ -244,11 +304,13 @@ export function unban(tracker: TrackerState, actor: Actor, { group: name, nick }
 export function invite(tracker: TrackerState, actor: Actor, { group: name, nick }: CommandBody<'invite'>): Reply {
   const group = findGroup(tracker, actor, name);
   requireRole(group, actor, group.policy.access === 'open' ? 'member' : 'moderator');
-  const folded = foldName(nick);
+  const folded = foldNick(nick);
   const { listedMax: max } = tracker.config;
   if (group.invited.size >= max && !group.invited.has(folded))
     throw trackerError('TRACKER_LIMIT', { max, what: 'invitations' });
-  group.invited.add(folded);
+
+  if (checkRole(group, actor, 'moderator') === 'allowed') group.invited.set(folded, { nick: shown(nick) });
+  else if (!group.invited.has(folded)) group.invited.set(folded, { nick: shown(nick), byMember: byWhom(actor) });
   saveGroup(tracker, group);
   const guest = tracker.nicks.get(folded)?.session;
   if (guest !== undefined) tracker.notify([guest], 'invite', { group: group.name, by: byWhom(actor) });
@@ -258,7 +320,7 @@ export function invite(tracker: TrackerState, actor: Actor, { group: name, nick 
 export function uninvite(tracker: TrackerState, actor: Actor, { group: name, nick }: CommandBody<'uninvite'>): Reply {
   const group = findGroup(tracker, actor, name);
   requireRole(group, actor, 'moderator');
-  if (!group.invited.delete(foldName(nick))) throw notListed('invitation', nick, group);
+  if (!group.invited.delete(foldNick(nick))) throw notListed('invitation', nick, group);
   saveGroup(tracker, group);
   return {};
 }
@@ -267,8 +329,11 @@ export function claim(tracker: TrackerState, { session }: MemberActor, command: 
   const group = tracker.groups.get(foldName(command.group));
   if (group === undefined || tracker.hashOf(command.ownerToken) !== group.ownerHash)
     throw trackerError('TRACKER_OWNER_TOKEN', { group: shown(command.group) });
-  for (const [key, held] of group.roles) if (held === 'owner') group.roles.set(key, 'moderator');
-  setRole(tracker, group, session, 'owner');
+  if (isTargetOfBan(group, session)) throw trackerError('TRACKER_BANNED', { group: group.name });
+
+  setRole(tracker, group, session.key, 'owner');
+  for (const [key, held] of group.roles)
+    if (held === 'owner' && key !== session.key) setRole(tracker, group, key, 'moderator');
   return {};
 }
 
@@ -279,13 +344,17 @@ export function drop(tracker: TrackerState, actor: Actor, { group: name }: Comma
   return {};
 }
 
+/** Deletes a group that has been empty for too long. Nobody has removed its absent members, so they may create it again. */
+export function expireGroup(tracker: TrackerState, group: Group): void {
+  forgetMembers(tracker, group);
+  forgetGroup(tracker, group, 'the tracker');
+}
+
 /** Deletes a group: removes its members, and does not use its view numbers again. */
-export function forgetGroup(tracker: TrackerState, group: Group, by: string): void {
+function forgetGroup(tracker: TrackerState, group: Group, by: string): void {
   const { folded } = group;
-  for (const { session } of [...group.members.values(), ...group.joining.values()])
-    removeMember(tracker, group, session, { reason: 'kick', by, text: 'the group has ended' });
-  for (const session of tracker.sessions.values()) session.groups.delete(folded);
-  commitViews(tracker, group);
+  expel(tracker, group, peopleOf(tracker, group), { reason: 'kick', by, text: 'the group has ended' });
+  forgetMembers(tracker, group);
   tracker.groups.delete(folded);
   for (const key of [groupKey, viewKey, totalsKey]) tracker.persist(key(folded), undefined);
   tracker.deadlines.delete(`group/${folded}`);
@@ -325,7 +394,7 @@ function makeGroup(
     topic: safeTopic(text),
     roles: new Map(session === undefined ? [] : [[session.key, 'owner']]),
     bans: [],
-    invited: new Set(),
+    invited: new Map(),
     firstNumber: known?.firstNumber ?? tracker.viewFloor,
     number: known?.number ?? tracker.viewFloor,
     emptySince: tracker.stamp,
@@ -357,25 +426,36 @@ function changePolicy(tracker: TrackerState, group: Group, { key, ...change }: P
   const limit = Math.min(change.limit ?? old.limit, tracker.config.groupMembersMax);
   const allow = change.allow?.map(foldPattern) ?? old.allow;
   const deny = change.deny?.map(foldPattern) ?? old.deny;
-  group.policy = { ...old, ...change, access, limit, allow, deny, ...defined({ keyHash }) };
+  const keyChanges = old.keyHash === undefined || old.keyHash === keyHash ? undefined : (old.keyChanges ?? 0) + 1;
+  const optional = defined({ keyHash, keyChanges, allowTyped: change.allow, denyTyped: change.deny });
+  group.policy = { ...old, ...change, access, limit, allow, deny, ...optional };
+
+  if (access === 'open') return;
+  for (const [guest, { byMember }] of group.invited) if (byMember !== undefined) group.invited.delete(guest);
+}
+
+function isNickPattern(pattern: string): boolean {
+  return !/^(?:key|host):/.test(pattern);
 }
 
 function foldPattern(pattern: string): string {
-  return /^(?:key|host):/.test(pattern) ? pattern : foldName(pattern);
+  return isNickPattern(pattern) ? foldNick(pattern) : pattern;
 }
 
-function setRole(tracker: TrackerState, group: Group, target: Session, to: GroupRole): void {
+function setRole(tracker: TrackerState, group: Group, key: string, to: GroupRole): void {
   const { listedMax: max } = tracker.config;
   const { roles } = group;
-  if (to !== 'member' && roles.size >= max && !roles.has(target.key))
+  if (to !== 'member' && roles.size >= max && !roles.has(key))
     throw trackerError('TRACKER_LIMIT', { max, what: 'roles' });
-  if (to === 'member') roles.delete(target.key);
-  else roles.set(target.key, to);
+  if (to === 'member') roles.delete(key);
+  else roles.set(key, to);
   saveGroup(tracker, group);
-  if (!group.members.has(target.id)) return;
-  memberChanged(tracker, target, [group]);
-  target.ticketsAt.delete(group.folded); // the ticket contains the role
-  sendTickets(tracker, target);
+
+  for (const session of sessionsOf(group).filter((one) => one.key === key)) {
+    memberChanged(tracker, session, [group]);
+    session.ticketsAt.delete(group.folded); // the ticket contains the role
+    sendTickets(tracker, session);
+  }
 }
 
 /** A page of groups, sorted by name. Pass `next` as `after` to get the next page. */
@@ -422,10 +502,10 @@ export function relay(tracker: TrackerState, { session }: MemberActor, command: 
   const group = ownGroup(session, command.group);
   const { name } = group;
   const { length } = command.payload;
-  // Other members check the same with the sender's ticket.
-  if (group.policy.moderated && rankOf(group, session.key) < ranks.voice)
+  const { connection, enforcesModeration = false } = group.members.get(command.to)?.session ?? {};
+  // A listener must acknowledge messages, and only the receiver can tell that from speaking.
+  if (group.policy.moderated && rankOf(group, session) < ranks.voice && !enforcesModeration)
     throw trackerError('TRACKER_NOT_ALLOWED', { group: name });
-  const connection = group.members.get(command.to)?.session.connection;
   if (connection === undefined) throw trackerError('TRACKER_MEMBER_UNKNOWN', { group: name });
   const all = config.relayTotalBytesPerSecond;
   const retryAfterMs =
@@ -448,7 +528,12 @@ export function adopt(tracker: TrackerState, { session }: MemberActor, command: 
   const inside = [...group.members.values()].map((member) => ({ id: member.session.id, key: member.session.key }));
   const verdict = checkSuccession({ ...command, group: name }, { number, members: inside }, tracker.options.crypto);
   if (verdict !== 'valid') throw trackerError('TRACKER_PROOF_INVALID', { problem: verdict.problem });
+
+  const stranded = command.removed.flatMap((id) => group.members.get(id)?.session ?? []);
   adoptView(tracker, group, command.number, command.removed);
+  // These members were removed although they are running. They return with the next view.
+  for (const one of stranded)
+    if (one.connection !== undefined && one.groups.has(group.folded)) rejoin(tracker, group, one);
   tracker.log('info', 'tracker.adopt', { group: name, number: group.number, removed: command.removed.length });
   return { isAdopted: true, number: group.number };
 }

@@ -1,4 +1,4 @@
-import { GrpError, type Machine, type Millis, type NodeId, type Wake } from '@grp/core';
+import { defined, GrpError, type Machine, type Millis, type NodeId, type Wake } from '@grp/core';
 import { randomBytes, toBase64 } from '../encoding.ts';
 import { toWire, trackerError } from '../errors.ts';
 import {
@@ -10,7 +10,7 @@ import {
   type GroupInfo,
 } from '../wire/messages.ts';
 import * as groups from './groups.ts';
-import { hostOf } from './hosts.ts';
+import { hostOf } from '../hosts.ts';
 import { restore, saveRunTime } from './records.ts';
 import * as reports from './reports.ts';
 import {
@@ -86,7 +86,7 @@ function take(tracker: TrackerState, input: Input | Wake): void {
   if (input.type === 'local') {
     const { caller, command } = input;
     const respond = (given: Extract<Effect, { type: 'answer' }>['answer']): void =>
-      void tracker.effects.push({ type: 'answer', caller, answer: given });
+      void tracker.effects.push({ type: 'answer', caller, answer: given, after: tracker.causedBy });
     return handle(
       tracker,
       { connection: undefined, session: undefined, isAdmin: true, answer: respond },
@@ -125,7 +125,7 @@ function open(tracker: TrackerState, number: number, peer: Connection['peer']): 
   tracker.connections.set(number, connection);
   tracker.counts.connections++;
   const { trackerKey: key, config, motd } = tracker;
-  const greeting = { on: 'greeting', nonce: toBase64(nonce), key, beatMs: config.beatMs, motd };
+  const greeting = { on: 'greeting', nonce: toBase64(nonce), key, beatMs: config.beatMs, motd, observed: peer };
   tracker.send(connection, lineOf(undefined, greeting));
 }
 
@@ -203,21 +203,21 @@ function onCommand(tracker: TrackerState, connection: Connection, id: number, co
   // The session that deduplicates this command, if any.
   const once = limit === 'join' || limit === 'change' ? session : undefined;
   if (once !== undefined) {
-    // If the session was lost meanwhile, the join no longer holds, so its old response is not sent again.
-    const isUndone = command.do === 'join' && !groups.isInside(tracker, once, command.group);
-    const given = isUndone ? undefined : once.answers.get(id);
-    if (given !== undefined) tracker.send(connection, given);
+    // A repeated join gets the present state, because its first response may be outdated. Only the owner token stays.
+    const given = command.do === 'join' ? undefined : once.answers.get(id);
+    if (given !== undefined) tracker.send(connection, lineOf(id, given));
     if (given !== undefined || once.pending.has(id)) return;
     once.pending.add(id);
   }
   const respond: Actor['answer'] = (body) => {
-    const line = lineOf(id, body);
+    const { ownerToken } = once?.answers.get(id) ?? {};
+    const response = { ...defined({ ownerToken }), ...body };
     once?.pending.delete(id);
-    once?.answers.set(id, line);
+    once?.answers.set(id, response);
     const [oldest = id] = once?.answers.keys() ?? [];
     if (once !== undefined && once.answers.size > responsesMax) once.answers.delete(oldest);
     const target = session?.connection ?? tracker.connections.get(connection.number);
-    if (target !== undefined) tracker.send(target, line);
+    if (target !== undefined) tracker.send(target, lineOf(id, response));
   };
   handle(tracker, { connection, session, isAdmin: session?.isAdmin === true, answer: respond }, command, (refusal) => {
     tracker.countRefusal(refusal);
@@ -263,5 +263,5 @@ function onDeadline(tracker: TrackerState, key: string): void {
   if (session !== undefined) onSilence(tracker, session);
   else if (group === undefined) return;
   else if (kind === 'view') commitViews(tracker, group);
-  else if (group.members.size === 0 && group.joining.size === 0) groups.forgetGroup(tracker, group, 'the tracker');
+  else if (group.members.size === 0 && group.joining.size === 0) groups.expireGroup(tracker, group);
 }

@@ -25,11 +25,15 @@ import {
 import {
   addSession,
   banFields,
+  departureFields,
+  invitationFields,
   newGroup,
   policyFields,
   Session,
+  type Departure,
   type Group,
   type Nick,
+  type Person,
   type Stamp,
   type TrackerState,
 } from './state.ts';
@@ -41,6 +45,7 @@ export const groupKey = (folded: string): string => `group/${folded}`;
 export const viewKey = (folded: string): string => `view/${folded}`;
 export const memberKey = (folded: string, id: NodeId): string => `member/${folded}/${id}`;
 export const totalsKey = (folded: string): string => `totals/${folded}`;
+export const departureKey = (group: string, { folded, key }: Person): string => `departure/${group}/${folded}/${key}`;
 export const floorKey = 'floor';
 export const motdKey = 'motd';
 const runKey = 'run';
@@ -78,6 +83,8 @@ const groupShape = {
   roles: listOf(pair(publicKeyField, roleField), 8_192),
   bans: listOf(nested(banFields), 4_096),
   invited: listOf(text(512), 4_096),
+  /** In the order of `invited`. Releases up to 0.5.0 do not store them. */
+  invitations: optional(listOf(nested(invitationFields), 4_096)),
   emptySince: optional(whole()),
   emptySinceRun: optional(whole()),
 };
@@ -104,7 +111,8 @@ export function saveNick(tracker: TrackerState, folded: string, { nick, reserved
 
 export function saveGroup(tracker: TrackerState, group: Group): void {
   const { name, folded, order, isis, ownerHash, firstNumber, topic, policy, bans, emptySince } = group;
-  const lists = { bans, roles: [...group.roles], invited: [...group.invited] };
+  const { roles, invited } = group;
+  const lists = { bans, roles: [...roles], invited: [...invited.keys()], invitations: [...invited.values()] };
   const times = { emptySince: emptySince?.wallMs, emptySinceRun: emptySince?.runMs };
   tracker.persist(groupKey(folded), {
     name,
@@ -118,6 +126,40 @@ export function saveGroup(tracker: TrackerState, group: Group): void {
     ...times,
   });
   if (emptySince !== undefined) watchRunTime(tracker);
+}
+
+export function saveDeparture(
+  tracker: TrackerState,
+  group: Group,
+  { id, nick, folded, key, host }: Person,
+  { reason, by = '', text: said = '' }: Pick<Departure, 'reason'> & Partial<Departure>,
+): Departure {
+  const { departures, config } = tracker;
+  const departure = { group: group.folded, name: group.name, id, nick, folded, key, host, reason, by, text: said };
+  const recordKey = departureKey(group.folded, departure);
+  forgetDeparture(tracker, recordKey); // the new one comes last, also in the journal
+  // A script can come with a new key each time. A ban needs only the last one.
+  for (const old of hasLeft(departure) ? departures.values() : [])
+    if (old.folded === folded && old.group === group.folded && hasLeft(old))
+      forgetDeparture(tracker, departureKey(old.group, old));
+  if (departures.size >= config.departuresMax) forgetDeparture(tracker, leastNeeded(departures));
+
+  departures.set(recordKey, departure);
+  tracker.persist(recordKey, departure);
+  return departure;
+}
+
+function hasLeft({ reason }: Departure): boolean {
+  return reason === 'leave' || reason === 'quit';
+}
+
+function leastNeeded(departures: TrackerState['departures']): string {
+  for (const [key, departure] of departures) if (hasLeft(departure)) return key;
+  return departures.keys().next().value ?? '';
+}
+
+export function forgetDeparture(tracker: TrackerState, key: string): void {
+  if (tracker.departures.delete(key)) tracker.persist(key, undefined);
 }
 
 /** Stores how long the tracker has run, as long as anything ages. */
@@ -164,18 +206,15 @@ export function restore(tracker: TrackerState, entries: ReadonlyMap<string, unkn
   const motd = entries.get(motdKey);
   if (typeof motd === 'string') tracker.motd = motd;
   each('group/', groupShape, (folded, read) => {
-    const { name, order, isis = false, ownerHash, firstNumber, topic, ...rest } = read;
-    const { roles, bans, invited, emptySince: wallMs, emptySinceRun, ...policy } = rest;
-    const emptySince = wallMs === undefined ? undefined : stampOf(wallMs, emptySinceRun);
-    const lists = { bans, roles: new Map(roles), invited: new Set(invited) };
-    groups.set(
-      folded,
-      newGroup({ name, folded, order, isis, ownerHash, firstNumber, topic, policy, emptySince, ...lists }),
-    );
+    groups.set(folded, groupOf(folded, read, stampOf));
     return true;
   });
   each('nick/', nickShape, (folded, { nick, usedAt, usedAtRun, ...owner }) => {
     nicks.set(folded, { nick, session: undefined, reserved: { ...owner, usedAt: stampOf(usedAt, usedAtRun) } });
+    return true;
+  });
+  each('departure/', departureFields, (_, departure) => {
+    tracker.departures.set(departureKey(departure.group, departure), departure);
     return true;
   });
   const all = new Map<NodeId, Session>();
@@ -216,6 +255,15 @@ export function restore(tracker: TrackerState, entries: ReadonlyMap<string, unkn
   return refused;
 }
 
+function groupOf(folded: string, read: ValueOf<typeof groupShape>, stampOf: ReturnType<typeof restoreRunTime>): Group {
+  const { name, order, isis = false, ownerHash, firstNumber, topic, ...rest } = read;
+  const { roles, bans, invited, invitations, emptySince: wallMs, emptySinceRun, ...policy } = rest;
+  const emptySince = wallMs === undefined ? undefined : stampOf(wallMs, emptySinceRun);
+  const guests = invited.map((nick, index) => [nick, invitations?.[index] ?? { nick }] as const);
+  const lists = { bans, roles: new Map(roles), invited: new Map(guests) };
+  return newGroup({ name, folded, order, isis, ownerHash, firstNumber, topic, policy, emptySince, ...lists });
+}
+
 /**
  * Returns a function that reads stored times. A record of release 0.1.0 has no running time; it is never older than the
  * running time that was counted since.
@@ -241,7 +289,7 @@ function finishRemovals({ sessions, deadlines, now }: TrackerState, { folded, me
     members.set(session.id, member);
     if (!hasEnded && session.state === 'here') continue;
     if (hasEnded) session.groups.delete(folded);
-    leaving.set(session.id, { reason: 'lost', by: '', text: '', done: [] });
+    leaving.set(session.id, { reason: 'lost', text: '', done: [] });
     deadlines.set(`view/${folded}`, now);
   }
 }

@@ -154,6 +154,9 @@ class TrackerServer implements Tracker {
   readonly #logger: Logger;
   readonly #faults: Events<TrackerFault>;
   readonly #callers = new Set<Caller>();
+  /** Responses to `#callers` that wait for the disk. */
+  readonly #held = new Set<Extract<Effect, { type: 'answer' }>>();
+  #durable = 0;
   #phase: 'new' | 'starting' | 'running' | 'stopped' = 'new';
   #signer: Signer | undefined;
   #machine: TrackerMachine | undefined;
@@ -194,7 +197,7 @@ class TrackerServer implements Tracker {
     const fresh = randomBytes(this.#random.fork('key'), 32);
     const seed = disk ? await storedSeed(disk, fresh, (one) => crypto.signer(one).publicKey) : fresh;
     const signer = crypto.signer(seed);
-    const onDurable = (record: number): void => this.#push({ type: 'durable', record });
+    const onDurable = (record: number): void => this.#onDurable(record);
     const onFailure = (error: GrpError): void => this.#fail(error);
     const journal = disk && new Journal({ disk, crypto, logger: this.#logger, onDurable, onFailure });
     const entries = await journal?.load();
@@ -291,14 +294,22 @@ class TrackerServer implements Tracker {
     else if (effect.type === 'registered') this.#edge.registered(effect.connection);
     else if (effect.type === 'persist') this.#persist(effect);
     else if (effect.type === 'log') this.#logger.log(effect.level, effect.event, effect.fields);
+    else if (effect.after > this.#durable) this.#held.add(effect);
     else if (this.#callers.delete(effect.caller)) {
       if (effect.answer instanceof Error) effect.caller.reject(effect.answer);
       else effect.caller.resolve(effect.answer);
     }
   }
 
+  #onDurable(record: number): void {
+    this.#durable = record;
+    this.#push({ type: 'durable', record });
+    for (const response of this.#held)
+      if (response.after <= record && this.#held.delete(response)) this.#perform(response);
+  }
+
   #persist({ record, key, value }: Extract<Effect, { type: 'persist' }>): void {
-    if (this.#journal === undefined) return this.#push({ type: 'durable', record });
+    if (this.#journal === undefined) return this.#onDurable(record);
     this.#journal.put(record, key, value);
     if (this.#journal.waitingCount > this.#config.recordsWaitingMax)
       this.#fail(trackerError('TRACKER_DISK', { problem: 'it has not responded for a long time' }));
@@ -338,9 +349,12 @@ class TrackerServer implements Tracker {
       this.#driver?.stop();
       this.#cancelCheck();
       const disconnected = this.#edge.stop();
+      const written = this.#journal?.close();
+      // The last write still confirms its commands.
+      if (error === undefined && this.#held.size > 0) await Promise.allSettled([written]);
       for (const { reject } of this.#callers) reject(trackerError('TRACKER_STOPPED'));
       this.#callers.clear();
-      await Promise.all([this.#journal?.close(), this.#checking, disconnected]);
+      await Promise.all([written, this.#checking, disconnected]);
     }, error);
   }
 }

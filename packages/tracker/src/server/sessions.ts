@@ -8,11 +8,13 @@ import type { Body } from '../ports.ts';
 import { helloDomain, welcomeDomain } from '../succession.ts';
 import { safeMotd, textLimits, type CommandBody, type LeaveReason } from '../wire/messages.ts';
 import { safeReason } from './groups.ts';
-import { isOwnAddress } from './hosts.ts';
+import { isOwnAddress } from '../hosts.ts';
+import { depart, rejoin, repeatRemovals } from './membership.ts';
 import { motdKey, saveNick, saveSession } from './records.ts';
 import { addReports } from './reports.ts';
 import {
   addSession,
+  isExpired,
   lineOf,
   Session,
   type Actor,
@@ -22,7 +24,7 @@ import {
   type Reply,
   type TrackerState,
 } from './state.ts';
-import { memberChanged, rejoin, removeMember, sendSnapshot, sendTickets } from './views.ts';
+import { memberChanged, removeMember, sendState, sendTickets } from './views.ts';
 
 export function hello(tracker: TrackerState, { connection }: Actor, command: CommandBody<'hello'>): Reply {
   if (connection === undefined || connection.session !== undefined) throw trackerError('TRACKER_REGISTERED');
@@ -42,6 +44,7 @@ export function hello(tracker: TrackerState, { connection }: Actor, command: Com
   const session = new Session(tracker, identity, connection);
   addSession(tracker, session);
   connection.session = session;
+  session.enforcesModeration = command.enforcesModeration === true;
   const nickToken = reserve(tracker, session, isAsked);
   saveSession(tracker, session);
   tracker.counts.hellos++;
@@ -60,6 +63,7 @@ export function resume(tracker: TrackerState, { connection, answer }: Actor, com
   if (!hasKey(tracker, connection, key, command.proof, [id]))
     throw trackerError('TRACKER_PROOF_INVALID', { problem: 'resume' });
   const wasLost = session.state === 'lost';
+  const hasMoved = session.host !== connection.host;
   if (session.connection !== undefined) replaceConnection(tracker, session.connection);
   tracker.causedBy = tracker.record; // the notices that are sent again below may not be synced yet
   connection.session = session;
@@ -67,12 +71,11 @@ export function resume(tracker: TrackerState, { connection, answer }: Actor, com
   session.heardAt = tracker.now;
   session.state = 'here';
   session.host = connection.host;
+  session.enforcesModeration = command.enforcesModeration === true;
   tracker.deadlines.set(`session/${id}`, tracker.now + tracker.config.lostMs);
   tracker.counts.resumes++;
-  if (wasLost) {
-    saveSession(tracker, session);
-    tracker.counts.back++;
-  }
+  if (wasLost || hasMoved) saveSession(tracker, session);
+  if (wasLost) tracker.counts.back++;
   tracker.log('info', 'tracker.resume', { nick, session: id, wasLost });
   tracker.effects.push({ type: 'registered', connection: connection.number });
   answer(welcome(tracker, connection, session));
@@ -97,8 +100,8 @@ function catchUp(tracker: TrackerState, session: Session, connection: Connection
   if (missed === 'gap') {
     tracker.notify([session], 'gap', {});
     for (const group of session.groups.values())
-      if (group.members.has(session.id)) sendSnapshot(tracker, group, session);
-    session.ticketsAt.clear();
+      if (group.members.has(session.id)) sendState(tracker, group, session, true);
+    repeatRemovals(tracker, session);
   } else for (const line of missed) tracker.send(connection, line);
   for (const group of session.groups.values()) rejoin(tracker, group, session);
   sendTickets(tracker, session);
@@ -193,12 +196,13 @@ export function onSilence(tracker: TrackerState, session: Session): void {
 function endSession(tracker: TrackerState, session: Session, reason: LeaveReason, text: string): void {
   const { id, nick, folded } = session;
   addReports(tracker, session);
-  for (const group of session.groups.values()) removeMember(tracker, group, session, { reason, text });
+  for (const group of session.groups.values()) depart(tracker, group, session, { reason, text });
   tracker.sessions.delete(id);
   tracker.deadlines.delete(`session/${id}`);
   saveSession(tracker, session);
   const known = tracker.nicks.get(folded);
   if (known?.session === session) {
+    reserve(tracker, session, false);
     known.session = undefined;
     if (known.reserved === undefined) tracker.nicks.delete(folded);
   }
@@ -216,10 +220,11 @@ function freeNick(tracker: TrackerState, folded: string, command: CommandBody<'h
   const { key, nickToken: token, yields, nick } = command;
   const known = tracker.nicks.get(folded);
   if (known === undefined) return;
+  if (isExpired(tracker, known)) return forgetNick(tracker, folded, known);
+
   const { session, reserved } = known;
   const hasToken = token !== undefined && reserved !== undefined && tracker.hashOf(token) === reserved.tokenHash;
-  if (reserved !== undefined && !hasToken && reserved.key !== key && !isExpired(tracker, known))
-    throw trackerError('TRACKER_NICK_OWNED', { nick });
+  if (reserved !== undefined && !hasToken && reserved.key !== key) throw trackerError('TRACKER_NICK_OWNED', { nick });
   if (session === undefined) return;
   const hasRight = hasToken || session.key === key || reserved?.key === key;
   if (!hasRight || (yields === true && session.connection !== undefined))
@@ -237,13 +242,12 @@ function reserve(tracker: TrackerState, { folded, key }: Session, isAsked: boole
   const known = tracker.nicks.get(folded);
   if (known === undefined || (known.reserved === undefined && !isAsked)) return undefined;
   const usedAt = tracker.stamp;
-  if (known.reserved !== undefined && !isExpired(tracker, known)) {
+  if (known.reserved !== undefined) {
     known.reserved = { ...known.reserved, usedAt };
     saveNick(tracker, folded, known);
     return undefined;
   }
-  known.reserved = undefined;
-  if (!isAsked || !hasRoomForNick(tracker)) return undefined;
+  if (!hasRoomForNick(tracker)) return undefined;
   const token = tracker.newSecret();
   known.reserved = { tokenHash: tracker.hashOf(token), key, usedAt };
   saveNick(tracker, folded, known);
@@ -253,16 +257,13 @@ function reserve(tracker: TrackerState, { folded, key }: Session, isAsked: boole
 function hasRoomForNick(tracker: TrackerState): boolean {
   const { nicks, config } = tracker;
   if (nicks.size <= config.nicksMax) return true;
-  for (const [folded, nick] of nicks) {
-    if (nick.session !== undefined || !isExpired(tracker, nick)) continue;
-    nicks.delete(folded);
-    saveNick(tracker, folded, { ...nick, reserved: undefined });
-  }
+  for (const [folded, nick] of nicks) if (isExpired(tracker, nick)) forgetNick(tracker, folded, nick);
   return nicks.size <= config.nicksMax;
 }
 
-function isExpired(tracker: TrackerState, { reserved }: Nick): boolean {
-  return reserved !== undefined && reserved.usedAt.runMs + tracker.config.nickKeepMs < tracker.runMs;
+function forgetNick(tracker: TrackerState, folded: string, nick: Nick): void {
+  tracker.nicks.delete(folded);
+  saveNick(tracker, folded, { ...nick, reserved: undefined });
 }
 
 /** Ends the disconnected session that has been silent for longest. False: all sessions are connected. */

@@ -1,5 +1,6 @@
 import {
   Deadlines,
+  defined,
   type Address,
   type GrpError,
   type LogFields,
@@ -16,7 +17,10 @@ import { LatencyHistogram } from '../histogram.ts';
 import type { Body, Caller, Signer, TrackerCrypto } from '../ports.ts';
 import {
   accessField,
+  idField,
+  leftField,
   nameField,
+  patternsField,
   protocolVersion,
   type Command,
   type DecodedCommand,
@@ -68,6 +72,8 @@ export class TrackerState {
   readonly nicks = new Map<string, Nick>();
   /** By folded name. */
   readonly groups = new Map<string, Group>();
+  /** By their key in the journal, oldest first. */
+  readonly departures = new Map<string, Departure>();
   /**
    * New groups start above this view number, so that they never repeat numbers of an earlier group with the same name.
    */
@@ -240,6 +246,34 @@ export interface Nick {
   reserved: { readonly tokenHash: string; readonly key: string; readonly usedAt: Stamp } | undefined;
 }
 
+/** A reservation ages only while the nick is not in use. */
+export function isExpired({ config, runMs }: TrackerState, { session, reserved }: Nick): boolean {
+  return session === undefined && reserved !== undefined && reserved.usedAt.runMs + config.nickKeepMs < runMs;
+}
+
+/** What the rules of a group know about somebody, with or without a session. */
+export type Person = Pick<Session, 'id' | 'nick' | 'folded' | 'key' | 'host'>;
+
+export const departureFields = {
+  /** The folded name of the group, and the one that is shown. */
+  group: text(512, 1),
+  name: nameField,
+  id: idField,
+  nick: nameField,
+  folded: text(512, 1),
+  key: text(64),
+  host: text(64),
+  reason: leftField,
+  by: text(256),
+  text: text(256),
+};
+
+/**
+ * Why somebody's last session is no longer in a group. After an outage, the person returns as a member. After a kick or
+ * a ban, the client learns of it. In each case, a later ban finds the key and the host here.
+ */
+export type Departure = ValueOf<typeof departureFields>;
+
 type Identity = Pick<Session, 'id' | 'nick' | 'folded' | 'key' | 'tokenHash' | 'address' | 'host'>;
 
 /** One registered client. A session survives lost connections and restarts of the tracker. */
@@ -260,13 +294,15 @@ export class Session {
   connection: Connection | undefined;
   heardAt: Millis;
   isAdmin = false;
+  /** Its client drops the messages of members that may not speak. */
+  enforcesModeration = false;
   /** The number of current views that contain it. */
   viewCount = 0;
   /** The groups that it is in or will return to. */
   readonly groups = new Map<string, Group>();
   readonly notices: NoticeLog;
   /** Responses to commands that change something, so that a repeated command is executed only once. */
-  readonly answers = new Map<number, string>();
+  readonly answers = new Map<number, Body>();
   /** The ids of such commands that are still running. */
   readonly pending = new Set<number>();
   readonly reports = new Map<string, GroupReport>();
@@ -322,8 +358,8 @@ export interface Group {
   /** By public key, so that a role belongs to a person, not to a nick. */
   readonly roles: Map<string, GroupRole>;
   bans: readonly ValueOf<typeof banFields>[];
-  /** Folded nicks. */
-  readonly invited: Set<string>;
+  /** By folded nick. */
+  readonly invited: Map<string, ValueOf<typeof invitationFields>>;
   /** The value of `number` before the first view. */
   readonly firstNumber: number;
   /** The number of the current view. */
@@ -356,8 +392,12 @@ export const policyFields = {
   access: accessField,
   /** Base64url of a salted SHA-256. */
   keyHash: optional(text(64)),
+  keyChanges: optional(whole()),
   allow: listOf(text(512), 64),
   deny: listOf(text(512), 64),
+  /** The same lists before folding. Releases up to 0.5.0 do not store them. */
+  allowTyped: optional(patternsField),
+  denyTyped: optional(patternsField),
   limit: whole(),
   moderated: flag,
   secret: flag,
@@ -366,16 +406,21 @@ export const policyFields = {
 /** The host is absent for loopback, because it would ban everybody on this host. */
 export const banFields = { nick: nameField, folded: text(512), key: text(64), host: optional(text(64)) };
 
+/** `byMember`: the inviter, unless that was a moderator. Such an invitation ends when the group is closed. */
+export const invitationFields = { nick: text(512), byMember: optional(nameField) };
+
 export interface Joining {
   readonly session: Session;
+  /** The member returns with the same session. */
   readonly isBack: boolean;
+  /** It returns with the same session or a new one. */
+  readonly isReturn: boolean;
   /** Called with the result of the join. */
   readonly done: ((refusal?: GrpError) => void)[];
 }
 
 export interface Leaving {
   readonly reason: LeaveReason;
-  readonly by: string;
   readonly text: string;
   readonly done: (() => void)[];
 }
@@ -408,8 +453,9 @@ export function sessionsOf({ members }: Group): readonly Session[] {
 
 /** The public data of a group. */
 export function groupInfo({ name, order, isis, policy, topic, members }: Group): GroupInfo {
-  const { access, moderated, secret, limit } = policy;
-  return { group: name, order, ...(isis && { isis }), access, moderated, secret, limit, members: members.size, topic };
+  const { access, moderated, secret, limit, keyChanges } = policy;
+  const rules = { access, ...defined({ keyChanges }), moderated, secret, limit };
+  return { group: name, order, ...(isis && { isis }), ...rules, members: members.size, topic };
 }
 
 /**
@@ -521,5 +567,6 @@ export type Effect =
   | { readonly type: 'registered'; readonly connection: number }
   /** Writes a value under a key, or removes it. The numbers rise by one. */
   | { readonly type: 'persist'; readonly record: number; readonly key: string; readonly value: unknown }
-  | { readonly type: 'answer'; readonly caller: Caller; readonly answer: Body | GrpError }
+  /** The caller gets it when the record `after` is synced. */
+  | { readonly type: 'answer'; readonly caller: Caller; readonly answer: Body | GrpError; readonly after: number }
   | { readonly type: 'log'; readonly level: LogLevel; readonly event: string; readonly fields: LogFields };

@@ -1,58 +1,24 @@
 import { below, defined, type NodeId } from '@grp/core';
 import { utf8 } from '@grp/core/wire';
-import { toWire, trackerError } from '../errors.ts';
-import type { Body } from '../ports.ts';
+import { trackerError } from '../errors.ts';
 import { viewStride } from '../succession.ts';
 import { signTicket } from '../ticket.ts';
-import {
-  lineBytesMax,
-  type CommandBody,
-  type GroupRole,
-  type LeaveReason,
-  type TrackerMember,
-} from '../wire/messages.ts';
-import { memberKey, saveGroup, saveSession, viewKey } from './records.ts';
+import { lineBytesMax, type LeaveReason, type TrackerMember } from '../wire/messages.ts';
+import { departureKey, forgetDeparture, memberKey, saveGroup, saveSession, viewKey } from './records.ts';
 import {
   groupInfo,
   sessionsOf,
   type Group,
   type Joining,
   type Leaving,
-  type MemberActor,
-  type Reply,
   type Session,
   type TrackerState,
 } from './state.ts';
 
-// How members join and leave: who may, the next view, and what all of them are told.
+// The next view of a group, and what its members are told.
 
 /** Bytes for the content of one notice. */
 const noticeBytesMax = lineBytesMax - 1_024;
-
-/** Adds a session that may join. The command gets its response after the next view. */
-export function join(tracker: TrackerState, actor: MemberActor, group: Group, command: CommandBody<'join'>): Reply {
-  const { session } = actor;
-  const { groupsPerSessionMax, groupMembersMax } = tracker.config;
-  if (group.leaving.has(session.id)) commitViews(tracker, group); // first removes the member that is still leaving
-  if (group.members.has(session.id)) {
-    // The session is already a member, because an earlier join that the client has cancelled succeeded.
-    session.ticketsAt.delete(group.folded);
-    sendSnapshot(tracker, group, session);
-    sendTickets(tracker, session);
-    return joined(group);
-  }
-  if (!session.groups.has(group.folded) && session.groups.size >= groupsPerSessionMax)
-    throw trackerError('TRACKER_LIMIT', { max: groupsPerSessionMax, what: 'channels at a time' });
-  if (group.members.size + group.joining.size >= Math.min(groupMembersMax, group.policy.limit))
-    throw trackerError('TRACKER_GROUP_FULL', { group: group.name });
-  checkEntry(tracker, group, session, command.key);
-  skipForgottenViews(tracker, group, command.after ?? 0);
-  session.groups.set(group.folded, group);
-  enter(tracker, group, session, false, (refusal) =>
-    actor.answer(refusal === undefined ? joined(group) : { error: toWire(refusal) }),
-  );
-  return 'later';
-}
 
 /** A client could send any number as `after`. With this limit, 2^53 is never reached. */
 const afterMax = 2 ** 48;
@@ -61,28 +27,18 @@ const afterMax = 2 ** 48;
  * An earlier group with this name has used the numbers up to `after`, and this client ignores views with them. Members that
  * return later may know higher ones, also from another restart, so the tracker skips a random number of further views.
  */
-function skipForgottenViews({ options }: TrackerState, group: Group, after: number): void {
+export function skipForgottenViews({ options }: TrackerState, group: Group, after: number): void {
   if (after <= Math.max(group.number, group.forgottenNumber ?? 0) || after > afterMax) return;
   group.forgottenNumber = after + (100 + below(options.random, 900)) * viewStride;
 }
 
-function joined(group: Group): Body {
-  return { ...groupInfo(group), number: group.number };
-}
-
-/** Adds a lost session again, unless the group's rules no longer allow it. */
-export function rejoin(tracker: TrackerState, group: Group, session: Session): void {
-  if (group.leaving.has(session.id)) commitViews(tracker, group);
-  if (group.members.has(session.id) || group.joining.has(session.id)) return;
-  if (!matchesBan(group, session)) return enter(tracker, group, session, true, () => {});
-  session.groups.delete(group.folded);
-  tracker.notify([session], 'removed', { group: group.name, reason: 'ban', by: '', text: '' });
-}
-
-function enter(tracker: TrackerState, group: Group, session: Session, isBack: boolean, done: Joining['done'][number]) {
-  const joining = group.joining.get(session.id);
-  if (joining === undefined) group.joining.set(session.id, { session, isBack, done: [done] });
-  else joining.done.push(done);
+/** Puts a session into a group with the next view. */
+export function addMember(tracker: TrackerState, group: Group, joiner: Joining): void {
+  const { session, done } = joiner;
+  session.groups.set(group.folded, group);
+  const earlier = group.joining.get(session.id);
+  if (earlier === undefined) group.joining.set(session.id, joiner);
+  else earlier.done.push(...done);
   schedule(tracker, group);
 }
 
@@ -97,7 +53,7 @@ export interface Removal {
 
 /** Takes a session out of a group with the next view. */
 export function removeMember(tracker: TrackerState, group: Group, session: Session, removal: Removal): void {
-  const { reason, by = '', text = '', done = () => {}, mayReturn = false } = removal;
+  const { reason, text = '', done = () => {}, mayReturn = false } = removal;
   const { id } = session;
   if (!mayReturn) {
     session.groups.delete(group.folded);
@@ -109,7 +65,7 @@ export function removeMember(tracker: TrackerState, group: Group, session: Sessi
   for (const call of joining?.done ?? []) call(trackerError('TRACKER_NOT_MEMBER', { group: group.name }));
   if (!group.members.has(id)) return done();
   const earlier = group.leaving.get(id);
-  if (earlier === undefined) group.leaving.set(id, { reason, by, text, done: [done] });
+  if (earlier === undefined) group.leaving.set(id, { reason, text, done: [done] });
   else earlier.done.push(done);
   schedule(tracker, group);
 }
@@ -149,15 +105,11 @@ function commitView(tracker: TrackerState, group: Group): void {
 
 /** Uses a view on which members agreed without the tracker. */
 export function adoptView(tracker: TrackerState, group: Group, number: number, removed: readonly NodeId[]): void {
-  const gone: Leaving = { reason: 'agreed', by: '', text: '', done: [] };
+  const gone: Leaving = { reason: 'agreed', text: '', done: [] };
   const leavers = removed.map((id) => [id, group.leaving.get(id) ?? gone] as const);
   for (const id of removed) group.leaving.delete(id);
   tracker.counts.adopted++;
-  const stranded = removed.flatMap((id) => group.members.get(id)?.session ?? []);
   install(tracker, group, number, [], leavers);
-  // These members were removed although they are running. They return with the next view.
-  for (const session of stranded)
-    if (session.connection !== undefined && session.groups.has(group.folded)) rejoin(tracker, group, session);
 }
 
 function install(
@@ -185,6 +137,7 @@ function install(
     members.set(session.id, { session, since: number });
     session.viewCount++;
     tracker.persist(memberKey(folded, session.id), { since: number });
+    forgetDeparture(tracker, departureKey(folded, session));
     if (isBack) saveSession(tracker, session);
   }
   group.number = number;
@@ -201,16 +154,7 @@ function install(
     ...(text !== '' && { text }),
   }));
   tracker.notify(stayed, 'view', { group: name, number, base, joined: came, left });
-  for (const { session, leaver } of removed) {
-    const { reason, by, text } = leaver;
-    if (session.connection !== undefined && reason !== 'leave' && !session.groups.has(folded))
-      tracker.notify([session], 'removed', { group: name, reason, by, text });
-  }
-  for (const { session } of joining) {
-    session.ticketsAt.delete(folded);
-    sendSnapshot(tracker, group, session);
-    sendTickets(tracker, session);
-  }
+  for (const { session, isReturn } of joining) sendState(tracker, group, session, isReturn);
   tracker.log('info', 'tracker.view', { group: name, number, members: members.size });
   for (const [, { done }] of leaving) for (const call of done) call();
   for (const { done } of joining) for (const call of done) call();
@@ -254,6 +198,14 @@ export function sendTickets(tracker: TrackerState, session: Session): void {
   }
 }
 
+/** Sends the whole present state of a group. A newcomer finds the settings in the response to its join. */
+export function sendState(tracker: TrackerState, group: Group, session: Session, isReturn: boolean): void {
+  if (isReturn) tracker.notify([session], 'policy', { group: group.name, info: groupInfo(group), back: true });
+  sendSnapshot(tracker, group, session);
+  session.ticketsAt.delete(group.folded);
+  sendTickets(tracker, session);
+}
+
 /** Sends the whole view, in as many lines as necessary. */
 export function sendSnapshot(tracker: TrackerState, group: Group, session: Session): void {
   const { name, number } = group;
@@ -282,47 +234,4 @@ export function pack<Item>(items: readonly Item[], bytesMax = noticeBytesMax): r
 
 function sizeOf(value: unknown): number {
   return utf8(JSON.stringify(value) ?? '').length;
-}
-
-export const ranks: Readonly<Record<GroupRole, number>> = { member: 0, voice: 1, moderator: 2, owner: 3 };
-
-/** 0 for a member, 3 for an owner. */
-export function rankOf(group: Group, key: string): number {
-  return ranks[group.roles.get(key) ?? 'member'];
-}
-
-/**
- * Whether a ban covers this session: by nick, key or host. So a new nick or a new key alone is not enough to return.
- */
-export function matchesBan({ bans }: Group, { folded, key, host }: Session): boolean {
-  return bans.some((ban) => ban.folded === folded || ban.key === key || (ban.host !== undefined && ban.host === host));
-}
-
-// Allows some typing errors, and then one attempt per second for each host.
-const guesses = { perSecond: 1, burst: 20 };
-
-/** Checks whether a session may join. Owners and moderators always may. @throws GrpError with the reason */
-function checkEntry(tracker: TrackerState, group: Group, session: Session, key: string | undefined): void {
-  const { name, policy, folded } = group;
-  const isListed = (patterns: readonly string[]): boolean =>
-    patterns.some((pattern) => [session.folded, `key:${session.key}`, `host:${session.host}`].includes(pattern));
-  if (rankOf(group, session.key) >= ranks.moderator) return;
-  if (matchesBan(group, session) || isListed(policy.deny)) throw trackerError('TRACKER_BANNED', { group: name });
-  if (policy.access === 'open' || group.invited.has(session.folded)) return;
-  if (policy.access === 'allow' && isListed(policy.allow)) return;
-  if (policy.access !== 'key') throw trackerError('TRACKER_INVITE_ONLY', { group: name });
-  const bucket = tracker.bucketOf(`guess/${session.host}`, guesses.burst);
-  const retryAfterMs = bucket.wait(tracker.now, guesses);
-  if (retryAfterMs > 0) throw trackerError('TRACKER_RATE', { what: 'wrong keys', retryAfterMs });
-  if (key !== undefined && hashGroupKey(tracker, folded, key) === policy.keyHash) return;
-  bucket.take(tracker.now, guesses);
-  throw trackerError('TRACKER_GROUP_KEY', { group: name });
-}
-
-/**
- * The stored form of a group's key: a hash that includes the group's name, so that equal keys of two groups have
- * different hashes.
- */
-export function hashGroupKey(tracker: TrackerState, folded: string, key: string): string {
-  return tracker.hashOf(`group-key\0${folded}\0${key}`);
 }

@@ -47,9 +47,9 @@ export const numberField = whole();
 export const orderField: Field<GroupOrder> = oneOf(['fifo', 'total']);
 export const accessField: Field<GroupAccess> = oneOf(['open', 'key', 'invite', 'allow']);
 export const roleField: Field<GroupRole> = oneOf(['owner', 'moderator', 'voice', 'member']);
-const leftField: Field<LeaveReason> = oneOf(['leave', 'quit', 'lost', 'kick', 'ban', 'reclaimed', 'agreed']);
+export const leftField: Field<LeaveReason> = oneOf(['leave', 'quit', 'lost', 'kick', 'ban', 'reclaimed', 'agreed']);
 /** An entry of a list: a nick, `key:` and a public key, or `host:` and an address. */
-const patternsField = listOf(text(256, 1), 64);
+export const patternsField = listOf(text(256, 1), 64);
 
 /** The limits of texts, in UTF-16 units. */
 export const textLimits = { topic: 400, reason: 120, away: 80, motd: 1_000 } as const;
@@ -96,8 +96,15 @@ export const commandShapes = {
     nickToken: optional(secretField),
     reserve: optional(flag),
     yields: optional(flag),
+    enforcesModeration: optional(flag),
   },
-  resume: { session: idField, token: secretField, proof: signatureField, seen: numberField },
+  resume: {
+    session: idField,
+    token: secretField,
+    proof: signatureField,
+    seen: numberField,
+    enforcesModeration: optional(flag),
+  },
   beat: { seen: numberField },
   bye: { reason: optional(reasonField) },
   groups: { after: optional(nameField) },
@@ -118,10 +125,13 @@ export const commandShapes = {
     access: optional(accessField),
     limit: policyShape.limit,
     after: optional(numberField),
+    secret: optional(flag),
+    /** True: the client was in the group with an earlier session, and knows of no removal. */
+    back: optional(flag),
   },
   leave: { group: nameField, reason: optional(reasonField) },
   view: { group: nameField },
-  policy: { group: nameField, ...policyShape },
+  policy: { group: nameField, ...policyShape, after: optional(numberField) },
   topic: { group: nameField, text: optional(text(2_000)) },
   role: { group: nameField, nick: nameField, role: roleField },
   kick: { group: nameField, nick: nameField, reason: optional(reasonField) },
@@ -175,6 +185,8 @@ export const groupInfoShape = {
   /** True: the members agree on the total order with ISIS. Otherwise, a sequencer may order the messages. */
   isis: optional(flag),
   access: accessField,
+  /** How often the key was replaced since the group was created. Absent: never. */
+  keyChanges: optional(numberField),
   moderated: flag,
   secret: flag,
   limit: numberField,
@@ -189,7 +201,13 @@ export const leaverShape = { id: idField, nick: nameField, reason: leftField, te
 
 /** All notices with their fields. Notices that are sent again after a `resume` have a number `n`. */
 export const noticeShapes = {
-  greeting: { nonce: secretField, key: publicKeyField, beatMs: whole(60_000, 100), motd: text(4_000) },
+  greeting: {
+    nonce: secretField,
+    key: publicKeyField,
+    beatMs: whole(60_000, 100),
+    motd: text(4_000),
+    observed: optional(addressField),
+  },
   view: {
     group: nameField,
     number: numberField,
@@ -207,7 +225,7 @@ export const noticeShapes = {
   ticket: { group: nameField, ticket: text(2_000) },
   member: { group: nameField, member: nested(memberShape) },
   topic: { group: nameField, text: text(1_000), by: text(256) },
-  policy: { group: nameField, info: nested(groupInfoShape) },
+  policy: { group: nameField, info: nested(groupInfoShape), back: optional(flag) },
   invite: { group: nameField, by: text(256) },
   removed: { group: nameField, reason: leftField, by: text(256), text: text(256) },
   relay: { group: nameField, from: idField, payload: text(lineBytesMax) },
@@ -234,7 +252,9 @@ const listedShape = {
 /** A member in a list. Only members of the group get key and address. */
 export type ListedMember = ValueOf<typeof listedShape>;
 
-const textsField = optional(listOf(text(256), 64));
+/** Clients refuse a response with a longer list, or with a longer entry in it. */
+export const shownLimits = { count: 64, length: 256 } as const;
+const textsField = optional(listOf(text(shownLimits.length), shownLimits.count));
 const anything: Field<unknown> = { read: (value) => value };
 
 const welcomeShape = { session: idField, nick: nameField, observed: addressField, wallMs: whole(), proof: base64(64) };
@@ -260,10 +280,22 @@ const resultShapes = {
   beat: { wallMs: whole() },
   groups: { groups: listOf(nested(groupInfoShape), 1_000), next: optional(nameField) },
   members: { group: nameField, number: whole(), members: listOf(nested(listedShape), 1_000), next: optional(idField) },
-  create: { ...groupInfoShape, ownerToken: base64(32) },
-  join: { ...groupInfoShape, number: whole(), ownerToken: optional(base64(32)) },
+  create: { ...groupInfoShape, ownerToken: base64(32), unreserved: textsField },
+  join: { ...groupInfoShape, number: whole(), ownerToken: optional(base64(32)), lacksKey: optional(flag) },
   view: { number: whole() },
-  policy: { ...groupInfoShape, allow: textsField, deny: textsField, bans: textsField },
+  policy: {
+    ...groupInfoShape,
+    allow: textsField,
+    deny: textsField,
+    bans: textsField,
+    invited: textsField,
+    /** Members that are out of the view because of an outage, and may return. */
+    absent: textsField,
+    /** Allowed nicks that anybody can take while their people are away. */
+    unreserved: textsField,
+    /** The lists continue: pass this as `after`. */
+    next: optional(numberField),
+  },
   topic: { topic: text(1_000) },
   invite: { isHere: flag },
   adopt: { isAdopted: flag, number: whole() },

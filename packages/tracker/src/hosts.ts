@@ -8,15 +8,31 @@ import { isLoopback } from '@grp/core/edge';
 export function hostOf(address: Address): string {
   const host = tryParseAddress(address)?.host ?? address;
   if (!host.includes(':')) return host;
+  return `${groupsOf(host).slice(0, 4).join(':')}::`;
+}
+
+/** The parts of an IPv6 address, without leading zeros. */
+function groupsOf(host: string): readonly string[] {
   const [head = '', tail] = (host.split('%', 1)[0] ?? host).toLowerCase().split('::');
   const left = head === '' ? [] : head.split(':');
   const right = tail === undefined || tail === '' ? [] : tail.split(':');
   const zeros = Array<string>(Math.max(0, 8 - left.length - right.length)).fill('0');
-  const groups = [...left, ...(tail === undefined ? [] : zeros), ...right];
-  return `${groups
-    .slice(0, 4)
-    .map((group) => group.replace(/^0+(?=.)/, ''))
-    .join(':')}::`;
+  return [...left, ...(tail === undefined ? [] : zeros), ...right].map((group) => group.replace(/^0+(?=.)/, ''));
+}
+
+/** As `hostOf`, for an entry `host:…` of a list in any spelling. Undefined for other entries. */
+export function hostOfPattern(pattern: string): string | undefined {
+  if (!pattern.startsWith('host:')) return undefined;
+  const typed = pattern.slice('host:'.length);
+  const host = tryParseAddress(typed, 0)?.host ?? typed;
+
+  // IPv4 can be written as IPv6: `::ffff:10.0.0.1` or `::ffff:a00:1`.
+  const plain = groupsOf(host)
+    .join(':')
+    .replace(/^(?:0:){5,6}ffff:/, '');
+  if (isIpv4(plain)) return plain.split('.').map(Number).join('.');
+  const words = plain.split(':').map((word) => Number.parseInt(word, 16));
+  return words.length === 2 ? words.flatMap((word) => [word >> 8, word & 255]).join('.') : hostOf(host as Address);
 }
 
 const privateHosts =

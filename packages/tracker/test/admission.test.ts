@@ -1,0 +1,195 @@
+// Single rules. The messenger's `model.test.ts` tries them together.
+import { describe, expect, test } from 'vitest';
+import { hostOfPattern } from '../src/hosts.ts';
+import type { CommandName, ResultOf } from '../src/index.ts';
+import { admissionOf } from '../src/server/admission.ts';
+import type { Group, Person } from '../src/server/state.ts';
+import { nicks, signerOf, story, trackerWorld, type Chatter, type TrackerWorldOptions } from './support/world.ts';
+
+/** Ann owns the group, and Bob is a member. */
+async function meet(options?: TrackerWorldOptions) {
+  const party = await trackerWorld(options);
+  const { add, settle, world, tracker } = party;
+  const ask = ({ client }: Chatter, name: CommandName, body = {}): Promise<string> =>
+    settle(client.request(name, { group: 'tea', ...body })).then(
+      () => 'done',
+      ({ code }: { code: string }) => code,
+    );
+  const execute = (name: CommandName, body = {}) =>
+    settle(tracker().execute({ do: name, group: 'tea', ...body } as never));
+
+  async function cutBob(ms: number, meanwhile?: () => Promise<unknown>): Promise<void> {
+    world.network.partition(['bob']);
+    await world.run(ms);
+    await meanwhile?.();
+    world.network.heal();
+    await world.run(10_000);
+  }
+
+  async function cutPower(): Promise<void> {
+    world.crash('tracker', 'host');
+    world.restart('tracker');
+    await world.run(1_000);
+  }
+
+  const [ann, bob] = [await add('ann'), await add('bob')];
+  for (const one of [ann, bob]) await ask(one, 'join', { create: true });
+  return { ...party, ann, bob, ask, execute, cutBob, cutPower };
+}
+
+describe.each([0, 12_000, 70_000])('after %i ms offline and a power cut of the tracker, a member', (ms) => {
+  test('returns to a closed and full group, and learns its state', async () => {
+    const { bob, settle, execute, cutBob, cutPower } = await meet();
+    await settle(bob.client.request('away', { text: 'lunch' }));
+    await cutBob(ms, async () => {
+      await execute('policy', { access: 'invite', limit: 1, moderated: true });
+      await execute('role', { nick: 'bob', role: 'voice' });
+      await execute('topic', { text: 'milk' });
+      await cutPower();
+    });
+    expect(bob.client.group('tea')?.view.members[1]).toMatchObject({ role: 'voice', away: 'lunch' });
+    expect(bob.events.filter(({ type }) => type === 'policy' || type === 'topic')).toMatchObject([
+      { info: { moderated: true } },
+      { text: 'milk' },
+    ]);
+  });
+
+  test.each(['kick', 'ban', 'drop'] as const)('learns once of a %s, and stays out', async (name) => {
+    const { bob, execute, cutBob, cutPower } = await meet();
+    await cutBob(ms, () => execute(name, name === 'drop' ? {} : { nick: 'bob' }).then(cutPower));
+    expect(story(bob).filter((line) => line.startsWith('removed'))).toEqual([
+      name === 'ban' ? 'removed ban' : 'removed kick',
+    ]);
+    expect(bob.client.groups()).toEqual([]);
+  });
+});
+
+test('deny removes only members that are absent when it is set', async () => {
+  const { bob, execute, cutBob } = await meet();
+  await execute('policy', { deny: ['bob'] });
+  await cutBob(12_000, async () => expect(await execute('policy')).toMatchObject({ absent: ['bob'] }));
+  expect(nicks(bob, 'tea')).toEqual(['ann', 'bob']);
+  await cutBob(12_000, () => execute('policy', { deny: ['bob'] }));
+  expect(nicks(bob, 'tea')).toEqual([]);
+});
+
+test('a banned moderator is out, and cannot lift the ban', async () => {
+  const { ann, bob, ask } = await meet();
+  await ask(ann, 'role', { nick: 'bob', role: 'moderator' });
+  await ask(ann, 'ban', { nick: 'bob' });
+  expect([await ask(bob, 'unban', { nick: 'bob' }), await ask(bob, 'join')]).toEqual([
+    'TRACKER_NOT_MEMBER',
+    'TRACKER_BANNED',
+  ]);
+});
+
+test('a ban covers the key of somebody who has quit, also after a ban of the next user of the nick', async () => {
+  const { bob, ask, add, execute, settle } = await meet();
+  await settle(bob.client.close());
+  await execute('ban', { nick: 'bob' });
+  await add('eve', { nick: 'bob' });
+  await execute('ban', { nick: 'bob' });
+  expect(await ask(await add('joe', { signer: signerOf('bob') }), 'join')).toBe('TRACKER_BANNED');
+});
+
+test('closing ends the invitations from plain members, and a kick ends that of its target', async () => {
+  const { ann, bob, ask, execute, cutPower } = await meet();
+  for (const nick of ['Mia', 'bob']) await ask(ann, 'invite', { nick });
+  for (const nick of ['mia', 'eve', 'ﷺ'.repeat(40)]) await ask(bob, 'invite', { nick });
+  await cutPower();
+  await execute('kick', { nick: 'bob' });
+  expect(await execute('policy', { access: 'invite' })).toMatchObject({ invited: ['Mia'] });
+});
+
+test('a command of the operator succeeds if the tracker closes right after it', async () => {
+  const { tracker, execute, settle } = await meet();
+  const banned = tracker().execute({ do: 'ban', group: 'tea', nick: 'eve' });
+  await settle(tracker().close());
+  expect(await banned).toEqual({});
+  await expect(execute('policy')).rejects.toMatchObject({ code: 'TRACKER_STOPPED' });
+});
+
+test.each([
+  ['ann', 'key'],
+  ['bob', 'invite'],
+])(
+  'without a disk, %s recreates a secret group with the access %s, and not with the old key',
+  async (first, access) => {
+    const { ann, bob, ask, add, world, tracker } = await meet({ hasDisk: false });
+    await ask(ann, 'policy', { key: 'old', secret: true });
+    await ask(bob, 'join', { key: 'old' });
+    await ask(ann, 'policy', { key: 'new' });
+    await ask(first === 'ann' ? bob : ann, 'leave');
+    world.restart('tracker');
+    await world.run(5_000);
+    expect(tracker().groups()).toMatchObject([{ access, secret: true }]);
+    expect(await ask(await add('eve'), 'join', { key: 'old' })).toBe('TRACKER_GROUP_UNKNOWN');
+  },
+);
+
+test.each([
+  [2, ['ann', 'bob']],
+  [1, []],
+])('with room for %i departures, those of people who have left go first', async (departuresMax, members) => {
+  const { bob, ask, add, execute, cutBob } = await meet({ config: { departuresMax } });
+  await cutBob(70_000, async () => {
+    for (const guest of [await add('eve'), await add('joe')])
+      for (const name of ['join', 'leave'] as const) await ask(guest, name);
+    await execute('policy', { access: 'invite' });
+  });
+  expect(nicks(bob, 'tea')).toEqual(members);
+});
+
+test.each([
+  [255, 'admitted'],
+  [256, 'TRACKER_GROUP_FULL'],
+])('the owner of a full group with %i members gets %s', (size, admission) => {
+  const group = {
+    policy: { limit: size },
+    roles: new Map([['k', 'owner']]),
+    bans: [],
+    members: { size },
+    joining: { size: 0 },
+  };
+  expect(
+    admissionOf(group as unknown as Group, { key: 'k' } as Person, { isMember: false, hasKey: false }, 1_000),
+  ).toBe(admission);
+});
+
+test('a reservation ages only while its nick is not in use', async () => {
+  const { add, settle, world } = await trackerWorld({ config: { nickKeepMs: 60_000 } });
+  const bot = await add('bot', { reserve: true });
+  await world.run(70_000);
+  await settle(bot.client.close());
+  expect((await add('eve', { nick: 'bot' })).client.state).toBe('stopped');
+  await world.run(70_000);
+  expect((await add('joe', { nick: 'bot' })).client.state).toBe('ready');
+});
+
+test('long lists come whole and as typed, with the nicks that are not reserved', async () => {
+  const { ann, add, settle, execute, cutPower } = await meet();
+  await add('mia', { reserve: true });
+  const allow = [
+    'Mia',
+    'host:10.0.0.1',
+    ...Array.from({ length: 62 }, (_, index) => `William${index}${'茶'.repeat(200)}`),
+  ];
+  await execute('policy', { allow });
+  await cutPower();
+
+  const pages: ResultOf<'policy'>[] = [];
+  for (let after: number | undefined = 0; after !== undefined; after = pages.at(-1)?.next)
+    pages.push(await settle(ann.client.request('policy', { group: 'tea', after }, { timeoutMs: 20_000 })));
+  expect(pages.flatMap((page) => page.allow)).toEqual(allow);
+  expect(pages.flatMap((page) => page.unreserved)).toEqual(allow.slice(2));
+});
+
+test.each([
+  [
+    '10.0.0.1',
+    ['10.0.0.1', '10.0.0.1:80', '10.000.0.01', '::ffff:10.0.0.1', '[::FFFF:a00:1]', '0:0:0:0:0:ffff:10.0.0.1'],
+  ],
+  ['2001:db8:0:0::', ['2001:db8:0:0::', '2001:DB8::1', '[2001:0db8::1]', '[2001:db8::1]:80', '2001:db8::/64']],
+])('a list names the host %s in every spelling', (host, spellings) => {
+  expect(spellings.map((one) => hostOfPattern(`host:${one}`))).toEqual(spellings.map(() => host));
+});
