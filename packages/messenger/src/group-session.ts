@@ -127,7 +127,13 @@ function doorOf(group: GroupState): Door {
       const trackerKey = tracker.session?.trackerKey;
       const view = joinedOf(group)?.view;
       if (trackerKey === undefined || view === undefined) return { problem: 'not-in-view' };
-      return verifyTicket(ticket, { crypto, trackerKey, group: name, wallMs: tracker.trackerWallMs(), view });
+
+      const options = { crypto, trackerKey, group: name, wallMs: tracker.trackerWallMs(), view };
+      const verdict = verifyTicket(ticket, options);
+      if (tracker.state === 'ready' || !('problem' in verdict) || verdict.problem !== 'expired') return verdict;
+
+      // Nobody can renew a ticket now. An expired one counts for members of this view, but not for those of a later one.
+      return verifyTicket(ticket, { ...options, wallMs: 0, view: { ...view, number: Infinity } });
     },
     onReady: (id, channel) => onReady(group, id, channel),
     onFrame: (id, frame, over) => onFrame(group, id, frame, over),

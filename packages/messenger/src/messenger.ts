@@ -37,6 +37,7 @@ import { fromUtf8, utf8 } from '@grp/core/wire';
 import { createLinks, type Links, type RefusingTransport } from '@grp/link';
 import {
   createTrackerClient,
+  type GroupInfo,
   type JoinedGroup,
   type RequestOptions,
   type Signer,
@@ -184,7 +185,7 @@ class MessengerNode implements Messenger<unknown> {
     const { streams, tracker, trackerKey, nickToken, reserve, yields, recreate, trackerConfig } = options;
     const identity = { nick, address, signer, trackerKey, nickToken, reserve, yields, recreate };
     const ports = { streams, tracker, crypto, clock, random, logger, onError };
-    this.tracker = createTrackerClient({ ...identity, ...ports, config: trackerConfig });
+    this.tracker = createTrackerClient({ ...identity, ...ports, enforcesModeration: true, config: trackerConfig });
     this.#relay = relayThrough(this.tracker, (peer) => this.#sharedGroup(peer));
     const link = { clock, logger, config: { closeMs: linkCloseMs }, ...(defer && { defer }) };
     this.#links = {
@@ -374,11 +375,15 @@ class MessengerNode implements Messenger<unknown> {
         for (const group of Array.from(this.#groups.values()))
           if (group.self === event.session.id) groups.trackerChanged(group, true);
           else this.#renew(group);
+        if (!event.isResumed) this.#seen = undefined;
+        this.#announceObserved(event.session.observed);
         const reason = event.isResumed ? '' : 'under a new session: the old one was gone';
         return this.#events.emit({ type: 'tracker', state: 'back', reason });
       }
-      case 'topic':
       case 'policy':
+        this.#onSettings(event.info);
+        return this.#events.emit(event);
+      case 'topic':
       case 'invite':
       case 'motd':
         return this.#events.emit(event);
@@ -408,7 +413,8 @@ class MessengerNode implements Messenger<unknown> {
   /** The host that the tracker sees, with the own port, is a second guess until a member reports the real source. */
   #announceObserved(observed: Address): void {
     const [own, seen] = [tryParseAddress(this.#address), tryParseAddress(observed)];
-    if (own === undefined || seen === undefined || own.host === seen.host || this.#seen !== undefined) return;
+    if (own === undefined || seen === undefined || own.host === seen.host) return;
+    if (tryParseAddress(this.#seen?.address ?? '')?.host === seen.host) return;
     if (!isLoopbackAddress(this.#address) && !isLoopbackAddress(observed))
       this.#announce(formatAddress(seen.host, own.port), -Infinity);
   }
@@ -420,9 +426,19 @@ class MessengerNode implements Messenger<unknown> {
     });
   }
 
-  /** Replaces the state of a group, because this member has a new id. Its history stays, but unsent messages are lost. */
+  /** Somebody may have created the group again, with another spelling or order. The tracker says so before the view. */
+  #onSettings({ group: name, order, isis = false }: GroupInfo): void {
+    const group = this.#groups.get(foldName(name));
+    if (group === undefined || (group.group === name && group.order === order && group.isIsis === isis)) return;
+
+    this.#renew(group);
+    // A tracker up to 0.5.0 sends the view first.
+    const joined = this.tracker.group(name);
+    if (joined?.view.members.some(({ id }) => id === group.self) === true) groups.setView(this.#open(joined));
+  }
+
+  /** Replaces the state of a group by one that waits for a view. Its history stays, but unsent messages are lost. */
   #renew(group: GroupState): void {
-    this.#seen = undefined; // reports the address again
     group.past.hasGap ||= group.installed > 0;
     this.#groups.delete(group.folded);
     const unsettled = groups.closeGroup(group);

@@ -1,5 +1,5 @@
 // A tracker and its messengers in a simulated world.
-import type { Transport } from '@grp/core';
+import type { Address, ByteStream, Streams, Transport } from '@grp/core';
 import { createWorld, type Host, type World, type WorldOptions } from '@grp/sim';
 import { createTracker, type Signer, type Tracker, type TrackerConfig } from '@grp/tracker';
 import { nodeCrypto } from '@grp/tracker/node';
@@ -45,14 +45,16 @@ export interface RoomOptions {
   readonly seed?: number | string;
   readonly network?: WorldOptions<unknown>['network'];
   readonly tracker?: Partial<TrackerConfig>;
+  /** The address from which the tracker sees a connection (default: the real one). */
+  readonly seenAs?: (peer: Address) => string;
 }
 
-export async function openRoom({ seed = 1, network, tracker: config }: RoomOptions = {}): Promise<Room> {
+export async function openRoom({ seed = 1, network, tracker: config, seenAs }: RoomOptions = {}): Promise<Room> {
   const world = createWorld<Tracker | Chatter>({ seed, ...(network && { network }) });
   world.addNode('tracker', async (host) => {
     const tracker = createTracker(
       {
-        streams: host.streams(trackerPort),
+        streams: seenAs === undefined ? host.streams(trackerPort) : translated(host.streams(trackerPort), seenAs),
         crypto,
         clock: host.clock,
         random: host.random,
@@ -101,6 +103,19 @@ export async function openRoom({ seed = 1, network, tracker: config }: RoomOptio
   };
   await world.runUntil(() => world.everyNode((app) => app !== undefined), { withinMs: 10_000 });
   return room;
+}
+
+function translated(streams: Streams, seenAs: (peer: Address) => string): Streams {
+  const get = (stream: ByteStream, name: keyof ByteStream): unknown => {
+    const value: unknown = name === 'peer' ? seenAs(stream.peer) : stream[name];
+    return typeof value === 'function' ? value.bind(stream) : value;
+  };
+  return {
+    self: streams.self,
+    dial: streams.dial.bind(streams),
+    close: () => streams.close(),
+    onAccept: (accept) => streams.onAccept((stream) => accept(new Proxy(stream, { get }))),
+  };
 }
 
 type Given = Partial<MessengerOptions> & Pick<MessengerOptions, 'tracker' | 'transport'>;
