@@ -20,13 +20,14 @@ async function meet() {
   const shown: string[] = [];
   const show = (output: Output): void => {
     if (output.type === 'message') shown.push(`${output.group}: ${output.text}`);
-    else if (output.type === 'notice' && output.line !== undefined) shown.push(output.text);
+    else if (output.type === 'notice' && (output.line !== undefined || ['locked', 'bans'].includes(output.code)))
+      shown.push(output.text);
   };
   const { messenger } = ann;
   const conversation = new Conversation({ messenger, screen: { show }, order: 'fifo', groups: ['board', 'lobby'] });
   await conversation.begin();
   const result = (): Promise<string[]> => conversation.settled(20_000).then(() => shown);
-  return { ann: messenger, bob: bob.messenger, conversation, result };
+  return { tracker, ann: messenger, bob: bob.messenger, conversation, result };
 }
 
 test('after a kick, a line is named and goes nowhere, until !e changes the channel', async () => {
@@ -36,6 +37,20 @@ test('after a kick, a line is named and goes nowhere, until !e changes the chann
   await removed;
   for (const line of ['secret', '!e', 'hello']) await conversation.line(line);
   expect(await result()).toEqual(['not sent: secret', 'lobby: hello']);
+});
+
+test('!j says that a second word has become the key of the new channel', async () => {
+  const { conversation, result } = await meet();
+  for (const line of ['!j tea', '!j book club']) await conversation.line(line);
+  expect(await result()).toEqual([expect.stringContaining('the second word after !j is the key')]);
+});
+
+test('!ub lists the bans of all pages', async () => {
+  const { tracker, conversation, result } = await meet();
+  const nicks = Array.from({ length: 70 }, (_, index) => `guest${index}`);
+  for (const nick of nicks) await tracker.execute({ do: 'ban', group: 'lobby', nick });
+  for (const line of ['!w lobby', '!ub']) await conversation.line(line);
+  expect(await result()).toEqual([`banned: ${nicks.join(', ')}`]);
 });
 
 test('a line that was typed ahead of a failed !w does not go to the old channel', async () => {
@@ -50,6 +65,17 @@ test.each(['!w board', '!e loby'])('in a pipe, the lines between a failed !w and
   const { conversation, result } = await meet();
   for (const line of ['!w loby', 'secret', command, 'hello']) await conversation.line(line);
   expect(await result()).toEqual(['not sent: secret', 'board: hello']);
+});
+
+test('a nick is reserved only with --reserve', async () => {
+  const tracker = await openTracker({ bind: '127.0.0.1:0' });
+  onTestFinished(() => tracker.close());
+  const talkers = [startTalker('ann', tracker.address, '--reserve'), startTalker('bob', tracker.address)];
+  for (const talker of talkers) talker.type('!q');
+  expect(await Promise.all(talkers.map(({ ended }) => ended))).toEqual([0, 0]);
+  expect(await tracker.execute({ do: 'policy', group: 'tea', allow: ['ann', 'bob'] })).toMatchObject({
+    unreserved: ['bob'],
+  });
 });
 
 test('in a pipe, !e waits until the tracker has removed a crashed member', async () => {

@@ -1,3 +1,4 @@
+import { sanitizeText } from '@grp/core';
 import {
   asDocument,
   bytesText,
@@ -93,7 +94,7 @@ export const trackerApi = {
   policy: get('/v1/tracker/policy', {
     summary: 'Show or change the rules of a channel',
     args: { group },
-    answer: (tracker: TrackerRequests, input) => tracker.execute<PolicyDocument>('policy', input),
+    answer: (tracker: TrackerRequests, input) => tracker.policy(input),
   }),
   changePolicy: post('/v1/tracker/policy', {
     summary: 'Change who may join a channel and who may speak in it (changes only the given rules)',
@@ -108,12 +109,13 @@ export const trackerApi = {
       moderated: toggle(''),
       secret: toggle(''),
     },
-    answer: (tracker: TrackerRequests, input) => tracker.execute<PolicyDocument>('policy', input),
+    answer: (tracker: TrackerRequests, input) => tracker.policy(input),
   }),
   kick: post('/v1/tracker/kick', {
     summary: 'Remove a member from a channel',
     logs: ['group', 'nick'],
-    description: 'The other members are told. The member can join again; to prevent this, use "tracker ban".',
+    description:
+      'Also ends its invitation. The other members are told. The member can join again; to prevent this, use "tracker ban".',
     examples: {
       'Remove eve from the channel tea': 'grp tracker kick tea eve --reason "too loud"',
       'Without a reason': 'grp tracker kick tea eve',
@@ -158,7 +160,7 @@ export const trackerApi = {
     summary: 'Invite somebody to a channel',
     logs: ['group', 'nick'],
     description:
-      'For channels with the policy invite. The invitation is valid until "tracker uninvite" or a ban ends it.',
+      'Admits this nick to a closed channel, until "tracker uninvite", a kick or a ban. Anybody can take a free nick that is not reserved.',
     examples: {
       'Invite eve to the channel tea': 'grp tracker invite tea eve',
       'Of another tracker': 'grp tracker invite tea eve --node 10.0.0.1:7953',
@@ -224,15 +226,21 @@ export function policyText(policy: PolicyDocument, { table }: Terminal): string 
     ['allowed', list(policy.allow)],
     ['denied', list(policy.deny)],
     ['banned', list(policy.bans)],
+    ['invited', list(policy.invited)],
+    ['absent', list(policy.absent)],
     ['topic', policy.topic],
   ];
-  return table(
+  const shown = table(
     rows.filter(([, value]) => value !== ''),
     [
       { title: policy.group, text: ([name]) => name },
       { title: '', text: ([, value]) => value },
     ],
   );
+
+  const unreserved = sanitizeText(list(policy.unreserved), { lengthMax: 4_096 });
+  if (unreserved === '') return shown;
+  return `${shown}\nWarning: anybody can enter under these nicks, because they are not reserved: ${unreserved}. Ask their people to run "grp messenger --reserve", or allow key:PUBLIC_KEY.`;
 }
 
 function orderWord({ order, isis }: GroupInfo): string {

@@ -1,14 +1,20 @@
 import { defined } from '@grp/core';
 import { asDocument } from '@grp/host';
-import type { Command, CommandName, GroupInfo, ListedMember, Tracker } from '@grp/tracker';
+import type { Command, CommandName, GroupInfo, ListedMember, ResultOf, Tracker } from '@grp/tracker';
 
 const pagesMax = 1_000;
+const listNames = ['allow', 'deny', 'bans', 'invited', 'absent', 'unreserved'] as const;
 
 export interface PolicyDocument extends GroupInfo {
   readonly schema: string;
   readonly allow?: readonly string[];
   readonly deny?: readonly string[];
   readonly bans?: readonly string[];
+  readonly invited?: readonly string[];
+  /** Members that are out of the view because of an outage, and may return. */
+  readonly absent?: readonly string[];
+  /** Allowed nicks that anybody can take while their people are away. */
+  readonly unreserved?: readonly string[];
 }
 
 /** The requests of the HTTP API to a tracker. Everybody who can use this API is an administrator of the tracker. */
@@ -27,6 +33,18 @@ export class TrackerRequests {
     const { group, nick } = input as { readonly group?: string; readonly nick?: string };
     const response = (await this.tracker.execute({ ...input, do: name } as Command)) as Result;
     return asDocument(`tracker.${name}`, { ...defined({ group, nick }), ...response });
+  }
+
+  /** Reads or changes a policy. The response has all pages of its lists. */
+  async policy(input: { readonly group: string }) {
+    const { next, ...first } = await this.execute<PolicyDocument & { readonly next?: number }>('policy', input);
+    const policy = { ...first };
+    for (let after = next; after !== undefined;) {
+      const page = (await this.tracker.execute({ do: 'policy', group: input.group, after })) as ResultOf<'policy'>;
+      for (const name of listNames) policy[name] = [...(policy[name] ?? []), ...(page[name] ?? [])];
+      after = page.next;
+    }
+    return policy;
   }
 
   /** All pages of a list. */

@@ -1,5 +1,6 @@
 import type { Command, Tracker } from '@grp/tracker';
 import { expect, test } from 'vitest';
+import { policyText } from '../src/routes.ts';
 import { TrackerRequests } from '../src/tracker-requests.ts';
 
 function open(respond: (command: Command & { readonly after?: number }) => object) {
@@ -23,6 +24,20 @@ test('the members of all pages come in one document, in their order', async () =
     members: nicks.map((nick) => ({ nick })),
   });
   expect(commands).toHaveLength(3);
+});
+
+test('a policy is changed once, has the lists of all pages, and warns of nicks that are not reserved', async () => {
+  const { requests, commands } = open(({ after }) =>
+    after === undefined ? { bans: ['eve'], unreserved: ['mia'], next: 1 } : { bans: ['joe'] },
+  );
+  const change = { group: 'tea', allow: ['mia'] };
+  const policy = await requests.policy(change);
+  expect(policy.bans).toEqual(['eve', 'joe']);
+  expect(commands).toEqual([
+    { do: 'policy', ...change },
+    { do: 'policy', group: 'tea', after: 1 },
+  ]);
+  expect(policyText(policy, { table: () => '' } as never)).toContain('not reserved: mia');
 });
 
 test('a response names the group and the member, but not the key that was set', async () => {

@@ -78,7 +78,7 @@ const declared: Readonly<Record<string, Partial<Record<Effect, string>>>> = {
   'lab:replay': { sets: 'rows ascii events' },
   'lab:run': { sets: 'level seed out rows ascii events' },
   messenger: {
-    sets: `tracker nick order group group-key-file data-dir plain commands stay metrics-out bind advertise key-file
+    sets: `tracker nick reserve order group group-key-file data-dir plain commands stay metrics-out bind advertise key-file
       tls`,
   },
   'node:check-stop': { sets: 'disk wait ignore' },

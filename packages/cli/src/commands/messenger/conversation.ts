@@ -254,6 +254,13 @@ export class Conversation {
     join: async (group, key) => {
       await this.#join(need(group, 'join'), key);
       this.#write(need(group, 'join'));
+      const { info, view } = this.#tracker.group(need(group, 'join')) ?? {};
+      if (key !== undefined && info?.access === 'key' && view?.members.length === 1)
+        this.#note(
+          'locked',
+          'others need a key to join: the second word after !j is the key, not part of the name',
+          info.group,
+        );
     },
     write: (group) => this.#write(need(group, 'write')),
     exit: async (group, ...reason) => {
@@ -319,7 +326,7 @@ export class Conversation {
         'topic',
         isRead ? { group } : { group, text: words.join(' ').replace(/^-$/, '') },
       );
-      if (isRead) this.#note('topic', topic === '' ? 'there is no topic' : `the topic: ${topic}`, group);
+      if (isRead) this.#note('topic', topicText(topic), group);
     },
     role: async (word, wanted) => {
       const group = this.#group();
@@ -357,9 +364,14 @@ export class Conversation {
         await this.#tracker.request('unban', { group, nick });
         return this.#note('unbanned', `${nick} is no longer banned`, group);
       }
-      const { bans } = await this.#tracker.request('policy', { group });
-      if (bans === undefined) this.#note('bans', 'only moderators see the bans', group);
-      else this.#note('bans', bans.length === 0 ? 'nobody is banned' : `banned: ${bans.join(', ')}`, group);
+      let page = await this.#tracker.request('policy', { group });
+      if (page.bans === undefined) return this.#note('bans', 'only moderators see the bans', group);
+      const bans = [...page.bans];
+      while (page.next === bans.length) {
+        page = await this.#tracker.request('policy', { group, after: page.next });
+        bans.push(...(page.bans ?? []));
+      }
+      this.#note('bans', bans.length === 0 ? 'nobody is banned' : `banned: ${bans.join(', ')}`, group);
     },
   };
 
@@ -472,10 +484,14 @@ const outputs: {
   view: (event) => event,
   joined: ({ group, nick, isBack }) => notice('joined', group, `${nick} ${isBack ? 'is back' : 'has joined'}`),
   left: ({ group, nick, reason, text }) => notice('left', group, `${nick} ${gone(reason, text)}`),
-  topic: ({ group, by, text }) =>
-    notice('topic', group, text === '' ? `${by} has removed the topic` : `${by} sets the topic: ${text}`),
-  policy: ({ group, info: { access, moderated } }) =>
-    notice('policy', group, `the policy is now ${access}${moderated ? ', moderated' : ''}`),
+  topic({ group, by, text }) {
+    if (by === '') return notice('topic', group, topicText(text));
+    return notice('topic', group, text === '' ? `${by} has removed the topic` : `${by} sets the topic: ${text}`);
+  },
+  policy({ group, info: { access, moderated, keyChanges } }) {
+    const key = access === 'key' && keyChanges !== undefined ? ` (changes of the key: ${keyChanges})` : '';
+    return notice('policy', group, `the policy is now ${access}${moderated ? ', moderated' : ''}${key}`);
+  },
   invite: ({ group, by }) => notice('invite', group, `${by} invites you: !j ${group}`),
   removed: ({ group, reason, text }) =>
     notice('removed', group, `you are no longer in the channel: ${gone(reason, text, ownReasons)}`),
@@ -505,6 +521,10 @@ export function outputOf(event: MessengerEvent): Output | undefined {
 
 function notice(code: string, group: string, text: string): Extract<Output, { type: 'notice' }> {
   return { type: 'notice', code, ...(group !== '' && { group }), text };
+}
+
+function topicText(topic: string): string {
+  return topic === '' ? 'there is no topic' : `the topic: ${topic}`;
 }
 
 function gone(reason: string, text: string, texts = reasons): string {

@@ -25,6 +25,7 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
       'HOST:PORT',
     ),
     nick: text('your name in the channel (default: the command asks for it)', 'NAME'),
+    reserve: toggle('reserve the nick for your key, until 30 days after its last use'),
     order: Flags.string({
       description: 'order of messages in channels that you create (default: fifo)',
       options: ['fifo', 'total', 'isis'],
@@ -63,7 +64,9 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
       const identity = await run.loadIdentity(nick, flags['data-dir'], (warning) =>
         process.stderr.write(`${warning}\n`),
       );
-      const opened = await openMessenger({ ...given, ...identity, nick });
+      if (flags.reserve && identity.seed === undefined)
+        throw usageError('--reserve needs a key that outlasts this run.', 'Give --data-dir.');
+      const opened = await openMessenger({ ...given, ...identity, nick, reserve: flags.reserve });
       const cancel = opened.on((event) => (event.type === 'motd' || event.type === 'trouble') && early.push(event));
       const wait = { what: 'a tracker', servers: [given.tracker], timeoutMs };
       try {
