@@ -15,3 +15,4 @@ export {
 } from './store-identity.ts';
 export { ClientStore, type ClientStorePorts } from './client-store.ts';
 export type { KnownStore, StoreName } from './store-identity.ts';
+export { Advances, Arrival, GrpcReads, patienceAfter, stillMoving } from './progress.ts';

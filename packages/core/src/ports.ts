@@ -61,6 +61,8 @@ export interface StreamHandlers {
   onOpen?(): void;
   /** Bytes have arrived. The listener can keep them. */
   onData?(bytes: Uint8Array): void;
+  /** On an encrypted stream: so many bytes have arrived that cannot be decrypted yet. A record takes long on a slow line. */
+  onPartialRecord?(byteCount: number): void;
   /**
    * Returns the memory for the next bytes, which must not be empty. `onData` then gets a part of it. That saves an
    * allocation and a copy. Only outgoing TCP streams call it: at their start, and after each `onData`.

@@ -85,7 +85,7 @@ const handlersCheck: Check = is.such(
   'an object with handlers such as onData',
   (value) =>
     is.objectWith().holds(value) &&
-    ['onOpen', 'onData', 'onEnd', 'onDrain', 'onClose', 'readInto'].every((name) =>
+    ['onOpen', 'onData', 'onPartialRecord', 'onEnd', 'onDrain', 'onClose', 'readInto'].every((name) =>
       ['undefined', 'function'].includes(typeof (value as Record<string, unknown>)[name]),
     ),
 );
@@ -123,6 +123,7 @@ export function guardedHandlers(report: Report, handlers: StreamHandlers, stream
   return {
     onOpen: guard(() => handlers.onOpen?.()),
     onData: guard((bytes: Uint8Array) => handlers.onData?.(bytes)),
+    onPartialRecord: guard((byteCount: number) => handlers.onPartialRecord?.(byteCount)),
     onEnd: guard(() => handlers.onEnd?.()),
     onDrain: guard(() => handlers.onDrain?.()),
     onClose: guardedListener(report, 'A handler of a stream', (reason) => handlers.onClose?.(reason)),

@@ -1,7 +1,7 @@
 import { below, chance, pick, sample, type Millis } from '@grp/core';
 import type { MembershipStep, RaftConfig } from '@grp/raft';
 import { seededRandom } from '@grp/sim';
-import { chaos, cut, kindsOf, partition, type Faults } from '../engine/chaos.ts';
+import { chaos, cut, kindsOf, partition, slowLine, type Faults } from '../engine/chaos.ts';
 import { RaftRun, smallLimits, type RaftRunOptions, type RaftRunReport } from './run.ts';
 
 const faults = {
@@ -19,6 +19,8 @@ const faults = {
   rot,
   // Crashes cause elections, so that there are votes during which a server can crash.
   aimed: (run) => chance(run.random, 0.3) && run.crash(victim(run), 'host'),
+  // The messages of a run are about a thousandth of the largest real ones.
+  line: slowLine(0.3, [2_000, 12_500, 125_000]),
 } satisfies Faults<RaftRun, string>;
 
 /** A kind of fault in a chaos run of raft. */

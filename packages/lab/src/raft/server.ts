@@ -1,6 +1,8 @@
 import { defined, type Clock, type Millis, type Random } from '@grp/core';
 import type { MapStateMachine, RaftConfig, StateMachine } from '@grp/raft';
 import {
+  encodeMessage,
+  PayloadCodec,
   RaftMachine,
   Replica,
   SessionedStateMachine,
@@ -38,7 +40,10 @@ export interface RaftGroupOptions {
 export class RaftGroup {
   readonly options: RaftGroupOptions;
   readonly #disks = new Map<string, SimDisk>();
-  readonly #bus = new TypedMessages<{ readonly from: string; readonly message: Message }>();
+  readonly #payloads = new PayloadCodec();
+  readonly #bus = new TypedMessages<{ readonly from: string; readonly message: Message }>({
+    sizeOf: ({ message }) => encodeMessage(message, this.#payloads).length,
+  });
 
   constructor(options: RaftGroupOptions) {
     this.options = options;
@@ -165,7 +170,10 @@ export class RaftServer<State extends StateMachine = MapStateMachine> {
       onRestored: (index) => this.#observe({ type: 'restore', index }),
       onFatal: (cause) => onFatal(name, cause),
     });
-    messages.onReceive((_, { from, message }) => this.replica.receive(from, message));
+    messages.onReceive(
+      (_, { from, message }) => this.replica.receive(from, message),
+      (_, { from }) => this.replica.receiving(from),
+    );
     this.replica.start();
   }
 

@@ -38,7 +38,7 @@ import {
   type OptionChecks,
   type Stall,
 } from '@grp/core/edge';
-import { ClientStore, FailoverLog, isExpectedStore, otherStoreProblem } from '@grp/core/internal';
+import { ClientStore, FailoverLog, isExpectedStore, otherStoreProblem, stillMoving } from '@grp/core/internal';
 import { errorOfText } from '../state/callbacks.ts';
 import {
   responseTimeoutMs,
@@ -538,7 +538,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       let left = this.#waiting.length;
       for (const connection of [this.#current, ...this.#old]) {
         if (connection === undefined) continue;
-        for (const asked of connection.drop(isLate)) this.#fail(asked);
+        for (const asked of connection.drop(isLate)) this.#fail(asked, connection);
         left += connection.size;
         this.#watch(connection);
       }
@@ -563,8 +563,9 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   });
 
   /** The request has timed out. */
-  #fail({ payload, isUncertain, fail }: Asked): void {
-    fail(payload.type === 'command' && isUncertain ? raftError('RAFT_OUTCOME_UNKNOWN') : this.#noLeaderError());
+  #fail({ payload, isUncertain, fail }: Asked, at?: ClientConnection): void {
+    const error = payload.type === 'command' && isUncertain ? raftError('RAFT_OUTCOME_UNKNOWN') : this.#noLeaderError();
+    fail(at?.isMoving === true ? whileMoving(error, at.address) : error);
   }
 
   #noLeaderError(): GrpError {
@@ -579,6 +580,13 @@ const finalRefusals: Partial<Record<ClientRefusal, Parameters<typeof raftError>[
   'no-clients': 'RAFT_CLIENTS_REFUSED',
   'no-queries': 'RAFT_QUERIES_REFUSED',
 };
+
+/** The same timeout, if the line was too slow for it. */
+function whileMoving({ code, kind, traits, context, hint }: GrpError, address: Address): GrpError {
+  const message = `The request has no response: ${stillMoving(address)}.`;
+  const next = code === 'RAFT_OUTCOME_UNKNOWN' ? hint : 'Nothing was changed.';
+  return new GrpError({ code, kind, traits, context, message, hint: `Raise timeoutMs. ${next}` });
+}
 
 function timeoutError({ payload }: Asked): GrpError {
   return payload.type === 'query' ? readTimedOut() : raftError('RAFT_OUTCOME_UNKNOWN');

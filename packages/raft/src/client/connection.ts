@@ -1,4 +1,5 @@
 import { failoverDefaults, type Address, type ByteStream, type Millis } from '@grp/core';
+import { Arrival } from '@grp/core/internal';
 import { FrameReader } from '@grp/core/wire';
 import type { Dial } from '../network/dial.ts';
 import * as frames from '../network/frames.ts';
@@ -79,8 +80,12 @@ export class ClientConnection {
    */
   #hasDropped = false;
   #ticksIdle = 0;
-  /** Ticks since a request was executed here, or none was open. */
+  /** Ticks since a request was executed here, has advanced, or none was open. */
   #ticksFruitless = 0;
+  /** The time, in ticks. */
+  #ticks = 0;
+  #advancedTick = -Infinity;
+  readonly #arrival = new Arrival();
 
   constructor(
     dial: Dial,
@@ -104,7 +109,10 @@ export class ClientConnection {
           this.#ticksSilent = 0;
           const received = reader.push(bytes);
           if (received?.every((frame) => this.#take(frame)) !== true) stream.abort();
+          else if (received.length > 0) this.#arrival.end();
+          else this.#takePart(bytes.length);
         },
+        onPartialRecord: (byteCount) => this.#takePart(byteCount),
         onDrain: () => this.#requests.drained(),
         // A server that has ended its side sends no more responses. If a process is killed, the system ends its side.
         onEnd: () => {
@@ -142,6 +150,11 @@ export class ClientConnection {
     return this.#ticksFruitless >= queryTicks;
   }
 
+  /** A long request or response is under way. */
+  get isMoving(): boolean {
+    return this.#ticks - this.#advancedTick < queryTicks;
+  }
+
   get hasQuery(): boolean {
     return [...this.#asked.values()].some(isQuery);
   }
@@ -152,6 +165,7 @@ export class ClientConnection {
 
   /** Call this every `tickMs` while the server owes a response. It closes the connection to a failed server. */
   tick(): void {
+    this.#ticks++;
     if (!this.owesResponse) this.#ticksSilent = this.#ticksFruitless = 0;
     if (!this.owesResponse || !this.#isOpen) return;
     this.#ticksSilent++;
@@ -192,6 +206,16 @@ export class ClientConnection {
     this.#requests.frame((writer) => frames.writeClientRequest(writer, { ticket, payload }, this.#payloads));
   }
 
+  #takePart(byteCount: number): void {
+    this.#ticksSilent = 0;
+    if (this.#arrival.advances(byteCount, this.#ticks * tickMs)) this.#advance();
+  }
+
+  #advance(): void {
+    this.#advancedTick = this.#ticks;
+    this.#ticksFruitless = 0;
+  }
+
   /** False: the bytes are not from a server of the group. */
   #take(frame: Uint8Array): boolean {
     if (this.#isClosed) return true;
@@ -214,6 +238,9 @@ export class ClientConnection {
       this.#listener.named(this);
       return true;
     }
+
+    if (frames.isServerProgress(response.ticket, response.response)) this.#advance();
+    else if (response.ticket !== 0) this.#advancedTick = -Infinity;
 
     const asked = this.#asked.get(response.ticket);
     this.#asked.delete(response.ticket);

@@ -280,6 +280,13 @@ export function decodeClientResponse(
 /** The keep-alive of a server, as a whole frame: a response without a request, which every client ignores. */
 export const serverKeepalive = frameOf(Uint8Array.of(keepaliveTicket, responseTypes.indexOf('unknown')));
 
+/** In place of a keep-alive while a long request is arriving. Clients up to 0.5.0 take it for one. */
+export const serverProgress = frameOf(Uint8Array.of(keepaliveTicket, responseTypes.indexOf('not-done'), 0, 0));
+
+export function isServerProgress(ticket: number, response: ClientResponse): boolean {
+  return ticket === keepaliveTicket && response.type === 'not-done';
+}
+
 /** Writes the name of the server's store. It is a response without a request, which clients up to 0.4.0 ignore. */
 export function writeStoreName(writer: ByteWriter, name: string): void {
   writeClientResponse(writer, keepaliveTicket, { type: 'session-refused', reason: name });

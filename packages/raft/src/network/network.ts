@@ -8,7 +8,7 @@ import {
   type Streams,
 } from '@grp/core';
 import { checkOptions, checkValue, guardedLogger, is, openChecks, required, type OptionChecks } from '@grp/core/edge';
-import { isFinalName } from '@grp/core/internal';
+import { Arrival, isFinalName } from '@grp/core/internal';
 import { FrameReader, frameOf } from '@grp/core/wire';
 import { clockCheck } from '../checks.ts';
 import { decodeMessage, EntriesCodec, type Message, writeMessage } from '../protocol/messages.ts';
@@ -68,6 +68,10 @@ interface Joined {
   readonly keepalive?: Uint8Array;
   /** False: the frame is invalid, so the stream must be closed. */
   take(frame: Uint8Array): boolean;
+  /** A long frame has advanced. */
+  receiving?(): void;
+  /** What replaces the next keep-alive after that. */
+  readonly progress?: Uint8Array;
   drained?(): void;
   close(): void;
 }
@@ -191,6 +195,8 @@ export class RaftNetwork {
     const { clock } = this.#ports;
     const reader = new FrameReader(frames.frameBytesMax);
     let joined: Joined | undefined;
+    const arrival = new Arrival();
+    let hasAdvanced = false;
     let early = 0;
     let keepaliveAt = -Infinity;
     this.#strange.set(stream, 0);
@@ -199,7 +205,23 @@ export class RaftNetwork {
       this.#droppedCount++;
       stream.abort();
     };
+    const advance = (byteCount: number): void => {
+      if (!arrival.advances(byteCount, clock.now())) return;
+      hasAdvanced = true;
+      joined?.receiving?.();
+    };
+    const keepAlive = (): void => {
+      if (joined?.keepalive === undefined || clock.now() - keepaliveAt < keepaliveGapMs) return;
+      keepaliveAt = clock.now();
+      stream.write((hasAdvanced ? joined.progress : undefined) ?? joined.keepalive);
+      hasAdvanced = false;
+    };
+
     return {
+      onPartialRecord(byteCount) {
+        advance(byteCount);
+        keepAlive();
+      },
       onData: (bytes: Uint8Array) => {
         early += bytes.length;
         const received = reader.push(bytes);
@@ -212,9 +234,10 @@ export class RaftNetwork {
           } else if (!joined.take(frame)) return refuse();
         }
         if (joined === undefined && early > helloBytesMax) return refuse();
-        if (joined?.keepalive === undefined || clock.now() - keepaliveAt < keepaliveGapMs) return;
-        keepaliveAt = clock.now();
-        stream.write(joined.keepalive);
+
+        if (received.length > 0) arrival.end();
+        else advance(bytes.length);
+        keepAlive();
       },
       onDrain: () => joined?.drained?.(),
       onEnd: () => stream.end(),
@@ -293,6 +316,8 @@ interface GroupOptions {
   readonly address?: string | undefined;
   readonly payloads: PayloadCodec;
   readonly receive: (from: ServerId, message: Message) => void;
+  /** More bytes of a long message have arrived. */
+  readonly receiving?: ((from: ServerId) => void) | undefined;
   readonly connected: (peer: ServerId) => void;
   readonly disconnected: (peer: ServerId) => void;
   /** Another server has sent a new address of its own. */
@@ -405,6 +430,10 @@ class Group {
         if (frames.isKeepalive(frame)) accepted.sendsKeepalives = true;
         else this.#receive(from, frame);
         return true;
+      },
+      receiving: () => {
+        accepted.silentTicks = 0;
+        this.#options.receiving?.(from);
       },
       close: () => this.#accepted.delete(stream),
     };
@@ -581,6 +610,7 @@ function serveStream(
   };
   return {
     keepalive: frames.serverKeepalive,
+    progress: frames.serverProgress,
     take(frame: Uint8Array): boolean {
       if (frames.isClientKeepalive(frame)) return true;
       const request = frames.decodeClientRequest(frame, payloads);

@@ -31,6 +31,7 @@ export function onDisconnected(state: RaftState, peer: ServerId): void {
   const { leader, role, now, deadlines, election } = state;
   election.doubted.delete(peer);
   if (!election.connected.delete(peer) || peer !== leader || role !== 'follower') return;
+  election.leaderMovesUntil = -Infinity;
   const at = Math.max(now, election.leaderHeardAt + electionTimeoutMs(state));
   if (at < (deadlines.get('election') ?? -Infinity)) waitForElection(state, at);
 }
@@ -111,6 +112,7 @@ export function onVoteRequest(state: RaftState, from: ServerId, request: VoteReq
 
 function onPreVoteRequest(state: RaftState, from: ServerId, request: VoteRequest): void {
   const isWelcome =
+    state.now >= state.election.leaderMovesUntil &&
     request.term > state.term &&
     !heedsLeader(state) &&
     mayVoteFor(state, request.last, from) &&

@@ -1,9 +1,10 @@
 // A follower receives entries (§5.3) and snapshots (§7) from the leader, and acknowledges what is on disk.
 import { invariant } from '@grp/core';
+import { patienceAfter } from '@grp/core/internal';
 import type { AppendRequest, SnapshotRequest } from './messages.ts';
 import type { LogIndex, ServerId, Term } from './types.ts';
 import { checkGoal, heedSetBack, learnGoal } from './recovery.ts';
-import { becomeFollower, hearLeader, wantsSlowBeats } from './roles.ts';
+import { becomeFollower, hearLeader, lagMsMax, leaderTimeoutMs, waitForElection, wantsSlowBeats } from './roles.ts';
 import {
   quarantinePriority,
   appendToLog,
@@ -28,6 +29,27 @@ export function onAppend(state: RaftState, from: ServerId, request: AppendReques
   if (state.installing === undefined || state.rules.appendsWhileInstalling) takeEntries(state, request);
 }
 
+/**
+ * A long message of the leader is arriving, and its heartbeats wait behind it. This server starts no election, and
+ * repeats its last response, so that the leader does not step down.
+ *
+ * Invariant: progress only delays suspicion. The response has the round of the last whole message, so it renews no lease
+ * and confirms no read. Example: 1 MB takes 8 s at 1 Mbit/s. The leader stays, its lease ends after 162 ms, and its
+ * reads wait for the round behind that message.
+ */
+export function onReceiving(state: RaftState, from: ServerId): void {
+  const { following, election, term, now } = state;
+  const lagMs = now - election.leaderHeardAt;
+  if (following.verifiedTerm !== term || following.source !== from || lagMs > lagMsMax) return;
+  // The message had stalled for so long that this server has begun to ask for pre-votes.
+  if (election.doubted.has(from)) becomeFollower(state, term, from);
+  if (state.leader !== from) return;
+
+  election.leaderMovesUntil = now + state.config.electionTimeoutMs + patienceAfter(lagMs);
+  waitForElection(state, now + leaderTimeoutMs(state, from) + patienceAfter(lagMs));
+  following.mustRespond = true;
+}
+
 /** Follows the leader of this term or a later one. False: the message is from an earlier term. */
 function follow(state: RaftState, from: ServerId, term: Term): boolean {
   const { following } = state;
@@ -36,6 +58,7 @@ function follow(state: RaftState, from: ServerId, term: Term): boolean {
   if (term > state.term || state.role !== 'follower') becomeFollower(state, term, from);
   if (following.verifiedTerm !== term) {
     following.verifiedTerm = term;
+    following.source = from;
     following.verified = 0;
     following.round = 0;
     following.acknowledged = 0;

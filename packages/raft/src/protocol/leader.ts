@@ -1,12 +1,13 @@
 // The leader (§5.3): it replicates its log and its snapshots, commits entries, proves with rounds of heartbeats that it
 // still leads, and changes the configuration.
 import { invariant, type Millis } from '@grp/core';
+import { patienceAfter } from '@grp/core/internal';
 import type { ClientPayload, MembershipStep, Ticket } from './effects.ts';
 import type { AppendResponse, SnapshotResponse } from './messages.ts';
 import { type Configuration, type Entry, entryBytes, type LogIndex, type Payload, type ServerId } from './types.ts';
 import { allVoters, comparePriorities, isVoter, quorumValue, targetOf, transition } from './configurations.ts';
 import { Progress, unnoticedLife } from './progress.ts';
-import { endHandover, slowBeatMs, stepDown } from './roles.ts';
+import { endHandover, lagMsMax, slowBeatMs, stepDown } from './roles.ts';
 import {
   quarantinePriority,
   appendToLog,
@@ -23,6 +24,10 @@ import {
  * The most unconfirmed rounds that are kept. Beyond this, the older half is dropped, and can no longer renew the lease.
  */
 const roundsMax = 4_096;
+/** A probe may be rejected, so it carries only a few entries, such as the first one of a new leader. */
+const probeBytesMax = 4_096;
+/** The wait before a further copy of a chunk doubles up to this factor. */
+const chunkBackOffMax = 16;
 
 export function beginLeading(state: RaftState): void {
   state.leading = new LeadingState(state.now);
@@ -196,19 +201,35 @@ function isSoleVoter({ configuration, id }: RaftState): boolean {
   return allVoters(configuration).every((voter) => voter === id);
 }
 
+/**
+ * Whether a quorum has been silent for too long. Any response counts, also one to an old round: on a slow line, newer
+ * rounds wait behind entries.
+ */
+function lacksQuorum({ configuration, id, now, config, peerBackoff, leading }: RaftState): boolean {
+  const { followers, confirmedAt } = leading;
+  const timeoutMs = config.quorumTimeoutMs + peerBackoff.extraMs;
+  if (now - confirmedAt <= timeoutMs) return false;
+
+  const heardAt = quorumValue(configuration, (voter) => {
+    if (voter === id) return now;
+    const progress = followers.get(voter);
+    return progress === undefined || progress.recovery !== undefined ? confirmedAt : progress.heardAt;
+  });
+  const lagMs = heardAt - confirmedAt;
+  return lagMs > lagMsMax || now - heardAt > timeoutMs + patienceAfter(lagMs);
+}
+
 export function onHeartbeat(state: RaftState): void {
   const { now, config, peerBackoff, leading, election } = state;
-  const isAlone = now - leading.confirmedAt > config.quorumTimeoutMs + peerBackoff.extraMs && now >= state.graceUntil;
+  const isAlone = lacksQuorum(state) && now >= state.graceUntil;
   if (config.checkQuorum && isAlone && !isSoleVoter(state)) {
     // It has heard from no quorum for too long.
     for (const peer of election.connected) election.doubted.add(peer);
     return stepDown(state);
   }
   peerBackoff.calm(now);
-  for (const progress of leading.followers.values()) {
-    progress.isProbeSent = false;
+  for (const progress of leading.followers.values())
     if (now - progress.heardAt > config.electionTimeoutMs) progress.stableSince = undefined;
-  }
   beat(state);
 }
 
@@ -217,6 +238,8 @@ export function onAppendResponse(state: RaftState, from: ServerId, response: App
   const progress = leading.followers.get(from);
   if (progress === undefined) return drop(state, 'response-of-stranger');
   progress.heardAt = now;
+  const { transfer } = progress;
+  if (transfer?.sentRound !== undefined && response.round > transfer.sentRound) transfer.overtakenAt ??= now;
   if (progress.priority !== response.priority) leading.ranks.clear();
   progress.priority = response.priority;
   progress.isLowOnSpace = response.isLowOnSpace;
@@ -229,7 +252,7 @@ export function onAppendResponse(state: RaftState, from: ServerId, response: App
     progress.recovery = undefined;
     confirmRound(state, progress, response.round);
   }
-  if (mismatch !== undefined) onMismatch(state, progress, mismatch);
+  if (mismatch !== undefined) onMismatch(state, progress, mismatch, response.round);
   else onMatch(state, progress, match);
   // What it has acknowledged during its recovery counts from now on.
   if (wasRecovering && progress.recovery === undefined) advanceCommit(state);
@@ -255,7 +278,7 @@ export function onFollowerLoss({ leading, log }: RaftState, id: ServerId, life: 
 /** The connection was closed, so in-flight messages are lost. */
 export function onFollowerDisconnected({ leading }: RaftState, id: ServerId): void {
   const progress = leading.followers.get(id);
-  if (progress?.transfer !== undefined) progress.transfer.sentAt = undefined;
+  if (progress?.transfer !== undefined) progress.transfer.sentRound = undefined;
   else progress?.probe(progress.match + 1);
 }
 
@@ -265,7 +288,7 @@ export function onFollowerDisconnected({ leading }: RaftState, id: ServerId): vo
  *
  * | Mode of the follower | The leader sends                | Until                                                       |
  * | -------------------- | ------------------------------- | ----------------------------------------------------------- |
- * | `probe`              | one message at a time           | the follower accepts one: `replicate`                       |
+ * | `probe`              | one short message; heartbeats   | the follower accepts one: `replicate`                       |
  * | `replicate`          | entries, without waiting        | a rejection or a closed connection: `probe`                 |
  * | `snapshot`           | a snapshot, for deleted entries | the follower has it: `replicate`                            |
  *
@@ -293,10 +316,12 @@ function onMismatch(
   { log }: RaftState,
   progress: Progress,
   { previous, hint }: NonNullable<AppendResponse['mismatch']>,
+  round: number,
 ): void {
   if (progress.mode === 'snapshot' || previous <= progress.match) return;
   // In the mode `probe`, only the response to the last message counts.
   if (progress.mode === 'probe' && previous !== progress.next - 1) return;
+  if (progress.mode === 'replicate' && round < progress.replicateRound) return;
 
   const mayAgreeAt = Math.min(log.lastPlace(hint).index, previous - 1);
   progress.probe(Math.max(progress.match, mayAgreeAt) + 1);
@@ -311,7 +336,7 @@ function onMatch(state: RaftState, progress: Progress, match: LogIndex): void {
   const fits = progress.mode === 'probe' && match >= progress.next - 1;
   // The follower has the snapshot, or does not need one.
   const hasSnapshot = transfer !== undefined && match >= Math.min(transfer.snapshot.index, log.base.index);
-  if (fits || hasSnapshot || (isNews && progress.mode === 'probe')) progress.replicate();
+  if (fits || hasSnapshot || (isNews && progress.mode === 'probe')) progress.replicate(state.leading.round);
   if (progress.mode === 'replicate') progress.stableSince ??= now;
   if (isNews) advanceCommit(state);
 }
@@ -390,8 +415,9 @@ export function onEntriesRead(state: RaftState, ticket: Ticket, entries: readonl
   if (log.term(progress.next - 1) !== undefined) sendEntries(state, progress, entries);
 }
 
-function sendEntries(state: RaftState, progress: Progress, entries: readonly Entry[]): void {
+function sendEntries(state: RaftState, progress: Progress, next: readonly Entry[]): void {
   const { log, term, commit, leading, handover } = state;
+  const entries = progress.mode === 'probe' && bytesOf(next) > probeBytesMax ? [] : next;
   progress.sentAt = state.now;
   // During a snapshot transfer, the follower's log is not known. The heartbeat can contain any position.
   const index = progress.mode === 'snapshot' ? log.base.index : progress.next - 1;
@@ -431,12 +457,19 @@ function rankOf({ leading: { ranks, followers }, configuration }: RaftState, pro
   return rank;
 }
 
-/** Sends one chunk of a snapshot at a time (§7), and repeats it if there is no response. */
+/**
+ * Sends one chunk of a snapshot at a time (§7).
+ *
+ * Invariant: a line never holds two copies of a chunk. Only a closed connection shows a loss, or a heartbeat that was
+ * sent behind the chunk and got its response first. The follower's disk then still gets some time to store the chunk.
+ */
 function continueSnapshot(state: RaftState, { transfer }: Progress): void {
   const { now, config } = state;
   if (transfer === undefined || transfer.reading !== undefined) return;
-  const { sentAt, snapshot, offset } = transfer;
-  if (sentAt !== undefined && now - sentAt < config.electionTimeoutMs) return;
+  const { sentRound, overtakenAt = Infinity, copies, snapshot, offset } = transfer;
+  const waitMs = config.electionTimeoutMs * Math.min(2 ** (copies - 1), chunkBackOffMax);
+  if (sentRound !== undefined && now < overtakenAt + waitMs) return;
+
   const ticket = ++state.lastTicket;
   transfer.reading = ticket;
   const bytesMax = Math.min(config.chunkBytes, snapshot.sizeBytes - offset);
@@ -444,12 +477,13 @@ function continueSnapshot(state: RaftState, { transfer }: Progress): void {
 }
 
 export function onSnapshotRead(state: RaftState, ticket: Ticket, bytes: Uint8Array | undefined): void {
-  const { leading, now, term } = state;
+  const { leading, term } = state;
   const progress = [...leading.followers.values()].find(({ transfer }) => transfer?.reading === ticket);
   const transfer = progress?.transfer;
   if (progress === undefined || transfer === undefined) return;
   transfer.reading = undefined;
-  transfer.sentAt = now;
+  transfer.sentRound = leading.round;
+  transfer.overtakenAt = undefined;
   if (bytes === undefined) {
     // Either a newer snapshot has replaced it, or its file is corrupt and the next one will.
     if (state.snapshot?.id === transfer.snapshot.id) state.applier.isSnapshotWanted ||= !state.applier.isTakingSnapshot;
@@ -457,6 +491,7 @@ export function onSnapshotRead(state: RaftState, ticket: Ticket, bytes: Uint8Arr
     return;
   }
   const { snapshot, offset } = transfer;
+  transfer.copies++;
   send(state, progress.id, { type: 'snapshot-request', term, snapshot, offset, bytes, round: leading.round });
 }
 
@@ -470,7 +505,8 @@ export function onSnapshotResponse(state: RaftState, from: ServerId, response: S
   if (nextOffset > transfer.snapshot.sizeBytes || nextOffset === transfer.offset) return;
   transfer.offset = nextOffset;
   transfer.reading = undefined;
-  transfer.sentAt = undefined;
+  transfer.sentRound = undefined;
+  transfer.copies = 0;
 }
 
 // Hands over the leadership (Ongaro 2014, §3.10): on request, to a voter of higher priority, or because of a failing

@@ -182,6 +182,10 @@ const inputHandlers: {
     election.startElections(state);
   },
   receive: (state, { from, message }) => receive(state, from, message),
+  receiving(state, { from }) {
+    follower.onReceiving(state, from);
+    repair.onReceiving(state, from);
+  },
   propose(state, { ticket, payload }) {
     if (isServing(state, ticket)) leader.propose(state, ticket, payload);
   },

@@ -9,8 +9,12 @@ export interface SnapshotTransfer {
   offset: number;
   /** The chunk that is being read from disk. */
   reading: Ticket | undefined;
-  /** When the last chunk was sent, until it has a response. */
-  sentAt: Millis | undefined;
+  /** The round in which the last chunk was sent, until it has a response. */
+  sentRound: number | undefined;
+  /** When the follower responded to a later round. From then on, the chunk is lost, or is being stored. */
+  overtakenAt: Millis | undefined;
+  /** How often the chunk at `offset` was sent. */
+  copies: number;
 }
 
 /** In `recovery`: the leader has noticed the loss, and the follower has not. No start of a server has this number. */
@@ -36,6 +40,8 @@ export class Progress {
    */
   mode: 'probe' | 'replicate' | 'snapshot' = 'probe';
   isProbeSent = false;
+  /** The leader's round when `replicate` began. Rejections of earlier rounds say nothing about the entries since. */
+  replicateRound = 0;
   round = 0;
   /** The last commit index that was sent to it. */
   sentCommit: LogIndex = 0;
@@ -86,9 +92,10 @@ export class Progress {
   }
 
   /** The logs agree, so entries can be sent without waiting for responses. */
-  replicate(): void {
+  replicate(round: number): void {
     if (this.mode === 'replicate') return;
     this.mode = 'replicate';
+    this.replicateRound = round;
     this.next = this.match + 1;
     this.transfer = undefined;
     this.isProbeSent = false;
@@ -109,7 +116,14 @@ export class Progress {
   sendSnapshot(snapshot: SnapshotInfo): void {
     this.probe(this.match + 1);
     this.mode = 'snapshot';
-    this.transfer = { snapshot, offset: 0, reading: undefined, sentAt: undefined };
+    this.transfer = {
+      snapshot,
+      offset: 0,
+      reading: undefined,
+      sentRound: undefined,
+      overtakenAt: undefined,
+      copies: 0,
+    };
   }
 
   /** After a restart, the follower has less than it had acknowledged, so its earlier acknowledgements do not count. */

@@ -35,7 +35,13 @@ export function pollRepair(state: RaftState): void {
 
   const plans = planRepairs(state);
   const wanted = plans[repair.pollCount++ % plans.length]?.next;
-  for (const server of servers) requestEntries(state, server, wanted);
+  for (const server of servers) requestEntries(state, server, repair.sending.has(server) ? undefined : wanted);
+  repair.sending.clear();
+}
+
+/** The entries of an earlier poll may be under way, so the next poll does not ask this server for them again. */
+export function onReceiving(state: RaftState, from: ServerId): void {
+  if (mayRepair(state)) state.repair.sending.add(from);
 }
 
 function mayRepair(state: RaftState): boolean {

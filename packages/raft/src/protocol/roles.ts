@@ -46,22 +46,32 @@ export function endHandover(state: RaftState, isDone: boolean): void {
 
 /** A message from the leader of this term has arrived. */
 export function hearLeader(state: RaftState, leader: ServerId, rank?: number): void {
-  const { election, config, peerBackoff, now } = state;
+  const { election, peerBackoff, now } = state;
   if (state.role !== 'follower') becomeFollower(state, state.term, leader);
   invariant(state.leader === undefined || state.leader === leader, 'one leader per term');
   state.leader = leader;
   election.leaderHeardAt = now;
+  election.leaderMovesUntil = -Infinity;
   election.hasObjected = false;
   election.failedRounds = 0;
   election.lateVoteMs = 0;
   election.postponedMs = 0;
   peerBackoff.calm(now);
   if (rank !== undefined) election.rank = rank;
+  waitForElection(state, now + leaderTimeoutMs(state, leader));
+}
+
+/** How long the leader may be silent. */
+export function leaderTimeoutMs(state: RaftState, leader: ServerId): Millis {
+  const { election, config, peerBackoff } = state;
   // A crash would close the connection to the leader, so while it is open, this server waits longer.
   const graceMs = election.connected.has(leader) ? config.leaderPatienceMs + peerBackoff.extraMs : 0;
   const restMs = election.connected.has(leader) && wantsSlowBeats(state) ? 2 * slowBeatMs : 0;
-  waitForElection(state, now + electionTimeoutMs(state) + graceMs + restMs);
+  return electionTimeoutMs(state) + graceMs + restMs;
 }
+
+/** Progress delays suspicion at most this long. A leader whose heartbeats take longer is of no use. */
+export const lagMsMax: Millis = 60_000;
 
 /** The heartbeat interval with `wantsSlowBeats`. It is no setting, because the leader must have the same value. */
 export const slowBeatMs: Millis = 400;

@@ -194,6 +194,8 @@ class ElectionState {
    * vote before it.
    */
   leaderHeardAt: Millis = 0;
+  /** Until then, the leader is not suspected, because its next message is arriving. No lease depends on this. */
+  leaderMovesUntil: Millis = -Infinity;
   /** How many other voters start an election before this one, as the last leader has said. */
   rank: number | undefined;
   /** Peers with an open connection, if the host reports connections. */
@@ -220,6 +222,8 @@ class FollowingState {
   /** Up to here, the log is known to equal that of this term's leader. */
   verified: LogIndex = 0;
   verifiedTerm: Term = 0;
+  /** The leader of that term, also after this server has given it up. */
+  source: ServerId | undefined;
   round = 0;
   acknowledged: LogIndex = 0;
   mustRespond = false;
@@ -358,6 +362,8 @@ class RepairState {
   readonly reads = new Map<Ticket, ServerId>();
   /** The server that has supplied the entries which are being written. */
   source: ServerId | undefined;
+  /** The servers of which a long message was arriving since the last poll. */
+  readonly sending = new Set<ServerId>();
   polledAt: Millis = -Infinity;
   pollCount = 0;
 }

@@ -225,6 +225,7 @@ class RaftNode implements Raft {
       address,
       payloads,
       receive: (from, message) => replica.receive(from, message),
+      receiving: (from) => replica.receiving(from),
       connected: (peer) => replica.connected(peer),
       disconnected: (peer) => replica.disconnected(peer),
       heard: (peer, heard) => this.#events.emit({ type: 'heard', peer, address: heard }),

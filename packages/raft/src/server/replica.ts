@@ -130,6 +130,11 @@ export class Replica {
     this.#driver.push({ type: 'receive', from, message });
   }
 
+  /** Optional: reports that more bytes of a long message have arrived, so that its sender does not count as silent. */
+  receiving(from: ServerId): void {
+    this.#driver.push({ type: 'receiving', from });
+  }
+
   /**
    * Optional: reports an open connection, so that followers wait longer for a silent leader. Report its end with
    * `disconnected`.

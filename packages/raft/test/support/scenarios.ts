@@ -104,7 +104,7 @@ export const confirmationOfReplacedEntries: Scenario = (rules = {}) =>
     script.lose();
     for (let count = 0; count < 2; count++) script.propose('c');
     script.among('b', 'c', 'd');
-    script.pass(150, ['c']);
+    script.input('c', { type: 'disconnected', peer: 'b' });
     script.among('b', 'c', 'd'); // last: entries 2, 3, 4 of term 2
     script.sync('b', script.openCount('b') - 1);
     script.among('b', 'c', 'd');

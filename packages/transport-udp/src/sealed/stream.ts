@@ -76,6 +76,8 @@ export class SealedStream implements ByteStream {
   #waitingBytes = 0;
   /** What has arrived while the owner had paused the stream. */
   #held: (Uint8Array | 'end')[] = [];
+  /** The last bytes have completed no record. */
+  #isInRecord = false;
   #isPaused = false;
   #isEnding = false;
   /** The owner knows that the peer has ended its side. */
@@ -181,8 +183,12 @@ export class SealedStream implements ByteStream {
   #take(chunk: Uint8Array): void {
     if (this.#reason !== undefined || chunk.length === 0) return;
     this.#mayBeOld = false;
-    if (this.#session === undefined) this.#takeMark(chunk);
-    else this.#session.onData(chunk);
+    if (this.#session === undefined) return this.#takeMark(chunk);
+
+    const { length } = chunk; // the session may free it
+    this.#isInRecord = this.#isOpen;
+    this.#session.onData(chunk);
+    if (this.#isInRecord && this.#reason === undefined) this.#handlers.onPartialRecord?.(length);
   }
 
   /** Reads the mark of an incoming stream, and starts that session. */
@@ -219,6 +225,7 @@ export class SealedStream implements ByteStream {
 
   /** Passes decrypted bytes or their end to the owner, now or when it resumes. */
   #deliver(next: Uint8Array | 'end'): void {
+    this.#isInRecord = false;
     if (this.#reason !== undefined) return;
     if (this.#isPaused) return void this.#held.push(next);
     if (next !== 'end') return this.#handlers.onData?.(next);

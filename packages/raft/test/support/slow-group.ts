@@ -1,0 +1,78 @@
+// Three whole servers and a client on the simulator's streams, with default settings and messages of their real size.
+import type { ByteStream, Streams } from '@grp/core';
+import { createWorld, type Host } from '@grp/sim';
+import { openLog } from '@grp/storage';
+import { createRaft, RaftClient, RaftNetwork, type Raft } from '../../src/index.ts';
+
+export const megabit = 125_000;
+const names = ['a', 'b', 'c'];
+const port = 7_950;
+
+/** `stateBytes` is the size of a snapshot, and of the response to a query. `wire` counts what is written to streams. */
+export async function slowGroup({ seed = 1, stateBytes = 10 } = {}) {
+  const world = createWorld<Host>({ seed, nodes: [...names, 'client'], start: (host) => host });
+  const addresses = Object.fromEntries(names.map((name) => [name, world.address(name, port)]));
+  const wire = { bytes: 0 };
+  const portsOf = (name: string) => {
+    const { streams, clock } = world.host(name);
+    return { streams: counted(streams(port), wire), clock };
+  };
+
+  const servers = new Map<string, Raft>();
+  const started = names.map(async (id) => {
+    const { disk, clock, logger, random } = world.host(id);
+    const state = (): Uint8Array => new Uint8Array(stateBytes);
+    const stateMachine = { apply: () => new Uint8Array(1), query: state, snapshot: state, restore() {} };
+    const raft = createRaft(
+      {
+        log: await openLog({ disk, clock }),
+        network: new RaftNetwork({ ...portsOf(id), logger }),
+        clock,
+        random,
+        logger,
+      },
+      { id, stateMachine, clients: true, config: { trailingEntries: 0 }, bootstrap: { voters: names, addresses } },
+    );
+    servers.set(id, raft);
+    await raft.start();
+  });
+  await Promise.all([world.run(1_000), ...started]);
+
+  const { random, logger } = world.host('client');
+  const client = new RaftClient(
+    { ...portsOf('client'), random },
+    { servers: Object.values(addresses), logger, timeoutMs: 30_000 },
+  );
+  const server = (name: string): Raft => servers.get(name) as Raft;
+  const all = (field: 'term' | 'commitIndex'): number[] => names.map((name) => server(name).status()[field]);
+
+  /** `done`, or the error. */
+  async function outcome(call: Promise<unknown>): Promise<unknown> {
+    let result: unknown;
+    call.then(
+      () => (result = 'done'),
+      (error: unknown) => (result = error),
+    );
+    await world.runUntil(() => result !== undefined, { withinMs: 60_000, everyMs: 20 });
+    return result;
+  }
+
+  await outcome(client.propose(new Uint8Array(1)));
+  wire.bytes = 0;
+  const term = (): number => Math.max(...all('term'));
+  const lag = (): number => Math.max(...all('commitIndex')) - Math.min(...all('commitIndex'));
+  return { world, wire, client, server, outcome, term, lag };
+}
+
+function counted(streams: Streams, wire: { bytes: number }): Streams {
+  const count = (stream: ByteStream): ByteStream => {
+    const write = stream.write.bind(stream);
+    return Object.assign(stream, { write: (bytes: Uint8Array) => ((wire.bytes += bytes.length), write(bytes)) });
+  };
+  return {
+    self: streams.self,
+    dial: (...given) => count(streams.dial(...given)),
+    onAccept: (accept) => streams.onAccept((stream) => accept(count(stream))),
+    close: () => streams.close(),
+  };
+}
