@@ -3,6 +3,7 @@ import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import { Forwarding } from '../src/raft/forwarding.ts';
 import type { HostedGroup } from '../src/raft/hosted-group.ts';
+import { underOneLeader } from '../src/raft/replicated-log.ts';
 
 test('a follower forwards a command although a fork has forgotten the address of a third server', async () => {
   const servers = Object.entries({ a: '10.0.0.1:7950', b: '10.0.0.2:7950', c: '' });
@@ -21,4 +22,30 @@ test('a follower forwards a command although a fork has forgotten the address of
   expect(dialled).toEqual(['10.0.0.2:7950']);
   forwarding.close();
   await response;
+});
+
+test('an attempt at a command lasts while the leader stays, and ends when it changes', async () => {
+  const clock = new ManualClock();
+  let status: object = { term: 1, leader: 'b' };
+  const group = { serving: true, raft: { status: () => status } } as unknown as HostedGroup;
+  const timeouts: unknown[] = [];
+  const errors: unknown[] = [];
+  const propose = () =>
+    underOneLeader({ group, clock }, 2_000, { timeoutMs: 60_000 }, ({ signal, timeoutMs }) => {
+      timeouts.push(timeoutMs);
+      return new Promise((_, reject) => signal?.addEventListener('abort', () => reject(signal.reason)));
+    }).catch((error: unknown) => errors.push(error));
+
+  void propose();
+  await clock.advance(20_000);
+  expect(errors).toEqual([]);
+
+  status = { term: 1, leader: undefined };
+  void propose();
+  await clock.advance(500);
+  expect([errors, timeouts, clock.pendingCount]).toMatchObject([
+    [{ code: 'RAFT_OUTCOME_UNKNOWN' }],
+    [60_000, 2_000],
+    0,
+  ]);
 });

@@ -2,7 +2,7 @@ import { GrpError, silentLogger, type Address, type Clock, type Random, type Str
 import { RaftClient } from '@grp/raft';
 import { withoutTracing } from '@grp/raft/internal';
 import type { HostedGroup } from './hosted-group.ts';
-import { overloaded } from './replicated-log.ts';
+import { overloaded, underOneLeader } from './replicated-log.ts';
 
 interface ForwardingParts {
   /** It must serve clients. */
@@ -13,7 +13,7 @@ interface ForwardingParts {
   readonly random: Random;
 }
 
-/** Time for one attempt. The service then repeats the command itself. */
+/** Time for one attempt if the leader changes. The service then repeats the command itself. */
 const attemptMs = 2_000;
 
 /** Sends the commands of a follower to its leader. They have no session, so they need ids of their own. */
@@ -30,12 +30,13 @@ export class Forwarding {
     command: Uint8Array,
     options: { readonly signal?: AbortSignal; readonly timeoutMs?: number },
   ): Promise<Uint8Array> | undefined {
-    const timeoutMs = Math.min(options.timeoutMs ?? attemptMs, attemptMs);
-    return this.#client()
-      ?.propose(command, { ...(options.signal && { signal: options.signal }), session: 'none', timeoutMs })
-      .catch((cause: unknown) => {
-        throw cause instanceof GrpError && cause.code === 'RAFT_OVERLOADED' ? overloaded(cause) : cause;
-      });
+    const client = this.#client();
+    if (client === undefined) return undefined;
+    return underOneLeader(this.#parts, attemptMs, options, (wait) =>
+      client.propose(command, { ...wait, session: 'none' }),
+    ).catch((cause: unknown) => {
+      throw cause instanceof GrpError && cause.code === 'RAFT_OVERLOADED' ? overloaded(cause) : cause;
+    });
   }
 
   close(): void {

@@ -1,5 +1,7 @@
 import { GrpError, type Clock } from '@grp/core';
+import { anySignal } from '@grp/core/compat';
 import { retryUntil } from '@grp/core/edge';
+import { raftError } from '@grp/raft/protocol';
 import type { GroupLevel } from '@grp/raft/protocol';
 import type { Impaired, Unready } from '../health/codes.ts';
 import type { RoleStop } from '../network/ports.ts';
@@ -10,8 +12,9 @@ import type { HostedGroup } from './hosted-group.ts';
 const handoverWaitMs = 500;
 const handoverPollMs = 10;
 const overloadedRetryMs = 100;
+const leaderCheckMs = 500;
 
-/** Then the outcome is unknown, and services that can repeat a command do so. */
+/** After a change of the leader, the outcome is unknown after this time. Services that can repeat a command then do so. */
 const responseTimeoutMsMax = 5_000;
 
 interface Asking {
@@ -44,7 +47,10 @@ export function replicatedLog<Leader extends string>(
     (hasWaited ? recheck?.(command) : undefined)?.then((refusal) => {
       if (refusal !== undefined) throw refusal;
       return propose(command, timeoutMs, true);
-    }) ?? group.raft.propose(command, { timeoutMs: Math.max(0, Math.min(timeoutMs, responseTimeoutMsMax)) });
+    }) ??
+    underOneLeader({ group, clock }, responseTimeoutMsMax, { timeoutMs: Math.max(0, timeoutMs) }, (wait) =>
+      group.raft.propose(command, wait),
+    );
 
   return {
     propose: (command: Uint8Array, { signal, timeoutMs = responseTimeoutMsMax }: Asking): Promise<Uint8Array> =>
@@ -66,6 +72,36 @@ export function replicatedLog<Leader extends string>(
       return group.serving && !group.consistency.check.isAside;
     },
   };
+}
+
+/**
+ * One attempt at a command. It lasts beyond `attemptMs` while the leader stays. That leader still has the command, or
+ * is receiving it, so a second copy would only wait behind the first one.
+ * @throws GrpError RAFT_OUTCOME_UNKNOWN, and what `propose` throws
+ */
+export function underOneLeader(
+  { group, clock }: { readonly group: HostedGroup; readonly clock: Clock },
+  attemptMs: number,
+  { signal, timeoutMs = attemptMs }: Asking,
+  propose: (wait: Asking) => Promise<Uint8Array>,
+): Promise<Uint8Array> {
+  const first = timeoutMs > attemptMs ? group.raft.status() : undefined;
+  if (first?.leader === undefined)
+    return propose({ ...(signal && { signal }), timeoutMs: Math.min(timeoutMs, attemptMs) });
+
+  const over = new AbortController();
+  const response = propose({
+    signal: signal === undefined ? over.signal : anySignal([signal, over.signal]),
+    timeoutMs,
+  });
+  const check = (): void => {
+    const now = group.serving ? group.raft.status() : undefined;
+    if (now?.term === first.term && now.leader === first.leader)
+      cancel = clock.wakeAt(clock.now() + leaderCheckMs, check);
+    else over.abort(raftError('RAFT_OUTCOME_UNKNOWN'));
+  };
+  let cancel = clock.wakeAt(clock.now() + attemptMs, check);
+  return response.finally(() => cancel());
 }
 
 /** Waits for the end of a handover. After other errors, the service or its client chooses the next server. */
