@@ -3,6 +3,7 @@ import { drive, type Machine, type Wake } from './driver.ts';
 import { checkValue, is } from './edge/checks.ts';
 import { bindContext } from './edge/context.ts';
 import type { Cancel, Clock, Millis, Random } from './ports.ts';
+import { Advances, patienceAfter, stillMoving } from './progress.ts';
 import { below, fraction } from './random.ts';
 
 /** The result of a failed attempt at one server. Another server, or a later attempt, may succeed. */
@@ -91,6 +92,8 @@ export type FailoverEffect =
  * 4. A silent server is not waited for if the request is repeatable. Otherwise only one server has the request at a
  *   time, and nothing is sent again once the outcome is unknown.
  * 5. A server whose silence has lasted for `hedgeMs`, over one request or several, is no longer asked first.
+ * 6. In `callServers`, a server is not silent while this request or an earlier one advances there. On a slow line, a copy
+ *    for another server would only take away a part of the line.
  */
 export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   readonly #options: FailoverOptions;
@@ -140,15 +143,36 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     const { servers, hedgeMs } = this.#options;
     this.#isOver = true;
     for (const [server, askedAt] of this.#silent)
-      if (now - servers.silentSince(server, askedAt) >= hedgeMs) servers.failed(server);
+      if (!this.#isMoving(server, askedAt, now) && now - servers.silentSince(server, askedAt) >= hedgeMs)
+        servers.failed(server);
   }
 
   #watch(): void {
     if (this.#options.deadline <= this.#now) this.#giveUp();
     else if (this.#askAt !== undefined && this.#askAt <= this.#now) {
+      this.#askAt = Math.max(this.#now, ...[...this.#silent].map(([server, at]) => this.#movesUntil(server, at)));
+      if (this.#askAt > this.#now) return;
       this.#tried.clear();
       this.#askNext();
     }
+  }
+
+  /** Until then, the server does not count as silent. */
+  #movesUntil(server: string, askedAt: Millis): Millis {
+    const { servers, hedgeMs } = this.#options;
+    const last = advancesAt(servers).latest(server, askedAt);
+    return last === undefined ? -Infinity : last.at + hedgeMs + patienceAfter(last.at - last.askedAt);
+  }
+
+  /** Whether there has been progress since the server was asked, and lately. */
+  #isMoving(server: string, askedAt: Millis, now: Millis): boolean {
+    const { at = askedAt } = advancesAt(this.#options.servers).latest(server, askedAt) ?? {};
+    return at > askedAt && this.#movesUntil(server, askedAt) > now;
+  }
+
+  #slowLineProblem(): string | undefined {
+    const moving = [...this.#silent].find(([server, askedAt]) => this.#isMoving(server, askedAt, this.#now));
+    return moving && stillMoving(moving[0]);
   }
 
   #noteProblem(server: string, { outcome, problem, noQuorum = false, isCause = false }: Setback): void {
@@ -231,6 +255,7 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     const isUnknown = silent !== '' && !this.#options.isRepeatable;
     // The response of a server is a better reason than its silence.
     const problem =
+      this.#slowLineProblem() ??
       this.#leaderProblem() ??
       this.#problem ??
       (silent === '' ? 'there is no server to ask' : `${silent} did not respond in time`);
@@ -238,6 +263,15 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     this.abandon(this.#now);
     this.#effects.push({ type: 'give-up', reason: reason ?? usual, problem });
   }
+}
+
+/** All requests of a client share its servers, and so their progress. */
+const advances = new WeakMap<FailoverServers, Advances>();
+
+function advancesAt(servers: FailoverServers): Advances {
+  let known = advances.get(servers);
+  if (known === undefined) advances.set(servers, (known = new Advances()));
+  return known;
 }
 
 /** The shortest and longest pause between attempts. */
@@ -275,9 +309,13 @@ export class FailoverBackoff {
 
 /**
  * Sends the request to one server. The signal aborts when the response is no longer needed. If it throws an error, the
- * call ends with it.
+ * call ends with it. It can call `onProgress` while its request or response advances, so that no other server is asked.
  */
-export type FailoverAttempt<Result> = (server: string, signal: AbortSignal) => Promise<Result | Setback>;
+export type FailoverAttempt<Result> = (
+  server: string,
+  signal: AbortSignal,
+  onProgress?: () => void,
+) => Promise<Result | Setback>;
 
 /** The options of `callServers`. */
 export interface FailoverCallOptions extends Omit<FailoverOptions, 'deadline'> {
@@ -306,6 +344,8 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
     const over = new AbortController();
     let isOver = false;
     let runningCount = 0;
+    // The machine finds the progress of an attempt by the time of the step that began it.
+    let steppedAt: Millis = 0;
     let stopListening: Cancel | undefined;
     const machine = new FailoverMachine({ ...options, deadline: clock.now() + timeoutMs });
     const end = (settle: () => void): void => {
@@ -324,12 +364,15 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
     // The driver has no async context. With that of the caller, a trace shows each attempt as a part of its call.
     const ask = bindContext((server: string): void => {
       runningCount++;
-      attempt(server, over.signal).then(
+      const askedAt = steppedAt;
+      const onProgress = (): void => advancesAt(servers).note({ server, askedAt, at: clock.now() });
+      attempt(server, over.signal, onProgress).then(
         (outcome) => {
           runningCount--;
           if (isOver) return;
           if (isSetback(outcome)) driver.push({ type: 'setback', server, setback: outcome });
           else {
+            onProgress();
             servers.worked(server);
             end(() => resolve(outcome));
           }
@@ -341,7 +384,10 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
       );
     });
     const driver = drive({
-      machine,
+      machine: {
+        step: (inputs: readonly (FailoverInput | Wake)[], now: Millis) => machine.step(inputs, (steppedAt = now)),
+        nextDeadline: () => machine.nextDeadline(),
+      },
       clock,
       perform: (effect) => (effect.type === 'ask' ? ask(effect.server) : end(() => reject(errorOf(effect)))),
       onFatal: (cause) => end(() => reject(cause)),

@@ -1,6 +1,6 @@
 import { GrpError, type Clock } from '@grp/core';
-import { isExpectedStore } from '@grp/core/internal';
-import { asDocument, streamsOf, type HttpRequest, type Router } from '@grp/host/api';
+import { Arrival, isExpectedStore } from '@grp/core/internal';
+import { asDocument, streamsOf, type HttpReply, type HttpRequest, type Router } from '@grp/host/api';
 import { readClientTimeout } from '@grp/host/internal';
 import type { HostedGroup } from '@grp/host/raft';
 import {
@@ -63,42 +63,73 @@ function checkStore(group: HostedGroup, { headers }: Pick<HttpRequest, 'headers'
     throw kvError('KV_OTHER_STORE');
 }
 
+/**
+ * The open requests with the header `grp-attempt`. With the same header, the status tells whether such a request advances:
+ * its body is arriving, or the server has it and knows a leader. Then a copy for another server would not be faster.
+ */
+function watchAttempts(clock: Clock, hasLeader: () => boolean) {
+  const open = new Map<unknown, () => boolean>();
+  return {
+    onRequest({ headers: { 'grp-attempt': id }, raw }: HttpRequest, reply: HttpReply, done: () => void): void {
+      if (id === undefined) return done();
+
+      const { socket } = raw;
+      const arrival = new Arrival();
+      let seen = socket.bytesRead;
+      open.set(id, () => {
+        const byteCount = socket.bytesRead - seen;
+        seen += byteCount;
+        return raw.complete ? hasLeader() : arrival.advances(byteCount, clock.now());
+      });
+      reply.raw.once('close', () => open.delete(id));
+      done();
+    },
+    progressOf: ({ headers: { 'grp-attempt': id } }: HttpRequest) =>
+      id !== undefined && { advances: open.get(id)?.() ?? false },
+  };
+}
+
 /** `/v1/kv/…`: every server accepts all requests. */
 export function kvRoutes(app: Router, { service, log, machine, group, clock }: KvRouteOptions): void {
+  const hasLeader = (): boolean => log.leaderTerm() !== undefined;
+  const { onRequest, progressOf } = watchAttempts(clock, hasLeader);
   for (const name of kvRequestNames) {
     const config = { right: readRequests.includes(name) ? 'read' : 'all' } as const;
-    app.post<{ Body: JsonObject | null }>(`/v1/kv/${name}`, { bodyLimit, config }, async (request, reply) => {
-      checkStore(group, request);
-      const { signal, ranOut, ms } = readClientTimeout(request, reply, clock);
-      const disk = watchDisk(group, clock, signal);
-      const options = { signal: disk.signal, timeoutMs: Math.min(ms * share, timeoutMsMax) };
-      try {
-        return asDocument(`kv.${name}`, await answerKvRequest(service, { name, body: request.body ?? {} }, options));
-      } catch (cause) {
-        const isUnavailable = cause instanceof GrpError ? cause.code === 'KV_UNAVAILABLE' : ranOut();
-        if (disk.hasEnded() || (isUnavailable && group.isStoppedByDisk))
+    app.post<{ Body: JsonObject | null }>(
+      `/v1/kv/${name}`,
+      { bodyLimit, config, onRequest },
+      async (request, reply) => {
+        checkStore(group, request);
+        const { signal, ranOut, ms } = readClientTimeout(request, reply, clock);
+        const disk = watchDisk(group, clock, signal);
+        const options = { signal: disk.signal, timeoutMs: Math.min(ms * share, timeoutMsMax) };
+        try {
+          return asDocument(`kv.${name}`, await answerKvRequest(service, { name, body: request.body ?? {} }, options));
+        } catch (cause) {
+          const isUnavailable = cause instanceof GrpError ? cause.code === 'KV_UNAVAILABLE' : ranOut();
+          if (disk.hasEnded() || (isUnavailable && group.isStoppedByDisk))
+            throw kvError('KV_UNAVAILABLE', {
+              context: { problem: 'the disk of its only server is full' },
+              cause,
+              hint: fullHint,
+            });
+          if (!isUnavailable || (cause instanceof GrpError && !group.isRemoved)) throw cause;
+          const problem = group.notReady()?.reason ?? 'no majority of the servers responded in time';
           throw kvError('KV_UNAVAILABLE', {
-            context: { problem: 'the disk of its only server is full' },
+            context: { problem },
             cause,
-            hint: fullHint,
+            hint: group.isRemoved ? removedHint : undefined,
           });
-        if (!isUnavailable || (cause instanceof GrpError && !group.isRemoved)) throw cause;
-        const problem = group.notReady()?.reason ?? 'no majority of the servers responded in time';
-        throw kvError('KV_UNAVAILABLE', {
-          context: { problem },
-          cause,
-          hint: group.isRemoved ? removedHint : undefined,
-        });
-      } finally {
-        disk.stop();
-      }
-    });
+        } finally {
+          disk.stop();
+        }
+      },
+    );
   }
   const watching = { bodyLimit, config: { right: 'read' } } as const;
   app.post<{ Body: JsonObject | null }>('/v1/kv/watch', watching, async (request, reply) => {
     checkStore(group, request);
     if (log.differs()) throw kvError('KV_UNAVAILABLE', { context: { problem: log.notReady() ?? '' } });
-    const hasLeader = (): boolean => log.leaderTerm() !== undefined;
     await serveWatches(streamsOf(reply), reply, request.body ?? {}, { service, clock, hasLeader });
   });
   app.get('/v1/kv/status', { config: { right: 'metrics' } }, async (request) => {
@@ -113,6 +144,12 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
     });
     const numbers = { revision, compactedRevision, keys, bytes, leases: leases.size, watchers: service.watcherCount };
     const notReady = group.notReady()?.reason ?? null;
-    return asDocument('kv.status', { ...numbers, notReady, storeId: group.manager.storeName, servers });
+    return asDocument('kv.status', {
+      ...numbers,
+      notReady,
+      storeId: group.manager.storeName,
+      servers,
+      ...progressOf(request),
+    });
   });
 }

@@ -18,7 +18,7 @@ import {
   connectivityState,
 } from '@grpc/grpc-js';
 import { bypassesProxy, detached } from '@grp/core/edge';
-import { ClientStore, FailoverLog, otherStoreProblem } from '@grp/core/internal';
+import { ClientStore, Advances, FailoverLog, GrpcReads, otherStoreProblem } from '@grp/core/internal';
 import { create, decodeShape, encodeShape, type Shape } from '@grp/core/wire';
 import {
   ConverseRequest,
@@ -46,6 +46,14 @@ export interface UnaryRequest<Name extends MethodName> {
   readonly visitor?: ChatVisitor | undefined;
 }
 
+/** How long one server gets for a request. */
+interface AttemptOptions {
+  /** It counts from the last progress of this request, or of an earlier one. */
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+  readonly onProgress?: (() => void) | undefined;
+}
+
 /** How the connection to one server is secured. */
 export interface Security {
   readonly credentials: ChannelCredentials;
@@ -66,6 +74,7 @@ export class Channels {
   readonly #connections = new Map<string, Connection>();
   readonly #store: ClientStore;
   readonly #failovers: FailoverLog;
+  readonly #advances = new Advances();
   /** The open streams. */
   readonly #streams = new Set<ConverseStream>();
   /** The addresses that a server has listed last. */
@@ -97,7 +106,7 @@ export class Channels {
   /** Sends a request to one server. If another server may succeed, the result is a setback. Other errors are thrown. */
   async unary<Name extends MethodName>(
     { server, method, request, token, visitor }: UnaryRequest<Name>,
-    { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal },
+    { timeoutMs, signal, onProgress }: AttemptOptions,
   ): Promise<ResponseOf<Name> | Setback> {
     const connection = this.#connection(server);
     const client = await connection.client();
@@ -108,6 +117,10 @@ export class Channels {
       request: Shape<RequestOf<Name>>,
       response: Shape<ResponseOf<Name>>,
     ];
+    const clock = this.#clock;
+    const askedAt = clock.now();
+    const advanced = (): void => this.#advances.note({ server, askedAt, at: clock.now() });
+
     return new Promise((resolve, reject) => {
       const call = client.makeUnaryRequest(
         `/${serviceName}/${name}`,
@@ -115,9 +128,10 @@ export class Channels {
         (bytes) => read(responseShape, bytes),
         create(requestShape, request),
         metadataOf(token, this.#store.expectedAt(server), visitor),
-        { deadline: Date.now() + timeoutMs }, // a point in wall-clock time
         (error, response) => {
           signal.removeEventListener('abort', onAbort);
+          cancelTimeout();
+          if (error === null || isFromServer(error)) advanced();
           if (error === null) {
             connection.heard();
             if (method === 'listServers') this.#recordList(server, response as ResponseOf<'listServers'>);
@@ -130,6 +144,20 @@ export class Channels {
           else reject(outcome);
         },
       );
+      connection.reads.watch(call, clock, () => {
+        connection.heard();
+        advanced();
+        onProgress?.();
+      });
+
+      const onTimeout = (): void => {
+        const dueAt = (this.#advances.latest(server, askedAt)?.at ?? askedAt) + timeoutMs;
+        if (dueAt > clock.now()) return void (cancelTimeout = clock.wakeAt(dueAt, onTimeout));
+        const problem = `${server}: no response within ${timeoutMs} ms`;
+        resolve(this.#logged(server, { type: 'setback', outcome: 'unknown', problem }));
+        call.cancel();
+      };
+      let cancelTimeout = clock.wakeAt(askedAt + timeoutMs, onTimeout);
       const onAbort = (): void => call.cancel();
       signal.addEventListener('abort', onAbort, { once: true });
     });
@@ -214,15 +242,15 @@ export class Channels {
   #connection(server: string): Connection {
     const known = this.#connections.get(server);
     if (known !== undefined) return known;
-    const create = (viaProxy: boolean): Client => this.#newClient(server, viaProxy);
+    const create = (viaProxy: boolean, reads: GrpcReads): Client => this.#newClient(server, viaProxy, reads);
     const connection = new Connection({ server, clock: this.#clock, route: this.#route, create });
     this.#connections.set(server, connection);
     return connection;
   }
 
-  #newClient(server: string, viaProxy: boolean): Client {
+  #newClient(server: string, viaProxy: boolean, reads?: GrpcReads): Client {
     const { credentials, options: more } = this.#securityOf(server);
-    return new Client(server, credentials, { ...options(viaProxy), ...more });
+    return new Client(server, reads?.through(credentials) ?? credentials, { ...options(viaProxy), ...more });
   }
 }
 
@@ -264,7 +292,7 @@ interface ConnectionOptions {
   readonly clock: Clock;
   readonly route: ProxyRoute;
   /** Creates a gRPC client, which is not connected yet. */
-  readonly create: (viaProxy: boolean) => Client;
+  readonly create: (viaProxy: boolean, reads: GrpcReads) => Client;
 }
 
 /**
@@ -272,6 +300,7 @@ interface ConnectionOptions {
  * itself has no timeout for a connection, waits longer after each attempt, and does not look up host names again.
  */
 class Connection {
+  readonly reads = new GrpcReads();
   readonly #options: ConnectionOptions;
   #client: Client | undefined;
   #opening: Promise<Client | string> | undefined;
@@ -293,7 +322,7 @@ class Connection {
     return client;
   }
 
-  /** The server has sent a response. */
+  /** The server has sent a response, or a part of one. */
   heard(): void {
     this.#silentSince = undefined;
   }
@@ -329,7 +358,7 @@ class Connection {
       route.failed(server);
       return problem;
     }
-    const client = create(viaProxy);
+    const client = create(viaProxy, this.reads);
     const outcome = await connected(client, connectMs);
     this.#isDoubtful = outcome !== 'connected';
     if (outcome === 'connected') route.worked(viaProxy);

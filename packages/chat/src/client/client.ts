@@ -586,9 +586,9 @@ export class ChatClient {
         ? chatError('CHAT_UPGRADE_NEEDED', { context: { problem: lackOfUpgrade } })
         : errorAfter(timeoutMs)(givenUp);
     return callServers<ResponseOf<Name>>(
-      async (server, over) => {
+      async (server, over, onProgress) => {
         const call = { server, method, request, token, visitor: this.#visitor };
-        const response = await this.#shared.channels.unary(call, { timeoutMs: attemptMs, signal: over });
+        const response = await this.#shared.channels.unary(call, { timeoutMs: attemptMs, signal: over, onProgress });
         if (!isSetback(response) || response.outcome === 'refused') this.#shared.directory.reached(server);
         if (isSetback(response) && response.isCause === true) lackOfUpgrade = response.problem;
         return response;

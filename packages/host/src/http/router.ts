@@ -40,6 +40,8 @@ interface RouteOptions {
   readonly exposeHeadRoute?: boolean;
   /** As in a `Route`. */
   readonly config?: { readonly summary?: string; readonly right?: TokenRight; readonly logs?: readonly string[] };
+  /** Runs before the body is read, and must call `done`. */
+  readonly onRequest?: (request: HttpRequest, reply: HttpReply, done: () => void) => void;
   readonly preValidation?: (request: HttpRequest) => Promise<void>;
 }
 

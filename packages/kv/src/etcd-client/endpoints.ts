@@ -11,6 +11,7 @@ import {
   sleep,
   tryParseAddress,
   type Clock,
+  type FailoverAttempt,
   type Millis,
   type OpenOptions,
   type Random,
@@ -18,6 +19,7 @@ import {
 } from '@grp/core';
 import { anySignal, sharedAbortController } from '@grp/core/compat';
 import { bypassesProxy, detached } from '@grp/core/edge';
+import { GrpcReads } from '@grp/core/internal';
 import { create, encodeShape } from '@grp/core/wire';
 import { Client, connectivityState, credentials, Metadata, status, type ServiceError } from '@grpc/grpc-js';
 import type { ReadOptions } from '../backend.ts';
@@ -62,6 +64,8 @@ export interface EtcdCall {
   readonly isRepeatable: boolean;
   /** False: a server without a leader responds, too. */
   readonly needsLeader?: boolean;
+  /** Called while its response arrives. */
+  readonly onProgress?: (() => void) | undefined;
 }
 
 interface Endpoint {
@@ -69,6 +73,8 @@ interface Endpoint {
   /** Makes a client with a connection of its own. */
   readonly connect: () => Client;
   client: Client;
+  readonly reads: GrpcReads;
+  readonly clock: Clock;
   token: Promise<string | undefined> | undefined;
   /** The open calls that can be made again, and so end when the server is silent. */
   readonly repeatable: Set<{ cancel(): void }>;
@@ -118,10 +124,13 @@ export class Endpoints {
       throw wrong('user', 'give a user and a password, or neither');
     const addresses = [...new Set(options.endpoints.map(parseEndpoint))];
     for (const address of addresses) {
-      const connect = createClientFactory(address, options);
+      const reads = new GrpcReads();
+      const connect = createClientFactory(address, options, reads);
       const endpoint: Endpoint = {
         address,
         connect,
+        reads,
+        clock: options.clock,
         client: detached(connect),
         token: undefined,
         repeatable: new Set(),
@@ -144,7 +153,11 @@ export class Endpoints {
 
   /** Returns the response of the first server that has one. @throws GrpError KV_UNAVAILABLE, and as etcd refuses it */
   ask(call: EtcdCall, options: ReadOptions = {}): Promise<Buffer> {
-    return this.#failOver((server, signal) => this.askOne(server, call, signal), call.isRepeatable, options);
+    return this.#failOver(
+      (server, signal, onProgress) => this.askOne(server, { ...call, onProgress }, signal),
+      call.isRepeatable,
+      options,
+    );
   }
 
   /** @throws GrpError as etcd refuses it */
@@ -249,13 +262,13 @@ export class Endpoints {
   }
 
   async #failOver<Result>(
-    attempt: (server: string, signal: AbortSignal) => Promise<Result | Setback>,
+    attempt: FailoverAttempt<Result>,
     isRepeatable: boolean,
     { signal, timeoutMs = this.#options.timeoutMs ?? timeoutMsDefault }: ReadOptions,
   ): Promise<Result> {
     const { clock, random } = this.#options;
     // The connection, its login and its streams outlive the call that opens them.
-    return callServers<Result>((server, over) => detached(() => attempt(server, over)), {
+    return callServers<Result>((...given) => detached(() => attempt(...given)), {
       ...failoverDefaults,
       hedgeMs,
       servers: this.#servers,
@@ -354,8 +367,8 @@ function ping(client: Client, timeoutMs: Millis): Promise<{ readonly code: statu
 }
 
 function send(
-  { client, repeatable }: Endpoint,
-  { method, request, isRepeatable }: EtcdCall,
+  { client, repeatable, reads, clock }: Endpoint,
+  { method, request, isRepeatable, onProgress }: EtcdCall,
   metadata: Metadata,
   signal: AbortSignal,
 ): Promise<Buffer> {
@@ -375,6 +388,7 @@ function send(
         else reject(error);
       },
     );
+    if (onProgress !== undefined) reads.watch(sent, clock, onProgress);
     if (isRepeatable) repeatable.add(sent);
     signal.addEventListener('abort', cancel, { once: true });
   });
@@ -396,13 +410,17 @@ function parseEndpoint(endpoint: string): string {
 }
 
 /** @throws GrpError KV_OPTION_INVALID */
-function createClientFactory(address: string, { endpoints, tls: given }: EtcdClientOptions): () => Client {
+function createClientFactory(
+  address: string,
+  { endpoints, tls: given }: EtcdClientOptions,
+  reads: GrpcReads,
+): () => Client {
   const has = (scheme: string): boolean => endpoints.some((endpoint) => endpoint.trim().startsWith(scheme));
   const tls = given ?? has('https://');
   if (has(tls === false ? 'https://' : 'http://')) throw wrong('tls', 'all endpoints must use TLS, or none');
   const { host } = parseAddress(address);
   const options = { ...channelOptions, 'grpc.enable_http_proxy': bypassesProxy(host) ? 0 : 1 };
-  if (tls === false) return () => new Client(`dns:${address}`, credentials.createInsecure(), options);
+  if (tls === false) return () => new Client(`dns:${address}`, reads.through(credentials.createInsecure()), options);
   const { ca, cert, key } = tls === true ? {} : tls;
   if ((cert === undefined) !== (key === undefined)) throw wrong('tls', 'give cert and key, or neither');
   const pem = (name: string, content: string | Uint8Array | undefined): Buffer | null => {
@@ -415,7 +433,7 @@ function createClientFactory(address: string, { endpoints, tls: given }: EtcdCli
   });
   // grpc-js would send an IP address as the server's name, which TLS forbids. The certificate must still have it.
   const unnamed = isIP(host) !== 0 && { 'grpc.ssl_target_name_override': 'unnamed.invalid' };
-  return () => new Client(`dns:${address}`, secured, { ...options, ...unnamed });
+  return () => new Client(`dns:${address}`, reads.through(secured), { ...options, ...unnamed });
 }
 
 function wrong(option: string, problem: string): GrpError {

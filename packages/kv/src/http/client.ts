@@ -299,8 +299,8 @@ export class KvHttpClient implements KvBackend {
   #ask(name: string, body: object, options: ReadOptions = {}, lane: Lane = 'usual'): Promise<object> {
     const { signal, timeoutMs = this.#timeoutMs } = options;
     const send = (leftMs: Millis): Promise<object> => {
-      const ask = async (server: string, over: AbortSignal): Promise<object> => {
-        const lines = await this.#post(server, name, body, { signal: over, timeoutMs: leftMs });
+      const ask = async (server: string, over: AbortSignal, onProgress?: () => void): Promise<object> => {
+        const lines = await this.#post(server, name, body, { signal: over, timeoutMs: leftMs, onProgress });
         const response = await jsonFrom(lines);
         this.#learn(server);
         this.#store.used();
@@ -400,7 +400,7 @@ export class KvHttpClient implements KvBackend {
   #call<Result extends object>(
     signal: AbortSignal | undefined,
     timeoutMs: number,
-    ask: (server: string, signal: AbortSignal) => Promise<Result>,
+    ask: (server: string, signal: AbortSignal, onProgress?: () => void) => Promise<Result>,
   ): Promise<Result> {
     if (this.#over.signal.aborted) throw kvError('KV_CLOSED');
     let hint: string | undefined;
@@ -409,10 +409,10 @@ export class KvHttpClient implements KvBackend {
     let failed: Setback | undefined;
     /** It says more than the failures of other servers. */
     let otherStore: string | undefined;
-    const attempt = async (server: string, over: AbortSignal): Promise<Result | Setback> => {
+    const attempt = async (server: string, over: AbortSignal, onProgress?: () => void): Promise<Result | Setback> => {
       asked++;
       try {
-        const response = await ask(server, over);
+        const response = await ask(server, over, onProgress);
         if (!over.aborted) this.#failovers.succeeded(server);
         return response;
       } catch (cause) {

@@ -1,6 +1,7 @@
 // How requests reach the HTTP API of a node.
+import type { ClientRequest } from 'node:http';
 import type { SecureContextOptions } from 'node:tls';
-import { GrpError, httpStatuses, problemOf, type ErrorKind } from '@grp/core';
+import { GrpError, httpStatuses, problemOf, sleep, systemClock, type ErrorKind } from '@grp/core';
 import {
   checkOptions,
   checkValue,
@@ -12,7 +13,7 @@ import {
   warn,
   type OptionChecks,
 } from '@grp/core/edge';
-import { isStoreName } from '@grp/core/internal';
+import { Arrival, isStoreName } from '@grp/core/internal';
 import { isKvErrorCode, kvError } from '../errors.ts';
 import { linesOf, responseLines } from './lines.ts';
 
@@ -22,6 +23,8 @@ export interface TransportOptions {
   readonly timeoutMs?: number | undefined;
   /** `httpTransport` calls it when the request has a connection. Until then, the server has received nothing. */
   readonly onConnect?: (() => void) | undefined;
+  /** Call it while a long request or response advances. The client then sends no copy to another server. */
+  readonly onProgress?: (() => void) | undefined;
   /** For the header `grp-store`, with which a server of another store refuses the request. */
   readonly storeId?: string | undefined;
 }
@@ -64,8 +67,12 @@ const requestChecks = {
   signal: is.signal,
   timeoutMs: is.number({ min: -Infinity, max: Infinity }),
   onConnect: is.function,
+  onProgress: is.function,
   storeId: is.such('a store id', (id) => typeof id === 'string' && isStoreName(id)),
 };
+/** For a shorter request, a copy costs hardly more than asking how far it has come. */
+const longBodyLength = 16_384;
+const pollMs = 300;
 /** What Node.js accepts in a header. */
 const headerValue = /^[\t\x20-\x7e\x80-\xff]*$/;
 
@@ -75,16 +82,34 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
   const file = openTokenFile(login);
   // The content of a file often ends with a line break.
   const givenToken = login.token?.toString().trimEnd();
-  const send = (server: string, path: string, wait: TransportOptions, body?: object): Promise<AsyncIterable<string>> =>
+  const send = (
+    server: string,
+    path: string,
+    wait: TransportOptions,
+    body?: object,
+    about?: string,
+  ): Promise<AsyncIterable<string>> =>
     new Promise<AsyncIterable<string>>((resolve, reject) => {
       checkValue('httpTransport', 'the server', server, serverCheck);
       checkValue('httpTransport', 'the path', path, is.string);
       if (body !== undefined) checkValue('httpTransport', 'the body', body, bodyCheck);
-      const { signal, timeoutMs = Infinity, onConnect, storeId } = checkOptions('httpTransport', wait, requestChecks);
+      const {
+        signal,
+        timeoutMs = Infinity,
+        onConnect,
+        onProgress,
+        storeId,
+      } = checkOptions('httpTransport', wait, requestChecks);
       const url = `${tls === false ? 'http' : 'https'}://${server}${path}`;
       const token = file?.token ?? givenToken;
       if (token !== undefined && !headerValue.test(token)) throw invalidToken();
+
+      const text = body === undefined ? undefined : JSON.stringify(body);
+      const advanced = onProgress && guarded(warn, 'onProgress', onProgress);
+      const isLong = advanced !== undefined && (text?.length ?? 0) >= longBodyLength;
+      const attempt = isLong ? crypto.randomUUID() : about;
       const headers = {
+        ...(attempt !== undefined && { 'grp-attempt': attempt }),
         ...(body !== undefined && { 'content-type': 'application/json' }),
         ...(token !== undefined && { authorization: `Bearer ${token}` }),
         ...(storeId !== undefined && { 'grp-store': storeId }),
@@ -93,10 +118,10 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
       const options = { method: body === undefined ? 'GET' : 'POST', headers, signal, ...(tls !== true && tls) };
       const sent = httpModule(url).request(url, options, (response) => {
         const { statusCode = 0 } = response;
-        if (statusCode === 200) resolve(responseLines(response));
+        if (statusCode === 200) resolve(responseLines(response, advanced && reportBytes(advanced)));
         else if (statusCode === 401 && file?.renew(token) === true) {
           response.resume();
-          resolve(send(server, path, wait, body));
+          resolve(send(server, path, wait, body, about));
         } else
           jsonFrom(linesOf(response))
             .catch(() => undefined)
@@ -108,12 +133,48 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
         const notify = guarded(warn, 'onConnect', onConnect);
         sent.once('socket', (socket) => (socket.connecting ? socket.once('connect', notify) : notify()));
       }
-      sent.end(body === undefined ? undefined : JSON.stringify(body));
+      if (isLong) {
+        const askStatus = (over: AbortSignal) => send(server, '/v1/kv/status', { signal: over }, undefined, attempt);
+        void pollProgress(sent, askStatus, advanced);
+      }
+      sent.end(text);
     });
   return {
     post: (server, path, body, options) => send(server, path, options, body),
     get: (server, path, options) => send(server, path, options),
   };
+}
+
+function reportBytes(onProgress: () => void): (count: number) => void {
+  const arrival = new Arrival();
+  return (count) => void (arrival.advances(count, performance.now()) && onProgress());
+}
+
+/**
+ * Asks the server whether a long request advances, until its response begins. The client cannot see that itself, because
+ * the kernel takes the bytes long before they leave. Interim responses would be simpler, but some proxies take them for
+ * final ones. Servers up to 0.5.0 do not tell.
+ */
+async function pollProgress(
+  sent: ClientRequest,
+  askStatus: (signal: AbortSignal) => Promise<AsyncIterable<string>>,
+  onProgress: () => void,
+): Promise<void> {
+  const over = new AbortController();
+  for (const event of ['response', 'close']) sent.once(event, () => over.abort('the request has ended'));
+
+  const clock = systemClock();
+  for (;;) {
+    await sleep(clock, pollMs, over.signal);
+    if (over.signal.aborted) return;
+    // The request itself reports what is wrong with the server.
+    const status = await askStatus(over.signal)
+      .then(jsonFrom)
+      .catch(() => undefined);
+    const { advances } = (status ?? {}) as { readonly advances?: boolean };
+    if (advances === undefined) return;
+    if (advances) onProgress();
+  }
 }
 
 function invalidToken(): GrpError {
