@@ -8,6 +8,9 @@ import { credentials } from '@grpc/grpc-js';
 import { isLong, busyMs } from '@grp/testkit/long';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { freePorts } from '@grp/testkit/free-ports';
+import { ManualClock } from '@grp/testkit/manual-clock';
+import { slowProxy } from '@grp/testkit/slow-proxy';
+import { Channels } from '../src/client/channels.ts';
 import { ChatMachine } from '../src/chat-machine.ts';
 import { ChatClient } from '../src/client/client.ts';
 import { createChatServer, type ChatServer } from '../src/server/server.ts';
@@ -228,4 +231,33 @@ test('a server that wants a certificate from its clients is reported as that, at
   await expect(ask(credentials.createSsl(cert))).rejects.toThrow(/certificate required/);
   expect(performance.now() - begun).toBeLessThan(8_000 + busyMs); // the client would wait for 30 s
   await expect(ask(credentials.createSsl(cert, key, cert))).resolves.toBeUndefined();
+});
+
+test('an attempt outlasts its timeout while its response arrives', async () => {
+  const { address } = await serve(new ChatMachine());
+  const client = clientOf([address]);
+  await arrive(client);
+  for (let count = 0; count < 50; count++) await client.send('general', 'x'.repeat(4_000));
+
+  // Time passes only after progress, so the speed of the machine does not matter.
+  const clock = new ManualClock();
+  const channels = new Channels(clock, () => ({ credentials: credentials.createInsecure() }));
+  endings.push(() => channels.close());
+  const line = await slowProxy(Number(address.split(':')[1]));
+  let until = 0;
+  const onProgress = (): void => {
+    until = clock.now() + 400;
+    line.isSlow = clock.now() < 1_000;
+  };
+  const ticking = setInterval(() => clock.now() < until && clock.advanceSync(20), 10);
+  endings.push(() => clearInterval(ticking));
+
+  const call = {
+    server: line.address,
+    method: 'history',
+    request: { room: 'general', limit: 50 },
+    token: client.token,
+  } as const;
+  const response = await channels.unary(call, { timeoutMs: 500, signal: new AbortController().signal, onProgress });
+  expect([response, line.isSlow]).toMatchObject([{ messages: { length: 50 } }, false]);
 });

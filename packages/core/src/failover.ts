@@ -143,7 +143,7 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     const { servers, hedgeMs } = this.#options;
     this.#isOver = true;
     for (const [server, askedAt] of this.#silent)
-      if (!this.#isMoving(server, askedAt, now) && now - servers.silentSince(server, askedAt) >= hedgeMs)
+      if (this.#movesUntil(server, askedAt) <= now && now - servers.silentSince(server, askedAt) >= hedgeMs)
         servers.failed(server);
   }
 
@@ -161,17 +161,12 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   #movesUntil(server: string, askedAt: Millis): Millis {
     const { servers, hedgeMs } = this.#options;
     const last = advancesAt(servers).latest(server, askedAt);
-    return last === undefined ? -Infinity : last.at + hedgeMs + patienceAfter(last.at - last.askedAt);
-  }
-
-  /** Whether there has been progress since the server was asked, and lately. */
-  #isMoving(server: string, askedAt: Millis, now: Millis): boolean {
-    const { at = askedAt } = advancesAt(this.#options.servers).latest(server, askedAt) ?? {};
-    return at > askedAt && this.#movesUntil(server, askedAt) > now;
+    if (last === undefined || last.at <= askedAt) return -Infinity;
+    return last.at + hedgeMs + patienceAfter(last.at - last.askedAt);
   }
 
   #slowLineProblem(): string | undefined {
-    const moving = [...this.#silent].find(([server, askedAt]) => this.#isMoving(server, askedAt, this.#now));
+    const moving = [...this.#silent].find(([server, askedAt]) => this.#movesUntil(server, askedAt) > this.#now);
     return moving && stillMoving(moving[0]);
   }
 

@@ -60,6 +60,15 @@ test('responses to later requests are no progress', async () => {
   expect(held.asked).toEqual(['a:1', 'b:1']);
 });
 
+test('a slow response before a request does not delay its hedge', async () => {
+  const { call, during } = client();
+  const slow = call();
+  await during(200, () => slow.respond());
+  const held = call();
+  await during(400, () => {});
+  expect(held.asked).toEqual(['a:1', 'b:1']);
+});
+
 test('a timeout holds despite progress, says so, and leaves the client at its server', async () => {
   const { servers, call, during } = client();
   const long = call(1_000);

@@ -79,3 +79,17 @@ test('during an upgrade servers that do not seal are understood, until each of t
   await world.run(100);
   expect([c.received, ended.toSorted()]).toEqual([['a'], ['a', 'b', 'c']]);
 });
+
+test('on a slow line, a long message shows progress before its first record can be decrypted', async () => {
+  const world = hosts('a', 'b');
+  const peers = Object.fromEntries(['a', 'b'].map((name) => [name, world.address(name, port)]));
+  const senders: string[] = [];
+  const a = server(world.host('a'), { peers, keys });
+  server(world.host('b'), { peers, keys, receiving: (from) => senders.push(from) });
+  await world.run(1_000);
+
+  world.network.set({ bandwidth: 10_000 });
+  a.peers.send('b', { type: 'snapshot-response', term: 1, id: 'x'.repeat(20_000), nextOffset: 0, round: 0 });
+  await world.run(500);
+  expect(senders).toEqual(['a', 'a', 'a']);
+});

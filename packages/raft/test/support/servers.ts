@@ -19,6 +19,7 @@ export interface Server {
 
 interface ServerOptions {
   readonly port?: number;
+  readonly receiving?: (from: string) => void;
   readonly peers?: Readonly<Record<string, string>>;
   readonly names?: Readonly<Record<string, Address>>;
   /** Seals, with the first of them. */
@@ -43,6 +44,7 @@ export function server(host: Host, options: ServerOptions = {}): Server {
     self,
     payloads: new PayloadCodec(),
     receive: (from) => received.push(from),
+    receiving: options.receiving,
     connected: (peer) => links.push(`+${peer}`),
     disconnected: (peer) => links.push(`-${peer}`),
     heard: (peer, address) => heard.push(`${peer} ${address}`),
