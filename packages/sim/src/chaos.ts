@@ -25,10 +25,16 @@ export const faultKinds = [
 /** A kind of fault of a chaos run. */
 export type FaultKind = (typeof faultKinds)[number];
 
+/** `bandwidth` is not among `faultKinds`, so that the seeds of existing tests keep their faults. */
+type AnyKind = FaultKind | 'bandwidth';
+
 /** The options of `chaos`. */
 export interface ChaosOptions {
-  /** The faults that may happen (default: all but `wipe` and `disk`, which have no effect on nodes without a disk). */
-  readonly kinds?: readonly FaultKind[];
+  /**
+   * The faults that may happen. The default leaves out `wipe` and `disk`, which have no effect on nodes without a disk,
+   * and `bandwidth`, which limits the lines of a node to between 1 and 10 Mbit/s.
+   */
+  readonly kinds?: readonly (FaultKind | 'bandwidth')[];
   /** Whether each seed uses about half of the kinds (default), or all of them. */
   readonly swarm?: boolean;
   /** How long new faults start (default: until `calm`). */
@@ -46,9 +52,9 @@ export interface ChaosOptions {
 /** The random faults of a running world. */
 export interface Chaos {
   /** The kinds of faults of this seed, and the strength of each, from 0 to 1. Print it with a failure. */
-  readonly plan: Readonly<Partial<Record<FaultKind, number>>>;
+  readonly plan: Readonly<Partial<Record<FaultKind | 'bandwidth', number>>>;
   /** How often each fault has happened. A kind of the plan with 0 was not tested. */
-  report(): Readonly<Record<FaultKind, number>>;
+  report(): Readonly<Record<FaultKind, number> & { bandwidth?: number }>;
   /** Causes no new faults from now on. Present faults last until their time is over, or until `world.calm()`. */
   stop(): void;
 }
@@ -68,7 +74,7 @@ export function chaos(world: World<unknown>, options: ChaosOptions = {}): Chaos 
 }
 
 const chaosChecks: OptionChecks<ChaosOptions> = {
-  kinds: is.listOf(is.oneOf(...faultKinds)),
+  kinds: is.listOf(is.oneOf(...faultKinds, 'bandwidth')),
   swarm: is.flag,
   durationMs: is.duration,
   everyMs: is.duration,
@@ -97,13 +103,14 @@ const witnesses: Readonly<Record<FaultKind, readonly TraceKind[]>> = {
 };
 
 class Storm implements Chaos {
-  readonly plan: Readonly<Partial<Record<FaultKind, number>>>;
+  readonly plan: Chaos['plan'];
   readonly #world: World<unknown>;
   readonly #options: ChaosOptions;
   readonly #random: Random;
   readonly #before: Readonly<Record<TraceKind, number>>;
   readonly #endsAt: Millis;
   #isOver = false;
+  #slowCount = 0;
 
   constructor(world: World<unknown>, options: ChaosOptions) {
     this.#world = world;
@@ -122,7 +129,7 @@ class Storm implements Chaos {
     this.#isOver = true;
   }
 
-  report(): Readonly<Record<FaultKind, number>> {
+  report(): ReturnType<Chaos['report']> {
     const now = this.#world.counts();
     const since = (kind: TraceKind): number => now[kind] - this.#before[kind];
     const happened = (kind: FaultKind): number => {
@@ -130,7 +137,8 @@ class Storm implements Chaos {
       if (kind === 'delay' && this.plan.delay === undefined) return 0;
       return witnesses[kind].reduce((sum, witness) => sum + since(witness), 0);
     };
-    return Object.fromEntries(faultKinds.map((kind) => [kind, happened(kind)])) as Record<FaultKind, number>;
+    const counts = Object.fromEntries(faultKinds.map((kind) => [kind, happened(kind)])) as Record<FaultKind, number>;
+    return this.plan.bandwidth === undefined ? counts : { ...counts, bandwidth: this.#slowCount };
   }
 
   #scheduleNext(): void {
@@ -138,8 +146,9 @@ class Storm implements Chaos {
     if (at > this.#endsAt) return;
     this.#world.at(at, () => {
       if (this.#isOver) return;
-      const kind = pick(this.#random, Object.keys(this.plan) as FaultKind[]);
+      const kind = pick(this.#random, Object.keys(this.plan) as AnyKind[]);
       if (kind === 'partition') this.#partition();
+      else if (kind === 'bandwidth') this.#slowLines();
       else if (kind === 'cut') this.#cut();
       else if (kind === 'loss' || kind === 'duplication' || kind === 'reorder' || kind === 'delay') this.#setNetwork();
       else if (kind !== undefined) this.#hit(kind);
@@ -221,6 +230,18 @@ class Storm implements Chaos {
     this.#later(() => network.heal());
   }
 
+  #slowLines(): void {
+    const { names, network } = this.#world;
+    const name = pick(this.#random, names);
+    if (name === undefined) return;
+    const limit = (bandwidth: number): void => {
+      for (const pair of [{ from: name }, { to: name }]) network.set({ bandwidth }, pair);
+    };
+    this.#slowCount++;
+    limit(125_000 / (this.plan.bandwidth ?? 1));
+    this.#later(() => limit(Infinity));
+  }
+
   #setNetwork(): void {
     const random = this.#random;
     const { loss, duplication, reorder, delay } = this.plan;
@@ -243,7 +264,7 @@ class Storm implements Chaos {
 
 // Each seed uses only some kinds, because faults can hide each other. For example, a network that is always partitioned
 // would hide the effects of a crash alone.
-function drawPlan(random: Random, options: ChaosOptions): Partial<Record<FaultKind, number>> {
+function drawPlan(random: Random, options: ChaosOptions): Chaos['plan'] {
   const { kinds = withoutDisk, swarm = true } = options;
   const chosen = kinds.filter(() => !swarm || chance(random, 0.5));
   const some = chosen.length > 0 ? chosen : sample(random, kinds, 1);

@@ -1,4 +1,4 @@
-import { createWorld, TypedMessages } from '@grp/sim';
+import { chaos, createWorld, TypedMessages } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
 
 const slowWorld = () =>
@@ -41,4 +41,16 @@ describe('on a slow line', () => {
     world.runFor(10);
     expect(received).toEqual([14_000, 10]);
   });
+});
+
+test('chaos makes lines slow only if its kinds name that', () => {
+  const world = createWorld({ seed: 1, nodes: ['a', 'b'], start: () => ({}) });
+  const storm = chaos(world, { kinds: ['bandwidth'], lastsMs: 1e9 });
+  world.runFor(5_000);
+  const port = world.host('a').transport(80);
+  for (let count = 0; count < 300; count++) port.send(world.address('b', 80), new Uint8Array(1_000));
+
+  expect(world.counts()['drop.queue-full']).toBeGreaterThan(0);
+  expect(storm.report().bandwidth).toBeGreaterThan(0);
+  expect(chaos(world, { swarm: false }).plan).not.toHaveProperty('bandwidth');
 });
