@@ -294,6 +294,11 @@ const diskError = defineErrors({
   },
 });
 
+/** Whether an error of the system says that the disk or the quota is full. */
+export function isDiskFull(cause: unknown): boolean {
+  return ['ENOSPC', 'EDQUOT'].includes(systemErrorCode(cause) ?? '');
+}
+
 /** Converts an error of the system. */
 export function translated(cause: unknown, operation: string, file: string): GrpError {
   const problem = systemErrorCode(cause) ?? String(cause);
@@ -301,7 +306,7 @@ export function translated(cause: unknown, operation: string, file: string): Grp
   if (problem === 'ENOENT') return diskError('DISK_NOT_FOUND', { context, cause });
   if (problem === 'ERR_ACCESS_DENIED') return diskError('DISK_NOT_PERMITTED', { context, cause });
   // A failed sync has lost data, even if the error says that the disk is full. So waiting does not help.
-  const isFull = (problem === 'ENOSPC' || problem === 'EDQUOT') && !operation.startsWith('sync');
+  const isFull = isDiskFull(cause) && !operation.startsWith('sync');
   if (isFull) return diskError('DISK_FULL', { context, cause });
   return diskError('DISK_IO', { context, cause });
 }

@@ -17,3 +17,18 @@ export {
 export { replaceFile } from './replace-file.ts';
 export { diskSpace } from './disk-space.ts';
 export { salvagedParts } from './salvage.ts';
+export { decideMoves, exists, finishMoves, movesOf, type Move } from './moves.ts';
+export { readOnlyDisk } from './node-disk.ts';
+export {
+  claimVolumes,
+  dataNames,
+  isFolder,
+  isReservedName,
+  isVolume,
+  isWithin,
+  keptName,
+  keptPlace,
+  logFiles,
+  volumeDraftName,
+} from './volumes.ts';
+export { isDiskFull, translated } from './folder-lock.ts';

@@ -8,6 +8,7 @@ import { diskSpace } from './disk-space.ts';
 import { renameFile, whenReleased } from './file-names.ts';
 import { translated, isLockFile, lockFolder } from './folder-lock.ts';
 import { makeFolder, OpenFiles, syncFolder, type OpenFile } from './open-files.ts';
+import { isFolder, isReservedName } from './volumes.ts';
 
 /** The options of `nodeDisk`. */
 export interface NodeDiskOptions {
@@ -61,10 +62,15 @@ export function nodeDisk(path: string, options?: NodeDiskOptions): NodeDisk {
   };
 }
 
-function createDisk(path: string, { sync = 'background' }: NodeDiskOptions): NodeDisk {
+/** A `Disk` for `inspectLog`, which needs no permission to write. */
+export function readOnlyDisk(path: string): NodeDisk {
+  return createDisk(path, {}, fs.constants.O_RDONLY);
+}
+
+function createDisk(path: string, { sync = 'background' }: NodeDiskOptions, access = fs.constants.O_RDWR): NodeDisk {
   const folder = resolve(path);
-  const files = new OpenFiles(folder);
-  const durable = new OpenFiles(folder, fs.constants.O_DSYNC);
+  const files = new OpenFiles(folder, access);
+  const durable = new OpenFiles(folder, access | fs.constants.O_DSYNC);
   // On other systems, the flag is weaker than a sync. On macOS, the bytes may stay in the drive's memory.
   const isOneRequest = sync === 'background' && process.platform === 'linux';
   const does = async <Result>(operation: string, file: string, action: () => Promise<Result>): Promise<Result> => {
@@ -231,7 +237,8 @@ async function listEntries(folder: string): Promise<fs.Dirent[] | undefined> {
 
 async function syncFolders(folder: string): Promise<void> {
   const entries = await listEntries(folder);
-  for (const entry of entries ?? []) if (entry.isDirectory()) await syncFolders(join(folder, entry.name));
+  for (const entry of entries ?? [])
+    if (entry.isDirectory() && !isReservedName(entry.name)) await syncFolders(join(folder, entry.name));
   if (entries !== undefined) await syncFolder(folder);
 }
 
@@ -240,9 +247,11 @@ async function list(root: string, prefix: string): Promise<readonly string[]> {
   const visit = async (below: string): Promise<void> => {
     for (const entry of (await listEntries(join(root, below))) ?? []) {
       const name = below === '' ? entry.name : `${below}/${entry.name}`;
-      // Skips directories that cannot contain names with this prefix.
-      if (entry.isDirectory()) {
-        if (`${name}/`.startsWith(prefix) || prefix.startsWith(`${name}/`)) await visit(name);
+      // Only a link that the prefix names is followed. Others may lead anywhere, also in a circle.
+      if (prefix.startsWith(`${name}/`)) {
+        if (entry.isDirectory() || (await isFolder(join(root, name)))) await visit(name);
+      } else if (entry.isDirectory()) {
+        if (name.startsWith(prefix) && !isReservedName(entry.name)) await visit(name);
       } else if (name.startsWith(prefix) && !isLockFile(name)) found.push(name);
     }
   };

@@ -27,8 +27,8 @@ export class OpenFiles {
   readonly #open = new Map<string, OpenFile>();
   readonly #opening = new Map<string, Promise<OpenFile>>();
 
-  /** `flags`: additional flags, such as `O_DSYNC`. */
-  constructor(root: string, flags = 0) {
+  /** `flags`: those of open(2). */
+  constructor(root: string, flags: number) {
     this.#root = root;
     this.#flags = flags;
   }
@@ -106,7 +106,7 @@ export class OpenFiles {
 
   async #openNow(file: string, create: boolean): Promise<OpenFile> {
     const path = join(this.#root, file);
-    const flags = fs.constants.O_RDWR | this.#flags;
+    const flags = this.#flags;
     const descriptor = await open(path, flags).catch(async (cause: unknown) => {
       if (!create || systemErrorCode(cause) !== 'ENOENT') throw cause;
       await makeFolder(dirname(path));
