@@ -6,10 +6,11 @@ import { conflictReason, withCommand } from '../src/raft/group-reports.ts';
 
 const voters = ['a', 'b', 'c'];
 
-function reason(status: Partial<RaftStatus>, isRemoved = false): string | undefined {
+function reason(status: Partial<RaftStatus>, isRemoved = false, silent = ''): string | undefined {
   const configuration = { voters, outgoing: [], learners: ['d'], addresses: {} };
   const whole = { id: 'a', leader: 'b', isCaughtUp: true, isRecovering: false, configuration, ...status } as RaftStatus;
-  const found = notReadyBy('chat', whole, isRemoved);
+  const known = voters.map((id) => ({ id, node: id, isSilent: id === silent }));
+  const found = notReadyBy('chat', whole, isRemoved, known as never);
   return found && withCommand(found, { group: 'chat', id: whole.id, address: 'h:7950', dataDir: '/data' }).reason;
 }
 
@@ -26,6 +27,11 @@ test('in a group that corrupt logs have stopped, each server says what is missin
   expect(reason({ ...stopped, loss: { missingIndex: 7, silentVoters: ['c'] } })).toMatch(/no leader: it waits for c$/);
   expect(reason({ ...stopped, loss: { missingIndex: 7, silentVoters: [] } })).toMatch(/a good copy of entry 7$/);
   expect(reason({ leader: undefined, recoveringVoters: ['b', 'c'] })).toMatch(/no leader: the log is corrupt on b, c/);
+});
+
+test('after a torn write, both running voters name the silent one', () => {
+  expect(reason({ leader: undefined, isRecovering: true }, false, 'c')).toMatch(/all voters; start c$/);
+  expect(reason({ leader: undefined, recoveringVoters: ['b'] }, false, 'c')).toMatch(/is torn, .*; start c$/);
 });
 
 test('a server that is no member is not ready, and says what to do', () => {

@@ -69,9 +69,10 @@ export function notReady(state: Readiness): Unready | undefined {
       return { code: 'not-added', reason: `it waits for the leader of the Raft group ${group} to add it` };
   }
 
-  const { leader, loss } = server.status() ?? {};
-  if (found.code === 'recovering' && leader === undefined && loss !== undefined)
-    return withRecoverAdvice(found, group, parts.dataDir.folder);
+  const { leader, loss, recoveringVoters } = server.status() ?? {};
+  const awaitsRepair = found.code === 'recovering' || (found.code === 'no-leader' && recoveringVoters !== undefined);
+  if (awaitsRepair && leader === undefined)
+    return withRecoverAdvice(found, group, parts.dataDir.folder, loss !== undefined);
 
   const id = server.identity?.id ?? '';
   return withCommand(found, { group, id, address: state.address, dataDir: parts.dataDir.folder });

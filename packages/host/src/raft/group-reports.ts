@@ -34,10 +34,16 @@ export function withCommand(found: NotReady, { group, id, address, dataDir }: Se
   return { code, reason: `${reason}; ${when}, run this on another server: ${command}`, command };
 }
 
-/** Adds the way out for a group that has no leader because of corrupt logs. */
-export function withRecoverAdvice({ code, reason }: NotReady, group: string, dataDir: string): Unready {
-  const advice =
-    'if this lasts while all voters run the same release, keep their directories, and restore a backup or give up the lost entries';
+/** Adds the way out for a group that has no leader because of corrupt or torn logs. */
+export function withRecoverAdvice(
+  { code, reason }: NotReady,
+  group: string,
+  dataDir: string,
+  hasLoss: boolean,
+): Unready {
+  const advice = hasLoss
+    ? 'if this lasts while all voters run the same release, keep their directories, and restore a backup or give up the lost entries'
+    : 'if a voter is lost permanently';
   return {
     code,
     reason: `${reason}; ${advice}: stop all servers, and run this on the one with the most data: ${recoverCommand(group, dataDir)}`,

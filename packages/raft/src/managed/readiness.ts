@@ -38,13 +38,15 @@ export function notReadyBy(
   group: string,
   status: RaftStatus,
   isRemoved: boolean,
-  known: readonly ServerOnNode[] = [],
+  known: readonly (ServerOnNode & { readonly isSilent?: boolean })[] = [],
 ): NotReady | undefined {
   const { id, configuration, leader, isRecovering, isCaughtUp, recoveringVoters } = status;
   const { voters } = configuration;
   const names = (ids: readonly ServerId[]): string => ids.map((voter) => currentNodeOf(voter, known)).join(', ');
+  const silent = voters.filter((voter) => known.some((server) => server.id === voter && server.isSilent === true));
+  const start = silent.length === 0 ? '' : `; start ${names(silent)}`;
   if (isRecovering)
-    return { code: 'recovering', reason: `its log has lost entries, and ${recoveryText(status, names)}` };
+    return { code: 'recovering', reason: `its log has lost entries, and ${recoveryText(status, names, start)}` };
   if (isRemoved) return { code: 'removed', reason: `it was removed from the Raft group ${group}` };
   if (!allServers(configuration).includes(id))
     return { code: 'not-added', reason: `it waits to be added to the Raft group ${group}` };
@@ -53,7 +55,7 @@ export function notReadyBy(
   if (leader === undefined && recoveringVoters !== undefined)
     return {
       code: 'no-leader',
-      reason: `there is no leader: the log is corrupt on ${names(recoveringVoters)}, and the repair may need all of ${names(voters)}`,
+      reason: `there is no leader: the log is corrupt on ${names(recoveringVoters)}, or its last write is torn, so the election may need all of ${names(voters)}${start}`,
     };
   if (leader === undefined)
     return voters.length === 1
@@ -66,9 +68,13 @@ export function notReadyBy(
 }
 
 /** What a server with a corrupt log does or waits for. */
-function recoveryText({ leader, loss }: RaftStatus, names: (ids: readonly ServerId[]) => string): string {
+function recoveryText(
+  { leader, loss }: RaftStatus,
+  names: (ids: readonly ServerId[]) => string,
+  start: string,
+): string {
   if (leader !== undefined) return 'it fetches them from the other servers';
-  if (loss === undefined) return 'it waits for a leader, whose election may need all voters';
+  if (loss === undefined) return `it waits for a leader, whose election may need all voters${start}`;
   if (loss.silentVoters.length > 0) return `there is no leader: it waits for ${names(loss.silentVoters)}`;
   if (loss.missingIndex === undefined) return 'there is no leader: another voter may lack entries';
   return `there is no leader: no server has supplied a good copy of entry ${loss.missingIndex}`;

@@ -213,7 +213,12 @@ export class ManagedServer {
     const { isAside, difference } = this.consistency.check;
     if (isAside && difference !== undefined)
       return { code: 'differs', reason: `in the Raft group ${this.group}, ${differenceText(difference)}` };
-    const known = status.configuration.voters.map((id) => ({ id, node: this.manager.nodeOf(id) }));
+    const running = status.leader === undefined ? this.manager.running() : [];
+    const known = status.configuration.voters.map((id) => ({
+      id,
+      node: this.manager.nodeOf(id),
+      isSilent: !running.includes(id),
+    }));
     return (
       notReadyBy(this.group, status, this.manager.isRemoved, status.leader === undefined ? known : []) ??
       this.#awaitedVote(status)

@@ -35,7 +35,8 @@ function adviceOn({ code }: NotReady, server: ManagedServer, options: Advised) {
     case 'no-leader':
       return `if their disks are lost permanently, ${recover}`;
     case 'recovering':
-      if (server.status()?.leader !== undefined || server.status()?.loss === undefined) return undefined;
+      if (server.status()?.leader !== undefined) return undefined;
+      if (server.status()?.loss === undefined) return `if a voter is lost permanently, ${recover}`;
       return 'if this lasts while all voters run the same release, keep their directories, stop all servers, and call restoreRaft, or recoverRaft on the one with the most data';
     case 'not-added':
       if (isLeaderless(server))
