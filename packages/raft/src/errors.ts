@@ -326,6 +326,7 @@ export function stopped(id: string, reason: string, cause?: unknown): GrpError {
 /** Why a change of the servers is refused, and what to do. Programs compare the key, which is the context's `reason`. */
 const changeRefusals = {
   'change-pending': ['an earlier change is not committed yet', 'Try again in a moment.'],
+  'disk-full': ['the disk of the leader is full', 'Free some space there, or transfer the leadership.'],
   'no-change': ['the group has these servers already', 'There is nothing to do.'],
   'not-caught-up': [
     'the new voter does not respond, or has not caught up with the log',

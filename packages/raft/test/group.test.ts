@@ -116,6 +116,29 @@ describe('votes', () => {
   });
 });
 
+test('a full disk during a removal stops no server: a leader refuses, and a follower stores it later', async () => {
+  const operator = await cluster('expect', 4);
+  const { platform, world } = operator;
+  const leader = leaderOf(operator)?.status()?.id ?? '';
+  const follower = operator.voters.find((name) => name !== leader) ?? '';
+  const id = operator.configuration?.learners[0] ?? '';
+  const removeWhileFull = async (name: string): Promise<unknown> => {
+    platform.setFull(name, true);
+    const removal = leaderOf(operator)
+      ?.keeper.changeByOperator([{ type: 'remove', id }], {})
+      .catch((cause: unknown) => cause);
+    await world.run(3_000);
+    platform.setFull(name, false);
+    await world.run(3_000);
+    return removal;
+  };
+
+  expect(await removeWhileFull(leader)).toMatchObject({ context: { reason: 'disk-full' } });
+  expect(await removeWhileFull(follower)).toBeUndefined();
+  expect(platform.host(follower).keeper.answer({}).view?.removals?.ids).toEqual([id]);
+  expect(platform.faults).toEqual([]);
+});
+
 test('a new server is not told that it was removed', async () => {
   const operator = await cluster('join');
   const { view } = operator.platform.host('n2').keeper.answer({});

@@ -1,7 +1,7 @@
 // The directory of one server: its log, and the small files beside it. Nodes and programs have the same files and guards,
 // and only their encoding differs.
 import { randomBytes } from 'node:crypto';
-import { readdir, readFile, rm, stat } from 'node:fs/promises';
+import { readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   GrpError,
@@ -15,7 +15,7 @@ import {
   type Millis,
 } from '@grp/core';
 import { inspectLog, openLog, type Log, type LogConfig } from '@grp/storage';
-import { replaceFile } from '@grp/storage/internal';
+import { isDiskFull, logFiles, replaceFile, translated } from '@grp/storage/internal';
 import { nodeDisk, syncFolder } from '@grp/storage/node';
 import { isAlarm, type Alarm } from '../managed/check/rules.ts';
 import { isGroupMemory, type GroupMemory } from '../managed/group/facts.ts';
@@ -78,6 +78,8 @@ export const identityFiles = ['server.json', 'server-copy.json'] as const;
 const groupFile = 'group.json';
 /** Exists after replicas have differed. */
 const alarmFile = 'alarm.json';
+/** A server that begins a new group keeps none of these. */
+export const groupFiles = [groupFile, alarmFile] as const;
 /** Exists while a state on disk is restored or recovered. */
 const unfinishedFile = 'state-unfinished';
 const fileBytesMax = 65_536;
@@ -93,6 +95,7 @@ export class ServerFolder {
   readonly #clock: Clock;
   readonly #logger: Logger;
   #memory: GroupMemory = {};
+  #unsavedAlarm: Alarm | undefined;
   #found: { readonly problem: string; readonly at: Millis } | undefined;
   /** One write at a time, so that a repair never puts back older content. */
   #writing: Promise<unknown> = Promise.resolve();
@@ -151,9 +154,12 @@ export class ServerFolder {
     return this.#memory;
   }
 
+  /** @throws GrpError DISK_FULL, and other errors of the system as they are */
   saveMemory(memory: GroupMemory): Promise<void> {
     return this.#inTurn(async () => {
-      await this.#write([groupFile], this.#format.encode(memory));
+      await this.#write([groupFile], this.#format.encode(memory)).catch((cause: unknown) => {
+        throw isDiskFull(cause) ? translated(cause, 'write', join(this.path, groupFile)) : cause;
+      });
       this.#memory = memory;
     });
   }
@@ -164,8 +170,17 @@ export class ServerFolder {
     return isAlarm(alarm) ? alarm : undefined;
   }
 
+  /** If the disk is full, `watch` writes the alert later. */
   saveAlarm(alarm: Alarm): Promise<void> {
-    return this.#inTurn(async () => void (await this.#write([alarmFile], this.#format.encode(alarm))));
+    return this.#inTurn(() => this.#writeAlarm(alarm));
+  }
+
+  async #writeAlarm(alarm: Alarm): Promise<void> {
+    this.#unsavedAlarm = undefined;
+    await this.#write([alarmFile], this.#format.encode(alarm)).catch((cause: unknown) => {
+      if (!isDiskFull(cause)) throw cause;
+      this.#unsavedAlarm = alarm;
+    });
   }
 
   /** For a state machine that keeps its state on disk. */
@@ -181,7 +196,7 @@ export class ServerFolder {
 
   /** For a server that begins a new group, which gets its own id. */
   async forgetGroup(): Promise<void> {
-    await Promise.all([groupFile, alarmFile].map((file) => rm(join(this.path, file), { force: true })));
+    await Promise.all(groupFiles.map((file) => rm(join(this.path, file), { force: true })));
   }
 
   /**
@@ -256,6 +271,7 @@ export class ServerFolder {
     await disk.size('log/state').catch((cause: unknown) => {
       if (!(cause instanceof GrpError) || cause.code !== 'DISK_NOT_FOUND') throw cause;
     });
+    if (this.#unsavedAlarm !== undefined) await this.#writeAlarm(this.#unsavedAlarm);
     const memory = this.#memory;
     const files = [
       ...(await this.writeIdentity(identity)),
@@ -271,7 +287,7 @@ export class ServerFolder {
   }
 
   async #hasLog(): Promise<boolean> {
-    return ((await readdir(join(this.path, 'log')).catch(unlessMissing)) ?? []).length > 0;
+    return (await logFiles(join(this.path, 'log'))).length > 0;
   }
 
   /** Undefined: there is no such file. One that is too long is corrupt, and reads as empty. */

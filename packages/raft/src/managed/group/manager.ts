@@ -1,4 +1,4 @@
-import { drive, GrpError, type Clock, type Driver, type Logger, type Random } from '@grp/core';
+import { drive, GrpError, type Cancel, type Clock, type Driver, type Logger, type Random } from '@grp/core';
 import { storeName, type StoreName } from '@grp/core/internal';
 import { firstNodeOf, judgeGroup, type NodeName, type GroupReports } from '@grp/core/judgement';
 import type { MembershipStep } from '../../protocol/effects.ts';
@@ -67,7 +67,7 @@ export interface ManagerPorts {
   readonly surroundings: () => Surroundings;
   /** Rejects if there is no valid response within about a second. */
   readonly ask: (to: string, request: PeerQuestion) => Promise<PeerAnswer>;
-  /** Resolves when the data is synced. */
+  /** Resolves when the data is synced. After the error DISK_FULL, it is called again. */
   readonly save: (memory: GroupMemory) => Promise<void>;
   /** A server of the group has responded at this address. */
   readonly learn: (id: ServerId, address: string) => void;
@@ -87,9 +87,15 @@ export type Origin = 'founded' | 'stored' | 'new';
 
 /** A greeting that matches no group, so that the other servers refuse the stream. */
 const isolatedGreeting = '=none';
+/** The pause before a write to a full disk is repeated. */
+const fullDiskRetryMs = 1_000;
 const changeTimeoutMs = 5_000;
 /** An operator's change waits this long for the running voters to store its lists. */
 const spreadMs = 1_000;
+
+function isDiskFull(cause: unknown): boolean {
+  return cause instanceof GrpError && cause.code === 'DISK_FULL';
+}
 
 /** The leader's lists for an operator's steps. @throws GrpError RAFT_CHANGE_REFUSED */
 function listsAfter(state: GroupState, status: RaftStatus, steps: readonly MembershipStep[]): GroupMemory {
@@ -119,6 +125,8 @@ export class GroupManager {
   /** Each returns true when its condition holds; it is then removed. */
   readonly #waiting = new Set<() => boolean>();
   #saves: Promise<void> = Promise.resolve();
+  /** Set while a write waits for space on the disk. */
+  #cancelRetry: Cancel | undefined;
   /** Cached at each poll, because every request of a client checks it. */
   #mayServe = false;
   #isStopped = false;
@@ -432,13 +440,20 @@ export class GroupManager {
   async #storeLists(listsOf: (status: RaftStatus) => GroupMemory): Promise<void> {
     const state = this.#state;
     // Another change may begin to write between the end of the wait and this function's next step.
-    while (state.isSaving && !this.#isStopped) await this.#until(() => !state.isSaving);
+    while (state.isSaving && !this.#isStopped) {
+      if (this.#cancelRetry === undefined) await this.#until(() => !state.isSaving || this.#cancelRetry !== undefined);
+      else if (this.#status()?.role === 'leader') throw changeRefused('disk-full');
+      else return;
+    }
     const status = this.#status();
     if (status?.role !== 'leader' || this.#isStopped) return;
     const next = { ...state.memory, ...listsOf(status) };
     if (next.removals === state.memory.removals && next.pinned === state.memory.pinned) return;
     state.isSaving = true;
-    await this.#save(next);
+    await this.#save(next).catch((cause: unknown) => {
+      this.#push({ type: 'saved', memory: state.memory });
+      throw isDiskFull(cause) ? changeRefused('disk-full') : cause;
+    });
     this.#push({ type: 'saved', memory: next });
     const lacksPins = (id: ServerId): boolean => {
       const peer = peerOf(state, id);
@@ -452,13 +467,14 @@ export class GroupManager {
   /** Resolves when nothing is written any more. Those who wait for the manager continue. */
   async stop(): Promise<void> {
     this.#isStopped = true;
+    this.#cancelRetry?.();
     this.#driver.stop();
     this.#wake();
-    await this.#saves.catch(() => {});
+    await this.#saves;
   }
 
   #perform(effect: GroupEffect): void {
-    const { ask, learn, startOver, onFatal } = this.#ports;
+    const { ask, learn, startOver } = this.#ports;
     switch (effect.type) {
       case 'observe':
         return this.notice();
@@ -467,10 +483,7 @@ export class GroupManager {
           .catch((cause: unknown) => (wasConnected(cause) ? ('refused' as const) : ('silent' as const)))
           .then((response) => this.#report({ type: 'answered', from: effect.to, response }));
       case 'save':
-        return void this.#save(effect.memory).then(() => {
-          this.#report({ type: 'saved', memory: effect.memory });
-          if (effect.memory.gaveWay !== undefined) this.notice();
-        }, onFatal);
+        return this.#saveWhenSpace(effect.memory);
       case 'change':
         return void this.#change(effect.steps).then(() => this.#report({ type: 'changed' }));
       case 'learn':
@@ -491,9 +504,29 @@ export class GroupManager {
     }
   }
 
+  /** As the log does, this waits while the disk is full. The machine decides nothing until the write is done. */
+  #saveWhenSpace(memory: GroupMemory): void {
+    const { clock, logger, onFatal } = this.#ports;
+    const onSaved = (): void => {
+      this.#cancelRetry = undefined;
+      this.#report({ type: 'saved', memory });
+      if (memory.gaveWay !== undefined) this.notice();
+    };
+
+    void this.#save(memory).then(onSaved, (cause: unknown) => {
+      if (!isDiskFull(cause)) return onFatal(cause);
+      if (this.#isStopped) return;
+      const hint = 'The disk is full, so group.json is not written. Free some space; the server continues by itself.';
+      if (this.#cancelRetry === undefined) logger.log('warn', 'raft.group-unsaved', { group: this.#group, hint });
+      this.#cancelRetry = clock.wakeAt(clock.now() + fullDiskRetryMs, () => this.#saveWhenSpace(memory));
+      this.#wake();
+    });
+  }
+
   #save(memory: GroupMemory): Promise<void> {
-    this.#saves = this.#saves.then(() => this.#ports.save(memory));
-    return this.#saves;
+    const saved = this.#saves.then(() => this.#ports.save(memory));
+    this.#saves = saved.catch(() => {});
+    return saved;
   }
 
   #status(): RaftStatus | undefined {
