@@ -2,12 +2,13 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { isLong } from '@grp/testkit/long';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test } from 'vitest';
 
-async function runWith(fault: string): Promise<unknown> {
+async function runWith(...fault: string[]): Promise<unknown> {
   const program = join(import.meta.dirname, 'support/failing-recovery.ts');
-  const args = ['--conditions=@grp/source', program, await temporaryFolder(), fault];
+  const args = ['--conditions=@grp/source', program, await temporaryFolder(), ...fault];
   return JSON.parse((await promisify(execFile)(process.execPath, args, { timeout: 110_000 })).stdout);
 }
 
@@ -25,3 +26,10 @@ test.each([
 test('a recovery copies the old log if it is kept on another disk', async () => {
   expect(await runWith('otherDisk')).toMatchObject({ outcomes: ['whole'], failedCount: 1 });
 });
+
+test.each(isLong ? ['once', 'full', 'killed'] : ['killed'])(
+  'a recovery of a linked log is whole or changes nothing: %s',
+  async (fault) => {
+    expect(await runWith(fault, 'linked')).toMatchObject({ outcomes: ['nothing', 'whole'] });
+  },
+);

@@ -1,4 +1,4 @@
-import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { silentLogger, type Logger } from '@grp/core';
 import { freePorts } from '@grp/testkit/free-ports';
@@ -125,4 +125,30 @@ test('a server that starts beside an interrupted restore warns', async () => {
 
   await (await openRaft(options)).close();
   expect(options.logger.log).toHaveBeenCalledWith('warn', 'raft.restore-interrupted', expect.anything());
+});
+
+test('a linked log stays on its disk through a recovery and a restore, and a copy may not use it', async () => {
+  const { root, optionsOf, open, a, b, c } = await group();
+  const [file, disk] = [join(root, 'backup'), join(root, 'disk')];
+  await a.backup(file);
+  await Promise.all([a.close(), b.close(), c.close()]);
+  renameSync(join(root, 'a/log'), disk);
+  symlinkSync(disk, join(root, 'a/log'));
+  writeFileSync(join(disk, 'notes.txt'), '');
+
+  await recoverRaft(optionsOf('a'), { acceptDataLoss: true });
+  const recovered = await open('a');
+  expect(await recovered.read(null)).toBe(100);
+  await recovered.close();
+  expect(readdirSync(disk)).toEqual(expect.arrayContaining(['notes.txt', 'state']));
+
+  const copy = { ...optionsOf('a'), dataDir: join(root, 'copy') };
+  cpSync(join(root, 'a'), copy.dataDir, { recursive: true });
+  await expect(openRaft(copy)).rejects.toMatchObject({ code: 'DISK_SHARED' });
+
+  rmSync(disk, { recursive: true });
+  mkdirSync(disk);
+  await restoreRaft(optionsOf('a'), { file });
+  expect(readdirSync(disk)).toContain('state');
+  expect(await (await open('a')).read(null)).toBe(100);
 });

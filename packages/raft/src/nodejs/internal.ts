@@ -15,5 +15,13 @@ export { indexAfterLoss } from '../server/offline.ts';
 export { dialRequests } from './connect-raft.ts';
 export { finishSwap } from './log-swap.ts';
 export { ManagedServer } from './managed-server.ts';
-export { continueAlone, pollOldGroup, refuseLeader, restoreInto, type Remains } from './new-group.ts';
+export {
+  continueAlone,
+  inspectRemains,
+  lostEntries,
+  pollOldGroup,
+  refuseLeader,
+  restoreInto,
+  type Remains,
+} from './new-group.ts';
 export { newcomer, randomDigits, ServerFolder, type FolderFormat, type Identity } from './server-folder.ts';

@@ -6,13 +6,26 @@
 //
 // Example: the process is killed after the first identity file. The next start finds the old log in the draft, writes both
 // files, and moves the new log into place.
+//
+// A log that is a link or a mount cannot be renamed. Its files move one by one, and the journal of `decideMoves` decides.
 import { createReadStream } from 'node:fs';
-import { readdir, readFile, rm, stat } from 'node:fs/promises';
+import { readdir, readFile, rm } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { causeText, defineErrors, systemErrorCode, unlessMissing } from '@grp/core';
-import { replaceFile } from '@grp/storage/internal';
+import {
+  decideMoves,
+  exists,
+  finishMoves,
+  isReservedName,
+  isVolume,
+  keptPlace,
+  logFiles,
+  movesOf,
+  replaceFile,
+  volumeDraftName,
+} from '@grp/storage/internal';
 import { makeFolder, renameFile, syncFolder } from '@grp/storage/node';
-import { identityFiles, type Identity, type ServerFolder } from './server-folder.ts';
+import { groupFiles, identityFiles, type Identity, type ServerFolder } from './server-folder.ts';
 
 /** The new log and identity of a server. */
 interface Swap {
@@ -27,30 +40,55 @@ function pathsOf({ path }: ServerFolder) {
   const draft = join(path, 'log.recovering');
   const old = join(draft, 'old');
   const logs = { log: join(path, 'log'), newLog: join(draft, 'log'), oldLog: join(old, 'log') };
-  return { ...logs, draft, old, keepInFile: join(draft, 'keep-in') };
+  return { ...logs, draft, old, volumeDraft: join(logs.log, volumeDraftName), keepInFile: join(draft, 'keep-in') };
 }
 
 /** @throws GrpError RAFT_RECOVERY_UNFINISHED. After any other error, the server has its old log and identity */
-export async function swapLog(folder: ServerFolder, { identity, write, keepIn }: Swap): Promise<void> {
-  const { log, oldLog, draft, old, keepInFile } = pathsOf(folder);
+export async function swapLog(folder: ServerFolder, swap: Swap): Promise<void> {
+  const { log, old } = pathsOf(folder);
   await finishSwap(folder);
 
   try {
     await makeFolder(old);
-    await write(folder.at(draft));
-    await folder.at(draft).writeIdentity(identity);
-    if (keepIn !== undefined) {
-      await makeFolder(dirname(keepIn));
-      await copyFiles(folder.path, old, (name) => keptFiles.has(name));
-      await replaceFile(keepInFile, relative(folder.path, keepIn));
-    }
-    await renameFile(log, oldLog);
+    await ((await isVolume(log)) ? decideByJournal : decideByRename)(folder, swap);
   } catch (cause) {
     await finishSwap(folder).catch(() => {}); // frees the space of the draft, or the next start does
     throw cause;
   }
 
   await finishSwap(folder);
+}
+
+async function decideByRename(folder: ServerFolder, { identity, write, keepIn }: Swap): Promise<void> {
+  const { log, oldLog, draft, old, keepInFile } = pathsOf(folder);
+  await write(folder.at(draft));
+  await folder.at(draft).writeIdentity(identity);
+  if (keepIn !== undefined) {
+    await makeFolder(dirname(keepIn));
+    await copyFiles(folder.path, old, (name) => keptFiles.has(name));
+    await replaceFile(keepInFile, relative(folder.path, keepIn));
+  }
+  await renameFile(log, oldLog);
+}
+
+async function decideByJournal(folder: ServerFolder, { identity, write, keepIn }: Swap): Promise<void> {
+  const { log, draft, old, volumeDraft } = pathsOf(folder);
+  await write(folder.at(volumeDraft));
+  await folder.at(draft).writeIdentity(identity);
+
+  if (keepIn !== undefined) await copyFiles(folder.path, keepIn, (name) => keptFiles.has(name));
+  const oldLog = keepIn === undefined ? join(volumeDraft, 'old') : await keptPlace(log, join(keepIn, 'log'));
+  const newLog = join(volumeDraft, 'log');
+  await makeFolder(oldLog);
+
+  await decideMoves(folder.path, [
+    ...movesOf(await logFiles(log), log, oldLog),
+    ...movesOf([...identityFiles, ...groupFiles], folder.path, old),
+    ...movesOf(identityFiles, draft, folder.path),
+    ...movesOf(await logFiles(newLog), newLog, log),
+  ]).catch((cause: unknown) => {
+    throw unfinished(folder, cause); // a disk that has failed may have kept the journal
+  });
 }
 
 /** What a server needs to run on its old log. The directory of a program may have other files, such as its database. */
@@ -61,17 +99,18 @@ const keptFiles = new Set([...identityFiles, 'group.json', 'first-limits.json'])
  * @throws GrpError RAFT_RECOVERY_UNFINISHED
  */
 export async function finishSwap(folder: ServerFolder): Promise<void> {
-  const { newLog, oldLog, draft } = pathsOf(folder);
+  const { newLog, oldLog, draft, volumeDraft } = pathsOf(folder);
   try {
     if (!(await exists(draft))) return;
+    await finishMoves(folder.path);
     if (await exists(oldLog)) {
       if (await exists(newLog)) await installDraft(folder);
       await syncFolder(folder.path);
       await keepOld(folder);
     }
-    await rm(draft, { recursive: true, force: true });
+    for (const path of [volumeDraft, draft]) await rm(path, { recursive: true, force: true });
   } catch (cause) {
-    throw swapError('RAFT_RECOVERY_UNFINISHED', { context: { folder: folder.path, problem: causeText(cause) }, cause });
+    throw unfinished(folder, cause);
   }
 }
 
@@ -92,10 +131,9 @@ async function keepOld(folder: ServerFolder): Promise<void> {
   const path = await readFile(keepInFile, 'utf8').catch(unlessMissing);
   if (path === undefined) return;
 
-  const keepIn = join(folder.path, path);
-  await makeFolder(dirname(keepIn));
+  const keepIn = await keptPlace(folder.path, join(folder.path, path));
   await renameFile(old, keepIn).catch(async (cause: unknown) => {
-    if (systemErrorCode(cause) !== 'EXDEV') throw cause; // otherwise, the log has a disk of its own
+    if (systemErrorCode(cause) !== 'EXDEV') throw cause; // otherwise, the disks are joined, as by mergerfs
     await copyFiles(old, keepIn);
     await copyFiles(oldLog, join(keepIn, 'log'));
   });
@@ -106,7 +144,7 @@ async function keepOld(folder: ServerFolder): Promise<void> {
 export async function copyFiles(from: string, to: string, isWanted = (_name: string) => true): Promise<void> {
   await makeFolder(to);
   for (const entry of await readdir(from, { withFileTypes: true }))
-    if (entry.isFile() && isWanted(entry.name))
+    if (entry.isFile() && !isReservedName(entry.name) && isWanted(entry.name))
       await replaceFile(join(to, entry.name), readChunks(join(from, entry.name)));
 }
 
@@ -115,9 +153,8 @@ async function* readChunks(file: string): AsyncGenerator<Uint8Array> {
   yield* createReadStream(file);
 }
 
-/** Unlike `existsSync`, it takes no error of the disk for a missing file. */
-async function exists(path: string): Promise<boolean> {
-  return (await stat(path).catch(unlessMissing)) !== undefined;
+function unfinished({ path }: ServerFolder, cause: unknown): Error {
+  return swapError('RAFT_RECOVERY_UNFINISHED', { context: { folder: path, problem: causeText(cause) }, cause });
 }
 
 /** The error of a recovery whose last steps are still to do. */

@@ -2,14 +2,15 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemClock, type Millis } from '@grp/core';
-import { inspectLog, newestLevel, type LogInspection } from '@grp/storage';
-import { levelMark, nodeDisk, renameFile, syncFolder } from '@grp/storage/node';
+import { inspectLog, newestLevel, type Log, type LogInspection } from '@grp/storage';
+import { isVolume, readOnlyDisk } from '@grp/storage/internal';
+import { levelMark, makeFolder, renameFile, syncFolder } from '@grp/storage/node';
 import { raftError } from '../errors.ts';
 import { firstLevel, levelInEntry } from '../managed/level/rules.ts';
 import { groupKey } from '../managed/group/identity.ts';
 import { wireGroup } from '../managed/lineage.ts';
 import type { AskServer } from '../managed/rpc.ts';
-import { lossText } from '../server/loss.ts';
+import { lossOf, lossText } from '../server/loss.ts';
 import {
   beginFromSnapshot,
   goOnAlone,
@@ -40,13 +41,24 @@ export async function restoreInto(folder: ServerFolder, beginning: SnapshotBegin
   const [draft, log] = [join(folder.path, draftName), join(folder.path, 'log')];
   const remove = (path: string): Promise<void> => rm(path, { recursive: true, force: true });
   const lineage = randomDigits();
+  const identity = { id: beginning.id, bootstrap: undefined, lineage };
+  const memory = { firstLevel }; // only an offer, because the server may start with a held level
+  const begin = (opened: Log): Promise<void> => beginFromSnapshot(opened, beginning);
+
   try {
+    if (await isVolume(log)) {
+      await makeFolder(draft); // tells the next start if the restore is interrupted
+      await swapLog(folder, { identity, write: (into) => into.withLog(begin), keepIn: undefined });
+      await folder.saveMemory(memory);
+      return lineage;
+    }
+
     await remove(draft);
-    await folder.withLog((opened) => beginFromSnapshot(opened, beginning), draftName);
+    await folder.withLog(begin, draftName);
     await remove(log);
     await folder.forgetGroup();
-    await folder.writeIdentity({ id: beginning.id, bootstrap: undefined, lineage });
-    await folder.saveMemory({ firstLevel }); // only an offer, because the server may start with a held level
+    await folder.writeIdentity(identity);
+    await folder.saveMemory(memory);
     await renameFile(draft, log);
     await syncFolder(folder.path);
     return lineage;
@@ -106,11 +118,17 @@ export function inspectRemains(
   }));
 }
 
+/** The entries that the log of a stopped server has lost, in words; undefined: at most a torn last write. */
+export async function lostEntries(folder: ServerFolder): Promise<string | undefined> {
+  const loss = await withInspection(folder, async (log) => lossOf(log));
+  return loss && lossText(loss);
+}
+
 async function withInspection<Value>(
   folder: ServerFolder,
   use: (log: LogInspection) => Promise<Value>,
 ): Promise<Value> {
-  const disk = nodeDisk(folder.path);
+  const disk = readOnlyDisk(folder.path);
   try {
     return await use(await inspectLog({ disk }));
   } finally {

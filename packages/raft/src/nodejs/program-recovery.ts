@@ -4,7 +4,15 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { GrpError, jsonCodec, systemClock } from '@grp/core';
 import { checkOptions, guardedLogger, is, reporterOf, required, warnThrough } from '@grp/core/edge';
-import { backupParts, readContent, firstPart, raftFactsIn, type RaftBackupFacts } from '@grp/storage/internal';
+import {
+  backupParts,
+  claimVolumes,
+  isVolume,
+  readContent,
+  firstPart,
+  raftFactsIn,
+  type RaftBackupFacts,
+} from '@grp/storage/internal';
 import { nodeDisk } from '@grp/storage/node';
 import { raftError } from '../errors.ts';
 import { indexAfterLoss, offlineError } from '../server/offline.ts';
@@ -160,20 +168,29 @@ function offlineMachine(options: CheckedOptions<unknown, unknown, unknown, unkno
   return valueMachine(stateMachine, { codec, report, levels: () => ({ obtain: async () => undefined }) });
 }
 
-/** Locks the directory of a server. Returns it, and the function that releases it. @throws GrpError DISK_LOCKED */
+/**
+ * Locks the directory of a server. Returns it, and the function that releases it.
+ * @throws GrpError DISK_LOCKED, DISK_SHARED, DISK_LINK_DANGLING
+ */
 export async function lockedFolder(
   options: Pick<CheckedOptions<never, unknown, never, unknown>, 'id' | 'group' | 'servers' | 'dataDir' | 'logger'>,
 ): Promise<{ readonly folder: ServerFolder; readonly release: () => Promise<void> }> {
   const disk = nodeDisk(options.dataDir);
-  const release = await disk.lock().finally(() => disk.close());
+  const unlock = await disk.lock().finally(() => disk.close());
   const [path, logger] = [disk.folder, guardedLogger(options.logger)];
   const format = programFormat(path, options);
   const folder = new ServerFolder({ path, group: options.group, format, logger });
 
-  await finishSwap(folder).catch(async (cause: unknown) => {
+  let unlockLog = async (): Promise<void> => {};
+  const release = (): Promise<void> => unlockLog().finally(unlock);
+  try {
+    const log = join(path, 'log');
+    if (await isVolume(log)) unlockLog = await claimVolumes(path, [log]);
+    await finishSwap(folder);
+  } catch (cause) {
     await release();
     throw cause;
-  });
+  }
   return { folder, release };
 }
 

@@ -1,7 +1,17 @@
-// Fails each disk call of a recovery in turn, and checks the directory: node failing-recovery.ts DIRECTORY FAULT
+// Fails each disk call of a recovery in turn, and checks the directory: node failing-recovery.ts DIRECTORY FAULT [linked]
 import { withFault } from './failing-fs.ts';
 import assert from 'node:assert/strict';
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { jsonCodec, systemClock, systemRandom, type GrpError } from '@grp/core';
 import { openLog } from '@grp/storage';
@@ -55,8 +65,10 @@ async function createSurvivor(path: string): Promise<void> {
 }
 
 function readFiles(path: string): Record<string, string> {
-  const files = readdirSync(path, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
-  const paths = files.map(({ parentPath, name }) => join(parentPath, name));
+  const folders = [path, join(path, 'log')];
+  const paths = folders
+    .flatMap((folder) => readdirSync(folder).map((name) => join(folder, name)))
+    .filter((file) => statSync(file).isFile());
   return Object.fromEntries(paths.map((file) => [file.slice(path.length), readFileSync(file, 'latin1')]));
 }
 
@@ -103,6 +115,10 @@ async function check(path: string, before: object, error: GrpError | undefined):
   const isRecovered = (await folder.readIdentity())?.lineage !== undefined;
   assert.deepEqual(readFiles(isRecovered ? join(path, 'set-aside/old') : path), before);
   if (error?.code !== 'RAFT_RECOVERY_UNFINISHED') assert.equal(isRecovered, error === undefined);
+  assert.deepEqual(
+    [...readdirSync(path), ...readdirSync(join(path, 'log'))].filter((name) => /recovering|draft/.test(name)),
+    [],
+  );
   if (!isRecovered) return 'nothing';
 
   assert.deepEqual(readdirSync(path), ['log', 'server-copy.json', 'server.json', 'set-aside']);
@@ -121,6 +137,10 @@ const [outcomes, calls] = [new Set<string>(), new Set<string>()];
 for (let chosen = 0; ; chosen++) {
   const path = `${original}-${chosen}`;
   cpSync(original, path, { recursive: true });
+  if (process.argv[4] === 'linked') {
+    renameSync(join(path, 'log'), `${path}-log`);
+    symlinkSync(`${path}-log`, join(path, 'log'));
+  }
   let count = 0;
   const inject = (call: string, args: readonly unknown[]): string | undefined => {
     calls.add(call);

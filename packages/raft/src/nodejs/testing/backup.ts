@@ -1,9 +1,10 @@
 // Reads the data of a real cluster for the test kit.
 import { cp, mkdtemp, readFile, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { systemClock, systemRandom } from '@grp/core';
 import { BackupDecoder, openLog } from '@grp/storage';
+import { isReservedName } from '@grp/storage/internal';
 import { nodeDisk } from '@grp/storage/node';
 import { openRaftStorage } from '../../server/log-storage.ts';
 import { PayloadCodec } from '../../protocol/payload.ts';
@@ -35,7 +36,9 @@ async function readFolder(path: string): Promise<Backup> {
   try {
     await cp(path, copy, {
       recursive: true,
-      filter: async (file) => !(await stat(file).catch(() => undefined))?.isSocket(),
+      dereference: true, // otherwise, the copy would write into a linked log
+      filter: async (file) =>
+        !isReservedName(basename(file)) && (await stat(file).catch(() => undefined))?.isSocket() === false,
     });
     const log = await openLog({ disk, clock: systemClock(), exclusive: false });
     try {
