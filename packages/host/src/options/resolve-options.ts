@@ -41,6 +41,7 @@ export async function resolveOptions(
     given,
     cluster,
     unlisted.map(([, { offset }]) => offset),
+    { usesClientPorts: [...ports.values()].some((port) => port.isInClusterFile === true) },
   );
   const offsetMax = Math.max(...Array.from(ports.values(), ({ offset }) => offset));
   checkPorts('bind', base.port, Math.max(offsetMax, httpOffset));
