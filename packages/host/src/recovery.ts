@@ -8,6 +8,7 @@ export {
   forkGroups,
   continueFromSurvivor,
   restoreGroup,
+  restoreGroups,
   type ContinuedGroup,
   type ForkedGroups,
   type ForkOptions,

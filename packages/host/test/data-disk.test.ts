@@ -10,10 +10,16 @@ import { temporaryFolder } from '@grp/testkit/temporary-folder';
 const mebibyte = 1_048_576;
 const dataDir = { folder: '/data', file: (name: string) => `/data/${name}`, release: async () => {} };
 
-function disk(check: CheckDisk) {
+function disk(check: CheckDisk, volumes: readonly string[] = []) {
   const clock = new ManualClock();
   const logger = recordingLogger();
-  const watched = new DataDisk({ dataDir, clock, logger, config: hostConfig.resolve({}), check });
+  const watched = new DataDisk({
+    dataDir: { ...dataDir, volumes },
+    clock,
+    logger,
+    config: hostConfig.resolve({}),
+    check,
+  });
   return { clock, logger, watched };
 }
 
@@ -103,4 +109,15 @@ test('a real directory is measured, and nothing is left in it', async () => {
   await watched.stop();
   expect(clock.pendingCount).toBe(0);
   expect(await readdir(folder.folder)).toEqual(['lock', 'lock.kernel', 'lock.twin']);
+});
+
+test('of several disks, the status has the fullest one', async () => {
+  const check: CheckDisk = async (folder) => ({
+    bytes: 100 * mebibyte,
+    freeBytes: folder === '/data/raft' ? 0 : 50 * mebibyte,
+  });
+  const { watched } = disk(check, ['/data/raft', '/data/dfs']);
+  watched.watch();
+  await settle();
+  expect(watched.status()).toMatchObject({ state: 'full', problem: '/data/raft has 0 MB left', folder: '/data' });
 });

@@ -3,6 +3,7 @@ import { hostSettings, type DeclaredOptions } from '@grp/host/internal';
 import { roleDefinitions } from './roles.ts';
 
 export { optionsOfSection, loadTables } from '@grp/host/internal';
+export { roleDefinitions };
 export { writeAsLog } from './log-output.ts';
 
 /** What names the options and settings of the host and of grp's roles. Each is a section of the config file. */

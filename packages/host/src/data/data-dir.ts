@@ -17,6 +17,7 @@ import type { HostConfig } from '../config.ts';
 import { nodeError } from '../errors.ts';
 import type { Impaired } from '../health/codes.ts';
 import { readWhole } from '../http/client.ts';
+import { listGroups, listVolumes } from './layout.ts';
 
 /**
  * Replaces the content of a file. A reader sees the old or the new text, never a part of it, even after a power
@@ -90,6 +91,8 @@ export function unreadable(file: string): (cause: unknown) => never {
 /** A directory that belongs to this process until `release`. */
 export interface DataDir {
   readonly folder: string;
+  /** The paths of the links and mount points in it that hold data. */
+  readonly volumes?: readonly string[];
   /** The path of a file in it. */
   file(name: string): string;
   /** Releases the directory. Further calls do nothing. */
@@ -97,22 +100,45 @@ export interface DataDir {
 }
 
 /**
- * Creates the directory if necessary (mode 0700) and locks it with `lockFolder`.
- * @throws GrpError NODE_DATA_DIR_LOCKED, NODE_DATA_DIR_UNUSABLE, NODE_DATA_FORBIDDEN
+ * Creates the directory if necessary (mode 0700), locks it and its volumes, and completes an interrupted command.
+ * @param contentFolders see `contentFoldersOf`
+ * @throws GrpError NODE_DATA_DIR_LOCKED, NODE_DATA_DIR_UNUSABLE, NODE_DATA_FORBIDDEN, DISK_SHARED, DISK_LINK_DANGLING
  */
-export async function openDataDir(path: string): Promise<DataDir> {
+export async function openDataDir(path: string, contentFolders: readonly string[] = []): Promise<DataDir> {
   const folder = resolve(path);
+  const { lockFolder } = await import('@grp/storage/node');
+  const { claimVolumes, finishMoves } = await import('@grp/storage/internal');
+  const unlock = await lockFolder(folder, 'lock').catch(unusable(folder));
+
+  let unlockVolumes = async (): Promise<void> => {};
+  const release = (): Promise<void> => unlockVolumes().finally(unlock);
   try {
-    const { lockFolder } = await import('@grp/storage/node');
-    return { folder, file: (name) => join(folder, name), release: await lockFolder(folder, 'lock') };
+    const volumes = await listVolumes(folder, contentFolders);
+    unlockVolumes = await claimVolumes(folder, volumes);
+    await finishMoves(folder);
+    return { folder, volumes, file: (name) => join(folder, name), release };
   } catch (cause) {
+    await release();
+    return unusable(folder)(cause);
+  }
+}
+
+/** `listGroups` for a directory that is not open. @throws GrpError as `openDataDir` */
+export function groupsIn(path: string): Promise<readonly string[]> {
+  return listGroups(path).catch(unusable(resolve(path)));
+}
+
+/** For `catch`: says why this data directory cannot be used. */
+function unusable(folder: string): (cause: unknown) => never {
+  return (cause) => {
+    if (cause instanceof GrpError && ['DISK_SHARED', 'DISK_LINK_DANGLING'].includes(cause.code)) throw cause;
     if (cause instanceof GrpError && cause.code === 'DISK_LOCKED')
       throw nodeError('NODE_DATA_DIR_LOCKED', { context: cause.context, hint: cause.hint, cause });
     const first = cause instanceof GrpError ? (cause.cause ?? cause) : cause;
     const context = { folder, problem: problemOf(first) };
     const hint = isFull(first) ? fullHint : undefined;
     throw forbiddenIn(folder, cause) ?? nodeError('NODE_DATA_DIR_UNUSABLE', { context, cause, hint });
-  }
+  };
 }
 
 const fullHint = 'Free some space on this disk, or enlarge it, and start again. Delete none of the files of the node.';
@@ -126,10 +152,10 @@ function isFull(cause: unknown): boolean {
  * could not read files of root. So if root runs the command, the whole process acts as the owner of the directory until
  * `release`. Load all modules before, because this user may not be able to read them.
  */
-export async function openDataDirAsOwner(path: string): Promise<DataDir> {
+export async function openDataDirAsOwner(path: string, contentFolders: readonly string[] = []): Promise<DataDir> {
   const beRoot = await becomeOwner(resolve(path));
   try {
-    const dataDir = await openDataDir(path);
+    const dataDir = await openDataDir(path, contentFolders);
     return { ...dataDir, release: () => dataDir.release().finally(beRoot) };
   } catch (cause) {
     beRoot();
@@ -202,7 +228,7 @@ function nearest(file: string): { readonly file: string; readonly uid: number } 
 /** `low`: free some space soon. `full`, `failing`: the node is not ready. */
 type DiskState = 'ok' | 'low' | 'full' | 'failing';
 
-/** The disk of the data directory, as `/v1/node/status` shows it. */
+/** The disk of the data directory, as `/v1/node/status` shows it. Of several disks, it is the fullest one. */
 export interface DiskStatus {
   readonly state: DiskState;
   readonly bytes: number;
@@ -220,7 +246,7 @@ interface Measured {
 }
 
 /** Measures the free space of the disk, and writes and syncs a small file. Tests use their own function. */
-export type CheckDisk = (dataDir: DataDir) => Promise<Measured>;
+export type CheckDisk = (folder: string) => Promise<Measured>;
 
 interface DataDiskParts {
   readonly dataDir: DataDir;
@@ -238,18 +264,21 @@ const fullShare = 0.01;
 const slowChecks = 3;
 const slowMs = 500;
 
-/** Checks the disk of the data directory: its free space, and whether writes succeed. */
+/** Checks the disks of the data directory and of its volumes: their free space, and whether writes succeed. */
 export class DataDisk {
   readonly #parts: DataDiskParts;
   readonly #check: CheckDisk;
-  #measured: Measured = { bytes: 0, freeBytes: 0 };
+  readonly #folders: readonly string[];
+  #measured: Measured & { readonly folder: string };
+  /** The directory that is being checked, or was checked last. */
+  #current = '';
   /** The error of the last check. */
-  #failure: unknown;
+  #failure: { readonly folder: string; readonly cause: unknown } | undefined;
   #checking: Promise<void> | undefined;
   #checkingSince: number | undefined;
-  /** How long the last checks took. */
+  /** How long the slowest directory took in the last checks. */
   #tookMs: readonly number[] = [];
-  #hasChecked = false;
+  #slowest = '';
   #loggedState: DiskState = 'ok';
   #cancel: Cancel = () => {};
   #isStopped = false;
@@ -257,6 +286,9 @@ export class DataDisk {
   constructor(parts: DataDiskParts) {
     this.#parts = parts;
     this.#check = parts.check ?? checkDisk;
+    const { folder, volumes = [] } = parts.dataDir;
+    this.#folders = [folder, ...volumes];
+    this.#measured = { folder, bytes: 0, freeBytes: 0 };
   }
 
   status(): DiskStatus {
@@ -278,7 +310,7 @@ export class DataDisk {
     // One slow write says little.
     const tookMs = Math.min(...this.#tookMs);
     if (state !== 'ok' || this.#tookMs.length < slowChecks || tookMs < slowMs) return undefined;
-    const reason = `each write to ${this.#parts.dataDir.folder} takes ${Math.round(tookMs)} ms or more`;
+    const reason = `each write to ${this.#slowest} takes ${Math.round(tookMs)} ms or more`;
     return { code: 'disk-slow', reason };
   }
 
@@ -296,40 +328,55 @@ export class DataDisk {
     this.#isStopped = true;
     this.#cancel();
     await this.#checking; // it could create the file after the directory is released
-    await rm(this.#parts.dataDir.file(checkFile), { force: true });
+    for (const folder of this.#folders) await rm(join(folder, checkFile), { force: true });
   }
 
   async #checkNow(): Promise<void> {
-    const { dataDir, clock } = this.#parts;
-    this.#checkingSince = clock.now();
+    const { clock } = this.#parts;
     try {
-      this.#measured = await this.#check(dataDir);
-      this.#tookMs = [...this.#tookMs, clock.now() - this.#checkingSince].slice(-slowChecks);
+      const all = [];
+      for (const folder of this.#folders) {
+        [this.#current, this.#checkingSince] = [folder, clock.now()];
+        all.push({ ...(await this.#check(folder)), folder, tookMs: clock.now() - this.#checkingSince });
+      }
+
+      const slowest = all.reduce((a, b) => (b.tookMs > a.tookMs ? b : a));
+      this.#measured = all.reduce((a, b) => (this.#room(b) < this.#room(a) ? b : a));
+      this.#tookMs = [...this.#tookMs, slowest.tookMs].slice(-slowChecks);
+      this.#slowest = slowest.folder;
       this.#failure = undefined;
-      this.#hasChecked = true;
     } catch (cause) {
       // A lack of file descriptors says nothing about the disk, and has a warning of its own.
-      if (!['EMFILE', 'ENFILE'].includes(systemErrorCode(cause) ?? '')) this.#failure = cause;
+      if (!['EMFILE', 'ENFILE'].includes(systemErrorCode(cause) ?? ''))
+        this.#failure = { folder: this.#current, cause };
     }
     this.#checkingSince = undefined;
     if (!this.#isStopped) this.#log();
   }
 
+  /** The free space as a multiple of the limit for `low`; -1: the disk is full. */
+  #room({ bytes, freeBytes }: Measured): number {
+    const { config } = this.#parts;
+    if (freeBytes < Math.min(config.diskFullBytes, bytes * fullShare)) return -1;
+    const lowBytes = Math.min(config.diskLowBytes, bytes * lowShare);
+    return lowBytes === 0 ? Infinity : freeBytes / lowBytes;
+  }
+
   #judge(): { readonly state: DiskState; readonly problem?: string } {
-    const { clock, config, dataDir } = this.#parts;
+    const { clock, config } = this.#parts;
     const silentMs = this.#checkingSince === undefined ? 0 : clock.now() - this.#checkingSince;
     if (silentMs >= config.diskCheckMs)
-      return { state: 'failing', problem: `${dataDir.folder} has not responded for ${Math.round(silentMs / 1_000)} s` };
-    if (isFull(this.#failure))
-      return { state: 'full', problem: `${dataDir.folder} cannot store more data: ${problemOf(this.#failure)}` };
-    if (this.#failure !== undefined)
-      return { state: 'failing', problem: `${dataDir.folder} cannot be written: ${problemOf(this.#failure)}` };
-    const { bytes, freeBytes } = this.#measured;
-    if (!this.#hasChecked) return { state: 'ok' };
-    const problem = `${dataDir.folder} has ${Math.floor(freeBytes / 1_000_000)} MB left`;
-    if (freeBytes < Math.min(config.diskFullBytes, bytes * fullShare)) return { state: 'full', problem };
-    if (freeBytes < Math.min(config.diskLowBytes, bytes * lowShare)) return { state: 'low', problem };
-    return { state: 'ok' };
+      return { state: 'failing', problem: `${this.#current} has not responded for ${Math.round(silentMs / 1_000)} s` };
+    if (this.#failure !== undefined) {
+      const { folder, cause } = this.#failure;
+      if (isFull(cause)) return { state: 'full', problem: `${folder} cannot store more data: ${problemOf(cause)}` };
+      return { state: 'failing', problem: `${folder} cannot be written: ${problemOf(cause)}` };
+    }
+
+    const { folder, freeBytes } = this.#measured;
+    const room = this.#room(this.#measured);
+    if (room >= 1) return { state: 'ok' };
+    return { state: room < 0 ? 'full' : 'low', problem: `${folder} has ${Math.floor(freeBytes / 1_000_000)} MB left` };
   }
 
   #log(): void {
@@ -342,8 +389,8 @@ export class DataDisk {
   }
 }
 
-async function checkDisk(dataDir: DataDir): Promise<Measured> {
-  const space = await (await import('@grp/storage/internal')).diskSpace(dataDir.folder);
-  await writeFile(dataDir.file(checkFile), 'ok\n', { mode: 0o600, flush: true });
+async function checkDisk(folder: string): Promise<Measured> {
+  const space = await (await import('@grp/storage/internal')).diskSpace(folder);
+  await writeFile(join(folder, checkFile), 'ok\n', { mode: 0o600, flush: true });
   return space;
 }

@@ -2,6 +2,7 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { unlessMissing } from '@grp/core';
+import { listGroups, listVolumes } from './layout.ts';
 
 /** A directory below `set-aside`. */
 interface SetAsideFolder {
@@ -23,7 +24,7 @@ export const setAsideFoldersMax = 16;
 /** Reads what a data directory has. Data that cannot be read does not count as a replica. */
 export async function diskContents(dataDir: string | undefined): Promise<DiskContents> {
   if (dataDir === undefined) return { groups: [], setAside: [] };
-  const { groupFolder, listGroups } = await import('../raft/identity.ts');
+  const { groupFolder } = await import('../raft/identity.ts');
   const readHistory = async (folder: string, group: string): Promise<string | undefined> => {
     const files = await groupFolder(folder, group);
     const [{ groupId }, identity] = await Promise.all([files.readMemory(), files.readIdentity()]);
@@ -48,10 +49,23 @@ export async function diskContents(dataDir: string | undefined): Promise<DiskCon
       (found) => found ?? [],
       () => undefined,
     );
-  const groups = await listGroups(dataDir);
+  const groups = await listGroups(dataDir).catch(() => []);
   if (names === undefined || names.length > setAsideFoldersMax)
     return { groups, setAside: [{ folder: root, copyOf: [] }] };
   const folders = names.toSorted().map((name) => join(root, name));
   const found = await Promise.all(folders.map((folder) => scanFolder(folder).catch(() => [{ folder, copyOf: [] }])));
-  return { groups, setAside: found.flat() };
+  const left = await leftOnVolumes(dataDir, names).catch(() => [root]);
+  return { groups, setAside: [...found.flat(), ...left.map((folder) => ({ folder, copyOf: [] }))] };
+}
+
+/** Data that is set aside on a volume stays there when somebody moves or deletes the links to it. */
+async function leftOnVolumes(dataDir: string, linked: readonly string[]): Promise<readonly string[]> {
+  const { dataNames, keptName } = await import('@grp/storage/internal');
+  const tops = (await dataNames(dataDir)).map((name) => join(dataDir, name));
+  const left: string[] = [];
+  for (const folder of new Set([dataDir, ...tops, ...(await listVolumes(dataDir, []))])) {
+    const names = await dataNames(join(folder, keptName)).catch(() => []); // a file, or a directory of somebody else
+    if (names.some((name) => !linked.includes(name))) left.push(join(folder, keptName));
+  }
+  return left;
 }

@@ -1,19 +1,45 @@
-import { existsSync } from 'node:fs';
-import { copyFile, link, readdir } from 'node:fs/promises';
+import { copyFile, link, lstat, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { dataNames, diskSpace, isFolder, keptPlace, type Move } from '@grp/storage/internal';
 import { makeFolder, syncFolder } from '@grp/storage/node';
+import { recoveryError } from '../raft/backup.ts';
+
+/** A copy leaves this share of the free space, for the log that is written next. */
+const spareShare = 0.1;
 
 /**
- * Gives all files in a directory a second name below `to`, which needs no space. So they stay when metadata that has lost
- * entries takes them for garbage.
+ * Gives all files in a directory a second name below `wanted`, which needs no space. So they stay when metadata that has
+ * lost entries takes them for garbage. A disk without hard links gets copies. After an error, nothing is kept.
+ * @throws GrpError RECOVERY_NO_SPACE
  */
-export async function keepContent(from: string, to: string): Promise<void> {
-  if (!existsSync(from)) return;
-  await makeFolder(to);
-  for (const entry of await readdir(from, { withFileTypes: true })) {
-    const [source, target] = [join(from, entry.name), join(to, entry.name)];
-    if (entry.isDirectory()) await keepContent(source, target);
-    else if (entry.isFile()) await link(source, target).catch(() => copyFile(source, target)); // no hard links here
+export async function keepContent(from: string, wanted: string): Promise<void> {
+  if (!(await isFolder(from))) return;
+  const place = await keptPlace(from, wanted);
+  const [folders, copies]: [string[], Move[]] = [[], []];
+  let bytes = 0;
+
+  async function linkAll(source: string, target: string): Promise<void> {
+    const found = await lstat(source);
+    if (found.isFile())
+      return link(source, target).catch(() => {
+        copies.push([source, target]);
+        bytes += found.size;
+      });
+    if (!found.isDirectory() && source !== from) return;
+    await makeFolder(target);
+    folders.push(target);
+    for (const name of await dataNames(source)) await linkAll(join(source, name), join(target, name));
   }
-  await syncFolder(to);
+
+  try {
+    await linkAll(from, place);
+    const lackingBytes = bytes / (1 - spareShare) - (await diskSpace(place)).freeBytes;
+    if (lackingBytes > 0)
+      throw recoveryError('RECOVERY_NO_SPACE', { context: { folder: from, megabytes: Math.ceil(lackingBytes / 1e6) } });
+    for (const [source, target] of copies) await copyFile(source, target);
+    for (const folder of folders) await syncFolder(folder);
+  } catch (cause) {
+    for (const path of [wanted, place]) await rm(path, { recursive: true, force: true });
+    throw cause;
+  }
 }

@@ -3,6 +3,7 @@ import { opening, settlesWithin } from '@grp/core/edge';
 import { injectFaults, nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
 import { DataDisk, forbiddenIn, openDataDir } from '../data/data-dir.ts';
 import { History } from '../data/history.ts';
+import { contentFoldersOf } from '../data/layout.ts';
 import { checkHostOptions } from '../options/host-options.ts';
 import type { Host, HostOptions } from '../host.ts';
 import { openNetworks, type Networks } from '../network/networks.ts';
@@ -43,7 +44,8 @@ export async function assembleHost(given: HostOptions, parts: HostParts): Promis
   const opened: Opened = [];
   let host: OpenHost | undefined;
   try {
-    const dataDir = given.dataDir === undefined ? undefined : await openDataDir(given.dataDir);
+    const dataDir =
+      given.dataDir === undefined ? undefined : await openDataDir(given.dataDir, contentFoldersOf(options.roles));
     if (dataDir !== undefined) {
       opened.push({ what: 'data directory', run: () => dataDir.release() });
       await (await import('../raft/identity.ts')).checkLabelOfFork(dataDir.folder, options.given.label);

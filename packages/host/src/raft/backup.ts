@@ -47,6 +47,21 @@ export function raftFactsOf(file: string, part: BackupPart | undefined): RaftBac
 /** The errors of backups, restores and recoveries. */
 export const recoveryError = defineErrors({
   BACKUP_OTHER_KIND: { kind: 'usage', message: '$file is a backup of $found, not of $wanted.', hint: 'Use: $command' },
+  RECOVERY_NO_SPACE: {
+    kind: 'failure',
+    message: 'The files in $folder cannot be kept as hard links, and a copy needs $megabytes MB more free space.',
+    hint: 'Nothing was changed. Free this space. To keep no copy, move the files out of that directory, run the command again, and move them back.',
+  },
+  RECOVERY_UNMOVABLE: {
+    kind: 'conflict',
+    message: '$path cannot be moved, because it is a mount point or contains other data of the node.',
+    hint: 'Nothing was changed. Give each link a directory of its own, and mount nothing inside it. Or start the node with a new data directory.',
+  },
+  RECOVERY_COPY_INCOMPLETE: {
+    kind: 'failure',
+    message: 'The copy in $folder lacks $entries. It is corrupt, or was made file by file while its node was running.',
+    hint: 'Nothing was changed. Copy stopped nodes or snapshots of their disks. Or fork one copy with --single-copy, which gives up these entries, and start the other nodes with empty directories.',
+  },
   BACKUP_FACTS_INVALID: {
     kind: 'failure',
     message: 'The backup $file does not name its Raft group.',

@@ -24,6 +24,7 @@ import {
 } from './group-readiness.ts';
 import { foreignServerWarning } from './group-reports.ts';
 import { logFolder, nodeFormat } from './identity.ts';
+import { restoreDrafts } from './new-groups.ts';
 import { askNode, type NodeRequest, type ServerFacts } from './rpc.ts';
 import { beginSealed } from './sealing.ts';
 import { ownAddresses, ServerDirectory, type ServerAddresses } from './server-directory.ts';
@@ -48,6 +49,8 @@ export class HostedGroup extends ServerShortcuts {
   readonly #running = withResolvers<void>();
   #isStopped = false;
   readonly #listeners: ((event: RaftEvent) => void)[] = [];
+  /** The addresses of the other servers that its directory named at the start. */
+  remembered: readonly string[] = [];
   /** Tells the other servers the first limits of the state, and learns theirs. */
   firstLimits: { own(): object; heard(theirs: unknown): void } | undefined;
 
@@ -203,8 +206,13 @@ export class HostedGroup extends ServerShortcuts {
     // A server that was started without `expect` by mistake looks for the group at the next start with it.
     if (founder.isNeeded && !founder.hasLooked) await this.#folder.forgetUnused();
     await contacts.poll();
-    if (await server.resume()) return;
-    for (const draft of [dataDir.file('restoring'), `${folder}.restoring`].filter((path) => existsSync(path))) {
+    if (await server.resume()) {
+      const { id, configuration } = server.status() ?? {};
+      const others = Object.entries(configuration?.addresses ?? {}).filter(([other]) => other !== id);
+      if (!server.isEmpty) this.remembered = others.map(([, address]) => address);
+      return;
+    }
+    for (const draft of restoreDrafts(dataDir.folder, group).filter((path) => existsSync(path))) {
       const hint = `A restore was interrupted, so this node starts without the data of the backup. To get it, stop all nodes, run "grp node set-aside" on each, and restore the backup again.`;
       logger.log('warn', 'raft.restore-interrupted', { group, draft, hint });
     }

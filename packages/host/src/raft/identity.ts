@@ -1,12 +1,12 @@
 // Where a node stores its raft groups, and how it encodes their small files. Raft is loaded only when they are read.
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseRecord, shellWord } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
 import type { FolderFormat, Identity, ServerFolder } from '@grp/raft/internal';
 import { readOwnText, writeAtomically } from '../data/data-dir.ts';
+import { listGroups } from '../data/layout.ts';
 import { nodeError } from '../errors.ts';
 
 /**
@@ -110,18 +110,10 @@ export function isFolderOfProgram(dataDir: string): boolean {
   return ['server.json', 'log'].every((name) => existsSync(join(dataDir, name))) && !existsSync(join(dataDir, 'raft'));
 }
 
-/** The raft groups in a data directory, in alphabetical order. */
-export async function listGroups(dataDir: string): Promise<readonly string[]> {
-  const entries = await readdir(join(dataDir, 'raft'), { withFileTypes: true }).catch(() => []);
-  return entries
-    .flatMap((entry) => (entry.isDirectory() && !entry.name.endsWith('.restoring') ? entry.name : []))
-    .toSorted();
-}
-
 /** The name that a node had when its servers began; undefined: the directory has no server. */
 export async function storedName(dataDir: string): Promise<string | undefined> {
-  for (const group of await listGroups(dataDir)) {
-    // The group reports a corrupt file when it starts.
+  // The start reports a directory that cannot be read, and a corrupt file.
+  for (const group of await listGroups(dataDir).catch(() => [])) {
     const identity = await readIdentity(dataDir, group).catch(() => undefined);
     if (identity !== undefined) return firstNodeOf(identity.id);
   }

@@ -1,8 +1,8 @@
-import { readdir } from 'node:fs/promises';
-import { join } from 'node:path';
 import { checkValue, is } from '@grp/core/edge';
 import type { Payload } from '@grp/raft/protocol';
 import { inspectLog } from '@grp/storage';
+import { readOnlyDisk } from '@grp/storage/internal';
+import { groupsIn } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
 import { isFolderOfProgram, logFolder } from './identity.ts';
 import { groupsOf, type RecoveredRoles } from './recovery.ts';
@@ -39,9 +39,7 @@ const pageBytes = 1_048_576;
 export async function readRaftLog(dataDir: string, wanted: string | undefined, roles: RecoveredRoles) {
   // The directory of a server of `openRaft` has one log, whatever its group is called.
   const isOfProgram = isFolderOfProgram(dataDir);
-  const groups: readonly string[] = isOfProgram
-    ? [wanted ?? 'raft']
-    : await readdir(join(dataDir, 'raft')).catch(() => []);
+  const groups: readonly string[] = isOfProgram ? [wanted ?? 'raft'] : await groupsIn(dataDir);
   const group = wanted ?? groupsOf(roles).find((name) => groups.includes(name)) ?? groups[0];
   if (group === undefined || !groups.includes(group)) {
     const of = wanted === undefined ? '' : ` of the group ${wanted}`;
@@ -49,9 +47,8 @@ export async function readRaftLog(dataDir: string, wanted: string | undefined, r
     throw nodeError('RAFT_LOG_NONE', { context });
   }
   const { PayloadCodec } = await import('@grp/raft');
-  const { nodeDisk } = await import('@grp/storage/node');
   const { recovered, entries, snapshots } = await inspectLog({
-    disk: nodeDisk(isOfProgram ? dataDir : logFolder(dataDir, group)),
+    disk: readOnlyDisk(isOfProgram ? dataDir : logFolder(dataDir, group)),
   });
   const payloads = new PayloadCodec();
   return {

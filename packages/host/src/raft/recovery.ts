@@ -1,17 +1,17 @@
-import { existsSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { defined, systemClock, systemRandom } from '@grp/core';
 import { checkOptions, checkValue, is, required } from '@grp/core/edge';
 import type { SnapshotPieces, StateMachine } from '@grp/raft';
 import type { Identity, Remains, ServerFolder } from '@grp/raft/internal';
 import { readContent, firstPart, type RaftBackupFacts } from '@grp/storage/internal';
-import { openDataDirAsOwner, type DataDir } from '../data/data-dir.ts';
+import { groupsIn, openDataDirAsOwner, type DataDir } from '../data/data-dir.ts';
+import { contentFoldersOf } from '../data/layout.ts';
 import { forgetPeers } from '../data/peers-file.ts';
 import type { OfflineState, ReplicatedFacts, Role } from '../roles/role.ts';
 import { readKeyFile } from '../options/secrets.ts';
 import { raftFactsOf, readBackup, recoveryError } from './backup.ts';
-import { groupFolder, listGroups, isFolderOfProgram, lineageOfFork, logFolder, saveLabelOfFork } from './identity.ts';
+import { groupFolder, isFolderOfProgram, lineageOfFork, logFolder, saveLabelOfFork } from './identity.ts';
+import { writeNewGroups, type NewGroup } from './new-groups.ts';
 
 /** The roles, or their factories, whose groups may be in a data directory. */
 export type RecoveredRoles = readonly Pick<Role, 'definition'>[];
@@ -51,17 +51,32 @@ export async function checkBackup(file: string, onProgress: OnProgress = () => {
  * @throws GrpError RESTORE_FOLDER_TAKEN, NODE_DATA_DIR_LOCKED, and as `readBackup`
  */
 export async function restoreGroup(options: RestoreOptions, roles: RecoveredRoles): Promise<RestoredGroup> {
-  const { file, dataDir, name, onProgress = () => {} } = options;
-  const parts = readBackup(file);
-  // Checks the file first, so that an invalid one creates no directory.
-  const facts = raftFactsOf(file, await firstPart(parts));
-  const { group, index, term, bytes: allBytes } = facts;
-  const saved = readContent(parts, (done) => onProgress(done, allBytes));
-  const content = await restoredContent(await replicatedFacts(roles, group)?.offline(), saved, facts);
+  const [restored] = await restoreGroups(options, [options], roles);
+  return restored as RestoredGroup;
+}
+
+/** As `restoreGroup`, for several backups. The directory gets all their groups, or none. */
+export async function restoreGroups(
+  node: Pick<RestoreOptions, 'dataDir' | 'name'>,
+  backups: readonly Pick<RestoreOptions, 'file' | 'onProgress'>[],
+  roles: RecoveredRoles,
+): Promise<readonly RestoredGroup[]> {
   const { indexAfterLoss } = await import('@grp/raft/internal');
-  const position = { index: indexAfterLoss(index, systemClock().wallMs()), term };
-  const lineage = await beginGroup({ dataDir, name, group, position, content });
-  return { ...facts, lineage };
+  const [found, groups]: [RaftBackupFacts[], NewGroup[]] = [[], []];
+  // Opens the files first, so that an invalid one creates no directory.
+  for (const { file, onProgress } of backups) {
+    const parts = readBackup(file);
+    const facts = raftFactsOf(file, await firstPart(parts));
+    const { group, index, term, bytes: allBytes } = facts;
+    const saved = readContent(parts, (done) => onProgress?.(done, allBytes));
+    const content = await restoredContent(await replicatedFacts(roles, group)?.offline(), saved, facts);
+    found.push(facts);
+    groups.push({ group, position: { index: indexAfterLoss(index, systemClock().wallMs()), term }, content });
+  }
+
+  refuseFolderOfProgram(node.dataDir);
+  const lineages = await writeNewGroups(node, groups, contentFoldersOf(roles));
+  return found.map((facts, at) => ({ ...facts, lineage: lineages[at] as string }));
 }
 
 /** The first snapshot of the group that a backup becomes. */
@@ -85,35 +100,15 @@ async function restoredContent(
   })();
 }
 
-/** The first state of a new group. */
-interface GroupBeginning extends Pick<RestoreOptions, 'dataDir' | 'name'> {
-  readonly group: string;
-  readonly position: { readonly index: number; readonly term: number };
-  readonly content: SnapshotPieces;
-}
-
 /** Returns the new group's lineage. @throws GrpError as `restoreGroup` */
-export async function beginGroup({ name, group, position, content, ...given }: GroupBeginning): Promise<string> {
-  refuseFolderOfProgram(given.dataDir);
-  const { restoreInto } = await import('@grp/raft/internal');
-  const { makeFolder, renameFile, syncFolder } = await import('@grp/storage/node');
-  const dataDir = await openDataDirAsOwner(given.dataDir);
-  const folder = logFolder(dataDir.folder, group);
-  const draft = `${folder}.restoring`;
-  try {
-    if (existsSync(folder)) throw recoveryError('RESTORE_FOLDER_TAKEN', { context: { folder, group } });
-    await rm(draft, { recursive: true, force: true });
-    await makeFolder(draft);
-    const lineage = await restoreInto(await groupFolder(dataDir.folder, group, draft), { id: name, position, content });
-    await renameFile(draft, folder);
-    await syncFolder(dirname(folder));
-    return lineage;
-  } catch (cause) {
-    await rm(draft, { recursive: true, force: true });
-    throw cause;
-  } finally {
-    await dataDir.release();
-  }
+export async function beginGroup({
+  dataDir,
+  name,
+  ...group
+}: NewGroup & Pick<RestoreOptions, 'dataDir' | 'name'>): Promise<string> {
+  refuseFolderOfProgram(dataDir);
+  const [lineage] = await writeNewGroups({ dataDir, name }, [group]);
+  return lineage as string;
 }
 
 /** The data that a stopped server has of its group. */
@@ -166,7 +161,7 @@ export async function continueFromSurvivor(
   const lineage = randomDigits();
   const stopped = await stoppedRole(roles, group, lineage);
   if (stopped.state === undefined) throw recoveryError('RECOVERY_ROLE_UNKNOWN', { context: { group } });
-  const dataDir = await openDataDirAsOwner(path);
+  const dataDir = await openDataDirAsOwner(path, contentFoldersOf(roles));
   try {
     const folder = await groupFolder(dataDir.folder, group);
     await finishSwap(folder);
@@ -267,22 +262,22 @@ export interface ForkedGroups {
  * Makes the Raft groups in a stopped node's data directory those of a new cluster, with the same data. Directories that
  * are forked with the same label belong together if they start together. They forget the addresses of the cluster from
  * which they were copied, and can never connect to it.
- * @throws GrpError RECOVERY_NO_SERVER, NODE_DATA_DIR_LOCKED
+ * @throws GrpError RECOVERY_NO_SERVER, RECOVERY_COPY_INCOMPLETE, and as `openDataDir`
  */
 export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = []): Promise<ForkedGroups> {
   const checks = { dataDir: required(is.string), label: required(is.string), singleCopy: is.flag };
   const { dataDir: path, label, singleCopy = false } = checkOptions('forkGroups', options, checks);
   refuseFolderOfProgram(path);
-  const all = await listGroups(path);
+  const all = await groupsIn(path);
   if (all.length === 0) throw noServer(path, undefined, all);
-  const { continueAlone, finishSwap, randomDigits } = await import('@grp/raft/internal');
+  const { continueAlone, finishSwap, inspectRemains, lostEntries, randomDigits } = await import('@grp/raft/internal');
   const { forkedMemory } = await import('@grp/raft/protocol');
   const stoppedRoles = singleCopy
     ? await Promise.all(all.map((group) => stoppedRole(roles, group, randomDigits())))
     : [];
-  const dataDir = await openDataDirAsOwner(path);
+  const dataDir = await openDataDirAsOwner(path, contentFoldersOf(roles));
   const lineage = lineageOfFork(label);
-  const [groups, lackedFiles]: [string[], string[]] = [[], []];
+  const lackedFiles: string[] = [];
 
   async function forkWithOthers(
     folder: ServerFolder,
@@ -297,29 +292,41 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
   }
 
   try {
-    await forgetPeers(dataDir.folder);
-    await saveLabelOfFork(dataDir.folder, label);
+    // All groups are checked before the first one changes.
+    const servers = [];
     for (const [at, group] of all.entries()) {
-      const folder = await groupFolder(dataDir.folder, group);
+      const [folder, stopped] = [await groupFolder(dataDir.folder, group), stoppedRoles[at]];
       await finishSwap(folder);
       const identity = await folder.readIdentity();
       if (identity === undefined) continue;
-      groups.push(group);
-      const stopped = stoppedRoles[at];
+      servers.push({ folder, identity, stopped });
+
+      if (stopped === undefined) {
+        // If no other copy has these entries, the fork never elects a leader.
+        const entries = await lostEntries(folder);
+        if (entries !== undefined)
+          throw recoveryError('RECOVERY_COPY_INCOMPLETE', { context: { folder: folder.path, entries } });
+      } else {
+        const { remains } = await inspectRemains(folder, identity);
+        await stopped.keepContent(dataDir, stopped.factsOf(remains, dataDir).lost?.contentKeptIn);
+      }
+    }
+
+    await forgetPeers(dataDir.folder);
+    await saveLabelOfFork(dataDir.folder, label);
+    for (const { folder, identity, stopped } of servers) {
       if (stopped === undefined) await forkWithOthers(folder, identity);
       else {
         const prepare = async (remains: Remains): Promise<readonly Uint8Array[]> => {
           for (const file of (await stopped.state?.lackedFiles?.(dataDir.folder)) ?? []) lackedFiles.push(file);
-          const facts = stopped.factsOf(remains, dataDir);
-          await stopped.keepContent(dataDir, facts.lost?.contentKeptIn);
-          return stopped.lastCommands(facts);
+          return stopped.lastCommands(stopped.factsOf(remains, dataDir));
         };
         // A snapshot replaces the entries, and so the addresses in them.
         const survivor = await stopped.survivor(folder, dataDir);
         await continueAlone(folder, { ...survivor, identity, lineage, replacesGroup: false, prepare });
       }
     }
-    return { groups, lineage, ...(singleCopy && { lackedFiles }) };
+    return { groups: servers.map(({ folder }) => folder.group), lineage, ...(singleCopy && { lackedFiles }) };
   } finally {
     await dataDir.release();
   }
@@ -333,7 +340,7 @@ export function refuseFolderOfProgram(folder: string): void {
 /** Returns the wanted group, or the only one in the directory. */
 async function findGroup(dataDir: string, wanted: string | undefined): Promise<string> {
   refuseFolderOfProgram(dataDir);
-  const groups = await listGroups(dataDir);
+  const groups = await groupsIn(dataDir);
   const [only, ...others] = groups;
   if (wanted === undefined && others.length > 0)
     throw recoveryError('RECOVERY_GROUP_NEEDED', { context: { folder: dataDir, groups: groups.join(', ') } });

@@ -1,10 +1,10 @@
 // Checks a backup of a cluster, and fills a data directory from it.
-import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { unlessMissing } from '@grp/core';
 import { filesGroup } from '@grp/core/judgement';
-import { checkBackup, restoreGroup } from '@grp/node';
-import { renameFile, syncFolder } from '@grp/storage/node';
+import { listGroups } from '@grp/host/raft';
+import { restoreGroups } from '@grp/host/recovery';
+import { checkBackup } from '@grp/node';
+import { roleDefinitions } from '@grp/node/internal';
 import { checkStoreBackup } from '../dfs/backup.ts';
 import type { GrpCommand } from '../../frame/base.ts';
 import { cliError } from '../../frame/errors.ts';
@@ -21,10 +21,10 @@ interface FirstNode {
   readonly name: string;
 }
 
-/** Reads one file of a backup with progress. After Ctrl-C, the next progress report ends the work. */
+/** Reads files of a backup with progress. After Ctrl-C, the next progress report ends the work. */
 async function withProgress(
   grp: GrpCommand,
-  { group, bytes }: SavedPart,
+  { group, bytes }: Pick<SavedPart, 'group' | 'bytes'>,
   read: (onProgress: OnProgress) => Promise<unknown>,
 ): Promise<void> {
   const leftover = () => ['nothing was changed', 'Run the command again.'] as const;
@@ -36,7 +36,6 @@ async function withProgress(
       progress.add(done - seen);
       seen = done;
     });
-    signal.throwIfAborted();
   });
 }
 
@@ -59,7 +58,7 @@ export async function checkCluster(grp: GrpCommand, { path, parts }: Backup): Pr
  */
 export async function restoreCluster(grp: GrpCommand, { path, parts }: Backup, node: FirstNode): Promise<void> {
   const { dataDir } = node;
-  const there = (await readdir(join(dataDir, 'raft')).catch(unlessMissing)) ?? [];
+  const there = await listGroups(dataDir);
   if (there.length > 0) throw cliError('RESTORE_DIRECTORY_TAKEN', { context: { dataDir, groups: there.join(', ') } });
 
   const groups = parts.filter(({ group }) => group !== filesGroup);
@@ -68,17 +67,16 @@ export async function restoreCluster(grp: GrpCommand, { path, parts }: Backup, n
   if (groups.length > 0) await whileRestoring(path, () => writeGroups(grp, path, groups, node), { isLastStep });
 }
 
-async function writeGroups(grp: GrpCommand, path: string, groups: readonly SavedPart[], { dataDir, name }: FirstNode) {
-  const draft = join(dataDir, 'restoring');
-  await rm(draft, { recursive: true, force: true });
-  try {
-    for (const part of groups) {
-      const file = join(path, part.file);
-      await withProgress(grp, part, (onProgress) => restoreGroup({ file, dataDir: draft, name, onProgress }));
-    }
-    await renameFile(join(draft, 'raft'), join(dataDir, 'raft'));
-    await syncFolder(dataDir);
-  } finally {
-    await rm(draft, { recursive: true, force: true });
-  }
+async function writeGroups(grp: GrpCommand, path: string, groups: readonly SavedPart[], node: FirstNode) {
+  const bytesOf = (parts: readonly SavedPart[]): number => parts.reduce((sum, { bytes }) => sum + bytes, 0);
+  const all = { group: groups.map(({ group }) => group).join(', '), bytes: bytesOf(groups) };
+  const roles = roleDefinitions.map((definition) => ({ definition }));
+
+  await withProgress(grp, all, (onProgress) => {
+    const backups = groups.map(({ file }, at) => ({
+      file: join(path, file),
+      onProgress: (done: number) => onProgress(bytesOf(groups.slice(0, at)) + done),
+    }));
+    return restoreGroups(node, backups, roles);
+  });
 }

@@ -2,6 +2,7 @@
 import { GrpError, sleep, systemErrorCode, type Clock, type Logger } from '@grp/core';
 
 const lateCodes: readonly string[] = [
+  'DISK_LINK_DANGLING',
   'NETWORK_ADDRESS_UNAVAILABLE',
   'NETWORK_ADVERTISE_UNKNOWN',
   'NETWORK_HOST_UNKNOWN',

@@ -1,5 +1,3 @@
-import { readdir } from 'node:fs/promises';
-import { join } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import { defined, exitCodes, shellWord, sanitizeText } from '@grp/core';
 import { filesGroup, roleOfGroup } from '@grp/core/judgement';
@@ -268,7 +266,7 @@ function forkText(groups: readonly string[], label: string, lackedFiles: readonl
 const RaftFork = command(GrpCommand, {
   summary: 'Make a cluster of its own from copied data directories',
   description: `For example, to make staging from the disks of production. Run it on each copy, with the same label. Then start the copies with this label and their own --join. They keep their data, forget the addresses of the old cluster, and can never connect to it.
-Copy the disks of all voters at the same moment. With only one copy, give --single-copy: its server becomes the only voter, and the command names the stored files that it lacks.`,
+Copy the disks of all voters while they are stopped, or take snapshots at the same moment. With only one copy, give --single-copy: its server becomes the only voter, and the command names the stored files that it lacks.`,
   examples: {
     'On each host of staging': 'grp raft fork --data-dir /var/lib/grp --label staging',
     'From one copy, for a script': 'grp raft fork --data-dir /var/lib/grp --label staging --single-copy --json',
@@ -382,10 +380,11 @@ export const raftCommands = {
       limit: whole('number of entries (default: 100)', 1, 1_000_000_000),
     },
     async run({ flags }) {
+      const { listGroups } = await import('@grp/host/raft');
       const { readRaftLog } = await import('@grp/node');
       const dataDir = flags['data-dir'] ?? (await localData(flags));
       const { entries, ...log } = await readRaftLog(dataDir, flags.group);
-      const leftOut = flags.group === undefined && sayLeftOut(this, await readdir(join(dataDir, 'raft')), log.group);
+      const leftOut = flags.group === undefined && sayLeftOut(this, await listGroups(dataDir), log.group);
       const limit = flags.limit ?? shownDefault;
       const from = flags.from ?? Math.max(log.firstIndex, log.lastIndex - limit + 1);
       if (this.jsonEnabled()) this.emit(document('grp.raft.log/1', { ...log, ...leftOut }));
