@@ -34,6 +34,7 @@ export class GroupJoiner {
   #again = new AbortController();
   /** The user's seeds in the running attempt. */
   #given: readonly Address[] = [];
+  #lastFailure = '';
   isJoined = false;
   /** It was given seeds that do not include itself, and no `expect`. So it creates no group by itself. */
   isJoinOnly: boolean;
@@ -90,7 +91,9 @@ export class GroupJoiner {
       if (signal.aborted) return true;
       if (this.#again.signal.aborted) return false;
       if (cause instanceof GrpError && (cause.kind === 'conflict' || cause.kind === 'usage')) throw cause;
-      logger.log('warn', 'gms.join-failed', { attempt, message: causeText(cause) });
+      const message = causeText(cause);
+      logger.log(message === this.#lastFailure ? 'info' : 'warn', 'gms.join-failed', { attempt, message });
+      this.#lastFailure = message;
       return false;
     }
   }

@@ -31,6 +31,10 @@ interface GmsContext extends RoleContext {
 
 const defaultGroup = 'default';
 const rememberedMax = 64;
+// Remembered members are no quorum: the others may run the group behind a partition. So the operator decides.
+const joinOnlyAdvice =
+  'a node with only --join creates no multicast group: start its seed, or restart the running nodes with --expect and their number';
+const expectAdvice = 'start the other nodes, or restart the running ones with a lower --expect';
 
 /**
  * Connects a group with its port, swim's failure detector, the seeds, the event stream, the metrics and the HTTP API.
@@ -40,6 +44,7 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
   const { options, clock, recorder } = context;
   if (recorder !== undefined) skipGroupLog(recorder);
   const { group: name = defaultGroup, delivery = 'agreed' } = own;
+  const { expect = 1 } = options.given;
   const worker = new Worker();
   const member = createMember(context, worker);
   const { group } = member;
@@ -55,6 +60,7 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
   const tail = new EventHub(clock, options.config, tailLines);
   const gone = watchGone(clock, group);
   const cancels = [...followGroup(context, { group, worker, peers, counts, tail }), gone.close];
+  const lacksGroup = (): boolean => joiner.isJoinOnly && !joiner.isJoined && !group.isGroupFound;
   return {
     start: () => joiner.start(),
     async stop(how) {
@@ -73,10 +79,13 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
       if (trouble === undefined) return undefined;
       const silent = member.silentPeers();
       const reason = silent.length === 0 ? trouble : `${trouble}; no response over UDP from ${silent.join(', ')}`;
+      if (lacksGroup()) return { code: 'group', reason: `${reason}; ${joinOnlyAdvice}` };
+      if (expect > 1 && !joiner.isJoined && remembered.members.length > 0)
+        return { code: 'group', reason: `${reason}; ${expectAdvice}` };
       return { code: status === 'joined' ? 'lagging' : 'group', reason };
     },
     joined: () => member.hasHeardOthers(),
-    lacksGroup: () => joiner.isJoinOnly && !joiner.isJoined && !group.isGroupFound,
+    lacksGroup,
     routes: (app) =>
       gmsRoutes(app, {
         facts: { group, worker, name, delivery },

@@ -8,7 +8,7 @@ import { describe, expect, test } from 'vitest';
 import { advertisedPort } from '../src/network/ports.ts';
 import type { DataDir } from '../src/data/data-dir.ts';
 import type { ResolvedOptions } from '../src/options/options.ts';
-import { checkBind, namedPeers, openAddressKeeper, warnOfAdvertised } from '../src/network/own-address.ts';
+import { checkBind, namedPeers, openAddressKeeper, warnOfAdvertised, warnOfBind } from '../src/network/own-address.ts';
 
 const names: Readonly<Record<string, string>> = { far: '192.0.2.1', six: '[2001:db8::1]', near: '127.0.1.1' };
 
@@ -78,4 +78,16 @@ test.each([false, true])('the address is stored once the node works with others 
   expect(clock.pendingCount).toBe(0);
   await keeper?.close();
   expect(stored()).toEqual({ schema: 'grp.node.address/1', host: '10.0.0.5' });
+});
+
+test.each([
+  [undefined, '192.0.2.1:7946', true],
+  [undefined, '127.0.0.1:7954', false],
+  ['127.0.0.1', '192.0.2.1:7946', false],
+])('with bind %s and the remembered peer %s, a warning names the flag: %s', (bind, peer, warns) => {
+  const lines: unknown[] = [];
+  const logger = { log: (...line: unknown[]) => lines.push(line) };
+  warnOfBind({ given: { bind }, cluster: [], logger } as unknown as ResolvedOptions, [peer]);
+  const warning = ['warn', 'node.bind-needed', { hint: expect.stringContaining('--bind 0.0.0.0') }];
+  expect(lines).toMatchObject(warns ? [warning] : []);
 });

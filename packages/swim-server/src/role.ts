@@ -18,12 +18,13 @@ const peersFile = 'peers.json';
 export async function openSwimRole(context: RoleContext, own: SwimRoleOptions): Promise<RunningRole<Swim>> {
   const { options, clock, random, logger, publish, recorder } = context;
   const swim = createMember(context, own);
-  const remembered = await rememberedSeeds(context, swim);
-  const peers = openPeersFile(context, peersFile, () => livingPeers(swim));
+  const stored = await loadPeers(context, peersFile);
+  const peers = openPeersFile(context, peersFile, peersToStore(context, swim, stored));
   const joiner = new Joiner({
     swim,
     seeds: options.seeds,
-    remembered,
+    remembered: rememberedSeeds(context, swim, stored),
+    wasMember: stored.length > 0,
     clock,
     random: random.fork('join'),
     logger,
@@ -42,6 +43,7 @@ export async function openSwimRole(context: RoleContext, own: SwimRoleOptions): 
     if (recorder !== undefined) noteMemberEvent(recorder, body);
     publish(body);
     peers?.changed();
+    joiner.noteMembers();
     const end = endOf(event);
     if (end !== undefined) context.fail(end);
   });
@@ -126,10 +128,31 @@ function livingPeers(swim: Swim): readonly Peer[] {
   return others.map(({ name, address }) => ({ name, address }));
 }
 
+/**
+ * Returns the function that lists the peers for the next start: the live members, and those that have gone but are still
+ * Raft servers. Example: b and c were each stopped while the other was down. Without a, they are still a majority.
+ */
+function peersToStore({ host }: RoleContext, swim: Swim, stored: readonly Peer[]): () => readonly Peer[] {
+  let known = stored;
+  const mayBeServer = (name: string): boolean =>
+    host.groups().some(({ manager }) => {
+      const servers = manager.servers(); // none while the log is not open
+      return servers.length === 0 || servers.some((id) => manager.nodeOf(id) === name);
+    });
+
+  return () => {
+    const living = livingPeers(swim);
+    if (living.length === 0) return [];
+    const names = new Set(living.map(({ name }) => name));
+    known = [...living, ...known.filter(({ name }) => !names.has(name) && mayBeServer(name)).slice(0, rememberedMax)];
+    return known;
+  };
+}
+
 /** Stored addresses of other members, except this node and the seeds. */
-async function rememberedSeeds(context: RoleContext, swim: Swim): Promise<string[]> {
+function rememberedSeeds(context: RoleContext, swim: Swim, stored: readonly Peer[]): string[] {
   const known: ReadonlySet<string> = new Set([swim.self.address, ...context.options.seeds]);
-  const addresses = (await loadPeers(context, peersFile)).map(({ address }) => address);
+  const addresses = stored.map(({ address }) => address);
   return addresses.filter((address) => !known.has(address)).slice(0, rememberedMax);
 }
 

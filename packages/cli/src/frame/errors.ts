@@ -97,7 +97,7 @@ export const cliError = defineErrors({
   },
   CLI_JOIN_TIMEOUT: {
     kind: 'unreachable',
-    message: 'None of the seeds responded within $timeoutMs ms: $seeds.',
+    message: 'None of the seeds responded within $timeoutMs ms: $seeds. The role $role needs one to join.',
     hint: `Check their addresses, and that they run with the same --key-file and --label: ${grp} doctor --peer HOST:PORT. With --timeout 0, the node waits without a limit.`,
   },
   CLI_NODE_ANSWER: {
@@ -149,8 +149,9 @@ export const cliError = defineErrors({
   },
   GMS_NO_GROUP: {
     kind: 'unreachable',
-    message: 'The seeds have responded, but no member of the multicast group $group has within $timeoutMs ms: $seeds.',
-    hint: 'Check --group. In a new cluster, start all nodes with --expect and their number.',
+    message:
+      'Other nodes have responded, but the role $role has not found its group $group within $timeoutMs ms: $reason.',
+    hint: 'Check --role and --group of the other nodes. In a new cluster, start all nodes with --expect and their number.',
   },
   GMS_NO_MEMBERS: {
     kind: 'not-found',

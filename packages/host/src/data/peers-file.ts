@@ -1,6 +1,6 @@
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { formatAddress, problemOf, tryParseAddress, type Cancel } from '@grp/core';
+import { formatAddress, problemOf, silentLogger, tryParseAddress, type Cancel } from '@grp/core';
 import { readText, writeAtomically } from './data-dir.ts';
 import type { HostContext } from '../options/options.ts';
 import type { Peer } from '../roles/running-role.ts';
@@ -99,8 +99,18 @@ export async function loadPeers({ dataDir, logger }: PeersContext, name: string)
 
 /** Deletes the files of all roles from a copied data directory, so that its node does not join the original cluster. */
 export async function forgetPeers(folder: string): Promise<void> {
-  const names = (await readdir(folder)).filter((name) => /^(?:peers|[\w-]+-peers-.*)\.json$/.test(name));
-  await Promise.all(names.map((name) => rm(join(folder, name), { force: true })));
+  await Promise.all((await peersFiles(folder)).map((name) => rm(join(folder, name), { force: true })));
+}
+
+/** The addresses in the files of all roles. Each role reports its own file if it cannot be used. */
+export async function rememberedAddresses(context: PeersContext): Promise<readonly string[]> {
+  const names = context.dataDir === undefined ? [] : await peersFiles(context.dataDir.folder);
+  const peers = await Promise.all(names.map((name) => loadPeers({ ...context, logger: silentLogger }, name)));
+  return peers.flat().map(({ address }) => address);
+}
+
+async function peersFiles(folder: string): Promise<readonly string[]> {
+  return (await readdir(folder)).filter((name) => /^(?:peers|[\w-]+-peers-.*)\.json$/.test(name));
 }
 
 function parsePeers(text: string): readonly Peer[] {

@@ -33,6 +33,8 @@ export interface HostStatus {
   readonly raftGroups?: readonly string[];
   /** Until the node has joined: its seeds, such as `10.0.0.1:7946 (connection refused)`. Empty in the first second. */
   readonly silentSeeds?: readonly string[];
+  /** Its data directory remembers other members from an earlier start, so it needs no seed. Otherwise absent. */
+  readonly wasMember?: boolean;
   /** The address that the node tells other nodes, and why. Nodes of earlier versions do not report it. */
   readonly advertised?: Advertised;
   /** What roles say about themselves for the console, by role. */

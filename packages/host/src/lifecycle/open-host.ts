@@ -8,6 +8,7 @@ import { ConnectionGuard } from '../network/connection-guard.ts';
 import { forbiddenIn, type DataDir, type DataDisk } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
 import type { History } from '../data/history.ts';
+import { rememberedAddresses } from '../data/peers-file.ts';
 import { hostEvents, hostHandle } from './host-handle.ts';
 import { createMetrics } from '../health/host-metrics.ts';
 import type { Host, HostEvent } from '../host.ts';
@@ -17,7 +18,7 @@ import { announceTlsName, livingMembers, type Membership } from '../roles/member
 import { Registry } from '@grp/core/metrics';
 import { encrypted, type Networks } from '../network/networks.ts';
 import type { HostContext, ResolvedOptions } from '../options/options.ts';
-import type { AddressKeeper } from '../network/own-address.ts';
+import { warnOfBind, type AddressKeeper } from '../network/own-address.ts';
 import { OwnForwarding } from '../network/forwarded-ports.ts';
 import type { HostParts, RoleStop } from '../network/ports.ts';
 import { processCapacities, processLimits } from '../health/process-limits.ts';
@@ -90,6 +91,8 @@ export class OpenHost {
           () => ({ clock: this.#resources.parts.clock, logger: this.#resources.options.logger }),
         );
   #endpoints: Endpoints = {};
+  /** The addresses of other members from before this start. */
+  #remembered: readonly string[] = [];
   #membership: Membership | undefined;
   /** Undefined: no role is replicated. */
   #raft: RaftHost | undefined;
@@ -182,6 +185,7 @@ export class OpenHost {
   async open(): Promise<Host> {
     const { name, options, opened, history } = this.#resources;
     const control = this.#control();
+    this.#remembered = await rememberedAddresses(this.#context());
     this.#connections?.start();
     opened.push({ what: 'connection guard', run: async () => this.#connections?.stop() });
     this.#clients.start();
@@ -383,6 +387,8 @@ export class OpenHost {
       if (this.#lifecycle.state === 'starting') await role.start?.();
       if (this.#lifecycle.state === 'starting' && role.service === this.#membership) this.#announceName();
     }
+    this.#remembered = [...this.#remembered, ...this.#groups().flatMap((group) => group.remembered)];
+    warnOfBind(this.#resources.options, this.#remembered);
     void this.#forwarding.run(this.#allPorts(), this.#membership);
   }
 
@@ -510,6 +516,7 @@ export class OpenHost {
       ports: this.#allPorts(),
       ...(networks.advertised && { advertised: networks.advertised }),
       raftGroups: this.#groups().map((group) => group.name),
+      ...(this.#remembered.length > 0 && { wasMember: true }),
       ...defined({ silentSeeds: this.#seeds.silent() }),
       ...Object.fromEntries(this.#all().flatMap((role) => Object.entries(role.status?.() ?? {}))),
       ...(summaries.length > 0 && { summaries: Object.fromEntries(summaries) }),

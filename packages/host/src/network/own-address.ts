@@ -2,7 +2,15 @@
 import { stat } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
-import { parseRecord, problemOf, tryParseAddress, type Cancel, type Clock, type Logger } from '@grp/core';
+import {
+  parseRecord,
+  problemOf,
+  tryParseAddress,
+  type Cancel,
+  type Clock,
+  type GrpError,
+  type Logger,
+} from '@grp/core';
 import {
   chooseHostAddress,
   hostAddresses,
@@ -142,8 +150,23 @@ export async function checkBind({ given, seeds, cluster }: ResolvedOptions, peer
   if (given.bind !== undefined || cluster.length > 0 || peers.numeric.some(isOwnHost)) return;
   const hosts = await peers.resolved();
   if (hosts.length === 0 || hosts.some(isOwnHost) || (await peers.hasUnknown())) return;
+  throw bindNeeded(seeds, hosts);
+}
+
+/** As `checkBind`, for the peers that a data directory remembers. It only warns, because the node may be meant to run alone. */
+export function warnOfBind({ given, cluster, logger }: ResolvedOptions, remembered: readonly string[]): void {
+  if (given.bind !== undefined || cluster.length > 0) return;
+  const hosts = new Set(remembered.flatMap((address) => tryParseAddress(address)?.host ?? []));
+  const elsewhere = [...hosts].filter((host) => isIP(host) !== 0 && !isOwnHost(host)).slice(0, 3);
+  if (elsewhere.length === 0) return;
+
+  const { message, hint = '' } = bindNeeded(elsewhere, elsewhere);
+  logger.log('warn', 'node.bind-needed', { problem: `The data directory remembers a cluster. ${message}`, hint });
+}
+
+function bindNeeded(seeds: readonly string[], hosts: readonly string[]): GrpError {
   const everywhere = hosts.some((host) => isIP(host) === 4) ? '0.0.0.0' : '[::]';
-  throw nodeError('NODE_BIND_NEEDED', { context: { seeds: seeds.join(', '), everywhere } });
+  return nodeError('NODE_BIND_NEEDED', { context: { seeds: seeds.join(', '), everywhere } });
 }
 
 /** Logs a warning if other hosts cannot reach an address, because it is loopback or a container bridge. */

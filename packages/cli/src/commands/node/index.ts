@@ -96,7 +96,7 @@ export const NodeStart = command(GrpCommand, {
   summary: 'Run a node until Ctrl-C',
   description: `In a terminal, shows how to use the node, and then members, leaders and warnings. Without one, or with --log-level or --log-format, logs to stderr, and stdout gets one line when the node works. On Ctrl-C, the node leaves the cluster.
 On SIGHUP, the node opens its log file again and reads log level, keys, token and certificates again.
-With --join, the node gives up if no seed responds within --timeout (0: never; default: 30s with the roles swim, gms or dfs, otherwise never). It waits as long for an address, a name or a disk that is not there yet.
+With --join, a new node gives up if no seed responds within --timeout (0: never; default: 30s with the roles swim, gms or dfs, otherwise never). It waits as long for an address, a name or a disk that is not there yet. A node that has been a member needs no seed, and gives up on the others only if --timeout is given.
 In the file of --config, each role has a section with its options and settings, such as "dfs: { limits: { filesMax: 2000000 } }". Those of the node itself are under "host:".
 A role of your own is a module whose default export comes from defineRole of @grp/host. To see its flags, add its --role to --help.`,
   usage: 'node start [--role ROLE,...] [FLAGS]',

@@ -8,6 +8,7 @@ import { makeFolder } from '../cluster/state.ts';
 import { consoleFolder } from '../console/page.ts';
 import { cliError } from '../../frame/errors.ts';
 import { toGrpError, armSignals } from '../../frame/exit.ts';
+import { waitFor } from '../../frame/wait.ts';
 import { isBusy } from '../../entry.ts';
 import { whenPresent } from './late-start.ts';
 import type { TerminalView } from './terminal-view.ts';
@@ -36,7 +37,7 @@ export interface NodeSpec {
   readonly shutdownWaitMs?: number | undefined;
   /** The node ends if no seed responds within this time, or if its address, name or disk does not come. 0: never. */
   readonly joinTimeoutMs: number;
-  /** True: this time also counts for replicated roles, which otherwise wait for their seeds without a limit. */
+  /** True: this time also counts for replicated roles and former members, which otherwise wait without a limit. */
   readonly isTimeoutGiven?: boolean | undefined;
 }
 
@@ -115,20 +116,23 @@ export async function runNode(spec: NodeSpec, hooks: RunHooks): Promise<void> {
     const asked = interruption.wait();
     const join = limitJoin(node, spec);
     try {
-      const serving = await Promise.race([
-        join.untilReady().then(() => true),
-        Promise.race([asked, stopped]).then(() => false),
-      ]);
-      if (serving) {
+      const ended = Promise.race([asked, stopped, join.late]).then(() => false);
+      const announced = Promise.race([join.untilReady().then(() => true), ended]).then(async (isReady) => {
+        if (!isReady) return false;
         const ready = readyDocument(node);
         if (spec.readyFile !== undefined) await writeReady(spec.readyFile, ready);
         onReady(ready, node);
-        const running =
-          jobs &&
-          scheduled?.startJobs(jobs, { node, logger, tags: spec.options.roleOptions?.swim?.tags ?? spec.options.tags });
-        await Promise.race([asked, stopped, join.late]);
-        await running?.close(spec.shutdownWaitMs);
-      }
+        return true;
+      });
+
+      const tags = spec.options.roleOptions?.swim?.tags ?? spec.options.tags;
+      const mayRunJobs = jobs !== undefined && (await untilJobsMayRun(node, announced));
+      const running = mayRunJobs ? scheduled?.startJobs(jobs, { node, logger, tags }) : undefined;
+      await Promise.all([announced, ended]).catch(async (cause: unknown) => {
+        if (node.status().state === 'running') await running?.close();
+        throw cause;
+      });
+      await running?.close(spec.shutdownWaitMs);
     } finally {
       join.cancel();
       await node.close();
@@ -139,6 +143,17 @@ export async function runNode(spec: NodeSpec, hooks: RunHooks): Promise<void> {
     process.off('SIGHUP', onHangup);
     interruption.disarm();
   }
+}
+
+/** Jobs need only kv, so on a former member they wait for no other role. False: the node has ended before. */
+async function untilJobsMayRun(node: Node, announced: Promise<boolean>): Promise<boolean> {
+  const hasKv = (): boolean => {
+    const { state, wasMember, notReady } = node.status();
+    return state === 'running' && wasMember === true && notReady.every(({ role }) => role !== 'kv');
+  };
+  const over = new AbortController();
+  const returned = waitFor(hasKv, { timeoutMs: Infinity, everyMs: 1_000, signal: over.signal });
+  return (await Promise.race([announced, returned]).finally(() => over.abort())) === true;
 }
 
 function shownIn(view: TerminalView, logger: NodeLogger): NodeLogger {
@@ -185,17 +200,19 @@ function limitJoin(node: Node, { options, joinTimeoutMs, isTimeoutGiven = false 
   let timer: NodeJS.Timeout | undefined;
   let isWaiting = true;
   const check = (): void => {
-    const { silentSeeds, notReady } = node.status();
-    if (!isWaiting && !(isTimeoutGiven && silentSeeds !== undefined)) return;
-    const given = (options.join ?? []).join(', ');
-    const timeoutMs = joinTimeoutMs;
-    if ((node.swim?.members().length ?? 0) <= 1) {
-      const seeds = silentSeeds?.join(', ') || given;
-      return late.reject(cliError('CLI_JOIN_TIMEOUT', { context: { seeds, timeoutMs } }));
+    const { silentSeeds, notReady, wasMember = false } = node.status();
+    const isLate = isTimeoutGiven ? isWaiting || silentSeeds !== undefined : isWaiting && !wasMember;
+    if (!isLate) return;
+
+    const waiting = notReady.find(({ code }) => ['no-seed', 'unfounded', 'group'].includes(code)) ?? notReady[0];
+    const { role = options.roles.join(','), reason = '' } = waiting ?? {};
+    const context = { role, seeds: (options.join ?? []).join(', '), timeoutMs: joinTimeoutMs };
+    if (role === 'swim' || (node.swim?.members().length ?? 0) <= 1) {
+      const seeds = silentSeeds?.join(', ') || context.seeds;
+      return late.reject(cliError('CLI_JOIN_TIMEOUT', { context: { ...context, seeds } }));
     }
-    const unfounded = notReady.find(({ code }) => code === 'unfounded')?.role;
-    const group = unfounded ?? options.roleOptions?.gms?.group ?? options.group ?? 'default';
-    late.reject(cliError('GMS_NO_GROUP', { context: { seeds: given, timeoutMs, group } }));
+    const group = role === 'gms' ? (options.roleOptions?.gms?.group ?? options.group ?? 'default') : role;
+    late.reject(cliError('GMS_NO_GROUP', { context: { ...context, group, reason } }));
   };
   return {
     late: late.promise,
