@@ -76,7 +76,7 @@ test.for(rows)('with $name, two nodes serve their data after $signal', { timeout
   const { folder, address, start, stop, ask, status } = await threeNodes(row.way);
   const path = (name: string): string => join(folder, name);
   writeFileSync(path('file'), randomBytes(300_000));
-  writeFileSync(path('jobs.yaml'), `touch:\n  every: 1s\n  command: touch ${path('ran')}\n`);
+  writeFileSync(path('jobs.yaml'), `touch:\n  cron: * * * * * *\n  command: touch ${path('ran')}\n`);
   const login = ['--dir', path('login')];
 
   for (const at of all) start(at, '--timeout', '0');
