@@ -54,7 +54,7 @@ async function withNode(options: Partial<NodeOptions>, use: (node: Node) => Prom
 
 async function succeeds(...argv: string[]): Promise<Record<string, unknown>> {
   const outcome = await grp(...argv, '--json');
-  expect(outcome.code, outcome.stdout).toBe(0);
+  if (outcome.code !== 0) throw new Error(`${argv.join(' ')}: ${outcome.stdout}`);
   return outcome.lines.at(-1) ?? {};
 }
 

@@ -60,7 +60,7 @@ async function threeNodes(way: Way) {
   async function ask(at: number, argv: readonly string[], text = ''): Promise<unknown> {
     let last: Awaited<ReturnType<typeof runGrp>> | undefined;
     const works = async (): Promise<boolean> => {
-      expect(running.get(at)?.child.exitCode, running.get(at)?.stderr()).toBeNull();
+      if (running.get(at)?.child.exitCode !== null) throw new Error(`n${at} has ended: ${running.get(at)?.stderr()}`);
       last = await runGrp(...argv, '--node', `http://${address(at, 7)}`);
       return last.code === 0 && JSON.stringify(last.documents).includes(text);
     };

@@ -10,7 +10,7 @@ function reason(status: Partial<RaftStatus>, isRemoved = false, silent = ''): st
   const configuration = { voters, outgoing: [], learners: ['d'], addresses: {} };
   const whole = { id: 'a', leader: 'b', isCaughtUp: true, isRecovering: false, configuration, ...status } as RaftStatus;
   const known = voters.map((id) => ({ id, node: id, isSilent: id === silent }));
-  const found = notReadyBy('chat', whole, isRemoved, known as never);
+  const found = notReadyBy('chat', whole, isRemoved, known);
   return found && withCommand(found, { group: 'chat', id: whole.id, address: 'h:7950', dataDir: '/data' }).reason;
 }
 

@@ -161,7 +161,7 @@ export function warnOfBind({ given, cluster, logger }: ResolvedOptions, remember
   if (elsewhere.length === 0) return;
 
   const { message, hint = '' } = bindNeeded(elsewhere, elsewhere);
-  logger.log('warn', 'node.bind-needed', { problem: `The data directory remembers a cluster. ${message}`, hint });
+  logger.log('warn', 'node.bind-needed', { problem: message, hint });
 }
 
 function bindNeeded(seeds: readonly string[], hosts: readonly string[]): GrpError {
