@@ -94,16 +94,17 @@ const indirectPing = msgpack.converted<Body<'indirect-ping'>, WireIndirectPing>(
 
 export const ack = msgpack.struct<Body<'ack'>>({ Payload: ['payload', msgpack.view], SeqNo: ['sequence', u32] });
 
-const accusation = msgpack.converted<Body<'suspect'>, Body<'suspect'>>(
-  msgpack.struct<Body<'suspect'>>({
+const accusation = msgpack.converted<Body<'dead'>, Required<Body<'dead'>>>(
+  msgpack.struct<Required<Body<'dead'>>>({
     From: ['from', msgpack.text],
     Incarnation: ['incarnation', u32],
     Node: ['node', msgpack.text],
+    Started: ['startedAt', size],
   }),
-  (body) => body,
-  (body, reader) => {
+  ({ from, incarnation, node, startedAt }) => ({ from, incarnation, node, startedAt }),
+  ({ startedAt, ...body }, reader) => {
     if (body.node === '') reader.fail('empty');
-    return body;
+    return startedAt ? { ...body, startedAt } : body;
   },
 );
 
@@ -173,6 +174,7 @@ export function encodeNode(node: NodeState): Uint8Array {
 
 /** The header of a push-pull exchange. The nodes and the user state follow it. */
 export interface PushPullHeader {
+  readonly ages: Uint8Array | undefined;
   readonly join: boolean;
   readonly known: Uint8Array | undefined;
   readonly nodeCount: number;
@@ -180,6 +182,7 @@ export interface PushPullHeader {
 }
 
 export const pushPullHeader = msgpack.struct<PushPullHeader>({
+  Ages: ['ages', msgpack.bytes],
   Join: ['join', msgpack.bool],
   Known: ['known', msgpack.bytes],
   Nodes: ['nodeCount', size],

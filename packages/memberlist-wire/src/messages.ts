@@ -40,7 +40,14 @@ export type Message =
       readonly versions: Uint8Array;
     }
   /** If `from` equals `node`, the node has left. */
-  | { readonly type: 'dead'; readonly incarnation: number; readonly node: string; readonly from: string }
+  | {
+      readonly type: 'dead';
+      readonly incarnation: number;
+      readonly node: string;
+      readonly from: string;
+      /** Only from grp members: which start of the node has ended, in Unix milliseconds. */
+      readonly startedAt?: number | undefined;
+    }
   /** The body may share memory with the datagram. */
   | { readonly type: 'user'; readonly body: Uint8Array };
 
@@ -70,6 +77,8 @@ export type StreamMessage =
        * only other members.
        */
       readonly known?: Uint8Array | undefined;
+      /** Only from grp members: for each dead node in order, the seconds since its failure, 4 bytes each. */
+      readonly ages?: Uint8Array | undefined;
     }
   | { readonly type: 'error'; readonly message: string };
 

@@ -180,7 +180,7 @@ function* readPushPull(
   header: Reader,
   { nodesMax, stateBytesMax }: StreamLimits,
 ): Reading<StreamMessage> {
-  const { join, known, nodeCount, userStateBytes } = pushPullHeader.read(header);
+  const { ages, join, known, nodeCount, userStateBytes } = pushPullHeader.read(header);
   if (nodeCount > nodesMax || userStateBytes > stateBytesMax) header.fail('too-long');
   if (header.problem !== undefined) return malformed(header.problem);
   const nodes: NodeState[] = [];
@@ -196,7 +196,7 @@ function* readPushPull(
     nodes.push(node);
   }
   const userState = yield* readTail(received, end, userStateBytes);
-  return { type: 'push-pull', join, nodes, userState, ...(known?.length && { known }) };
+  return { type: 'push-pull', join, nodes, userState, ...(known?.length && { known }), ...(ages?.length && { ages }) };
 }
 
 /** Reads the next map when all of it has arrived. Scans each byte at most twice, even if the pieces are small. */
@@ -304,8 +304,8 @@ function encodeBody(message: StreamMessage): Uint8Array {
       writer.raw(message.body);
       return undefined;
     }
-    const { join, known, userState } = message;
-    pushPullHeader.write(writer, { join, known, nodeCount: nodes.length, userStateBytes: userState.length });
+    const { ages, join, known, userState } = message;
+    pushPullHeader.write(writer, { ages, join, known, nodeCount: nodes.length, userStateBytes: userState.length });
     for (const node of nodes) writer.raw(node);
     writer.raw(userState);
     return undefined;

@@ -59,6 +59,13 @@ export const message: fc.Arbitrary<Message> = fc.oneof(
   fc.record({ type: fc.constant('nack' as const), sequence: u32 }),
   fc.record({ type: fc.constantFrom('suspect' as const, 'dead' as const), incarnation: u32, node: name, from: text }),
   fc.record({
+    type: fc.constant('dead' as const),
+    incarnation: u32,
+    node: name,
+    from: text,
+    startedAt: fc.integer({ min: 1, max: 2 ** 48 }),
+  }),
+  fc.record({
     type: fc.constant('alive' as const),
     incarnation: u32,
     node: name,
@@ -87,6 +94,7 @@ export const streamMessage: fc.Arbitrary<StreamMessage> = fc.oneof(
     join: fc.boolean(),
     nodes: fc.array(nodeState, { maxLength: 20 }),
     userState: bytes,
+    ages: fc.option(fc.uint8Array({ minLength: 4, maxLength: 80 }), { nil: undefined }),
     known: fc.option(fc.uint8Array({ minLength: 4, maxLength: 100 }), { nil: undefined }),
   }),
   fc.record({ type: fc.constant('error' as const), message: text }),
