@@ -11,7 +11,7 @@ import type {
 
 /** `suspect`: still a member. `left`: has left by itself. `down`: was declared failed. */
 export type MemberStatus = 'alive' | 'suspect' | 'down' | 'left';
-/** Texts that describe a member; at most 512 bytes when encoded. */
+/** Texts that describe a member; at most 512 bytes when encoded. The name `grp` is reserved. */
 export type Tags = Readonly<Record<string, string>>;
 
 /** A member as this node's list has it. */
@@ -56,7 +56,7 @@ export type SwimEvent =
       readonly name: string;
       readonly payload: Uint8Array;
       readonly from: string;
-      /** Responds once, ≤ 1,024 bytes; ignored after the query's deadline. */
+      /** Responds once; ignored after the query's deadline. 900 bytes always fit: the limit is 1,024 when encoded. */
       respond(payload: Uint8Array): void;
     }
   /** Another running member has this node's name and started earlier, so this node has stopped. */
@@ -68,9 +68,9 @@ export type SwimEvent =
 export interface QueryOptions {
   /** The bytes that the asked members get. */
   readonly payload?: Uint8Array;
-  /** Only members with these names are asked. */
+  /** Only members with these names are asked. An empty list asks all, as in Serf. */
   readonly names?: readonly string[];
-  /** Only members whose tags match these regular expressions are asked. */
+  /** Only members whose tags match these regular expressions (RE2) are asked. */
   readonly tags?: Readonly<Record<string, string>>;
   /** How long to wait for responses. Default: 16 × ⌈log10(n + 1)⌉ gossip intervals, as in Serf. */
   readonly timeoutMs?: number;
@@ -111,6 +111,8 @@ export interface KeyReport {
   /** For `list`: the number of members that have each key (in base64). */
   readonly keys: Readonly<Record<string, number>>;
   readonly errors: Readonly<Record<string, string>>;
+  /** The names of the members that did not respond, if there are any. */
+  readonly silent?: readonly string[];
 }
 
 /** The round trip to a member. */
@@ -159,7 +161,7 @@ export interface Swim {
    * @throws GrpError SWIM_EVENT_TOO_LONG (512 bytes)
    */
   sendEvent(name: string, payload: Uint8Array, options?: { readonly coalesce?: boolean }): void;
-  /** Asks members and collects the responses until the deadline. */
+  /** Asks members and collects the responses until the deadline. @throws GrpError SWIM_FILTER_INVALID */
   query(name: string, options?: QueryOptions): Promise<QueryResult>;
   readonly keys: {
     list(): Promise<KeyReport>;

@@ -1,21 +1,30 @@
 import { invariant, type Address, type Millis } from '@grp/core';
 import { encodeMessage, type Message } from '@grp/memberlist-wire';
-import { afterDeparture, pruneMember } from './departure.ts';
-import { encodeAlive, sendDatagram, spread, spreadJoin } from './gossip.ts';
-import { isLive, memberId, metaBytesMax, readMeta, type MemberFacts, type MemberRecord } from './members.ts';
+import { afterDeparture, makeRoomInList, pruneMember } from './departure.ts';
+import { encodeAlive, encodeDead, sendDatagram, spread, spreadAlive, spreadJoin } from './gossip.ts';
+import {
+  isLive,
+  isOversized,
+  memberId,
+  nameLengthMax,
+  readMeta,
+  type MemberFacts,
+  type MemberRecord,
+} from './members.ts';
 import { onOwnName } from './name-guard.ts';
 import { currentOutage } from './outage.ts';
 import { startProbe } from './ping.ts';
 import { confirmationsNeeded, scaledByMembers, understands } from './rules.ts';
 import { refute } from './self.ts';
 import { applyEarlyIntent } from './serf/intents.ts';
+import { noteCurrent } from './sleep.ts';
 import { canSweep, drop, emitMember, isOverloaded, noteFalseAlarm, type SwimState } from './state.ts';
 import { Suspicion } from './suspicion.ts';
 
 // Decides which messages about members are valid: alive, suspect, dead or left. SWIM §4.2, Lifeguard §IV-B.
 
 type News = Extract<Message, { type: 'alive' | 'suspect' | 'dead' }>;
-type Accusation = Omit<Extract<Message, { type: 'suspect' | 'dead' }>, 'type'>;
+type Accusation = Omit<Extract<Message, { type: 'dead' }>, 'type'>;
 
 /** How a claim came here. */
 interface ClaimSource {
@@ -25,6 +34,8 @@ interface ClaimSource {
   readonly known?: boolean;
   /** The member that said so, for a direct correction. */
   readonly sender?: Address | undefined;
+  /** It is the sender's own entry in a list. */
+  readonly isFirstHand?: boolean;
 }
 
 /**
@@ -36,17 +47,15 @@ export const incarnationMax = 0xf000_0000;
 const refutationsMax = 1_024;
 /** No higher incarnation is accepted from anybody. It leaves room below the end of the 32 bits in a message. */
 const incarnationEnd = 0xffff_0000;
-/** The longest name of a member, as in Serf. memberlist has no limit, so a peer could store any data here. */
-const nameLengthMax = 128;
 
 /** A message or a list says that a member is alive. */
 export function onAlive(
   swim: SwimState,
   facts: MemberFacts,
-  { origin = false, known: isKnown = false, sender }: ClaimSource = {},
+  { origin = false, known: isKnown = false, sender, isFirstHand = sender === facts.address }: ClaimSource = {},
 ): void {
   const { list, self, now } = swim;
-  if (facts.name.length > nameLengthMax || facts.meta.length > metaBytesMax) return drop(swim, 'member-size');
+  if (isOversized(facts)) return drop(swim, 'member-size');
   // With such a member in the list, all members would refuse each other's lists.
   if (!understands(facts.versions)) return drop(swim, 'versions');
   const record = list.get(facts.name);
@@ -54,7 +63,7 @@ export function onAlive(
   if (!isPlausible(swim, facts.incarnation, Math.max(known, incarnationMax) + refutationsMax)) return;
   if (facts.name === self.name) return onOwnName(swim, facts);
   if (record === undefined) {
-    if (list.size >= swim.config.membersMax) return drop(swim, 'members-limit');
+    if (!makeRoomInList(swim)) return drop(swim, 'members-limit');
     announceMember(swim, list.add(facts, 'alive', now), origin, isKnown);
     return;
   }
@@ -63,7 +72,33 @@ export function onAlive(
     if (!isLive(record.status)) correctSender(swim, record, sender);
     return;
   }
-  renew(swim, record, facts, origin);
+  if (!isFirstHand && seemsEarlierStart(record, facts)) holdEarlierStart(swim, record, facts);
+  else renew(swim, record, facts, origin);
+}
+
+function seemsEarlierStart({ status, address, startedAt = -Infinity }: MemberRecord, facts: MemberFacts): boolean {
+  return isLive(status) && address === facts.address && (readMeta(facts.meta).startedAt ?? Infinity) < startedAt;
+}
+
+/**
+ * Either this is old news of a start whose incarnation ran ahead of the clock, or the member has restarted with a clock
+ * that was set back. Only the member knows which, so it gets the message and some time to refute it.
+ */
+function holdEarlierStart(swim: SwimState, { name, address }: MemberRecord, facts: MemberFacts): void {
+  const { claims, deadlines, now, config } = swim;
+  const held = claims.earlierStarts.get(name);
+  if (held === undefined) deadlines.set(`earlier:${name}`, now + config.probeIntervalMs);
+  if (held === undefined || held.incarnation < facts.incarnation) claims.earlierStarts.set(name, facts);
+  if (address !== swim.self.address)
+    sendDatagram(swim, address, [encodeAlive({ facts, incarnation: facts.incarnation })], { piggyback: false });
+}
+
+/** The time of `holdEarlierStart` is over. After a refutation, the data is stale. */
+export function releaseEarlierStart(swim: SwimState, name: string): void {
+  const facts = swim.claims.earlierStarts.get(name);
+  invariant(facts !== undefined, 'the data of an earlier start is held until its deadline');
+  swim.claims.earlierStarts.delete(name);
+  onAlive(swim, facts, { isFirstHand: true });
 }
 
 /** A member suspects another one, or confirms a suspicion. */
@@ -97,13 +132,13 @@ function checkSuspicion(swim: SwimState, record: MemberRecord): void {
 }
 
 /** A member is declared down. If `from` equals `node`, the member has left. */
-export function onDead(
-  swim: SwimState,
-  { node, incarnation, from }: Accusation,
-  { origin = false, sender }: ClaimSource = {},
-): void {
+export function onDead(swim: SwimState, accusation: Accusation, { origin = false, sender }: ClaimSource = {}): void {
+  const { node, incarnation, from } = accusation;
   const record = accusedRecord(swim, node, incarnation, from);
-  if (record === undefined || !isLive(record.status)) return;
+  if (record === undefined) return;
+  if (isOtherStart(record, accusation)) return onEndOfOtherStart(swim, record, accusation);
+  if (!isLive(record.status) && !isLateLeave(record, accusation)) return;
+
   const { list, now, config } = swim;
   const intent = swim.claims.leaveIntents.get(node);
   const left = from === node || intent !== undefined;
@@ -116,7 +151,7 @@ export function onDead(
   list.setStatus(record, left ? 'left' : 'down', incarnation, now);
   swim.changedAt = now;
   emitMember(swim, left ? 'leave' : 'down', record);
-  const part = encodeMessage({ type: 'dead', node, incarnation, from });
+  const part = encodeDead(record, from);
   if (!record.isUnconfirmed) spread(swim, node, part, { urgent: origin, twice: true, alsoTo: record.address });
   // A member that has left gets no gossip, so it is sent this message directly. If it has returned with an old
   // incarnation, it learns which one it must exceed.
@@ -126,6 +161,32 @@ export function onDead(
   if (intent?.prune === true) pruneMember(swim, record);
 }
 
+/** Serf agents and members of 0.5.0 do not say which start has ended. Then the incarnation alone decides. */
+export function isOtherStart(record: MemberRecord, { startedAt }: Accusation): boolean {
+  return startedAt !== undefined && startedAt !== record.startedAt;
+}
+
+/** A grp member was declared down during a pause, and has left afterwards. */
+function isLateLeave(record: MemberRecord, { node, from, incarnation, startedAt }: Accusation): boolean {
+  if (record.status !== 'down' || record.startedAt === undefined || from !== node) return false;
+  return startedAt !== undefined || incarnation === record.incarnation;
+}
+
+/**
+ * Invariant: an end changes only the start that it names. Example: bob sets many tags, leaves with incarnation 160, and
+ * restarts with 130. The new start gets the old leave, so that it exceeds 160; nobody reports that it has left.
+ */
+function onEndOfOtherStart(swim: SwimState, record: MemberRecord, { incarnation, from, startedAt }: Accusation): void {
+  const { name, address, status } = record;
+  if (!isLive(status)) return;
+  if (address !== swim.self.address)
+    sendDatagram(swim, address, [encodeDead({ name, incarnation, startedAt }, from)], { piggyback: false });
+  if ((startedAt ?? 0) < (record.startedAt ?? 0)) return;
+
+  record.isSuperseded = true;
+  startProbe(swim, record, 'stream');
+}
+
 /**
  * Returns true for known news. A member hears the same news many times, so this check comes first. Wrong news that
  * must be corrected does not count as known.
@@ -133,7 +194,7 @@ export function onDead(
 export function isKnownNews(swim: SwimState, news: News): boolean {
   const { node, incarnation } = news;
   // There are few suspects and failed members, so their maps are faster to search than the list.
-  if (news.type === 'dead') return swim.list.down.get(node)?.incarnation === incarnation;
+  if (news.type === 'dead') return news.from !== node && swim.list.down.get(node)?.incarnation === incarnation;
   if (news.type === 'suspect') return swim.claims.suspicions.get(node)?.knows(incarnation, news.from) === true;
   const id = messageId(news);
   const { list } = swim;
@@ -159,7 +220,9 @@ export function accuse(swim: SwimState, record: MemberRecord, evidence: 'silent'
     replaceFacts(swim, record, claimant.facts, true);
     return;
   }
-  onSuspect(swim, { node: record.name, incarnation: record.incarnation, from: self.name }, { origin: true });
+  const accusation = { node: record.name, incarnation: record.incarnation, from: self.name };
+  if (record.isSuperseded) return onDead(swim, accusation, { origin: true });
+  onSuspect(swim, accusation, { origin: true });
   const suspicion = swim.claims.suspicions.get(record.name);
   if (suspicion === undefined) return;
   suspicion.witness(evidence);
@@ -170,6 +233,7 @@ export function accuse(swim: SwimState, record: MemberRecord, evidence: 'silent'
 /** The member responded to a probe, so another node cannot take its name. */
 export function dismissClaimant(swim: SwimState, record: MemberRecord): void {
   swim.claims.claimants.delete(record);
+  record.isSuperseded = false;
 }
 
 /** The suspicion's deadline has come without a refutation. */
@@ -272,6 +336,9 @@ function announceMember(swim: SwimState, record: MemberRecord, origin: boolean, 
   swim.changedAt = swim.now;
   swim.claims.leaveIntents.delete(record.name);
   swim.claims.pruned.delete(record);
+  swim.reconnect.heard.delete(record.name);
+  swim.sync.newUntil = Math.min(swim.sync.newUntil, swim.now + swim.config.streamTimeoutMs);
+  noteCurrent(swim, record);
   emitMember(swim, 'join', record);
   spreadJoin(swim, record, { urgent: origin, isKnown });
   afterJoin(swim, record);
@@ -281,7 +348,8 @@ function announceMember(swim: SwimState, record: MemberRecord, origin: boolean, 
 function afterJoin(swim: SwimState, record: MemberRecord): void {
   const { deadlines, now, config } = swim;
   applyEarlyIntent(swim, record.name);
-  if (deadlines.get('heal') !== undefined) deadlines.set('heal', now + config.gossipIntervalMs);
+  const healAt = deadlines.get('heal');
+  if (healAt !== undefined) deadlines.set('heal', Math.min(healAt, now + config.gossipIntervalMs));
 }
 
 /** A greater incarnation: a refutation, new tags, a return, or a new run under the same name. */
@@ -324,16 +392,18 @@ function replaceFacts(swim: SwimState, record: MemberRecord, facts: MemberFacts,
   list.refresh(record, facts);
   list.setStatus(record, 'alive', facts.incarnation, now);
   record.heardAt = now; // only the member itself raises its incarnation, so it was running a moment ago
+  record.isSuperseded = false;
+  noteCurrent(swim, record);
   if (before === 'suspect' && canSweep(swim)) scheduleSuspicions(swim); // an outage may have ended
   swim.deadlines.delete(`forget:${record.name}`);
   if (!sameRun || before === 'left') return announceMember(swim, record, origin);
   swim.changedAt = now;
   if (before !== 'alive') {
-    noteFalseAlarm(swim);
+    noteFalseAlarm(swim, record.name);
     emitMember(swim, 'alive', record);
   }
   if (changed || oldMeta !== record.meta) emitMember(swim, 'update', record);
-  if (before !== 'down') return spread(swim, record.name, encodeAlive(record), { urgent: origin });
+  if (before !== 'down') return spreadAlive(swim, record, origin);
   spreadJoin(swim, record, { urgent: origin });
   afterJoin(swim, record);
 }
@@ -344,10 +414,10 @@ function replaceFacts(swim: SwimState, record: MemberRecord, facts: MemberFacts,
  */
 function correctSender(swim: SwimState, record: MemberRecord, sender: Address | undefined): void {
   if (sender === undefined) return;
-  const { name: node, incarnation, status } = record;
+  const { name, status } = record;
   if (status === 'down' && record.isUnconfirmed) return;
-  const from = status === 'left' ? node : swim.self.name;
-  sendDatagram(swim, sender, [encodeMessage({ type: 'dead', node, incarnation, from })], { piggyback: false });
+  const from = status === 'left' ? name : swim.self.name;
+  sendDatagram(swim, sender, [encodeDead(record, from)], { piggyback: false });
 }
 
 function isSameRun(record: MemberRecord, { address, meta }: MemberFacts): boolean {

@@ -75,7 +75,7 @@ export const swimConfig = defineConfig(
     forgetDownMs: setting(86_400_000, 'ms', [1_000, 2_147_483_647]),
     /** How long a member that has left stays in the list, because outdated messages about it may still arrive. */
     forgetLeftMs: setting(600_000, 'ms', [1_000, 2_147_483_647]),
-    /** Members in the list, also those that are down or have left. More are dropped and counted. */
+    /** Members in the list. A full list forgets the oldest that is down or has left, or else refuses new ones. */
     membersMax: setting(10_000, 'members', [2, 1_048_576]),
     /** Messages about members that wait to be sent. If there are more, those sent most often are dropped. */
     broadcastsMax: setting(4_096, 'messages', [16, 1_048_576]),

@@ -68,9 +68,10 @@ import { joinStall, LastingJoins } from './joiner.ts';
 import { SwimMachine } from './machine.ts';
 import { checkJoined, Requests, resolveLiteral } from './requests.ts';
 import { userEventBytes } from './serf/events.ts';
+import { filterProblem } from './serf/filters.ts';
 import { eventBytesMax, passOnBytesMax, queryBytesMax, responseBytes, responseBytesMax } from './serf/limits.ts';
 import { StreamEdge } from './streams.ts';
-import { metaBytesMax, writeMeta } from './members.ts';
+import { isLive, metaBytesMax, startTag, writeMeta } from './members.ts';
 
 /**
  * Makes one member of a swim cluster. Nothing starts before `start()`.
@@ -129,12 +130,13 @@ export class SwimNode implements OpenedSwim {
     this.#machine = new SwimMachine({
       name,
       address: transport.self,
-      meta: checkedMeta(options.tags ?? {}, this.#startedAt),
+      meta: this.#metaOf(options.tags ?? {}),
       incarnation: Math.floor(this.#startedAt / 1_000),
       config: this.#config,
       random: random.fork(`swim:${name}`),
       datagramBytes: gossipBytes(transport, this.#overheadBytes + compoundOverheadBytes),
       wallMs: (at) => wallOrigin + at,
+      wallLeadMs: () => clock.wallMs() - clock.now() - wallOrigin,
       keyring,
     });
     this.#driver = drive<Input, Effect>({
@@ -219,8 +221,7 @@ export class SwimNode implements OpenedSwim {
 
   setTags(tags: Tags): void {
     checkValue('swim.setTags', 'tags', tags, tagsCheck);
-    const meta = checkedMeta(tags, this.#startedAt);
-    this.#submit({ type: 'set-meta', meta });
+    this.#submit({ type: 'set-meta', meta: this.#metaOf(tags) });
   }
 
   sendEvent(given: string | number, payload: Uint8Array = noBytes, options: { coalesce?: boolean } = {}): void {
@@ -238,6 +239,7 @@ export class SwimNode implements OpenedSwim {
       checkValue('swim.query', 'the name', name, textCheck);
       const { payload = noBytes, names = [], tags, ...rest } = checkOptions('swim.query', options, queryChecks);
       const copies = { payload: new Uint8Array(payload), names: [...names], tags: givenTags(tags ?? {}) };
+      this.#checkFilters(String(name), copies);
       return this.#requests.query(String(name), { ...rest, ...copies });
     });
   }
@@ -311,6 +313,24 @@ export class SwimNode implements OpenedSwim {
         this.#requests.manageKeys(action, key === undefined ? undefined : keyBytes(key)),
       );
     });
+  }
+
+  /** @throws GrpError SWIM_TAGS_TOO_LONG */
+  #metaOf(tags: Tags): Uint8Array {
+    const given = givenTags(tags);
+    if (startTag in given) this.#fault('SWIM_TAG_RESERVED', `The tag ${startTag} is reserved and left out. Rename it.`);
+    const meta = writeMeta(given, this.#startedAt);
+    checkSize('SWIM_TAGS_TOO_LONG', meta.length, metaBytesMax);
+    return meta;
+  }
+
+  /** Serf agents have higher limits, so among them the query is still sent. @throws GrpError SWIM_FILTER_INVALID */
+  #checkFilters(name: string, options: QueryOptions): void {
+    const problem = filterProblem(options);
+    if (problem === undefined) return;
+    const error = swimError('SWIM_FILTER_INVALID', { context: { name, problem } });
+    if (!this.members().some(({ status, startedAt }) => isLive(status) && startedAt === undefined)) throw error;
+    this.#report(error);
   }
 
   /** Stops now. `error`: why, unless the program has asked for it. */
@@ -462,13 +482,6 @@ function defaultName(address: string): string {
 
 function givenTags(tags: Readonly<Record<string, string | null | undefined>>): Tags {
   return Object.fromEntries(Object.entries(tags).filter(([, value]) => value !== undefined && value !== null)) as Tags;
-}
-
-/** @throws GrpError SWIM_TAGS_TOO_LONG */
-function checkedMeta(tags: Tags, startedAt: number): Uint8Array {
-  const meta = writeMeta(givenTags(tags), startedAt);
-  checkSize('SWIM_TAGS_TOO_LONG', meta.length, metaBytesMax);
-  return meta;
 }
 
 /** @throws GrpError with this code when it is longer */

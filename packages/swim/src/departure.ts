@@ -14,8 +14,12 @@ export function afterDeparture(swim: SwimState, record: MemberRecord): void {
   swim.coordinates.forget(record.name);
   const keptMs = record.status === 'left' ? config.forgetLeftMs : config.forgetDownMs;
   deadlines.set(`forget:${record.name}`, now + keptMs);
-  if (record.status === 'down' && deadlines.get('heal') === undefined)
-    deadlines.set('heal', now + config.healIntervalMs);
+  if (record.status === 'down') scheduleHeal(swim);
+}
+
+/** There is a failed member that this one should try to reach. */
+export function scheduleHeal({ deadlines, now, config }: SwimState): void {
+  if (deadlines.get('heal') === undefined) deadlines.set('heal', now + config.healIntervalMs);
 }
 
 /** A Serf agent says that this member leaves; one that is down already has left. With `prune` it is forgotten too. */
@@ -24,7 +28,8 @@ export function noteLeaveIntent(swim: SwimState, name: string, prune: boolean): 
   const record = list.get(name);
   if (record === undefined) return;
   if (isLive(record.status)) {
-    swim.claims.leaveIntents.set(name, { prune });
+    // Without Serf agents, no join intent would cancel it if it belongs to an earlier start.
+    if (list.hasSerfAgents) swim.claims.leaveIntents.set(name, { prune });
     return;
   }
   if (record.status === 'down') {
@@ -57,13 +62,25 @@ export function listedMembers(swim: SwimState): MemberRecord[] {
   return [...swim.list.all()].filter((record) => isListed(swim, record));
 }
 
-/** The time for which a member stays in the list after its end is over. */
+/** If the list is full, forgets the member that has been gone for longest. False: it is full of live members. */
+export function makeRoomInList(swim: SwimState): boolean {
+  const { list, config, self } = swim;
+  if (list.size < config.membersMax) return true;
+  if (list.size === list.liveCount) return false;
+
+  const gone = [...list.all()].filter((record) => record !== self && !isLive(record.status));
+  forgetMember(swim, gone.reduce((oldest, record) => (record.changedAt < oldest.changedAt ? record : oldest)).name);
+  return true;
+}
+
+/** Removes a member that is gone from the list. */
 export function forgetMember(swim: SwimState, name: string): void {
   const { list, claims, intents } = swim;
   const record = list.get(name);
   invariant(record !== undefined && !isLive(record.status), 'only a member that is gone is forgotten');
   claims.claimants.delete(record);
   claims.leaveIntents.delete(name);
+  swim.deadlines.delete(`forget:${name}`);
   list.forget(record);
   if (!claims.pruned.delete(record)) emitMember(swim, 'forget', record);
   intents.statuses.delete(name);

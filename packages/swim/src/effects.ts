@@ -22,6 +22,8 @@ export type Input =
   | { readonly type: 'forget'; readonly name: string }
   | { readonly type: 'send-event'; readonly name: string; readonly payload: Uint8Array; readonly coalesce: boolean }
   | { readonly type: 'ask'; readonly ticket: number; readonly name: string; readonly options: QueryOptions }
+  /** The application no longer waits for this query. No result follows. */
+  | { readonly type: 'cancel-query'; readonly ticket: number }
   | { readonly type: 'respond'; readonly queryKey: string; readonly payload: Uint8Array }
   | {
       readonly type: 'manage-keys';

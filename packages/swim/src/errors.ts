@@ -25,6 +25,11 @@ export const swimError = defineErrors({
   },
   SWIM_EVENT_TOO_LONG: { kind: 'usage', message: 'The encoded event has $bytes bytes; the limit is $max.' },
   SWIM_QUERY_TOO_LONG: { kind: 'usage', message: 'The encoded query has $bytes bytes; the limit is $max.' },
+  SWIM_FILTER_INVALID: {
+    kind: 'usage',
+    message: 'No grp member can read the query $name: $problem.',
+    hint: 'Use regular expressions in RE2 syntax, which has no lookahead or backreferences, of up to 256 characters.',
+  },
   SWIM_RESPONSE_TOO_LONG: {
     kind: 'usage',
     message: 'The encoded response to the query $name has $bytes bytes; the limit is $max.',

@@ -1,6 +1,6 @@
 import { fraction, type Address, type Millis } from '@grp/core';
 import type { NodeState, StreamMessage } from '@grp/memberlist-wire';
-import type { MemberRecord } from './members.ts';
+import { isLive, type MemberRecord } from './members.ts';
 import { pushPullIntervalMs, scaledByMembers } from './rules.ts';
 import { localSerfState } from './serf/layer.ts';
 import { emit, nextTicket, type Exchange, type SwimState } from './state.ts';
@@ -15,6 +15,8 @@ export type PushPull = Extract<StreamMessage, { type: 'push-pull' }>;
 const smallMembersMax = 32;
 /** At most this many periodic exchanges in a row are skipped because digests are equal. */
 const skippedMax = 3;
+/** The ages of more failures do not fit into the header of a list. */
+const agesMax = 16_000;
 
 export function startPushPull(swim: SwimState): void {
   const { config, random, deadlines, now } = swim;
@@ -64,7 +66,7 @@ export function pushPullRound(swim: SwimState): void {
 
 /** Starts one exchange; returns its ticket. */
 export function exchangeLists(swim: SwimState, to: Address, join = false): number {
-  return startExchange(swim, { to, join }, localList(swim, join));
+  return startExchange(swim, { to, join, isFirst: join && swim.now < swim.sync.newUntil }, localList(swim, join));
 }
 
 function startExchange(swim: SwimState, exchange: Exchange, message: PushPull): number {
@@ -113,14 +115,33 @@ function spreadMs(swim: SwimState): Millis {
   return scaledByMembers(swim.config.digestSyncMinMs, swim.list.liveCount);
 }
 
+/** In a join, it also has the failures of which this member has only heard, so that they outlast the next deploy. */
 export function localList(swim: SwimState, join: boolean): PushPull {
-  const nodes = Array.from(swim.list.all(), stateOf);
-  return { type: 'push-pull', join, nodes, userState: localSerfState(swim) };
+  const records = [...swim.list.all()].filter(isPassedOn);
+  const heard = join ? [...swim.reconnect.heard.values()] : [];
+  const nodes = [...records.map(stateOf), ...heard.map(({ node }) => node)];
+
+  const failures = [...records.filter(({ status }) => status === 'down'), ...heard].slice(0, agesMax);
+  const ages = new Uint8Array(4 * failures.length);
+  const view = new DataView(ages.buffer);
+  for (const [index, { changedAt }] of failures.entries())
+    view.setUint32(4 * index, Math.ceil((swim.now - changedAt) / 1_000));
+
+  return { type: 'push-pull', join, nodes, userState: localSerfState(swim), ...(ages.length > 0 && { ages }) };
+}
+
+function isPassedOn({ status, isOutdated }: MemberRecord): boolean {
+  return !isOutdated || !isLive(status);
 }
 
 /** A list without the state of the protocol above. */
 export function differences(members: readonly MemberRecord[]): PushPull {
-  return { type: 'push-pull', join: false, nodes: members.map(stateOf), userState: new Uint8Array(0) };
+  return {
+    type: 'push-pull',
+    join: false,
+    nodes: members.filter(isPassedOn).map(stateOf),
+    userState: new Uint8Array(0),
+  };
 }
 
 /** A member as other members receive it. It is the received object if possible, because that is already encoded. */

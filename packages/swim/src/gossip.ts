@@ -57,11 +57,16 @@ export function spreadJoin(
   }
   const canCompare = liveCount > config.broadcastMembersMax && liveCount <= hashesMax && !list.hasSerfAgents;
   const isRush = ++swim.gossip.joins > joinsMax && canCompare;
-  if (!isKnown && !(isRush && liveCount > gossipMembersMax)) spread(swim, record.name, encodeAlive(record), { urgent });
+  if (!isKnown && !(isRush && liveCount > gossipMembersMax)) spreadAlive(swim, record, urgent);
   if (!isRush) return;
   swim.gossip.rushAt = now;
   if (deadlines.get('compare') === undefined)
     deadlines.set('compare', now + config.gossipIntervalMs * (1 + fraction(swim.random)));
+}
+
+/** Passes on that another member is alive, unless this node has only old news of it. */
+export function spreadAlive(swim: SwimState, record: MemberRecord, urgent: boolean): void {
+  if (!record.isOutdated) spread(swim, record.name, encodeAlive(record), { urgent });
 }
 
 /** Sends the messages with `twice` again. */
@@ -154,7 +159,7 @@ function sendPacked(swim: SwimState, to: Address, parts: readonly Uint8Array[]):
 /** Encoded messages alive, because members pass on what they have received. */
 const aliveMessages = new WeakMap<MemberFacts, Uint8Array>();
 
-export function encodeAlive({ facts, incarnation }: MemberRecord): Uint8Array {
+export function encodeAlive({ facts, incarnation }: Pick<MemberRecord, 'facts' | 'incarnation'>): Uint8Array {
   const isReceived = facts.incarnation === incarnation; // otherwise, this node has refuted a suspicion
   let part = isReceived ? aliveMessages.get(facts) : undefined;
   if (part !== undefined) return part;
@@ -162,4 +167,12 @@ export function encodeAlive({ facts, incarnation }: MemberRecord): Uint8Array {
   part = encodeMessage({ type: 'alive', incarnation, node, address, meta, versions });
   if (isReceived) aliveMessages.set(facts, part);
   return part;
+}
+
+/** The end of one start of a member. If `from` is its own name, it has left. */
+export function encodeDead(
+  { name: node, incarnation, startedAt = 0 }: Pick<MemberRecord, 'name' | 'incarnation' | 'startedAt'>,
+  from: string,
+): Uint8Array {
+  return encodeMessage({ type: 'dead', node, incarnation, from, startedAt: startedAt > 0 ? startedAt : undefined });
 }

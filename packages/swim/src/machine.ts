@@ -10,17 +10,17 @@ import {
   onDead,
   onSuspect,
   postponeSuspicions,
+  releaseEarlierStart,
 } from './claims.ts';
 import { forgetMember, isListed } from './departure.ts';
 import type { Effect, Input } from './effects.ts';
-import { compareLists, onPushPullDue, startPushPull } from './exchange.ts';
+import { compareLists, onPushPullDue, pushPullRound, startPushPull } from './exchange.ts';
 import { gossipRound, repeatUrgent, sendUrgent } from './gossip.ts';
 import { agePayload, announceAgain, onRivalReply } from './name-guard.ts';
 import {
   abandonProbes,
   askAgain,
   awaitsAck,
-  heal,
   onAck,
   onHint,
   onHintDue,
@@ -32,12 +32,14 @@ import {
   scheduleRound,
 } from './probe.ts';
 import { noteReached } from './reachability.ts';
+import { heal, onHeardAck } from './reconnect.ts';
 import { endRelay, expireRelay, onIndirectPing } from './relay.ts';
 import { announceSelf, leaveRound, setMeta, startLeave } from './self.ts';
 import { sendEvent } from './serf/events.ts';
 import { sendPruneIntent } from './serf/intents.ts';
 import { manageKeys, receiveSerf } from './serf/layer.ts';
-import { askQuery, expireQueries, respond } from './serf/queries.ts';
+import { askQuery, cancelQuery, expireQueries, respond, takeEarlyQueries } from './serf/queries.ts';
+import { checkSleep } from './sleep.ts';
 import { canSweep, drop, emit, SwimState, type DeadlineKey, type MachineOptions } from './state.ts';
 import { endJoin, onExchangeReply, onPushPull, settleJoins, startJoin } from './sync.ts';
 
@@ -57,18 +59,22 @@ export class SwimMachine implements Machine<Input, Effect> {
 
   step(inputs: readonly (Input | Wake)[], now: Millis): readonly Effect[] {
     const swim = this.#swim;
-    const due = this.nextDeadline();
+    const lateMs = Math.max(0, now - (this.nextDeadline() ?? now));
     swim.now = now;
     swim.health.isStrained = now < swim.strainedUntil;
-    if (due !== undefined && now - due > swim.config.stallMs / 5) swim.lateAt = now;
-    if (due !== undefined && now - due > swim.config.stallMs) onStall(swim, now - due);
+    if (lateMs > swim.config.stallMs / 5) swim.lateAt = now;
+    if (lateMs > swim.config.stallMs) onStall(swim, lateMs);
+    checkSleep(swim, lateMs);
+
     for (const input of inputs) {
       swim.isOriginating = !fromOthers.has(input.type);
       onInput(swim, input);
     }
     const { deadlines } = swim;
     for (let key = deadlines.takeDue(now); key !== undefined; key = deadlines.takeDue(now)) onDeadline(swim, key);
+    takeEarlyQueries(swim);
     expireQueries(swim);
+
     if (swim.gossip.urgent.length > 0) sendUrgent(swim);
     const { effects } = swim;
     swim.effects = [];
@@ -146,6 +152,8 @@ function onInput(swim: SwimState, input: Input | Wake): void {
       return sendEvent(swim, input.name, input.payload, input.coalesce);
     case 'ask':
       return askQuery(swim, input.ticket, input.name, input.options);
+    case 'cancel-query':
+      return cancelQuery(swim, input.ticket);
     case 'respond':
       return respond(swim, input.queryKey, input.payload);
     case 'manage-keys':
@@ -175,6 +183,7 @@ function onDatagram(swim: SwimState, { messages, from, bytes }: Extract<Input, {
       continue;
     }
     if (isNews(message) && isKnownNews(swim, message)) continue;
+    if (message.type === 'ack' && onHeardAck(swim, message.sequence)) continue;
     if (message.type === 'ack' && awaitsAck(swim, message.sequence)) {
       onAck(swim, message, from);
       isProven ||= undefined; // the ack may have shown whose address this is, so a `false` is checked again
@@ -241,6 +250,10 @@ function onDeadline(swim: SwimState, key: DeadlineKey): void {
       return compareLists(swim);
     case 'heal':
       return heal(swim);
+    case 'awake':
+      return pushPullRound(swim);
+    case 'earlier':
+      return releaseEarlierStart(swim, subject);
     case 'guard':
       return announceAgain(swim);
     case 'leave':

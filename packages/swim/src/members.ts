@@ -5,8 +5,10 @@ import type { Member, MemberStatus, Tags } from './api.ts';
 import { memberHash, type RoundTrip } from './rules.ts';
 
 /** The tag that contains `startedAt` (ms, base 36). Only grp members have it, not Serf agents. */
-const startTag = 'grp';
+export const startTag = 'grp';
 export const metaBytesMax = 512;
+/** The longest name of a member, as in Serf. memberlist has no limit, so a peer could store any data here. */
+export const nameLengthMax = 128;
 /** Slots of `RedundantAlives`: enough for 1,000 members with one message each. */
 const slotCount = 1_024;
 /** A host has few interfaces. The limit keeps a gateway that changes its port repeatedly from filling the list. */
@@ -29,6 +31,10 @@ export interface MemberRecord {
   heardAt: Millis;
   /** It was declared down in a wide outage. This node may be cut off itself, so it notifies nobody. */
   isUnconfirmed: boolean;
+  /** This node has slept, and has had no news of the member since: `sleep.ts`. */
+  isOutdated: boolean;
+  /** A later start of the member has ended, so one failed probe shows that this start has ended, too. */
+  isSuperseded: boolean;
   /** Its last direct ack shows that it does not know the source address of this node's datagrams. */
   doesNotKnowUs: boolean;
   /** The next ping names this node, because the member may not know its source address. */
@@ -84,6 +90,10 @@ export function writeMeta(tags: Tags, startedAt: number): Uint8Array {
 
 export function memberId(record: Pick<MemberRecord, 'name' | 'startedAt'>): NodeId {
   return `${record.name}#${record.startedAt ?? 0}` as NodeId;
+}
+
+export function isOversized({ name, meta }: MemberFacts): boolean {
+  return name.length > nameLengthMax || meta.length > metaBytesMax;
 }
 
 export function isLive(status: MemberStatus): boolean {
@@ -215,6 +225,8 @@ export class MemberList {
       changedAt: now,
       heardAt: now,
       isUnconfirmed: false,
+      isOutdated: false,
+      isSuperseded: false,
       doesNotKnowUs: false,
       needsName: false,
       streamAcks: 0,

@@ -1,13 +1,13 @@
 import type { Address, Millis } from '@grp/core';
 import type { StreamMessage } from '@grp/memberlist-wire';
-import { pushPullRound } from './exchange.ts';
+import { exchangeLists, pushPullRound } from './exchange.ts';
 import { readMeta, type MemberFacts } from './members.ts';
 import { refute } from './self.ts';
 import { emit, nextTicket, type Rival, type SwimState } from './state.ts';
 
 // Ensures that only one running node has this name. Of two, the one that has been running for longer stays. Ages are
 // compared instead of start times, because a host may restart with a wrong clock. The node asks the rival over TCP. If
-// there is no response, it announces itself until the others accept it.
+// there is no response, it asks again and announces itself until the others accept it.
 
 const askTimeoutMs = 1_000;
 const retryMs = 1_000;
@@ -21,14 +21,22 @@ export function onOwnName(swim: SwimState, facts: MemberFacts): void {
   if (leaving) return;
   const { startedAt } = readMeta(facts.meta);
   if (startedAt === self.startedAt && facts.address === self.address) {
-    swim.rival = undefined; // the others know this node
+    if (swim.rival?.state !== 'asked') swim.rival = undefined; // the others know this node
     swim.deadlines.delete('guard');
     if (facts.incarnation > self.incarnation) refute(swim, facts.incarnation);
   } else if (facts.address === self.address) {
     // The entry is from an earlier start of this node, so its incarnation must be exceeded.
     if (facts.incarnation >= self.incarnation) refute(swim, facts.incarnation);
   } else if (swim.rival === undefined) {
-    askRival(swim, facts, isOlderByClock(swim, startedAt, facts.address));
+    const { address, incarnation } = facts;
+    const ticket = askRival(swim, address);
+    swim.rival = {
+      address,
+      incarnation,
+      isOlderByClock: isOlderByClock(swim, startedAt, address),
+      state: 'asked',
+      ticket,
+    };
   } else if (swim.rival.state !== 'asked' && facts.incarnation >= self.incarnation) {
     refute(swim, facts.incarnation);
   }
@@ -43,31 +51,38 @@ export function onRivalReply(swim: SwimState, ticket: number, outcome: StreamMes
     emit(swim, { type: 'conflict', address: rival.address });
     return true;
   }
+  rival.ticket = undefined;
+  if (!isRunning && rival.state === 'silent') return true;
+
   rival.state = isRunning ? 'younger' : 'silent';
   if (swim.leaving) return true; // a refutation would list a member as alive that has just left
   if (rival.incarnation >= swim.self.incarnation) refute(swim, rival.incarnation);
-  if (!isRunning) pushPullRound(swim);
+  // The rival may have taken this node for crashed. This list makes it ask again.
+  if (isRunning) exchangeLists(swim, rival.address);
+  else pushPullRound(swim);
   swim.deadlines.set('guard', swim.now + retryMs);
   return true;
 }
 
-/** Announces this node again, until the others accept it. */
+/** Announces this node again, until the others accept it. A silent rival may only be busy, so it is asked again. */
 export function announceAgain(swim: SwimState): void {
   if (swim.rival === undefined || swim.leaving) return;
   if (swim.rival.state === 'younger') {
     swim.rival = undefined; // if it is still running, it is asked again
     return;
   }
+  swim.rival.ticket ??= askRival(swim, swim.rival.address);
   pushPullRound(swim);
   swim.deadlines.set('guard', swim.now + retryMs);
 }
 
-function askRival(swim: SwimState, { address, incarnation }: MemberFacts, isOlderByClock: boolean): void {
+/** Returns the ticket of the request. */
+function askRival(swim: SwimState, address: Address): number {
   const { self } = swim;
   const ticket = nextTicket(swim);
-  swim.rival = { address, incarnation, isOlderByClock, state: 'asked', ticket };
   const message: StreamMessage = { type: 'ping', sequence: ticket, node: self.name, source: undefined };
   emit(swim, { type: 'exchange', ticket, to: address, message, timeoutMs: askTimeoutMs });
+  return ticket;
 }
 
 function isOlder(swim: SwimState, { isOlderByClock }: Rival, payload: Uint8Array): boolean {

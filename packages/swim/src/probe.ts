@@ -1,4 +1,4 @@
-import { invariant, pick, type Address, type Millis } from '@grp/core';
+import { invariant, type Address, type Millis } from '@grp/core';
 import {
   decodeCoordinatePayload,
   encodeCoordinatePayload,
@@ -17,6 +17,7 @@ import { encodePing, openStream, startProbe } from './ping.ts';
 import { noteResponse } from './reachability.ts';
 import { onRelayedAck } from './relay.ts';
 import { memberHash, observed } from './rules.ts';
+import { noteCurrent } from './sleep.ts';
 import { emit, canSweep, drop, type Probe, isOverloaded, type SwimState } from './state.ts';
 
 // Probes one member per interval, in turn: first directly, then through relays and over TCP at the same time. A probe
@@ -94,17 +95,6 @@ function probeAfterHint(swim: SwimState, target: MemberRecord): void {
 export function onHintDue(swim: SwimState, name: string): void {
   const target = swim.list.get(name);
   if (swim.probing.hinted.delete(name) && target !== undefined && isLive(target.status)) probeAfterHint(swim, target);
-}
-
-/** Probes one member that is down, to check whether it has returned. So the cluster is complete again after a partition. */
-export function heal(swim: SwimState): void {
-  const { list, random, deadlines, now, config, leaving } = swim;
-  // Skips members whose address now belongs to another member.
-  const down = [...list.down.values()].filter((record) => list.at(record.address) === record);
-  const record = pick(random, down);
-  if (record === undefined || leaving) return;
-  startProbe(swim, record);
-  deadlines.set('heal', now + config.healIntervalMs);
 }
 
 /** A step of a probe is over without an ack. */
@@ -339,6 +329,7 @@ function succeed(swim: SwimState, probe: Probe, payload: Uint8Array, roundTripMs
   swim.health.improve();
   const { target } = probe;
   target.heardAt = swim.now;
+  noteCurrent(swim, target);
   if (roundTripMs !== undefined) {
     target.streamAcks = 0;
     target.roundTrip = observed(target.roundTrip, roundTripMs);

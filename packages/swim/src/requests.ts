@@ -133,7 +133,8 @@ export class Requests {
   }
 
   query(name: string, options: QueryOptions): Promise<QueryResult> {
-    return this.#ask((ticket) => this.#push({ type: 'ask', ticket, name, options }), options.signal);
+    const cancel = (ticket: number): void => void this.#toMachine({ type: 'cancel-query', ticket });
+    return this.#ask((ticket) => this.#push({ type: 'ask', ticket, name, options }), options.signal, cancel);
   }
 
   manageKeys(action: 'list' | 'install' | 'use' | 'remove', key: Uint8Array | undefined): Promise<KeyReport> {
@@ -171,13 +172,19 @@ export class Requests {
     this.fail(ticket, joinFailed(attempt.seeds.map((seed) => `${seed} (${reasonOf(seed)})`)));
   }
 
-  /** Passes the ticket of a promise to `send`, which calls the machine now or later. */
-  async #ask<Result>(send: (ticket: number) => void, signal?: AbortSignal): Promise<Result> {
+  /** Passes the ticket of a promise to `send`, which calls the machine now or later, and after an abort to `cancel`. */
+  async #ask<Result>(
+    send: (ticket: number) => void,
+    signal?: AbortSignal,
+    cancel?: (ticket: number) => void,
+  ): Promise<Result> {
     if (this.#waiting.size >= requestsMax) throw swimError('SWIM_BUSY', { context: { what: 'requests' } });
     const ticket = ++this.#ticket;
     const result = withResolvers<unknown>();
-    const onAbort = (): void =>
+    const onAbort = (): void => {
       this.fail(ticket, typeof signal?.reason?.message === 'string' ? signal.reason : new Error('aborted'));
+      cancel?.(ticket);
+    };
     this.#waiting.set(ticket, result);
     signal?.addEventListener('abort', onAbort, { once: true });
     if (signal?.aborted === true) onAbort();

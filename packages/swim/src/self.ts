@@ -1,6 +1,5 @@
 import { invariant } from '@grp/core';
-import { encodeMessage } from '@grp/memberlist-wire';
-import { encodeAlive, spread } from './gossip.ts';
+import { encodeAlive, encodeDead, spread } from './gossip.ts';
 import { sendJoinIntent, sendLeaveIntent } from './serf/intents.ts';
 import { emit, emitMember, type SwimState } from './state.ts';
 
@@ -47,7 +46,7 @@ export function startLeave(swim: SwimState): void {
   list.setStatus(self, 'left', self.incarnation, now);
   if (list.hasSerfAgents) swim.leaveRounds = -1;
   else sayLeave(swim);
-  for (const key of ['round', 'push-pull', 'compare', 'heal', 'guard'] as const) deadlines.delete(key);
+  for (const key of ['round', 'push-pull', 'compare', 'heal', 'awake', 'guard'] as const) deadlines.delete(key);
   if (list.live().length === 0) emit(swim, { type: 'left' });
   else deadlines.set('leave', now + config.gossipIntervalMs);
 }
@@ -63,7 +62,6 @@ export function leaveRound(swim: SwimState): void {
 }
 
 function sayLeave(swim: SwimState): void {
-  const { name, incarnation } = swim.self;
-  const part = encodeMessage({ type: 'dead', node: name, incarnation, from: name });
-  spread(swim, name, part, { urgent: true });
+  const { self } = swim;
+  spread(swim, self.name, encodeDead(self, self.name), { urgent: true });
 }

@@ -1,4 +1,5 @@
 import { Deadlines, type Address, type Keyring, type Millis, type Random } from '@grp/core';
+import type { NodeState } from '@grp/memberlist-wire';
 import type { SwimConfig } from './config.ts';
 import { CoordinateClient } from './coordinates.ts';
 import type { Effect, MemberEventKind } from './effects.ts';
@@ -25,6 +26,8 @@ export interface MachineOptions {
   readonly datagramBytes: number;
   /** Converts a time of the machine into wall-clock time. */
   readonly wallMs: (at: Millis) => number;
+  /** How far the real wall clock is ahead of `wallMs` now. It jumps when the host was suspended. Default: 0. */
+  readonly wallLeadMs?: (() => number) | undefined;
   readonly keyring?: Keyring | undefined;
 }
 
@@ -38,6 +41,9 @@ export class SwimState {
   readonly datagramBytes: number;
   /** The keys that encrypt this node's traffic. Key queries of the cluster change them. */
   readonly keyring: Keyring | undefined;
+  /** See `MachineOptions`. */
+  readonly wallLeadMs: () => number;
+  lastWallLeadMs = 0;
   /** The time of this step. */
   now: Millis = 0;
   readonly deadlines = new Deadlines<DeadlineKey>();
@@ -57,6 +63,8 @@ export class SwimState {
   lateAt: Millis = -Infinity;
   /** See `noteFalseAlarm`. */
   strainedUntil: Millis = -Infinity;
+  /** The last member that has refuted a suspicion, and when. */
+  falseAlarm: { readonly name: string; readonly at: Millis } | undefined = undefined;
   /** When the list last changed. Lists are compared only some time after a change. */
   changedAt: Millis = 0;
   /** The application has asked this node to leave. This is final. */
@@ -71,14 +79,17 @@ export class SwimState {
   readonly claims = new ClaimState();
   readonly probing = new ProbingState();
   readonly sync = new SyncState();
+  readonly reconnect = new ReconnectState();
   readonly reachability = new ReachabilityState();
   readonly intents = new IntentState();
   readonly events = new EventState();
   readonly queries: QueryState;
 
-  constructor({ name, address, meta, incarnation, config, random, datagramBytes, wallMs, keyring }: MachineOptions) {
+  constructor(options: MachineOptions) {
+    const { name, address, meta, incarnation, config, random, datagramBytes, wallMs, keyring } = options;
     this.config = config;
     this.wallMs = wallMs;
+    this.wallLeadMs = options.wallLeadMs ?? (() => 0);
     this.datagramBytes = datagramBytes;
     this.keyring = keyring;
     this.list = new MemberList(name, random.fork('list'));
@@ -99,9 +110,10 @@ export type DeadlineKey =
   | 'push-pull'
   | 'compare'
   | 'heal'
+  | 'awake'
   | 'guard'
   | 'leave'
-  | `${'suspicion' | 'forget' | 'hint'}:${string}`
+  | `${'suspicion' | 'forget' | 'hint' | 'earlier'}:${string}`
   | `${'probe' | 'again' | 'relay' | 'relay-end'}:${number}`;
 
 /** The news that this node passes on: `gossip.ts`. */
@@ -138,6 +150,8 @@ class ClaimState {
   readonly pruned = new Set<MemberRecord>();
   /** A second node with the name of a live member. It replaces the known one when that one no longer responds. */
   readonly claimants = new Map<MemberRecord, { readonly facts: MemberFacts; readonly until: Millis }>();
+  /** By name: data with an earlier start time and a higher incarnation, while the known start can still refute it. */
+  readonly earlierStarts = new Map<string, MemberFacts>();
 }
 
 /** The failure detector: `ping.ts`, `probe.ts` and `relay.ts`. */
@@ -191,6 +205,8 @@ class SyncState {
   /** By ticket. */
   readonly exchanges = new Map<number, Exchange>();
   readonly joins = new Set<Join>();
+  /** A join before this time is the first one: no seed has responded yet, and no member has been known for long. */
+  newUntil: Millis = Infinity;
   /** The earliest time for another exchange because of a different digest. */
   digestSyncAt: Millis = 0;
   /** The earliest time for another correction of a peer with wrong data. */
@@ -209,6 +225,17 @@ export interface Exchange {
   readonly join: boolean;
   /** The peer sends only members that this one does not know. */
   readonly compares?: boolean;
+  /** It belongs to this node's first join, so the user events from before are skipped. */
+  readonly isFirst?: boolean;
+}
+
+/** The search for failed members: `reconnect.ts`. */
+class ReconnectState {
+  /** Failed members that are only in the lists of others, by name, with the time of the failure. */
+  readonly heard = new Map<string, { readonly node: NodeState; readonly changedAt: Millis }>();
+  /** The last ping to one of them. */
+  ping: { readonly sequence: number; readonly address: Address } | undefined = undefined;
+  attempts = 0;
 }
 
 /** One `join` of the application: the seeds without a response, and the results of the others. */
@@ -228,7 +255,8 @@ export interface Rival {
   readonly isOlderByClock: boolean;
   /** `younger`: it is running and will stop by itself. */
   state: 'asked' | 'silent' | 'younger';
-  readonly ticket: number;
+  /** Of the running request to it. */
+  ticket: number | undefined;
 }
 
 /** Whether members can be reached at their advertised addresses: `reachability.ts`. */
@@ -261,15 +289,21 @@ export function isOverloaded({ list, config, now, resumedAt, health }: SwimState
 }
 
 /**
- * Another member has refuted a suspicion. If this member of a large cluster has late timers, too, they probably share an
- * overloaded machine. It is then strained: it probes a quarter as often, and waits four times as long.
+ * Another member has refuted a suspicion. This member of a large cluster probably shares an overloaded machine with it if
+ * it was paused itself, or if its timers are late and the last false alarm was about yet another member. It is then
+ * strained: it probes a quarter as often, and waits four times as long.
  *
- * Invariant: neither packet loss alone nor a busy event loop alone makes a member strained.
+ * Invariant: neither packet loss alone, nor a busy event loop with one slow neighbour, makes a member strained.
  */
-export function noteFalseAlarm(swim: SwimState): void {
-  const { config, now, lateAt } = swim;
-  if (canSweep(swim) || now - lateAt >= overloadIntervals * config.probeIntervalMs) return;
-  swim.strainedUntil = now + strainIntervals * config.probeIntervalMs;
+export function noteFalseAlarm(swim: SwimState, name: string): void {
+  const { config, now, lateAt, resumedAt, falseAlarm: last } = swim;
+  const strainMs = strainIntervals * config.probeIntervalMs;
+  swim.falseAlarm = { name, at: now };
+
+  const wasPaused = now - resumedAt < strainMs;
+  const isLate = now - lateAt < overloadIntervals * config.probeIntervalMs;
+  const isRepeated = last !== undefined && last.name !== name && now - last.at < strainMs;
+  if (!canSweep(swim) && (wasPaused || (isLate && isRepeated))) swim.strainedUntil = now + strainMs;
 }
 
 export function nextTicket(swim: SwimState): number {

@@ -1,11 +1,13 @@
 import type { Address } from '@grp/core';
 import type { NodeState, StreamMessage } from '@grp/memberlist-wire';
-import { isKnownAlive, onAlive, onDead, onSuspect } from './claims.ts';
+import { isKnownAlive, isOtherStart, onAlive, onDead, onSuspect } from './claims.ts';
 import { differences, exchangeLists, localList, type PushPull } from './exchange.ts';
 import { readMeta } from './members.ts';
 import { isRightlyAccused, noteJoiner } from './reachability.ts';
+import { noteHeardFailures } from './reconnect.ts';
 import { protocolSpoken, understands } from './rules.ts';
 import { mergeSerfState } from './serf/layer.ts';
+import { noteCurrent } from './sleep.ts';
 import { drop, emit, type Exchange, type Join, type SwimState } from './state.ts';
 
 // Merges the lists of other members into this one, and joins a cluster by an exchange with each seed.
@@ -60,6 +62,7 @@ function mergeReply(swim: SwimState, exchange: Exchange, outcome: StreamMessage 
   const { self } = swim;
   const { incarnation } = self;
   const problem = mergeList(swim, outcome, exchange);
+  if (problem === undefined && exchange.join) swim.sync.newUntil = -Infinity;
   if (problem === undefined && self.incarnation !== incarnation) contradict(swim, exchange);
   return problem;
 }
@@ -85,6 +88,11 @@ export function onPushPull(swim: SwimState, ticket: number, from: Address, messa
   }
   // A grp member is the first in its own list.
   const [sender] = message.nodes;
+  const isFull = swim.list.liveCount >= swim.config.membersMax;
+  if (message.join && isFull && sender !== undefined && swim.list.get(sender.name) === undefined) {
+    const reason = `its list is full: raise membersMax, which is ${swim.config.membersMax}`;
+    return emit(swim, { type: 'answer', ticket, message: { type: 'error', message: reason } });
+  }
   if (message.join && sender !== undefined && swim.list.get(sender.name)?.address === sender.address)
     noteJoiner(swim, sender.name, sender.address, from);
   const { known, join } = message;
@@ -95,7 +103,8 @@ export function onPushPull(swim: SwimState, ticket: number, from: Address, messa
 /**
  * Merges a list. Returns undefined, or the reason why it was refused. `exchange`: this node has asked for the list.
  */
-function mergeList(swim: SwimState, { nodes, userState, join }: PushPull, exchange?: Exchange): string | undefined {
+function mergeList(swim: SwimState, message: PushPull, exchange?: Exchange): string | undefined {
+  const { nodes, userState, join } = message;
   const { list, self } = swim;
   const asked = exchange?.to;
   for (const { state, versions, name } of nodes) {
@@ -107,22 +116,36 @@ function mergeList(swim: SwimState, { nodes, userState, join }: PushPull, exchan
   const isKnown = exchange?.compares === true || (asked !== undefined && list.live().length === 0);
   const sender = asked === undefined ? undefined : list.at(asked);
   for (const node of nodes) {
-    const { name: member, incarnation, state } = node;
-    if (state === 'alive' && isKnownAlive(swim, member, incarnation)) continue; // most entries of long lists
+    const { name, incarnation, state } = node;
+    const record = list.get(name);
+    if (record?.isOutdated === true && state === 'alive') noteCurrent(swim, record);
+    if (state === 'alive' && isKnownAlive(swim, name, incarnation)) continue; // most entries of long lists
     const isAccused = state === 'suspect' || state === 'dead';
     if (asked !== undefined && isAccused && isOwnRun(swim, node) && isRightlyAccused(swim)) continue;
-    if (isLiveState(state)) onAlive(swim, node, { origin, known: isKnown });
-    if (state === 'alive') continue;
-    const known = list.get(member) !== undefined;
-    const accusation = { node: member, incarnation, from: sender?.name ?? self.name };
-    // The end of an unknown member is ignored. A member that is dead in the peer's list only becomes a suspect here,
-    // so this node checks it itself.
-    if (state === 'left' && known) onDead(swim, { ...accusation, from: member });
-    if (state === 'suspect' || (state === 'dead' && known)) onSuspect(swim, accusation);
+    if (isLiveState(state)) onAlive(swim, node, { origin, known: isKnown, isFirstHand: node === nodes[0] });
+    if (state !== 'alive') mergeAccusation(swim, node, sender?.name ?? self.name);
   }
-  // Only the joining side skips earlier events. The other side may still receive events of the new member.
-  if (userState.length > 0) mergeSerfState(swim, userState, exchange?.join === true);
+
+  noteHeardFailures(swim, message);
+  // Only a new member skips earlier events. The other side may still receive events of the new member.
+  if (userState.length > 0) mergeSerfState(swim, userState, exchange?.isFirst === true, nodes);
   return undefined;
+}
+
+/** A member that is dead in the peer's list only becomes a suspect here, so this node checks it itself. */
+function mergeAccusation(swim: SwimState, { name, incarnation, state, meta }: NodeState, from: string): void {
+  const record = swim.list.get(name);
+  if (record === undefined) {
+    const heard = swim.reconnect.heard.get(name);
+    if (state === 'left' && heard !== undefined && heard.node.incarnation <= incarnation)
+      swim.reconnect.heard.delete(name);
+    return;
+  }
+
+  const accusation = { node: name, incarnation, from, startedAt: readMeta(meta).startedAt };
+  if (state === 'left') onDead(swim, { ...accusation, from: name });
+  else if (!isOtherStart(record, accusation)) onSuspect(swim, accusation);
+  else if (state === 'dead') onDead(swim, accusation);
 }
 
 function isOwnRun(swim: SwimState, { name, address, meta }: NodeState): boolean {

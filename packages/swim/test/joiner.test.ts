@@ -219,7 +219,7 @@ test('twenty missing seeds are contacted in turn, eight at a time', async () => 
   await joiner.start();
   swim.onJoin = () => Promise.reject(unreachable);
   await clock.advance(15_000);
-  expect(swim.calls.slice(1).flatMap(([, some]) => some)).toEqual([...seeds, ...seeds.slice(0, 4)]);
+  expect(swim.calls.slice(1).flatMap((call) => (call as unknown[])[1])).toEqual([...seeds, ...seeds.slice(0, 4)]);
   joiner.stop();
 });
 

@@ -288,7 +288,7 @@ describe('messages of an earlier run', () => {
     for (const state of ['alive', 'suspect', 'dead', 'left'] as const) {
       solo.give({ type: 'request', ticket: 1, from: addressOf('c'), message: pushPull([node('b', { state })]) });
     }
-    expect(solo.drops()).toEqual({ stale: 5 }); // a suspect is both alive and accused
+    expect(solo.drops()).toEqual({ stale: 4 });
     expect(solo.events()).toEqual([]);
   });
 
@@ -304,7 +304,7 @@ describe('messages of an earlier run', () => {
       .sent()
       .filter(({ to }) => to === 'c')
       .flatMap(({ messages }) => messages);
-    expect(reported).toContainEqual(accuse('dead', 'b', 10, 'b'));
+    expect(reported).toContainEqual({ ...accuse('dead', 'b', 10, 'b'), startedAt: epochMs });
     solo.datagram('b', alive('b', { incarnation: 11 }));
     expect(solo.events()).toEqual(['leave b@10', 'join b@11']);
   });

@@ -211,19 +211,24 @@ describe('a confirmation', () => {
 });
 
 test.each([
-  { others: 20, lateMs: 100, isRefuted: true, afterMs: 0, probes: 0 },
-  { others: 20, lateMs: 100, isRefuted: true, afterMs: 16_000, probes: 1 },
-  { others: 20, lateMs: 100, isRefuted: false, afterMs: 0, probes: 1 },
-  { others: 20, lateMs: 0, isRefuted: true, afterMs: 0, probes: 1 },
-  { others: 20, down: 10, lateMs: 100, isRefuted: true, afterMs: 0, probes: 1 },
-  { others: 10, lateMs: 100, isRefuted: true, afterMs: 0, probes: 1 },
-])('only late timers and a false alarm together strain a member of a large cluster: %j', (given) => {
+  { others: 20, lateMs: 100, refuted: 'de', afterMs: 0, probes: 0 },
+  { others: 20, lateMs: 100, refuted: 'de', afterMs: 16_000, probes: 1 },
+  { others: 20, lateMs: 100, refuted: 'dd', afterMs: 0, probes: 1 },
+  { others: 20, lateMs: 100, refuted: '', afterMs: 0, probes: 1 },
+  { others: 20, lateMs: 300, refuted: 'd', afterMs: 6_000, probes: 0 },
+  { others: 20, lateMs: 0, refuted: 'de', afterMs: 0, probes: 1 },
+  { others: 20, down: 10, lateMs: 100, refuted: 'de', afterMs: 0, probes: 1 },
+  { others: 10, lateMs: 100, refuted: 'de', afterMs: 0, probes: 1 },
+])('a member of a large cluster is strained by a pause and a false alarm, or by late timers and two: %j', (given) => {
   const names = Array.from({ length: given.others }, (_, index) => String.fromCharCode(98 + index));
   const solo = new Solo({ config: { probeIntervalMs: 1_000, stallMs: 250, sweepMembersMax: 16 } }).know(...names);
   for (const name of names.slice(5, 5 + (given.down ?? 0))) solo.datagram('c', accuse('dead', name, 10, 'c'));
   solo.datagram('c', accuse('suspect', 'd', 10, 'c'));
   solo.stall((solo.machine.nextDeadline() ?? 0) - solo.now + given.lateMs);
-  if (given.isRefuted) solo.datagram('d', alive('d', { incarnation: 11 }));
+  for (const name of given.refuted) {
+    const { incarnation } = solo.member(name);
+    solo.datagram('c', accuse('suspect', name, incarnation, 'c'), alive(name, { incarnation: incarnation + 1 }));
+  }
   solo.run(given.afterMs);
 
   solo.take();

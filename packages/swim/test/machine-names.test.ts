@@ -46,16 +46,28 @@ describe('one name, one living node', () => {
     expect(solo.takeStory()).toContain('1000 joined through [b], failed []');
     solo.take();
     solo.run(2_500);
-    const announced = solo.dialled();
+    const [asked, ...announced] = solo.dialled();
+    expect(asked?.to).toBe(addressOf('r'));
     expect(announced.map(({ to }) => to)).toEqual([addressOf('b'), addressOf('b')]);
     for (const { ticket } of announced) solo.give(reply(ticket, pushPull([node('b'), older])));
-    expect(solo.take().filter((line) => line.includes('dial r'))).toEqual([]); // asked once
+    expect(solo.take().filter((line) => line.includes('dial r'))).toHaveLength(1); // one request at a time
     // b has noticed, and lists this run.
     solo.run(1_000);
     solo.give(reply(solo.dialled().at(-1)?.ticket ?? 0, pushPull([node('b'), node('a')])));
     solo.take();
     solo.run(10_000);
     expect(solo.dialled()).toEqual([]);
+  });
+
+  test('if the older node was only busy, this node yields when it responds', () => {
+    const solo = joining();
+    const lastRequest = (): number => solo.dialled().findLast(({ to }) => to === addressOf('r'))?.ticket ?? 0;
+    for (let turn = 0; turn < 3; turn++) {
+      solo.give(noReply(lastRequest(), 'timeout'));
+      solo.run(1_000);
+    }
+    solo.give(reply(lastRequest(), { type: 'ack', sequence: lastRequest(), payload: new Uint8Array(0) }));
+    expect(solo.takeStory()).toContain('3000 conflict r');
   });
 
   test('a silent node with a greater incarnation is refuted', () => {

@@ -75,7 +75,13 @@ describe('key management over queries', () => {
   test('does not wait for ever for a member that does not respond', () => {
     const cluster = sealedCluster({ count: 3, loss: 1 });
     const report = manage(cluster, 'list');
-    expect(report).toEqual({ answered: 1, members: 3, keys: { [base64(oldKey)]: 1 }, errors: {} });
+    expect(report).toEqual({
+      answered: 1,
+      members: 3,
+      silent: ['n1', 'n2'],
+      keys: { [base64(oldKey)]: 1 },
+      errors: {},
+    });
   });
 
   test('16 keys of a member with a long name are listed as far as they fit', () => {

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { responseBytes } from '../src/serf/limits.ts';
 import { sendEvent } from '../src/serf/events.ts';
 import { receiveSerf } from '../src/serf/layer.ts';
-import { askQuery, queryTimeoutMs, respond } from '../src/serf/queries.ts';
+import { askQuery, queryTimeoutMs, respond, takeEarlyQueries } from '../src/serf/queries.ts';
 import { respondToAll, bytes, dropsOf, outputsOf, SerfCluster, text, type TestNode } from './serf-cluster.ts';
 
 type Query = Extract<SerfMessage, { type: 'query' }>;
@@ -204,11 +204,26 @@ describe('a response', () => {
     const node = new SerfCluster({ count: 2 }).node(1);
     const source = { address: '203.0.113.9:53' as Address, name: 'n0' };
     receiveSerf(node.swim, query({ source, flags: 1 }), node.address);
+    takeEarlyQueries(node.swim);
+    node.swim.now += 3_600_001;
+    takeEarlyQueries(node.swim);
     expect(node.sent).toEqual([]);
     expect(dropsOf(node)).toEqual({ 'query-source': 1 });
     expect(node.gossiped).toHaveLength(1);
     receiveSerf(node.swim, query({ source, flags: 1, id: 78 }), source.address);
     expect(node.sent.map(({ to }) => to)).toEqual([source.address]);
+  });
+
+  test('waits for the join of the sender, for the last 64 queries', () => {
+    const node = new SerfCluster({ count: 2 }).node(1);
+    const source = { address: '10.0.0.9:7946' as Address, name: 'new' };
+    for (let id = 0; id < 65; id++) receiveSerf(node.swim, query({ source, flags: 1, id }), node.address);
+    expect(dropsOf(node)).toEqual({ 'query-source': 1 });
+
+    node.swim.list.add({ ...node.swim.self.facts, ...source }, 'alive', 0);
+    takeEarlyQueries(node.swim);
+    expect(node.sent).toHaveLength(64);
+    expect(node.swim.queries.early.size).toBe(0);
   });
 });
 

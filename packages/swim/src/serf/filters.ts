@@ -12,6 +12,14 @@ export function encodeFilters({ names = [], tags = {} }: QueryOptions): Uint8Arr
   return names.length === 0 ? filters : [encodeFilter({ type: 'nodes', names }), ...filters];
 }
 
+/** Why no grp member can read the filters of this query. Undefined: they can. */
+export function filterProblem({ names = [], tags = {} }: QueryOptions): string | undefined {
+  const patterns = Object.entries<string | number | boolean>(tags);
+  if (patterns.length + Math.min(1, names.length) > filtersMax) return `it has more than ${filtersMax} filters`;
+  const [tag, expression] = patterns.find(([, one]) => readPattern(String(one)) === undefined) ?? [];
+  return tag === undefined ? undefined : `the pattern ${expression} for the tag ${tag} is invalid or too large`;
+}
+
 /** Does the query concern this member? `undefined`: to find out would take too long. */
 type Selector = (member: Pick<MemberRecord, 'name' | 'tags'>) => boolean | undefined;
 

@@ -1,5 +1,6 @@
-import { encodeSerf, type SerfMessage } from '@grp/memberlist-wire';
+import { encodeSerf, type NodeState, type SerfMessage } from '@grp/memberlist-wire';
 import { isListed, listedMembers, noteLeaveIntent, pruneMember } from '../departure.ts';
+import type { MemberRecord } from '../members.ts';
 import type { SwimState } from '../state.ts';
 import { isLamportTime } from './lamport.ts';
 import { intentNameLengthMax, passOnBytesMax, recentIntentMs, recentIntentsMax } from './limits.ts';
@@ -12,6 +13,9 @@ import type { IntentStatus } from './state.ts';
 // A push-pull has no intents, only each member's last time and the names of those that have left. Its receiver dates
 // each leave one later than that time (`mergeIntents`). So the time of a member that has left rises with every
 // push-pull, and several rules here allow for that.
+//
+// An intent names no start, and grp members send their joins only while there are Serf agents. So the times of a grp
+// member are kept for these agents, but no intent from a list or from before its join makes it leave.
 
 type Leave = Extract<SerfMessage, { type: 'leave' }>;
 type Join = Extract<SerfMessage, { type: 'join' }>;
@@ -42,7 +46,7 @@ export function sendLeaveIntent(swim: SwimState): void {
 /** Removes a member that is down or has left from all lists, as `serf force-leave -prune` does. */
 export function sendPruneIntent(swim: SwimState, name: string): void {
   const status = swim.list.get(name)?.status;
-  if (status !== 'down' && status !== 'left') return;
+  if (status !== 'down' && status !== 'left' && !swim.reconnect.heard.has(name)) return;
   // The prune must be newer than the leave, which a push-pull may have dated one later at other members.
   swim.intents.clock.witness((swim.intents.statuses.get(name)?.time ?? 0) + 1);
   const message = { type: 'leave', time: swim.intents.clock.take(), node: name, prune: true } as const;
@@ -65,7 +69,7 @@ export function applyEarlyIntent(swim: SwimState, name: string): void {
   const current = early !== undefined && swim.now - early.heardAt <= recentIntentMs;
   if (current && early.time > (known?.time ?? 0)) {
     swim.intents.statuses.set(name, { time: early.time, leaving: early.leaving });
-    if (early.leaving) noteLeaveIntent(swim, name, false);
+    if (early.leaving && swim.list.get(name)?.startedAt === undefined) noteLeaveIntent(swim, name, false);
   } else if (known !== undefined) {
     swim.intents.statuses.set(name, { time: known.time, leaving: false }); // it left or failed, and is back
   }
@@ -87,15 +91,30 @@ export function mergeIntents(swim: SwimState, { time, statusTimes, leftMembers }
   if (isLamportTime(time) && time > 0) swim.intents.clock.witness(time - 1);
   // A push-pull has no time for a leave, so this takes the earliest possible one: the member's last time plus 1.
   for (const node of leftMembers)
-    takeLeave(swim, { type: 'leave', time: (statusTimes.get(node) ?? 0) + 1, node, prune: false });
+    takeLeave(swim, { type: 'leave', time: (statusTimes.get(node) ?? 0) + 1, node, prune: false }, 'list');
   const left = new Set(leftMembers);
   for (const [node, statusTime] of statusTimes) {
     if (!left.has(node)) takeJoin(swim, { type: 'join', time: statusTime, node });
   }
 }
 
+/** A pruned member has left in the peer's list, but is missing in its Serf state. So a missed prune arrives later. */
+export function mergePrunes(
+  swim: SwimState,
+  { statusTimes, leftMembers }: MemberState,
+  nodes: readonly NodeState[],
+): void {
+  const shown = new Set(leftMembers);
+  for (const { name, state, incarnation } of nodes) {
+    if (state !== 'left' || shown.has(name) || statusTimes.has(name)) continue;
+    const member = swim.list.get(name);
+    if (member?.status === 'left' && member !== swim.self && member.incarnation === incarnation)
+      pruneMember(swim, member);
+  }
+}
+
 /** Applies a leave intent. True: it is new, so it is gossiped on. */
-function takeLeave(swim: SwimState, { time, node, prune }: Leave): boolean {
+function takeLeave(swim: SwimState, { time, node, prune }: Leave, via: 'gossip' | 'list' = 'gossip'): boolean {
   if (!isValid(swim, time, node)) return false;
   swim.intents.clock.witness(time);
   if (node === swim.self.name) {
@@ -104,19 +123,28 @@ function takeLeave(swim: SwimState, { time, node, prune }: Leave): boolean {
     return false;
   }
   const member = swim.list.get(node);
-  if (member === undefined) return keepEarly(swim, node, { time, leaving: true });
+  const wasHeardOf = prune && swim.reconnect.heard.delete(node);
+  if (member === undefined) return keepEarly(swim, node, { time, leaving: true }) || wasHeardOf;
   const status = swim.intents.statuses.get(node);
   if (time <= (status?.time ?? 0)) {
-    // An old intent is ignored, unless it prunes a member that has left. Push-pulls keep raising the time of such a
-    // member, so the sender cannot know the newest one.
-    if (!prune || member.status !== 'left' || !isListed(swim, member)) return false;
-    pruneMember(swim, member);
+    if (!prune || !takesOldPrune(swim, member)) return false;
+    noteLeaveIntent(swim, node, true);
     return true;
   }
   // Stores the new time for any status. Otherwise, members would forward two successive leave intents forever.
   swim.intents.statuses.set(node, { time, leaving: true });
-  noteLeaveIntent(swim, node, prune);
+  if (via === 'gossip' || member.startedAt === undefined) noteLeaveIntent(swim, node, prune);
   return true;
+}
+
+/**
+ * Whether a prune counts although its time is old. Its sender cannot know the newest time of a grp member, nor that of a
+ * member that has left, which rises with each push-pull.
+ */
+function takesOldPrune(swim: SwimState, member: MemberRecord): boolean {
+  const { status, startedAt } = member;
+  if (status === 'left') return isListed(swim, member);
+  return status === 'down' && startedAt !== undefined;
 }
 
 /** Applies a join intent. True: it is new, so it is gossiped on. */

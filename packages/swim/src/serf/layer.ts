@@ -1,8 +1,8 @@
 import type { Address } from '@grp/core';
-import { decodeSerf, encodeSerf, isMalformed, type SerfMessage } from '@grp/memberlist-wire';
+import { decodeSerf, encodeSerf, isMalformed, type NodeState, type SerfMessage } from '@grp/memberlist-wire';
 import type { SwimState } from '../state.ts';
 import { eventState, mergeEvents, receiveEvent } from './events.ts';
-import { intentState, mergeIntents, receiveIntent } from './intents.ts';
+import { intentState, mergeIntents, mergePrunes, receiveIntent } from './intents.ts';
 import { keyQueries, type KeyAction } from './keys.ts';
 import { isLamportTime } from './lamport.ts';
 import { responseBytesMax } from './limits.ts';
@@ -36,10 +36,15 @@ export function localSerfState(swim: SwimState): Uint8Array {
 }
 
 /**
- * The user state of the other side, after its member list has been merged. `join`: this node asked for the exchange in
- * order to join, so events from before it are not replayed; false for the side that was asked.
+ * The user state of the other side, after its member list (`nodes`) has been merged. `isFirstJoin`: this node is new, so
+ * events from before are not replayed.
  */
-export function mergeSerfState(swim: SwimState, state: Uint8Array, join: boolean): void {
+export function mergeSerfState(
+  swim: SwimState,
+  state: Uint8Array,
+  isFirstJoin: boolean,
+  nodes: readonly NodeState[] = [],
+): void {
   const message = decodeSerf(state);
   if (isMalformed(message) || message.type !== 'push-pull') {
     refuse(swim, isMalformed(message) ? `serf-${message.malformed}` : 'serf-out-of-place');
@@ -48,7 +53,8 @@ export function mergeSerfState(swim: SwimState, state: Uint8Array, join: boolean
   const { queryTime } = message;
   if (isLamportTime(queryTime) && queryTime > 0) swim.queries.clock.witness(queryTime - 1);
   mergeIntents(swim, message);
-  mergeEvents(swim, message, join);
+  mergePrunes(swim, message, nodes);
+  mergeEvents(swim, message, isFirstJoin);
 }
 
 /** Has every member, this one included, execute a key action; `key-report` or `refused` with this ticket follows. */

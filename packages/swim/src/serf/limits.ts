@@ -32,6 +32,8 @@ export const eventMemoryBytesMax = 1_048_576;
 export const queriesPerTimeMax = 256;
 /** Queries of others that may still get a response; the oldest is evicted. */
 export const openQueriesMax = 1_024;
+/** Queries that wait for the join of their sender; the oldest is evicted. */
+export const earlyQueriesMax = 64;
 /** Own queries that are open at once. */
 export const askedMax = 256;
 /** Members through which a response to an own query is sent besides. */

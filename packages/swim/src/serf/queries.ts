@@ -9,6 +9,7 @@ import { isLamportTime } from './lamport.ts';
 import {
   openQueriesMax,
   askedMax,
+  earlyQueriesMax,
   passOnBytesMax,
   queriesPerTimeMax,
   queryBytesMax,
@@ -63,6 +64,15 @@ export function askQuery(
   if (isNew(swim, message) && selectsThisNode(swim, message)) takeQuery(swim, message); // this node is asked like everyone else
 }
 
+/** Ends a query of this node without a result. */
+export function cancelQuery({ queries }: SwimState, ticket: number): void {
+  for (const [key, asked] of queries.open) {
+    if (asked.ticket !== ticket) continue;
+    queries.open.delete(key);
+    queries.deadlines.delete(key);
+  }
+}
+
 export function takeResponse(swim: SwimState, response: ResponseMessage): void {
   const key = queryKeyOf(response);
   const asked = swim.queries.open.get(key);
@@ -94,7 +104,36 @@ export function receiveQuery(swim: SwimState, message: QueryMessage, body: Uint8
   // Responses go to members, or back where the query came from: a forged source must not aim the cluster at a third party.
   const { address } = message.source;
   if (address === from || swim.list.at(address) !== undefined) takeQuery(swim, message);
+  else if (body.length <= passOnBytesMax) keepEarly(swim, message);
   else refuse(swim, 'query-source');
+}
+
+/** The query may have overtaken the join of its sender. */
+function keepEarly(swim: SwimState, message: QueryMessage): void {
+  const { early } = swim.queries;
+  early.set({ ...message, filters: [], payload: new Uint8Array(message.payload) }, deadlineOf(swim, message));
+  if (early.size <= earlyQueriesMax) return;
+
+  const [oldest = message] = early.keys();
+  early.delete(oldest);
+  refuse(swim, 'query-source');
+}
+
+/** Takes the queries whose senders have joined meanwhile, and drops those that are over. */
+export function takeEarlyQueries(swim: SwimState): void {
+  const { early } = swim.queries;
+  if (early.size === 0) return;
+  for (const [query, deadline] of early) {
+    const isOver = swim.now > deadline;
+    if (!isOver && swim.list.at(query.source.address) === undefined) continue;
+    early.delete(query);
+    if (isOver) refuse(swim, 'query-source');
+    else takeQuery(swim, query, deadline);
+  }
+}
+
+function deadlineOf({ now }: SwimState, { timeoutMs }: QueryMessage): Millis {
+  return now + bounded(timeoutMs, 0, queryTimeoutMsMax);
 }
 
 /** Responds to a query once, and only before its deadline. A response that is too long is dropped and counted. */
@@ -180,7 +219,8 @@ function finishQuery(swim: SwimState, key: string): void {
   const { ticket, purpose, acknowledgements, memberCount } = asked;
   const responses = [...asked.responses].map(([from, payload]) => ({ from, payload }));
   if (purpose === 'keys') {
-    output(swim, { type: 'key-report', ticket, report: reportKeys(responses, memberCount) });
+    const silent = asked.awaited.size > 0 && { silent: [...asked.awaited] };
+    output(swim, { type: 'key-report', ticket, report: { ...reportKeys(responses, memberCount), ...silent } });
   } else {
     const result = { acknowledgements: [...acknowledgements], responses };
     output(swim, { type: 'query-result', ticket, result });
@@ -204,11 +244,10 @@ function selectsThisNode(swim: SwimState, { filters }: QueryMessage): boolean {
   return readFilters(filters)?.(swim.self) ?? refuse(swim, 'filter');
 }
 
-function takeQuery(swim: SwimState, query: QueryMessage): void {
+function takeQuery(swim: SwimState, query: QueryMessage, deadline = deadlineOf(swim, query)): void {
   const { time, id, source, relayCount, name, flags } = query;
   const payload = query.payload.slice();
-  const timeoutMs = Math.min(Math.max(query.timeoutMs, 0), queryTimeoutMsMax);
-  const openQuery: OpenQuery = { time, id, source, relayCount, deadline: swim.now + timeoutMs };
+  const openQuery: OpenQuery = { time, id, source, relayCount, deadline };
   if ((flags & queryFlags.acknowledge) !== 0) sendResponse(swim, openQuery, queryFlags.acknowledge, new Uint8Array());
   if (name.startsWith(internalPrefix)) {
     const what = name.slice(internalPrefix.length);

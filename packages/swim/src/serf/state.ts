@@ -50,6 +50,8 @@ export class QueryState {
   /** The ids of the queries that this node has seen. */
   readonly recent = new RecentTimes<Set<number>>(this.clock);
   readonly openQueries = new Map<string, OpenQuery>();
+  /** Queries whose sender is not a member here yet, with their deadlines, the oldest first. */
+  readonly early = new Map<QueryMessage, Millis>();
 
   constructor(random: Random) {
     this.relayRandom = random.fork('serf-relay');
