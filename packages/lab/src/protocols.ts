@@ -46,6 +46,7 @@ const ofSwim = {
   partition: (options) => swim.partitionRun({ ...options, splitMs: options.durationMs }),
   leave: (options) => swim.leaveRun({ ...options, leaves: timesIn(options.durationMs, 10_000) }),
   steady: swim.steadyRun,
+  deploy: (options) => swim.deployRun({ ...options, deploys: timesIn(options.durationMs, 15_000) }),
 } satisfies Scenarios;
 
 const ofGms = {

@@ -1,9 +1,12 @@
+import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import {
   countFalseAlarms,
   disturbances,
   failureKinds,
+  measureBusyOutage,
   measureOutage,
+  stalling,
   withoutOutageRules,
 } from './support/swim-outages.ts';
 
@@ -27,7 +30,26 @@ describe('members that fail at the same time', () => {
   });
 });
 
+test.each(Array.from({ length: isLong ? 200 : 12 }, (_, index) => index + 1))(
+  'a busy service keeps the bounds after a false alarm (seed %i)',
+  (seed) => {
+    const { firstMs, lastMs, falseAlarms } = measureBusyOutage(seed);
+    expect(firstMs).toBeLessThanOrEqual(5_000);
+    expect(lastMs).toBeLessThanOrEqual(6_000);
+    expect(falseAlarms).toBe(0);
+  },
+);
+
 describe('running members', () => {
+  test.runIf(isLong)(
+    'that stall all the time are declared down no more often than by 0.5.0',
+    () => {
+      const counts = [1, 2, 3, 4, 5, 6, 7, 8].map((seed) => countFalseAlarms(stalling, { seed, nodeCount: 20 }));
+      expect(counts.reduce((sum, count) => sum + count)).toBeLessThanOrEqual(765);
+    },
+    300_000,
+  );
+
   test.each(['25 % loss', 'overload', 'pauses of 1 s'] as const)('are not declared down: %s', (name) => {
     for (const nodeCount of [3, 5, 10]) expect(countFalseAlarms(disturbances[name], { seed: 1, nodeCount })).toBe(0);
   });

@@ -1,7 +1,7 @@
 import { below, chance, pick, sample } from '@grp/core';
 import { median } from '../engine/run.ts';
 import { crashBounds, SwimRun, type SwimRunOptions, type SwimRunReport } from './run.ts';
-import { liveNames } from './cluster.ts';
+import { liveNames, swimPort } from './cluster.ts';
 import { chaos, cut, kindsOf, partition, type Faults } from '../engine/chaos.ts';
 
 /** A cluster whose members all know each other. */
@@ -118,6 +118,44 @@ export function partitionRun(options: SwimRunOptions & { readonly splitMs: numbe
   run.figure('healedMs', run.converge(10_000));
   for (const name of world.names) run.accuracy.well(name, world.now);
   return settled(run);
+}
+
+/**
+ * During a partition, rolling deploys replace all members of one side, with the seeds, by members at new addresses. Then
+ * both sides must become one cluster.
+ */
+export function deployRun(options: SwimRunOptions & { readonly deploys: number }): SwimRunReport {
+  const run = formed(options);
+  const { world } = run;
+  const { random } = world;
+  const near = [...world.names];
+  const far = near.splice(Math.min(near.length - 1, 3 + below(random, near.length)) || 1);
+  for (const name of world.names) run.accuracy.unwell(name);
+  world.network.partition(near, far);
+  world.runFor(below(random, 30_000));
+
+  for (let left = options.deploys * near.length; left > 0; left--) {
+    const [name, seed] = [`n${world.names.length + 1}`, pick(random, near) as string];
+    world.addNode(name);
+    near.push(name);
+    world.network.partition(near, far);
+    world
+      .node(name)
+      .join([world.address(seed, swimPort)])
+      .catch(() => {});
+    world.runFor(3_000 + below(random, 3_000));
+
+    const old = near.shift() as string;
+    if (chance(random, 0.8)) run.leave(old, false);
+    else world.crash(old);
+    world.runFor(3_000);
+  }
+
+  world.network.heal();
+  world.network.set({ loss: 0 });
+  run.figure('healedMs', run.converge(60_000));
+  world.runFor(20_000);
+  return run.finish();
 }
 
 /** Nothing happens: how many bytes and packets a member sends in a second, with IP and UDP headers. */

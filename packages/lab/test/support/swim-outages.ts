@@ -1,4 +1,4 @@
-import { below, pick, sample } from '@grp/core';
+import { below, fraction, pick, sample } from '@grp/core';
 import type { World } from '@grp/sim';
 import type { Swim, SwimConfig } from '@grp/swim';
 import { createSwimCluster, isConverged } from '../../src/runs.ts';
@@ -37,18 +37,65 @@ interface OutageOptions extends ClusterOptions {
   readonly failures: number;
   readonly kind: (typeof failureKinds)[number];
   readonly loss?: number;
+  /** What happens before the failures. */
+  readonly before?: (world: World<Swim>) => void;
+}
+
+/** From now on, the event loop of this member blocks for `blockMs()` after each `gapMs()`. */
+function blockRepeatedly(world: World<Swim>, name: string, blockMs: () => number, gapMs: () => number): void {
+  const block = (): void => {
+    const ms = blockMs();
+    if (world.state(name) === 'running') {
+      world.pause(name);
+      world.at(world.now + ms, () => world.resume(name));
+    }
+    world.at(world.now + ms + gapMs(), block);
+  };
+  world.at(world.now + below(world.random, 1_000), block);
+}
+
+/** All event loops block for 100 ms each second. One member pauses until it is suspected, and refutes. */
+function busyWithFalseAlarm(world: World<Swim>): void {
+  for (const name of world.names)
+    blockRepeatedly(
+      world,
+      name,
+      () => 100,
+      () => 800 + below(world.random, 200),
+    );
+  world.runFor(5_000);
+
+  const running = world.names.filter((name) => world.state(name) === 'running');
+  const [slow = '', witness = ''] = sample(world.random, running, 2);
+  const isSuspected = (): boolean =>
+    world
+      .node(witness)
+      .members()
+      .some(({ name, status }) => name === slow && status !== 'alive');
+  world.pause(slow);
+  while (!isSuspected()) world.runFor(50);
+  world.resume(slow);
+  world.runFor(500 + below(world.random, 3_000));
+}
+
+/** A trial of the time bound in a busy service: 20 or 50 members, 0 or 3 % loss, and one to three hosts lose power. */
+export function measureBusyOutage(seed: number): ReturnType<typeof measureOutage> {
+  const nodeCount = seed % 2 === 0 ? 20 : 50;
+  const loss = seed % 4 < 2 ? 0 : 0.03;
+  return measureOutage({ seed, nodeCount, loss, failures: 1 + (seed % 3), kind: 'host', before: busyWithFalseAlarm });
 }
 
 /**
  * Members fail at the same time. Returns how long the slowest of them took to be down in one list and in all lists
  * (Infinity: more than a minute), and the verdicts about the survivors.
  */
-export function measureOutage({ failures, kind, loss = 0, ...options }: OutageOptions) {
+export function measureOutage({ failures, kind, loss = 0, before, ...options }: OutageOptions) {
   const { world, verdicts } = formed(options);
   const victims = sample(world.random, world.names, failures);
   const survivorCount = options.nodeCount - failures;
-  const failedAt = world.now;
   world.network.set({ loss });
+  before?.(world);
+  const failedAt = world.now;
   for (const name of victims) {
     const how = kind === 'mixed' ? pick(world.random, ['host', 'process', 'frozen'] as const) : kind;
     if (how === 'frozen') world.pause(name);
@@ -101,6 +148,15 @@ const overloading: Disturbance = (world) => {
     }
     world.runFor(below(world.random, 500));
   }
+  return [];
+};
+
+/** For six minutes, each member stalls for 0.6 s every 4 s. Both are averages of exponential distributions. */
+export const stalling: Disturbance = (world) => {
+  const random = world.random.fork('stalls');
+  const around = (meanMs: number) => (): number => Math.ceil(-meanMs * Math.log(1 - fraction(random)));
+  for (const name of world.names) blockRepeatedly(world, name, around(600), around(3_400));
+  world.runFor(360_000);
   return [];
 };
 
