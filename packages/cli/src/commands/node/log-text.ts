@@ -10,6 +10,7 @@ export const warningTexts: Readonly<Record<string, string>> = {
   'client.refused': 'The port $port has refused a client at $address: $reason',
   'dfs.backup-failed': 'A backup of the files has failed: $problem',
   'dfs.blob-damaged': 'The replica $blob on this disk is corrupt.',
+  'dfs.blocks-unreadable': '$file has blocks that cannot be read: $blocks.',
   'dfs.compaction-failed': 'The file server could not free the space of deleted files: $problem',
   'dfs.content-unnamed': '$folder has content that belongs to no known file.',
   'dfs.corrupt-not-saved': 'The list of corrupt replicas could not be written to $file: $problem',
