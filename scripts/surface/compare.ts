@@ -11,6 +11,8 @@ export interface Exceptions {
   readonly madeByGrp: readonly string[];
   /** Members, such as `MetaState.files`, that are not compared. */
   readonly unchecked: readonly string[];
+  /** Whether the subclasses and fakes of this release must compile, too. */
+  readonly checksImplementations: boolean;
 }
 
 /** The state of the comparisons in one program, which has the types of both sides. */
@@ -236,7 +238,39 @@ function callBreaks(old: ts.Type, now: ts.Type, kind: ts.SignatureKind, place: P
     place.flow === 'out'
       ? olds.map((one) => nows.map((other) => signatureBreaks(one, other, place)))
       : nows.map((one) => olds.map((other) => signatureBreaks(other, one, place)));
-  return tries.flatMap((found) => found.toSorted((a, b) => a.length - b.length)[0] ?? changed(old, now, place));
+  const breaks = tries.flatMap((found) => found.toSorted((a, b) => a.length - b.length)[0] ?? changed(old, now, place));
+  return breaks.length > 0 || !place.comparison.checksImplementations
+    ? breaks
+    : implementationBreaks(olds, nows, place);
+}
+
+/**
+ * A subclass or a fake implements a method as its release declared it, so that result must fit each overload of today.
+ * This covers results without types of grp, such as `Promise<Uint8Array>`. The others can gain fields.
+ */
+function implementationBreaks(
+  olds: readonly ts.Signature[],
+  nows: readonly ts.Signature[],
+  place: Place,
+): readonly string[] {
+  const { checker } = place.comparison;
+  const isMethod = ({ declaration }: ts.Signature): boolean =>
+    declaration !== undefined && (ts.isMethodDeclaration(declaration) || ts.isMethodSignature(declaration));
+  const results = olds.map((one) => one.getReturnType());
+  if (!olds.every(isMethod) || !results.every((result) => isBuiltIn(result, checker))) return [];
+
+  return nows
+    .map((one) => one.getReturnType())
+    .filter((wanted) => !results.some((result) => checker.isTypeAssignableTo(result, wanted)))
+    .map((wanted) => `an implementation of ${place.name} must now return ${checker.typeToString(wanted)}`);
+}
+
+/** Whether a type consists only of primitives, and of types that others declare. */
+function isBuiltIn(type: ts.Type, checker: ts.TypeChecker): boolean {
+  if (type.isUnionOrIntersection()) return type.types.every((one) => isBuiltIn(one, checker));
+  if (!isObject(type)) return !isGeneric(type);
+  const parts = (type as Partial<ts.TypeReference>).target ? checker.getTypeArguments(type as ts.TypeReference) : [];
+  return isForeign(type.symbol) && parts.every((one) => isBuiltIn(one, checker));
 }
 
 function signatureBreaks(old: ts.Signature, now: ts.Signature, place: Place): readonly string[] {

@@ -40,7 +40,10 @@ const unchecked: Readonly<Record<string, readonly string[]>> = {
   ceb86d0: ['HostedGroup.ask'],
 };
 
+/** Before 0.3.0, the `close` of clients returned `void`. No type fits both such a fake and a caller that awaits it. */
+const withVoidClose: ReadonlySet<string> = new Set(['ea23c49', 'b3ef1ef', '508310f', 'ceb86d0', 'cd3d4ef']);
+
 /** What the comparison with a release takes on trust. */
 export function exceptionsOf(release: string): Exceptions {
-  return { madeByGrp, unchecked: unchecked[release] ?? [] };
+  return { madeByGrp, unchecked: unchecked[release] ?? [], checksImplementations: !withVoidClose.has(release) };
 }

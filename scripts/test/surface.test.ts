@@ -76,6 +76,10 @@ describe('the comparison of types', () => {
       'function it(): Watch; interface Watch extends AsyncIterable<«number¦string»> { a: 1 }',
     'a result that becomes a promise': 'function it(): «{ a: 1 }¦Promise<{ a: 1 }>»',
     'a result that can be undefined': "function it(): 'a' | 'b' «¦| undefined»",
+    'a narrower result of a method, which a fake does not have':
+      'class it { read(): Promise<Uint8Array«¦<ArrayBuffer>»> }',
+    'an overload that a subclass does not fit':
+      'class it { «¦read(): Promise<Uint8Array<ArrayBuffer>>;» read(into?: 1): Promise<Uint8Array> }',
     'a field that becomes optional': 'function it(): { a«¦?»: number }',
   });
   const additions = Object.entries({
