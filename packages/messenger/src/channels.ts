@@ -54,6 +54,8 @@ interface Acquaintance {
     | undefined;
   /** It has signed the number from this side. */
   isProven: boolean;
+  /** The member that this side has looked for here. */
+  sought?: NodeId;
 }
 
 interface OpenChannel extends Channel {
@@ -104,12 +106,17 @@ export class Channels {
    * Starts the authentication with an address. `isAnew` drops messages that wait for an address without a response, so that they
    * do not accumulate.
    */
-  greet(kind: ChannelKind, address: Address, { group, isAnew }: { group: string; isAnew: boolean }): void {
+  greet(
+    kind: ChannelKind,
+    address: Address,
+    { group, id, isAnew }: { group: string; id: NodeId; isAnew: boolean },
+  ): void {
     const ticket = this.#options.door(group)?.ticket;
     if (ticket === undefined) return;
     const channel = this.#channel(kind, address);
     const isUnknown = [...channel.groups.values()].every(({ theirs }) => theirs === undefined);
     if (isAnew && isUnknown) channel.links.forget(address);
+    acquaintance(channel, group).sought = id;
     this.#hello(channel, group, { ticket, isAsking: true });
   }
 
@@ -120,6 +127,11 @@ export class Channels {
     return this.#options.links[channel.kind].send(channel.address, frame);
   }
 
+  /** The links below a channel, which know how far its frames have come. */
+  linksOf({ kind }: Channel): Pick<Links, 'track' | 'progress'> {
+    return this.#options.links[kind];
+  }
+
   /** Ends a channel and drops its queue. */
   drop(channel: Channel): void {
     this.#options.links[channel.kind].forget(channel.address);
@@ -127,12 +139,12 @@ export class Channels {
   }
 
   /** The group has ended, or members have left it. They must not use their channels any more. */
-  forget(group: string, isGone: (ticket: Ticket) => boolean = () => true): void {
+  forget(group: string, isGone: (member: Pick<Ticket, 'id' | 'view'>) => boolean = () => true): void {
     for (const channel of [...this.#open.direct.values(), ...this.#open.relay.values()]) {
       const known = channel.groups.get(group);
-      const ticket = known?.theirs?.ticket;
-      if (known === undefined || (ticket !== undefined && !isGone(ticket))) continue;
-      if (ticket === undefined && this.#options.door(group) !== undefined) continue;
+      // A member that has never responded must be forgotten, too, or the link would call it for ever.
+      const member = known?.theirs?.ticket ?? (known?.sought === undefined ? undefined : { id: known.sought, view: 0 });
+      if (member === undefined || !isGone(member)) continue;
       channel.groups.delete(group);
       if (channel.groups.size > 0) continue;
       this.#open[channel.kind].delete(channel.address);
@@ -198,7 +210,6 @@ export class Channels {
   }
 
   #hello(channel: OpenChannel, group: string, said: Omit<Hello, 'nonce'>): void {
-    acquaintance(channel, group);
     const body = encodeHello({ ...said, nonce: channel.nonce });
     channel.links.send(channel.address, joined([frameHead('hello', group), body]));
   }

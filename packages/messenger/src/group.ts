@@ -95,7 +95,7 @@ export class GroupState {
     this.folded = foldName(group);
     this.order = order;
     this.past = past ?? new Past(shared.clock.now());
-    this.links = new OrderingLinks(self, shared.flush);
+    this.links = new OrderingLinks(self, shared, this.peers);
   }
 }
 
@@ -181,10 +181,25 @@ class OrderingLinks implements Links {
   receive: (from: Address, message: Uint8Array) => void = () => {};
   writable: Listener = () => {};
   reset: Listener = () => {};
+  readonly #shared: Shared;
+  readonly #peers: ReadonlyMap<string, Peer>;
 
-  constructor(self: NodeId, flush: () => void) {
+  constructor(self: NodeId, shared: Shared, peers: ReadonlyMap<string, Peer>) {
     this.self = addressOf(self);
-    this.flush = flush;
+    this.flush = shared.flush;
+    this.#shared = shared;
+    this.#peers = peers;
+  }
+
+  track(id: Address): () => boolean {
+    const channel = channelOf(this.#peers.get(id));
+    return (channel && this.#shared.channels.linksOf(channel).track?.(channel.address)) ?? (() => false);
+  }
+
+  progress(id: Address): { readonly receivedBytes: number; readonly isReceiving: boolean } {
+    const channel = channelOf(this.#peers.get(id));
+    const progress = channel && this.#shared.channels.linksOf(channel).progress?.(channel.address);
+    return progress ?? { receivedBytes: 0, isReceiving: false };
   }
 
   onReceive(listener: (from: Address, message: Uint8Array) => void): Cancel {
@@ -207,6 +222,11 @@ class OrderingLinks implements Links {
       this.reset = () => {};
     };
   }
+}
+
+/** The channel that carries the frames to a member. */
+function channelOf(peer: Peer | undefined): Channel | undefined {
+  return peer?.channels.direct ?? peer?.channels.relay;
 }
 
 /** The address of a member for `@grp/ordering`, which is its id. */
@@ -381,7 +401,7 @@ function newPeer({ shared, links }: GroupState, member: TrackerMember): Peer {
 /** False: there is no path to it yet, or no room. */
 export function sendFrame(group: GroupState, id: NodeId, kind: FrameKind, body: Uint8Array): boolean {
   const peer = group.peers.get(id);
-  const channel = peer?.channels.direct ?? peer?.channels.relay;
+  const channel = channelOf(peer);
   if (channel === undefined) {
     if (peer?.since !== Infinity) return false;
     const now = group.shared.clock.now();
@@ -547,7 +567,7 @@ function greet(group: GroupState, peer: Peer, kind: ChannelKind, now: Millis): v
     kind === 'relay'
       ? [addressOf(peer.id)]
       : [address, reflexive].map((one) => reachableAddress(one, shared.trackerAddress));
-  for (const to of new Set(addresses)) channels.greet(kind, to, { group: folded, isAnew });
+  for (const to of new Set(addresses)) channels.greet(kind, to, { group: folded, id: peer.id, isAnew });
 }
 
 function reportSuspects(group: GroupState): void {

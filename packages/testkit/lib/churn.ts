@@ -20,6 +20,8 @@ export interface Churn {
   readonly guests?: number;
   /** Guests at a time. Default 4. */
   readonly wave?: number;
+  /** Adds the node of a guest, if the world's `start` does not fit. */
+  readonly add?: (guest: string) => void;
   /** Begins the join, if the start does not. */
   join?(guests: readonly string[]): void;
   hasJoined(guests: readonly string[]): boolean;
@@ -69,11 +71,11 @@ export async function churn(row: Churn): Promise<void> {
 
 /** One wave joins, talks and leaves. Resolves with the time that the join took. */
 async function visit(row: Churn, guests: readonly string[]): Promise<number> {
-  const { world } = row;
+  const { world, add = (name) => world.addNode(name) } = row;
   const until = (what: string, condition: () => boolean): Promise<number> =>
     world.runUntil(condition, { withinMs: minuteMs, everyMs: 10, what: `${guests.join(', ')} ${what}` });
 
-  for (const name of guests) world.addNode(name);
+  for (const name of guests) add(name);
   row.join?.(guests);
   const joinMs = await until('have joined', () => row.hasJoined(guests));
 
