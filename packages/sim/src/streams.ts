@@ -209,7 +209,8 @@ class StreamSocket implements ByteStream, Job {
     this.#credit = settings.windowBytes;
   }
 
-  write(bytes: Uint8Array): boolean {
+  write(given: Uint8Array): boolean {
+    const bytes = ArrayBuffer.isView(given) ? new Uint8Array(given.buffer, given.byteOffset, given.byteLength) : given;
     if (this.state === 'closed' || this.#ending !== 'no' || !this.proc.alive) return false;
     if (bytes.length > 0) {
       this.#queue.push(new Uint8Array(bytes));

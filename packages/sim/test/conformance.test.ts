@@ -41,6 +41,7 @@ for (const [name, network] of [
   streamsConformance({
     name,
     test,
+    supports: { views: true, guards: 'an error of a node ends the run, so that no bug stays hidden' },
     open: () => {
       const w = world({ network });
       w.crash('c', 'host');

@@ -10,7 +10,7 @@ const key = await readFile(new URL('fixtures/key.pem', import.meta.url), 'utf8')
 streamsConformance({
   name: 'TLS',
   test,
-  supports: { blackhole: 'the plain streams below are judged with one' },
+  supports: { views: true, guards: true, blackhole: 'the plain streams below are judged with one' },
   open: async () => {
     const one = await openNetwork({ bind: '127.0.0.1:0' });
     const other = await openNetwork({ bind: '127.0.0.1:0' });

@@ -4,10 +4,10 @@ import { createServer, type Server } from 'node:net';
 import { networkError, systemCode } from './errors.ts';
 import type { Endpoint, Family } from './endpoints.ts';
 
-/** A datagram socket and a stream server on the same number. */
-export interface BoundPair {
+/** A datagram socket, and perhaps a stream server on the same number. */
+export interface BoundPort {
   readonly udp: Socket;
-  readonly tcp: Server;
+  readonly tcp?: Server;
   readonly port: number;
 }
 
@@ -26,12 +26,9 @@ const attemptsMax = 32;
  * @throws GrpError NETWORK_PORT_IN_USE, NETWORK_PERMISSION, NETWORK_ADDRESS_UNAVAILABLE, NETWORK_FAMILY_UNSUPPORTED,
  * NETWORK_BIND_FAILED
  */
-export async function bindPair(wanted: Endpoint, binders: Binders = ownPort): Promise<BoundPair> {
+export async function bindPair(wanted: Endpoint, binders: Binders = ownPort): Promise<Required<BoundPort>> {
   for (let attempt = 1; ; attempt++) {
-    const udp = await binders.udp(wanted).catch((cause: unknown) => {
-      throw bindError('UDP', wanted, cause);
-    });
-    const { port } = udp.address();
+    const { udp, port } = await bindDatagrams(wanted, binders);
     try {
       return { udp, tcp: await binders.tcp({ ...wanted, port }), port };
     } catch (cause) {
@@ -42,6 +39,14 @@ export async function bindPair(wanted: Endpoint, binders: Binders = ownPort): Pr
       if (!another) throw bindError('TCP', { ...wanted, port }, cause);
     }
   }
+}
+
+/** Binds only UDP. @throws GrpError as `bindPair` */
+export async function bindDatagrams(wanted: Endpoint, binders: Binders = ownPort): Promise<BoundPort> {
+  const udp = await binders.udp(wanted).catch((cause: unknown) => {
+    throw bindError('UDP', wanted, cause);
+  });
+  return { udp, port: udp.address().port };
 }
 
 const ownPort: Binders = { udp: bindUdp, tcp: listenTcp };

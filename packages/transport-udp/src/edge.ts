@@ -1,5 +1,5 @@
 // Checks of options, and guards of listeners, for everything that opens a network.
-import { GrpError, InvariantError, Keyring, systemRandom, type StreamHandlers } from '@grp/core';
+import { GrpError, InvariantError, Keyring, systemRandom, type StreamHandlers, type Streams } from '@grp/core';
 import {
   callNow,
   checkOptions,
@@ -109,8 +109,14 @@ const writtenCheck = is.such(
 export function writtenBytes(given: Uint8Array): Uint8Array {
   if (given instanceof Uint8Array) return given;
   checkValue('stream.write', 'the bytes', given, writtenCheck);
-  return Buffer.from(given);
+  const other: unknown = given;
+  return ArrayBuffer.isView(other)
+    ? new Uint8Array(other.buffer, other.byteOffset, other.byteLength)
+    : Buffer.from(given);
 }
+
+/** Where the streams of this package report errors, so that a layer above them reaches the same `onError`. */
+export const streamReports: WeakMap<Streams, Report> = new WeakMap();
 
 /** If a handler fails, it may have lost bytes. So the stream is aborted. */
 export function guardedHandlers(report: Report, handlers: StreamHandlers, stream: { abort(): void }): StreamHandlers {

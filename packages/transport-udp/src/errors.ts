@@ -62,6 +62,11 @@ export const networkError = defineErrors({
     message: 'The message has $bytes bytes, but a datagram has at most $max.',
     hint: 'Split it, raise `datagramBytesMax`, or use @grp/link for long messages.',
   },
+  NETWORK_ADDRESS_UNUSABLE: {
+    kind: 'usage',
+    message: 'The socket at $self cannot send to $to, and drops such datagrams.',
+    hint: 'Give a port above 0, and an address of the same IP family as `bind`.',
+  },
   NETWORK_CLOSED: { kind: 'failure', message: 'This socket has been closed.', hint: 'Open a new one.' },
   NETWORK_BIND_FAILED: { kind: 'failure', message: 'Cannot bind $protocol on $host port $port: $reason.' },
 });

@@ -1,7 +1,10 @@
 import {
   chance,
   defineConfig,
+  formatAddress,
   fraction,
+  parseAddress,
+  type GrpError,
   fractional,
   systemClock,
   systemRandom,
@@ -19,9 +22,12 @@ import {
   type Streams,
   type Transport,
 } from '@grp/core';
-import { callNow, checkOptions, checkValue, guarded, is, warn } from '@grp/core/edge';
+import { checkOptions, checkValue, is, warn, type Report } from '@grp/core/edge';
 import { checkSend, type RefusingTransport } from './datagrams.ts';
-import { checkDial, clockCheck, writtenBytes } from './edge.ts';
+import { acceptedBy, checkDial, clockCheck, guardedListener, streamReports, writtenBytes } from './edge.ts';
+import { canonicalHost } from './endpoints.ts';
+import { networkError, systemCode } from './errors.ts';
+import { lookUp } from './lookup.ts';
 
 /** The settings of simulated faults. */
 export const faultConfig = defineConfig({
@@ -51,6 +57,8 @@ export interface Faults {
    *
    * An incoming stream is recognised only by its host, because its port is random. Between nodes on one host, this is
    * not possible, so block on both sides.
+   *
+   * A host name blocks all its addresses, as soon as it has been looked up. If that fails, `onError` gets the error.
    */
   block(addresses: readonly string[]): void;
   /** Ends all blocks. */
@@ -114,9 +122,14 @@ export function injectFaults<Parts extends FaultyParts>(
   checkOptions('injectFaults', { clock, random, pendingMax, stallTimeoutMs }, ownChecks, { isKept: true });
   const drop = (what: string): void => network.meter?.drop(`fault.${what}`);
   const blocked = new Set<Address>();
-  const state: FaultState = { settings: faultConfig.resolve(given), blocked, clock, pendingMax, stallTimeoutMs, drop };
+  const ownReport = streamReports.get(network.streams);
+  const report = ownReport ?? warn;
+  const settings = faultConfig.resolve(given);
+  const state: FaultState = { settings, blocked, clock, pendingMax, stallTimeoutMs, drop, report };
   const transport = faultTransport(network.transport, state, random.fork('datagrams'));
   const streams = faultStreams(network.streams, state, random.fork('streams'));
+  if (ownReport !== undefined) streamReports.set(streams, ownReport);
+
   const faults: Faults = {
     get: () => state.settings,
     set(changes) {
@@ -126,7 +139,15 @@ export function injectFaults<Parts extends FaultyParts>(
     block(addresses) {
       const list: unknown = addresses instanceof Set ? [...addresses] : addresses;
       checkValue('faults.block', 'the addresses', list, is.listOf(is.string));
-      for (const address of addresses) blocked.add(address as Address);
+      for (const address of addresses) {
+        blocked.add(address as Address);
+        // A network of the program or of the simulator may have any kind of address.
+        if (ownReport !== undefined)
+          blockResolved(blocked, address).then(
+            () => streams.review(),
+            (cause: unknown) => report(cause as GrpError),
+          );
+      }
       streams.review();
     },
     unblock() {
@@ -146,6 +167,22 @@ export function injectFaults<Parts extends FaultyParts>(
   };
 }
 
+/**
+ * Blocks the addresses that a socket uses for this one: at once, or after the lookup of a name.
+ * @throws GrpError ADDRESS_INVALID, NETWORK_HOST_UNKNOWN
+ */
+async function blockResolved(blocked: Set<Address>, given: string): Promise<void> {
+  const { host, port } = parseAddress(given);
+  const known = canonicalHost(host);
+  try {
+    const found = known === undefined ? await lookUp(host) : [{ address: known }];
+    if (!blocked.has(given as Address)) return; // `unblock` was called meanwhile
+    for (const { address } of found) blocked.add(formatAddress(address, port));
+  } catch (cause) {
+    throw networkError('NETWORK_HOST_UNKNOWN', { cause, context: { host, reason: systemCode(cause) } });
+  }
+}
+
 /** The current faults of one network. */
 interface FaultState {
   settings: FaultSettings;
@@ -154,6 +191,8 @@ interface FaultState {
   readonly pendingMax: number;
   readonly stallTimeoutMs: Millis;
   readonly drop: (what: string) => void;
+  /** Gets the errors of handlers. */
+  readonly report: Report;
 }
 
 function delayOf({ delayMs, delayJitterMs }: FaultSettings, random: Random): Millis {
@@ -232,7 +271,7 @@ function faultStreams(inner: Streams, state: FaultState, random: Random): Stream
     const stream = add(accepted.peer, accepted);
     let isRefused = false;
     stream.report(() => {
-      const handlers = callNow('The listener of onAccept', () => accept?.(stream));
+      const handlers = acceptedBy(state.report, () => accept?.(stream));
       isRefused = handlers === undefined;
       if (handlers === undefined) stream.abort();
       else stream.attach(handlers);
@@ -273,9 +312,6 @@ function faultStreams(inner: Streams, state: FaultState, random: Random): Stream
     },
   };
 }
-
-/** Reports a rejected promise of a handler. Needed where this file calls the handler, and not the real stream. */
-const watch = guarded(warn, 'A handler of a stream', (result: unknown) => result);
 
 function hostOf(address: Address): string {
   return tryParseAddress(address)?.host ?? address;
@@ -396,7 +432,7 @@ class FaultStream implements ByteStream {
       this.#cancelStallTimer = clock.wakeAt(clock.now() + stallTimeoutMs, () => this.#fail('timeout'));
       return;
     }
-    for (const event of this.#held.splice(0)) watch(this.report(event)); // which may stall or abort it again
+    for (const event of this.#held.splice(0)) this.#guard(() => this.report(event)); // which may stall or abort it again
     if (this.#isStalled || !this.#isLive()) return;
     if (!this.#isPaused) this.#inner?.resume();
     this.#pump();
@@ -407,7 +443,7 @@ class FaultStream implements ByteStream {
   }
 
   give(bytes: Uint8Array, onFree: () => void): boolean {
-    return this.#send(bytes, onFree);
+    return this.#send(writtenBytes(bytes), onFree);
   }
 
   pause(): void {
@@ -443,7 +479,7 @@ class FaultStream implements ByteStream {
     this.#cancelStallTimer();
     this.#clear();
     this.#parts.open.delete(this);
-    watch(this.#handlers.onClose?.(reason));
+    this.#guard(() => this.#handlers.onClose?.(reason));
     this.#handlers = {};
   }
 
@@ -452,6 +488,15 @@ class FaultStream implements ByteStream {
     const inner = this.#inner;
     this.finish(reason);
     inner?.abort();
+  }
+
+  /** Calls a handler where no real stream does, which would catch its error. */
+  #guard(call: () => unknown): void {
+    const fail: Report = (error) => {
+      this.#parts.state.report(error);
+      this.abort();
+    };
+    guardedListener(fail, 'A handler of a stream', call)();
   }
 
   #isLive(): boolean {
@@ -520,7 +565,7 @@ class FaultStream implements ByteStream {
     this.#arm();
     if (!this.#owesDrain || this.#isFull || this.#queuedBytes > 0) return;
     this.#owesDrain = false;
-    if (this.#isLive()) watch(this.#handlers.onDrain?.());
+    if (this.#isLive()) this.#guard(() => this.#handlers.onDrain?.());
   }
 
   #mayDepart(): boolean {

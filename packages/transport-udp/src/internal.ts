@@ -10,6 +10,7 @@ export {
   systemInterfaces,
 } from './host-address.ts';
 export { lookUp } from './lookup.ts';
+export { openDatagrams } from './network.ts';
 export { pathBytes } from './options.ts';
 export { helloOf } from './sealed/old-handshake.ts';
 export {

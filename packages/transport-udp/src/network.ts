@@ -11,7 +11,7 @@ import { checkOptions, checkValue, Ending, guardedLogger, is, isLoopback, openin
 import { checkOpenOptions } from './edge.ts';
 import { allowList, Origins, canonicalHost, isWildcard, type Endpoint, type Family } from './endpoints.ts';
 import { chooseHostAddress, hostAddresses, type HostFacts } from './host-address.ts';
-import { bindPair, sharedPort } from './bind.ts';
+import { bindDatagrams, bindPair, sharedPort } from './bind.ts';
 import { UdpTransport, type RefusingTransport } from './datagrams.ts';
 import { networkConfig, pathBytes, type NetworkOptions, type NetworkSettings } from './options.ts';
 import { TcpStreams } from './streams.ts';
@@ -51,10 +51,18 @@ export interface OpenedNetwork extends Network, AsyncDisposable {
  */
 export async function openNetwork(options: NetworkOptions): Promise<OpenedNetwork> {
   const { signal, ...checked } = checkOpenOptions('openNetwork', options, {});
-  return opening(signal, () => bindNetwork(checked));
+  return opening(signal, () => bindNetwork(checked, bindPair));
 }
 
-async function bindNetwork(options: Omit<NetworkOptions, 'signal'>): Promise<OpenedNetwork> {
+/** Like `openNetwork`, but leaves the TCP port alone. The caller has checked the options. */
+export function openDatagrams({ signal, ...checked }: NetworkOptions): Promise<OpenedNetwork> {
+  return opening(signal, () => bindNetwork(checked, bindDatagrams));
+}
+
+async function bindNetwork(
+  options: Omit<NetworkOptions, 'signal'>,
+  bindPort: typeof bindDatagrams,
+): Promise<OpenedNetwork> {
   const { bind, advertise, allow, clock = systemClock(), logger: anyLogger, onError, ...given } = options;
   const logger = guardedLogger(anyLogger);
   const report = reporterOf({ onError, logger }, 'network.listener-failed');
@@ -65,7 +73,7 @@ async function bindNetwork(options: Omit<NetworkOptions, 'signal'>): Promise<Ope
   const advertised = await resolveAdvertised(advertise, wanted);
   // Other systems do not pass each datagram to the socket that is connected to its sender.
   const isShared = settings.connect && process.platform === 'linux';
-  const { udp, tcp, port } = await (isShared ? bindPair(wanted, sharedPort) : bindPair(wanted));
+  const { udp, tcp, port } = await bindPort(wanted, isShared ? sharedPort : undefined);
 
   const self = advertised(port);
   const { host, family } = wanted;

@@ -25,6 +25,7 @@ import {
   Stalls,
   type Stall,
   waitChecks,
+  warnThrough,
   within,
 } from '@grp/core/edge';
 import { utf8 } from '@grp/core/wire';
@@ -32,7 +33,7 @@ import { checkOpenOptions, keyringOf, keysCheck } from './edge.ts';
 import { canonicalHost, type Family } from './endpoints.ts';
 import { networkError } from './errors.ts';
 import { injectFaults, type Faults, type FaultSettings } from './faults.ts';
-import { openNetwork, resolveAddress, type Network } from './network.ts';
+import { openDatagrams, resolveAddress, type Network } from './network.ts';
 import type { NetworkOptions } from './options.ts';
 
 /** The options of `openUdp`. Only `bind` is required. */
@@ -91,9 +92,8 @@ export async function openUdp<Message = unknown>(options: OpenUdpOptions): Promi
     faults: is.recordOf(is.anything),
   });
   const keyring = keyringOf(keys);
-  const network = await openNetwork(given);
+  const network = await openDatagrams(given);
   try {
-    await network.streams.close();
     return udpOn(injectFaults(network, { ...faults, clock: given.clock }), { ...given, codec, keyring });
   } catch (cause) {
     await network.close();
@@ -113,6 +113,16 @@ function stallAt(to: string): Stall {
   return { what: `A send to ${to}`, waitsFor: 'the name server', hint: 'Check it, or give an IP address.' };
 }
 
+/** Warns once. A rejection could end a server, because it responds to whichever port a datagram names. */
+function addressWarning(self: Address, { logger }: NetworkOptions): (to: Address, port: number) => void {
+  let hasWarned = false;
+  return (to, port) => {
+    if (hasWarned || (port > 0 && to.startsWith('[') === self.startsWith('['))) return;
+    hasWarned = true;
+    warnThrough(logger, 'udp.warning', networkError('NETWORK_ADDRESS_UNUSABLE', { context: { self, to } }));
+  };
+}
+
 function udpOn<Message>(network: Network & { readonly faults: Faults }, parts: UdpParts): OpenedUdp<Message> {
   const { transport, faults, meter, self } = network;
   const { codec, keyring, clock = systemClock(), onError } = parts;
@@ -120,6 +130,7 @@ function udpOn<Message>(network: Network & { readonly faults: Faults }, parts: U
   const report = reporterOf({ onError, logger: guardedLogger(parts.logger) }, 'udp.listener');
   const events = new Events<UdpEvent<Message>>((cause) => report(callbackError('A listener', cause)), ['message']);
   const ending = new Ending();
+  const warnIfUnusable = addressWarning(self, parts);
   const stalls = new Stalls(clock, parts.logger, 'udp.stalled');
   // Anybody can send garbage. So only the first decoding error is reported, and only for a codec of the program.
   let reportsCodec = codec !== jsonCodec;
@@ -167,6 +178,7 @@ function udpOn<Message>(network: Network & { readonly faults: Faults }, parts: U
       const address =
         known === undefined ? await stalls.during(lookUp(), () => stallAt(to)) : formatAddress(known, port);
       if (ending.isBegun) throw networkError('NETWORK_CLOSED');
+      warnIfUnusable(address, port);
       transport.send(address, datagram);
     },
     on: events.on.bind(events),

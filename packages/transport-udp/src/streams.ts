@@ -14,6 +14,7 @@ import {
   type Streams,
 } from '@grp/core';
 import {
+  callbackError,
   checkOptions,
   checkValue,
   detached,
@@ -23,7 +24,7 @@ import {
   reporterOf,
   type Report,
 } from '@grp/core/edge';
-import { acceptedBy, checkDial, clockCheck, guardedHandlers, meterCheck, writtenBytes } from './edge.ts';
+import { acceptedBy, checkDial, clockCheck, guardedHandlers, meterCheck, streamReports, writtenBytes } from './edge.ts';
 import { allowList, Endpoints, Origins, type Endpoint, type Family } from './endpoints.ts';
 import { systemCode } from './errors.ts';
 import { networkConfig, type NetworkOptions, type NetworkSettings } from './options.ts';
@@ -71,6 +72,7 @@ export class TcpStreams implements Streams {
     const { server, self, meter, logger } = options;
     this.#options = options;
     this.self = self;
+    streamReports.set(this, options.report);
     server?.on('connection', (socket) => this.#arrive(socket));
     server?.on('error', (cause) => {
       meter.drop(`stream.${systemCode(cause)}`);
@@ -92,7 +94,15 @@ export class TcpStreams implements Streams {
     if (endpoint === undefined || endpoint.family !== family) return deadStream(report, to, handlers, 'unreachable');
     const { readInto } = handlers;
     const onread: OnReadOpts | undefined = readInto && {
-      buffer: () => readInto(),
+      buffer() {
+        try {
+          return readInto();
+        } catch (cause) {
+          report(callbackError('A handler of a stream', cause));
+          queueMicrotask(() => stream.abort());
+          return new Uint8Array(1);
+        }
+      },
       callback(count, memory) {
         stream.arrived(memory.subarray(0, count));
         return true;
@@ -257,7 +267,7 @@ class SocketStream implements ByteStream {
     const socket = this.#socket;
     if (socket.connecting) socket.once('connect', () => this.#alive() && handlers.onOpen?.());
     socket.on('data', (chunk) => this.arrived(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length)));
-    socket.on('end', () => this.#alive() && handlers.onEnd?.());
+    socket.on('end', () => this.#alive() && !this.#wasReset() && handlers.onEnd?.());
     socket.on('drain', () => this.#alive() && handlers.onDrain?.());
   }
 
@@ -272,7 +282,8 @@ class SocketStream implements ByteStream {
     return this.#socket.write(Buffer.from(bytes)); // a copy: the caller may reuse its buffer
   }
 
-  give(bytes: Uint8Array, onFree: () => void): boolean {
+  give(given: Uint8Array, onFree: () => void): boolean {
+    const bytes = writtenBytes(given);
     if (this.#takes(bytes)) return this.#socket.write(bytes, () => onFree());
     queueMicrotask(onFree);
     return false;
@@ -300,11 +311,22 @@ class SocketStream implements ByteStream {
   fail(reason: StreamEnd): void {
     this.#reason ??= reason;
     this.#writable = false;
-    const { connecting, destroyed, writableEnded, writableFinished } = this.#socket;
-    // A socket that is still connecting would first wait for the connection. A socket that is ending normally cannot be
-    // reset; Node.js would use the CPU without end when the process exits.
-    if (connecting || (writableEnded && !writableFinished)) this.#socket.destroy();
-    else if (!destroyed) this.#socket.resetAndDestroy();
+    const socket = this.#socket;
+    if (socket.destroyed) return;
+
+    // `destroy` looks like an orderly end to the peer, so it may never drop bytes of a connection. But a socket that has
+    // written everything and is ending cannot be reset; Node.js would use the CPU without end when the process exits.
+    const hasUnsent = socket.writableLength > 0;
+    if (socket.connecting && hasUnsent && socket.localPort !== undefined) this.#resetIfConnected();
+    else if (socket.connecting || (socket.writableEnded && !socket.writableFinished && !hasUnsent)) socket.destroy();
+    else socket.resetAndDestroy();
+  }
+
+  /** The kernel may have connected already. Node.js learns that in the next turn, and only then can it reset. */
+  #resetIfConnected(): void {
+    const socket = this.#socket;
+    socket.prependOnceListener('connect', () => socket.destroyed || socket.resetAndDestroy());
+    setImmediate(() => setImmediate(() => socket.destroy()));
   }
 
   /** Resolves when the socket has closed and the owner was informed. */
@@ -321,6 +343,12 @@ class SocketStream implements ByteStream {
     }
     this.#meter.stream('out', bytes.length);
     return true;
+  }
+
+  /** Node.js 20 reports a reset that arrives together with data as an end. An empty write shows the difference. */
+  #wasReset(): boolean {
+    if (this.#writable && this.#socket.writableLength === 0) this.#socket.write('');
+    return systemCode(this.#socket.errored) === 'ECONNRESET';
   }
 
   #alive(): boolean {

@@ -1,10 +1,18 @@
-// The shared suites of both ports, over real sockets on loopback, bare and behind the fault injector.
+// The shared suites of both ports, over real sockets on loopback, bare, encrypted and behind the fault injector.
 import { streamsConformance, transportConformance } from '@grp/sim';
 import { systemClock, systemRandom } from '@grp/core';
-import { injectFaults, openNetwork, type FaultSettings, type Network, type NetworkOptions } from '@grp/transport-udp';
+import {
+  injectFaults,
+  openNetwork,
+  sealStreams,
+  type FaultSettings,
+  type Network,
+  type NetworkOptions,
+} from '@grp/transport-udp';
 import { afterAll, beforeAll, describe, test } from 'vitest';
 import { silentPeer, type SilentPeer } from '@grp/testkit/silent-peer';
 import { hasIpv6, noIpv6 } from './helpers.ts';
+import { keyA, ring } from './support/pair.ts';
 
 const hosts = [
   { family: 'IPv4', host: '127.0.0.1', bind: '127.0.0.1:0' },
@@ -65,6 +73,7 @@ for (const { family, host, bind } of hosts) {
       streamsConformance({
         name: 'streams',
         test,
+        supports: { views: true, guards: true },
         open: async () => {
           const { a, b, close } = await openPair();
           return { a: a.streams, b: b.streams, blackhole: silent.address, close };
@@ -74,12 +83,24 @@ for (const { family, host, bind } of hosts) {
   }
 }
 
+for (const [name, settings] of faults.filter(([kind]) => kind !== 'without faults'))
+  streamsConformance({
+    name: `sealed streams, ${name}`,
+    test,
+    supports: { views: true, guards: true, blackhole: 'the plain streams below are judged with one' },
+    open: async () => {
+      const [a, b] = [await openNode('127.0.0.1:0', settings), await openNode('127.0.0.1:0', settings)];
+      const seal = ({ streams }: Network) => sealStreams({ streams, keyring: ring(keyA), onError() {} });
+      return { a: seal(a), b: seal(b), close: async () => void (await Promise.all([a.close(), b.close()])) };
+    },
+  });
+
 async function openNode(
   bind: string,
   settings: Partial<FaultSettings> | undefined,
   options: Partial<NetworkOptions> = {},
 ): Promise<Network> {
-  const network = await openNetwork({ bind, ...options });
+  const network = await openNetwork({ bind, onError() {}, ...options });
   if (settings === undefined) return network;
   return injectFaults(network, { clock: systemClock(), random: systemRandom(), ...settings });
 }

@@ -1,3 +1,6 @@
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
 import { injectFaults, openNetwork, openUdp, type OpenedUdp, type OpenUdpOptions } from '../src/index.ts';
 
@@ -52,4 +55,42 @@ test('injectFaults needs neither a clock nor a source of chance', async () => {
   onTestFinished(() => lossy.close());
   lossy.transport.send(lossy.self, Uint8Array.of(1));
   expect(lossy.meter.report().dropped).toEqual({ 'fault.loss': 1 });
+});
+
+test('a socket opens on a port that is in use for TCP', async () => {
+  const [port] = await freePorts(1);
+  const server = createServer().listen(port, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  expect((await open({ bind: `127.0.0.1:${port}` })).self).toBe(`127.0.0.1:${port}`);
+});
+
+test('block takes a host name, and unblock also ends a block whose lookup still runs', async () => {
+  const [ann, bob] = [await open(), await open()];
+  const named = bob.self.replace('127.0.0.1', 'localhost');
+  ann.faults.block([named]);
+  await ann.send(named, 'lost');
+  await bob.send(ann.self, 'lost');
+  await expect.poll(() => ann.meter.report().dropped).toEqual({ 'fault.blocked': 2 });
+
+  ann.faults.block([named]);
+  ann.faults.unblock();
+  await ann.send(named, 'kept');
+  await expect.poll(() => bob.got).toEqual([['kept', ann.self]]);
+});
+
+test('block reports an address that it cannot block', async () => {
+  const codes: string[] = [];
+  const ann = await open({ onError: ({ code }) => void codes.push(code) });
+  ann.faults.block(['127.0.0.1']);
+  await expect.poll(() => codes).toEqual(['ADDRESS_INVALID']);
+});
+
+test.each(['127.0.0.1:0', '[::1]:PORT'])('datagrams to %s cause one warning', async (to) => {
+  const codes: unknown[] = [];
+  const ann = await open({
+    logger: { log: (_level, event, fields) => void (event === 'udp.warning' && codes.push(fields?.['code'])) },
+  });
+  for (const message of [1, 2]) await ann.send(to.replace('PORT', ann.self.split(':')[1] ?? ''), message);
+  expect(codes).toEqual(['NETWORK_ADDRESS_UNUSABLE']);
 });

@@ -1,6 +1,13 @@
 import { guardedLogger, is, nextTurn, secret } from '@grp/core/edge';
 import { openNetwork, sealStreams, type NetworkOptions } from '@grp/transport-udp';
-import { checkHandshake, checkOpenOptions, keyringOf, keysCheck, runtimeWithoutTls } from '@grp/transport-udp/internal';
+import {
+  checkHandshake,
+  checkOpenOptions,
+  keyringOf,
+  keysCheck,
+  openDatagrams,
+  runtimeWithoutTls,
+} from '@grp/transport-udp/internal';
 import type { LinkSettings } from '../config.ts';
 import { createLinks, type OpenedLinks } from '../links.ts';
 import { sealTransport } from '../sealed.ts';
@@ -37,8 +44,7 @@ export async function openLinks(options: OpenLinksOptions): Promise<OpenedLinks>
   const keyring = keyringOf(keys);
   // Streams only save CPU time, so a runtime that cannot encrypt them sends datagrams.
   const usesStreams = wantsStreams && (keyring === undefined || runtimeWithoutTls() === undefined);
-  const { transport, streams } = await openNetwork({ connect: true, ...given });
-  if (!usesStreams) await streams.close();
+  const { transport, streams } = await (usesStreams ? openNetwork : openDatagrams)({ connect: true, ...given });
   try {
     return createLinks({
       transport: keyring === undefined ? transport : sealTransport({ transport, keyring }),

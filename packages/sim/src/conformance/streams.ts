@@ -17,6 +17,12 @@ import {
 /** `reuse`: the writer may change its buffer after `write`. `blackhole`: the environment names a silent address. */
 export type StreamsFeature = 'reuse' | 'blackhole';
 
+/**
+ * More than the port demands, so only judged if claimed. `views`: `write` takes every typed array and `DataView`.
+ * `guards`: a handler that fails aborts its stream, and not the process.
+ */
+export type StreamsExtra = 'views' | 'guards';
+
 /** Streams of two nodes for their conformance suite. */
 export interface OpenStreams extends Environment {
   /** Two nodes that reach each other. */
@@ -27,8 +33,10 @@ export interface OpenStreams extends Environment {
 }
 
 /** Judges an implementation of the `Streams` port. */
-export function streamsConformance(options: SuiteOptions<StreamsFeature, OpenStreams>): void {
-  runSuite(options, { ...openingCases, ...bytesCases, ...endingCases, ...closingCases }, optionalCases);
+export function streamsConformance(options: SuiteOptions<StreamsFeature | StreamsExtra, OpenStreams>): void {
+  const supports = { views: 'optional', guards: 'optional', ...options.supports };
+  const cases = { ...openingCases, ...earlyCases, ...bytesCases, ...endingCases, ...cutCases, ...closingCases };
+  runSuite({ ...options, supports }, cases, { ...optionalCases, ...extraCases });
 }
 
 /** One side of a stream, and everything it heard. */
@@ -44,9 +52,9 @@ class Side {
   readonly handlers: StreamHandlers;
 
   constructor(extra: StreamHandlers = {}) {
-    const heard = (what: string, count: () => void): void => {
+    const heard = (what: string, count: () => unknown): unknown => {
       if (this.closed.length > 0) this.late.push(what);
-      count();
+      return count();
     };
     this.handlers = {
       onOpen: () => heard('onOpen', () => (this.opened++, extra.onOpen?.())),
@@ -151,6 +159,73 @@ const openingCases: Cases<OpenStreams> = {
       const reason = await closing(opened, dial(opened.a, text as Address));
       check(reason === 'unreachable' || reason === 'refused', `${JSON.stringify(text)} is unreachable, not ${reason}`);
     }
+  },
+};
+
+/** Writes until the stream says that it is full. Returns the number of bytes. */
+function fill({ stream }: Side): number {
+  const chunk = new Uint8Array(65_536);
+  let bytes = chunk.length;
+  for (; stream?.write(chunk) === true; bytes += chunk.length)
+    check(bytes < 33_554_432, 'write returns false before 32 MiB');
+  return bytes;
+}
+
+const earlyCases: Cases<OpenStreams> = {
+  async 'holds the writer back before it is open, and then lets it continue'(opened) {
+    const acceptor = new Side();
+    acceptWith(opened.b, acceptor);
+    const dialler = dial(opened.a, opened.b.self);
+    const written = fill(dialler);
+    await until(opened, () => dialler.drained > 0, 'onDrain follows an early write that returned false', 20_000);
+    await until(opened, () => acceptor.size === written, 'all early bytes arrive', 20_000);
+  },
+  async 'opens and sends although it was paused at once'(opened) {
+    const acceptor: Side = new Side({ onData: (bytes) => void acceptor.stream?.write(bytes) });
+    acceptWith(opened.b, acceptor);
+    const dialler = dial(opened.a, opened.b.self);
+    dialler.stream?.pause();
+    dialler.stream?.write(pattern(5, 1));
+    await until(opened, () => dialler.opened === 1 && acceptor.size === 5, 'a paused stream opens and sends');
+
+    await pass(opened, 100);
+    checkEqual(dialler.size, 0, 'a paused reader hears nothing');
+    dialler.stream?.resume();
+    await until(opened, () => dialler.size === 5, 'the response arrives after resume');
+  },
+};
+
+/** The writer cuts its stream while it has more bytes than a kernel takes at once. */
+function cutCase(cut: (stream: ByteStream, streams: Streams) => unknown, { isEnded = false } = {}) {
+  return async (opened: OpenStreams): Promise<void> => {
+    const size = 12_000_000;
+    const acceptor: Side = new Side({ onEnd: () => acceptor.stream?.end() });
+    const { dialler } = await connect(opened, new Side(), acceptor);
+    dialler.stream?.write(new Uint8Array(size));
+    if (isEnded) dialler.stream?.end();
+    cut(dialler.stream as ByteStream, opened.a);
+
+    const reason = await closing(opened, acceptor);
+    if (acceptor.size < size) checkEqual([acceptor.ended, reason], [0, 'reset'], 'a cut stream has no orderly end');
+    checkEqual(await closing(opened, dialler), 'aborted', 'the side that cuts hears so');
+  };
+}
+
+const cutCases: Cases<OpenStreams> = {
+  'is reset by abort with unsent bytes': cutCase((stream) => stream.abort()),
+  'is reset by end and abort with unsent bytes': cutCase((stream) => stream.abort(), { isEnded: true }),
+  'is reset by close with unsent bytes': cutCase((_, streams) => streams.close()),
+  'is reset by end and close with unsent bytes': cutCase((_, streams) => streams.close(), { isEnded: true }),
+  async 'keeps the last bytes and their end for a paused reader that has ended its own side'(opened) {
+    const acceptor: Side = new Side({ onEnd: () => (acceptor.stream?.write(pattern(100, 1)), acceptor.stream?.end()) });
+    const { dialler } = await connect(opened, new Side(), acceptor);
+    dialler.stream?.pause();
+    dialler.stream?.end();
+    await until(opened, () => acceptor.ended === 1, 'the peer hears onEnd');
+
+    await pass(opened, 100);
+    dialler.stream?.resume();
+    checkEqual([await closing(opened, dialler), dialler.size, dialler.ended], ['ended', 100, 1], 'nothing is lost');
   },
 };
 
@@ -309,5 +384,42 @@ const optionalCases: CasesByFeature<StreamsFeature, OpenStreams> = {
       await until(opened, () => acceptor.size === 50, 'the bytes arrive');
       checkBytes(acceptor.bytes, pattern(50, 5), 'the bytes are those at the time of write');
     },
+  },
+};
+
+/** Each handler fails in turn, on a stream of its own. `onClose` fails on all of them. */
+function failureCase(fail: () => unknown) {
+  return async (opened: OpenStreams): Promise<void> => {
+    for (const handler of ['onOpen', 'onData', 'onEnd', 'onDrain']) {
+      const acceptor: Side = new Side({
+        onData: () => (acceptor.stream?.write(pattern(1, 1)), acceptor.stream?.end()),
+      });
+      acceptWith(opened.b, acceptor);
+      const dialler = dial(opened.a, opened.b.self, new Side({ [handler]: fail, onClose: fail }));
+      fill(dialler);
+      checkEqual(await closing(opened, dialler), 'aborted', `a failure of ${handler} aborts the stream`);
+    }
+  };
+}
+
+const extraCases: CasesByFeature<StreamsExtra, OpenStreams> = {
+  views: {
+    async 'sends the bytes of every kind of view'(opened) {
+      const { dialler, acceptor } = await connect(opened);
+      const bytes = pattern(32, 1);
+      const kinds = [Int8Array, Uint8ClampedArray, Uint16Array, Int32Array, Float32Array, BigInt64Array, DataView];
+      for (const Kind of kinds) dialler.stream?.write(Reflect.construct(Kind, [bytes.buffer, 8]) as Uint8Array);
+      dialler.stream?.end();
+      await until(opened, () => acceptor.ended === 1, 'onEnd is called');
+      checkBytes(acceptor.bytes, joined(kinds.map(() => bytes.subarray(8))), 'each view arrives as its bytes');
+    },
+  },
+  guards: {
+    'is aborted by a handler that throws': failureCase(() => {
+      throw new Error('a handler of the conformance suite fails on purpose');
+    }),
+    'is aborted by a handler that rejects': failureCase(() =>
+      Promise.reject(new Error('a handler of the conformance suite fails on purpose')),
+    ),
   },
 };

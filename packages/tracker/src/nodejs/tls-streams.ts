@@ -361,7 +361,7 @@ class StreamDuplex extends Duplex {
   #written: (() => void) | undefined;
 
   constructor() {
-    super({ allowHalfOpen: true });
+    super({ allowHalfOpen: true, autoDestroy: false });
     this.handlers = {
       onData: (bytes) => {
         if (!this.push(bytes)) this.#stream?.pause();
@@ -371,7 +371,8 @@ class StreamDuplex extends Duplex {
       onClose: (reason) => {
         this.ending = reason;
         this.#onDrain();
-        this.destroy();
+        // After an orderly end, TLS closes this stream when its owner has read everything.
+        if (reason !== 'ended') this.destroy();
       },
     };
   }

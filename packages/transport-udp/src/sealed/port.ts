@@ -26,7 +26,7 @@ import {
   type OptionChecks,
   type Report,
 } from '@grp/core/edge';
-import { acceptedBy, checkDial, checkHandshake, clockCheck, guardedHandlers } from '../edge.ts';
+import { acceptedBy, checkDial, checkHandshake, clockCheck, guardedHandlers, streamReports } from '../edge.ts';
 import { networkError } from '../errors.ts';
 import { HandshakeMeter } from './meter.ts';
 import { SealedStream, type SealingPort } from './stream.ts';
@@ -121,11 +121,11 @@ export function sealStreams(wanted: SealStreamsOptions): SealedStreams {
     },
   };
   const arrived = (inner: ByteStream): StreamHandlers => {
-    const sealed = new SealedStream(port, inner.peer);
+    const stream = new SealedStream(port, inner.peer);
     const [oldest] = unproven;
     if (unproven.size >= unprovenMax) oldest?.abort();
-    unproven.add(sealed);
-    return sealed.accept(inner, () => listeners.plain?.(inner));
+    unproven.add(stream);
+    return stream.accept(inner, () => listeners.plain?.(inner));
   };
   const listen = (kind: keyof typeof listeners, accept: Accept): Cancel => {
     checkValue('onAccept', 'the listener', accept, is.function);
@@ -138,7 +138,7 @@ export function sealStreams(wanted: SealStreamsOptions): SealedStreams {
       cancelInner = undefined;
     };
   };
-  return {
+  const sealed: SealedStreams = {
     self,
     plain: {
       self,
@@ -156,6 +156,8 @@ export function sealStreams(wanted: SealStreamsOptions): SealedStreams {
     onAccept: (accept) => listen('sealed', accept),
     close: () => streams.close(),
   };
+  streamReports.set(sealed, report);
+  return sealed;
 }
 
 /** Counts opened and refused streams, and logs some of them. */

@@ -33,8 +33,10 @@ interface Waiting {
 
 /** Time for the handshake of an incoming stream. */
 const handshakeMs = 3_000;
-/** Bytes that can wait for the end of the handshake. With more, the stream is closed. */
+/** Bytes that can wait for the end of the handshake. A writer that continues at this limit loses the stream. */
 const waitingBytesMax = 16_777_216;
+/** From this size on, `write` returns false, as that of a socket does. */
+const waitingBytesHigh = 65_536;
 const nothing = (): void => {};
 
 /**
@@ -119,7 +121,7 @@ export class SealedStream implements ByteStream {
           this.#cancelTimeout();
           this.#port.closed(this);
         }
-        target.onData?.(bytes);
+        return target.onData?.(bytes);
       },
       onEnd: () => target.onEnd?.(),
       onDrain: () => target.onDrain?.(),
@@ -131,7 +133,9 @@ export class SealedStream implements ByteStream {
     return this.give(new Uint8Array(writtenBytes(bytes)), nothing); // `slice` of a Buffer would not copy
   }
 
-  give(bytes: Uint8Array, onFree: () => void): boolean {
+  give(given: Uint8Array, onFree: () => void): boolean {
+    const bytes = writtenBytes(given);
+    if (!this.#isOpen && !this.#isEnding && this.#waitingBytes >= waitingBytesMax) this.#fail('aborted');
     if (this.#reason !== undefined || this.#isEnding) {
       queueMicrotask(onFree);
       return false;
@@ -139,13 +143,12 @@ export class SealedStream implements ByteStream {
     if (this.#isOpen) return (this.#session as Session).give(bytes, onFree);
     this.#waiting.push({ bytes, onFree });
     this.#waitingBytes += bytes.length;
-    if (this.#waitingBytes > waitingBytesMax) this.#fail('aborted');
-    return true;
+    return this.#waitingBytes < waitingBytesHigh;
   }
 
   pause(): void {
     this.#isPaused = true;
-    this.#inner?.pause();
+    if (this.#isOpen) this.#inner?.pause(); // the handshake must be read
   }
 
   resume(): void {
@@ -171,7 +174,6 @@ export class SealedStream implements ByteStream {
   #connect({ connect, timeoutMs }: Dialling): ByteStream {
     this.#failAfter(timeoutMs, 'timeout');
     this.#inner = connect(this.#innerHandlers);
-    if (this.#isPaused) this.#inner.pause();
     return this.#inner;
   }
 
@@ -217,10 +219,16 @@ export class SealedStream implements ByteStream {
     this.#cancelTimeout();
     this.#isOpen = true;
     this.#uncount = this.#port.opened(session.kind, this.peer);
-    for (const { bytes, onFree } of this.#waiting.splice(0)) session.give(bytes, onFree);
+    if (this.#isPaused) this.#inner?.pause();
+
+    let hasRoom = true;
+    for (const { bytes, onFree } of this.#waiting.splice(0)) hasRoom = session.give(bytes, onFree) && hasRoom;
     if (this.#isEnding) session.end();
+
     if (this.#dialling === undefined) this.#port.proven(this);
     else this.#handlers.onOpen?.();
+    // Without room, the session reports the drain itself.
+    if (hasRoom && this.#waitingBytes >= waitingBytesHigh) this.#sessionEvents.drained();
   }
 
   /** Passes decrypted bytes or their end to the owner, now or when it resumes. */
