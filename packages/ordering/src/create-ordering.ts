@@ -154,8 +154,9 @@ export class OrderingNode implements Ordering {
   #latestView: OrderingView | undefined;
   /** This step has begun or ended a view change. */
   #hasViewChanged = false;
-  /** The effects of this step that are still to be performed, the next one last. */
-  #remaining: NodeEffect[] = [];
+  /** The effects of this step, and how many of them have begun. */
+  #effects: readonly NodeEffect[] = [];
+  #begunCount = 0;
   /** An input was added during this step, so another step follows at once. */
   #isStepDue = false;
   /** The machine's view, and the copy that the program gets. */
@@ -320,7 +321,7 @@ export class OrderingNode implements Ordering {
   /** A listener can close the member in the middle of a step, so the rest of that step is owed, too. */
   #sendOwed(): void {
     try {
-      for (const effect of [...this.#remaining.toReversed(), ...this.#machine.finish()])
+      for (const effect of [...this.#effects.slice(this.#begunCount), ...this.#machine.finish()])
         if (effect.type === 'transmit') this.#transmit(effect.to, effect.message);
     } catch (cause) {
       // The program may have closed its links first.
@@ -342,10 +343,11 @@ export class OrderingNode implements Ordering {
   }
 
   #perform(effect: NodeEffect): void {
-    this.#remaining.pop();
+    this.#begunCount++;
     this.#hasViewChanged ||= effect.type === 'flush' || effect.type === 'install' || effect.type === 'excluded';
     switch (effect.type) {
       case 'end':
+        this.#effects = [];
         if (this.#flushes && !this.#isStepDue) this.#links.flush?.();
         return this.#hasViewChanged ? this.#forgetDeparted() : undefined;
       case 'transmit':
@@ -412,7 +414,8 @@ export class OrderingNode implements Ordering {
       step: (inputs, now) => {
         this.#isStepDue = false;
         const effects: NodeEffect[] = [...machine.step(inputs, now), { type: 'end' }];
-        this.#remaining = effects.toReversed();
+        this.#effects = effects;
+        this.#begunCount = 0;
         const { progress } = machine;
         if (progress !== before) this.#stalls.progress();
         before = progress;

@@ -23,7 +23,7 @@ export class LinkQueues implements Lines {
     const queue = this.#queueOf(peer);
     if (!this.#links.send(peer, bytes)) return false;
 
-    const isUnderWay = this.#links.track?.(peer);
+    const isUnderWay = isRoutine(message) ? undefined : this.#links.track?.(peer);
     if (isUnderWay !== undefined) queue.push({ message, isUnderWay });
     return true;
   }
@@ -58,4 +58,10 @@ export class LinkQueues implements Lines {
     while (queue[0]?.isUnderWay() === false) queue.shift();
     return queue;
   }
+}
+
+/** Frequent and short. No rule asks whether one of these is under way. */
+function isRoutine(message: Message): boolean {
+  const { type } = message;
+  return type === 'ack' ? message.ask === 0 : type === 'propose' || type === 'final' || type === 'stable';
 }
