@@ -18,6 +18,9 @@ const steadyFactor = 10;
 const stallDoublingsMax = 8;
 /** After so many rounds in which no holder had a good replica, all servers are asked. One round may overlap a move of the replicas. */
 const emptyRoundsMax = 2;
+/** A get leaves a slow server for one that may be so many times faster, if so many frames are left. */
+const fasterFactor = 4;
+const framesLeftMin = 4;
 const goneProblem = 'its content is gone: all file servers run, and none has a good replica';
 
 /**
@@ -47,6 +50,10 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   #length = 0;
   /** Bytes that the consumer has received. */
   #given = 0;
+  /** Since when the next frame has been arriving. Undefined on a fast line. */
+  #arrivingSince: Millis | undefined;
+  /** How long the last frame of each server took that was asked. Infinity: it has sent none. */
+  readonly #frameMs = new Map<ServerId, Millis>();
   #stalls = 0;
   /** When the last stall happened, or when the stall time was last shortened. */
   #steadySince: Millis = 0;
@@ -82,7 +89,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     const { getTimeoutMs } = this.#options.config;
     if (this.#phase === 'checking') return this.#progressAt + this.#options.config.lateMs;
     if (this.#isPaused || this.#phase === 'supplying') return undefined;
-    const stalls = this.#read === undefined ? Infinity : this.#movedAt + this.#stallMs();
+    const stalls = this.#read === undefined ? Infinity : this.#stalledAt(this.#read.from);
     return Math.min(this.#progressAt + getTimeoutMs, stalls, this.#askAgainAt ?? Infinity);
   }
 
@@ -97,10 +104,13 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
         return input.call === this.#awaited ? this.#findAgain('no node responded') : undefined;
       case 'data':
         return this.#onData(input.read, input.bytes);
+      case 'advanced':
+        return this.#onAdvanced(input.read);
       case 'read-failed':
         return input.read === this.#read?.number ? this.#leave(input.problem) : undefined;
       case 'paused':
         this.#isPaused = input.paused;
+        this.#arrivingSince = undefined;
         this.#movedAt = this.#progressAt = this.#now;
         if (!input.paused && this.#phase === 'reading' && this.#read === undefined) this.#next();
         return;
@@ -128,7 +138,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     }
     if (this.#isPaused || this.#phase === 'supplying') return;
     if (this.#askAgainAt !== undefined && this.#askAgainAt <= this.#now) this.#find();
-    if (this.#read !== undefined && this.#movedAt + this.#stallMs() <= this.#now) {
+    if (this.#read !== undefined && this.#stalledAt(this.#read.from) <= this.#now) {
       this.#stalls++;
       this.#steadySince = this.#now;
       this.#leave('unreachable', true);
@@ -142,6 +152,12 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
    */
   #stallMs(): Millis {
     return this.#options.config.stallMs * 2 ** Math.min(this.#stalls, stallDoublingsMax);
+  }
+
+  #stalledAt(server: FileServer): Millis {
+    const { config, patienceMs } = this.#options;
+    // Time must be left for another server.
+    return this.#movedAt + this.#stallMs() + Math.min(patienceMs?.(server) ?? 0, config.getTimeoutMs / 3);
   }
 
   #find(): void {
@@ -250,9 +266,11 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   }
 
   #inOrder(holders: readonly FileServer[]): FileServer[] {
-    const { prefer } = this.#options;
+    const { prefer, patienceMs, config } = this.#options;
+    const slowness = (server: FileServer): number =>
+      (patienceMs?.(server) ?? 0) > fasterFactor * config.stallMs ? 1 : 0;
     const rank = ({ id }: FileServer): number => (prefer.includes(id) ? prefer.indexOf(id) : prefer.length);
-    return holders.toSorted((a, b) => rank(a) - rank(b));
+    return holders.toSorted((a, b) => slowness(a) - slowness(b) || rank(a) - rank(b));
   }
 
   /** Has the second server check its replica. That of the first one is checked by reading it. */
@@ -270,13 +288,23 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     if (from === undefined || blob === undefined) return this.#endRound();
     this.#phase = 'reading';
     this.#read = { number: ++this.#number, from, startedAt: this.#given };
+    this.#arrivingSince = undefined;
+    this.#frameMs.set(from.id, Infinity);
     this.#movedAt = this.#now;
     const [offset, length] = [this.#offset + this.#given, this.#length - this.#given];
     this.#effects.push({ type: 'read', read: this.#read.number, from, blob, offset, length });
   }
 
+  #onAdvanced(read: number): void {
+    if (read === this.#awaited) this.#progressAt = this.#now;
+    if (read !== this.#read?.number) return;
+    this.#movedAt = this.#progressAt = this.#now;
+    this.#arrivingSince ??= this.#now;
+  }
+
   #onData(read: number, bytes: number): void {
     if (read !== this.#read?.number) return;
+    const frameBytes = this.#read.startedAt + bytes - this.#given;
     this.#given = this.#read.startedAt + bytes;
     this.#movedAt = this.#progressAt = this.#now;
     if (this.#stalls > 0 && this.#now - this.#steadySince >= steadyFactor * this.#stallMs()) {
@@ -288,6 +316,26 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     this.#lackingNow.clear();
     this.#sources.add(this.#read.from.id);
     if (this.#given >= this.#length) this.#finishReading();
+    else if (this.#length - this.#given >= framesLeftMin * frameBytes) this.#tryFaster(this.#read);
+  }
+
+  /**
+   * The slow line may be that of this server alone. So the get tries each other holder, but only between two frames, where
+   * little is lost. If the client's own line is slow, none is faster, and the get stays at the last one.
+   */
+  #tryFaster({ number, from }: { readonly number: number; readonly from: FileServer }): void {
+    const tookMs = this.#now - (this.#arrivingSince ?? this.#now);
+    this.#arrivingSince = undefined;
+    this.#frameMs.set(from.id, tookMs);
+    if (tookMs <= this.#stallMs() || this.#isPaused) return;
+
+    const frameMsOf = (server: FileServer): Millis =>
+      this.#frameMs.get(server.id) ?? this.#options.patienceMs?.(server) ?? 0;
+    const faster = this.#holders.find((server) => fasterFactor * frameMsOf(server) < tookMs);
+    if (faster === undefined) return;
+    this.#effects.push({ type: 'cancel', read: number, hasStalled: false });
+    this.#untried = [faster, from, ...this.#untried.filter((server) => server !== faster)];
+    this.#next();
   }
 
   #leave(problem: ReadProblem, hasStalled = false): void {
@@ -388,6 +436,8 @@ export interface GetOptions {
   readonly readsParts?: boolean | undefined;
   /** After the effect `found` with `parts`, the caller gives the consumer their bytes, and responds with `supplied`. */
   readonly suppliesParts?: boolean | undefined;
+  /** How much longer a server may be silent, because the line to it is slow (default 0). */
+  readonly patienceMs?: ((server: FileServer) => Millis) | undefined;
   readonly config: ClientConfig;
 }
 
@@ -401,6 +451,8 @@ export type GetInput =
   | { readonly type: 'unanswered'; readonly call: number }
   /** How many bytes of this read the consumer has received so far. Their checksums were right. */
   | { readonly type: 'data'; readonly read: number; readonly bytes: number }
+  /** A part of the next frame has arrived, or of one that it waits behind. With the number of a call: of its response. */
+  | { readonly type: 'advanced'; readonly read: number }
   | { readonly type: 'read-failed'; readonly read: number; readonly problem: ReadProblem }
   /** The consumer is busy. This time does not count as a stall of the server. */
   | { readonly type: 'paused'; readonly paused: boolean }

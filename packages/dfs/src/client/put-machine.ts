@@ -62,7 +62,10 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #askAgainAt: Millis | undefined;
   #committed: readonly ServerId[] = [];
   #progressAt: Millis = 0;
+  #startedAt: Millis = 0;
   #trailUntil: Millis = 0;
+  /** After this time, only whole frames keep the last replicas going. */
+  #patientUntil: Millis = 0;
   #restarts = 0;
   #hasAsked = false;
   #lastProblem = 'no server responded';
@@ -74,7 +77,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#quorum = writeQuorumOf(options.replicas);
     const { retryMs: firstMs, retryMaxMs: maxMs } = options.config;
     this.#backoff = new FailoverBackoff({ firstMs, maxMs });
-    this.#streams = new PutStreams(options.config, this.#quorum);
+    this.#streams = new PutStreams(options, this.#quorum);
   }
 
   step(inputs: readonly (PutInput | Wake)[], now: Millis): readonly PutEffect[] {
@@ -95,7 +98,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #take(input: PutInput | Wake): void {
     switch (input.type) {
       case 'start':
-        this.#progressAt = this.#now;
+        this.#startedAt = this.#progressAt = this.#now;
         return this.#options.inline === undefined ? this.#begin() : this.#beginInline(this.#options.inline.sha256);
       case 'reply':
         return input.call === this.#awaited ? this.#onReply(input.reply) : undefined;
@@ -106,6 +109,11 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
         if (!this.#streams.moved(input.stream, input.bytes, this.#now)) return;
         this.#progressAt = this.#now;
         this.#trailUntil = this.#now + this.#options.config.lateMs;
+        return;
+      case 'advanced':
+        return this.#onAdvanced(input.stream);
+      case 'request-advanced':
+        if (input.call === this.#awaited) this.#progressAt = this.#now;
         return;
       case 'stored':
         return this.#onStored(input.stream, input.ack);
@@ -127,6 +135,12 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
         return this.#fail({ code: 'DFS_ABORTED', context: {} });
       case 'wake':
     }
+  }
+
+  #onAdvanced(stream: number): void {
+    if (!this.#streams.advanced(stream, this.#now)) return;
+    this.#progressAt = this.#now;
+    if (this.#now < this.#patientUntil) this.#trailUntil = this.#now + this.#options.config.lateMs;
   }
 
   /** Time in which the servers have waited for the source does not count as a stall. */
@@ -316,6 +330,8 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #onCommitted({ version, holders, serversChangedAt }: Extract<MetaReply, { kind: 'committed' }>): void {
     this.#effects.push({ type: 'done', version, holders, serversChangedAt });
     this.#phase = 'trailing';
+    // As long again as the majority took. With more, fast puts would pile up behind one slow server.
+    this.#patientUntil = 2 * this.#now - this.#startedAt;
     this.#trailUntil = this.#now + this.#options.config.lateMs;
     for (const ack of this.#streams.acks())
       if (!this.#committed.includes(ack.node)) this.#effects.push({ type: 'late', blob: this.#blob, ack });
@@ -345,7 +361,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
       return this.#fail({ code: 'DFS_META_UNREACHABLE', context, hint });
     }
     this.#closeStreams();
-    this.#streams = new PutStreams(this.#options.config, this.#quorum, this.#streams);
+    this.#streams = new PutStreams(this.#options, this.#quorum, this.#streams);
     this.#phase = 'placing';
     this.#ask();
   }
@@ -504,6 +520,8 @@ export interface PutOptions extends Conditions, Omit<Details, 'attributes'> {
   /** The client's view of the servers. With it, the put does not have to ask for a placement. */
   readonly view?: ServerView | undefined;
   readonly reserveBytes: number;
+  /** How much longer a server may be silent, because the line to it is slow (default 0). */
+  readonly patienceMs?: ((server: FileServer) => Millis) | undefined;
   readonly config: ClientConfig;
   /** Creates the blob ids. */
   readonly random: Random;
@@ -519,6 +537,10 @@ export type PutInput =
   | { readonly type: 'unanswered'; readonly call: number }
   /** How many bytes the server has received since the start. */
   | { readonly type: 'moved'; readonly stream: number; readonly bytes: number }
+  /** The server has received a part of the next frame, or of one that it waits behind. */
+  | { readonly type: 'advanced'; readonly stream: number }
+  /** The same for a request, which can have the content of a small file. */
+  | { readonly type: 'request-advanced'; readonly call: number }
   /** The server has the whole blob on disk. */
   | { readonly type: 'stored'; readonly stream: number; readonly ack: Ack }
   | { readonly type: 'stream-failed'; readonly stream: number; readonly problem: StreamProblem }

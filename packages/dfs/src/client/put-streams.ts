@@ -18,6 +18,11 @@ interface PutStream {
   ack: Ack | undefined;
 }
 
+interface Limits {
+  readonly config: ClientConfig;
+  readonly patienceMs?: ((server: FileServer) => Millis) | undefined;
+}
+
 interface Source {
   readonly bytes: number;
   readonly ended: boolean;
@@ -30,6 +35,7 @@ const replaceStalls = 5;
 export class PutStreams {
   readonly #config: ClientConfig;
   readonly #quorum: number;
+  readonly #patienceMs: (server: FileServer) => Millis;
   readonly #streams = new Map<number, PutStream>();
   readonly #failed = new Set<ServerId>();
   #number: number;
@@ -37,8 +43,10 @@ export class PutStreams {
   /** Servers that refused before they received content: another server can replace them at no cost. */
   #refusedEarly = 0;
 
-  constructor(config: ClientConfig, quorum: number, before?: PutStreams) {
+  constructor({ config, patienceMs = () => 0 }: Limits, quorum: number, before?: PutStreams) {
     this.#config = config;
+    // Time must be left for another server.
+    this.#patienceMs = (server) => Math.min(patienceMs(server), config.putTimeoutMs / 3);
     this.#quorum = quorum;
     this.#number = before === undefined ? 0 : before.#number;
   }
@@ -56,6 +64,12 @@ export class PutStreams {
     stream.moved = bytes;
     stream.movedAt = now;
     return true;
+  }
+
+  advanced(number: number, now: Millis): boolean {
+    const stream = this.#streams.get(number);
+    if (stream !== undefined) stream.movedAt = now;
+    return stream !== undefined;
   }
 
   /** Streams that have everything so far get more now. */
@@ -154,18 +168,18 @@ export class PutStreams {
 
   nextDeadline(now: Millis): Millis | undefined {
     let at: Millis | undefined;
-    for (const { ack, movedAt, isBlocking, countedAt, blockedMs } of this.#streams.values()) {
+    for (const { to, ack, movedAt, isBlocking, countedAt, blockedMs } of this.#streams.values()) {
       if (ack !== undefined) continue;
-      const stalls = Math.max(movedAt, this.#replacedAt) + replaceStalls * this.#config.stallMs;
+      const stalls = Math.max(movedAt + this.#patienceMs(to), this.#replacedAt) + replaceStalls * this.#config.stallMs;
       const blocks = isBlocking ? countedAt + this.#config.stallMs - blockedMs : Infinity;
       for (const time of [stalls, blocks]) if (time > now && time < (at ?? Infinity)) at = time;
     }
     return at;
   }
 
-  #isStalled({ moved, movedAt }: PutStream, source: Source, now: Millis, ms: Millis): boolean {
+  #isStalled({ to, moved, movedAt }: PutStream, source: Source, now: Millis, ms: Millis): boolean {
     const hasWork = source.ended || source.bytes > moved;
-    return hasWork && now - movedAt >= ms;
+    return hasWork && movedAt + this.#patienceMs(to) + ms <= now;
   }
 
   /**

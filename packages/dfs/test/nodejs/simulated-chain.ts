@@ -133,6 +133,8 @@ export async function chainRun(seed: number): Promise<SeedOutcome> {
     alone: () => world.network.partition([victim]),
     'no-servers': () => world.network.cut({ from: victim, to: others }),
     'no-client': () => world.network.cut({ from: 'client', to: victim }),
+    line: () =>
+      world.network.set({ bandwidth: 1_250_000 }, pick(random, [{ from: 'client' }, { from: victim }, { to: victim }])),
     loss: () => world.network.set({ loss: 0.02 }),
   };
   const [fault, strike] = pick(random, Object.entries(faults)) as [string, () => void];

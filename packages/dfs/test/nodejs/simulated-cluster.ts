@@ -213,12 +213,18 @@ export async function clusterRun(seed: number, durationMs = 4_000): Promise<Seed
     const name = pick(random, servers) as string;
     const down = servers.filter((one) => world.state(one) !== 'running');
     for (const one of down) if (chance(random, 0.5)) world.restart(one);
-    const kind = below(random, 5);
+    const kind = below(random, 6);
     if (kind === 0 && down.length === 0) world.crash(name, chance(random, 0.5) ? 'host' : 'process');
     else if (kind === 1) world.disk(name).setFaults(pick(random, faults) ?? {});
     else if (kind === 2) world.network.partition([name]);
     else if (kind === 3) world.network.set({ loss: below(random, 3) / 20 });
+    else if (kind === 4) slowDown(pick(random, [name, ...clients]) as string);
     else world.network.heal();
+  }
+
+  function slowDown(name: string): void {
+    const bandwidth = pick(random, [125_000, 1_250_000, Infinity]) as number;
+    for (const pair of [{ from: name }, { to: name }]) world.network.set({ bandwidth }, pair);
   }
 
   async function settled<Value>(promise: Promise<Value>): Promise<Value> {

@@ -1,6 +1,6 @@
 // Real file servers and a real client with their default settings, in virtual time.
 import { type Clock, type Streams } from '@grp/core';
-import { createWorld } from '@grp/sim';
+import { createWorld, type World } from '@grp/sim';
 import { expect } from 'vitest';
 import { createMetaService, DfsMeta, type MetaService } from '../../src/index.ts';
 import {
@@ -16,9 +16,9 @@ import { memoryLog } from './cluster.ts';
 import { openSimulated } from './simulated-folder.ts';
 
 const port = 7_952;
-const names = ['n1', 'n2'];
 
 export interface Scene {
+  readonly world: World<unknown>;
   readonly client: DfsClient;
   /** Another client. */
   readonly open: (options: Partial<DfsClientOptions>) => DfsClient;
@@ -29,10 +29,11 @@ export interface Scene {
   readonly readable: (blobs: readonly string[]) => Promise<number>;
 }
 
-/** Runs a story with two file servers. */
+/** Runs a story with two file servers, or with those of `names`. */
 export async function inStore(
   story: (scene: Scene) => Promise<void>,
   clientStreams = (streams: Streams, _clock: Clock): Streams => streams,
+  names: readonly string[] = ['n1', 'n2'],
 ): Promise<void> {
   const world = createWorld({ seed: 1 });
   const meta = new DfsMeta();
@@ -94,7 +95,9 @@ export async function inStore(
     const own = clientStreams(streams(0), clock);
     const open: Scene['open'] = (options) =>
       new DfsClient({ servers, streams: own, clock, random, replicas: 2, anyNames: true, ...options });
-    reported = story({ client: open({}), open, service, clock, stores, readable }).finally(() => (isOver = true));
+    reported = story({ world, client: open({}), open, service, clock, stores, readable }).finally(
+      () => (isOver = true),
+    );
     reported.catch(() => {});
   });
   await world.runUntil(() => isOver, { withinMs: 7_200_000 });

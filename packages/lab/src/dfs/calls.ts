@@ -52,6 +52,12 @@ export interface DfsMessage {
   readonly value: unknown;
 }
 
+/** About the bytes of a real frame: its header and fields, and its content. */
+export function sizeOf({ value }: DfsMessage): number {
+  const content = value instanceof Uint8Array ? value : (value as { readonly content?: string }).content;
+  return 48 + (content?.length ?? 0);
+}
+
 export interface Call {
   /** Sends the request again. */
   readonly repeat: () => void;

@@ -1,7 +1,7 @@
 import { below, chance, pick, sample } from '@grp/core';
 import { blobIdFrom } from '@grp/dfs/protocol';
 import { seededRandom } from '@grp/sim';
-import { chaos, kindsOf, partition, type Faults } from '../engine/chaos.ts';
+import { chaos, kindsOf, partition, slowLine, type Faults } from '../engine/chaos.ts';
 import { stopClocks, strainLeases } from '../raft/lease-faults.ts';
 import { findShortfall } from './best-state.ts';
 import { digestOf } from './blob-disk.ts';
@@ -51,6 +51,8 @@ const faults = {
   },
   rot,
   client: restartClient,
+  // The files have a few bytes, so the lines are slower than real ones.
+  line: slowLine(0.3, [12_500, 125_000]),
 } satisfies Faults<DfsRun, string>;
 
 /** A kind of fault in a chaos run of the file store. */
@@ -123,7 +125,11 @@ export function dfsReadsRun(
 /** Each seed has only some kinds of faults, because faults can hide each other's effects. */
 function chooseKinds({ seed, kinds = dfsChaosKinds, swarm = true }: DfsChaosOptions): readonly DfsChaosKind[] {
   const random = seededRandom(seed).fork('kinds');
-  return swarm ? sample(random, kinds, 2 + below(random, Math.min(kinds.length, 6))) : kinds;
+  const others = kinds.filter((kind) => kind !== 'line');
+  if (!swarm || others.length === 0) return kinds;
+
+  const chosen = sample(random, others, 2 + below(random, Math.min(others.length, 6)));
+  return !kinds.includes('line') || chance(random, 0.6) ? chosen : [...chosen, 'line'];
 }
 
 /** The leader in 35 % of the cases, otherwise any server. */

@@ -9,7 +9,7 @@ import { leaseExcludesOthers, type LeaseEvent } from '../raft/lease-checker.ts';
 import { RaftGroup } from '../raft/server.ts';
 import { smallLimits } from '../raft/run.ts';
 import { BlobDisk } from './blob-disk.ts';
-import { dfsPort, type DfsMessage, type LogFaults, type Store, type StoreSettings } from './calls.ts';
+import { dfsPort, sizeOf, type DfsMessage, type LogFaults, type Store, type StoreSettings } from './calls.ts';
 import { acknowledgedIsKept, oneDigestPerVersion, versionsOnlyGrow, type DfsObservation } from './checkers.ts';
 import { DfsClient } from './client.ts';
 import { formerLog, type FormerLog } from './former-log.ts';
@@ -130,7 +130,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
       master,
       retirement,
     } = this.#options;
-    const bus = new TypedMessages<DfsMessage>();
+    const bus = new TypedMessages<DfsMessage>({ sizeOf });
     return {
       settings: {
         files,

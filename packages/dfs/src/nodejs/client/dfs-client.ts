@@ -105,6 +105,8 @@ const fullMs = 60_000;
 const copiedBytesMax = 65_536;
 
 const enoughServers = 'enough file servers, or for the leader to commit it';
+const movingHint =
+  'Data of this client was still moving, so allow more time. A put or removal may still take effect: repeat it with the same request id.';
 
 type Signal = AbortSignal | undefined;
 
@@ -485,7 +487,10 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     work: (signal: Signal) => Promise<Result>,
   ): Promise<Result> {
     if (timeoutMs === undefined) return work(signal);
-    const timedOut = (): Error => dfsError('DFS_TIMEOUT', { context: { call, timeoutMs } });
+    const timedOut = (): Error => {
+      const isMoving = this.#context.waits.hasMovedWithin(Math.min(timeoutMs / 2, 1_000));
+      return dfsError('DFS_TIMEOUT', { context: { call, timeoutMs }, hint: isMoving ? movingHint : undefined });
+    };
     return within({ timeoutMs }, { clock: this.#context.clock, timedOut }, (late) =>
       work(late === undefined || signal === undefined ? (late ?? signal) : anySignal([signal, late])),
     );

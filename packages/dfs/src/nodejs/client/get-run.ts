@@ -95,6 +95,7 @@ export class GetRun {
         takesContent: true,
         readsParts: true,
         suppliesParts: true,
+        patienceMs: ({ address }) => context.peers.at(address).patienceMs,
         keptAboveBytes: context.transfer.windowBytes,
       }),
       clock: context.clock,
@@ -146,7 +147,7 @@ export class GetRun {
   }
 
   async #ask({ call, request }: Extract<GetEffect, { type: 'request' }>): Promise<void> {
-    const reply = await this.#options.meta.ask(request);
+    const reply = await this.#options.meta.askWhileMoving(request, () => this.#advanced(call));
     if (reply?.kind === 'found') this.#lookedUp = reply;
     this.#driver.push(reply === undefined ? { type: 'unanswered', call } : { type: 'reply', call, reply });
   }
@@ -205,6 +206,7 @@ export class GetRun {
       },
       memoryOf: (bytes) => (this.#read?.number === number ? this.#allocate(bytes) : undefined),
       onFrame: (frame) => this.#onFrame(number, frame),
+      onProgress: () => this.#advanced(number),
       onEnd: () => {},
       onFailed: (_problem, { isDamaged, error }) => {
         if (error?.kind !== 'not-found') onFailed(from.id);
@@ -217,6 +219,11 @@ export class GetRun {
         ? getHere(store, order, events)
         : new IncomingGet(peers.at(from.address), order, events, length <= sharedConnectionBytesMax);
     this.#read = { number, from: from.id, get, bytes: 0 };
+  }
+
+  #advanced(read: number): void {
+    this.#context.waits.noteContent();
+    this.#driver.push({ type: 'advanced', read });
   }
 
   #onFrame(number: number, frame: ReceivedFrame): void {

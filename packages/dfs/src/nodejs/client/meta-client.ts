@@ -5,13 +5,14 @@ import {
   FailoverServers,
   sleep,
   type Clock,
+  type FailoverAttempt,
   type OpenOptions,
   type Random,
   type Setback,
   GrpError,
 } from '@grp/core';
 import { anySignal, sharedAbortController } from '@grp/core/compat';
-import { FailoverLog, otherStoreProblem } from '@grp/core/internal';
+import { FailoverLog, otherStoreProblem, patienceAfter } from '@grp/core/internal';
 import { decodeReply, encodeRequest } from '../../codec.ts';
 import type { ClientConfig } from '../../config.ts';
 import type { MetaReply, MetaRequest } from '../../messages.ts';
@@ -81,13 +82,43 @@ export class MetaClient {
    * Returns any reply except `not-leader`. Undefined: no node has responded in time, `signal` was aborted, or the
    * client is closed.
    */
-  async ask(request: MetaRequest, signal?: AbortSignal): Promise<MetaReply | undefined> {
+  ask(request: MetaRequest, signal?: AbortSignal): Promise<MetaReply | undefined> {
+    return this.#call((address, _signal, advanced) => this.#askAt(address, request, advanced), signal);
+  }
+
+  /**
+   * Like `ask`, for a caller that would repeat the request. If the time is over while an attempt advances, this waits for it,
+   * because a second copy would only queue up behind the first.
+   * @param onProgress is called from then on
+   */
+  async askWhileMoving(request: MetaRequest, onProgress: () => void): Promise<MetaReply | undefined> {
+    const { clock, transfer } = this.#context;
+    let moving: { readonly attempt: Promise<MetaReply | Setback>; readonly at: number } | undefined;
+    let isOverdue = false;
+    const reply = await this.#call((address, _signal, advanced) => {
+      const attempt = this.#askAt(address, request, () => {
+        moving = { attempt, at: clock.now() };
+        if (isOverdue) onProgress();
+        else advanced?.();
+      });
+      return attempt;
+    });
+    if (reply !== undefined || moving === undefined || clock.now() - moving.at > transfer.requestMs / 2) return reply;
+
+    isOverdue = true;
+    const late = await moving.attempt;
+    return 'kind' in late ? late : undefined;
+  }
+
+  async #call(attempt: FailoverAttempt<MetaReply>, signal?: AbortSignal): Promise<MetaReply | undefined> {
     const { clock, random, transfer } = this.#context;
     if (this.#leader !== this.#servers.leader && this.#leader !== undefined) this.#servers.lead(this.#leader);
     const over = signal === undefined ? this.#closed.signal : anySignal([signal, this.#closed.signal]);
-    const settings = { ...timings, clock, timeoutMs: transfer.requestMs, servers: this.#servers, random };
+    const first = this.firstAddress;
+    const hedgeMs = timings.hedgeMs + (first ? patienceAfter(this.#context.peers.at(first).patienceMs) : 0);
+    const settings = { ...timings, hedgeMs, clock, timeoutMs: transfer.requestMs, servers: this.#servers, random };
     try {
-      return await callServers<MetaReply>((address) => this.#askAt(address, request), {
+      return await callServers<MetaReply>(attempt, {
         ...settings,
         signal: over,
         isRepeatable: true,
@@ -144,7 +175,7 @@ export class MetaClient {
     this.#closed.abort();
   }
 
-  async #askAt(address: string, request: MetaRequest): Promise<MetaReply | Setback> {
+  async #askAt(address: string, request: MetaRequest, onProgress?: () => void): Promise<MetaReply | Setback> {
     const { local, peers, waits } = this.#context;
     const server = address || 'this node';
     let reply: MetaReply | undefined;
@@ -152,7 +183,7 @@ export class MetaClient {
     const leader = this.#leader;
     try {
       if (address === localAddress) reply = await local?.(request);
-      else reply = decodeReply(await peers.at(address).meta(encodeRequest(request)));
+      else reply = decodeReply(await peers.at(address).meta(encodeRequest(request), onProgress));
     } catch (cause) {
       // Otherwise, it cannot be reached.
       isOtherStore = cause instanceof GrpError && cause.context['problem'] === `${address}: ${otherStore}`;

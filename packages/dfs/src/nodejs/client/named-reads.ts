@@ -5,7 +5,8 @@ import type { FoundReply, MetaReply, RequestOf } from '../../messages.ts';
 import { inlineBytesMax } from '../../meta/inline-content.ts';
 import type { BlobId, FileServer } from '../../model.ts';
 import { bodies, dataHeadBytes, joined, kinds, namedGetVersion, split, type WireFrame } from '../net/frames.ts';
-import type { Connection } from '../net/peer.ts';
+import type { Peer } from '../net/peer.ts';
+import { watchSilence } from '../net/progress.ts';
 import { frameBytes } from '../store/config.ts';
 import { frameSeed } from '../store/frame-buffers.ts';
 import type { ClientContext, MetaClient } from './meta-client.ts';
@@ -74,11 +75,12 @@ export class NamedReads {
     if (address === undefined || peers.isClosed || read.signal?.aborted === true || clock.now() < this.#pausedUntil)
       return undefined;
     const peer = peers.at(address);
-    return (peer.shared().session.peer?.version ?? 0) < namedGetVersion ? undefined : this.#ask(peer.own(), read);
+    return (peer.shared().session.peer?.version ?? 0) < namedGetVersion ? undefined : this.#ask(peer, read);
   }
 
-  #ask(connection: Connection, read: NamedRead): Promise<Outcome> {
-    const { clock, config, random } = this.#context;
+  #ask(peer: Peer, read: NamedRead): Promise<Outcome> {
+    const { clock, config, random, waits } = this.#context;
+    const connection = peer.own();
     const { session } = connection;
     return new Promise((resolve) => {
       let coming: Coming | undefined;
@@ -112,12 +114,16 @@ export class NamedReads {
         return coming === undefined ? giveUp() : undefined;
       };
       this.#runningCount++;
-      const cancel = clock.wakeAt(clock.now() + config.stallMs, giveUp);
+      const { moved, cancel } = watchSilence(clock, () => config.stallMs + peer.patienceMs, giveUp);
       read.signal?.addEventListener('abort', giveUp);
       const request = connection.begin({
         onFrame,
         seedOf: (index) => (coming !== undefined && index === 0 ? frameSeed(coming.blob, 0) : undefined),
         memoryOf: (bytes) => (bytes === coming?.memory.length ? coming.memory : undefined),
+        onProgress() {
+          moved();
+          waits.noteContent();
+        },
         onGone: giveUp,
       });
       this.#id ??= random.nextU32();

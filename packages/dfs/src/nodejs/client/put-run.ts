@@ -80,7 +80,11 @@ export class PutRun {
     const made = (): string => this.#attributes as string;
     this.#chain = bytesHint >= chainBytesMin && replicas > 1 ? new PutChain(context, onFatal) : undefined;
     this.#driver = drive({
-      machine: new PutMachine(typeof attributes === 'function' ? { ...options.put, attributes: made } : options.put),
+      machine: new PutMachine({
+        ...options.put,
+        attributes: typeof attributes === 'function' ? made : attributes,
+        patienceMs: ({ address }) => context.peers.at(address).patienceMs,
+      }),
       clock: context.clock,
       perform: (effect) => this.#perform(effect),
       onFatal,
@@ -147,7 +151,9 @@ export class PutRun {
   }
 
   async #ask({ call, request }: Extract<PutEffect, { type: 'request' }>): Promise<void> {
-    const reply = await this.#options.meta.ask(request);
+    const reply = await this.#options.meta.askWhileMoving(request, () =>
+      this.#advanced({ type: 'request-advanced', call }),
+    );
     this.#driver.push(reply === undefined ? { type: 'unanswered', call } : { type: 'reply', call, reply });
   }
 
@@ -167,6 +173,7 @@ export class PutRun {
         this.#chain?.taken(stream, bytes);
         this.#driver.push({ type: 'moved', stream, bytes });
       },
+      onProgress: () => this.#advanced({ type: 'advanced', stream }),
       onStored: (ack) => {
         this.#progress(stream, this.#whole?.bytes ?? 0);
         this.#chain?.ended(stream, 'stored');
@@ -188,6 +195,11 @@ export class PutRun {
     for (const [index, frame] of frames.entries()) this.#send([opened], index, frame);
     if (this.#isChanged) this.#failChanged();
     else if (this.#whole !== undefined) outgoing.finish(this.#whole.bytes, this.#whole.sha256);
+  }
+
+  #advanced(input: PutInput): void {
+    this.#context.waits.noteContent();
+    this.#driver.push(input);
   }
 
   #close(stream: number): void {

@@ -13,8 +13,11 @@ export class Waits {
   readonly #setbacks = new Map<string, string>();
   /** The file servers that have failed or stood still since content has last moved. */
   readonly #servers = new Set<ServerId>();
+  readonly #clock: Clock;
+  #movedAt = -Infinity;
 
   constructor(clock: Clock, logger: OpenOptions['logger']) {
+    this.#clock = clock;
     this.#stalls = new Stalls(clock, logger, 'dfs.stalled');
   }
 
@@ -43,8 +46,13 @@ export class Waits {
   }
 
   noteContent(): void {
+    this.#movedAt = this.#clock.now();
     this.#servers.clear();
     this.#stalls.progress();
+  }
+
+  hasMovedWithin(ms: number): boolean {
+    return this.#clock.now() - this.#movedAt < ms;
   }
 
   stop(): void {

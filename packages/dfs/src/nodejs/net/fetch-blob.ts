@@ -6,6 +6,7 @@ import { frameBytes } from '../store/config.ts';
 import { memoryOf, storable } from './budget.ts';
 import type { WireCopy } from './frames.ts';
 import { IncomingGet, sharedConnectionBytesMax } from './incoming-get.ts';
+import { watchSilence } from './progress.ts';
 import type { ServerParts } from './server-parts.ts';
 
 /** Why a copy from another server failed. */
@@ -57,7 +58,6 @@ async function receive(parts: ServerParts, order: WireCopy, writer: BlobWriter):
   const { config, budget, buffers, clock } = parts;
   const { blob, bytes, sha256 } = order;
   const { promise: ended, resolve, reject } = withResolvers<void>();
-  let movedAt = clock.now();
   const writes: Promise<void>[] = [];
   const fail = (cause: unknown): void => {
     get.cancel();
@@ -69,18 +69,19 @@ async function receive(parts: ServerParts, order: WireCopy, writer: BlobWriter):
     { blob, offset: 0, length: 0, windowBytes: config.windowBytes / 2 },
     {
       onContent(content) {
-        movedAt = clock.now();
+        silence.moved();
         if (content.bytes !== bytes || content.sha256 !== sha256)
           fail(copyError('DFS_COPY_SOURCE_BAD', { context: { problem: 'it holds other content' } }));
       },
       onFrame(frame) {
-        movedAt = clock.now();
+        silence.moved();
         const content = storable(frame, Math.floor(frame.offset / frameBytes), buffers);
         budget.take(memoryOf(content));
         const written = writer.write(content).finally(() => budget.release(memoryOf(content)));
         writes.push(written);
         written.then(() => get.credit(frame.bytes), fail);
       },
+      onProgress: () => silence.moved(),
       onEnd: resolve,
       onFailed(problem, { isDamaged }) {
         const code = isDamaged ? 'DFS_COPY_SOURCE_BAD' : 'DFS_COPY_SOURCE_UNREACHABLE';
@@ -89,15 +90,12 @@ async function receive(parts: ServerParts, order: WireCopy, writer: BlobWriter):
     },
     isSmall,
   );
-  const watch = (): void => {
-    if (clock.now() < movedAt + config.stallMs) stopWatching = clock.wakeAt(movedAt + config.stallMs, watch);
-    else fail(copyError('DFS_COPY_SOURCE_UNREACHABLE', { context: { problem: 'it has stalled' } }));
-  };
-  let stopWatching = clock.wakeAt(movedAt + config.stallMs, watch);
+  const giveUp = (): void => fail(copyError('DFS_COPY_SOURCE_UNREACHABLE', { context: { problem: 'it has stalled' } }));
+  const silence = watchSilence(clock, () => config.stallMs, giveUp);
   try {
     await ended;
     await Promise.all(writes);
   } finally {
-    stopWatching();
+    silence.cancel();
   }
 }

@@ -149,6 +149,8 @@ export const bodies = {
   ack: body(record<Ack>({ node: text, incarnation: u53, epoch: u53 })),
   /** The number of bytes that may be sent in addition. */
   credit: body(u53),
+  /** In a frame `credit` without a request, which clients up to 0.5.0 ignore: a frame of this request is arriving. */
+  progress: body(record({ request: u32, flowingMs: u53 })),
   get: body(
     record({
       blob: blobId,
@@ -179,6 +181,7 @@ export const bodies = {
 
 type BodyOf<Name extends keyof typeof bodies> = Parameters<(typeof bodies)[Name]['encode']>[0];
 export type PutOrder = BodyOf<'put'>;
+export type Progress = BodyOf<'progress'>;
 export type RelayOrder = BodyOf<'relay'>;
 export type GetOrder = BodyOf<'get'>;
 export type Content = BodyOf<'content'>;
@@ -337,6 +340,11 @@ export class FrameReader {
     }
     if (isCopied) freeMemory(chunk);
     return true;
+  }
+
+  /** The frame of which only a part has arrived. */
+  get partial(): { readonly request: number; readonly bytes: number } | undefined {
+    return this.#got === 0 ? undefined : { request: this.#request, bytes: this.#got };
   }
 
   /** The stream has ended. */

@@ -25,6 +25,8 @@ export interface IncomingGetEvents {
   onContent(content: Content): void;
   /** The memory in which the next content may arrive, which saves a copy. It is valid only after `onFrame`. */
   readonly memoryOf?: (bytes: number) => Uint8Array | undefined;
+  /** See `Heard.onProgress`. */
+  readonly onProgress?: () => void;
   onFrame(frame: ReceivedFrame): void;
   /** All requested content has arrived. */
   onEnd(): void;
@@ -105,6 +107,7 @@ export class IncomingGet {
       seedOf: (index) => frameSeed(order.blob, index),
       // After a cancel, the rest of a frame still arrives on the shared connection.
       memoryOf: isSmall ? undefined : events.memoryOf,
+      onProgress: () => this.#advanced(),
       onGone: (problem) => this.#fail(problem, { isDamaged: false, error: undefined }),
     });
     this.#connection.session.send(kinds.get, this.#request, [bodies.get.encode(order)]);
@@ -130,6 +133,13 @@ export class IncomingGet {
     if (this.#isOwn) this.#connection.discard();
     else this.#connection.session.send(kinds.cancel, this.#request);
     this.#over();
+  }
+
+  /** A server ends a get without credits. On a slow line, the next real one can take longer than it waits. */
+  #advanced(): void {
+    if (this.#isOver) return;
+    if (this.#isOwn) this.#connection.session.send(kinds.credit, this.#request, [bodies.credit.encode(0)]);
+    this.#events.onProgress?.();
   }
 
   #heard(frame: WireFrame): void {

@@ -10,6 +10,8 @@ import { decodeError, type Connection, type Peer } from './peer.ts';
 export interface OutgoingPutEvents {
   /** The server has received this many bytes so far. */
   onTaken(bytes: number): void;
+  /** See `Heard.onProgress`. In a chain, also that of the servers before this one. */
+  readonly onProgress?: () => void;
   /** The blob is on the server's disk. */
   onStored(ack: Ack): void;
   /** The transfer has failed. `error` comes from the server. Undefined: the server cannot be reached. */
@@ -78,6 +80,8 @@ export class OutgoingPut {
   #allowedBytes = Infinity;
   /** Another server sends the frames. They wait here until this one has taken them. */
   #isFed = false;
+  /** The next server of its chain. */
+  #next: OutgoingPut | undefined;
   #finish: Uint8Array | undefined;
   #isOver = false;
   #awaitsSession = false;
@@ -93,6 +97,7 @@ export class OutgoingPut {
     this.#windowBytes = windowBytes;
     this.#request = this.#connection.begin({
       onFrame: (frame) => this.#heard(frame),
+      onProgress: () => this.#advanced(),
       onGone: (problem) => this.#fail(problem, undefined),
     });
     this.#connection.session.send(kinds.put, this.#request, [bodies.put.encode(order)]);
@@ -113,12 +118,14 @@ export class OutgoingPut {
   /** This server passes the content from `offset` on to the others. All of them have taken the content before it. */
   link(others: readonly OutgoingPut[], offset: number): void {
     for (const other of others) other.#isFed = true;
+    for (const [index, put] of [this, ...others].entries()) put.#next = others[index];
     this.#sendRelay(others, offset);
   }
 
   /** The server leaves its chain. */
   unlink(): void {
     this.#isFed = false;
+    this.#next = undefined;
     this.#sendRelay([], this.#sentBytes);
     this.#pump();
   }
@@ -143,6 +150,12 @@ export class OutgoingPut {
     if (this.#isOwn && this.#sentBytes > this.#takenBytes) this.#connection.discard();
     else this.#connection.session.send(kinds.cancel, this.#request);
     this.#over();
+  }
+
+  #advanced(): void {
+    if (this.#isOver) return;
+    this.#events.onProgress?.();
+    if (this.#next !== undefined) this.#next.#advanced();
   }
 
   #sendRelay(others: readonly OutgoingPut[], offset: number): void {

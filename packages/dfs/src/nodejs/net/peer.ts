@@ -14,13 +14,15 @@ import {
   type Content,
   type Kind,
   type ListedBlob,
+  type Progress,
   type RemoveOrder,
   type WireCopy,
   type WireFrame,
 } from './frames.ts';
 import { checkOf } from './cluster.ts';
 import { transferConfig, type TransferConfig } from './config.ts';
-import { awaitHello, keepAlive, Session } from './session.ts';
+import { patienceOf, reportMsMin, watchSilence, type SlowFrame } from './progress.ts';
+import { awaitHello, keepAlive, noRequest, Session } from './session.ts';
 
 /** Receives the frames of a request, and the end of the connection. */
 export interface Heard {
@@ -29,17 +31,23 @@ export interface Heard {
   seedOf?(index: number): number | undefined;
   /** See `FrameReaderOptions.memoryOf`. */
   readonly memoryOf?: ((bytes: number) => Uint8Array | undefined) | undefined;
+  /** A frame of this request, or of one that it waits behind, advances in either direction. */
+  readonly onProgress?: (() => void) | undefined;
   /** The connection has ended or failed. */
   onGone(problem: string): void;
 }
 
 /** A frame has 32 bits for the number of its request, and 0 is that of keepalives. After this one, numbers begin again. */
 const requestMax = 0xffff_ffff;
+/** A disk responds in any order, so a request can also wait behind the content of one that began this much later. */
+const overtakingMs = 100;
 
 /** One connection to a file server, and the requests on it. */
 export class Connection {
   readonly session: Session;
-  readonly #heard = new PendingMap<number, Heard>();
+  readonly #heard = new PendingMap<number, { readonly heard: Heard; readonly begunAt: Millis }>();
+  readonly #clock: Clock;
+  #respondedAt: Millis = -Infinity;
   readonly #onFree: () => void;
   /** The number of the last request. */
   #last: number;
@@ -49,21 +57,23 @@ export class Connection {
     session: (onFrame: (frame: WireFrame) => void, onGone: (problem: string) => void) => Session,
     onFree: () => void,
     last = 0,
+    clock = systemClock(),
   ) {
+    this.#clock = clock;
     this.#last = last;
     this.#onFree = onFree;
     this.session = session(
-      (frame) => this.#heard.get(frame.request)?.onFrame(frame),
+      (frame) => this.#onFrame(frame),
       (problem) => this.#gone(problem),
     );
   }
 
   seedOf(request: number, index: number): number | undefined {
-    return this.#heard.get(request)?.seedOf?.(index);
+    return this.#heard.get(request)?.heard.seedOf?.(index);
   }
 
   memoryOf(request: number, bytes: number): Uint8Array | undefined {
-    return this.#heard.get(request)?.memoryOf?.(bytes);
+    return this.#heard.get(request)?.heard.memoryOf?.(bytes);
   }
 
   get isGone(): boolean {
@@ -83,7 +93,7 @@ export class Connection {
     if (this.#problem !== undefined) {
       const problem = this.#problem;
       queueMicrotask(() => heard.onGone(problem));
-    } else this.#heard.set(request, heard);
+    } else this.#heard.set(request, { heard, begunAt: this.#clock.now() });
     return request;
   }
 
@@ -98,11 +108,32 @@ export class Connection {
     this.session.close();
   }
 
+  /** A frame of this request is arriving, here or at the server. If it was cancelled, all others wait behind it. */
+  advanced(request: number): void {
+    this.#notify((this.#heard.get(request)?.begunAt ?? -Infinity) - overtakingMs);
+  }
+
+  /** A response is progress for later requests, but not for earlier ones: a server can hold one, and respond to all others. */
+  #onFrame(frame: WireFrame): void {
+    const pending = this.#heard.get(frame.request);
+    if (pending === undefined) return;
+    pending.heard.onFrame(frame);
+
+    const now = this.#clock.now();
+    if (now - Math.max(this.#respondedAt, pending.begunAt) < reportMsMin) return;
+    this.#respondedAt = now;
+    this.#notify(pending.begunAt);
+  }
+
+  #notify(begunFrom: Millis): void {
+    for (const { heard, begunAt } of this.#heard.values()) if (begunAt >= begunFrom) heard.onProgress?.();
+  }
+
   #gone(problem: string): void {
     this.#problem ??= problem;
     const all = this.#heard.values();
     this.#heard.clear();
-    for (const heard of all) heard.onGone(problem);
+    for (const { heard } of all) heard.onGone(problem);
   }
 }
 
@@ -172,12 +203,18 @@ export class Peer {
   readonly #checks = new Map<string, { readonly at: Millis; readonly found: Promise<Content> }>();
   /** The number of frames from the server, on all connections. */
   #heardCount = 0;
+  #slowest: SlowFrame | undefined;
   #isClosed = false;
 
   constructor(address: string, options: PeersOptions) {
     this.address = address;
     this.#options = options;
     this.#clock = options.clock ?? systemClock();
+  }
+
+  /** How much longer this server may be silent, because the line to it is slow. */
+  get patienceMs(): Millis {
+    return patienceOf(this.#slowest, this.#clock.now());
   }
 
   /** The connection for requests and small blobs. */
@@ -199,8 +236,8 @@ export class Peer {
   }
 
   /** Sends a request to the metadata service of this server. @throws GrpError DFS_META_UNREACHABLE */
-  async meta(request: Uint8Array): Promise<Uint8Array> {
-    return this.#ask(kinds.metaRequest, request, { expected: kinds.metaReply, decode: (bytes) => bytes });
+  async meta(request: Uint8Array, onProgress?: () => void): Promise<Uint8Array> {
+    return this.#ask(kinds.metaRequest, request, { expected: kinds.metaReply, decode: (bytes) => bytes, onProgress });
   }
 
   /**
@@ -276,6 +313,7 @@ export class Peer {
       readonly expected: Kind;
       readonly decode: (bytes: Buffer) => Result | undefined;
       readonly milliseconds?: number | undefined;
+      readonly onProgress?: (() => void) | undefined;
     },
   ): Promise<Result> {
     const connection = this.shared();
@@ -289,13 +327,21 @@ export class Peer {
         over();
         reject(this.#unreachable(problem));
       };
-      const cancel = this.#after(milliseconds, () => fail('no response'));
+      const { moved, cancel } = watchSilence(
+        this.#clock,
+        () => milliseconds,
+        () => fail('no response'),
+      );
       const request = connection.begin({
         onFrame: (frame) => {
           over();
           const response = frame.kind === expected ? decode(joined(frame)) : undefined;
           if (response !== undefined) resolve(response);
           else reject(decodeError(frame) ?? this.#unreachable('an invalid response'));
+        },
+        onProgress() {
+          moved();
+          how.onProgress?.();
         },
         onGone: fail,
       });
@@ -313,7 +359,7 @@ export class Peer {
   #connect(onFree: () => void): Connection {
     const { streams, node = '', config, buffers } = this.#options;
     const after = (ms: Millis, callback: () => void): Cancel => this.#after(ms, callback);
-    const connection: Connection = new Connection((onFrame, onGone) => {
+    const open = (onFrame: Heard['onFrame'], onGone: Heard['onGone']): Session => {
       const session: Session = new Session({
         node,
         cluster: checkOf(streams, this.address, true),
@@ -323,12 +369,16 @@ export class Peer {
         memoryOf: (request, bytes) => connection.memoryOf(request, bytes),
         onFrame: (frame) => {
           this.#heardCount++;
-          onFrame(frame);
+          const isReport = frame.kind === kinds.credit && frame.request === noRequest;
+          const progress = isReport ? bodies.progress.decode(joined(frame)) : undefined;
+          if (progress === undefined) onFrame(frame);
+          else this.#advanced(connection, progress);
         },
+        arrivals: { clock: this.#clock, onProgress: (progress) => this.#advanced(connection, progress) },
         onHello: () => {
           this.#heardCount++;
           cancel();
-          cancel = keepAlive(session, after);
+          cancel = keepAlive(session, after, () => this.patienceMs);
         },
         onClose: (end, why) => {
           cancel();
@@ -338,12 +388,19 @@ export class Peer {
       });
       let cancel = awaitHello(session, config, () => this.#heardCount, after);
       return session;
-    }, onFree);
+    };
+    const connection: Connection = new Connection(open, onFree, 0, this.#clock);
     this.#all.add(connection);
     const { session } = connection;
     const timeoutMs = Math.max(config.dialMs, config.stallMs); // `awaitHello` usually gives up earlier
     session.attach(streams.dial(this.address as Address, session.handlers, { timeoutMs }));
     return connection;
+  }
+
+  #advanced(connection: Connection, { request, flowingMs }: Progress): void {
+    this.#heardCount++;
+    if (flowingMs >= this.patienceMs) this.#slowest = { flowingMs, at: this.#clock.now() };
+    connection.advanced(request);
   }
 
   #after(ms: Millis, callback: () => void): Cancel {

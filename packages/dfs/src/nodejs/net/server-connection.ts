@@ -6,7 +6,7 @@ import type { BlobReader } from '../store/blob-reader.ts';
 import { deepDigest } from '../store/scrub.ts';
 import type { ClusterCheck } from './cluster.ts';
 import { awaitPut, fetchBlob } from './fetch-blob.ts';
-import { bodies, itemsMax, joined, kinds, type WireFrame } from './frames.ts';
+import { bodies, itemsMax, joined, kinds, type Progress, type WireFrame } from './frames.ts';
 import { sendKeepalives, Session } from './session.ts';
 import {
   FeedTransfer,
@@ -43,6 +43,7 @@ export class ServerConnection implements TransferLine {
       buffers: parts.buffers,
       seedOf: (request, index) => this.transfers.get(request)?.seedOf?.(index),
       onFrame: (frame) => this.#heard(frame),
+      arrivals: { clock: parts.clock, onProgress: (progress) => this.#advanced(progress) },
       onClose: (_end, why) => {
         for (const transfer of this.transfers.values()) transfer.end('gone');
         onGone(why);
@@ -80,6 +81,12 @@ export class ServerConnection implements TransferLine {
 
   sendError(request: number, { code, message }: { readonly code: string; readonly message: string }): void {
     this.session.send(kinds.error, request, [bodies.error.encode({ code, message })]);
+  }
+
+  /** The content of all puts on this connection waits behind the arriving frame. */
+  #advanced(progress: Progress): void {
+    this.session.reportProgress(progress);
+    for (const transfer of this.transfers.values()) transfer.advanced?.(progress);
   }
 
   #heard(frame: WireFrame): void {

@@ -15,10 +15,12 @@ import {
   type FrameReaderOptions,
   type Hello,
   type Kind,
+  type Progress,
   type WireFrame,
 } from './frames.ts';
 import { isOtherCluster, type ClusterCheck, type ClusterName } from './cluster.ts';
 import { transferConfig, type TransferConfig } from './config.ts';
+import { advances, beginArrival, type Arrival } from './progress.ts';
 import type { FrameBuffers } from '../store/frame-buffers.ts';
 
 /** Smaller parts are joined before they are written, because a copy costs less than a system call. */
@@ -32,7 +34,7 @@ const queuedBytesMax = 12_582_912;
 const queuedBytesHigh = 2_097_152;
 
 /** Responses to it are ignored: no request has this number. */
-const noRequest = 0;
+export const noRequest = 0;
 
 /** Why a connection ends whose server is not of the client's store. */
 export const otherStore = 'other-store';
@@ -51,6 +53,8 @@ export interface SessionOptions {
   readonly cluster?: ClusterCheck | undefined;
   readonly onHello?: (hello: Hello) => void;
   readonly onFrame: (frame: WireFrame, session: Session) => void;
+  /** Learns of a frame that takes long to arrive. */
+  readonly arrivals?: { readonly clock: Clock; readonly onProgress: (progress: Progress) => void };
   /** Called once. `why`: what the peer has done wrong, if anything. */
   readonly onClose: (end: StreamEnd, why: string | undefined) => void;
 }
@@ -88,6 +92,7 @@ export class Session {
   #ownStore: string | undefined;
   #theirStore: string | undefined;
   #why: string | undefined;
+  #arrival: Arrival | undefined;
   isClosed = false;
 
   constructor(options: SessionOptions) {
@@ -96,7 +101,8 @@ export class Session {
     this.handlers = {
       onData: (bytes) => {
         this.receivedBytes += bytes.length;
-        if (!this.#reader.push(bytes)) this.cut('no-protocol');
+        if (this.#reader.push(bytes)) this.#watchArrival();
+        else this.cut('no-protocol');
       },
       readInto: () => this.#reader.nextMemory(),
       onEnd: () => this.#stream?.end(),
@@ -168,6 +174,11 @@ export class Session {
     this.#schedule();
   }
 
+  /** For a server: tells the client that one of its frames is arriving. */
+  reportProgress(progress: Progress): void {
+    if (!this.isBlocked) this.send(kinds.credit, noRequest, [bodies.progress.encode(progress)]);
+  }
+
   /** Stops reading until `resume`. */
   pause(): void {
     this.#stream?.pause();
@@ -188,7 +199,19 @@ export class Session {
     else this.#stream.abort();
   }
 
+  #watchArrival(): void {
+    const { arrivals } = this.#options;
+    const { partial } = this.#reader;
+    if (arrivals === undefined || partial === undefined || this.peer === undefined) return;
+
+    const now = arrivals.clock.now();
+    const arrival = (this.#arrival ??= beginArrival(now));
+    if (advances(arrival, partial.bytes, now))
+      arrivals.onProgress({ request: partial.request, flowingMs: Math.round(arrival.flowingMs) });
+  }
+
   #heard(frame: WireFrame): void {
+    this.#arrival = undefined;
     if (this.isClosed || this.#why !== undefined) return;
     if (this.peer !== undefined) {
       // The response may name a leader, so its store counts, although another given server has connected later.
@@ -372,7 +395,7 @@ export function awaitHello(
 const tickMs = 500;
 /** A connection is closed after this many ticks without a byte from the server: 3 s. */
 const silentTicksMax = 6;
-/** Content that was sent delays the server's next response. This is the content of one tick at 100 kB/s. */
+/** Servers up to 0.5.0 are silent while content arrives. This is the content of one tick at 100 kB/s. */
 const bytesPerTick = 50_000;
 /** A server disconnects idle peers after 30 s, so the client waits no longer either. */
 const timeoutTicksMax = 60;
@@ -383,7 +406,7 @@ const timeoutTicksMax = 60;
  * list, which every version supports. It counts ticks instead of time, so that a pause of this process does not count
  * as silence.
  */
-export function keepAlive(session: Watched, after: After): () => void {
+export function keepAlive(session: Watched, after: After, patienceMs = (): number => 0): () => void {
   let silentTicks = 0;
   let received = 0;
   let sent = 0;
@@ -395,7 +418,7 @@ export function keepAlive(session: Watched, after: After): () => void {
       silentTicks = 0;
       return;
     }
-    const timeoutTicks = silentTicksMax + (session.sentBytes - sent) / bytesPerTick;
+    const timeoutTicks = silentTicksMax + patienceMs() / tickMs + (session.sentBytes - sent) / bytesPerTick;
     if (++silentTicks > Math.min(timeoutTicks, timeoutTicksMax)) session.cut('silent');
     else if (silentTicks > 1)
       session.send(kinds.list, noRequest, [bodies.list.encode({ limit: 0, after: 'f'.repeat(32) })]);

@@ -12,6 +12,7 @@ import {
   kinds,
   split,
   type GetOrder,
+  type Progress,
   type PutOrder,
   type RelayOrder,
   type WireFrame,
@@ -70,6 +71,9 @@ export abstract class Transfer<Order = unknown> {
 
   /** The start value for the CRC of content, by frame number. */
   seedOf?(index: number): number;
+
+  /** A frame is arriving on its connection. */
+  advanced?(progress: Progress): void;
 
   end(reason: string): void {
     if (this.isEnded) return;
@@ -132,6 +136,16 @@ export class PutTransfer extends Transfer<PutOrder> {
     if (order !== undefined) return this.#passOn(order.to);
     const problem = this.take(frame, this.connection);
     if (problem !== undefined) this.#refuse(problem);
+  }
+
+  override advanced(): void {
+    this.moved();
+  }
+
+  /** A frame is arriving from the server before this one, which the client cannot see. */
+  feedAdvanced({ flowingMs }: Progress): void {
+    this.moved();
+    this.connection.session.reportProgress({ request: this.request, flowingMs });
   }
 
   /** Takes the next frame of content, or its end. Returns what is wrong with it. */
@@ -317,6 +331,11 @@ export class FeedTransfer extends Transfer<RelayOrder> {
     const problem = this.#put?.take(frame, this.connection);
     if (problem !== undefined) this.refuse(problem);
     else if (frame.kind === kinds.finish) this.end('done');
+  }
+
+  override advanced(progress: Progress): void {
+    this.moved();
+    this.#put?.feedAdvanced(progress);
   }
 
   refuse(reason: string): void {

@@ -1,0 +1,119 @@
+// On a slow line, content arrives about once, and a server that has failed is still given up.
+import { randomBytes } from 'node:crypto';
+import { sleep, type Streams } from '@grp/core';
+import { expect, test } from 'vitest';
+import { advances, beginArrival, patienceOf } from '../../src/nodejs/net/progress.ts';
+import { inStore, type Scene } from './simulated-store.ts';
+
+const megabit = 125_000;
+
+interface Line extends Scene {
+  /** Limits the lines of a host, and begins to count. */
+  readonly limit: (bandwidth: number, host?: string) => void;
+  /** The bytes that the client has sent and received. */
+  readonly used: { bytes: number };
+}
+
+/** Three servers and two replicas, so a put has a spare server. */
+function onLine(story: (line: Line) => Promise<void>): Promise<void> {
+  const used = { bytes: 0 };
+  const counting = (streams: Streams): Streams => ({
+    self: streams.self,
+    onAccept: (accept) => streams.onAccept(accept),
+    close: () => streams.close(),
+    dial(to, handlers, options) {
+      const onData = (bytes: Uint8Array): void => {
+        used.bytes += bytes.length;
+        handlers.onData?.(bytes);
+      };
+      const stream = streams.dial(to, { ...handlers, onData }, options);
+      const write = stream.write.bind(stream);
+      stream.write = (bytes) => {
+        used.bytes += bytes.length;
+        return write(bytes);
+      };
+      return stream;
+    },
+  });
+  const run = (scene: Scene): Promise<void> => {
+    const limit: Line['limit'] = (bandwidth, host = 'client') => {
+      for (const pair of [{ from: host }, { to: host }]) scene.world.network.set({ bandwidth }, pair);
+      used.bytes = 0;
+    };
+    return story({ ...scene, limit, used });
+  };
+  return inStore(run, counting, ['n1', 'n2', 'n3']);
+}
+
+test.each([
+  { count: 1, bytes: 500_000, bandwidth: megabit / 4 },
+  { count: 20, bytes: 50_000, bandwidth: megabit },
+  { count: 1, bytes: 1_100_000, bandwidth: megabit / 5 }, // a frame takes longer than all timeouts
+  { count: 1, bytes: 5_500_000, bandwidth: 10 * megabit },
+])('$count files of $bytes bytes cross a line of $bandwidth bytes a second about once', ({ count, bytes, bandwidth }) =>
+  onLine(async ({ client, open, limit, used, clock }) => {
+    const content = randomBytes(bytes);
+    const names = Array.from({ length: count }, (_, index) => `${index}`);
+    limit(bandwidth);
+    await Promise.all(names.map((name) => client.put(name, content)));
+    expect(used.bytes).toBeGreaterThan(count * bytes);
+    expect(used.bytes / (2 * count * bytes)).toBeLessThan(1.2);
+
+    used.bytes = 0;
+    const reader = open({});
+    const copies = await Promise.all(names.map((name) => reader.read(name)));
+    await sleep(clock, 5_000);
+    expect(copies.every((copy) => content.equals(copy))).toBe(true);
+    expect(used.bytes / (count * bytes)).toBeLessThan(1.2);
+  }),
+);
+
+test('small puts that wait for the line longer than all timeouts are sent about once', () =>
+  onLine(async ({ client, limit, used, service, clock }) => {
+    const { servers } = await client.servers();
+    for (const { id: node, incarnation } of servers)
+      await service.answer({ kind: 'heartbeat', node, incarnation, freeBytes: 1e12, storesInline: true });
+    limit(megabit / 4);
+    const began = clock.now();
+    await Promise.all(Array.from({ length: 70 }, (_, index) => client.put(`${index}`, Buffer.alloc(16_000))));
+    expect(clock.now() - began).toBeGreaterThan(30_000);
+    expect(used.bytes / (70 * 16_000)).toBeLessThan(1.2);
+  }));
+
+test('a get leaves the only slow server after one frame', () =>
+  onLine(async ({ client, open, limit, clock }) => {
+    const [near = ''] = (await client.put('a', randomBytes(5_500_000))).replicas;
+    const reader = open({ near });
+    await reader.servers();
+    limit(10 * megabit, near);
+    const began = clock.now();
+    await reader.read('a');
+    expect(Math.round((clock.now() - began) / 1_000)).toBe(1);
+  }));
+
+test('a put replaces a server that freezes while its frame arrives', () =>
+  onLine(async ({ client, limit, clock, world, stores }) => {
+    limit(megabit);
+    const began = clock.now();
+    const put = client.put('a', randomBytes(500_000));
+    await sleep(clock, 1_000);
+    const frozen = `n${stores.findIndex((store) => store.status().writing > 0) + 1}`;
+    world.pause(frozen);
+    expect((await put).replicas).not.toContain(frozen);
+    expect(clock.now() - began).toBeLessThan(10_000);
+  }));
+
+test('a timeout says that data was still moving', () =>
+  onLine(async ({ client, limit }) => {
+    limit(megabit);
+    const put = client.put('a', randomBytes(500_000), { timeoutMs: 2_000 });
+    await expect(put).rejects.toMatchObject({ code: 'DFS_TIMEOUT', hint: expect.stringContaining('still moving') });
+  }));
+
+test('a trickle is no progress', () => {
+  expect([999, 1_000].map((bytes) => advances(beginArrival(0), bytes, 1_000))).toEqual([false, true]);
+});
+
+test('the patience with a server has a limit and an end', () => {
+  expect([0, 30_001].map((now) => patienceOf({ flowingMs: 60_000, at: 0 }, now))).toEqual([10_000, 0]);
+});
