@@ -8,5 +8,23 @@ export interface MeantDifference {
   readonly why: string;
 }
 
+const countsRefusals = 'It counts the refusals of a loop. They wait for a turn of the event loop, not for the clock.';
+
 /** The tests of the last release that may fail. They run all the same, and one that passes must leave this list. */
-export const meantDifferences: readonly MeantDifference[] = [];
+export const meantDifferences: readonly MeantDifference[] = [
+  {
+    file: 'kv/test/in-a-service.test.ts',
+    title: 'close is not starved by a leader that repeats put without a pause',
+    why: countsRefusals,
+  },
+  {
+    file: 'kv/test/in-a-service.test.ts',
+    title: 'close is not starved by a leader that repeats observe without a pause',
+    why: countsRefusals,
+  },
+  {
+    file: 'kv/test/in-a-service.test.ts',
+    title: 'close is not starved by a leader that repeats election.observe without a pause',
+    why: countsRefusals,
+  },
+];
