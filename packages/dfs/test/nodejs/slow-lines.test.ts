@@ -73,11 +73,12 @@ test('small puts that wait for the line longer than all timeouts are sent about 
     const { servers } = await client.servers();
     for (const { id: node, incarnation } of servers)
       await service.answer({ kind: 'heartbeat', node, incarnation, freeBytes: 1e12, storesInline: true });
-    limit(megabit / 4);
+    limit(megabit);
     const began = clock.now();
-    await Promise.all(Array.from({ length: 70 }, (_, index) => client.put(`${index}`, Buffer.alloc(16_000))));
+    const putAt = (ms: number) => sleep(clock, ms).then(() => client.put(`${ms}`, Buffer.alloc(16_000)));
+    await Promise.all(Array.from({ length: 250 }, (_, index) => putAt(index)));
     expect(clock.now() - began).toBeGreaterThan(30_000);
-    expect(used.bytes / (70 * 16_000)).toBeLessThan(1.2);
+    expect(used.bytes / (250 * 16_000)).toBeLessThan(1.2);
   }));
 
 test('a get leaves the only slow server after one frame', () =>

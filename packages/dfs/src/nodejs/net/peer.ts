@@ -125,8 +125,10 @@ export class Connection {
     this.#notify(pending.begunAt);
   }
 
+  /** The oldest request comes last: the failover keeps only the last reports, and that one counts for all later requests. */
   #notify(begunFrom: Millis): void {
-    for (const { heard, begunAt } of this.#heard.values()) if (begunAt >= begunFrom) heard.onProgress?.();
+    const waiting = this.#heard.values().filter(({ begunAt }) => begunAt >= begunFrom);
+    for (const { heard } of waiting.toSorted((a, b) => b.begunAt - a.begunAt)) heard.onProgress?.();
   }
 
   #gone(problem: string): void {
