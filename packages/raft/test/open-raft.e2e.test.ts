@@ -297,3 +297,15 @@ test('a leader reaches itself if nothing listens at its address in the list', as
   const server = await open('a', await freeAddresses(['a']), { bind: '127.0.0.1:0' });
   expect(await server.propose({ name: 'visits', add: 1 })).toBe(1);
 });
+
+test.each<[string, (server: Server) => Promise<unknown>]>([
+  ['propose', (server) => server.propose({ name: 'visits', add: 1 })],
+  ['raft.read', (server) => server.raft.read(() => 0)],
+])('a loop of %s at a closed server lets the event loop run', async (_, call) => {
+  const server = await open('a', await freeAddresses(['a']));
+  await server.close();
+  const stop = new AbortController();
+  setImmediate(() => stop.abort());
+  for (let count = 0; count < 1_000 && !stop.signal.aborted; count++) await call(server).catch(() => {});
+  expect(stop.signal.aborted).toBe(true);
+});

@@ -24,6 +24,7 @@ import {
   within,
   type OptionChecks,
   type Report,
+  namingCaller,
 } from '@grp/core/edge';
 import type { Proposed } from '../managed/budget.ts';
 import { checkedMachine, checkMachine, copyOfBytes, failureOf, lostResult, resultWithin } from '../state/callbacks.ts';
@@ -506,6 +507,8 @@ class RaftNode implements Raft {
     unknown: () => GrpError = outcomeUnknown,
   ): Promise<Extract<Result, { type: 'done' }>> {
     const { clock } = this.#ports;
+    // Refused as a public call, so that a loop of requests lets the server finish its stop.
+    if (this.#endedFor !== undefined) await namingCaller(undefined, () => this.#checkNotEnded());
     const { replica } = this.#running();
     signal?.throwIfAborted();
     const { promise, resolve, reject } = withResolvers<Result>();
