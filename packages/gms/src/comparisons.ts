@@ -79,6 +79,12 @@ export class Comparisons {
     if (this.#round !== undefined) this.#ask(view);
   }
 
+  /** The link may have lost the request or a response. */
+  onReset(peer: string): void {
+    const view = this.#round?.view;
+    if (view?.members.some(({ address }) => address === peer)) this.#ask(view);
+  }
+
   /** Called between two deliveries. The application has the state at this position when its readers get there. */
   digest(mark: Mark): void {
     const { state, listeners, clock, timeoutMs, push, report, self } = this.#ports;

@@ -389,7 +389,10 @@ class GroupNode implements OpenedGroup<unknown> {
         if (message === undefined) this.#machine.noteDropped('malformed');
         else push({ type: 'message', from, message });
       }),
-      links.onReset((peer) => push({ type: 'reset', peer })),
+      links.onReset((peer) => {
+        push({ type: 'reset', peer });
+        this.#comparisons.onReset(peer);
+      }),
       links.onTrouble((peer, reason) => push({ type: 'trouble', peer, isRefused: reason === 'refused' })),
       links.onWritable((peer) => this.#outbox.drain(peer)),
       detector.onSuspect((member) => push({ type: 'suspect', member })),

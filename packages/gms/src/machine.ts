@@ -524,7 +524,7 @@ function onRestored(group: GroupState, { transfer, isOk, reason }: Extract<Input
 }
 
 function onReset(group: GroupState, peer: Address): void {
-  if (group.table?.leader.address === peer) onLeaderReset(group, peer);
+  if (group.table?.leader.address === peer) onLeaderReset(group, group.table);
   onDonorReset(group, peer);
   hintAt(group, peer, false); // links also reset a stream that is only silent
 }

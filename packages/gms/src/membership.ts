@@ -193,12 +193,14 @@ export function noteUnheard(group: GroupState, before: ViewTable, next: ViewTabl
 /** One member is so slow that no messages can be ordered. */
 export function onSlow(group: GroupState): void {
   const { table, deadlines, now, config } = group;
-  const { stalledSince } = group.multicast;
+  const { stall } = group.multicast;
   const slow = table?.view.members[slowest(group)];
-  if (stalledSince === undefined || slow === undefined) return;
-  emit(group, { type: 'hint', member: slow.id });
-  if (now - stalledSince >= config.slowExcludeMs) {
-    logEvent(group, 'gms.slow', { member: slow.id, stalledMs: Math.round(now - stalledSince) });
+  if (stall === undefined || slow === undefined) return;
+
+  const stalledMs = Math.round(now - stall.since);
+  if (stalledMs >= config.slowHintMs) emit(group, { type: 'hint', member: slow.id });
+  if (stalledMs >= config.slowExcludeMs) {
+    logEvent(group, 'gms.slow', { member: slow.id, stalledMs });
     markFailed(group, slow.id);
   }
   deadlines.set('slow', now + config.slowHintMs);

@@ -65,9 +65,10 @@ export function need(group: GroupState, from: Address): void {
   if (mayRepeat(group, `need ${from}`)) send(group, from, { kind: 'need', received: group.log.received });
 }
 
-/** The links to the leader have a new session. */
-export function onLeaderReset(group: GroupState, leader: Address): void {
-  need(group, leader);
+/** The links to the leader have a new session, so each side may lack the last messages of the other. */
+export function onLeaderReset(group: GroupState, table: ViewTable): void {
+  need(group, table.leader.address);
+  confirmView(group, table, undefined);
   group.own.resend();
 }
 
@@ -132,7 +133,7 @@ export function queueView(group: GroupState, table: ViewTable, change: ViewChang
   multicast.pace = new Pace(group.config.paceBytes);
   multicast.acks = table.view.members.map(() => 0);
   multicast.heard = table.view.members.map((_, rank) => rank === table.selfRank);
-  multicast.stalledSince = undefined;
+  multicast.stall = undefined;
   multicast.isOrdering = false;
   multicast.unackedBytes = 0;
   const { heartbeatMs } = group.config;
@@ -301,15 +302,25 @@ function free(group: GroupState, frames: readonly Uint8Array[]): void {
   if (frames.length > 0) emit(group, { type: 'free', frames });
 }
 
-function watchStall(group: GroupState, isStalled: boolean): void {
-  const { deadlines, now, config, multicast } = group;
-  if (!isStalled) {
-    multicast.stalledSince = undefined;
+/**
+ * Invariant: a member counts as slow only while requests wait for it, and it lacks a message from before that wait.
+ *
+ * Example: under full load, requests always wait, but each frame that the pace allows restarts the time. If eve falls
+ * `unstableBytesMax` behind, she sets the speed of all. Then she has `slowExcludeMs` to acknowledge these bytes.
+ */
+function watchStall(group: GroupState, isWaiting: boolean): void {
+  const { deadlines, now, config, multicast, log } = group;
+  const { stall, hasOrdered } = multicast;
+  if (!isWaiting) {
+    multicast.stall = undefined;
     deadlines.delete('slow');
-  } else if (multicast.stalledSince === undefined) {
-    multicast.stalledSince = now;
-    deadlines.set('slow', now + config.slowHintMs);
+    return;
   }
+
+  const isFlowing = hasOrdered && log.bytes < config.unstableBytesMax;
+  if (stall === undefined) deadlines.set('slow', now + config.slowHintMs);
+  if (stall === undefined || isFlowing || log.stable >= stall.last)
+    multicast.stall = { since: now, last: log.received };
 }
 
 /** Flow control: reports when the send queue is full, and again when it is half empty. */

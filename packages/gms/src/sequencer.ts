@@ -80,8 +80,9 @@ export class Sequencer {
       this.waitingBytes -= body.length;
       if (received !== undefined) this.#ordered.push(received);
     }
-    if (this.#head === this.#queue.length) {
-      this.#queue = [];
+    // Under full load, the queue is never empty.
+    if (this.#head * 2 >= this.#queue.length) {
+      this.#queue = this.#queue.slice(this.#head);
       this.#head = 0;
     }
     const { stamp } = this.#table;

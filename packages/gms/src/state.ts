@@ -187,8 +187,8 @@ class MulticastState {
   hasRequested = false;
   /** This member has ordered a message in this view. */
   isOrdering = false;
-  /** Since when the leader waits for the slowest member. */
-  stalledSince: Millis | undefined;
+  /** Since when the leader waits for the slowest member, and the last message that was ordered by then. */
+  stall: { readonly since: Millis; readonly last: number } | undefined;
   /** The application was notified that the send queue is full. */
   isFlowBlocked = false;
 
