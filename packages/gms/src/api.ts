@@ -74,6 +74,7 @@ export interface Receipt {
 /** An installed view, and its differences from the previous one. */
 export interface ViewChange {
   readonly view: View;
+  /** All members, if this one has joined or returned with this view. */
   readonly joined: readonly GroupMember[];
   readonly gone: readonly GroupMember[];
 }
@@ -141,7 +142,7 @@ export interface JoinOptions extends MulticastOptions {
    * one without seeds creates it at once.
    */
   readonly expect?: number | undefined;
-  /** How many nodes may join this group. Only used if `expect` is above 1. Default: the seeds and this node. */
+  /** How many nodes may join this group. Only used if `expect` is above 1. Default: this node and the other addresses of the seeds. */
   readonly nodes?: number | undefined;
   /**
    * With `expect`: this member leaves it to the others to create the group, even if no seed responds. In all other
@@ -178,7 +179,10 @@ export interface Group<Message = Uint8Array> {
   /** Like `multicast`, but without a promise, for many messages. False: the queue is full. */
   post(payload: Message): boolean;
   on<Name extends keyof GroupEvents>(event: Name, listener: (value: GroupEvents<Message>[Name]) => void): Cancel;
-  /** Deliveries from now on, in order, until this member ends. Throws an error if the reader has lost one. */
+  /**
+   * Deliveries from now on, in order, until this member ends. Throws an error if the reader was too slow for one. After an
+   * exclusion, it continues behind the received state, so `sequence` jumps.
+   */
   messages(options?: IterateOptions): AsyncIterableIterator<Delivery<Message>>;
   /**
    * Leaves after all messages that this member has sent are delivered. Resolves when the others have a view without
@@ -198,7 +202,7 @@ export interface DeliveredBatch {
   readonly view: number;
   /**
    * Calls `visit` for each message, with its sequence, its sender, and the position of its payload in `bytes`. Do not keep
-   * `bytes`. For applications that handle hundreds of thousands of messages per second, where an object for each
+   * or change `bytes`. For applications that handle hundreds of thousands of messages per second, where an object for each
    * message costs too much.
    * @throws GrpError GMS_BATCH_FREED if all listeners read each batch only once (`BatchOptions`), and you read it later
    */
@@ -223,7 +227,7 @@ export interface GroupPorts {
    * frames. Default: each message is sent at once, in its own frame.
    */
   readonly defer?: (callback: () => void) => void;
-  /** Looks up the names in `join`. Default: seeds are IP addresses with ports. */
+  /** Looks up the names in `join` and `learn`. Default: seeds are IP addresses with ports. */
   readonly resolve?: SeedResolver;
 }
 
@@ -233,7 +237,7 @@ export interface GroupOptions {
   readonly name?: string | undefined;
   /**
    * The id of this member, which must be new after each start. The failure detector uses it, too. Default: the name,
-   * `#`, and the time.
+   * `#`, the time, and a hash of the address.
    */
   readonly id?: string | undefined;
   /** Groups with different names never mix (default `default`). */
@@ -287,7 +291,7 @@ export interface GroupHandle<Message = Uint8Array> extends Group<Message> {
   };
   /**
    * Sets the addresses where members of this group, or of another one with the same name, may be. Replaces the seeds of
-   * `join`. Call it after each change.
+   * `join`, and takes the same forms. If none has an address, the old ones stay, and `onError` gets GMS_SEEDS_INVALID.
    */
   learn(addresses: readonly string[]): void;
   /**

@@ -1,8 +1,10 @@
 // What a program may pass to a member.
+import type { Address, Clock } from '@grp/core';
 import { is, openChecks, required, secret, waitChecks, type Check, type OptionChecks } from '@grp/core/edge';
 import type { GroupPorts, JoinOptions, TypedGroupOptions } from './api.ts';
+import { hashText } from './order-hash.ts';
 
-/** Other members drop messages with an id or a name of more than 512 characters. An id is a name with the time. */
+/** Other members drop messages with an id or a name of more than 512 characters. */
 function textCheck(max: number): Check {
   return is.such(
     `a string of 1 to ${max} characters`,
@@ -10,7 +12,15 @@ function textCheck(max: number): Check {
   );
 }
 
-export const idCheck: Check = textCheck(510);
+const idLengthMax = 510;
+
+/** The default id. Two members can have the same name and start, but not also the same address. */
+export function newMemberId(name: string, address: Address, clock: Clock): string {
+  const suffix = `#${Math.round(clock.wallMs())}-${(hashText(address) >>> 0).toString(36)}`;
+  return name.slice(0, idLengthMax - suffix.length) + suffix;
+}
+
+export const idCheck: Check = textCheck(idLengthMax);
 export const codecCheck: Check = is.objectWith('encode', 'decode');
 export const addressesCheck: Check = is.listOf(is.string);
 export const clockCheck: Check = is.objectWith('now', 'wakeAt');

@@ -150,10 +150,16 @@ export function onGroupFound(group: GroupState, from: Address, speaker: Address)
 
 /** Handles the response of a seed. Returns a reason if further requests are useless. */
 export function onRefusal(group: GroupState, from: Address, reason: JoinRefusal): JoinRefusal | undefined {
-  if (reason !== 'not-a-member') return reason;
+  if (reason !== 'not-a-member' && reason !== 'other-group') return reason;
   const { deadlines, now, founding, search } = group;
   noteHeard(group, from);
   if (search.responded.size < candidatesMax) search.responded.add(from);
+
+  // Another group may have got the address of an outdated seed.
+  if (reason === 'other-group' && search.responded.has(from)) search.foreign.add(from);
+  else search.foreign.delete(from);
+  if (reason === 'other-group' && knownAddresses(group).every((address) => search.foreign.has(address))) return reason;
+
   if (founding !== undefined) return undefined;
   // That node may be joining, too. Asks the next address soon, but each address only once in this way.
   const all = new Set([...search.former, ...search.seeds]).size;
@@ -195,6 +201,7 @@ function startSearch(group: GroupState, since: Millis): void {
   search.outdated = undefined;
   search.candidates.clear();
   search.responded.clear();
+  search.foreign.clear();
   group.phase = 'joining';
   group.deadlines.set('join', group.now);
 }

@@ -1,6 +1,7 @@
 import {
   causeText,
   drive,
+  GrpError,
   systemClock,
   systemRandom,
   type Address,
@@ -8,7 +9,6 @@ import {
   type Clock,
   type Codec,
   type Driver,
-  type GrpError,
   type IterateOptions,
   type Logger,
   type NodeId,
@@ -49,19 +49,19 @@ import type {
   Receipt,
   TypedGroupOptions,
   View,
-  ViewChange,
 } from './api.ts';
 import { Captures, incompleteState, isRestoreAtomic, Restores } from './application-state.ts';
-import { addressesCheck, joinChecks, optionChecks, portChecks } from './checks.ts';
+import { addressesCheck, joinChecks, newMemberId, optionChecks, portChecks } from './checks.ts';
 import { Comparisons } from './comparisons.ts';
 import { gmsConfig, type GmsConfig } from './config.ts';
+import { copyOf, deliveredBatch, eachDelivery } from './deliveries.ts';
 import type { Effect, Input, JoinFailure } from './state.ts';
 import type { JoinDelay } from './status.ts';
 import { gmsError } from './errors.ts';
 import { Listeners } from './listeners.ts';
 import { GroupMachine } from './machine.ts';
 import { decode, encode } from './messages.ts';
-import { eachPayload, frameBytesMin } from './frames.ts';
+import { frameBytesMin } from './frames.ts';
 import { Outbox } from './outbox.ts';
 import { failureOf, Joining, type SeedLookup } from './joining.ts';
 import { Receipts } from './receipts.ts';
@@ -181,7 +181,7 @@ class GroupNode implements OpenedGroup<unknown> {
     const { links, clock = systemClock(), random = systemRandom() } = ports;
     const logger = guardedLogger(ports.logger);
     const { name = links.self, group = 'default', delivery = 'agreed', quorum = 'majority', state } = options;
-    const id = (options.id ?? `${name}#${Math.round(clock.wallMs())}`) as NodeId;
+    const id = (options.id ?? newMemberId(name, links.self, clock)) as NodeId;
     this.self = { id, name, address: links.self };
     this.#ports = ports;
     this.#codec = options.codec;
@@ -279,7 +279,9 @@ class GroupNode implements OpenedGroup<unknown> {
 
   learn(addresses: readonly string[]): void {
     checkValue('group.learn', 'addresses', addresses, addressesCheck);
-    this.#driver.push({ type: 'contacts', addresses: [...addresses] as Address[] });
+    this.#joining.learn([...addresses]).catch((cause: unknown) => {
+      if (!this.#ending.isBegun) this.#report(cause instanceof GrpError ? cause : callbackError('resolve', cause));
+    });
   }
 
   join(seeds: readonly string[] = [], given: JoinOptions = {}): Promise<View> {
@@ -299,13 +301,17 @@ class GroupNode implements OpenedGroup<unknown> {
       if (this.#receipts.count >= this.#config.pendingMax)
         throw gmsError('GMS_BUSY', { context: { what: 'multicasts' } });
       const number = this.#append(message);
-      if (number === undefined) throw gmsError('GMS_BUSY', { context: { what: 'messages' } });
-      return this.#receipts.wait(number, options);
+      const receipt = number === undefined ? undefined : this.#receipts.wait(number, options);
+      this.#askForFlush(); // only now, because without `defer` the leader delivers at once
+      if (receipt === undefined) throw gmsError('GMS_BUSY', { context: { what: 'messages' } });
+      return receipt;
     });
   }
 
   post(message: unknown): boolean {
-    return this.#append(message) !== undefined;
+    const number = this.#append(message);
+    this.#askForFlush();
+    return number !== undefined;
   }
 
   verify(given?: MulticastOptions): Promise<GroupVerification> {
@@ -418,11 +424,13 @@ class GroupNode implements OpenedGroup<unknown> {
   #append(message: unknown): number | undefined {
     const payload = this.#encode(message);
     this.#checkSend(payload);
-    const number = this.#machine.post(payload);
-    if (this.#isFlushAsked) return number;
+    return this.#machine.post(payload);
+  }
+
+  #askForFlush(): void {
+    if (this.#isFlushAsked) return;
     this.#isFlushAsked = true;
     this.#driver.push({ type: 'flush' });
-    return number;
   }
 
   #encode(message: unknown): Uint8Array {
@@ -612,7 +620,7 @@ class GroupNode implements OpenedGroup<unknown> {
       }
     }
     const isHeard = this.#listeners.wantsMessages;
-    this.#mayReadLater = isHeard;
+    this.#mayReadLater = false;
     const { batches } = this.#listeners;
     if (batches.listenerCount > 0) batches.emit(deliveredBatch(batch));
     else if (!isHeard && this.#hasState) this.#onUnheard();
@@ -652,44 +660,5 @@ class GroupNode implements OpenedGroup<unknown> {
     this.#failure = gmsError('GMS_BUG', { context: { reason }, cause });
     this.#report(this.#failure);
     void this.close();
-  }
-}
-
-/** Copies a view for the program, which might sort it. In the machine's own list, the order decides who leads. */
-function copyOf({ view, joined, gone }: ViewChange): ViewChange {
-  const copies = new Map([...view.members, ...gone].map((member) => [member.id, { ...member }]));
-  const copy = (member: GroupMember): GroupMember => copies.get(member.id) ?? { ...member };
-  return { view: { ...view, members: view.members.map(copy) }, joined: joined.map(copy), gone: gone.map(copy) };
-}
-
-/** A batch for the application. */
-function deliveredBatch(batch: Batch): DeliveredBatch {
-  const { first, message, table } = batch;
-  return {
-    first,
-    count: message.count,
-    view: table.view.id,
-    each(visit) {
-      if (message.frame.length === 0) throw gmsError('GMS_BATCH_FREED');
-      eachMessage(batch, visit);
-    },
-  };
-}
-
-/** Calls `take` with an object for each message of a batch. */
-function eachDelivery(batch: Batch, take: (delivery: Delivery) => void): void {
-  const view = batch.table.view.id;
-  eachMessage(batch, (sequence, sender, bytes, start, end) =>
-    take({ sequence, view, sender, payload: bytes.subarray(start, end) }),
-  );
-}
-
-function eachMessage({ first, message, segments, table }: Batch, visit: Parameters<DeliveredBatch['each']>[0]): void {
-  const { frame } = message;
-  const { members } = table.view;
-  let sequence = first;
-  for (const segment of segments) {
-    const sender = members[segment.rank]?.id ?? ('' as NodeId);
-    eachPayload(frame, segment, (start, end) => visit(sequence++, sender, frame, start, end));
   }
 }

@@ -1,7 +1,7 @@
 import type { Address, Clock, GrpError, Millis } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { resolveEarly } from '@grp/core/edge';
-import type { JoinOptions, MulticastOptions, SeedResolver, View } from './api.ts';
+import type { GroupStatus, JoinOptions, MulticastOptions, SeedResolver, View } from './api.ts';
 import type { GmsConfig } from './config.ts';
 import type { Founding, Input, JoinFailure } from './state.ts';
 import { gmsError } from './errors.ts';
@@ -12,7 +12,7 @@ interface JoiningOptions {
   readonly config: GmsConfig;
   readonly push: (input: Input) => void;
   readonly ports: { readonly resolve?: SeedResolver; readonly links: { readonly self: Address } };
-  readonly machine: { mustLeaveAt(now: Millis): boolean };
+  readonly machine: { readonly status: GroupStatus; mustLeaveAt(now: Millis): boolean };
   readonly view: () => View | undefined;
   readonly delay: () => JoinDelay;
 }
@@ -47,6 +47,10 @@ export class Joining {
   #join: Resolvers<View> | undefined;
   /** The join that has resolved. Its lookup may still run. */
   #succeeded: Resolvers<View> | undefined;
+  /** Calls of `join` that wait for the return of this member after an exclusion. */
+  readonly #followers = new Set<Resolvers<View>>();
+  /** Numbers the lists of seeds, so that a slow lookup does not replace a newer list. */
+  readonly #lists = { given: 0, applied: 0 };
   #leave: Resolvers<void> | undefined;
   /** The rejections of failed joins. They are delayed until the member has left again: see `failJoin`. */
   readonly #rejections = new Set<() => void>();
@@ -66,28 +70,56 @@ export class Joining {
   join(seeds: readonly string[], options: JoinOptions, lookUp = this.#lookupOf(seeds, options)): Promise<View> {
     const { signal, timeoutMs = this.#options.config.joinTimeoutMs } = options;
     const view = this.#options.view();
-    if (this.#join !== undefined) return this.#join.promise;
+    if (this.#join !== undefined) return this.#awaitJoin(seeds, signal, options.timeoutMs ?? Infinity);
+    if (this.#options.machine.status === 'excluded') return this.#awaitJoin(seeds, signal, timeoutMs);
     if (view !== undefined && this.#rejections.size === 0) return Promise.resolve(view);
 
     const waiting = withResolvers<View>();
     this.#join = waiting;
+    this.#lists.applied = ++this.#lists.given;
     const giveUp = (cause: unknown): void => {
       if (this.#join !== waiting) return;
       this.failJoin(cause);
       this.#options.push({ type: 'cancel-join' });
     };
-    const timeoutError = (): GrpError => {
-      const { step, hint } = this.#options.delay();
-      return gmsError('GMS_JOIN_TIMEOUT', { context: { timeoutMs, seeds: seeds.join(', '), step }, hint });
-    };
     this.#watchDeadline(waiting.promise, {
       signal,
       timeoutMs,
       onAbort: giveUp,
-      onTimeout: () => giveUp(timeoutError()),
+      onTimeout: () => giveUp(this.#timeoutError(seeds, timeoutMs)),
     });
     this.#follow(lookUp, waiting).catch(giveUp);
     return waiting.promise;
+  }
+
+  /** Waits for a join that this call has not begun. If the call gives up, that join continues. */
+  #awaitJoin(seeds: readonly string[], signal: AbortSignal | undefined, timeoutMs: number): Promise<View> {
+    const waiting = withResolvers<View>();
+    const onTimeout = (): void => waiting.reject(this.#timeoutError(seeds, timeoutMs));
+    const forget = (): void => void this.#followers.delete(waiting);
+    if (this.#join === undefined) this.#followers.add(waiting);
+    else this.#join.promise.then(waiting.resolve, waiting.reject);
+    waiting.promise.then(forget, forget);
+    this.#watchDeadline(waiting.promise, { signal, timeoutMs, onAbort: waiting.reject, onTimeout });
+    return waiting.promise;
+  }
+
+  #timeoutError(seeds: readonly string[], timeoutMs: number): GrpError {
+    const { step, hint } = this.#options.delay();
+    return gmsError('GMS_JOIN_TIMEOUT', { context: { timeoutMs, seeds: seeds.join(', '), step }, hint });
+  }
+
+  /** Replaces the seeds. @throws GrpError GMS_SEEDS_INVALID */
+  async learn(seeds: readonly string[]): Promise<void> {
+    const number = ++this.#lists.given;
+    const apply = ({ seeds: addresses }: JoinPlan): void => {
+      if (number < this.#lists.applied) return;
+      this.#lists.applied = number;
+      this.#options.push({ type: 'contacts', addresses });
+    };
+
+    const found = this.#lookupOf(seeds, {})((early) => early.seeds.length > 0 && apply(early));
+    apply('seeds' in found ? found : await found);
   }
 
   /**
@@ -111,22 +143,25 @@ export class Joining {
   }
 
   #lookupOf(seeds: readonly string[], options: JoinOptions): SeedLookup {
-    const { expect, nodes = seeds.length + 1, joinOnly } = options;
+    const { expect, nodes: given, joinOnly } = options;
     const foundWith = options.foundWith?.slice() as Address[] | undefined;
-    const founding =
-      // oxlint-disable-next-line typescript/no-unnecessary-type-conversion -- the checks accept numeric strings
-      expect === undefined ? undefined : { expect: Number(expect), nodes: Number(nodes), joinOnly, foundWith };
     const { clock } = this.#options;
-    const { resolve } = this.#options.ports;
-    if (resolve === undefined || seeds.length === 0) return () => ({ seeds: seeds as readonly Address[], founding });
+    const { resolve, links } = this.#options.ports;
+    const planOf = (addresses: readonly Address[], unknownCount: number): JoinPlan => {
+      const nodes = given ?? unknownCount + countNodes(links.self, addresses, new Set(seeds).size - unknownCount);
+      // oxlint-disable-next-line typescript/no-unnecessary-type-conversion -- the checks accept numeric strings
+      const founding = { expect: Number(expect), nodes: Number(nodes), joinOnly, foundWith };
+      return { seeds: addresses, founding: expect === undefined ? undefined : founding };
+    };
+    if (resolve === undefined || seeds.length === 0) return () => planOf(seeds as readonly Address[], 0);
 
     return async (onEarly) => {
       let early: readonly Address[] = [];
       const { addresses, failures } = await resolveEarly({ resolve, clock }, seeds, (found) => {
         early = [...early, ...found.addresses];
-        onEarly({ seeds: early, founding });
+        onEarly(planOf(early, found.pending.length));
       });
-      if (addresses.length + early.length > 0) return { seeds: addresses.length > 0 ? addresses : early, founding };
+      if (addresses.length + early.length > 0) return planOf(addresses.length > 0 ? addresses : early, failures.length);
 
       const problems = failures.map(({ seed, message }) => `${seed} (${message})`).join(', ');
       throw gmsError('GMS_SEEDS_INVALID', { context: { problems } });
@@ -146,7 +181,7 @@ export class Joining {
 
   onJoined(): void {
     const view = this.#options.view();
-    if (view !== undefined) this.#join?.resolve(view);
+    if (view !== undefined) for (const call of [this.#join, ...this.#followers]) call?.resolve(view);
     this.#succeeded ??= this.#join;
     this.#join = undefined;
   }
@@ -181,6 +216,7 @@ export class Joining {
   failAll(cause: GrpError): void {
     this.failJoin(cause);
     this.onOutside();
+    for (const call of this.#followers) call.reject(cause);
     this.#leave?.resolve();
   }
 
@@ -189,7 +225,7 @@ export class Joining {
     const { signal, timeoutMs, onTimeout } = deadline;
     const { clock } = this.#options;
     const onAbort = (): void => deadline.onAbort(signal?.reason);
-    const cancel = clock.wakeAt(clock.now() + timeoutMs, onTimeout);
+    const cancel = timeoutMs === Infinity ? () => {} : clock.wakeAt(clock.now() + timeoutMs, onTimeout);
     if (signal?.aborted === true) onAbort();
     signal?.addEventListener('abort', onAbort, { once: true });
     const cleanUp = (): void => {
@@ -198,6 +234,14 @@ export class Joining {
     };
     promise.then(cleanUp, cleanUp);
   }
+}
+
+/** How many nodes this one and the addresses of so many seeds are. A name can give one node an IPv4 and an IPv6 address. */
+function countNodes(self: Address, addresses: readonly Address[], seedCount: number): number {
+  const all = [...new Set([self, ...addresses])];
+  const ipv6Count = all.filter((address) => address.startsWith('[')).length;
+  const namedCount = Math.min(all.length, addresses.includes(self) ? seedCount : seedCount + 1);
+  return Math.max(namedCount, ipv6Count, all.length - ipv6Count);
 }
 
 /** @param cause what the application threw when it refused the state */

@@ -39,7 +39,6 @@
 // 4. The state after message 13 arrives. `settle` shows view 6 to the application, and delivers 14. The state contains x, so
 //    eve sends only y again, which becomes message 15. Her listeners never get 12 and 13: these are part of the state.
 import { invariant, type Address, type Millis, type NodeId } from '@grp/core';
-import type { GroupMember, View, ViewChange } from './api.ts';
 import {
   beginSearch,
   keptPosition,
@@ -55,7 +54,7 @@ import { askToLeave, isLeaving, isOut, noteUnheard, resetMembership, speaker, up
 import type { ControlBody, GroupMessage, PresenceBody, Proposal } from './messages.ts';
 import { beginDeliveries, clearEarly, confirmView, deliver, queueView, stopMulticast } from './multicast.ts';
 import { RequestCounts, Log } from './log.ts';
-import { ViewTable } from './view-table.ts';
+import { changeBetween, firstChange, ViewTable } from './view-table.ts';
 import { hashText } from './order-hash.ts';
 import {
   beginTransfer,
@@ -232,7 +231,7 @@ export function install(group: GroupState, proposal: Proposal, broughtBy: Addres
 function enterView(group: GroupState, table: ViewTable, broughtBy: Address | undefined): void {
   invariant(table.selfRank >= 0, 'a member is in its own view');
   const before = group.table;
-  const change = changeBetween(before?.view, table.view);
+  const change = before === undefined ? firstChange(group.shown, table.view) : changeBetween(before.view, table.view);
   const wasFlushing = group.blockedAt !== undefined;
   if (before !== undefined) noteUnheard(group, before, table);
   group.table = table;
@@ -484,14 +483,4 @@ function endDeparture(group: GroupState): void {
   group.deadlines.delete('join');
   if (group.isHandingOver) emit(group, { type: 'transfer-unfinished' });
   emit(group, { type: 'left' });
-}
-
-function changeBetween(before: View | undefined, view: View): ViewChange {
-  const has = (members: readonly GroupMember[], id: string): boolean => members.some((member) => member.id === id);
-  const former = before?.members ?? [];
-  return {
-    view,
-    joined: view.members.filter(({ id }) => !has(former, id)),
-    gone: former.filter(({ id }) => !has(view.members, id)),
-  };
 }

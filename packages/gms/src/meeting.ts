@@ -57,12 +57,12 @@ export function notifyOutsider(group: GroupState, to: Address): void {
  */
 export function onPresenceOutside(group: GroupState, from: Address, message: Presence): void {
   const { kept, founding, options, search, now } = group;
-  if (search.isCancelled) return;
+  if (search.isCancelled || message.group !== options.group) return;
   if (kept === undefined || founding === undefined) return onGroupFound(group, from, message.leader);
 
   const history = (keptPosition(group)?.sequence ?? 0) > 0 ? 'messages' : 'empty';
   const hasOtherState = message.lineage !== kept.lineage && message.stateAgeMs === undefined;
-  const isRival = hasOtherState && message.group === options.group && message.delivery === options.delivery;
+  const isRival = hasOtherState && message.delivery === options.delivery;
   // A new member does not know the age of its group. The speaker responds to each request, before it adds the node.
   const isSpeaker = message.member.address === message.leader;
   if (isRival && isSpeaker && hasPriorMessages({ history, ageMs: now - kept.since }, message)) foundGroup(group);

@@ -78,6 +78,10 @@ export function onApplication(group: GroupState, from: Address, message: JoinMes
   if (table === undefined) return refuse(group, from, 'not-a-member');
   if (message.group !== options.group) return refuse(group, from, 'other-group');
   if (message.delivery !== options.delivery) return refuse(group, from, 'other-delivery');
+  const twin = table.view.members[table.rankOf(message.member.id) ?? -1];
+  if (twin !== undefined && twin.address !== message.member.address && !isOut(group, twin.id))
+    return drop(group, 'id of another member');
+
   noteLater(group, table, message.member);
   // A member that responds to a proposal of this view with a request is in no group, like one that has restarted.
   if (namesView(table, message) && table.rankOf(message.member.id) !== undefined)

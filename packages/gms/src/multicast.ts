@@ -10,7 +10,7 @@ import {
   type StableMessage,
 } from './frames.ts';
 import type { Batch } from './log.ts';
-import type { ViewTable } from './view-table.ts';
+import { firstChange, type ViewTable } from './view-table.ts';
 import { requestMessage } from './send-queue.ts';
 import { Pace, Sequencer } from './sequencer.ts';
 import { drop, emit, logEvent, mayRepeat, send, type GroupState } from './state.ts';
@@ -159,7 +159,7 @@ export function beginDeliveries(group: GroupState, sequence: number): void {
   multicast.installs = multicast.installs.filter((install) => !before.includes(install));
   if (first === undefined) return;
   const { view } = first.table;
-  multicast.installs.unshift({ table: first.table, change: { view, joined: view.members, gone: [] } });
+  multicast.installs.unshift({ table: first.table, change: firstChange(group.shown, view) });
   multicast.emittedStable = sequence;
 }
 

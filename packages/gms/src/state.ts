@@ -285,6 +285,8 @@ class SearchState {
   readonly candidates = new Map<Address, Candidate>();
   /** Addresses that have responded that they are not members. */
   readonly responded = new Set<Address>();
+  /** Those of them that belong to a group with another name. */
+  readonly foreign = new Set<Address>();
   since: Millis = 0;
   groupHeardAt: Millis = -Infinity;
   /** The speaker of the group that was last heard. */

@@ -131,6 +131,8 @@ export function joinDelayOf(group: GroupState): JoinDelay {
   const { table, founding } = group;
   const step = table === undefined ? 'accepted this member' : 'completed the transfer of the state';
   const stall = table === undefined && founding === undefined ? undefined : stallOf(group);
+  const foreign = table === undefined ? listed([...group.search.foreign]) : '';
+  if (foreign !== '') return { step, hint: `The group at ${foreign} has another name. ${joinHint}` };
   if (stall === undefined) return { step, hint: joinHint };
   const { waitsFor, hint = 'Check that these nodes run, and that UDP packets reach them.' } = stall;
   return { step, hint: `It waited for ${waitsFor}. ${hint}` };

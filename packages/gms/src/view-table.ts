@@ -1,5 +1,5 @@
 import type { Address, NodeId } from '@grp/core';
-import type { GroupMember, View } from './api.ts';
+import type { GroupMember, View, ViewChange } from './api.ts';
 import type { Proposal } from './messages.ts';
 import type { Stamp } from './frames.ts';
 import { hashText } from './order-hash.ts';
@@ -57,4 +57,15 @@ export class ViewTable {
   rankOf(id: NodeId): number | undefined {
     return this.#ids.get(id);
   }
+}
+
+export function changeBetween(before: View, view: View): ViewChange {
+  const without = ({ members }: View, other: View): GroupMember[] =>
+    members.filter(({ id }) => !other.members.some((member) => member.id === id));
+  return { view, joined: without(view, before), gone: without(before, view) };
+}
+
+/** The first view after a join. `shown`: the last one that the program saw before its member was excluded. */
+export function firstChange(shown: View | undefined, view: View): ViewChange {
+  return { ...changeBetween(shown ?? view, view), joined: view.members };
 }

@@ -10,7 +10,7 @@ import { guardedLogger, is, nextTurn, secret } from '@grp/core/edge';
 import { openLinks, type OpenLinksOptions } from '@grp/link/node';
 import { resolveSeeds } from '@grp/transport-udp';
 import { checkOpenOptions, keysCheck } from '@grp/transport-udp/internal';
-import { memberChecks } from '../checks.ts';
+import { memberChecks, newMemberId } from '../checks.ts';
 import { groupOf } from '../group.ts';
 import { createHeartbeatDetector, heartbeatConfig, type HeartbeatConfig } from '../heartbeat.ts';
 import type { GroupOptions, OpenedGroup, TypedGroupOptions } from '../api.ts';
@@ -55,7 +55,7 @@ export async function openGroup(options: OpenGroupOptions & Partial<OpenTypedGro
   const { name, group, label, delivery, quorum, state, hasUniqueNames, config, codec, id: givenId, ...given } = checked;
   const { clock = systemClock(), onError } = given;
   const own = await openLinks({ ...given, streams: true, config: { announcesAddress: true } });
-  const id = givenId ?? `${name ?? own.self}#${Math.round(clock.wallMs())}`;
+  const id = givenId ?? newMemberId(name ?? own.self, own.self, clock);
   const detector = createHeartbeatDetector({ links: own, id, clock, config: timings });
   const resolve = (seeds: readonly string[]) => resolveSeeds(seeds, { defaultPort });
   const logger = given.logger && guardedLogger(given.logger);
