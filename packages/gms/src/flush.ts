@@ -370,7 +370,8 @@ function nextProposal(
     ...member,
     nextRequest: Math.max(counts.next(member.id) ?? 0, member.nextRequest),
   }));
-  return { epoch: table.view.id + 1, members: known, cut };
+  const ranks = [...group.membership.leavers].flatMap((id) => table.rankOf(id) ?? []);
+  return { epoch: table.view.id + 1, members: known, cut, ...(ranks.length > 0 && { leavers: { ranks } }) };
 }
 
 function sendSync(group: GroupState, ballot: Ballot, proposal: Proposal, to: Address, received: number): void {

@@ -29,6 +29,10 @@ const groupSilenceMs = 3_000;
 const returnTimeoutMs = 10_000;
 
 const contactsMax = 1_024;
+/** Former members that may have crashed or be cut off. One that runs is enough to find the other side of a partition. */
+const lostMax = 32;
+/** The link to a node outside the view ends after this time without a message to it. */
+const unusedMs = 15_000;
 const sendsMax = 32;
 const peersMax = 1_024;
 
@@ -240,15 +244,18 @@ export function learnContacts(group: GroupState, contacts: readonly Address[]): 
   group.meeting.contacts = contacts.slice(0, contactsMax);
 }
 
-/** This member has joined or created a group. */
-export function rememberMembers(group: GroupState, table: ViewTable): void {
+/** A view is installed. The address of a member that has left is not called again, because another deployment may get it. */
+export function rememberMembers(group: GroupState, table: ViewTable, before: ViewTable | undefined): void {
   const { founding, deadlines, now, meeting } = group;
+  for (const [rank, { address }] of before?.view.members.entries() ?? [])
+    if (table.proposal.leavers?.ranks.includes(rank)) meeting.met.delete(address);
   for (const address of table.others) {
     meeting.met.delete(address);
     meeting.met.add(address);
     noteHeard(group, address);
   }
-  while (meeting.met.size > contactsMax) meeting.met.delete(meeting.met.keys().next().value as Address);
+  while (meeting.met.size > table.others.length + lostMax)
+    meeting.met.delete(meeting.met.keys().next().value as Address);
   meeting.offer = undefined;
   meeting.tiedSince = undefined;
   meeting.committedUntil = -Infinity;
@@ -269,6 +276,13 @@ export function noteSending(group: GroupState, to: Address): void {
 
 export function noteHeard(group: GroupState, from: Address): void {
   group.sentSinceHeard.delete(from);
+}
+
+/** Called at the end of each step. Links keep a message to a node that has ended for ever, and have room for few such nodes. */
+export function watchOutsiders({ effects, table, deadlines, now }: GroupState): void {
+  for (const effect of effects)
+    if (effect.type === 'send' && table?.rankAt(effect.to) === undefined)
+      deadlines.set(`unused ${effect.to}`, now + unusedMs);
 }
 
 // Whether the group accepts messages. With `expect`, it accepts none until it has that many members. It stops again

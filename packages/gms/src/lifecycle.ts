@@ -241,7 +241,7 @@ function enterView(group: GroupState, table: ViewTable, broughtBy: Address | und
   keepDonations(group, table);
   checkStateCut(group, table);
   updateOpening(group, table, change.joined.length);
-  rememberMembers(group, table);
+  rememberMembers(group, table, before);
   deliver(group);
   if (group.isSettled) {
     group.shown = table.view;

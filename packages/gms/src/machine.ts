@@ -9,6 +9,7 @@ import {
   onCandidate,
   onOpenDeadline,
   onRefusal,
+  watchOutsiders,
 } from './founding.ts';
 import {
   continueFlush,
@@ -69,7 +70,6 @@ import { onExcluded, onOvertakeDeadline, overtakeRivals, recheckRivals, sendExcl
 import {
   onCaptured,
   onCaptureFailed,
-  onDonorReset,
   onStateChunk,
   onStateConsumed,
   onStateCredit,
@@ -78,6 +78,7 @@ import {
   onStateRequest,
   onStateRestored,
   onStateRestoring,
+  onTransferReset,
   startDonations,
 } from './state-transfer.ts';
 import {
@@ -220,6 +221,7 @@ export class GroupMachine implements Machine<Input, Effect> {
     for (let key = deadlines.takeDue(now); key !== undefined; key = deadlines.takeDue(now)) onDeadline(group, key);
     endStep(group);
     noteProgress(group);
+    watchOutsiders(group);
     const { effects } = group;
     group.effects = [];
     return effects;
@@ -389,7 +391,7 @@ function handleState(group: GroupState, from: Address, message: GroupMessage): v
     case 'state-request':
       return onStateRequest(group, from, message);
     case 'state-credit':
-      return onStateCredit(group, from, message.transfer, message.bytes);
+      return onStateCredit(group, from, message);
     case 'state-head':
       return onStateHead(group, from, message);
     case 'state-chunk':
@@ -433,8 +435,12 @@ function onDeadline(group: GroupState, key: DeadlineKey): void {
     case 'early':
       return onEarlyDeadline(group);
     default:
-      return emit(group, { type: 'forget', peer: key.slice('forget '.length) as Address });
+      return forgetOutsider(group, key.slice(key.indexOf(' ') + 1) as Address);
   }
+}
+
+function forgetOutsider(group: GroupState, peer: Address): void {
+  if (group.table?.rankAt(peer) === undefined) emit(group, { type: 'forget', peer });
 }
 
 // Only `join` and `presence` have a label, because only they lead into a group. Members of 0.2.0 send none.
@@ -525,7 +531,7 @@ function onRestored(group: GroupState, { transfer, isOk, reason }: Extract<Input
 
 function onReset(group: GroupState, peer: Address): void {
   if (group.table?.leader.address === peer) onLeaderReset(group, group.table);
-  onDonorReset(group, peer);
+  onTransferReset(group, peer);
   hintAt(group, peer, false); // links also reset a stream that is only silent
 }
 

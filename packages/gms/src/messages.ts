@@ -87,7 +87,13 @@ const proposedMember = converted(
 );
 
 /** `members`: `places` in `gms.proto`. `cut`: sequence of the last message of the previous view. */
-const proposal = message({ epoch: uint(1), members: list(2, proposedMember), cut: count(3) });
+const proposal = message({
+  epoch: uint(1),
+  members: list(2, proposedMember),
+  cut: count(3),
+  /** The members that have asked to leave, by their ranks in the previous view. */
+  leavers: optional(nested(4, message({ ranks: uints(1) }))),
+});
 /** The next view, and the last message before it. */
 export type Proposal = ValueOf<typeof proposal>;
 
@@ -233,7 +239,8 @@ export const controlBody = union({
   ],
   'state-head': [23, stateHead],
   'state-chunk': [24, message({ transfer: uint(1), bytes: blob(2), isLast: bool(3) })],
-  'state-credit': [25, message({ transfer: uint(1), bytes: count(2) })],
+  /** `isAbandoned`: the sender no longer wants this state. */
+  'state-credit': [25, message({ transfer: uint(1), bytes: count(2), isAbandoned: optional(bool(3)) })],
   /** `hasNone`: the application of the sender has no state, and the receiver need not wait for one. */
   'state-refused': [26, message({ transfer: uint(1), isFinal: choice(2, [false, true]), hasNone: optional(bool(3)) })],
   /**

@@ -11,6 +11,7 @@ type Head = Extract<ControlBody, { kind: 'state-head' }>;
 type Request = Extract<ControlBody, { kind: 'state-request' }>;
 type Refusal = Extract<ControlBody, { kind: 'state-refused' }> & Stamp;
 type Chunk = Extract<ControlBody, { kind: 'state-chunk' }>;
+type Credit = Extract<ControlBody, { kind: 'state-credit' }>;
 
 /** A kept state counts as this much younger than its group. So it loses against that group, whose age is only estimated. */
 const keptMarginMs = 1_000;
@@ -54,13 +55,20 @@ export function onStateRefused(group: GroupState, from: Address, { transfer, has
   if (!isFromDonor(group, from, transfer) || intake.donor === undefined) return;
   const isStateless = hasNone === true && epoch === group.table?.view.id;
   (isStateless ? intake.stateless : intake.refused).add(intake.donor);
+  intake.donor = undefined; // it needs no notice
   abortTransfer(group);
   if (isStateless) askDonor(group);
   else retrySoon(group);
 }
 
 /** Chunks have no numbers, so a transfer cannot continue after the link may have lost some. */
-export function onDonorReset(group: GroupState, peer: Address): void {
+export function onTransferReset(group: GroupState, peer: Address): void {
+  for (const { id, to, transfer } of group.donor.donations.values()) {
+    if (to !== peer) continue;
+    endDonation(group, id);
+    send(group, to, { kind: 'state-refused', transfer, isFinal: false });
+  }
+
   if (peer !== donorAddress(group) || group.intake.isComplete) return;
   abortTransfer(group);
   retrySoon(group);
@@ -183,6 +191,9 @@ function retrySoon(group: GroupState): void {
 
 function abortTransfer(group: GroupState): void {
   const { intake } = group;
+  const donor = intake.isComplete ? undefined : donorAddress(group);
+  if (donor !== undefined)
+    send(group, donor, { kind: 'state-credit', transfer: intake.transfer, bytes: 0, isAbandoned: true });
   if (intake.head !== undefined) emit(group, { type: 'restore-abort', transfer: intake.transfer });
   resetIntake(group);
 }
@@ -238,11 +249,14 @@ function hasNoStateFor({ options, isSettled, intake, table }: GroupState, asker:
   return (table.rankAt(asker) ?? Infinity) < table.selfRank;
 }
 
-export function onStateCredit(group: GroupState, from: Address, transfer: number, bytes: number): void {
-  for (const donation of group.donor.donations.values()) {
+export function onStateCredit(group: GroupState, from: Address, { transfer, bytes, isAbandoned }: Credit): void {
+  const { donor } = group;
+  if (isAbandoned) donor.requests = donor.requests.filter((request) => request.from !== from);
+  for (const donation of donor.donations.values()) {
     if (donation.to !== from || donation.transfer !== transfer) continue;
     donation.credit += bytes;
-    sendSlices(group, donation);
+    if (isAbandoned) endDonation(group, donation.id);
+    else sendSlices(group, donation);
   }
 }
 
@@ -277,13 +291,13 @@ export function startDonations(group: GroupState): void {
   }
 }
 
-/** Ends the transfers to members that are gone. */
+/** Ends the transfers to members that are gone, or that begin again with this view. */
 export function keepDonations(group: GroupState, table: ViewTable | undefined): void {
   const { donor } = group;
   donor.requests = donor.requests.filter(({ from }) => table?.rankAt(from) !== undefined);
   for (const asker of donor.turnedAway ?? []) if (table?.rankAt(asker) === undefined) donor.turnedAway?.delete(asker);
   for (const { id, to } of Array.from(donor.donations.values()))
-    if (table?.rankAt(to) === undefined) endDonation(group, id);
+    if (table?.proposal.members[table.rankAt(to) ?? -1]?.isJoiner !== false) endDonation(group, id);
 }
 
 function donate(group: GroupState, to: Address, transfer: number, level: number): void {

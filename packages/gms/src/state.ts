@@ -147,7 +147,8 @@ export type DeadlineKey =
   | 'meet'
   | 'recover'
   | 'overtake'
-  | `forget ${Address}`;
+  | `forget ${Address}`
+  | `unused ${Address}`;
 
 /** How a group is created. */
 export interface Founding {
@@ -327,7 +328,7 @@ class OpeningState {
 class MeetingState {
   /** Addresses of nodes that may be in another group of this name. */
   contacts: readonly Address[] = [];
-  /** Addresses of present and former members, the latest last. */
+  /** Addresses of the members, and of a few former ones that did not leave in order. The latest come last. */
   readonly met = new Set<Address>();
   turn = 0;
   /** This group has offered to be fenced by the group of this lineage. */
