@@ -187,10 +187,11 @@ export interface Group<Message = Uint8Array> {
   /**
    * Leaves after all messages that this member has sent are delivered. Resolves when the others have a view without
    * this member. The last member with the state first finishes a transfer; if it cannot, `onError` gets
-   * GMS_TRANSFER_UNFINISHED.
+   * GMS_TRANSFER_UNFINISHED. If posted messages may be lost, it gets GMS_UNSENT. After the timeout or the signal, the
+   * member may take one more second to vote for the view without itself.
    */
   leave(options?: MulticastOptions): Promise<void>;
-  /** Ends at once, without notifying the others. To them, it looks like a crash. Idempotent. */
+  /** Ends at once, and drops waiting messages. To the others, it looks like a crash. Idempotent. */
   close(): Promise<void>;
 }
 
@@ -321,6 +322,14 @@ export interface OpenedGroup<Message = Uint8Array> extends GroupHandle<Message>,
    * @throws GrpError GMS_NOT_VERIFIED, GMS_NOT_JOINED, GMS_NO_QUORUM, GMS_CLOSED
    */
   verify(options?: MulticastOptions): Promise<GroupVerification>;
+  /**
+   * Declares members dead, so that a majority of the others continues with its state. One survivor's call is enough. Be sure
+   * that they have ended: if they continue behind a partition, there are two groups, which never merge.
+   * @param members ids, or names that only one member has
+   * @returns those that the view still has
+   * @throws GrpError ARGUMENT_INVALID if this member is among them
+   */
+  down(members: readonly string[]): readonly GroupMember[];
   /** Resolves when this member has ended: with GMS_STATE_REFUSED or GMS_BUG, or else with `undefined`. */
   readonly closed: Closable['closed'];
   /** Like `leave()`, at the end of a block with `await using`. */

@@ -64,6 +64,11 @@ export const gmsError = defineErrors({
     message: 'This member has left before a new member had restored the state.',
     hint: 'If no other member has the state, it is lost. Wait until the new member has joined, or leave with a longer timeout.',
   },
+  GMS_UNSENT: {
+    kind: 'unreachable',
+    message: 'This member has left, and the others may lack $count of its messages.',
+    hint: 'Wait for a last multicast() before you leave, or leave with a longer timeout.',
+  },
   GMS_STATE_TOO_NEW: {
     kind: 'conflict',
     message: 'The state has a Map, a Set, a BigInt, NaN or Infinity, which the new member at $address cannot read.',

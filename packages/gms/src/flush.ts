@@ -1,5 +1,4 @@
 import { below, invariant, type Address, type Millis, type NodeId } from '@grp/core';
-import type { QuorumRule } from './api.ts';
 import { install } from './lifecycle.ts';
 import {
   admissible,
@@ -71,6 +70,14 @@ function gatherMs(group: GroupState): number {
   return now - group.membership.lastJoinAt < joinBurstMs ? config.gatherBusyMs : config.gatherMs;
 }
 
+/** The program has declared members dead. The other survivors may not know it, so this member leads the flush. */
+export function onDown(group: GroupState, members: readonly NodeId[]): void {
+  const { downed } = group.membership;
+  const added = members.filter((id) => group.table?.rankOf(id) !== undefined && !downed.has(id));
+  for (const id of added) downed.add(id);
+  if (added.length > 0) propose(group, `declared dead: ${added.join()}`);
+}
+
 /** Starts a flush with a higher ballot than all known ones. */
 export function propose(group: GroupState, why: string): void {
   const { table, log, flush } = group;
@@ -112,12 +119,13 @@ export function onPropose(
   send(group, from, { kind: 'promise', ballot, ...ownPromise(group) });
 }
 
-function ownPromise({ log, flush, isSettled, options }: GroupState): FlushResponse {
+function ownPromise({ log, flush, isSettled, options, intake }: GroupState): FlushResponse {
   return {
     received: log.received,
     accepted: flush.accepted,
     isSettled,
     ...(options.isStateless && { isStateless: true }),
+    ...(intake.isComplete && { isRestoring: true }),
   };
 }
 
@@ -252,7 +260,8 @@ function block(group: GroupState): void {
 function armTimeout(group: GroupState): void {
   const { deadlines, now, config, table, flush } = group;
   const backoff = Math.min(2 ** ((flush.promised?.round ?? 1) - 1), backoffMax);
-  deadlines.set('flush', now + backoff * (config.flushTimeoutMs + rankStaggerMs * (table?.selfRank ?? 0)));
+  const turn = group.membership.downed.size > 0 ? -1 : (table?.selfRank ?? 0); // the others may see no majority
+  deadlines.set('flush', now + backoff * Math.max(config.flushRetryMs, config.flushTimeoutMs + rankStaggerMs * turn));
 }
 
 function missing(
@@ -286,14 +295,14 @@ function askAgain(group: GroupState, table: ViewTable, own: Proposing, isRetry: 
 }
 
 function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): void {
-  const { log, options } = group;
+  const { log } = group;
   if (missing(group, table, own).length > 0) return;
   let survivors = continuingRanks(group, table, own);
-  if (!isQuorum(survivors.length, table.size, options.quorum)) {
+  if (!isQuorum(group, table, survivors.length)) {
     // There is no quorum without the members that were marked as slow or silent. Those that have promised count again.
     for (const rank of own.promises.keys()) unmarkFailed(group, table.memberAt(rank).id);
     survivors = continuingRanks(group, table, own);
-    if (!isQuorum(survivors.length, table.size, options.quorum)) return;
+    if (!isQuorum(group, table, survivors.length)) return;
   }
   own.promises.set(table.selfRank, ownPromise(group));
   const responses = [...own.promises.values()];
@@ -325,7 +334,8 @@ function continuingRanks(group: GroupState, table: ViewTable, own: Proposing): n
  * Invariant: the last member with the state does not leave while another one waits for it. Undefined: the flush waits.
  *
  * Example: ann has the state, bob is receiving it, and ann leaves. Transfers continue during a flush, so ann asks bob again
- * until his promise says that he is settled. Only then she proposes the view of bob alone.
+ * until his promise says that he is settled. Only then she proposes the view of bob alone. If her time is over, it is
+ * enough that the whole state has arrived at bob.
  */
 function proposalWithState(
   group: GroupState,
@@ -336,19 +346,25 @@ function proposalWithState(
   const promiseOf = ({ id }: ProposedMember): FlushResponse | undefined => promises.get(table.rankOf(id) ?? -1);
   const stateful = continuing.filter((member) => promiseOf(member)?.isStateless !== true);
   const holders = stateful.filter((member) => promiseOf(member)?.isSettled);
-  const proposal = nextProposal(group, table, continuing, since, true);
+  const proposal = nextProposal(group, table, continuing, since, []);
   if (holders.length === 0 || holders.some((holder) => proposal.members.some(({ id }) => id === holder.id))) {
     group.isHandingOver = false;
     return proposal;
   }
 
-  if (stateful.some(({ id }) => !group.membership.leavers.has(id))) {
+  const successors = stateful.filter(({ id }) => !group.membership.leavers.has(id));
+  if (successors.length > 0) {
     group.isHandingOver = holders.some(({ id }) => id === group.self.id);
-    return undefined;
+    const isLastChance = group.isLeaveOverdue || !group.isSettled; // a successor does not know the leaver's timeout
+    if (isLastChance && successors.some((member) => promiseOf(member)?.isRestoring)) return proposal;
+
+    // Leavers without the state go first, so that they do not all end at the same time.
+    const interim = nextProposal(group, table, continuing, since, holders);
+    return interim.members.filter(({ isJoiner }) => !isJoiner).length < continuing.length ? interim : undefined;
   }
   // New members can ask for the state only in the next view, so the leavers stay for that one.
   const hasJoiners = proposal.members.some(({ isJoiner }) => isJoiner);
-  return hasJoiners ? nextProposal(group, table, continuing, since, false) : proposal;
+  return hasJoiners ? nextProposal(group, table, continuing, since, continuing) : proposal;
 }
 
 function nextProposal(
@@ -356,14 +372,14 @@ function nextProposal(
   table: ViewTable,
   continuing: readonly ProposedMember[],
   since: Millis,
-  mayLeave: boolean,
+  mustStay: readonly ProposedMember[],
 ): Proposal {
   const { log, isSettled } = group;
   const cut = log.received;
   const counts = log.countsAt(cut);
   const staying = continuing.map((member) => ({ ...member, isJoiner: false }));
   // A member without the state does not know the requests of former members, so it adds no members.
-  const members = nextMembers(group, staying, isSettled ? since : undefined, mayLeave);
+  const members = nextMembers(group, staying, isSettled ? since : undefined, mustStay);
   // A member that returns from the other side of a partition no longer has the requests that were delivered there. If this
   // side waited for them, it would never order a message of that member again.
   const known = members.map((member) => ({
@@ -380,8 +396,7 @@ function sendSync(group: GroupState, ballot: Ballot, proposal: Proposal, to: Add
 }
 
 function decide(group: GroupState, table: ViewTable, own: Proposing, proposal: Proposal): void {
-  const { options } = group;
-  if (!isQuorum(own.accepts.size, table.size, options.quorum)) return;
+  if (!isQuorum(group, table, own.accepts.size)) return;
   // All members of the next view need the messages before the cut. With `safe`, the first one that delivers may crash.
   const waited = proposal.members.some(({ id, isJoiner }) => {
     const rank = isJoiner ? undefined : table.rankOf(id);
@@ -410,7 +425,7 @@ function sendMissing(group: GroupState, to: Address, after: number, upTo: number
 function noteFlushMinority(group: GroupState, table: ViewTable): void {
   const { flush } = group;
   const live = table.view.members.filter(({ id }) => !isOut(group, id)).length;
-  const isMinority = group.blockedAt !== undefined && !isQuorum(live, table.size, group.options.quorum);
+  const isMinority = group.blockedAt !== undefined && !isQuorum(group, table, live);
   if (isMinority === flush.isMinority) return;
   flush.isMinority = isMinority;
   flush.silentSince = group.now; // after an outage, the others get the full time to respond
@@ -434,9 +449,11 @@ function compareBallots(first: Ballot, second: Ballot): number {
 }
 
 /**
- * Whether this many members of a view of `size` can decide the next one. Two majorities of a view have a member in
- * common, so only one next view can be decided (primary partition; Birman and Joseph 1987, Lamport 1998 §2.1).
+ * Whether this many members of a view can decide the next one. Two majorities of a view have a member in
+ * common, so only one next view can be decided (primary partition; Birman and Joseph 1987, Lamport 1998 §2.1). Only the
+ * program can lower the quorum, with `down`. No message does.
  */
-function isQuorum(count: number, size: number, rule: QuorumRule): boolean {
-  return rule === 'none' ? count > 0 : count * 2 > size;
+function isQuorum({ options, membership }: GroupState, table: ViewTable, count: number): boolean {
+  const size = table.size - membership.downed.size;
+  return options.quorum === 'none' ? count > 0 : count * 2 > size;
 }

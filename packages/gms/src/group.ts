@@ -167,6 +167,8 @@ class GroupNode implements OpenedGroup<unknown> {
   /** A listener may read the batch that is being delivered again later. */
   #mayReadLater = false;
   #isFlushAsked = false;
+  /** The last request of `post`. No promise reports its loss. */
+  #lastPosted = 0;
   /** Why this member is no longer in the view. Callers that wait for a delivery get it as the reason. */
   #whyOut = leftOut;
   #isClosed = false;
@@ -284,6 +286,20 @@ class GroupNode implements OpenedGroup<unknown> {
     });
   }
 
+  down(members: readonly string[]): readonly GroupMember[] {
+    checkValue('group.down', 'members', members, is.listOf(is.string));
+    const found = this.#isClosed ? [] : this.#machine.findMembers(members);
+    const ids = found.map(({ id }) => id);
+    checkValue(
+      'group.down',
+      'members',
+      members,
+      is.such('other members than this one', () => !ids.includes(this.self.id)),
+    );
+    this.#driver.push({ type: 'down', members: ids });
+    return found.map((member) => ({ ...member }));
+  }
+
   join(seeds: readonly string[] = [], given: JoinOptions = {}): Promise<View> {
     return namingCaller(given, () => {
       if (this.#isClosed || this.#machine.status === 'left') throw gmsError('GMS_CLOSED');
@@ -310,6 +326,7 @@ class GroupNode implements OpenedGroup<unknown> {
 
   post(message: unknown): boolean {
     const number = this.#append(message);
+    this.#lastPosted = number ?? this.#lastPosted;
     this.#askForFlush();
     return number !== undefined;
   }
@@ -538,6 +555,8 @@ class GroupNode implements OpenedGroup<unknown> {
       case 'join-cancelled':
         return this.#joining.onOutside();
       case 'left':
+        if (this.#lastPosted >= effect.firstUnsent)
+          this.#report(gmsError('GMS_UNSENT', { context: { count: effect.unsentCount } }));
         // Ends after the other effects of this step, which may still send messages to the other members.
         void Promise.resolve()
           .then(() => this.#end('this member has left'))

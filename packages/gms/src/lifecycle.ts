@@ -70,6 +70,8 @@ import { drop, emit, logEvent, mayRepeat, send, type Founding, type GroupState }
 
 /** How many former groups a member remembers. */
 const lineagesMax = 64;
+/** How long an overdue leave waits for the view without this member. It usually takes three round trips. */
+const lastVoteMs = 1_000;
 const nobodyLeft = 'nobody is left who has the state';
 
 type StateHead = Extract<ControlBody, { kind: 'state-head' }>;
@@ -377,15 +379,30 @@ export function leaveWhenSent(group: GroupState): void {
   if (!group.wantsToLeave || phase === 'departing' || isLeaving(group)) return;
   if (phase === 'joining' && mayBeCounted(group, group.now)) return cancelJoin(group);
   if (phase !== 'member') return endMembership(group);
-  if (table === undefined || (isSettled && !own.isDrained)) return;
+  if (table === undefined || (isSettled && !own.isDrained && !group.isLeaveOverdue)) return;
   if (table.size === 1) return endMembership(group);
   askToLeave(group, self.id);
   announceLeave(group, table);
 }
 
-/** The time for a leave is over. */
+/**
+ * The time for a leave is over. A member that just ends counts as crashed, which blocks a group of two. So if it has only
+ * waited for its own messages, or for the `restore` of its successor, it still votes for the view without itself.
+ */
 export function abandon(group: GroupState): void {
-  if (!group.wantsToLeave && group.phase !== 'departing') return;
+  const { phase, flush, deadlines, now } = group;
+  if (phase === 'left' || group.isLeaveOverdue) return;
+  leaveGroup(group);
+  group.isLeaveOverdue = true;
+
+  const hasSuccessor = [...(flush.proposing?.promises.values() ?? [])].some(({ isRestoring }) => isRestoring);
+  const mayVote = phase === 'member' && !flush.isMinority && (!isLeaving(group) || hasSuccessor);
+  if (mayVote) deadlines.set('last-vote', now + lastVoteMs);
+  else endUnconfirmed(group);
+}
+
+/** Ends a leave that the others have not confirmed. */
+export function endUnconfirmed(group: GroupState): void {
   group.isHandingOver ||= group.donor.donations.size > 0 && group.options.isStateless !== true;
   endMembership(group);
 }
@@ -479,8 +496,8 @@ export function checkDeparture(group: GroupState): void {
 function endDeparture(group: GroupState): void {
   if (group.phase === 'left') return;
   group.phase = 'left';
-  group.deadlines.delete('leave');
-  group.deadlines.delete('join');
+  for (const key of ['leave', 'last-vote', 'join'] as const) group.deadlines.delete(key);
   if (group.isHandingOver) emit(group, { type: 'transfer-unfinished' });
-  emit(group, { type: 'left' });
+  const { firstKept, nextNumber } = group.own;
+  emit(group, { type: 'left', firstUnsent: firstKept, unsentCount: nextNumber - firstKept });
 }

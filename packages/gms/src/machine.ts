@@ -1,6 +1,6 @@
 import type { Address, Machine, Millis, Wake } from '@grp/core';
 import type { Stall } from '@grp/core/edge';
-import type { DeliveredMark, GroupStatus, View } from './api.ts';
+import type { DeliveredMark, GroupMember, GroupStatus, View } from './api.ts';
 import {
   askForGroup,
   askToJoin,
@@ -14,6 +14,7 @@ import {
 import {
   continueFlush,
   onAccepted,
+  onDown,
   onFlushTimeout,
   onGathered,
   onInstall,
@@ -34,6 +35,7 @@ import {
   declineMembership,
   dropOut,
   endSearch,
+  endUnconfirmed,
   foundGroup,
   joinGroup,
   leaveGroup,
@@ -46,7 +48,16 @@ import {
 } from './lifecycle.ts';
 import { askToVerify, onDigested, onMark, onVerifyRequest } from './marks.ts';
 import { continueAfterLoss, onMeetDeadline, onPresence, onPresenceOutside, notifyOutsider } from './meeting.ts';
-import { askToLeave, markFailedAt, noteRunning, onApplication, onSlow, suspect, trust } from './membership.ts';
+import {
+  askToLeave,
+  findMembers,
+  markFailedAt,
+  noteRunning,
+  onApplication,
+  onSlow,
+  suspect,
+  trust,
+} from './membership.ts';
 import type { ControlMessage, GroupMessage, JoinRefusal } from './messages.ts';
 import {
   confirmView,
@@ -194,6 +205,11 @@ export class GroupMachine implements Machine<Input, Effect> {
     return this.#group.drops;
   }
 
+  /** The members with these ids or unique names. */
+  findMembers(wanted: readonly string[]): GroupMember[] {
+    return findMembers(this.#group, wanted);
+  }
+
   /** The application has missed a delivery, so new members should take the state from another member. */
   noteUnheard(): void {
     this.#group.donor.turnedAway ??= new Set();
@@ -256,6 +272,8 @@ function take(group: GroupState, input: Input | Wake): void {
       return suspect(group, input.member);
     case 'trust':
       return trust(group, input.member);
+    case 'down':
+      return onDown(group, input.members);
     case 'reset':
       return onReset(group, input.peer);
     case 'trouble':
@@ -432,6 +450,8 @@ function onDeadline(group: GroupState, key: DeadlineKey): void {
       return onDonorDeadline(group);
     case 'leave':
       return onLeaveDeadline(group);
+    case 'last-vote':
+      return endUnconfirmed(group);
     case 'early':
       return onEarlyDeadline(group);
     default:

@@ -26,7 +26,9 @@ const namesakeProofMs = 1_000;
 /** The member is suspected or gone: nobody waits for it, and it is not in the next view. */
 export function isOut(group: GroupState, id: NodeId): boolean {
   const { membership } = group;
-  return id !== group.self.id && (membership.suspects.has(id) || membership.failed.has(id));
+  return (
+    id !== group.self.id && (membership.suspects.has(id) || membership.failed.has(id) || membership.downed.has(id))
+  );
 }
 
 export function isLeaving(group: GroupState): boolean {
@@ -48,6 +50,13 @@ export function trust(group: GroupState, id: NodeId): void {
 /** Leaves a member out of the next view, whatever the failure detector says. */
 export function markFailed(group: GroupState, id: NodeId): void {
   if (group.table?.rankOf(id) !== undefined) group.membership.failed.add(id);
+}
+
+/** The members of the view that have one of these ids, or are the only one with one of these names. */
+export function findMembers({ table }: GroupState, wanted: readonly string[]): GroupMember[] {
+  const members = table?.view.members ?? [];
+  const isUnique = (name: string): boolean => members.filter((member) => member.name === name).length === 1;
+  return members.filter(({ id, name }) => wanted.includes(id) || (wanted.includes(name) && isUnique(name)));
 }
 
 /** The first member of the view that is not gone. It acts for the view. */
@@ -158,11 +167,12 @@ export function nextMembers(
   group: GroupState,
   continuing: readonly ProposedMember[],
   admitSince: Millis | undefined,
-  mayLeave: boolean,
+  mustStay: readonly GroupMember[],
 ): readonly ProposedMember[] {
   const { options, table } = group;
-  let leaving = mayLeave ? leaversMax(table?.size ?? 1, options.quorum) : 0;
-  const staying = continuing.filter(({ id }) => !group.membership.leavers.has(id) || leaving-- <= 0);
+  let leaving = leaversMax(table?.size ?? 1, options.quorum);
+  const mayLeave = (id: NodeId): boolean => group.membership.leavers.has(id) && !mustStay.some((one) => one.id === id);
+  const staying = continuing.filter(({ id }) => !mayLeave(id) || leaving-- <= 0);
   const joiners = admissible(group).filter(
     ({ member, confirmedAt }) => confirmedAt >= (admitSince ?? Infinity) && !staying.some(({ id }) => id === member.id),
   );
@@ -217,6 +227,7 @@ export function updateMembership(group: GroupState, table: ViewTable, joinedCoun
     membership.unreached.delete(id);
   }
   for (const id of membership.leavers) if (table.rankOf(id) === undefined) membership.leavers.delete(id);
+  for (const id of membership.downed) if (!table.isOldMember(table.rankOf(id))) membership.downed.delete(id);
   for (const id of membership.namesakes.keys()) if (table.rankOf(id) === undefined) membership.namesakes.delete(id);
   membership.failed.clear();
   membership.replaced.clear();
@@ -229,6 +240,7 @@ export function resetMembership(group: GroupState): void {
   membership.applicants.clear();
   membership.unreached.clear();
   membership.leavers.clear();
+  membership.downed.clear();
   membership.namesakes.clear();
   membership.failed.clear();
   membership.replaced.clear();

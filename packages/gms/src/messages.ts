@@ -109,6 +109,8 @@ interface FlushPromise {
   readonly isSettled: boolean;
   /** Its application keeps no state. */
   readonly isStateless?: boolean | undefined;
+  /** It is not settled, but the whole state has arrived. */
+  readonly isRestoring?: boolean | undefined;
 }
 const promise = converted(
   message({
@@ -118,6 +120,7 @@ const promise = converted(
     accepted: optional(nested(4, proposal)),
     isSettled: bool(5),
     isStateless: optional(bool(6)),
+    isRestoring: optional(bool(7)),
   }),
   ({ accepted, ...rest }: FlushPromise) => ({
     ...rest,

@@ -160,7 +160,7 @@ function askDonor(group: GroupState): boolean {
   const others = table.view.members.filter((_, rank) => rank !== table.selfRank);
   intake.isBare = others.every(({ id }) => intake.stateless.has(id));
   const live = others.filter(({ id }) => !isOut(group, id) && (intake.isBare || !intake.stateless.has(id)));
-  const veterans = live.filter(({ id }) => table.proposal.members[table.rankOf(id) ?? -1]?.isJoiner === false);
+  const veterans = live.filter(({ id }) => table.isOldMember(table.rankOf(id)));
   // If no old member is left, another new one may have the state by now.
   const able = veterans.length > 0 ? veterans : live;
   const willing = able.filter(({ id }) => !intake.refused.has(id));
@@ -297,7 +297,7 @@ export function keepDonations(group: GroupState, table: ViewTable | undefined): 
   donor.requests = donor.requests.filter(({ from }) => table?.rankAt(from) !== undefined);
   for (const asker of donor.turnedAway ?? []) if (table?.rankAt(asker) === undefined) donor.turnedAway?.delete(asker);
   for (const { id, to } of Array.from(donor.donations.values()))
-    if (table?.proposal.members[table.rankAt(to) ?? -1]?.isJoiner !== false) endDonation(group, id);
+    if (!table?.isOldMember(table.rankAt(to))) endDonation(group, id);
 }
 
 function donate(group: GroupState, to: Address, transfer: number, level: number): void {

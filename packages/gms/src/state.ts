@@ -59,6 +59,8 @@ export class GroupState {
   /** The application was notified that the group is blocked, before this member was excluded. */
   wasBlocked = false;
   wantsToLeave = false;
+  /** The time for its leave is over. It only votes for the view without itself. */
+  isLeaveOverdue = false;
   /** This member leaves, and no member that stays has the state yet. */
   isHandingOver = false;
   /** By lineage, the newest view that has ended for this member. Late messages must not install it again. */
@@ -140,6 +142,7 @@ export type DeadlineKey =
   | 'flush'
   | 'join'
   | 'leave'
+  | 'last-vote'
   | 'early'
   | 'slow'
   | 'donor'
@@ -215,6 +218,8 @@ class MembershipState {
   readonly failed = new Set<NodeId>();
   /** Members of this view whose node has restarted, or looks for a group again. */
   readonly replaced = new Set<NodeId>();
+  /** Members of this view that the program has declared dead. They do not count for a majority. */
+  readonly downed = new Set<NodeId>();
   /** Applicants that this member has failed to reach, and when. They cause no view change until they respond to it. */
   readonly unreached = new Map<NodeId, Millis>();
   /** By the id of a member: a node at another address that has the same name. */
@@ -271,6 +276,7 @@ export interface FlushResponse {
   readonly received: number;
   readonly isSettled: boolean;
   readonly isStateless?: boolean | undefined;
+  readonly isRestoring?: boolean | undefined;
   readonly accepted: AcceptedProposal | undefined;
 }
 
@@ -408,6 +414,7 @@ export type Input =
   | { readonly type: 'trouble'; readonly peer: Address; readonly isRefused: boolean }
   | { readonly type: 'suspect'; readonly member: NodeId }
   | { readonly type: 'trust'; readonly member: NodeId }
+  | { readonly type: 'down'; readonly members: readonly NodeId[] }
   /** Creates a group if there are no seeds. With `founding`, also if no member is found. */
   | { readonly type: 'join'; readonly seeds: readonly Address[]; readonly founding?: Founding | undefined }
   /** Replaces the arguments of `join`, because a lookup has found further seeds. */
@@ -417,7 +424,7 @@ export type Input =
   /** Addresses where members of this or another group of the same name may be. */
   | { readonly type: 'contacts'; readonly addresses: readonly Address[] }
   | { readonly type: 'leave' }
-  /** Ends a leave that has not finished. */
+  /** The time for a leave is over, perhaps before it has begun. */
   | { readonly type: 'abandon' }
   /** Own messages wait in the queue. */
   | { readonly type: 'flush' }
@@ -458,7 +465,8 @@ export type Effect =
   | { readonly type: 'join-cancelled' }
   /** This member ends before a new member has received the state from it. */
   | { readonly type: 'transfer-unfinished' }
-  | { readonly type: 'left' }
+  /** The others may lack the `unsentCount` own requests from `firstUnsent` on. */
+  | { readonly type: 'left'; readonly firstUnsent: number; readonly unsentCount: number }
   /** Own requests before this one were delivered here, or are part of the received state. */
   | { readonly type: 'covered'; readonly next: number }
   /** `isRefused`: the member's port is closed. Otherwise, it is only silent. */

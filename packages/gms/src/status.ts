@@ -74,8 +74,11 @@ export function lagOf(group: GroupState, now: Millis): string | undefined {
     : `it waits for ${leader} to confirm messages`;
 }
 
+const downAdvice = 'If they have ended permanently, a program can pass their names or ids to group.down()';
+
 function lostMajority(group: GroupState): string {
-  return `${lostMembers(group)}, and the group needs a majority: ${remedyOf(group)}`;
+  const problem = `${lostMembers(group)}, and the group needs a majority: ${remedyOf(group)}`;
+  return group.options.hasUniqueNames && mayRecover(group) ? problem : `${problem}. ${downAdvice}`;
 }
 
 function lostMembers(group: GroupState): string {
@@ -96,7 +99,7 @@ function remedyOf(group: GroupState): string {
 }
 
 export function minorityAdvice(group: GroupState): string {
-  return `${lostMembers(group)}. To continue, ${remedyOf(group)}.`;
+  return `${lostMembers(group)}. To continue, ${remedyOf(group)}. ${downAdvice}.`;
 }
 
 function listed(names: readonly string[]): string {
@@ -152,7 +155,7 @@ function memberStall(group: GroupState, table: ViewTable): Wait | undefined {
   const others = members.filter((_, rank) => rank !== table.selfRank);
   const names = (some: typeof members): string => listed((some.length > 0 ? some : others).map(({ name }) => name));
   if (flush.isMinority)
-    return { waitsFor: `a majority: ${lostMembers(group)}`, hint: `To continue, ${remedyOf(group)}.` };
+    return { waitsFor: `a majority: ${lostMembers(group)}`, hint: `To continue, ${remedyOf(group)}. ${downAdvice}.` };
   if (!group.isSettled) {
     const hint = 'Check that restore returns, and look for errors of capture in the other members.';
     return { waitsFor: `the state from ${names(others.filter(({ id }) => id === intake.donor))}`, hint };

@@ -50,6 +50,11 @@ export class ViewTable {
     return this.view.members[rank] as GroupMember;
   }
 
+  /** Whether the member with this rank was in the previous view, too. */
+  isOldMember(rank: number | undefined): boolean {
+    return this.proposal.members[rank ?? -1]?.isJoiner === false;
+  }
+
   rankAt(address: Address): number | undefined {
     return this.#ranks.get(address);
   }

@@ -113,6 +113,7 @@ export const groupSubject = subject<Opened<typeof openGroup>, Opened<typeof open
     messages: [{}],
     onBatch: [nothing, {}],
     learn: (_, peer) => [[peer.self.address]],
+    down: [['eve']],
     crashAfterSends: [1_000_000, nothing],
     leave: [wait],
     ...without('figures', 'close'),
