@@ -28,6 +28,8 @@ export function tapLinks(links: Links, recorder: Recorder): Links {
     onReset: (listener) => links.onReset(listener),
     onWritable: (listener) => links.onWritable(listener),
     onTrouble: (listener) => links.onTrouble(listener),
+    track: (peer) => links.track?.(peer),
+    progress: (peer) => links.progress?.(peer),
     forget: (peer) => links.forget(peer),
     close: () => links.close(),
   };

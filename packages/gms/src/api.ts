@@ -355,6 +355,18 @@ export interface Links extends FifoTransport {
   onWritable(listener: (peer: Address) => void): Cancel;
   /** The peer's port was refused, or it has not acknowledged messages for some time. It may still be alive. */
   onTrouble(listener: (peer: Address, reason: 'refused' | 'silent') => void): Cancel;
+  /** The function is true while a message that was sent to this peer before the call is unacknowledged. */
+  track?(peer: Address): (() => boolean) | undefined;
+  /** Counts bytes, also those of unfinished messages. Without it, a peer is silent while its long message arrives. */
+  progress?(peer: Address):
+    | {
+        readonly queuedBytes: number;
+        readonly acknowledgedBytes: number;
+        readonly receivedBytes: number;
+        /** A message has arrived in part. */
+        readonly isReceiving: boolean;
+      }
+    | undefined;
   /** Drops all data about a peer that will not return. */
   forget(peer: Address): void;
 }

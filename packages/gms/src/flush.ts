@@ -1,4 +1,6 @@
 import { below, invariant, type Address, type Millis, type NodeId } from '@grp/core';
+import { sendMissing } from './fills.ts';
+import type { Stamp } from './frames.ts';
 import { install } from './lifecycle.ts';
 import {
   admissible,
@@ -14,7 +16,7 @@ import type { AcceptedProposal, Ballot, ControlBody, ProposedMember, Proposal } 
 import type { ViewTable } from './view-table.ts';
 import { drop, emit, logEvent, mayRepeat, send, type FlushResponse, type GroupState, type Proposing } from './state.ts';
 
-type Message<Kind extends ControlBody['kind']> = Extract<ControlBody, { kind: Kind }>;
+type Message<Kind extends ControlBody['kind']> = Extract<ControlBody, { kind: Kind }> & Stamp;
 
 /** The longest time that a flush waits for applicants to confirm. It must exceed a round trip, also between regions. */
 const applicantsMs = 250;
@@ -94,6 +96,7 @@ export function propose(group: GroupState, why: string): void {
     proposal: undefined,
     accepts: new Set(),
     awaitsTransfer: false,
+    advancedAt: -Infinity,
   };
   group.deadlines.delete('flush');
   askAgain(group, table, flush.proposing, false);
@@ -106,7 +109,7 @@ export function onPropose(
   group: GroupState,
   rank: number,
   from: Address,
-  { ballot, received }: Message<'propose'>,
+  { ballot, epoch, received }: Message<'propose'>,
 ): void {
   const { flush } = group;
   if (ballot.rank !== rank) return drop(group, 'ballot of another');
@@ -115,7 +118,7 @@ export function onPropose(
   const proposer = group.table?.view.members[rank];
   if (proposer !== undefined) unmarkFailed(group, proposer.id); // it has responded, so it is no longer too silent
   follow(group, ballot);
-  sendMissing(group, from, received, Infinity);
+  sendMissing(group, from, { epoch, received });
   send(group, from, { kind: 'promise', ballot, ...ownPromise(group) });
 }
 
@@ -183,16 +186,26 @@ export function onInstall(group: GroupState, from: Address, proposal: Proposal):
 export function onNeed(group: GroupState, from: Address, epoch: number, received: number): void {
   const { table } = group;
   if (table === undefined) return;
-  if (epoch === table.view.id) return sendMissing(group, from, received, Infinity);
-  helpMember(group, from, received);
+  if (epoch === table.view.id) return sendMissing(group, from, { epoch, received });
+  sendMissing(group, from, { epoch, received }, table.proposal.cut);
+  send(group, from, { kind: 'install', proposal: table.proposal });
 }
 
-/** For a member that is one view behind. */
-function helpMember(group: GroupState, to: Address, received: number): void {
-  const { table } = group;
-  if (table === undefined) return;
-  sendMissing(group, to, received, table.proposal.cut);
-  send(group, to, { kind: 'install', proposal: table.proposal });
+/** Data to or from this peer advances, and the messages of the flush wait behind it. A takeover would not be faster. */
+export function onFlushAdvance(group: GroupState, peer: Address): void {
+  const { table, flush, deadlines, now } = group;
+  const own = flush.proposing;
+  if (table === undefined || group.blockedAt === undefined) return;
+
+  const awaited = flush.pending?.from ?? table.view.members[flush.promised?.rank ?? -1]?.address;
+  if (peer === awaited && deadlines.get('flush') !== undefined) armTimeout(group);
+  if (own !== undefined && missing(group, table, own).some(({ address }) => address === peer)) own.advancedAt = now;
+}
+
+/** The log has grown during a flush. The responses of the others wait behind such messages, so they are not late. */
+export function onFilled(group: GroupState, from: Address): void {
+  group.flush.silentSince = group.now;
+  onFlushAdvance(group, from);
 }
 
 /** Called after all inputs of a step: continues the flush if enough responses are there. */
@@ -217,7 +230,8 @@ export function onRetry(group: GroupState): void {
     if (group.blockedAt !== undefined) propose(group, 'again');
     return;
   }
-  if (own.proposal === undefined && now - flush.silentSince >= config.silentExcludeMs)
+  const mayGiveUp = own.proposal === undefined || isQuorum(group, table, own.accepts.size);
+  if (mayGiveUp && now - flush.silentSince >= config.silentExcludeMs)
     for (const { id } of missing(group, table, own)) markFailed(group, id);
   askAgain(group, table, own, true);
 }
@@ -277,6 +291,7 @@ function missing(
 function askAgain(group: GroupState, table: ViewTable, own: Proposing, isRetry: boolean): void {
   const { deadlines, now, config, log } = group;
   const { ballot, proposal } = own;
+  const isAdvancing = now - own.advancedAt < config.flushTimeoutMs;
   if (isRetry) for (const { id } of missing(group, table, own)) emit(group, { type: 'hint', member: id });
   for (const [rank, { address }] of table.view.members.entries()) {
     if (rank === table.selfRank) continue;
@@ -285,11 +300,12 @@ function askAgain(group: GroupState, table: ViewTable, own: Proposing, isRetry: 
       send(group, address, { kind: 'need', received: log.received });
     // Suspected members are asked, too. After a partition without a majority, their responses end the wait.
     // A member that is asked again says whether it has the state by now, and does not take the flush over.
-    if (response === undefined || own.awaitsTransfer) {
+    if (response !== undefined && proposal !== undefined && !own.accepts.has(rank))
+      send(group, address, { kind: 'sync', ballot, proposal }, isRetry); // it asks for messages that it still lacks
+    else if (response === undefined || own.awaitsTransfer || isAdvancing) {
       const body = { kind: 'propose', ballot, received: log.received, current: table.proposal } as const;
       send(group, address, body, isRetry);
-    } else if (proposal !== undefined && !own.accepts.has(rank))
-      sendSync(group, ballot, proposal, address, response.received);
+    }
   }
   deadlines.set('retry', now + config.flushRetryMs);
 }
@@ -318,6 +334,7 @@ function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): vo
   if (own.proposal === undefined) return;
   group.flush.accepted = { ballot: own.ballot, proposal: own.proposal };
   own.accepts.add(table.selfRank);
+  group.flush.silentSince = now;
   for (const [rank, { received }] of own.promises) {
     if (rank === table.selfRank) continue;
     sendSync(group, own.ballot, own.proposal, table.memberAt(rank).address, received);
@@ -391,7 +408,7 @@ function nextProposal(
 }
 
 function sendSync(group: GroupState, ballot: Ballot, proposal: Proposal, to: Address, received: number): void {
-  sendMissing(group, to, received, proposal.cut);
+  sendMissing(group, to, { epoch: proposal.epoch - 1, received }, proposal.cut);
   send(group, to, { kind: 'sync', ballot, proposal });
 }
 
@@ -411,15 +428,6 @@ function decide(group: GroupState, table: ViewTable, own: Proposing, proposal: P
     send(group, address, { kind: 'install', proposal }); // it leaves, or is left out
   }
   install(group, proposal, undefined);
-}
-
-function sendMissing(group: GroupState, to: Address, after: number, upTo: number): void {
-  const { log } = group;
-  if (!log.holdsAfter(after)) return drop(group, 'cannot fill');
-  for (const { message, last } of log.after(after)) {
-    if (last > upTo) break;
-    emit(group, { type: 'send', to, message });
-  }
 }
 
 function noteFlushMinority(group: GroupState, table: ViewTable): void {

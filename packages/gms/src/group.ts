@@ -58,6 +58,7 @@ import { copyOf, deliveredBatch, eachDelivery } from './deliveries.ts';
 import type { Effect, Input, JoinFailure } from './state.ts';
 import type { JoinDelay } from './status.ts';
 import { gmsError } from './errors.ts';
+import { Lines } from './lines.ts';
 import { Listeners } from './listeners.ts';
 import { GroupMachine } from './machine.ts';
 import { decode, encode } from './messages.ts';
@@ -116,7 +117,7 @@ const countCheck = is.number({ min: -Infinity, max: Infinity });
 const leftOut = 'it was left out of the group meanwhile';
 
 /** The effects that the program does not see. */
-const unseen: ReadonlySet<Effect['type']> = new Set(['send', 'fan-out', 'hint', 'watch', 'forget', 'log']);
+const unseen: ReadonlySet<Effect['type']> = new Set(['send', 'fan-out', 'hint', 'watch', 'track', 'forget', 'log']);
 
 /**
  * Holds deliveries back during the turn in which `join()` resolves, because the program may add its listeners only
@@ -143,6 +144,7 @@ class GroupNode implements OpenedGroup<unknown> {
   readonly #machine: GroupMachine;
   readonly #driver: Driver<Input>;
   readonly #outbox: Outbox;
+  readonly #lines: Lines;
   readonly #receipts: Receipts;
   readonly #captures: Captures;
   readonly #restores: Restores;
@@ -221,6 +223,7 @@ class GroupNode implements OpenedGroup<unknown> {
       bytesMax: config.outboxBytesMax,
       onOverflow: (peer) => push({ type: 'reset', peer }),
     });
+    this.#lines = new Lines(links, this.#outbox);
     this.#receipts = new Receipts(clock);
     const transfer = { state, push, report, listeners: this.#listeners };
     this.#captures = new Captures(transfer);
@@ -233,7 +236,7 @@ class GroupNode implements OpenedGroup<unknown> {
       machine: {
         step: (inputs, now) => {
           this.#isFlushAsked = false;
-          const effects = machine.step(inputs, now);
+          const effects = machine.step(this.#lines.addTo(inputs, machine.peers, now), now);
           this.#stalls.set(describe, machine.isWaiting);
           return effects;
         },
@@ -509,6 +512,8 @@ class GroupNode implements OpenedGroup<unknown> {
         return this.#ports.detector.hint(effect.member, effect.isRefused === true ? 'refused' : 'silent');
       case 'watch':
         return this.#ports.detector.watch?.(effect.members);
+      case 'track':
+        return this.#lines.track(effect.peer);
       case 'forget':
         this.#outbox.forget(effect.peer);
         return this.#ports.links.forget(effect.peer);

@@ -18,6 +18,7 @@ import { checkOptions, checkValue, is, required, warn } from '@grp/core/edge';
 import type { GroupMember, FailureDetector, Links } from './api.ts';
 import { clockCheck, idCheck } from './checks.ts';
 import { gmsError } from './errors.ts';
+import { Advances } from './lines.ts';
 
 /** The timings of a heartbeat detector. */
 export const heartbeatConfig = defineConfig(
@@ -73,6 +74,7 @@ export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDet
   const trusts = new Events<NodeId>();
   const plain = encodeBeat(id, false);
   const asking = encodeBeat(id, true);
+  const advances = new Advances(links, 'incoming');
   let receive: ((from: Address, message: Uint8Array) => void) | undefined;
   const driver = drive<Input, Effect>({
     machine: new HeartbeatMachine(id, heartbeatConfig.resolve(config)),
@@ -80,6 +82,8 @@ export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDet
     perform(effect) {
       // If the queue to a peer is full, the heartbeat is dropped, because other messages are on their way.
       if (effect.type === 'send') links.send(effect.to, effect.isAsking ? asking : plain);
+      else if (effect.type === 'sample')
+        for (const from of advances.sample(effect.peers)) driver.push({ type: 'advance', from, at: effect.since });
       else (effect.type === 'suspect' ? suspects : trusts).emit(effect.member);
     },
     onFatal: (cause) => warn(gmsError('GMS_BUG', { context: { reason: causeText(cause) }, cause })),
@@ -111,6 +115,8 @@ export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDet
       flush: () => links.flush?.(),
       onWritable: (listener) => links.onWritable(listener),
       onTrouble: (listener) => links.onTrouble(listener),
+      track: (peer) => links.track?.(peer),
+      progress: (peer) => links.progress?.(peer),
       forget: (peer) => links.forget(peer),
       close() {
         driver.stop();
@@ -154,11 +160,14 @@ const text = new TextDecoder();
 type Input =
   | { readonly type: 'watch'; readonly members: readonly GroupMember[] }
   | { readonly type: 'heard'; readonly from: Address; readonly id: NodeId | undefined; readonly isAsking: boolean }
+  /** A part of a long message has arrived, at this time or later. Heartbeats wait behind that message. */
+  | { readonly type: 'advance'; readonly from: Address; readonly at: Millis }
   | { readonly type: 'hint'; readonly member: NodeId }
   | { readonly type: 'reset'; readonly peer: Address };
 
 type Effect =
   | { readonly type: 'send'; readonly to: Address; readonly isAsking: boolean }
+  | { readonly type: 'sample'; readonly peers: readonly Address[]; readonly since: Millis }
   | { readonly type: 'suspect' | 'trust'; readonly member: NodeId };
 
 interface Watched {
@@ -191,6 +200,7 @@ class HeartbeatMachine implements Machine<Input, Effect> {
     for (const input of inputs) {
       if (input.type === 'watch') this.#watch(input.members, now);
       else if (input.type === 'heard') this.#heard(input, now);
+      else if (input.type === 'advance') this.#advance(input.from, input.at);
       else if (input.type === 'hint') this.#hint(input.member, now);
       else if (input.type === 'reset') this.#doubt(input.peer);
     }
@@ -260,6 +270,13 @@ class HeartbeatMachine implements Machine<Input, Effect> {
     this.#effects.push({ type: 'trust', member: watched.member.id });
   }
 
+  #advance(from: Address, at: Millis): void {
+    const watched = this.#byAddress.get(from);
+    if (watched === undefined || at <= watched.heardAt) return;
+    watched.isExtended = false;
+    watched.deadline = Math.max(watched.deadline, at + this.#config.suspectMs);
+  }
+
   #hint(member: NodeId, now: Millis): void {
     const watched = this.#watched.get(member);
     if (watched === undefined || watched.isSuspected) return;
@@ -294,6 +311,7 @@ class HeartbeatMachine implements Machine<Input, Effect> {
   }
 
   #speak(now: Millis): void {
+    this.#effects.push({ type: 'sample', peers: [...this.#byAddress.keys()], since: now - this.#config.intervalMs });
     for (const { member } of this.#watched.values())
       this.#effects.push({ type: 'send', to: member.address, isAsking: false });
     this.#deadlines.set('speak', now + this.#config.intervalMs);

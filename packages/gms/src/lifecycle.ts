@@ -241,6 +241,7 @@ function enterView(group: GroupState, table: ViewTable, broughtBy: Address | und
   queueView(group, table, change);
   updateMembership(group, table, change.joined.length);
   keepDonations(group, table);
+  for (const peer of group.fills.keys()) if (!table.isOldMember(table.rankAt(peer))) group.fills.delete(peer);
   checkStateCut(group, table);
   updateOpening(group, table, change.joined.length);
   rememberMembers(group, table, before);
@@ -356,6 +357,7 @@ function forgetView(group: GroupState): void {
   if (isSettled) keepState(group, new Log(log.delivered, log.counts, log.hash.state), stateSince ?? foundedAt);
 
   group.meeting.rivals.clear();
+  group.fills.clear();
   forgetFlush(group);
   stopMulticast(group);
   resetMembership(group);

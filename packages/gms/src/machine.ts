@@ -1,6 +1,7 @@
 import type { Address, Machine, Millis, Wake } from '@grp/core';
 import type { Stall } from '@grp/core/edge';
 import type { DeliveredMark, GroupMember, GroupStatus, View } from './api.ts';
+import { onDrained } from './fills.ts';
 import {
   askForGroup,
   askToJoin,
@@ -15,6 +16,8 @@ import {
   continueFlush,
   onAccepted,
   onDown,
+  onFilled,
+  onFlushAdvance,
   onFlushTimeout,
   onGathered,
   onInstall,
@@ -61,6 +64,7 @@ import {
 import type { ControlMessage, GroupMessage, JoinRefusal } from './messages.ts';
 import {
   confirmView,
+  excuseStall,
   hasMoreToOrder,
   holdEarly,
   isEarlyDue,
@@ -190,6 +194,11 @@ export class GroupMachine implements Machine<Input, Effect> {
     return this.#group.shown;
   }
 
+  /** The addresses of the other members, also before this one has the state. */
+  get peers(): readonly Address[] {
+    return this.#group.table?.others ?? [];
+  }
+
   get delivered(): DeliveredMark {
     const { log } = this.#group;
     return { sequence: log.delivered, orderHash: log.orderHash };
@@ -276,6 +285,11 @@ function take(group: GroupState, input: Input | Wake): void {
       return onDown(group, input.members);
     case 'reset':
       return onReset(group, input.peer);
+    case 'advance':
+      excuseStall(group, input.peer);
+      return onFlushAdvance(group, input.peer);
+    case 'drained':
+      return onDrained(group, input.peer);
     case 'trouble':
       return hintAt(group, input.peer, input.isRefused);
     default:
@@ -366,6 +380,7 @@ function handle(group: GroupState, rank: number, from: Address, message: GroupMe
     case 'request':
       return onRequest(group, rank, from, message);
     case 'ordered':
+      if (group.blockedAt !== undefined && message.first === group.log.received + 1) onFilled(group, from);
       return onOrdered(group, from, message);
     case 'ack':
       noteRunning(group, rank);
@@ -551,6 +566,7 @@ function onRestored(group: GroupState, { transfer, isOk, reason }: Extract<Input
 
 function onReset(group: GroupState, peer: Address): void {
   if (group.table?.leader.address === peer) onLeaderReset(group, group.table);
+  group.fills.delete(peer);
   onTransferReset(group, peer);
   hintAt(group, peer, false); // links also reset a stream that is only silent
 }

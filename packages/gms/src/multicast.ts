@@ -36,8 +36,12 @@ export function onRequest(group: GroupState, rank: number, from: Address, messag
   if (multicast.sequencer === undefined || group.blockedAt !== undefined) return; // the sender repeats it
   const { first, count, frame } = message;
   const acceptance = multicast.sequencer.accept({ rank, first, count, body: bodyOf(message), received: frame });
-  if (acceptance === 'gap' && mayRepeat(group, `resend ${from}`))
-    send(group, from, { kind: 'resend', nextRequest: multicast.sequencer.expected(rank) });
+  if (acceptance !== 'gap') return;
+
+  // All requests that are under way show the same gap, and each `resend` costs a whole window.
+  const nextRequest = multicast.sequencer.expected(rank);
+  if (mayRepeat(group, `resend ${from} ${message.epoch} ${nextRequest}`, group.config.flushTimeoutMs))
+    send(group, from, { kind: 'resend', nextRequest });
 }
 
 /** From the leader, or from another member that fills a gap. The frames are the same. */
@@ -321,6 +325,13 @@ function watchStall(group: GroupState, isWaiting: boolean): void {
   if (stall === undefined) deadlines.set('slow', now + config.slowHintMs);
   if (stall === undefined || isFlowing || log.stable >= stall.last)
     multicast.stall = { since: now, last: log.received };
+}
+
+/** Data to or from this peer advances. While the log has room, the leader waits for its majority, and not for one member. */
+export function excuseStall(group: GroupState, peer: Address): void {
+  const { table, multicast, log, config, now } = group;
+  if (multicast.stall === undefined || log.bytes >= config.unstableBytesMax) return;
+  if (table?.rankAt(peer) === slowest(group)) multicast.stall = { since: now, last: log.received };
 }
 
 /** Flow control: reports when the send queue is full, and again when it is half empty. */

@@ -59,6 +59,10 @@ export class Outbox {
     this.#boxes.delete(peer);
   }
 
+  has(peer: Address): boolean {
+    return this.#boxes.has(peer);
+  }
+
   get isEmpty(): boolean {
     return this.#boxes.size === 0;
   }

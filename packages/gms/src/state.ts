@@ -79,6 +79,8 @@ export class GroupState {
   progress: ProgressState = {};
   /** Set once a view without this member is decided. */
   departure: DepartureState | undefined;
+  /** The last fill to each member: `fills.ts`. */
+  readonly fills = new Map<Address, Fill>();
   /** How many messages were sent to each peer outside the view since the last one from it. */
   readonly sentSinceHeard = new Map<Address, number>();
   /** When a repeated response was last given, by its subject. */
@@ -201,6 +203,17 @@ class MulticastState {
   }
 }
 
+interface Fill {
+  /** The view of the receiver. */
+  readonly epoch: number;
+  /** The last message that the receiver is known to have. */
+  received: number;
+  readonly last: number;
+  /** When it left the queue, or `received` last rose. Infinity: it is under way. */
+  idleSince: Millis;
+  readonly backoffMs: number;
+}
+
 /** Messages of the next view, which arrived before this member has installed it: `multicast.ts`. */
 class EarlyState {
   held: { readonly from: Address; readonly message: GroupMessage }[] = [];
@@ -270,6 +283,8 @@ export interface Proposing {
   readonly accepts: Set<number>;
   /** The flush waits until a new member has the state. */
   awaitsTransfer: boolean;
+  /** When data last advanced between this member and one whose response is missing. */
+  advancedAt: Millis;
 }
 
 export interface FlushResponse {
@@ -410,6 +425,9 @@ export type Input =
   | { readonly type: 'message'; readonly from: Address; readonly message: GroupMessage }
   /** The links to this peer have a new session, so messages may be lost. */
   | { readonly type: 'reset'; readonly peer: Address }
+  /** Unfinished messages to or from this peer have advanced. */
+  | { readonly type: 'advance'; readonly peer: Address }
+  | { readonly type: 'drained'; readonly peer: Address }
   /** The links report that this peer may have failed. */
   | { readonly type: 'trouble'; readonly peer: Address; readonly isRefused: boolean }
   | { readonly type: 'suspect'; readonly member: NodeId }
@@ -472,6 +490,8 @@ export type Effect =
   /** `isRefused`: the member's port is closed. Otherwise, it is only silent. */
   | { readonly type: 'hint'; readonly member: NodeId; readonly isRefused?: boolean }
   | { readonly type: 'watch'; readonly members: ViewChange['view']['members'] }
+  /** Asks for the input `drained` when the messages so far have left the queue to this peer. */
+  | { readonly type: 'track'; readonly peer: Address }
   | { readonly type: 'forget'; readonly peer: Address }
   /** Captures the application's state as it is now, for a member that reads states up to this format level. */
   | { readonly type: 'capture'; readonly donation: number; readonly to: Address; readonly level: number }
@@ -514,10 +534,10 @@ export function drop(group: GroupState, why: string): void {
 const rateLimitMs = 50;
 const limitedMax = 1_024;
 
-/** True at most once in 50 ms for each subject, so that responses do not multiply. */
-export function mayRepeat({ respondedAt, now }: GroupState, subject: string): boolean {
+/** True at most once in `intervalMs` for each subject, so that responses do not multiply. */
+export function mayRepeat({ respondedAt, now }: GroupState, subject: string, intervalMs = rateLimitMs): boolean {
   const last = respondedAt.get(subject);
-  if (last !== undefined && now - last < rateLimitMs) return false;
+  if (last !== undefined && now - last < intervalMs) return false;
   respondedAt.delete(subject);
   respondedAt.set(subject, now);
   if (respondedAt.size > limitedMax) respondedAt.delete(respondedAt.keys().next().value as string);
