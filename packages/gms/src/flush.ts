@@ -13,6 +13,7 @@ import {
   silentApplicants,
 } from './membership.ts';
 import type { AcceptedProposal, Ballot, ControlBody, ProposedMember, Proposal } from './messages.ts';
+import { need } from './multicast.ts';
 import type { ViewTable } from './view-table.ts';
 import { drop, emit, logEvent, mayRepeat, send, type FlushResponse, type GroupState, type Proposing } from './state.ts';
 
@@ -31,6 +32,8 @@ const rankStaggerMs = 100;
 /** A rejected proposer tries again after this time, plus a random part of the jitter. */
 const rejectedRetryMs = 5;
 const rejectedJitterMs = 50;
+/** With a short log, each member fills the proposer unasked, which saves a round trip. Otherwise, the proposer asks one. */
+const unaskedBytesMax = 65_536;
 
 // The change from one view to the next, which gives all its members the same messages. The members of the last view
 // decide it with single-decree Paxos (Lamport 1998). `propose` and `promise` collect which messages each member has and
@@ -118,7 +121,7 @@ export function onPropose(
   const proposer = group.table?.view.members[rank];
   if (proposer !== undefined) unmarkFailed(group, proposer.id); // it has responded, so it is no longer too silent
   follow(group, ballot);
-  sendMissing(group, from, { epoch, received });
+  if (group.log.bytes <= unaskedBytesMax) sendMissing(group, from, { epoch, received });
   send(group, from, { kind: 'promise', ballot, ...ownPromise(group) });
 }
 
@@ -138,6 +141,15 @@ export function onPromise(group: GroupState, rank: number, from: Address, messag
   own.promises.set(rank, message);
   if (own.proposal !== undefined && !own.accepts.has(rank))
     sendSync(group, own.ballot, own.proposal, from, message.received);
+}
+
+/** The first running member that has promised more messages than the proposer has. */
+function sourceOf(group: GroupState, table: ViewTable, own: Proposing): Address | undefined {
+  for (const [rank, { received }] of own.promises) {
+    const { id, address } = table.memberAt(rank);
+    if (received > group.log.received && !isOut(group, id)) return address;
+  }
+  return undefined;
 }
 
 export function onReject(group: GroupState, { promised }: Message<'reject'>): void {
@@ -199,7 +211,10 @@ export function onFlushAdvance(group: GroupState, peer: Address): void {
 
   const awaited = flush.pending?.from ?? table.view.members[flush.promised?.rank ?? -1]?.address;
   if (peer === awaited && deadlines.get('flush') !== undefined) armTimeout(group);
-  if (own !== undefined && missing(group, table, own).some(({ address }) => address === peer)) own.advancedAt = now;
+  if (own === undefined) return;
+
+  const isMissing = missing(group, table, own).some(({ address }) => address === peer);
+  if (isMissing || peer === sourceOf(group, table, own)) own.advancedAt = now;
 }
 
 /** The log has grown during a flush. The responses of the others wait behind such messages, so they are not late. */
@@ -296,8 +311,6 @@ function askAgain(group: GroupState, table: ViewTable, own: Proposing, isRetry: 
   for (const [rank, { address }] of table.view.members.entries()) {
     if (rank === table.selfRank) continue;
     const response = own.promises.get(rank);
-    if (isRetry && response !== undefined && response.received > log.received)
-      send(group, address, { kind: 'need', received: log.received });
     // Suspected members are asked, too. After a partition without a majority, their responses end the wait.
     // A member that is asked again says whether it has the state by now, and does not take the flush over.
     if (response !== undefined && proposal !== undefined && !own.accepts.has(rank))
@@ -312,19 +325,23 @@ function askAgain(group: GroupState, table: ViewTable, own: Proposing, isRetry: 
 
 function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): void {
   const { log } = group;
+  const source = sourceOf(group, table, own);
+  if (source !== undefined) return need(group, source);
   if (missing(group, table, own).length > 0) return;
   let survivors = continuingRanks(group, table, own);
   if (!isQuorum(group, table, survivors.length)) {
     // There is no quorum without the members that were marked as slow or silent. Those that have promised count again.
     for (const rank of own.promises.keys()) unmarkFailed(group, table.memberAt(rank).id);
     survivors = continuingRanks(group, table, own);
-    if (!isQuorum(group, table, survivors.length)) return;
+    if (!isQuorum(group, table, survivors.length) || sourceOf(group, table, own) !== undefined) return;
   }
+
+  // A member that has failed before its messages arrived counts as if it had never responded.
+  for (const [rank, { received }] of own.promises) if (received > log.received) own.promises.delete(rank);
   own.promises.set(table.selfRank, ownPromise(group));
   const responses = [...own.promises.values()];
   own.awaitsTransfer = !survivors.some((rank) => own.promises.get(rank)?.isSettled);
   if (own.awaitsTransfer) return; // no member here has the state
-  if (responses.some(({ received }) => received > log.received)) return; // another member has more
   const { deadlines, now } = group;
   if (now < own.since + applicantsMs && silentApplicants(group, own.since).length > 0)
     return deadlines.set('retry', own.since + applicantsMs);

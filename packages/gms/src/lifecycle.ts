@@ -255,7 +255,8 @@ function enterView(group: GroupState, table: ViewTable, broughtBy: Address | und
   for (const { address } of change.gone)
     if (table.rankAt(address) === undefined)
       group.deadlines.set(`forget ${address}`, group.now + group.config.forgetMs);
-  for (const { address } of table.view.members) group.deadlines.delete(`forget ${address}`);
+  for (const { address } of table.view.members)
+    for (const kind of ['forget', 'unused'] as const) group.deadlines.delete(`${kind} ${address}`);
   emit(group, { type: 'watch', members: table.view.members });
   const { id: view, members } = table.view;
   logEvent(group, 'gms.view', { view, members: members.map(({ name }) => name).join(), cut: table.proposal.cut });

@@ -71,7 +71,7 @@ import {
   need,
   onAck,
   onEarlyDeadline,
-  onLeaderReset,
+  onMemberReset,
   onMulticastDeadline,
   onOrdered,
   onRequest,
@@ -470,12 +470,8 @@ function onDeadline(group: GroupState, key: DeadlineKey): void {
     case 'early':
       return onEarlyDeadline(group);
     default:
-      return forgetOutsider(group, key.slice(key.indexOf(' ') + 1) as Address);
+      return emit(group, { type: 'forget', peer: key.slice(key.indexOf(' ') + 1) as Address });
   }
-}
-
-function forgetOutsider(group: GroupState, peer: Address): void {
-  if (group.table?.rankAt(peer) === undefined) emit(group, { type: 'forget', peer });
 }
 
 // Only `join` and `presence` have a label, because only they lead into a group. Members of 0.2.0 send none.
@@ -565,7 +561,7 @@ function onRestored(group: GroupState, { transfer, isOk, reason }: Extract<Input
 }
 
 function onReset(group: GroupState, peer: Address): void {
-  if (group.table?.leader.address === peer) onLeaderReset(group, group.table);
+  onMemberReset(group, peer);
   group.fills.delete(peer);
   onTransferReset(group, peer);
   hintAt(group, peer, false); // links also reset a stream that is only silent

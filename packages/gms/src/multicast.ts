@@ -69,10 +69,14 @@ export function need(group: GroupState, from: Address): void {
   if (mayRepeat(group, `need ${from}`)) send(group, from, { kind: 'need', received: group.log.received });
 }
 
-/** The links to the leader have a new session, so each side may lack the last messages of the other. */
-export function onLeaderReset(group: GroupState, table: ViewTable): void {
-  need(group, table.leader.address);
-  confirmView(group, table, undefined);
+/** The links to this peer have a new session, so each side may lack the last messages of the other. */
+export function onMemberReset(group: GroupState, peer: Address): void {
+  const { table } = group;
+  if (table?.rankAt(peer) === undefined) return;
+  confirmView(group, table, peer); // a peer that has continued without this member responds with `excluded`
+  if (peer !== table.leader.address) return;
+
+  need(group, peer);
   group.own.resend();
 }
 

@@ -283,7 +283,7 @@ export interface Proposing {
   readonly accepts: Set<number>;
   /** The flush waits until a new member has the state. */
   awaitsTransfer: boolean;
-  /** When data last advanced between this member and one whose response is missing. */
+  /** When data last advanced between this member and one that it waits for. */
   advancedAt: Millis;
 }
 

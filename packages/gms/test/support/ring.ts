@@ -306,6 +306,8 @@ export class Ring {
         }
         return;
       }
+      case 'track':
+        return void peer.inbox.push({ type: 'drained', peer: effect.peer });
       case 'left':
         this.events.push({ type: 'leave', at, node: member.id });
         this.peers.delete(name);

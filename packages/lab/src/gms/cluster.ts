@@ -1,4 +1,5 @@
-import type { Address, Logger, NodeId } from '@grp/core';
+import type { Address, GrpError, Logger, NodeId } from '@grp/core';
+import { warn } from '@grp/core/edge';
 import { fnv1a } from '@grp/core/wire';
 import {
   createGroup,
@@ -36,6 +37,11 @@ const quick = { intervalMs: 100, suspectMs: 1_000, hintMs: 400 };
 /** So little that the messages of most runs change from datagrams to streams. */
 const streamAfterBytes = 4_000;
 
+/** A member may leave during a fault. The checkers know which messages may be lost then. */
+function onError(error: GrpError): void {
+  if (error.code !== 'GMS_UNSENT') warn(error);
+}
+
 /** One process of a group member in the simulator. The state of its application is the list of delivered messages. */
 export class GmsMember {
   readonly group: GroupHandle;
@@ -62,7 +68,14 @@ export class GmsMember {
     const defer = (run: () => void): void => void clock.wakeAt(clock.now(), run);
     const ports = { links: detector.links, detector, clock, random, logger: this.#logger(host.logger), defer };
     const state = this.#state();
-    this.group = createGroup(ports, { name: host.name, id: this.id, delivery, state, ...(config && { config }) });
+    this.group = createGroup(ports, {
+      name: host.name,
+      id: this.id,
+      delivery,
+      state,
+      onError,
+      ...(config && { config }),
+    });
     this.#listen();
     this.#notify({ type: 'start', at: now(), node: this.id });
   }
@@ -76,11 +89,11 @@ export class GmsMember {
     this.group.join(seeds, { timeoutMs: 3_000_000, ...founding }).catch(() => {});
   }
 
-  /** False: the group accepts no messages now. */
-  post(): boolean {
+  /** Sends a message of at least so many bytes. False: the group accepts no messages now. */
+  post(bytes = 0): boolean {
     const message = `${this.id}:${this.#sent + 1}`;
     try {
-      if (!this.group.post(new TextEncoder().encode(message))) return false;
+      if (!this.group.post(new TextEncoder().encode(message.padEnd(bytes)))) return false;
     } catch {
       return false; // not in the group, or cut off
     }
@@ -112,7 +125,7 @@ export class GmsMember {
   }
 
   #deliver({ sequence, view, sender, payload }: Delivery): void {
-    const message = new TextDecoder().decode(payload);
+    const message = new TextDecoder().decode(payload).trimEnd();
     this.#take(message);
     const digest = `${this.#row.length}:${this.#digest}`;
     this.#notify({ type: 'deliver', at: this.#now(), node: this.id, message, sender, view, sequence, digest });

@@ -2,7 +2,7 @@ import { below, chance, sample } from '@grp/core';
 import { heartbeatConfig } from '@grp/gms';
 import type { Checker, World } from '@grp/sim';
 import { groupCheckers, type GroupEvent } from '@grp/sim/checkers';
-import { anyNode, chaos, cut, kindsOf, partition, type Faults } from '../engine/chaos.ts';
+import { anyNode, chaos, cut, kindsOf, partition, slowLine, type Faults } from '../engine/chaos.ts';
 import { Run, type RunReport } from '../engine/run.ts';
 import { createGmsCluster, statusesOf, type GmsClusterOptions, type GmsMember } from './cluster.ts';
 
@@ -20,6 +20,11 @@ const faults = {
   loss: ({ world: { network }, random }) =>
     network.set({ loss: below(random, 3) / 20, duplication: below(random, 3) / 20, reorder: below(random, 3) / 10 }),
   leave: (run, name) => run.takeDown('leave', name),
+  line: (run, name) => {
+    slowLine(0.3)(run, name);
+    // At 1 Mbit/s, this message can take longer than the timeouts of the detector and of a flush.
+    if (run.running().includes(name)) run.world.node(name).post(below(run.random, 300_000));
+  },
 } satisfies Faults<GmsRun, string>;
 
 /** A kind of fault in a chaos run of a group. */
