@@ -6,10 +6,10 @@ import { wholeRing } from './support/small.ts';
 const mbit = 125_000;
 
 describe('under full load', () => {
-  const windows = { sendQueueBytes: 16_384, sendWindowBytes: 8_192, paceBytes: 8_192, ackBytes: 1_024 };
+  const windows = { sendQueueBytes: 65_536, sendWindowBytes: 32_768, paceBytes: 8_192, ackBytes: 1_024 };
   const config = { ...windows, unstableBytesMax: 65_536, slowExcludeMs: 2_000 };
 
-  /** Without a limit for c, the group orders about 130 KB/s. */
+  /** Without a limit for c, the group orders one message in each round trip: about 110 KB/s. */
   async function problemsOf(delivery: DeliveryLevel, bandwidth?: number): Promise<string[]> {
     const service = new Service(['a', 'b', 'c'], { member: () => ({ config, delivery }) });
     const { world } = service;
@@ -27,6 +27,15 @@ describe('under full load', () => {
 
   test.each(['agreed', 'safe'] as const)('%s delivery excludes nobody', async (delivery) => {
     expect(await problemsOf(delivery)).toEqual([]);
+  });
+
+  test('links that report no progress exclude nobody either', () => {
+    const ring = wholeRing(3, { config, delayMs: 20, frameBytes: 4_000 });
+    for (let round = 0; round < 50; round++) {
+      while (ring.post('n1'));
+      ring.runFor(50);
+    }
+    expect(ring.counters).not.toHaveProperty(['gms.slow']);
   });
 
   test('a member that is a little slower sets the speed', async () => {
