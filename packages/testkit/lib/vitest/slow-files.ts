@@ -6,7 +6,7 @@ export const slowFiles: readonly string[] = [
   // Many seeds of random faults
   'packages/lab/test/{seeds,dfs-seeds,gms-seeds,raft-seeds,ordering,lease,kv-reads}.test.ts',
   'packages/dfs/test/nodejs/{store-seeds,failing-calls}.test.ts',
-  'packages/gms/test/{second-faults,socket-io-gaps,founding}.test.ts',
+  'packages/gms/test/{second-faults,socket-io-gaps,founding,load,deploys,churn}.test.ts',
   'packages/kv/test/faults.test.ts',
   'packages/storage/test/crash.test.ts',
   'packages/chat/test/access-model.test.ts',
