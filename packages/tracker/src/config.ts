@@ -87,7 +87,7 @@ export const trackerConfig = defineConfig(
     nicksMax: setting(10_000, 'reserved nicks', [1, 1_000_000]),
     /** How long an unused nick stays reserved: 30 days by default. Only time in which the tracker runs counts. */
     nickKeepMs: setting(2_592_000_000, 'ms', [60_000, 31_536_000_000]),
-    /** Most journal records that wait for the disk. If the disk does not respond, the tracker stops at this limit. */
+    /** Most journal records that wait for the disk. If more wait for over a second, the tracker stops. */
     recordsWaitingMax: setting(16_384, 'records that wait for the disk', [64, 1_048_576]),
   },
   [

@@ -127,6 +127,97 @@ test.each([
   },
 );
 
+describe('after a restart without a disk', () => {
+  async function meetWithKey() {
+    const party = await meet({ hasDisk: false });
+    const { ann, bob, ask, world } = party;
+    await ask(ann, 'policy', { key: 'old' });
+    await ask(bob, 'join', { key: 'old' });
+
+    async function restart(first: string): Promise<void> {
+      world.crash('tracker', 'host');
+      await world.run(10_000);
+      world.network.heal();
+      world.network.partition(['tracker', first]);
+      world.restart('tracker');
+      await world.run(10_000);
+      world.network.heal();
+      await world.run(10_000);
+    }
+    return { ...party, restart };
+  }
+
+  test.each(['ann', 'bob'])('members return without the key if %s is first, and a later kick holds', async (first) => {
+    const { ann, bob, ask, add, execute, restart } = await meetWithKey();
+    await ask(ann, 'policy', { key: 'new' });
+    await ask(bob, 'topic');
+    await restart(first);
+    expect(nicks(bob, 'tea').toSorted()).toEqual(['ann', 'bob']);
+
+    const second = first === 'ann' ? 'bob' : 'ann';
+    await execute('kick', { nick: second });
+    const renamed = await add('joe', { signer: signerOf(second) });
+    expect(await ask(renamed, 'join', { back: true })).toMatch(/GROUP_KEY|INVITE_ONLY/);
+  });
+
+  test.each([
+    [false, ['bob', 'ann']],
+    [true, ['bob']],
+  ])('a member ends the old key of one who missed the change (kicked: %s)', async (isKicked, members) => {
+    const { ann, bob, ask, add, world, tracker, restart } = await meetWithKey();
+    world.network.partition(['bob']);
+    await ask(ann, 'policy', { key: 'new', secret: true });
+    if (isKicked) await ask(ann, 'kick', { nick: 'bob' });
+    await restart('bob');
+    expect(tracker().groups()).toMatchObject([{ access: 'invite', secret: true }]);
+    expect(await ask(await add('eve'), 'join', { key: 'old' })).toBe('TRACKER_GROUP_UNKNOWN');
+    expect(nicks(bob, 'tea')).toEqual(members);
+  });
+
+  test('a stranger neither returns nor changes a rule', async () => {
+    const { ask, add, tracker, restart } = await meetWithKey();
+    await restart('bob');
+    expect(await ask(await add('eve'), 'join', { back: true, keyChanges: 9, secret: true })).toBe('TRACKER_GROUP_KEY');
+    expect(tracker().groups()).toMatchObject([{ access: 'key', secret: false, members: 2 }]);
+  });
+});
+
+test('a join whose response was lost does not undo a kick', async () => {
+  const { ann, add, world, execute } = await meet();
+  const eve = await add('eve');
+  const outcome = eve.client.join('tea', { timeoutMs: 60_000 }).catch((error: unknown) => error);
+  world.network.cut({ from: 'tracker', to: 'eve' });
+  await world.run(1_000);
+  await execute('kick', { nick: 'eve' });
+  await world.run(12_000);
+  world.network.heal();
+  await world.run(10_000);
+  expect(nicks(ann, 'tea')).toEqual(['ann', 'bob']);
+  expect(await outcome).toMatchObject({ code: 'TRACKER_NOT_MEMBER' });
+});
+
+test('the tracker drops a group with more absent members than records may wait for the disk', async () => {
+  const { add, ask, world, execute } = await meet({ config: { recordsWaitingMax: 64, sessionKeepMs: 7_000 } });
+  for (let index = 0; index < 33; index++) {
+    await ask(await add(`bot${index}`), 'join');
+    world.crash(`bot${index}`);
+    await world.run(500);
+  }
+  await world.run(10_000);
+  expect(await execute('drop')).toEqual({});
+});
+
+test('the tracker stops if too many records wait for a stalled disk', async () => {
+  const { world, tracker } = await meet({ config: { recordsWaitingMax: 64 } });
+  const server = tracker();
+  world.disk('tracker').setFaults({ slowMs: 60_000 });
+  for (let index = 0; index < 100; index++) {
+    server.execute({ do: 'motd', text: 'hello' }).catch(() => {});
+    await world.run(50);
+  }
+  await expect(server.execute({ do: 'groups' })).rejects.toMatchObject({ code: 'TRACKER_STOPPED' });
+});
+
 test.each([
   [2, ['ann', 'bob']],
   [1, []],

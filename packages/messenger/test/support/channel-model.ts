@@ -148,5 +148,5 @@ export function recreate(model: Model, { members, settings: { access, secret } }
   const key = members.get(first);
   model.channel = newChannel(first, key);
   Object.assign(model.channel.settings, { secret, access: access === 'key' && key === undefined ? 'invite' : access });
-  for (const [nick, own] of members) join(model, nick, own);
+  for (const [nick, own] of members) model.channel.members.set(nick, own === key ? own : undefined);
 }

@@ -2,6 +2,8 @@ import { defined, sanitizeText, type Address, type GrpError, type NodeId } from 
 import { foldName } from '../names.ts';
 import type { Succession } from '../succession.ts';
 import {
+  namedMembersMax,
+  shortKey,
   textLimits,
   type CommandBody,
   type GroupInfo,
@@ -151,9 +153,11 @@ export function expectGroup(groups: ClientGroups, request: CommandBody<'join'>):
 
 /** The command to join a group again with a new session. View numbers continue above the known ones. */
 export function rejoinOf({ key, limit, view, info }: ClientGroup): CommandBody<'join'> {
-  const { group, order, isis, secret } = info;
+  const { group, order, isis, secret, keyChanges } = info;
   const access = info.access === 'key' && key === undefined ? 'invite' : info.access;
-  return { group, order, access, secret, ...defined({ isis, key, limit }), after: view.number, back: true };
+  const members = view.members.slice(0, namedMembersMax).map((member) => shortKey(member.key));
+  const rules = { order, access, secret, ...defined({ isis, key, keyChanges, limit }) };
+  return { group, ...rules, members, after: view.number, back: true };
 }
 
 const settings = ['group', 'order', 'isis', 'access', 'keyChanges', 'moderated', 'secret', 'limit'] as const;

@@ -10,6 +10,8 @@ interface Credentials {
   /** It was in the group, and nothing but an outage has removed it. */
   readonly isMember: boolean;
   readonly hasKey: boolean;
+  /** The member that has recreated the group knows it as a member. */
+  readonly isExpected?: boolean;
 }
 
 type Admission = 'admitted' | 'TRACKER_BANNED' | 'TRACKER_GROUP_FULL' | 'TRACKER_GROUP_KEY' | 'TRACKER_INVITE_ONLY';
@@ -33,6 +35,7 @@ export function admissionOf(group: Group, person: Person, given: Credentials, me
   if (group.members.size + group.joining.size >= Math.min(places, membersMax)) return 'TRACKER_GROUP_FULL';
 
   if (!isNewcomer || access === 'open' || group.invited.has(person.folded)) return 'admitted';
+  if (given.isExpected === true) return 'admitted';
   if (access === 'key') return given.hasKey ? 'admitted' : 'TRACKER_GROUP_KEY';
   return access === 'allow' && isListed(allow, person) ? 'admitted' : 'TRACKER_INVITE_ONLY';
 }

@@ -20,6 +20,7 @@ import {
   rejoin,
 } from './membership.ts';
 import { departureKey, floorKey, groupKey, saveGroup, totalsKey, viewKey } from './records.ts';
+import { expectMembers } from './recreation.ts';
 import {
   groupInfo,
   isExpired,
@@ -131,6 +132,7 @@ export function joinOrCreate(tracker: TrackerState, actor: MemberActor, given: C
     if (command.create !== true) throw unknownGroup(command.group);
     const { group: name, order, isis, key, limit, secret, access = key === undefined ? 'open' : 'key' } = command;
     const made = makeGroup(tracker, actor, { group: name, access, ...defined({ order, isis, key, limit, secret }) });
+    if (command.back) expectMembers(made.group, command);
     const answer: Actor['answer'] = (body) => actor.answer({ ...body, ownerToken: made.ownerToken });
     return join(tracker, { ...actor, answer }, made.group, command);
   }

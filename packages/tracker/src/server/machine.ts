@@ -1,6 +1,8 @@
 import { defined, GrpError, type Machine, type Millis, type NodeId, type Wake } from '@grp/core';
 import { randomBytes, toBase64 } from '../encoding.ts';
 import { toWire, trackerError } from '../errors.ts';
+import { foldName } from '../names.ts';
+import type { Body } from '../ports.ts';
 import {
   lineBytesMax,
   safeMotd,
@@ -24,6 +26,7 @@ import {
   type Input,
   type MemberActor,
   type Reply,
+  type Session,
   type TrackerMachineOptions,
 } from './state.ts';
 import { commitViews } from './views.ts';
@@ -197,14 +200,24 @@ const commandRules: { readonly [Name in CommandName]: CommandRule<Name> } = {
 /** Responses that are kept for repeated commands. */
 const responsesMax = 16;
 
+/**
+ * Undefined: the command must run. The first response to a join may be outdated. So a member's join runs again for the
+ * present state, and keeps only its owner token. It does not undo a kick, a leave or a drop.
+ */
+function repeatedResponse(session: Session, id: number, command: Command): Body | undefined {
+  const first = session.answers.get(id);
+  if (first === undefined || command.do !== 'join' || first['error'] !== undefined) return first;
+  if (session.groups.has(foldName(command.group))) return undefined;
+  return { error: toWire(trackerError('TRACKER_NOT_MEMBER', { group: String(first['group']) })) };
+}
+
 function onCommand(tracker: TrackerState, connection: Connection, id: number, command: Command): void {
   const { session } = connection;
   const { limit } = commandRules[command.do];
   // The session that deduplicates this command, if any.
   const once = limit === 'join' || limit === 'change' ? session : undefined;
   if (once !== undefined) {
-    // A repeated join gets the present state, because its first response may be outdated. Only the owner token stays.
-    const given = command.do === 'join' ? undefined : once.answers.get(id);
+    const given = repeatedResponse(once, id, command);
     if (given !== undefined) tracker.send(connection, lineOf(id, given));
     if (given !== undefined || once.pending.has(id)) return;
     once.pending.add(id);

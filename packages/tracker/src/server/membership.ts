@@ -4,6 +4,7 @@ import { toWire, trackerError } from '../errors.ts';
 import type { CommandBody } from '../wire/messages.ts';
 import { admissionOf, isTargetOfBan } from './admission.ts';
 import { departureKey, forgetDeparture, saveDeparture, saveSession } from './records.ts';
+import { takeExpected } from './recreation.ts';
 import {
   groupInfo,
   Session,
@@ -42,6 +43,8 @@ export function join(tracker: TrackerState, actor: MemberActor, group: Group, co
   if (!session.groups.has(group.folded) && session.groups.size >= max)
     throw trackerError('TRACKER_LIMIT', { max, what: 'channels at a time' });
 
+  const isExpected = takeExpected(tracker, group, session, command);
+
   // Members learn whether their key is right, too, so their attempts count as well.
   const bucket = tracker.bucketOf(`guess/${session.host}`, guesses.burst);
   const retryAfterMs = bucket.wait(tracker.now, guesses);
@@ -64,7 +67,7 @@ export function join(tracker: TrackerState, actor: MemberActor, group: Group, co
 
   const departure = tracker.departures.get(departureKey(group.folded, session));
   const isMember = session.groups.has(group.folded) || (isReturn && departure !== undefined && isAbsent(departure));
-  const admission = admissionOf(group, session, { isMember, hasKey }, groupMembersMax);
+  const admission = admissionOf(group, session, { isMember, hasKey, isExpected }, groupMembersMax);
   if (admission === 'TRACKER_GROUP_KEY' && retryAfterMs > 0)
     throw trackerError('TRACKER_RATE', { what: 'wrong keys', retryAfterMs });
   if (admission !== 'admitted') {

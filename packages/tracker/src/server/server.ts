@@ -51,6 +51,8 @@ import type { Effect, Input } from './state.ts';
 /** How often the tracker checks that its files exist. It reads the whole journal every hour. */
 const checkIntervalMs = 10_000;
 const checksPerScrub = 360;
+/** How long `recordsWaitingMax` may be exceeded. One `drop` writes records for thousands of absent members. */
+const burstMs = 1_000;
 
 /** The ports of a tracker. */
 export interface TrackerPorts {
@@ -157,6 +159,7 @@ class TrackerServer implements Tracker {
   /** Responses to `#callers` that wait for the disk. */
   readonly #held = new Set<Extract<Effect, { type: 'answer' }>>();
   #durable = 0;
+  #belowLimitAt = 0;
   #phase: 'new' | 'starting' | 'running' | 'stopped' = 'new';
   #signer: Signer | undefined;
   #machine: TrackerMachine | undefined;
@@ -311,7 +314,10 @@ class TrackerServer implements Tracker {
   #persist({ record, key, value }: Extract<Effect, { type: 'persist' }>): void {
     if (this.#journal === undefined) return this.#onDurable(record);
     this.#journal.put(record, key, value);
-    if (this.#journal.waitingCount > this.#config.recordsWaitingMax)
+
+    const now = this.#clock.now();
+    if (this.#journal.waitingCount <= this.#config.recordsWaitingMax) this.#belowLimitAt = now;
+    else if (now - this.#belowLimitAt > burstMs)
       this.#fail(trackerError('TRACKER_DISK', { problem: 'it has not responded for a long time' }));
   }
 

@@ -366,6 +366,7 @@ export interface Group {
   number: number;
   /** A view number that the tracker may have used and then forgotten. The next view gets a higher one. */
   forgottenNumber?: number;
+  founding?: Founding;
   /** When the current view began; -Infinity before the first one. */
   viewedAt: Millis;
   /** How many members joined or left with the current view. */
@@ -377,6 +378,15 @@ export interface Group {
   readonly leaving: Map<NodeId, Leaving>;
   readonly metrics: GroupTotals;
   emptySince: Stamp | undefined;
+}
+
+/** What the member knew that has recreated a group. It is not in the journal. */
+interface Founding {
+  /** The short keys of the members that have not returned yet. */
+  readonly expected: string[];
+  readonly view: number;
+  readonly keyChanges: number;
+  readonly keyHash: string | undefined;
 }
 
 /** When something began to age. */

@@ -58,6 +58,14 @@ export function safeMotd(text: string): string {
   return sanitizeText(text, { lengthMax: textLimits.motd, lines: true });
 }
 
+/** With 96 bits of each public key, the members of the largest channel fit into one line. */
+const shortKeyLength = 16;
+export const namedMembersMax = 256;
+
+export function shortKey(key: string): string {
+  return key.slice(0, shortKeyLength);
+}
+
 export const policyShape = {
   access: optional(accessField),
   key: optional(text(128, 1)),
@@ -128,6 +136,9 @@ export const commandShapes = {
     secret: optional(flag),
     /** True: the client was in the group with an earlier session, and knows of no removal. */
     back: optional(flag),
+    /** With `back`, for a tracker that has lost the group: the short keys of the last view, and the last `keyChanges`. */
+    members: optional(listOf(text(shortKeyLength), namedMembersMax)),
+    keyChanges: optional(numberField),
   },
   leave: { group: nameField, reason: optional(reasonField) },
   view: { group: nameField },
