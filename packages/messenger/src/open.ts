@@ -9,6 +9,7 @@ import {
   type Closable,
   type Listenable,
   type OpenOptions,
+  type Streams,
 } from '@grp/core';
 import {
   checkOptions,
@@ -138,7 +139,7 @@ async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
   });
   try {
     const plain = followName(network.streams, () => resolveTracker(wanted));
-    const streams = tls === undefined ? plain : tlsStreams({ streams: plain, client: tls });
+    const streams = tls === undefined ? plain : withTls(plain, tls, wanted);
     const messenger = createMessenger({
       ...given,
       logger,
@@ -173,6 +174,27 @@ async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
     await network.close();
     throw cause;
   }
+}
+
+/** The tracker's certificate may be for its address or for its name. Attempts take turns until one succeeds. */
+function withTls(streams: Streams, client: TlsClientOptions, tracker: string): Pick<Streams, 'dial'> {
+  const byAddress = tlsStreams({ streams, client });
+  const host = tryParseAddress(tracker, trackerPort)?.host;
+  if (host === undefined || isIP(host) !== 0 || client.servername !== undefined) return byAddress;
+
+  const byName = tlsStreams({ streams, client: { ...client, servername: host } });
+  let working: Streams | undefined;
+  let attempts = 0;
+  return {
+    dial(to, handlers, options) {
+      const chosen = working ?? (attempts++ % 2 === 0 ? byAddress : byName);
+      const onOpen = (): void => {
+        working = chosen;
+        handlers.onOpen?.();
+      };
+      return chosen.dial(to, { ...handlers, onOpen }, options);
+    },
+  };
 }
 
 async function socketAddresses(tracker: Address, given: string | undefined, advertise: string | undefined) {

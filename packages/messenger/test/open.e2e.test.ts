@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -34,4 +35,18 @@ test('each option of openMessenger takes effect', async () => {
   });
   await expect(open('eve', { signal: AbortSignal.abort(new Error('enough')) })).rejects.toThrow('enough');
   await expect(open('eve', { key } as never)).rejects.toMatchObject({ code: 'OPTION_UNKNOWN' });
+});
+
+test.each([
+  ['DNS:localhost', 'ready'],
+  ['IP:127.0.0.1', 'ready'],
+  ['DNS:other.test', 'stopped'],
+])('with a certificate for %s, a messenger of the tracker localhost is %s', async (name, state) => {
+  const request = `req -x509 -newkey ed25519 -nodes -subj /CN=tracker -addext subjectAltName=${name} -keyout - -out -`;
+  const pem = execFileSync('openssl', request.split(' '), { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
+  await using tracker = await openTracker({ bind: '127.0.0.1:0', tls: { cert: pem, key: pem } });
+  const address = tracker.address.replace('127.0.0.1', 'localhost');
+  await using ann = await openMessenger({ tracker: address, nick: 'ann', tls: { ca: pem } });
+  await ann.messenger.start({ timeoutMs: state === 'ready' ? 20_000 : 500 }).catch(() => {});
+  expect(ann.messenger.tracker.state).toBe(state);
 });
