@@ -80,7 +80,7 @@ const s3Subjects: readonly Subject[] = [
       createBucket: () => [{ name: freshBucket(), owner: 'ann' }, false],
       changeBucket: (_, name) => [name, () => ({})],
       withinQuota: [opaque({ name: 'photos', owner: 'ann', quota: 100 }), { bytes: 1 }, async () => {}],
-      removeBucket: async (access) => [await newBucket(access)],
+      removeBucket: async (access) => [await newBucket(access), {}],
       isEmpty: (_, name) => [name, true],
       ...without('keys', 'buckets'),
     },
