@@ -72,9 +72,10 @@ test('no variable and no file makes a removal recursive', async () => {
 
 test('all flags of 0.4.0 take shared values', () => {
   const later = [
+    'dfs:ls --removed',
     'dfs:put --skip-unchanged',
     'dfs:restore --no-s3-keys',
-    ...['dfs:rm', 'dfs:delete'].flatMap((id) => [`${id} --recursive`, `${id} --yes`]),
+    ...['dfs:rm', 'dfs:delete'].flatMap((id) => [`${id} --recursive`, `${id} --removed`, `${id} --yes`]),
   ];
   const undeclared = Object.entries(COMMANDS).flatMap(([id, { flags }]) =>
     Object.keys(flags).flatMap((flag) => (sharedEffect(id, flag) === undefined ? `${id} --${flag}` : [])),
