@@ -32,6 +32,8 @@ export interface EngineOptions extends Pick<Node, 'datagramBytes' | 'transmit'> 
   readonly self: Address | undefined;
   readonly settings: LinkSettings;
   readonly random: Random;
+  /** Such a peer may be busy although it sends no datagrams. */
+  readonly hasStream?: (peer: Address) => boolean;
 }
 
 /** A greeting that got a response and waits for the greeter's proof that it got the response. */
@@ -92,11 +94,13 @@ export class Engine {
   readonly #settings: LinkSettings;
   readonly #random: Random;
   readonly #node: Node;
+  readonly #hasStream: (peer: Address) => boolean;
   /** Undefined: this node announces no address, and ignores those of others. */
   readonly #self: Address | undefined;
   readonly #pending = new Map<Address, Pending>(); // the oldest first
 
-  constructor({ self, settings, random, datagramBytes, transmit }: EngineOptions) {
+  constructor({ self, settings, random, datagramBytes, transmit, hasStream = () => false }: EngineOptions) {
+    this.#hasStream = hasStream;
     this.#self = settings.announcesAddress ? self : undefined;
     this.#settings = settings;
     this.#random = random;
@@ -388,11 +392,12 @@ export class Engine {
     this.#node.settings.ackDelayMs = this.#settings.ackDelayMs * pace;
   }
 
-  /** Removes the peer that was silent for longest, unless messages to or from it are in progress. */
+  /** Removes the peer that was silent for longest, unless messages to or from it are in progress. Streams go last. */
   #evict(): boolean {
+    const heardAt = (peer: Peer): Millis => (this.#hasStream(peer.address) ? Infinity : peer.heardAt);
     let oldest: Peer | undefined;
     for (const peer of this.peers.values())
-      if (peer.isQuiet && (oldest === undefined || peer.heardAt < oldest.heardAt)) oldest = peer;
+      if (peer.isQuiet && (oldest === undefined || heardAt(peer) < heardAt(oldest))) oldest = peer;
     if (oldest === undefined) return false;
     this.forget(oldest.address);
     return true;

@@ -201,6 +201,7 @@ class LinkDriver implements OpenedLinks {
       datagramBytes,
       random,
       transmit: (to, packet) => transport.send(to, packet),
+      hasStream: (peer) => this.#streams?.has(peer) === true,
     });
     const user: LinkListeners = {
       deliver: (from, message) => {
@@ -235,7 +236,8 @@ class LinkDriver implements OpenedLinks {
     if (!(message instanceof Uint8Array)) checkValue('links.send', 'the message', message, is.bytes);
     if (this.#state !== 'open') return false;
     const peer = to as Address;
-    const isStreamed = this.#streams?.send(peer, message);
+    // The engine refuses and counts a message that is too long.
+    const isStreamed = message.length > this.maxPayloadBytes ? undefined : this.#streams?.send(peer, message);
     const isQueued = isStreamed ?? this.#engine.send(peer, message, this.#clock);
     if ((isStreamed === true || this.#engine.needsFlush) && !this.#isScheduled) this.#schedule();
     if (isStreamed === undefined && isQueued) this.#streams?.noteSent(peer, message.length);

@@ -64,6 +64,8 @@ const ackDelayMs = 20;
  */
 const silentMsMax = 1_500;
 const blockBytes = 65_536;
+/** What a full stream is still given. It aborts at 16 MiB by default, so the rest of a long message waits here. */
+const blockedBytesMax = 4_194_304;
 /** The sender of a group with 16 members uses about four for each of the others. */
 const freeBlocksMax = 64;
 
@@ -97,6 +99,10 @@ export class PeerStreams {
   send(to: Address, message: Uint8Array): boolean | undefined {
     const sender = this.#senders.get(to);
     return sender?.isOpen === true ? sender.send(message) : undefined;
+  }
+
+  has(peer: Address): boolean {
+    return this.#senders.has(peer) || this.#receivers.has(peer);
   }
 
   /** The two streams of a peer. */
@@ -212,8 +218,11 @@ class Sender {
   #rest: Uint8Array = new Uint8Array(0);
   readonly #freeBlocks: Block[];
   #block: Block;
-  /** How many bytes of the block have been written to the stream. */
+  /** How many bytes of the block have been flushed. */
   #flushed = 0;
+  /** Flushed parts of blocks that the stream has not been given yet, and their bytes. */
+  readonly #waiting: { readonly block: Block; readonly bytes: Uint8Array }[] = [];
+  #waitingBytes = 0;
   /** Bytes written since the stream's buffer was full. */
   #blockedBytes = 0;
   #isBlocked = false;
@@ -253,6 +262,10 @@ class Sender {
     return this.#isClosed ? 0 : this.#sentBytes - this.releasedBytes + this.#block.used - this.#flushed;
   }
 
+  get #isFull(): boolean {
+    return this.#blockedBytes + this.#waitingBytes >= this.#options.settings.queueBytesMax;
+  }
+
   /** The peer accepts messages on this stream, after the ticket. */
   sendTicket(): void {
     if (this.#ticket !== undefined && !this.isOpen) this.isOpen = this.#options.sendTicket(this.#peer, this.#ticket);
@@ -260,7 +273,7 @@ class Sender {
 
   /** Copies the message. False: the queue is full. */
   send(message: Uint8Array): boolean {
-    if (this.#blockedBytes >= this.#options.settings.queueBytesMax) {
+    if (this.#isFull) {
       this.isRefusing = true;
       return false;
     }
@@ -283,11 +296,14 @@ class Sender {
     const block = this.#block;
     const size = block.used - this.#flushed;
     if (size === 0) return;
+
+    block.writes++;
+    this.#waiting.push({ block, bytes: block.bytes.subarray(this.#flushed, block.used) });
+    this.#waitingBytes += size;
     this.#sentBytes += size;
-    const hasRoom = this.#write(block, block.bytes.subarray(this.#flushed, block.used));
     this.#flushed = block.used;
-    if (!hasRoom) this.#isBlocked = true;
-    if (this.#isBlocked) this.#blockedBytes += size;
+
+    this.#writeWaiting();
     if (this.#cancelWatch === undefined) this.#watch();
   }
 
@@ -302,17 +318,29 @@ class Sender {
     this.#cancelWatch?.();
   }
 
+  #writeWaiting(): void {
+    while (this.#blockedBytes < blockedBytesMax) {
+      const next = this.#waiting.shift();
+      if (next === undefined) return;
+
+      const { length } = next.bytes;
+      this.#waitingBytes -= length;
+      if (!this.#write(next.block, next.bytes)) this.#isBlocked = true;
+      if (this.#isBlocked) this.#blockedBytes += length;
+    }
+  }
+
   #write(block: Block, bytes: Uint8Array): boolean {
-    if (this.#stream.give === undefined) return this.#stream.write(bytes);
-    block.writes++;
-    return this.#stream.give(bytes, () => {
-      if (--block.writes > 0) return;
-      if (block !== this.#block) this.#freeBlock(block);
-      else if (this.#flushed === block.used) {
-        block.used = 0;
-        this.#flushed = 0;
-      }
-    });
+    if (this.#stream.give !== undefined) return this.#stream.give(bytes, () => this.#written(block));
+    const hasRoom = this.#stream.write(bytes);
+    this.#written(block);
+    return hasRoom;
+  }
+
+  #written(block: Block): void {
+    if (--block.writes > 0) return;
+    if (block !== this.#block) this.#freeBlock(block);
+    else if (this.#flushed === block.used) block.used = this.#flushed = 0;
   }
 
   #nextBlock(): void {
@@ -335,7 +363,8 @@ class Sender {
   #drained(): void {
     this.#isBlocked = false;
     this.#blockedBytes = 0;
-    if (!this.isRefusing) return;
+    this.#writeWaiting();
+    if (!this.isRefusing || this.#isFull) return;
     this.isRefusing = false;
     this.#options.listeners.writable(this.#peer);
   }

@@ -12,10 +12,17 @@ interface Node {
   readonly log: string[];
 }
 
-function streamWorld(options: { readonly seed?: number; readonly old?: string; readonly network?: object } = {}) {
+function streamWorld(
+  options: {
+    readonly seed?: number;
+    readonly old?: string;
+    readonly network?: object;
+    readonly guests?: readonly string[];
+  } = {},
+) {
   return createWorld<Node>({
     seed: options.seed ?? 1,
-    nodes: ['a', 'b'],
+    nodes: ['a', 'b', ...(options.guests ?? [])],
     ...(options.network && { network: options.network }),
     start: (host) => {
       const { clock, random } = host;
@@ -25,7 +32,7 @@ function streamWorld(options: { readonly seed?: number; readonly old?: string; r
         clock,
         random,
         defer: (run) => void clock.wakeAt(clock.now(), run),
-        config: { streamAfterBytes: 5_000, queueBytesMax: 100_000, maxPayloadBytes: 100_000 },
+        config: { streamAfterBytes: 5_000, queueBytesMax: 100_000, maxPayloadBytes: 100_000, peersMax: 2 },
       });
       const log: string[] = [];
       links.onReceive((_, message) => log.push(new TextDecoder().decode(message.subarray(0, 20)).trim()));
@@ -78,6 +85,28 @@ test('messages longer than a block arrive whole', async () => {
   await send(w, { count: 100, size: 90_000, perMs: 1 });
   await w.run(1_000);
   expect(w.node('b').log).toEqual(numbers(1, 100));
+});
+
+test('a stream refuses a message that is too long, and loses no other', async () => {
+  const w = streamWorld();
+  await send(w);
+  expect(w.node('a').links.send(w.address('b', port), new Uint8Array(100_001))).toBe(false);
+
+  await send(w, { from: 1_001, count: 10 });
+  await w.run(100);
+  expect(w.node('b').log).toEqual(numbers(1, 1_010));
+});
+
+test.each(['a', 'b'])('a new peer of %s replaces an idle one, and not the one with a stream', async (name) => {
+  const w = streamWorld({ guests: ['c', 'd'] });
+  await send(w);
+  w.node('c').links.send(w.address(name, port), bytesOf('guest'));
+  await send(w, { from: 1_001 });
+  w.node('d').links.send(w.address(name, port), bytesOf('guest'));
+  await send(w, { from: 2_001 });
+  await w.run(100);
+  expect(w.node('b').log.filter((line) => line !== 'guest')).toEqual(numbers(1, 3_000));
+  expect(w.node(name).log.filter((line) => line === 'guest')).toHaveLength(2);
 });
 
 test('a full stream refuses messages, and reports when it has room', async () => {

@@ -119,6 +119,28 @@ describe('a stream of messages both ways', () => {
   });
 });
 
+test('the longest message arrives over a stream that is busy with others', async () => {
+  const options = { hasStreams: true, config: { streamAfterBytes: 1 } };
+  const [a, b] = [await open(options), await open(options)];
+  const inDatagrams = (): number | undefined => a.links.stats().peers[0]?.messagesSent;
+  try {
+    await until(() => {
+      const before = inDatagrams();
+      return a.links.send(b.links.self, new Uint8Array(1)) && inDatagrams() === before;
+    }, 'a stream');
+
+    const log: (number | 'reset')[] = [];
+    a.links.onReset(() => log.push('reset'));
+    b.links.onReceive((_, { length }) => length > 1 && log.push(length));
+    const sizes = [4_000_000, a.links.maxPayloadBytes];
+    for (const size of sizes) expect(a.links.send(b.links.self, new Uint8Array(size))).toBe(true);
+    await until(() => log.length === 2 || log.includes('reset'), 'both messages');
+    expect(log).toEqual(sizes);
+  } finally {
+    await Promise.all([a.close(), b.close()]);
+  }
+});
+
 test('a killed process is refused or silent at once, and its next life begins with a reset', async () => {
   const { links: a, close } = await open({ network: { connect: true } });
   const start = async (bind: string): Promise<{ stop: () => Promise<void>; address: Address }> => {
