@@ -353,11 +353,7 @@ export class OrderingNode implements Ordering {
       case 'transmit':
         return this.#transmit(effect.to, effect.message);
       case 'deliver':
-        return this.#events.emit('deliver', this.#copies ? effect.deliveries.map(withOwnBytes) : effect.deliveries);
-      case 'skip': {
-        const { view, sender, sequence, position } = effect.delivery;
-        return this.#logger.log('info', 'ordering.skipped', { view, sender, sequence, position });
-      }
+        return this.#deliver(effect.deliveries, effect.skipped);
       case 'install': {
         const { installed } = effect;
         const { number: view, members } = installed.view;
@@ -382,6 +378,14 @@ export class OrderingNode implements Ordering {
         this.#settle(effect.sequence);
         return this.#events.emit('settled', { sequence: effect.sequence });
     }
+  }
+
+  #deliver(deliveries: readonly Delivery[], skipped: Delivery | undefined): void {
+    if (skipped !== undefined) {
+      const { view, sender, sequence, position } = skipped;
+      this.#logger.log('info', 'ordering.skipped', { view, sender, sequence, position });
+    }
+    if (deliveries.length > 0) this.#events.emit('deliver', this.#copies ? deliveries.map(withOwnBytes) : deliveries);
   }
 
   #reportUnsettled(to: number): void {

@@ -368,9 +368,8 @@ export type Input =
 export type Effect =
   /** Send the message to each of these peers. */
   | { readonly type: 'transmit'; readonly to: readonly Address[]; readonly message: Message }
-  | { readonly type: 'deliver'; readonly deliveries: readonly Delivery[] }
-  /** The group has ordered a message again that this member delivered before it was away. It needs no action. */
-  | { readonly type: 'skip'; readonly delivery: Delivery }
+  /** `skipped` comes before the others and needs no action: this member delivered that message before it was away. */
+  | { readonly type: 'deliver'; readonly deliveries: readonly Delivery[]; readonly skipped?: Delivery }
   | { readonly type: 'install'; readonly installed: InstalledView }
   /** A flush has started. Until `install`, only messages of the last view are delivered. */
   | { readonly type: 'flush'; readonly number: number }

@@ -152,17 +152,19 @@ function deliverRun(state: MemberState, { view }: Epoch, { rank, first, payloads
   const { effects, counters } = state;
   const { id: sender } = view.members[rank] as OrderingMember;
   const mayRepeat = state.deliveredApart.has(sender);
+  let last = effects.at(-1);
+  if (last?.type !== 'deliver') effects.push((last = { type: 'deliver', deliveries: [] }));
+  let deliveries = last.deliveries as Delivery[];
+
   let sequence = first;
   for (const payload of payloads) {
     const delivery = { view: view.number, sender, sequence: sequence++, position: ++state.position, payload };
     if (mayRepeat && isDuplicate(state, delivery)) {
-      effects.push({ type: 'skip', delivery });
-      continue;
+      deliveries = [];
+      effects.push({ type: 'deliver', deliveries, skipped: delivery });
+    } else {
+      deliveries.push(delivery);
+      counters.delivered++;
     }
-
-    const last = effects.at(-1);
-    if (last?.type === 'deliver') (last.deliveries as Delivery[]).push(delivery);
-    else effects.push({ type: 'deliver', deliveries: [delivery] });
-    counters.delivered++;
   }
 }
