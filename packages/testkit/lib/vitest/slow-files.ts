@@ -14,7 +14,7 @@ export const slowFiles: readonly string[] = [
   'packages/raft/test/{group,copies,learners,verdicts,damage,replica-check}.test.ts',
   // Large content, many files, many watches, and inputs at their limits
   'packages/dfs/test/{objects,master-bad-data}.test.ts',
-  'packages/dfs/test/nodejs/{chain,slow-clients}.test.ts',
+  'packages/dfs/test/nodejs/{chain,slow-clients,slow-lines}.test.ts',
   'packages/kv/test/watch-streams.test.ts',
   'packages/memberlist-wire/test/limits.test.ts',
   'packages/swim/test/hostile-streams.test.ts',
