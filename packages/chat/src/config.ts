@@ -29,9 +29,9 @@ export const clientConfig = defineConfig(
   {
     /** Timeout of a request, with all its attempts. It is longer than an election. */
     timeoutMs: setting(30_000, 'ms', [1, 3_600_000]),
-    /** Time for one server to respond. A search, and a call with a password, get four times as long. */
+    /** Time for one server to respond, counted from the last progress. A search, and a call with a password, get four times as long. */
     attemptMs: setting(2_000, 'ms', [10, 600_000]),
-    /** How long the client waits for one server before it also asks the next one. */
+    /** How long the client waits for a silent server before it also asks the next one. */
     hedgeMs: setting(failoverDefaults.hedgeMs, 'ms', [10, 60_000]),
     /** First pause before a request is repeated. */
     backoffMinMs: setting(failoverDefaults.backoffMinMs, 'ms', [1, 60_000]),

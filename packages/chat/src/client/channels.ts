@@ -2,6 +2,7 @@ import {
   type Clock,
   type Setback,
   failoverDefaults,
+  isSetback,
   parseAddress,
   GrpError,
   type ErrorKind,
@@ -33,6 +34,7 @@ import { connect } from 'node:net';
 import { knownError, specialHint } from '../errors.ts';
 import type { ChatVisitor } from '../ports.ts';
 import { trailers, visitorHeader } from '../server/status.ts';
+import { SendWindow } from './send-window.ts';
 
 /** A stream to a server, in both directions. */
 export type ConverseStream = ClientDuplexStream<ConverseRequest, ConverseResponse>;
@@ -105,14 +107,37 @@ export class Channels {
 
   /** Sends a request to one server. If another server may succeed, the result is a setback. Other errors are thrown. */
   async unary<Name extends MethodName>(
-    { server, method, request, token, visitor }: UnaryRequest<Name>,
+    call: UnaryRequest<Name>,
+    wait: AttemptOptions,
+  ): Promise<ResponseOf<Name> | Setback> {
+    const shape = methods[call.method][1] as unknown as Shape<RequestOf<Name>>;
+    const body = Buffer.from(encodeShape(shape, create(shape, call.request)));
+    const connection = this.#connection(call.server);
+    const { window } = connection;
+    const turn = window.enter(body.length, wait.signal);
+    let setback = turn && (await turn);
+    if (setback !== undefined) return setback;
+
+    try {
+      const outcome = await this.#send(connection, call, body, wait);
+      if (isSetback(outcome)) setback = outcome;
+      return outcome;
+    } finally {
+      if (setback !== undefined && !wait.signal.aborted && concernsAll(setback)) window.turnAway(setback);
+      window.leave(body.length, setback === undefined);
+    }
+  }
+
+  async #send<Name extends MethodName>(
+    connection: Connection,
+    { server, method, token, visitor }: UnaryRequest<Name>,
+    body: Buffer,
     { timeoutMs, signal, onProgress }: AttemptOptions,
   ): Promise<ResponseOf<Name> | Setback> {
-    const connection = this.#connection(server);
     const client = await connection.client();
     if (signal.aborted) return unreached(server, 'not asked any more');
     if (typeof client === 'string') return this.#logged(server, unreached(server, client));
-    const [name, requestShape, responseShape] = methods[method] as unknown as readonly [
+    const [name, , responseShape] = methods[method] as unknown as readonly [
       name: string,
       request: Shape<RequestOf<Name>>,
       response: Shape<ResponseOf<Name>>,
@@ -124,9 +149,9 @@ export class Channels {
     return new Promise((resolve, reject) => {
       const call = client.makeUnaryRequest(
         `/${serviceName}/${name}`,
-        (message: RequestOf<Name>) => Buffer.from(encodeShape(requestShape, message)),
+        (bytes: Buffer) => bytes,
         (bytes) => read(responseShape, bytes),
-        create(requestShape, request),
+        body,
         metadataOf(token, this.#store.expectedAt(server), visitor),
         (error, response) => {
           signal.removeEventListener('abort', onAbort);
@@ -274,6 +299,11 @@ function read<Response>(shape: Shape<Response>, bytes: Buffer): Response {
   return response;
 }
 
+/** The server is silent or does not lead, whatever the request was. */
+function concernsAll({ outcome, leader }: Setback): boolean {
+  return outcome !== 'refused' || leader !== undefined;
+}
+
 function unreached(server: string, problem: string): Setback {
   return { type: 'setback', outcome: 'unreached', problem: `${server}: ${problem}` };
 }
@@ -300,6 +330,7 @@ interface ConnectionOptions {
  * itself has no timeout for a connection, waits longer after each attempt, and does not look up host names again.
  */
 class Connection {
+  readonly window: SendWindow;
   readonly reads = new GrpcReads();
   readonly #options: ConnectionOptions;
   #client: Client | undefined;
@@ -311,6 +342,7 @@ class Connection {
 
   constructor(options: ConnectionOptions) {
     this.#options = options;
+    this.window = new SendWindow(options.clock);
   }
 
   /** Returns a connected client for a new request, or why there is none. */
@@ -334,6 +366,7 @@ class Connection {
   }
 
   close(): void {
+    this.window.turnAway(unreached(this.#options.server, 'the connection was closed'));
     this.#client?.close();
     this.#client = undefined;
   }
