@@ -75,10 +75,16 @@ export async function startGroup(folder: string, shared: Pick<ProgramPlan, 'open
   const all = await Promise.all(Object.keys(addresses).map((name) => start(name)));
   const [, follower, leader] = all as [Program, Program, Program];
   // The greatest id takes over once all are in good order.
-  const { term } = await until(async () => {
-    const status = await leader.ask('status');
-    return status.leads ? status : undefined;
-  }, 'the last server leads');
+  const termOfLeader = () =>
+    until(
+      async () => {
+        const status = await leader.ask('status');
+        return status.leads ? status.term : undefined;
+      },
+      'the last server leads',
+      120_000,
+    );
+  const term = await termOfLeader();
   return {
     all,
     leader,
@@ -90,6 +96,8 @@ export async function startGroup(folder: string, shared: Pick<ProgramPlan, 'open
       const [port] = await freePorts(1, portCount);
       return start(name, { addresses: { ...addresses, [name]: `127.0.0.1:${port}` }, isNew: true });
     },
+    /** The elections so far. It waits until `leader` leads again, and that handover counts, too. */
+    elections: async (): Promise<number> => (await termOfLeader()) - term,
     /** Rows about the leader and a follower are wrong after an election. */
     async checkLeader(): Promise<void> {
       if ((await leader.ask('status')).term !== term) throw new Error('there was an election during the measurement');

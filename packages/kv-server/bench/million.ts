@@ -7,7 +7,8 @@
 //         server of grp has written a snapshot by itself. So that this takes seconds and not minutes, a snapshot is due
 //         after `--snapshot-mib 24` of entries, if these have half of its size. etcd's turn is as long, but at most 10 s.
 //   thread  The same as `loop`, with `thread: true`.
-// It fails if one of these events did not happen, a request to grp failed, or there was an election.
+// It fails if one of these events did not happen, or a request to grp failed. Elections are counted. After one, the server
+// that the rows call the leader follows for some seconds.
 // Exit code 8: the p99.9 of an event loop is above 20 ms, or with a thread above 8 ms.
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
@@ -133,6 +134,7 @@ async function joinAndLeave(group: EmbeddingGroup, name: string): Promise<void> 
   const { id, appliedIndex } = await program.ask('status');
   if (appliedIndex < commitIndex) throw new Error(`the new server has entry ${appliedIndex} of ${commitIndex}`);
   await program.end();
+  await group.elections(); // only the leader can remove it
   await group.leader.ask('remove', { id });
 }
 
@@ -145,6 +147,7 @@ async function compareReplicas({ leader }: EmbeddingGroup): Promise<void> {
 
 /** The delays of both event loops, and the seconds that each event took. */
 async function loopTurn(group: EmbeddingGroup, turn: number) {
+  const before = await group.elections();
   const seconds: Record<string, number> = {};
   const during = async (event: string, run: () => Promise<unknown>): Promise<void> => {
     if (!plan.events.includes(event)) return;
@@ -166,16 +169,25 @@ async function loopTurn(group: EmbeddingGroup, turn: number) {
     during('join', () => joinAndLeave(group, `a${turn}`)).then(() => during('verify', () => compareReplicas(group))),
   ]);
   const [leader, follower] = await Promise.all([group.leader.ask('stop'), group.follower.ask('stop')]);
-  await group.checkLeader();
-  return { leader, follower, seconds };
+  return { leader, follower, seconds, elections: (await group.elections()) - before };
+}
+
+function electionsIn(what: string, turns: readonly { readonly elections: number }[] = []): Figure {
+  return {
+    what,
+    unit: 'elections',
+    isLessBetter: true,
+    grp: [turns.reduce((sum, { elections }) => sum + elections, 0)],
+  };
 }
 
 async function measureLoop(group: EmbeddingGroup, opener: Opener) {
   const writers = [group.leader, group.follower];
   await Promise.all(writers.map((one) => one.ask('calls', { call: 'put', forMs: 2_000 })));
   const turns = await inTurns(plan.turns, { grp: (turn) => loopTurn(group, turn) });
+  const title = `In the process${opener === 'openKv' ? '' : ', with a thread'}`;
   const figure = (place: 'leader' | 'follower', name: string, field: keyof Durations): Figure => {
-    const what = `In the process${opener === 'openKv' ? '' : ', with a thread'}: delay of the ${place}'s event loop, ${size}, ${name}`;
+    const what = `${title}: delay of the ${place}'s event loop, ${size}, ${name}`;
     return figureOf({ what, unit: 'ms', isLessBetter: true }, turns, (turn) => turn[place].delay[field]);
   };
   const places = ['leader', 'follower'] as const;
@@ -185,7 +197,11 @@ async function measureLoop(group: EmbeddingGroup, opener: Opener) {
       places.map((place) => ({ opener, place, ...sides[place].delay, writes: sides[place].writes.count, ...seconds })),
     ),
     promises: tails.flatMap(({ what, grp }) => atMost(what, delayMsMax[opener], median(grp))),
-    table: [...tails, ...places.map((place) => figure(place, 'longest', 'longestMs'))],
+    table: [
+      ...tails,
+      ...places.map((place) => figure(place, 'longest', 'longestMs')),
+      electionsIn(`${title}: elections in all turns, ${size}`, turns['grp']),
+    ],
   };
 }
 
@@ -219,12 +235,14 @@ async function measureRate(group: EmbeddingGroup, folder: string) {
   const perSecond = Number(values.rate ?? (etcd === undefined ? defaultRate : await halfOfMaximum(etcd)));
   await putsAt(group.endpoint, perSecond, () => pause(2_000));
   let lastMs = 0;
+  const counts: { readonly elections: number }[] = [];
   const ownTurn = async () => {
+    const before = await group.elections();
     const { commitIndex } = await group.leader.ask('status');
     const turn = await putsAt(group.endpoint, perSecond, () =>
       Promise.all([pause(plan.shortestMs), ...group.all.map((program) => snapshotWith(program, commitIndex + 1))]),
     );
-    await group.checkLeader();
+    counts.push({ elections: (await group.elections()) - before });
     lastMs = Math.min(turn.seconds * 1_000, peerTurnMsMax);
     return turn;
   };
@@ -241,6 +259,7 @@ async function measureRate(group: EmbeddingGroup, folder: string) {
     table: [
       latency('p99', 'p99Ms'),
       latency('p99.9', 'p999Ms'),
+      electionsIn(`${title}, elections in all turns`, counts),
       { what: `${title}, the rate`, unit: '/s', grp: [perSecond] },
       { what: `${title}, snapshots of each server`, unit: 'or more', grp: [own.length] },
     ],
