@@ -1,9 +1,11 @@
-// Three hosts in network namespaces, with a delay, loss or a limited rate between them. `network.ts` runs this in mount
+// Three hosts in network namespaces, with a delay, loss or a limited rate between them. `runSite` runs this in mount
 // and network namespaces of its own, so the machine sees nothing of them, and they end with the process.
 import { execFileSync, spawn, spawnSync, type ChildProcess, type StdioOptions } from 'node:child_process';
-import { on } from 'node:events';
+import { on, once } from 'node:events';
 import { mkdirSync } from 'node:fs';
 import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
 import { until } from '@grp/testkit/until';
 
 /** What the network does to packets between two hosts. */
@@ -15,7 +17,7 @@ export interface Link {
 
 export const hosts: readonly number[] = [1, 2, 3];
 /** This process, when it is a host like the others. */
-const client = 4;
+export const client = 4;
 const network = '10.78.0';
 /** A second network without delay. By it, this process reaches each host as if it ran there. */
 const nearNetwork = '10.78.1';
@@ -23,6 +25,19 @@ const switchSpace = 'grp-switch';
 
 export function addressOf(host: number): string {
   return `${network}.${host}`;
+}
+
+/** Runs a script in new namespaces, with the plan as its argument. Returns its output, or undefined if it has failed. */
+export async function runSite(script: URL, plan: object, signal: AbortSignal): Promise<string | undefined> {
+  const spaces = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
+  const command = [process.execPath, ...process.execArgv, fileURLToPath(script), JSON.stringify(plan)];
+  const site = spawn('unshare', [...spaces, ...command], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+    signal,
+    killSignal: 'SIGKILL',
+  });
+  const [output, [code]] = await Promise.all([text(site.stdout), once(site, 'close')]);
+  return code === 0 ? output : undefined;
 }
 
 /** Starts a program on a host. */
@@ -37,16 +52,52 @@ export interface Layout {
   setLink(link: Link): Promise<void>;
 }
 
-/** Connects the hosts. @param megabits the most that each host can send */
-export async function layOut(megabits?: number): Promise<Layout> {
+function addSpaces(): void {
   mkdirSync('/run/netns', { recursive: true });
   run('mount -t tmpfs none /run/netns');
   run(`ip netns attach ${spaceOf(client)} ${process.pid}`);
   for (const space of [switchSpace, ...hosts.map(spaceOf)]) run(`ip netns add ${space}`);
   for (const bridge of ['far', 'near']) run(`ip -n ${switchSpace} link add ${bridge} up type bridge mcast_snooping 0`);
+  for (const host of [...hosts, client]) run(`ip -n ${spaceOf(host)} link set lo up`);
+}
+
+/** Connects the hosts and this process by one network without delay. */
+export function layOutCables(): void {
+  addSpaces();
+  for (const host of [...hosts, client]) {
+    addCable(host, 'far');
+    plugIn(host, 'far', addressOf(host));
+  }
+}
+
+/** Limits the cables of these hosts in both directions, with a queue of 100 ms. Undefined ends the limit. */
+export function limitLines(some: readonly number[], megabits: number | undefined): void {
+  const queue =
+    megabits === undefined
+      ? 'tbf rate 10gbit burst 1m latency 100ms'
+      : `tbf rate ${megabits}mbit burst 8k latency 100ms`;
+  for (const host of some) {
+    run(`tc -n ${spaceOf(host)} qdisc replace dev far${host} root ${queue}`);
+    run(`tc -n ${switchSpace} qdisc replace dev far-port${host} root ${queue}`);
+  }
+}
+
+/** Without its plug, the packets of a host vanish. */
+export function setPlugged(host: number, isPlugged: boolean): void {
+  run(`ip -n ${switchSpace} link set far-port${host} ${isPlugged ? 'master far' : 'nomaster'}`);
+}
+
+/** The bytes that the limited cables have carried to all hosts, with all headers. */
+export function receivedBytes(): number {
+  const queues = JSON.parse(run(`tc -n ${switchSpace} -s -json qdisc show`)) as { kind: string; bytes: number }[];
+  return queues.reduce((sum, { kind, bytes }) => sum + (kind === 'tbf' ? bytes : 0), 0);
+}
+
+/** Connects the hosts. @param megabits the most that each host can send */
+export async function layOut(megabits?: number): Promise<Layout> {
+  addSpaces();
   const delayer = hasNetem() ? 'netem' : 'wirefilter';
   for (const host of [...hosts, client]) {
-    run(`ip -n ${spaceOf(host)} link set lo up`);
     addCable(host, 'near');
     plugIn(host, 'near', `${nearNetwork}.${host}`);
     if (delayer === 'wirefilter') await addRelay(host);

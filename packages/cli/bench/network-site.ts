@@ -18,6 +18,7 @@ import {
   startEtcd,
   startGrp,
   startSerf,
+  termsOf,
   type Members,
   type Said,
   type Store,
@@ -208,13 +209,6 @@ async function falseAlarms({ grp, etcd, serf }: Watched, minutes: number) {
     etcd: etcd && { elections: (await etcd.term()) - (before.etcd ?? 0) },
     serf: serf && { suspicions: count(serf, 'swim.suspect'), falseFailures: count(serf, 'swim.down') },
   };
-}
-
-/** The sum of the latest terms of all Raft groups. Each election raises it. */
-function termsOf(said: readonly Said[]): number {
-  const roles = said.filter(({ event }) => event === 'raft.role');
-  const groups = [...Map.groupBy(roles, ({ group }) => group).values()];
-  return groups.reduce((sum, lines) => sum + Math.max(...lines.map(({ term = 0 }) => term)), 0);
 }
 
 /** Stops the process on the first host. Returns the time until both others have declared it failed. */

@@ -48,7 +48,7 @@ export function nameOf(host: number): string {
 }
 
 /** Nodes with a cluster key. */
-export async function startGrp(folder: string, roles: string, logLevel: 'info' | 'debug' = 'info') {
+export async function startGrp(folder: string, roles: string, logLevel: 'info' | 'debug' = 'info', config?: object) {
   const token = randomBytes(24).toString('hex');
   const secret = (name: string, text: string): string => {
     writeFileSync(join(folder, name), text, { mode: 0o600 });
@@ -56,6 +56,7 @@ export async function startGrp(folder: string, roles: string, logLevel: 'info' |
   };
   const secrets = ['--key-file', secret('key', clusterKey.toString('base64')), '--token-file', secret('token', token)];
   const cluster = [
+    ...(config === undefined ? [] : ['--config', secret('config.json', JSON.stringify(config))]),
     '--role',
     roles,
     '--expect',
@@ -82,6 +83,8 @@ export async function startGrp(folder: string, roles: string, logLevel: 'info' |
     token,
     said,
     get,
+    post: (host: number, path: string) =>
+      askHttp(`http://${addressOf(host)}:7953${path}`, { method: 'POST', body: '{}', headers }),
     /** Whether a write through this host has succeeded. */
     async put(host: number): Promise<boolean> {
       return (await askHttp(`http://${addressOf(host)}:7953/v1/kv/put`, { ...putRequest, headers })) !== undefined;
@@ -108,6 +111,13 @@ export async function startGrp(folder: string, roles: string, logLevel: 'info' |
   };
 }
 
+/** The sum of the latest terms of all Raft groups. Each election raises it. */
+export function termsOf(said: readonly Said[]): number {
+  const roles = said.filter(({ event }) => event === 'raft.role');
+  const groups = [...Map.groupBy(roles, ({ group }) => group).values()];
+  return groups.reduce((sum, lines) => sum + Math.max(...lines.map(({ term = 0 }) => term)), 0);
+}
+
 interface KvServer {
   readonly id: string;
   readonly leader: boolean;
@@ -126,10 +136,11 @@ interface EtcdStatus {
   readonly header: { readonly member_id: string };
   readonly leader?: string;
   readonly raftTerm: string;
+  readonly raftAppliedIndex: string;
 }
 
 /** With `hasTls`, its servers encrypt what they send to each other. Its clients never do, like those of grp. */
-export async function startEtcd(folder: string, { hasTls = false } = {}) {
+export async function startEtcd(folder: string, { hasTls = false, flags = [] as readonly string[] } = {}) {
   const [name, port, scheme] = hasTls ? ['etcd-tls', 3379, 'https'] : ['etcd', 2379, 'http'];
   const url = (host: number): string => `http://${addressOf(host)}:${port}`;
   const peerUrl = (host: number): string => `${scheme}://${addressOf(host)}:${port + 1}`;
@@ -138,15 +149,24 @@ export async function startEtcd(folder: string, { hasTls = false } = {}) {
     const own = ['--name', nameOf(host), '--data-dir', join(folder, `${name}-${host}`)];
     const clients = ['--listen-client-urls', url(host), '--advertise-client-urls', url(host)];
     const peers = ['--listen-peer-urls', peerUrl(host), '--initial-advertise-peer-urls', peerUrl(host)];
-    const command = ['etcd', ...own, ...clients, ...peers, ...cluster, ...(hasTls ? ['--peer-auto-tls'] : [])];
+    const command = [
+      'etcd',
+      ...own,
+      ...clients,
+      ...peers,
+      ...cluster,
+      ...flags,
+      ...(hasTls ? ['--peer-auto-tls'] : []),
+    ];
     return logged(host, command, join(folder, `${name}-${host}.log`));
   });
+  const statusOf = (host: number) =>
+    askHttp<EtcdStatus>(`${url(host)}/v3/maintenance/status`, { method: 'POST', body: '{}' });
   const leading = () =>
     until(
       async () => {
         for (const host of hosts) {
-          const request = { method: 'POST', body: '{}' };
-          const status = await askHttp<EtcdStatus>(`${url(host)}/v3/maintenance/status`, request);
+          const status = await statusOf(host);
           if (status !== undefined && status.leader === status.header.member_id) return { host, ...status };
         }
         return undefined;
@@ -159,6 +179,7 @@ export async function startEtcd(folder: string, { hasTls = false } = {}) {
     pids,
     leader: async () => `${addressOf((await leading()).host)}:${port}`,
     put: (host: number) => askHttp(`${url(host)}/v3/kv/put`, putRequest),
+    applied: async (host: number) => Number((await statusOf(host))?.raftAppliedIndex),
     term: async () => Number((await leading()).raftTerm),
   };
 }

@@ -6,13 +6,10 @@
 // A link is a round trip in ms, and after a slash the percentage of lost packets. --keep leaves the logs in --dir.
 // False alarms are counted for --minutes; with --table, they are not counted.
 // Needs Linux, root, iproute2, and either netem in the kernel or `wirefilter` (Debian's vde2). Exit code 8: a limit was missed.
-import { spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
+import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
-import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { atLeast, atMost, load, machineOf, round, type Promised } from '@grp/testkit/bench/measuring';
 import {
@@ -24,7 +21,7 @@ import {
   turnOptions,
   type Figure,
 } from '@grp/testkit/bench/turns';
-import { isPlain, type Link } from './network-hosts.ts';
+import { isPlain, runSite, type Link } from './network-hosts.ts';
 import type { SitePlan, SiteResult } from './network-site.ts';
 
 const { values } = parseArgs({
@@ -128,15 +125,8 @@ async function onSite<Part extends SitePlan['part']>(
     hasEtcd: hasPeer('etcd'),
     hasSerf: hasPeer('serf'),
   };
-  const script = fileURLToPath(new URL('./network-site.ts', import.meta.url));
-  const spaces = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
-  const site = spawn('unshare', [...spaces, process.execPath, ...process.execArgv, script, JSON.stringify(plan)], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-    signal: over.signal,
-    killSignal: 'SIGKILL',
-  });
-  const [output, [code]] = await Promise.all([text(site.stdout), once(site, 'close')]);
-  if (code !== 0) throw new Error(`The part ${part} has failed with ${names}. --keep leaves its logs.`);
+  const output = await runSite(new URL('./network-site.ts', import.meta.url), plan, over.signal);
+  if (output === undefined) throw new Error(`The part ${part} has failed with ${names}. --keep leaves its logs.`);
   const { delayer, results } = JSON.parse(output) as SiteResult<Part>;
   for (const { link, roundTripMs } of results)
     networks.push({

@@ -42,6 +42,7 @@ export const sections: readonly Section[] = [
   { name: 'refill', of: 'dfs', isLong: true },
   { name: 'backup', of: 'cli', isLong: true },
   { name: 'network', of: 'cli', isLong: true },
+  { name: 'slow-line', of: 'cli', isLong: true },
 ];
 
 /** One run of `all.ts`. */

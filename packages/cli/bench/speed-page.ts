@@ -38,9 +38,12 @@ export const pageRows: readonly (readonly [what: string, ...peers: string[]])[] 
   ['Start: node with 1,000,000 keys'],
   ['Start: node with 1,000,000 objects'],
   ["In the process: delay of the leader's event loop, 1,000,000 keys, longest"],
+  ['In the process: elections in all turns, 1,000,000 keys'],
   ['Files: refill a server with 16 files of 64 MiB'],
   ['RTT 1 ms: put, 1 client at the leader, latency', 'etcd with TLS'],
   ['RTT 80 ms: put, 1,000 clients', 'etcd'],
+  ['10 Mbit/s: put of 700 KB', 'etcd'],
+  ['1 Mbit/s: snapshot of 10 MB, bytes for each useful one', 'etcd'],
 ];
 
 /** The release, the machine and these rows, in Markdown. */
