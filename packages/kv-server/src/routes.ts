@@ -70,7 +70,7 @@ function checkStore(group: HostedGroup, { headers }: Pick<HttpRequest, 'headers'
 function watchAttempts(clock: Clock, hasLeader: () => boolean) {
   const open = new Map<unknown, () => boolean>();
   return {
-    onRequest({ headers: { 'grp-attempt': id }, raw }: HttpRequest, reply: HttpReply, done: () => void): void {
+    onRequest: ({ headers: { 'grp-attempt': id }, raw }: HttpRequest, reply: HttpReply, done: () => void): void => {
       if (id === undefined) return done();
 
       const { socket } = raw;

@@ -24,7 +24,7 @@ const mutants: readonly Mutant[] = [
     finds: 'election safety',
     rules: { votesWaitForDisk: false },
     kinds: ['aimed', 'crash', 'disk'],
-    from: 434,
+    from: 632,
   },
   {
     name: 'reads are answered before the first commit of the term',

@@ -1,8 +1,7 @@
 import { GrpError, type Clock } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import { retryUntil } from '@grp/core/edge';
-import { raftError } from '@grp/raft/protocol';
-import type { GroupLevel } from '@grp/raft/protocol';
+import { raftError, type GroupLevel } from '@grp/raft/protocol';
 import type { Impaired, Unready } from '../health/codes.ts';
 import type { RoleStop } from '../network/ports.ts';
 import { differenceWarning } from './group-reports.ts';
