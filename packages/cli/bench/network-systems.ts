@@ -133,10 +133,9 @@ function listsAll(list: MemberList | undefined): boolean {
 }
 
 interface EtcdStatus {
-  readonly header: { readonly member_id: string };
+  readonly header: { readonly member_id: string; readonly revision: string };
   readonly leader?: string;
   readonly raftTerm: string;
-  readonly raftAppliedIndex: string;
 }
 
 /** With `hasTls`, its servers encrypt what they send to each other. Its clients never do, like those of grp. */
@@ -179,7 +178,8 @@ export async function startEtcd(folder: string, { hasTls = false, flags = [] as 
     pids,
     leader: async () => `${addressOf((await leading()).host)}:${port}`,
     put: (host: number) => askHttp(`${url(host)}/v3/kv/put`, putRequest),
-    applied: async (host: number) => Number((await statusOf(host))?.raftAppliedIndex),
+    /** The revision of this host's replica. */
+    applied: async (host: number) => Number((await statusOf(host))?.header.revision),
     term: async () => Number((await leading()).raftTerm),
   };
 }
