@@ -2,7 +2,7 @@ import type { Address } from '@grp/core';
 import type { NodeState, StreamMessage } from '@grp/memberlist-wire';
 import { isKnownAlive, isOtherStart, onAlive, onDead, onSuspect } from './claims.ts';
 import { differences, exchangeLists, localList, type PushPull } from './exchange.ts';
-import { readMeta } from './members.ts';
+import { isLive, readMeta } from './members.ts';
 import { isRightlyAccused, noteJoiner } from './reachability.ts';
 import { noteHeardFailures } from './reconnect.ts';
 import { protocolSpoken, understands } from './rules.ts';
@@ -115,6 +115,7 @@ function mergeList(swim: SwimState, message: PushPull, exchange?: Exchange): str
   // A new member must not send the received list back as gossip, and what a comparison brings is known to many.
   const isKnown = exchange?.compares === true || (asked !== undefined && list.live().length === 0);
   const sender = asked === undefined ? undefined : list.at(asked);
+  const isNewHere = exchange?.join === true && (exchange.isFirst === true || !isOwnCluster(swim, nodes, exchange.to));
   for (const node of nodes) {
     const { name, incarnation, state } = node;
     const record = list.get(name);
@@ -128,8 +129,24 @@ function mergeList(swim: SwimState, message: PushPull, exchange?: Exchange): str
 
   noteHeardFailures(swim, message);
   // Only a new member skips earlier events. The other side may still receive events of the new member.
-  if (userState.length > 0) mergeSerfState(swim, userState, exchange?.isFirst === true, nodes);
+  if (userState.length > 0) mergeSerfState(swim, userState, isNewHere, nodes);
   return undefined;
+}
+
+/**
+ * Whether this node has been in the cluster of a seed before: it knows the seed, or one side misses a member that runs on
+ * the other. Other live members in both lists prove nothing, because the seed has just merged this node's list.
+ */
+function isOwnCluster(swim: SwimState, nodes: readonly NodeState[], seed: Address): boolean {
+  const { list, self, reconnect } = swim;
+  if (list.at(seed) !== undefined) return true;
+
+  return nodes.some((node, index) => {
+    if (node.name === self.name) return node.state !== 'alive' && isOwnRun(swim, node);
+    if (!isLiveState(node.state)) return false;
+    const record = list.get(node.name);
+    return record === undefined ? reconnect.heard.has(node.name) : index === 0 || !isLive(record.status);
+  });
 }
 
 /** A member that is dead in the peer's list only becomes a suspect here, so this node checks it itself. */

@@ -52,6 +52,41 @@ test('a first join skips earlier user events, and a rejoin skips none', async ()
   expect(heard).toEqual(['during']);
 });
 
+test('a later join to another cluster skips its earlier user events', async () => {
+  const pool = await new Pool().start('abc');
+  const { world } = await pool.start('xy', ['x']);
+  const heard: string[] = [];
+  world.node('b').on('user-event', ({ name }) => heard.push(name));
+  world.node('x').sendEvent('before');
+  world.crash('c');
+  await world.run(20_000);
+
+  void pool.join('b', ['x']);
+  await world.run(1_000);
+  world.node('x').sendEvent('after');
+  await world.run(60_000);
+  expect(heard).toEqual(['after']);
+});
+
+test('a rejoin through a member that has started meanwhile skips no user event', async () => {
+  const pool = await new Pool(1, { config: { healIntervalMs: 60_000 } }).start('abc');
+  const { world } = pool;
+  const heard: string[] = [];
+  world.node('c').on('user-event', ({ name }) => heard.push(name));
+  world.addNode('n');
+  world.network.partition(['c'], ['a', 'b', 'n']);
+  await world.run(15_000);
+  void pool.join('n', ['a']);
+  await world.run(1_000);
+  world.node('a').sendEvent('during');
+  await world.run(15_000);
+
+  world.network.heal();
+  void pool.join('c', ['n']);
+  await world.run(100);
+  expect(heard).toEqual(['during']);
+});
+
 describe('failures in the list of another member', () => {
   /** `x0` has failed a second ago, `x1` two seconds ago, and so on. */
   const failed = (count: number): NodeState[] =>
