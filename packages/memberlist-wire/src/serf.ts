@@ -14,7 +14,7 @@ export interface SerfMember {
   readonly address: Address;
   readonly tags: Readonly<Record<string, string>>;
   readonly status: 'none' | 'alive' | 'leaving' | 'left' | 'failed';
-  /** Six msgpack.bytes or none: the minimum, maximum and current version of the protocol, then of the delegate. */
+  /** Six bytes or none: the minimum, maximum and current version of the protocol, then of the delegate. */
   readonly versions: Uint8Array;
 }
 
@@ -118,7 +118,7 @@ const serfStatuses = ['none', 'alive', 'leaving', 'left', 'failed'] as const;
 /** Messages have timeouts in nanoseconds. */
 const nanosecondsPerMs = 1_000_000;
 
-/** The most names in a msgpack.list, which is also the most nodes in a push-pull exchange. */
+/** The most names in a list, which is also the most nodes in a push-pull exchange. */
 const namesMax = 1_048_576;
 
 const names = msgpack.list(msgpack.text, namesMax);
@@ -127,7 +127,7 @@ const names = msgpack.list(msgpack.text, namesMax);
 const tagMark = 0xff;
 
 /**
- * Encodes tags as the metadata of a member: a mark, then a map sorted by key. A member has room for 512 msgpack.bytes, which
+ * Encodes tags as the metadata of a member: a mark, then a map sorted by key. A member has room for 512 bytes, which
  * the caller must check.
  */
 export function encodeTags(tags: Readonly<Record<string, string>>): Uint8Array {
@@ -263,7 +263,7 @@ const slots: Codec<readonly SerfEvents[]> = {
   },
 };
 
-/** An empty msgpack.list is nil. */
+/** An empty list is nil. */
 const filters: Codec<readonly Uint8Array[]> = {
   ...msgpack.list(msgpack.view, namesMax),
   write(writer, values) {
