@@ -33,6 +33,8 @@ export class LeaseKeeper {
   /** Leases that got their whole time again after a freeze, and were not renewed since. */
   readonly #spared = new Set<bigint>();
   readonly #cancels: readonly Cancel[];
+  /** The times of the last ticks, oldest first: as many as `graceMs` has without a pause. */
+  readonly #ticks: Millis[] = [];
   #cancelTick: Cancel | undefined;
   #tickedAt: Millis;
   #term: number | undefined;
@@ -107,9 +109,14 @@ export class LeaseKeeper {
       this.#term = term;
       this.#noteAll();
     }
-    if (leading() && now >= this.#stalledUntil) {
+
+    // A leader that is paused every second never leaves its grace. So it ends the leases that were already due ten ticks
+    // ago, because their clients have had as many turns to reach it.
+    const earlier = this.#ticks.push(now) > graceMs / tickMs ? this.#ticks.shift() : undefined;
+    const dueAt = now >= this.#stalledUntil ? now : earlier;
+    if (leading() && dueAt !== undefined) {
       for (let count = 0; count < expiriesMax; count++) {
-        const id = this.#deadlines.takeDue(now);
+        const id = this.#deadlines.takeDue(dueAt);
         if (id === undefined) break;
         const lease = machine.state.leases.get(id);
         if (lease === undefined) continue;

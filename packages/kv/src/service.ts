@@ -267,7 +267,12 @@ export class KvService implements KvBackend {
   async *watch(range: WatchedRange, { signal }: WatchOptions = {}) {
     let { fromRevision } = range;
     if (fromRevision === undefined) {
-      await this.barrier(signal === undefined ? {} : { signal });
+      try {
+        await this.barrier(signal === undefined ? {} : { signal });
+      } catch (cause) {
+        if (signal?.aborted === true) return;
+        throw cause;
+      }
       fromRevision = this.revision + 1;
     }
     // Before the first line, because HTTP cannot report an error after it: the client would only connect again.

@@ -15,6 +15,23 @@ interface Barrier {
   readonly count: number;
   /** The keys of the processes that wait, as far as this one knows. */
   readonly waiting: Set<string>;
+  /** The keys with which this client has passed it the last time. */
+  readonly passed: ReadonlySet<string> | undefined;
+}
+
+/**
+ * For each client, `passed` of its last barriers by name. In a loop, a fast process is back before the others have
+ * deleted their keys. If it counted them again, it would pass the next round alone.
+ */
+const lastRounds = new WeakMap<Client, Map<string, ReadonlySet<string>>>();
+const lastRoundsMax = 1_000;
+
+function noteRound(client: Client, { name, waiting }: Barrier): void {
+  const rounds = lastRounds.get(client) ?? new Map<string, ReadonlySet<string>>();
+  rounds.delete(name);
+  lastRounds.set(client, rounds.set(name, waiting));
+  const [oldest = name] = rounds.keys();
+  if (rounds.size > lastRoundsMax) rounds.delete(oldest);
 }
 
 /**
@@ -24,6 +41,7 @@ interface Barrier {
 export async function waitForAll(client: Client, name: string, count: number, options: BarrierOptions): Promise<void> {
   const ttl = resolveTtl(options);
   const waiting = new Set<string>();
+  const barrier = { name, count, waiting, passed: lastRounds.get(client)?.get(name) };
   const timedOut = (): Error =>
     waiting.size === 0
       ? lateError(options.timeoutMs)
@@ -33,7 +51,7 @@ export async function waitForAll(client: Client, name: string, count: number, op
     const over = signal === undefined ? lease.signal : anySignal([signal, lease.signal]);
     const cancelWithdrawal = client.calls.onClose(() => void KvLease.end(lease));
     try {
-      if (await isReached(client.backend, { name, count, waiting }, lease.id, over)) return;
+      if (await isReached(client.backend, barrier, lease.id, over)) return noteRound(client, barrier);
     } catch (cause) {
       if (!over.aborted) throw cause;
     } finally {
@@ -50,7 +68,7 @@ export async function waitForAll(client: Client, name: string, count: number, op
 /** False: the signal has aborted, or the key of this process was deleted. */
 async function isReached(
   backend: KvBackend,
-  { name, count, waiting }: Barrier,
+  { name, count, waiting, passed }: Barrier,
   lease: bigint,
   signal: AbortSignal,
 ): Promise<boolean> {
@@ -59,7 +77,8 @@ async function isReached(
   const range = rangeOfKeys({ prefix: `${name}/` });
   const request = create(RangeRequest, { ...range, revision: BigInt(revision), keysOnly: true });
   const { value } = await backend.range(request, { signal });
-  for (const one of value.kvs) if (isQueued(name, one)) waiting.add(keyOf(one.key));
+  for (const one of value.kvs)
+    if (isQueued(name, one) && passed?.has(keyOf(one.key)) !== true) waiting.add(keyOf(one.key));
   if (waiting.size >= count) return true;
   for await (const { events } of backend.watch({ ...range, fromRevision: revision + 1 }, { signal }))
     for (const { type, kv } of events) {

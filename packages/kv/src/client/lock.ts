@@ -10,6 +10,7 @@ import { PutRequest, RangeRequest, type Event, type KeyValue } from '../messages
 import { againMs, codeOf, nextChange } from './following.ts';
 import { defaultTtl, KvLease, type Client, type KvLostEvent } from './lease.ts';
 import { lateError, timed, resolveTtl, resolveWaitMs, type LockOptions } from './options.ts';
+import { readPages } from './pages.ts';
 import { isQueued, type Queues, type Semaphore } from './queues.ts';
 import { rangeOfKeys, buildTxnRequest, type KvCondition } from './transactions.ts';
 
@@ -218,12 +219,29 @@ async function readQueue(
   options?: ReadOptions,
 ) {
   const range = rangeOfKeys({ prefix: `${name}/` });
-  for (let limit = count; ; limit *= 8) {
-    const request = { ...range, sortTarget: sortTargets.create, ...wanted, limit: BigInt(limit) };
-    const { revision, value } = await backend.range(create(RangeRequest, request), options);
-    const keys = value.kvs.filter((kv) => isQueued(name, kv));
-    if (keys.length >= count || value.kvs.length < limit) return { keys: keys.slice(0, count), revision, range };
+  const read = (request: Partial<RangeRequest>) => backend.range(create(RangeRequest, request), options);
+  try {
+    for (let limit = count; ; limit *= 8) {
+      const request = { ...range, sortTarget: sortTargets.create, ...wanted, limit: BigInt(limit) };
+      const { revision, value } = await read(request);
+      const keys = value.kvs.filter((kv) => isQueued(name, kv));
+      if (keys.length >= count || value.kvs.length < limit) return { keys: keys.slice(0, count), revision, range };
+    }
+  } catch (cause) {
+    if (codeOf(cause) !== 'KV_ANSWER_TOO_LARGE') throw cause;
   }
+
+  // The other keys exceed a response. Pages come in the order of the keys, so the queue is sorted here.
+  const unsorted = create(RangeRequest, { ...range, ...wanted, sortOrder: sortOrders.none, keysOnly: true });
+  const { revision, value: all } = await readPages(read, unsorted);
+  const sign = wanted.sortOrder === sortOrders.descending ? -1 : 1;
+  const queued = all
+    .filter((kv) => isQueued(name, kv))
+    .toSorted((a, b) => sign * Number(a.createRevision - b.createRevision));
+  const withValues = await Promise.all(
+    queued.slice(0, count).map(({ key }) => read({ key, revision: BigInt(revision) })),
+  );
+  return { keys: withValues.flatMap(({ value }) => value.kvs), revision, range };
 }
 
 /** The oldest key of an election, and the range of all its keys. */
@@ -235,7 +253,10 @@ export async function readLeader(backend: KvBackend, name: string, options?: Rea
 /** Resolves when the key before that of a lock's waiter was deleted, or may have been. */
 export async function oneDeleted(backend: KvBackend, { keys, range }: KeysBefore, signal: AbortSignal): Promise<void> {
   const watched = { ...range, key: (keys[0] as KeyValue).key, rangeEnd: new Uint8Array(0) };
-  if (!(await nextChange(backend, watched, { signal }, isDeletion))) signal.throwIfAborted();
+  if (await nextChange(backend, watched, { signal }, isDeletion)) return;
+  signal.throwIfAborted();
+  // A closed server still reads its replica, and ends each watch at once. The caller's loop would block the process.
+  backend.closed?.throwIfAborted();
 }
 
 function isDeletion({ type }: Event): boolean {

@@ -43,7 +43,8 @@ export async function readAll(
   }
 }
 
-async function readPages(read: Read, request: RangeRequest): Promise<AtRevision<readonly KeyValue[]>> {
+/** Returns the keys of a range in their order, at the revision of the first page. */
+export async function readPages(read: Read, request: RangeRequest): Promise<AtRevision<readonly KeyValue[]>> {
   const wanted = request.limit > 0n ? Number(request.limit) : Infinity;
   const kvs: KeyValue[] = [];
   let { key, revision } = request;

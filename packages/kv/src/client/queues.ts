@@ -35,9 +35,9 @@ interface Queue extends Semaphore {
   readonly unused: AbortController;
 }
 
-/** Whether a key belongs to a holder or waiter. Other keys can begin with the same name. */
+/** Whether a key belongs to a holder or waiter. Other keys can begin with the same name, such as `shard/0`. */
 export function isQueued(name: string, { key, lease }: KeyValue): boolean {
-  return keyOf(key) === keyOf(utf8(`${name}/${leaseText(lease)}`));
+  return lease !== 0n && keyOf(key) === keyOf(utf8(`${name}/${leaseText(lease)}`));
 }
 
 /** The semaphores for which a client waits. */

@@ -381,8 +381,9 @@ async function campaign(service: KvService, { name, lease: given, value }: Candi
     }
     signal.throwIfAborted(); // otherwise, the key would stay although nobody uses it
   } catch (cause) {
-    const request = create(kv.DeleteRangeRequest, { key });
-    await service.execute({ case: 'deleteRange', value: request }).catch(() => {}); // otherwise, it ends with the lease
+    // If the client has asked again meanwhile, the key belongs to that call, which may already hold the lock.
+    const request = buildTxnRequest({ if: [{ key: decodeText(key), revision }], do: [{ delete: decodeText(key) }] });
+    await service.execute({ case: 'txn', value: request }).catch(() => {}); // otherwise, it ends with the lease
     throw cause;
   }
   // The lease may have ended while this waited.

@@ -99,14 +99,19 @@ export class Responses {
 
 /** `events` of `WatchResponse`. */
 const eventsTag = bytesTag(11);
+/** Memory for encoded events. Without a limit, each watched value would stay twice, outside the store's budget. */
+const eventsBytesMax = 8_388_608;
+/** The memory of an encoded event besides its bytes. */
+const eventBytes = 250;
 
 /**
  * Encodes changes as `events` of a watch response. If several watches need the same fields of a change, it is encoded
  * once.
  */
 export class EventCodec {
-  readonly #plain = new WeakMap<Version, Uint8Array>();
-  readonly #withPrevious = new WeakMap<Version, Uint8Array>();
+  #plain = new WeakMap<Version, Uint8Array>();
+  #withPrevious = new WeakMap<Version, Uint8Array>();
+  #bytes = 0;
 
   encode(change: Version, withPrevious: boolean): Uint8Array {
     const known = withPrevious ? this.#withPrevious : this.#plain;
@@ -115,6 +120,13 @@ export class EventCodec {
     const event = encodeShape(Event, eventOf(change, withPrevious));
     const whole = new ByteWriter(16 + event.length).u8(eventsTag).bytes(event).finish();
     known.set(change, whole);
+
+    this.#bytes += whole.length + eventBytes;
+    if (this.#bytes > eventsBytesMax) {
+      this.#plain = new WeakMap();
+      this.#withPrevious = new WeakMap();
+      this.#bytes = 0;
+    }
     return whole;
   }
 }
