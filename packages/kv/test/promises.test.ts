@@ -58,9 +58,10 @@ test('encoded events are shared, but do not stay as long as their keys', () => {
   expect(codec.encode(first, false) === encoded).toBe(false);
 });
 
-test('locks and elections work if the other keys with their name exceed a response', async () => {
+test('locks, elections and barriers work if the other keys with their name exceed a response', async () => {
   const { kv } = oneServer({ answerBytesMax: 2_000 });
   for (let user = 0; user < 30; user++) await kv.put(`users/${user}`, 'ann');
+  await Promise.all([kv.barrier('users', 2), kv.barrier('users', 2)]);
   const election = kv.election('users');
   expect(await election.leader()).toBeUndefined();
 

@@ -1,12 +1,12 @@
 import { anySignal } from '@grp/core/compat';
 import { create } from '@grp/core/wire';
-import type { KvBackend } from '../backend.ts';
 import { eventTypes, keyOf, utf8 } from '../bytes.ts';
 import { kvError } from '../errors.ts';
 import { leaseText } from '../leases.ts';
 import { PutRequest, RangeRequest } from '../messages.ts';
 import { defaultTtl, KvLease, type Client } from './lease.ts';
 import { lateError, timed, resolveTtl, type BarrierOptions } from './options.ts';
+import { readAll } from './pages.ts';
 import { isQueued } from './queues.ts';
 import { rangeOfKeys } from './transactions.ts';
 
@@ -51,7 +51,7 @@ export async function waitForAll(client: Client, name: string, count: number, op
     const over = signal === undefined ? lease.signal : anySignal([signal, lease.signal]);
     const cancelWithdrawal = client.calls.onClose(() => void KvLease.end(lease));
     try {
-      if (await isReached(client.backend, barrier, lease.id, over)) return noteRound(client, barrier);
+      if (await isReached(client, barrier, lease.id, over)) return noteRound(client, barrier);
     } catch (cause) {
       if (!over.aborted) throw cause;
     } finally {
@@ -67,7 +67,7 @@ export async function waitForAll(client: Client, name: string, count: number, op
 
 /** False: the signal has aborted, or the key of this process was deleted. */
 async function isReached(
-  backend: KvBackend,
+  { backend, clock }: Client,
   { name, count, waiting, passed }: Barrier,
   lease: bigint,
   signal: AbortSignal,
@@ -76,9 +76,8 @@ async function isReached(
   const { revision } = await backend.execute({ case: 'put', value: create(PutRequest, { key, lease }) }, { signal });
   const range = rangeOfKeys({ prefix: `${name}/` });
   const request = create(RangeRequest, { ...range, revision: BigInt(revision), keysOnly: true });
-  const { value } = await backend.range(request, { signal });
-  for (const one of value.kvs)
-    if (isQueued(name, one) && passed?.has(keyOf(one.key)) !== true) waiting.add(keyOf(one.key));
+  const { value } = await readAll({ backend, clock }, request, { signal });
+  for (const one of value) if (isQueued(name, one) && passed?.has(keyOf(one.key)) !== true) waiting.add(keyOf(one.key));
   if (waiting.size >= count) return true;
   for await (const { events } of backend.watch({ ...range, fromRevision: revision + 1 }, { signal }))
     for (const { type, kv } of events) {
