@@ -322,18 +322,22 @@ export interface OpenedGroup<Message = Uint8Array> extends GroupHandle<Message>,
    * @throws GrpError GMS_NOT_VERIFIED, GMS_NOT_JOINED, GMS_NO_QUORUM, GMS_CLOSED
    */
   verify(options?: MulticastOptions): Promise<GroupVerification>;
+  /** Resolves when this member has ended: with GMS_STATE_REFUSED or GMS_BUG, or else with `undefined`. */
+  readonly closed: Closable['closed'];
+  /** Like `leave()`, at the end of a block with `await using`. */
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+/** The member that `openGroup` and `createGroup` return. A wrapper or a fake only needs to be an {@link OpenedGroup}. */
+export interface LocalGroup<Message = Uint8Array> extends OpenedGroup<Message> {
   /**
    * Declares members dead, so that a majority of the others continues with its state. One survivor's call is enough. Be sure
-   * that they have ended: if they continue behind a partition, there are two groups, which never merge.
+   * that they have ended, and that no member continues behind a partition: there would be two groups, which never merge.
    * @param members ids, or names that only one member has
    * @returns those that the view still has
    * @throws GrpError ARGUMENT_INVALID if this member is among them
    */
   down(members: readonly string[]): readonly GroupMember[];
-  /** Resolves when this member has ended: with GMS_STATE_REFUSED or GMS_BUG, or else with `undefined`. */
-  readonly closed: Closable['closed'];
-  /** Like `leave()`, at the end of a block with `await using`. */
-  [Symbol.asyncDispose](): Promise<void>;
 }
 
 /**

@@ -44,8 +44,8 @@ import type {
   GroupStatus,
   GroupVerification,
   JoinOptions,
+  LocalGroup,
   MulticastOptions,
-  OpenedGroup,
   Receipt,
   TypedGroupOptions,
   View,
@@ -78,10 +78,10 @@ import { OrderHash } from './order-hash.ts';
  * await group.join(['127.0.0.1:7947']);
  * await group.multicast(new TextEncoder().encode('hello'));
  */
-export function createGroup(ports: GroupPorts, options?: GroupOptions): OpenedGroup;
+export function createGroup(ports: GroupPorts, options?: GroupOptions): LocalGroup;
 /** With a codec, messages are values: `createGroup<Item>(ports, { codec: jsonCodec })`. */
-export function createGroup<Message>(ports: GroupPorts, options: TypedGroupOptions): OpenedGroup<Message>;
-export function createGroup(ports: GroupPorts, options: GroupOptions & Partial<TypedGroupOptions> = {}): OpenedGroup {
+export function createGroup<Message>(ports: GroupPorts, options: TypedGroupOptions): LocalGroup<Message>;
+export function createGroup(ports: GroupPorts, options: GroupOptions & Partial<TypedGroupOptions> = {}): LocalGroup {
   const checked = checkOptions('createGroup', ports, portChecks);
   return groupOf(checked, checkOptions('createGroup', options, optionChecks), () => Promise.resolve());
 }
@@ -91,8 +91,8 @@ export function groupOf<Message>(
   ports: GroupPorts,
   options: GroupOptions & Partial<TypedGroupOptions>,
   release: () => Promise<void>,
-): OpenedGroup<Message> {
-  return new GroupNode(ports, options, release) as OpenedGroup<Message>;
+): LocalGroup<Message> {
+  return new GroupNode(ports, options, release) as LocalGroup<Message>;
 }
 
 /** The clock and the settings of a member. An object that only wraps a member gets the defaults. */
@@ -131,7 +131,7 @@ interface Welcome {
   readonly cancel: Cancel;
 }
 
-class GroupNode implements OpenedGroup<unknown> {
+class GroupNode implements LocalGroup<unknown> {
   readonly self: GroupMember;
   readonly #ending = new Ending();
   readonly closed = this.#ending.closed;

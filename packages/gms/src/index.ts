@@ -26,6 +26,7 @@ export type {
   GroupVerification,
   JoinOptions,
   Links,
+  LocalGroup,
   MulticastOptions,
   OpenedGroup,
   QuorumRule,

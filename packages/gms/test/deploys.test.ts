@@ -1,6 +1,6 @@
 import { sleep } from '@grp/core';
-import { describe, expect, test } from 'vitest';
-import type { OpenedGroup } from '../src/index.ts';
+import { describe, expect, expectTypeOf, test } from 'vitest';
+import type { LocalGroup, OpenedGroup } from '../src/index.ts';
 import { Lists } from './support/lists.ts';
 import { Service } from './support/service.ts';
 import { outcome } from './support/world.ts';
@@ -64,7 +64,7 @@ describe('down()', () => {
   test('lets the old instance continue after the new one has crashed in its join', async () => {
     const lists = new Lists(['a', 'bad', 'next']);
     const { world } = lists;
-    const a = world.node('a') as OpenedGroup;
+    const a = world.node('a') as LocalGroup;
     await lists.form(['a']);
     void lists.join('bad', ['a']);
     await world.runUntil(() => lists.captures > 0);
@@ -93,6 +93,26 @@ describe('down()', () => {
     world.network.heal();
     await world.runUntil(() => world.names.every((name) => world.node(name).delivered.sequence === 1));
     expect(service.problems).toEqual(['x excluded', 'y excluded', 'z excluded']);
+  });
+
+  test('is not required of a wrapper or a fake', () => {
+    expectTypeOf<Omit<LocalGroup, 'down'>>().toExtend<OpenedGroup>();
+  });
+
+  test('lets all survivors finish their leave', async () => {
+    const service = new Service(['a', 'b', 'x', 'y', 'z']);
+    const { world } = service;
+    await service.form();
+    for (const name of ['x', 'y', 'z']) world.crash(name);
+    await world.run(4_000);
+    const leaves = Promise.all(['a', 'b'].map((name) => world.node(name).leave()));
+    await world.run(100);
+
+    const began = world.now;
+    world.node('a').down(['x', 'y', 'z']);
+    await service.result(leaves);
+    expect(service.problems).toEqual([]);
+    expect(world.now - began).toBeLessThan(1_000);
   });
 
   test('needs a majority of the others, and takes neither a shared name nor the own one', async () => {

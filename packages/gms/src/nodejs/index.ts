@@ -1,7 +1,7 @@
 /**
  * Opens a member of a group on the sockets of Node.js.
  *
- * {@link openGroup} returns an {@link OpenedGroup}, with which you join, multicast and listen.
+ * {@link openGroup} returns a {@link LocalGroup}, with which you join, multicast and listen.
  *
  * @module
  */
@@ -13,9 +13,9 @@ import { checkOpenOptions, keysCheck } from '@grp/transport-udp/internal';
 import { memberChecks, newMemberId } from '../checks.ts';
 import { groupOf } from '../group.ts';
 import { createHeartbeatDetector, heartbeatConfig, type HeartbeatConfig } from '../heartbeat.ts';
-import type { GroupOptions, OpenedGroup, TypedGroupOptions } from '../api.ts';
+import type { GroupOptions, LocalGroup, TypedGroupOptions } from '../api.ts';
 
-export type { OpenedGroup } from '../api.ts';
+export type { LocalGroup, OpenedGroup } from '../api.ts';
 
 /** The port of the role `gms`, for seeds without one. */
 const defaultPort = 7_947;
@@ -40,10 +40,10 @@ export interface OpenTypedGroupOptions extends OpenGroupOptions, TypedGroupOptio
  * await group.multicast({ item: 'milk' });
  * await group.leave();
  */
-export async function openGroup(options: OpenGroupOptions): Promise<OpenedGroup>;
+export async function openGroup(options: OpenGroupOptions): Promise<LocalGroup>;
 /** With a codec, messages are values. */
-export async function openGroup<Message>(options: OpenTypedGroupOptions): Promise<OpenedGroup<Message>>;
-export async function openGroup(options: OpenGroupOptions & Partial<OpenTypedGroupOptions>): Promise<OpenedGroup> {
+export async function openGroup<Message>(options: OpenTypedGroupOptions): Promise<LocalGroup<Message>>;
+export async function openGroup(options: OpenGroupOptions & Partial<OpenTypedGroupOptions>): Promise<LocalGroup> {
   const checks = {
     ...memberChecks,
     heartbeat: is.recordOf(is.anything),

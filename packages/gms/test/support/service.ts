@@ -6,14 +6,14 @@ import {
   createHeartbeatDetector,
   type GroupOptions,
   type JoinOptions,
-  type OpenedGroup,
+  type LocalGroup,
   type SeedResolver,
 } from '../../src/index.ts';
 
 const port = 7_947;
 
 /** A member like that of `openGroup`. */
-export type Instance = OpenedGroup & {
+export type Instance = LocalGroup & {
   readonly links: Links;
   /** The codes that `onError` got, and `excluded` for each such event. */
   readonly problems: string[];
