@@ -288,7 +288,9 @@ export class JobsMachine {
       // The starts of a run stand by for its attempt. Later ones must not pile up behind it.
       const isOwn = run.at === at || isRunOfStart(record, definition, job.schedule, at);
       if (record.paused === true) return !(isOwn && isHeld) && !takesRequest;
-      return !isOwn && definition.overlap === 'skip' && now >= at && (isHeld || awaitsRetry(run, now));
+      // A start of this time may have begun a missed run instead of its own.
+      const standsBy = isOwn || run.startedAt >= at;
+      return !standsBy && definition.overlap === 'skip' && now >= at && (isHeld || awaitsRetry(run, now));
     }
 
     if (throughOf(record) >= at) return true;

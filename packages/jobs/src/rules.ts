@@ -60,7 +60,7 @@ export function nextStep(policy: JobPolicy, situation: JobSituation): JobStep {
   const due = record.paused === true ? { next: Infinity } : dueRun(schedule, record, now, policy);
   if (isOpen(run)) {
     if (isHeld) return whileWorking(run, policy, situation);
-    return whileWaiting(run, policy.overlap === 'stop' ? due.next : Infinity, policy, situation);
+    return whileWaiting(run, stopTime(run, policy, situation), policy, situation);
   }
   // The job was removed during a run, which still works.
   if (isHeld) return waitForChange;
@@ -100,19 +100,22 @@ export function wouldPause(schedule: Schedule, record: JobRecord, now: Millis): 
   return through > now + onTimeMs && countRuns(schedule, now, through - 1) > 1 && !hasFixedTimes(record.cron);
 }
 
-/** This host or another works on the run. With `overlap: 'stop'`, it is asked to stop when a further run becomes due. */
-export function whileWorking(
-  run: JobRun,
-  policy: JobPolicy,
-  { record, schedule, now }: Pick<JobSituation, 'record' | 'schedule' | 'now'>,
-): JobStep {
-  if (policy.overlap !== 'stop' || run.stop === true || record.paused === true) return waitForChange;
+type JobTimes = Pick<JobSituation, 'record' | 'schedule' | 'now'>;
+
+/** With `overlap: 'stop'`, an open run ends when a further one becomes due. */
+function stopTime(run: JobRun, policy: JobPolicy, { record, schedule, now }: JobTimes): Millis {
+  if (policy.overlap !== 'stop' || record.paused === true) return Infinity;
 
   // A job that catches up has due runs all the time. They would stop each run at its start.
-  const stopAt = Math.max(
-    dueRun(schedule, record, now, policy).next,
-    schedule.next(Math.min(run.startedAt, now)) ?? Infinity,
-  );
+  return Math.max(dueRun(schedule, record, now, policy).next, schedule.next(Math.min(run.startedAt, now)) ?? Infinity);
+}
+
+/** This host or another works on the run. */
+export function whileWorking(run: JobRun, policy: JobPolicy, times: JobTimes): JobStep {
+  if (run.stop === true) return waitForChange;
+
+  const { record, now } = times;
+  const stopAt = stopTime(run, policy, times);
   if (stopAt <= now) return replaceWith({ ...record, run: { ...run, stop: true } });
   return waitUntil(stopAt);
 }

@@ -430,6 +430,35 @@ describe('policies together', () => {
     expect((await listRuns(kv, 'bill')).map(({ result }) => result)).toEqual(['ok', 'stopped', 'ok', 'ok', 'ok']);
   });
 
+  test.each(['a failure', 'a restart'])('runs that are still missed do not end a run after %s', async (event) => {
+    const { clock, kv, open } = await behind();
+    await until(clock, 8);
+    const options = { ...minutely, overlap: 'stop', missed: 'all', retries: 1 } as const;
+    const first = open('a');
+    first.schedule('bill', options, ({ signal }) => (event === 'a failure' ? broken() : sleep(clock, dayMs, signal)));
+    await clock.advance(1_000);
+    await first.close();
+
+    open('a').schedule('bill', options, () => {});
+    await clock.advance(30_000);
+    expect((await listRuns(kv, 'bill')).map(({ result }) => result)).toEqual(['ok', 'ok', 'ok', 'ok']);
+  });
+
+  test('a start stands by for the missed run that another start of its time has begun', async () => {
+    const { clock, kv, open } = await behind();
+    await until(clock, 8);
+    const options = { ...minutely, timeZone: 'UTC', overlap: 'skip', missed: 'all' } as const;
+    const [first, second] = [open('a'), open('b')];
+    void first.once('bill', options, ({ signal }) => sleep(clock, dayMs, signal)).catch(() => {});
+    await clock.advance(1_000);
+    void second.once('bill', options, () => {}).then(() => second.close());
+    await clock.advance(6_000);
+
+    await first.close();
+    await clock.advance(6_000);
+    expect((await listRuns(kv, 'bill'))[0]).toMatchObject({ host: 'b', attempt: 2, result: 'ok' });
+  });
+
   test('skipped starts end and are counted, while a start of the run stands by', async () => {
     const { clock, kv, open } = start();
     const ended: string[] = [];
