@@ -41,6 +41,9 @@ export class ContainerWriter {
   #unsyncedBytes = 0;
   #isBegun = false;
   #isDone = false;
+  /** Why the draft lacks bytes. Such a draft never gets the file's name, because it would replace good data. */
+  #spoiled: { readonly cause: unknown } | undefined;
+  #committing: Promise<void> | undefined;
 
   /** @throws GrpError STORAGE_TOO_LONG for more than 64 KiB of metadata */
   constructor(disk: Disk, { file, draft }: { readonly file: string; readonly draft: string }, label: ContainerLabel) {
@@ -57,6 +60,15 @@ export class ContainerWriter {
 
   async write(given: Uint8Array): Promise<void> {
     checkValue('write', 'bytes', given, is.bytes);
+    try {
+      await this.#write(given);
+    } catch (cause) {
+      this.#spoiled ??= { cause };
+      throw cause;
+    }
+  }
+
+  async #write(given: Uint8Array): Promise<void> {
     // The caller may fill its bytes again while the disk works.
     const isAtOnce = this.#isBegun && this.#filled + given.length <= chunkBytes;
     const bytes = isAtOnce ? given : new Uint8Array(given);
@@ -71,8 +83,13 @@ export class ContainerWriter {
     }
   }
 
-  /** Resolves when the file is synced and has its name. */
-  async commit(): Promise<void> {
+  /** Resolves when the file is synced and has its name. Further calls have the result of the first one. */
+  commit(): Promise<void> {
+    this.#committing ??= this.#commit();
+    return this.#committing;
+  }
+
+  async #commit(): Promise<void> {
     await this.#begin();
     if (this.#filled > 0) await this.#flush();
     const footer = new Uint8Array(footerBytes);
@@ -84,6 +101,11 @@ export class ContainerWriter {
     view.setUint32(20, crc32(footer, 0, 20), true);
     await this.#disk.append(this.#draft, footer);
     await this.#disk.sync(this.#draft);
+    if (this.#spoiled !== undefined) {
+      await this.#disk.remove(this.#draft).catch(() => {});
+      throw this.#spoiled.cause;
+    }
+
     await this.#disk.rename(this.#draft, this.#file);
     this.#isDone = true;
     await this.#disk.syncDirectory(this.#file.slice(0, this.#file.lastIndexOf('/')));
@@ -93,6 +115,8 @@ export class ContainerWriter {
   async abort(): Promise<void> {
     if (this.#isDone) return;
     this.#isDone = true;
+    const what = `file ${this.#draft}, because its writer was aborted`;
+    this.#spoiled ??= { cause: storageError('STORAGE_NOT_FOUND', { context: { what } }) };
     if (this.#isBegun) await this.#disk.remove(this.#draft).catch(() => {});
   }
 

@@ -187,7 +187,7 @@ export class LogWriter {
 
   /** Resolves when no write is running or waiting, or the disk turns out to be full. */
   async idle(): Promise<void> {
-    if (this.#isStopped || (this.#inFlight === undefined && this.#open === undefined)) return;
+    if (this.#isStopped || (this.#inFlight ?? this.#full[0] ?? this.#open) === undefined) return;
     await new Promise<void>((resolve) => (this.#onIdle = resolve));
   }
 

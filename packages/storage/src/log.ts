@@ -244,8 +244,10 @@ export class OpenLog implements Log, LogOwner {
     const image = this.#image;
     checkValue('log.truncate', 'from', from, wholeCheck);
     checkThat('log.truncate', 'from', from, from > image.compacted.index, 'after the last compacted entry');
-    const term = image.term(from - 1) ?? 0;
-    const ticket = this.#control({ type: frameTypes.truncate, index: from, term, payload: noPayload });
+    // With a higher index, the frame would say that the entries before it exist, and they would count as corrupt.
+    const index = Math.min(from, image.index.last + 1);
+    const term = image.term(index - 1) ?? 0;
+    const ticket = this.#control({ type: frameTypes.truncate, index, term, payload: noPayload });
     this.#cache.truncate(from);
     return ticket;
   }

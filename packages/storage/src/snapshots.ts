@@ -52,6 +52,8 @@ export class SnapshotStore implements Snapshots {
   #draftCount = 0;
   /** The steps of writers that are under way. */
   readonly #steps = new Set<Promise<void>>();
+  /** The newest commit of each index that is under way. */
+  readonly #commits = new Map<number, Promise<void>>();
   #isClosed = false;
 
   constructor(disk: Disk, folder: string) {
@@ -135,7 +137,7 @@ export class SnapshotStore implements Snapshots {
       write: (bytes) => this.#step(() => writer.write(bytes)),
       abort: () => this.#step(() => writer.abort()),
       commit: () =>
-        this.#step(async () => {
+        this.#commitInTurn(index, async () => {
           const held = this.#held;
           const isRepairing = held?.file === file && held.state !== undefined;
           if (isRepairing) held.state = 'overwritten';
@@ -152,6 +154,16 @@ export class SnapshotStore implements Snapshots {
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.allSettled(this.#steps);
+  }
+
+  /** Snapshots of one index share a file name. If both were renamed to it, the loser would remove the only file. */
+  #commitInTurn(index: number, commit: () => Promise<void>): Promise<void> {
+    const before = this.#commits.get(index);
+    const own = this.#step(() => before?.then(commit, commit) ?? commit());
+    this.#commits.set(index, own);
+    return own.finally(() => {
+      if (this.#commits.get(index) === own) this.#commits.delete(index);
+    });
   }
 
   async #step(work: () => Promise<void>): Promise<void> {

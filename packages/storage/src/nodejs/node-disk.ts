@@ -1,5 +1,5 @@
 import fs from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join, posix, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { GrpError, invariant, InvariantError, type Disk, unlessMissing } from '@grp/core';
 import { checkOptions, checkValue, is, type Check } from '@grp/core/edge';
@@ -242,7 +242,15 @@ async function syncFolders(folder: string): Promise<void> {
   if (entries !== undefined) await syncFolder(folder);
 }
 
+/** The names begin with the prefix as it is written. Example: `./log/` lists `./log/state`. */
 async function list(root: string, prefix: string): Promise<readonly string[]> {
+  const written = prefix.slice(0, prefix.lastIndexOf('/') + 1);
+  const plain = posix.normalize(`/${written}`).slice(1);
+  const names = await listPlain(root, plain + prefix.slice(written.length));
+  return written === plain ? names : names.map((name) => written + name.slice(plain.length));
+}
+
+async function listPlain(root: string, prefix: string): Promise<readonly string[]> {
   const found: string[] = [];
   const visit = async (below: string): Promise<void> => {
     for (const entry of (await listEntries(join(root, below))) ?? []) {
