@@ -1,6 +1,7 @@
 import { literalHeader, type Headers } from './http2/headers.ts';
 import type { Http2Stream, MemoryShare, StreamHandlers } from './http2/stream.ts';
 import { StatusError, status, trailersOf, type GrpcStatus } from './status.ts';
+import { constants } from 'node:buffer';
 import { setImmediate } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { gunzip, inflate } from 'node:zlib';
@@ -89,7 +90,7 @@ export class GrpcCall implements StreamHandlers {
     }
     try {
       this.#handlers = begin(this);
-      if (this.isOver) this.#handlers.onClose?.();
+      if (this.isOver) this.#close();
     } catch (cause) {
       this.fail(cause);
     }
@@ -162,7 +163,8 @@ export class GrpcCall implements StreamHandlers {
 
   onEnd(): void {
     const end = (): void => {
-      if (!this.isOver) this.#handlers?.onEnd?.();
+      if (this.#messages.isIncomplete) this.fail(refusal(status.INTERNAL, 'the request ends inside a message'));
+      else this.#notify('onEnd');
     };
     if (this.#unpacking === undefined) end();
     else this.#afterOthers(async () => end());
@@ -174,7 +176,15 @@ export class GrpcCall implements StreamHandlers {
   }
 
   onDrain(): void {
-    if (!this.isOver) this.#handlers?.onDrain?.();
+    this.#notify('onDrain');
+  }
+
+  #notify(event: 'onEnd' | 'onDrain'): void {
+    try {
+      if (!this.isOver) this.#handlers?.[event]?.();
+    } catch (cause) {
+      this.fail(cause);
+    }
   }
 
   /** Compressed messages take long, so other clients have their turn before each one. Later messages keep their order. */
@@ -215,7 +225,11 @@ export class GrpcCall implements StreamHandlers {
   #close(): void {
     this.isOver = true;
     this.#messages.close();
-    this.#handlers?.onClose?.();
+    try {
+      this.#handlers?.onClose?.();
+    } catch (cause) {
+      this.#options.errorOf(cause, this.path, this.peer); // too late for a status, but the program learns of it
+    }
   }
 }
 
@@ -274,6 +288,10 @@ class MessageReader {
     return bytes.length;
   }
 
+  get isIncomplete(): boolean {
+    return this.#bytes > 0;
+  }
+
   /** Drops an incomplete message. */
   close(): void {
     this.#options.memory.free(this.#bytes + this.#parts.length * partBytes);
@@ -308,7 +326,7 @@ async function decompressed(message: Buffer, encoding: string | undefined, maxOu
     throw new StatusError({ code: status.UNIMPLEMENTED, details, trailers });
   }
   try {
-    return await decompress(message, { maxOutputLength });
+    return await decompress(message, { maxOutputLength: Math.min(maxOutputLength, constants.MAX_LENGTH) });
   } catch (cause) {
     const isTooLong = (cause as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE';
     throw isTooLong

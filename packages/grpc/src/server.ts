@@ -93,7 +93,8 @@ export class GrpcServer {
   readonly #http1: HttpServer | undefined;
   readonly #turns: Turns;
   #cancelCheck: Cancel = () => {};
-  #onEmpty: () => void = () => {};
+  /** One for each `close` that waits. */
+  readonly #onEmpty: (() => void)[] = [];
 
   constructor(given: GrpcServerOptions) {
     const options = checkOptions('new GrpcServer', given, optionChecks);
@@ -139,11 +140,19 @@ export class GrpcServer {
     return { port };
   }
 
-  /** Sets the certificate for new connections. Open ones stay. Only for a server with the option `tls`. */
+  /**
+   * Sets the certificate for new connections. Open ones stay. Only for a server with the option `tls`. Without `ca`, the
+   * previous one stays.
+   */
   setTls(tls: GrpcServerTls): void {
     checkValue('setTls', 'tls', tls, tlsCheck);
-    this.#tls = tls;
-    for (const server of this.#servers) if ('setSecureContext' in server) server.setSecureContext(contextOf(tls));
+    const next = { cert: tls.cert, key: tls.key, ca: tls.ca ?? this.#tls?.ca };
+    for (const server of this.#servers) {
+      if (!('setSecureContext' in server)) continue;
+      server.setSecureContext(contextOf(next));
+      if (next.ca) Object.assign(server, clientCheck); // it is no part of the context
+    }
+    this.#tls = next;
   }
 
   /** The calls that have not ended. */
@@ -162,10 +171,10 @@ export class GrpcServer {
     if (this.#connections.size > 0) {
       await new Promise<void>((resolve) => {
         const cancel = clock.wakeAt(clock.now() + (graceMs ?? 0), resolve);
-        this.#onEmpty = () => {
+        this.#onEmpty.push(() => {
           cancel();
           resolve();
-        };
+        });
       });
     }
     for (const socket of this.#sockets) socket.destroy();
@@ -191,8 +200,8 @@ export class GrpcServer {
       socket.on('close', () => this.#sockets.delete(socket));
     });
     server.maxConnections = this.#options.connectionsMax ?? connectionsMaxDefault;
-    // A client without TLS or without a valid certificate.
-    server.on('tlsClientError', () => {});
+    // A client without TLS or without a valid certificate. After `handshakeMs`, Node.js leaves the socket open.
+    server.on('tlsClientError', (_: Error, socket: Socket) => void socket.destroy());
     server.listen({ host, port, exclusive: true }); // a worker of node:cluster would otherwise share the port
     await once(server, 'listening');
     // A connection that the system could not accept must not end the process.
@@ -228,7 +237,7 @@ export class GrpcServer {
     this.#connections.add(connection);
     socket.on('close', () => {
       this.#connections.delete(connection);
-      if (this.#connections.size === 0) this.#onEmpty();
+      if (this.#connections.size === 0) for (const notify of this.#onEmpty.splice(0)) notify();
     });
   }
 
@@ -242,8 +251,10 @@ export class GrpcServer {
   }
 }
 
+const clientCheck = { requestCert: true, rejectUnauthorized: true };
+
 function contextOf({ cert, key, ca }: GrpcServerTls) {
-  return { cert, key, ...(ca && { ca, requestCert: true, rejectUnauthorized: true }) };
+  return { cert, key, ...(ca && { ca, ...clientCheck }) };
 }
 
 /** The time for all connections of one address before others have their turn. */

@@ -127,11 +127,12 @@ export function reflection(descriptors: readonly Uint8Array[]): GrpcMethods {
 function decodeFile(bytes: Uint8Array) {
   const file = decodeShape(descriptor, bytes);
   invariant(file !== undefined, 'the descriptor of a file is valid');
-  const { name, package: prefix } = file;
-  const services = file.services.map((service) => `${prefix}.${service.name}`);
+  const { name } = file;
+  const prefix = file.package === '' ? '' : `${file.package}.`;
+  const services = file.services.map((service) => `${prefix}${service.name}`);
   const methods = file.services.flatMap((service) =>
-    service.methods.map((method) => `${prefix}.${service.name}.${method.name}`),
+    service.methods.map((method) => `${prefix}${service.name}.${method.name}`),
   );
-  const symbols = [...services, ...methods, ...file.messages.map((one) => `${prefix}.${one.name}`)];
+  const symbols = [...services, ...methods, ...file.messages.map((one) => `${prefix}${one.name}`)];
   return { bytes, name, services, symbols };
 }

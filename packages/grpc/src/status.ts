@@ -43,20 +43,23 @@ const succeeded = literalHeader('grpc-status', '0');
 
 /** Clients refuse responses with very long headers. */
 const detailsMax = 4_000;
+const escapedBytesMax = 6_000;
 
 /** The trailers that end a response. */
-export function trailersOf({ code, details, trailers = {} }: GrpcStatus): Buffer {
-  if (code === status.OK) return succeeded;
-  const all = { 'grpc-status': `${code}`, 'grpc-message': escaped(details.slice(0, detailsMax)), ...trailers };
+export function trailersOf({ code, details, trailers }: GrpcStatus): Buffer {
+  if (code === status.OK && trailers === undefined) return succeeded;
+  const message = code !== status.OK && { 'grpc-message': escaped(details.slice(0, detailsMax)) };
+  const all = { 'grpc-status': `${code}`, ...message, ...trailers };
   return Buffer.concat(Object.entries(all).map(([name, value]) => literalHeader(name, value)));
 }
 
 /** Keeps printable ASCII, and replaces other characters with their UTF-8 bytes in hexadecimal digits. */
 function escaped(text: string): string {
   let result = '';
-  for (const byte of Buffer.from(text)) {
-    const isPlain = byte >= 0x20 && byte <= 0x7e && byte !== 0x25;
-    result += isPlain ? String.fromCharCode(byte) : `%${byte.toString(16).toUpperCase().padStart(2, '0')}`;
+  for (const character of text) {
+    if (result.length >= escapedBytesMax) break;
+    const isPlain = character >= ' ' && character <= '~' && character !== '%';
+    result += isPlain ? character : Buffer.from(character).toString('hex').toUpperCase().replaceAll(/../g, '%$&');
   }
-  return result;
+  return result.replaceAll(/^ | $/g, '%20'); // HTTP/2 allows no space at either end of a value
 }

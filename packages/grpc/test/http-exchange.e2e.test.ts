@@ -79,3 +79,9 @@ test('a request beyond the memory of its client is refused, and frees what it he
   expect(await fetchStatus(500_000)).toBe(429);
   for (let round = 0; round < 10; round++) expect(await fetchStatus(100_000)).toBe(200);
 });
+
+test('cookies in several headers stay separate cookies', async () => {
+  const session = await open((request, response) => response.end(request.headers.cookie));
+  const headers: Record<string, string[]> = { cookie: ['a=1', 'b=2'] };
+  expect((await readResponse(session.request(headers))).body).toBe('a=1; b=2');
+});

@@ -5,6 +5,7 @@ import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { connect } from 'node:http2';
 import { request as httpsRequest } from 'node:https';
 import { connect as connectSocket } from 'node:net';
+import { TLSSocket } from 'node:tls';
 import { gzipSync } from 'node:zlib';
 import { systemClock, type Address } from '@grp/core';
 import {
@@ -16,10 +17,10 @@ import {
   type ClientOptions,
   type ServiceError,
 } from '@grpc/grpc-js';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { cert, key, nextCert, nextKey } from '@grp/testkit/certificate';
 import type { CallHandlers, GrpcCall } from '../src/call.ts';
-import { Health } from '../src/services.ts';
+import { Health, reflection } from '../src/services.ts';
 import { StatusError } from '../src/status.ts';
 import { GrpcServer, type GrpcServerOptions } from '../src/server.ts';
 
@@ -324,4 +325,76 @@ test('HTTP/1.1 gets a response on the same port, with and without TLS', async ()
     const grpc = grpcClient(port, tls === undefined ? undefined : credentials.createSsl(cert));
     expect(await ask(grpc, '/test.Test/Echo', Buffer.from('a'))).toEqual(Buffer.from('a'));
   }
+});
+
+/** Sends these bytes as the whole request to a method, and returns the trailers. */
+async function fetchTrailers(method: (call: GrpcCall) => CallHandlers, body = Buffer.alloc(5)): Promise<unknown> {
+  const { port } = await open({ methods: new Map([['/', method]]) });
+  const session = connect(`http://127.0.0.1:${port}`);
+  onTestFinished(() => session.destroy());
+  const request = session.request({ ':method': 'POST', 'content-type': 'application/grpc' });
+  return (await once(request.end(body).resume(), 'trailers'))[0];
+}
+
+test.each(['onEnd', 'onDrain'])('an error in %s ends only the call', async (name) => {
+  const method = (call: GrpcCall): CallHandlers => ({
+    onMessage: () => void call.send(Buffer.alloc(8_000_000)),
+    onClose: fail,
+    [name]: fail,
+  });
+  expect(await fetchTrailers(method)).toMatchObject({ 'grpc-message': 'Error: nothing works' });
+});
+
+test('a request that ends inside a message fails', async () => {
+  expect(await fetchTrailers(echo, Buffer.from([0, 0, 0, 0, 2, 65]))).toMatchObject({ 'grpc-status': '13' });
+});
+
+test.each([
+  ['the trailers of a success', { code: 0, details: '', trailers: { cost: '3' } }, { 'grpc-status': '0', cost: '3' }],
+  ['spaces around its text', { code: 5, details: ' no key ' }, { 'grpc-message': '%20no key%20' }],
+  ['at most 8 KiB', { code: 5, details: 'ü'.repeat(4_000) }, { 'grpc-message': '%C3%BC'.repeat(1_000) }],
+])('a status arrives with %s', async (_, ended, trailers) => {
+  expect(await fetchTrailers((call) => ({ onMessage: () => call.end(ended) }))).toMatchObject(trailers);
+});
+
+test('a server without a limit for requests reads compressed ones', async () => {
+  const { port } = await open({ requestBytesMax: Infinity });
+  const client = grpcClient(port, undefined, { 'grpc.default_compression_algorithm': compressionAlgorithms.gzip });
+  expect(await ask(client, '/test.Test/Echo', Buffer.from('a'))).toEqual(Buffer.from('a'));
+});
+
+test('reflection names a service without a package', async () => {
+  const { port } = await open({ methods: reflection([Buffer.from('\x32\x06\n\x04Echo')]) });
+  const path = '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo';
+  expect(String(await ask(grpcClient(port), path, Buffer.of(0x3a, 0)))).toContain('\x04Echo');
+});
+
+test('a CA from setTls keeps out clients without a certificate, also after a renewal without one', async () => {
+  const { server, port } = await open({ tls: { cert, key } });
+  const askWith = (...own: Buffer[]) =>
+    ask(grpcClient(port, credentials.createSsl(cert, own[0], own[1])), '/test.Test/Echo', Buffer.from('a'));
+  for (const ca of [cert, undefined]) {
+    server.setTls({ cert, key, ca });
+    await expect(askWith()).rejects.toMatchObject({ code: status.UNAVAILABLE });
+    expect(await askWith(key, cert)).toEqual(Buffer.from('a'));
+  }
+});
+
+test('a connection that never starts TLS is closed', async () => {
+  const timer = vi.spyOn(TLSSocket.prototype, 'setTimeout');
+  onTestFinished(() => timer.mockRestore());
+  const { port } = await open({ tls: { cert, key } });
+  const socket = connectSocket({ host: '127.0.0.1', port }).resume();
+  await vi.waitUntil(() => timer.mock.contexts.length > 0, 20_000);
+  (timer.mock.contexts[0] as TLSSocket).emit('timeout');
+  expect(await once(socket, 'close')).toEqual([false]);
+});
+
+test('a second close without grace also ends the first one', async () => {
+  const { server, port } = await open();
+  const call = grpcClient(port).makeBidiStreamRequest('/test.Test/Echo', same, same);
+  call.on('error', () => {}).write(Buffer.from('a'));
+  await once(call, 'data');
+  await Promise.all([server.close(3_600_000), server.close(0)]);
+  expect(server.calls()).toEqual([]);
 });

@@ -494,9 +494,9 @@ class FloodGuard {
       throw new Http2Error('enhanceYourCalm', 'too many frames without content');
   }
 
-  /** Data was sent to the client. Some clients respond to each data frame with a ping, to measure the network. */
+  /** Data was sent to the client. To measure the network, grpc-go responds with a small window update and a ping. */
   noteData(): void {
-    if (this.#emptyFrames > 0) this.#emptyFrames--;
+    this.#emptyFrames = Math.max(0, this.#emptyFrames - 2);
   }
 
   /** @throws Http2Error */

@@ -1,6 +1,6 @@
 import { Http2Error } from './frames.ts';
 
-/** Headers by name. Values of repeated headers are joined with a comma. */
+/** Headers by name. Values of repeated headers are joined with a comma, cookies with a semicolon. */
 export type Headers = ReadonlyMap<string, string>;
 
 /** The size of the table, unless settings change it. */
@@ -67,7 +67,7 @@ export class HeaderDecoder {
       bytes += name.length + value.length + headerBytes;
       if (bytes > this.#bytesMax) throw new Http2Error('enhanceYourCalm', 'the headers are too long');
       const before = headers.get(name);
-      headers.set(name, before === undefined ? value : `${before},${value}`);
+      headers.set(name, before === undefined ? value : `${before}${name === 'cookie' ? '; ' : ','}${value}`);
     }
     this.bytes = bytes;
     return headers;
