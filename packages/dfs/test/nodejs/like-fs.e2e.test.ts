@@ -79,6 +79,13 @@ const sources: Record<string, (size: Size, to: Destination) => Promise<unknown>>
     const stream: Readable = new Readable({ highWaterMark: 0, read });
     return to.store(stream);
   },
+  'a stream whose other pipe ends early'(size, to) {
+    const stream = new PassThrough();
+    const detector: PassThrough = new PassThrough().once('data', () => queueMicrotask(() => detector.destroy()));
+    stream.write(contents[size].subarray(0, 10));
+    stream.pipe(detector).on('close', () => stream.end(contents[size].subarray(10)));
+    return to.store(stream);
+  },
   'the output of a child': (size, to) => to.store(spawn('cat', [join(folder, size)]).stdout),
   async 'a counted HTTP request'(size, to) {
     const server = createServer();
@@ -124,6 +131,19 @@ const outcomeOf = (work: Promise<unknown>): Promise<string> =>
     () => 'done',
     ({ code }: { readonly code: string }) => (code === 'DFS_ABORTED' ? 'ABORT_ERR' : code),
   );
+
+test('a put continues when another put of the same stream fails', async () => {
+  const [stream, other] = [new PassThrough(), connect()];
+  const puts = Promise.all([client.put('kept', stream), other.put('lost', stream)].map(outcomeOf));
+  stream.write('first ');
+  await once(stream, 'data');
+
+  await other.close();
+  stream.end('second');
+
+  expect(await puts).toEqual(['done', 'ABORT_ERR']);
+  expect(Buffer.from(await client.read('kept')).toString()).toBe('first second');
+});
 
 const readers: Record<string, (stream: Readable, abort: () => void) => Promise<unknown>> = {
   async 'a pipe into a file that stays open'(stream) {

@@ -1,5 +1,5 @@
 import { createHash, hash, type Hash } from 'node:crypto';
-import { Readable } from 'node:stream';
+import { Readable, Writable } from 'node:stream';
 import { crc32 } from 'node:zlib';
 import { causeText, freeMemory, sleep, type Clock } from '@grp/core';
 import { is } from '@grp/core/edge';
@@ -38,6 +38,9 @@ const readHint =
 
 /** Streams of which a failed put has taken a part. Another put would store the rest as if it were all. */
 const begun = new WeakSet<object>();
+
+/** The puts that read a stream. Each has a function that resumes it if the put wants more. */
+const readersOf = new WeakMap<Readable, Set<() => void>>();
 
 interface SourceOptions {
   readonly name: string;
@@ -196,12 +199,25 @@ function streamSource(stream: Readable, { wasRead, onLeft, ...owner }: StreamOpt
   let state: 'reading' | 'ended' | 'over' = 'reading';
   let readBytes = 0;
   let demanded = 0;
+  let pipe: Writable | undefined;
+  const readers = readersOf.get(stream) ?? new Set<() => void>();
 
   const stop = (): void => {
     if (state === 'over') return;
     state = 'over';
+    if (pipe !== undefined) stream.unpipe(pipe);
     stream.off('data', onChunk).off('end', onEnd).off('close', onClose).off('resume', holdBack).pause();
     onLeft(readBytes);
+
+    readers.delete(readOn);
+    for (const other of readers) other();
+  };
+  const readOn = (): void => {
+    if (state !== 'reading' || readBytes >= demanded) return;
+    // Node.js pauses a stream that loses its last pipe, such as one into a detector of file types. So the put has one, too.
+    if (pipe === undefined && stream.listenerCount('data') > 1 && stream.pipe === Readable.prototype.pipe)
+      pipe = stream.pipe(new Writable({ objectMode: true, write: (_chunk, _encoding, done) => done() }));
+    stream.resume();
   };
   const fail = (problem: string, cause?: unknown): void => {
     if (state !== 'reading') return;
@@ -235,6 +251,7 @@ function streamSource(stream: Readable, { wasRead, onLeft, ...owner }: StreamOpt
     events?.onEnd(readBytes, digest.digest('hex'));
   };
 
+  readersOf.set(stream, readers.add(readOn));
   // It stays after the put, because nobody else may listen, and Node.js would end the process.
   stream.on('error', (cause) => fail(causeText(cause), cause));
   stream.pause();
@@ -252,7 +269,7 @@ function streamSource(stream: Readable, { wasRead, onLeft, ...owner }: StreamOpt
       demanded = Math.max(demanded, bytes);
       for (const chunk of early.splice(0)) frames.add(chunk);
       if (state === 'ended') onEnd();
-      else if (state === 'reading' && readBytes < demanded) stream.resume();
+      else readOn();
     },
     stop,
   };
