@@ -1,4 +1,5 @@
 // Mistakes of a program, on one simulated server with a client.
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { jsonCodec, type Codec, type GrpError } from '@grp/core';
 import { createWorld, type Host } from '@grp/sim';
 import { openLog } from '@grp/storage';
@@ -326,4 +327,16 @@ test('a server and a client listen and close by the convention', async () => {
   const closed = { code: 'RAFT_CLIENT_CLOSED', hint: expect.stringContaining('Nothing was sent') };
   await expect(client.read(1)).rejects.toMatchObject(closed);
   await expect(client.propose(1)).rejects.toMatchObject({ hint: closed.hint, cause: closed });
+});
+
+test('onError has the async context of createRaft', async () => {
+  const context = new AsyncLocalStorage<string>();
+  const seen: unknown[] = [];
+  const onError = (): void => void seen.push(context.getStore());
+  const { client, settle } = await context.run('opener', () =>
+    serverWith(typed({ apply: () => new Map([[1, 1]]) }), { onError }),
+  );
+
+  await settle(client.propose(1));
+  expect(seen).toEqual(['opener']);
 });

@@ -117,7 +117,7 @@ const optionChecks: OptionChecks<RaftOptions> = {
   overseer: is.objectWith('attach'),
   budget: is.objectWith('attach', 'propose'),
   onDisk: is.objectWith('resume'),
-  onError: is.function,
+  onError: openChecks.onError,
 };
 
 const proposeChecks: OptionChecks<ProposeOptions> = { ...waitChecks, session: sessionCheck };
