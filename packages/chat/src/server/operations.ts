@@ -110,8 +110,8 @@ interface UserPageOptions {
 }
 
 /** The commands of version 2. */
-const newCases = ['createRoom', 'setMember', 'invite', 'uninvite'] as const;
-type Case = 'deleteMessage' | 'markRead' | 'leave' | 'deleteRoom' | (typeof newCases)[number];
+const privateRoomCases = ['createRoom', 'setMember', 'invite', 'uninvite'] as const;
+type Case = 'deleteMessage' | 'markRead' | 'leave' | 'deleteRoom' | (typeof privateRoomCases)[number];
 type Changes = Extract<Command['change'], { readonly case: Case }>;
 /** A command without the session. */
 type Change = Changes extends infer One
@@ -205,7 +205,7 @@ export class ChatOperations {
     const caller = { token: undefined, signal };
     await this.#options.log.readBarrier(caller);
     this.#namedRoom(room);
-    await this.#raise(newestVersion, 'Rooms cannot be deleted');
+    await this.#raiseLevel(newestVersion, 'Rooms cannot be deleted');
     await this.#proposer.propose(randomBytes(16), { case: 'purgeRoom', value: { room, ifAbandoned: false } }, caller);
   }
 
@@ -220,7 +220,7 @@ export class ChatOperations {
       startMs: upkeep.steadyMs(),
     };
     if (ageMs === 0 && !view().retention.ages.has(value.room)) return;
-    await this.#raise(newestVersion, 'A retention cannot be set');
+    await this.#raiseLevel(newestVersion, 'A retention cannot be set');
     await this.#proposer.propose(randomBytes(16), { case: 'setRetention', value }, caller);
     await upkeep.forgetOld();
   }
@@ -243,7 +243,7 @@ export class ChatOperations {
     passwords: { readonly old: string; readonly new: string },
     caller: Caller,
   ) {
-    const { account, tokenHash } = await this.#current(caller);
+    const { account, tokenHash } = await this.#authenticate(caller);
     // For a repeated request, the old password is no longer right.
     if (this.#hasTakenEffect(requestId)) return;
     this.#checkPassword(passwords.new);
@@ -295,7 +295,7 @@ export class ChatOperations {
     try {
       checkRequestId(asked.requestId);
       if (!/^[\d-]{0,40}$/.test(incarnation)) throw invalid('the incarnation is not one from DescribeRoom');
-      this.#checkReader(asked);
+      this.#checkRecipient(asked);
       const tokenHash = this.#tokenHash(caller);
       const atMs = this.#options.nowMs();
       const room = roomNameOf(decodeText(asked.room) ?? '');
@@ -312,16 +312,16 @@ export class ChatOperations {
 
   /** @param token of an invitation; empty: there is none */
   async join(requestId: Uint8Array, room: string, token: string, caller: Caller): Promise<void> {
-    await (token === '' ? this.#freeName(room, caller) : this.#requireInvited(caller));
+    await (token === '' ? this.#freeName(room, caller) : this.#raiseForPrivateRooms(caller));
     const value = { tokenHash: hashOf(requireToken(caller)), room, ...(token !== '' && { invitation: hashOf(token) }) };
     await this.#proposer.propose(requestId, { case: 'join', value }, caller);
   }
 
   /** Executes a command. @throws GrpError CHAT_UPGRADE_NEEDED if it is one of version 2, during an upgrade */
   async change(requestId: Uint8Array, change: Change, caller: Caller): Promise<void> {
-    if (newCases.some((one) => one === change.case)) await this.#requireInvited(caller);
+    if (privateRoomCases.some((one) => one === change.case)) await this.#raiseForPrivateRooms(caller);
     // The gate lets it pass for a closed account, because the closing needs it.
-    if (change.case === 'uninvite') await this.#current(caller);
+    if (change.case === 'uninvite') await this.#authenticate(caller);
     if (change.case === 'createRoom') await this.#freeName(change.value.room, caller);
 
     const left = roomLeftBy(this.#options.view(), change);
@@ -333,17 +333,17 @@ export class ChatOperations {
   async deleteRoom(requestId: Uint8Array, room: string, caller: Caller): Promise<void> {
     const { view } = this.#options;
     // A request that is refused must not end the chance to downgrade, or make the room's messages wait at the gate.
-    const { account } = await this.#current(caller);
+    const { account } = await this.#authenticate(caller);
     if (!this.#hasTakenEffect(requestId) && view().ownerOf(this.#namedRoom(room)) !== account.index)
       throw chatError('CHAT_ROOM_NOT_YOURS');
-    await this.#raise(newestVersion, 'Rooms cannot be deleted');
+    await this.#raiseLevel(newestVersion, 'Rooms cannot be deleted');
     await this.change(requestId, { case: 'deleteRoom', value: { room } }, caller);
   }
 
   async #freeName(room: string, caller: Caller): Promise<void> {
     const { upkeep } = this.#options;
     if (!upkeep.isAbandoned(room)) return;
-    await this.#current(caller);
+    await this.#authenticate(caller);
     await upkeep.freeName(room);
   }
 
@@ -366,7 +366,7 @@ export class ChatOperations {
   }
 
   async describeRoom(wanted: string, caller: Caller, from = 0): Promise<ResponseOf<'describeRoom'>> {
-    const { account } = await this.#current(caller);
+    const { account } = await this.#authenticate(caller);
     const { view, nowMs } = this.#options;
     const isId = otherSide({ name: wanted }, account) !== undefined;
     const name = isId ? wanted : this.canonicalRoom(account, wanted.replace(/^([^@]+):\d+$/, '$1'));
@@ -389,7 +389,7 @@ export class ChatOperations {
 
   /** Finds the newest messages with all words of a text, in all rooms that the caller can read. */
   async search(text: string, limit: number, caller: Caller): Promise<Omit<HistoryPage, 'read'>> {
-    const { account } = await this.#current(caller);
+    const { account } = await this.#authenticate(caller);
     const view = this.#options.view();
     const rooms = readableRooms(view, account);
     if (this.#searches >= searchesMax) throw chatError('CHAT_BUSY', { context: { retryAfterMs: 1_000 } });
@@ -416,7 +416,7 @@ export class ChatOperations {
     { pattern, after, limit, registeredByMs }: UserPageOptions,
     caller: Caller,
   ): Promise<{ readonly names: readonly string[]; readonly more: boolean }> {
-    await this.#current(caller);
+    await this.#authenticate(caller);
     const max = Math.min(limit === 0 ? listLimit : limit, listLimit);
     const wrongClockMs = this.#options.nowMs() + clockErrorMaxMs;
     const isListed = (account: Account): boolean =>
@@ -438,7 +438,7 @@ export class ChatOperations {
 
   /** Returns a page of these rooms, in the order of their creation. */
   async roomPage({ from, limit, unread }: RoomPageOptions, caller: Caller): Promise<RoomPage> {
-    const { account } = await this.#current(caller);
+    const { account } = await this.#authenticate(caller);
     const view = this.#options.view();
     const rooms: RoomFacts[] = [];
     const countUnread = unreadCounter(account);
@@ -454,7 +454,7 @@ export class ChatOperations {
   }
 
   async history(options: HistoryOptions, caller: Caller): Promise<HistoryPage> {
-    const { account } = options.local ? this.#session(caller) : await this.#current(caller);
+    const { account } = options.local ? this.#session(caller) : await this.#authenticate(caller);
     const room = this.#options.view().room(this.canonicalRoom(account, options.room));
     const { messages } = room ?? { messages: none };
     const limit = Math.min(options.limit === 0 ? listLimit : options.limit, listLimit);
@@ -474,7 +474,7 @@ export class ChatOperations {
   }
 
   async nameOf(caller: Caller): Promise<string> {
-    return (await this.#current(caller)).account.name;
+    return (await this.#authenticate(caller)).account.name;
   }
 
   /** Returns the caller's account from this server's own replica. @throws GrpError CHAT_NOT_LOGGED_IN */
@@ -502,20 +502,20 @@ export class ChatOperations {
   /** Waits until this server knows a session that another server has created. @throws GrpError CHAT_NOT_LOGGED_IN */
   async admit(caller: Caller): Promise<void> {
     requireToken(caller);
-    if (this.#findSession(caller) === undefined) await this.#current(caller);
+    if (this.#findSession(caller) === undefined) await this.#authenticate(caller);
   }
 
   /** Servers of older releases would refuse or misunderstand commands of version 2. */
-  async #requireInvited(caller: Caller): Promise<void> {
+  async #raiseForPrivateRooms(caller: Caller): Promise<void> {
     const { log, upkeep } = this.#options;
     if (upkeep.has(invitedVersion)) return;
     // A request without a session must not end the chance to downgrade.
-    if (log.levels !== undefined) await this.#current(caller);
-    await this.#raise(invitedVersion, 'Private rooms cannot be used');
+    if (log.levels !== undefined) await this.#authenticate(caller);
+    await this.#raiseLevel(invitedVersion, 'Private rooms cannot be used');
   }
 
   /** @throws GrpError CHAT_UPGRADE_NEEDED */
-  async #raise(version: number, what: string): Promise<void> {
+  async #raiseLevel(version: number, what: string): Promise<void> {
     const { log, upkeep } = this.#options;
     if (upkeep.has(version)) return;
     let problem = 'Some servers of the chat do not run, or have an older release that does not know this yet.';
@@ -527,7 +527,8 @@ export class ChatOperations {
     throw chatError('CHAT_UPGRADE_NEEDED', { context: { problem } });
   }
 
-  async #current(caller: Caller): Promise<{ readonly account: Account; readonly tokenHash: Uint8Array }> {
+  /** Waits until this replica is current, and checks the session there. @throws GrpError CHAT_NOT_LOGGED_IN */
+  async #authenticate(caller: Caller): Promise<{ readonly account: Account; readonly tokenHash: Uint8Array }> {
     requireToken(caller); // throws if there is no token
     await this.#options.log.readBarrier(caller);
     return { account: this.#session(caller).account, tokenHash: hashOf(requireToken(caller)) };
@@ -568,11 +569,11 @@ export class ChatOperations {
   }
 
   /** Refuses messages to deleted accounts, except for repetitions of a message that was already stored. */
-  #checkReader({ room, requestId }: AskedSend): void {
+  #checkRecipient({ room, requestId }: AskedSend): void {
     if (room.length === 0 || room.bytes[room.from] !== atSign) return;
     const view = this.#options.view();
-    const reader = view.account((decodeText(room) ?? '').slice(1));
-    if (reader !== undefined && isDeleted(reader) && !view.hasTakenEffect(keyOf(requestId)))
+    const recipient = view.account((decodeText(room) ?? '').slice(1));
+    if (recipient !== undefined && isDeleted(recipient) && !view.hasTakenEffect(keyOf(requestId)))
       throw chatError('CHAT_USER_UNKNOWN');
   }
 
