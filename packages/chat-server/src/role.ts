@@ -58,6 +58,7 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
     log,
     forwardingLog: forwarding,
     trustsVisitor: (visitor, peer) => isVouchedFor(context, visitor, { peer, role: 'web' }),
+    webPage: () => (context.host.roles.get('web') as { pageUrl?(): string | undefined } | undefined)?.pageUrl?.(),
     invitedOnly: own.invitedOnly,
     config: defined({ textBytesMax: own.limits?.textBytesMax, ...defined(own.config ?? {}) }),
     clock,

@@ -74,7 +74,11 @@ export const methods = {
     message({ messages: list(1, Message), more: bool(2), read: optional(uint(3)) }),
   ],
   unread: ['Unread', RoomsRequest, RoomsResponse],
-  listServers: ['ListServers', message({}), message({ servers: texts(1), storeId: text(2) })],
+  listServers: [
+    'ListServers',
+    message({}),
+    message({ servers: texts(1), storeId: text(2), webPage: optional(text(3)) }),
+  ],
   whoAmI: ['WhoAmI', message({}), message({ name: text(1) })],
   createRoom: ['CreateRoom', RoomRequest, done],
   deleteRoom: ['DeleteRoom', RoomRequest, done],

@@ -16,7 +16,7 @@ function samplesOf({ fields = {} }: Pick<Shape<unknown>, 'fields'>): readonly ob
 
 function sampleOf(key: string, field: Field<unknown>): unknown {
   // An optional field has no empty value that shows its type.
-  if (key === 'incarnation') return '0-1';
+  if (key === 'incarnation' || key === 'webPage') return '0-1';
   return field.repeated ? [valueOf(field)] : valueOf(field);
 }
 

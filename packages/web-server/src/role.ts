@@ -52,8 +52,11 @@ function warnOfLongerChain(app: FastifyInstance, hops: number, logger: Logger): 
 const closeGraceMs = 500;
 const othersMax = 16;
 
+/** The chat of the same node tells its clients `pageUrl`. The node does not know the address of a proxy. */
+type RunningPage = RunningRole<undefined> & { pageUrl(): string | undefined };
+
 /** The web page for chat and files. It has its own port, which does not offer the operator's API. */
-export function openWebRole(context: RoleContext, own: WebPageOptions): RunningRole<undefined> {
+export function openWebRole(context: RoleContext, own: WebPageOptions): RunningPage {
   const { options, clock, membership, host, report } = context;
   const { given, config, logger, tls } = options;
   const { behindProxy = false } = own;
@@ -89,15 +92,17 @@ export function openWebRole(context: RoleContext, own: WebPageOptions): RunningR
   const store = host.roles.get('dfs')?.service as FileScopeParts['store'];
   if (routes !== undefined) fileScope(app, { routes, store, chat, clock, hasCommon });
   let port = 0;
+  let url: string | undefined;
   let { cert } = tls ?? {};
   return {
+    pageUrl: () => (behindProxy ? undefined : url),
     async listen() {
       const listening = await listen(app, at, listener);
       port = listening.port;
       const isEverywhere = isWildcard(at.host);
       const advertised = tryParseAddress(given.advertise ?? '', 0) ?? (await reachableHost(at.host));
       // People open it on their own devices.
-      const url =
+      url =
         isEverywhere && advertised !== undefined
           ? `${scheme}://${formatAddress(advertised.host, port)}`
           : listening.url;

@@ -204,7 +204,7 @@ export const chatClientSubject = subject<chat.ChatClient, string>({
     login: async (client) => [await client.whoAmI(), password, wait],
     changePassword: withAccount([password, password, wait]),
     deleteAccount: withAccount([password, wait]),
-    ...each('logout rooms unread servers whoAmI', [wait]),
+    ...each('logout rooms unread servers webPage whoAmI', [wait]),
     users: ['*', wait],
     ...each('join history lastRead', ['general', wait]),
     createRoom: () => [fresh(), wait],

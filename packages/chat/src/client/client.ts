@@ -412,6 +412,18 @@ export class ChatClient {
     });
   }
 
+  /** Returns the URL of the web page on a server's node. Servers up to 0.5.0, and pages behind a proxy, name none. */
+  webPage(given?: CallOptions): Promise<string | undefined> {
+    return this.#run('chat.webPage', given, async (call) => {
+      const options = checked('webPage', {}, given);
+      const { directory, begun } = this.#shared;
+      const { servers, webPage } = await call('listServers', {}, options);
+      const page = webPage ?? (await directory.webPageAmong(servers, options.signal ?? begun.late.signal));
+      options.signal?.throwIfAborted();
+      return page;
+    });
+  }
+
   /** Returns the name of this account. */
   whoAmI(given?: CallOptions): Promise<string> {
     return this.#run('chat.whoAmI', given, async (call) => {

@@ -1,7 +1,8 @@
 // The list of servers that a client knows.
-import { FailoverServers, isSetback, type Clock, type Random } from '@grp/core';
+import { FailoverServers, isSetback, type Clock, type Random, type Setback } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
 import { detached } from '@grp/core/edge';
+import type { ResponseOf } from '../messages.ts';
 import type { Ways } from './local.ts';
 
 /**
@@ -39,11 +40,20 @@ export class Directory {
 
   /** A server has responded. It is asked for the list if the last one is old. */
   reached(server: string): void {
-    if (this.#options.clock.now() - this.#refreshedAt < busyRefreshMs) return;
+    if (this.#isOver.signal.aborted || this.#options.clock.now() - this.#refreshedAt < busyRefreshMs) return;
     void detached(() => this.#ask(server));
     if (this.#timer !== undefined) return;
     this.#timer = detached(() => setInterval(() => void this.#refresh(), refreshMs));
     this.#timer.unref(); // a program can end even if it has not closed its client
+  }
+
+  /** The web page of the first of these servers that names one. */
+  async webPageAmong(servers: readonly string[], signal: AbortSignal): Promise<string | undefined> {
+    for (const asked of servers.map((server) => this.#list(server, signal))) {
+      const response = await asked;
+      if (!isSetback(response) && response?.webPage !== undefined) return response.webPage;
+    }
+    return undefined;
   }
 
   close(): void {
@@ -58,15 +68,19 @@ export class Directory {
 
   /** False: this server could not be reached. */
   async #ask(server: string): Promise<boolean> {
-    const { channels, clock } = this.#options;
+    const { clock } = this.#options;
     const { signal } = this.#isOver;
     if (signal.aborted) return true;
     this.#refreshedAt = clock.now();
-    const call = { server, method: 'listServers', request: {}, token: undefined } as const;
-    const response = await channels.unary(call, { timeoutMs: attemptMs, signal }).catch(() => undefined);
+    const response = await this.#list(server, signal);
     // Servers of older versions refuse the request.
     if (isSetback(response)) return response.outcome === 'refused';
     if (response !== undefined) this.servers.learn(response.servers);
     return true;
+  }
+
+  #list(server: string, signal: AbortSignal): Promise<ResponseOf<'listServers'> | Setback | undefined> {
+    const call = { server, method: 'listServers', request: {}, token: undefined } as const;
+    return this.#options.channels.unary(call, { timeoutMs: attemptMs, signal }).catch(() => undefined);
   }
 }

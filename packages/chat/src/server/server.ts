@@ -74,6 +74,8 @@ export interface ChatServerOptions {
   readonly invitedOnly?: boolean | undefined;
   /** Whether the client at `peer` may name this visitor, whose address then counts in the limits (default: none may). */
   readonly trustsVisitor?: ((visitor: ChatVisitor, peer: string) => boolean) | undefined;
+  /** The URL of the web page on this node, which clients put into the links of invitations (default: there is none). */
+  readonly webPage?: (() => string | undefined) | undefined;
   readonly config?: Partial<ServerConfig>;
 }
 
@@ -89,6 +91,7 @@ const optionChecks: OptionChecks<ChatServerOptions> = {
   forwardingLog: is.objectWith('propose', 'readBarrier', 'leader'),
   invitedOnly: is.boolean,
   trustsVisitor: is.function,
+  webPage: is.function,
   config: is.anything,
 };
 
@@ -150,13 +153,13 @@ export interface ChatServer {
 export function createChatServer(given: ChatServerOptions): ChatServer {
   const options = checkOptions('createChatServer', given, optionChecks);
   const { bind, machine, log, clock, hasher = createPasswordHasher() } = options;
-  const { listener, forwardingLog, invitedOnly = false } = options;
+  const { listener, forwardingLog, webPage, invitedOnly = false } = options;
   const logger = guardedLogger(options.logger);
   const config = serverConfig.resolve(options.config);
   const streams = new Set<StreamCall>();
   const upkeep = new Upkeep({ log, view: () => machine.view, clock, logger, sessionMs: config.sessionMs });
   const logins = loginLimits(config, clock);
-  const parts = { machine, clock, hasher, config: { ...config, invitedOnly }, streams, logins };
+  const parts = { machine, clock, hasher, config: { ...config, invitedOnly }, streams, logins, webPage };
   // Clients on the network go to the leader themselves.
   const { operations, unary, converse } = createService(log, upkeep, parts);
   const own = createService(forwardingLog ?? log, upkeep.through(forwardingLog ?? log), parts);
@@ -181,8 +184,7 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
   const noteServing = (): void => {
     const { serving } = log;
     health.set(serving);
-    // Their clients continue at another server. This replica may differ from those of the others.
-    if (!serving) for (const stream of streams) stream.fail(chatError('CHAT_RECOVERING'));
+    if (!serving) endStreams(streams); // this replica may differ from those of the others
   };
   return {
     reads: operations,
@@ -213,7 +215,7 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
       upkeep.close();
       health.set(false);
       await server.close(graceMs);
-      for (const stream of streams) stream.fail(chatError('CHAT_RECOVERING'));
+      endStreams(streams);
     },
   };
 }
@@ -224,6 +226,7 @@ interface ServiceParts extends Required<Pick<ChatServerOptions, 'machine' | 'clo
   readonly config: HandlerConfig;
   readonly streams: Set<StreamCall>;
   readonly logins: LoginLimits;
+  readonly webPage: ChatServerOptions['webPage'];
 }
 
 function loginLimits(config: ServerConfig, clock: Clock): LoginLimits {
@@ -235,13 +238,13 @@ function loginLimits(config: ServerConfig, clock: Clock): LoginLimits {
 function createService(
   log: ReplicatedLog,
   upkeep: Upkeep,
-  { machine, clock, hasher, config, streams, logins }: ServiceParts,
+  { machine, clock, hasher, config, streams, logins, webPage }: ServiceParts,
 ) {
   const view = () => machine.view;
   const operations = new ChatOperations({ log, hasher, config, view, upkeep, nowMs: () => clock.wallMs() });
   const handlers = unaryHandlers(operations, logins, config, () => clock.now());
   const converse = streamMethod(operations, config, { machine, log, clock }, streams);
-  return { operations, unary: unaryResponder(log, handlers), converse };
+  return { operations, unary: unaryResponder(log, handlers, webPage), converse };
 }
 
 /** What a client gets for an error. Errors that are no refusals go to the log. */
@@ -252,13 +255,13 @@ function statusOf(cause: unknown, method: string, log: ReplicatedLog, logger: Lo
   }
   return grpcError(
     cause,
-    askLog('log.leader', () => log.leader()),
-    askLog('log.storeName', () => log.storeName?.()),
+    askOrWarn('log.leader', () => log.leader()),
+    askOrWarn('log.storeName', () => log.storeName?.()),
   );
 }
 
-/** The log is asked while an error response is built, so its own error has no caller. */
-function askLog(what: string, read: () => string | undefined): string | undefined {
+/** Reads an optional detail of a response, whose failure must not replace that response. */
+function askOrWarn(what: string, read: () => string | undefined): string | undefined {
   try {
     return callNow(what, read);
   } catch (cause) {
@@ -306,10 +309,14 @@ function operatorCalls(
 /** Responds to a request that has one response. @param peer the client's address, for limits */
 type UnaryResponder = (method: MethodName, request: Uint8Array, caller: Caller, peer: string) => Promise<Uint8Array>;
 
-function unaryResponder(log: ReplicatedLog, unary: UnaryHandlers): UnaryResponder {
+function unaryResponder(log: ReplicatedLog, unary: UnaryHandlers, webPage: ServiceParts['webPage']): UnaryResponder {
   const handlers: Readonly<Record<MethodName, (call: never) => Promise<unknown>>> = {
     ...unary,
-    listServers: async () => ({ servers: log.servers?.() ?? [], storeId: log.storeName?.() ?? '' }),
+    listServers: async () => ({
+      servers: log.servers?.() ?? [],
+      storeId: log.storeName?.() ?? '',
+      webPage: askOrWarn('webPage', () => webPage?.()),
+    }),
   };
   return async (method, bytes, caller, peer) => {
     // A server that recovers only responds to `listServers`.
@@ -351,6 +358,11 @@ function onlyForOwnStore(log: ReplicatedLog, served: GrpcMethods): GrpcMethods {
   return new Map([...served].map(([path, method]) => [path, checked(method)]));
 }
 
+/** Their clients continue at another server. */
+function endStreams(streams: ReadonlySet<StreamCall>): void {
+  for (const stream of streams) stream.fail(chatError('CHAT_RECOVERING'));
+}
+
 function streamCallOf(call: GrpcCall): StreamCall {
   return {
     peer: call.peer,
@@ -363,6 +375,28 @@ function streamCallOf(call: GrpcCall): StreamCall {
 
 /** Rights are checked before each message. A stream in a quiet room ends within this time after it has lost them. */
 const rightsCheckMs = 1_000;
+/** So many checks take longer than an election. */
+const leaderlessChecksMax = 3;
+
+/**
+ * Returns a check for a server that is cut off from the majority. Such a server gets no messages, and its clients could
+ * not tell this from a quiet room. Some logs never name a leader, so a read must fail, too.
+ */
+function cutOffCheck(log: ReplicatedLog, onCutOff: () => void): () => Promise<void> {
+  const isLeaderless = (): boolean => askOrWarn('log.leader', () => log.leader()) === undefined;
+  let count = 0;
+  return async () => {
+    count = isLeaderless() ? count + 1 : 0;
+    if (count !== leaderlessChecksMax) return;
+
+    try {
+      await log.readBarrier({});
+    } catch {
+      if (isLeaderless()) onCutOff();
+    }
+    count = 0;
+  };
+}
 
 /** The method `Converse`, whose streams are limited in total and by address. */
 function streamMethod(
@@ -374,10 +408,12 @@ function streamMethod(
   /** By address, in the form of `addressKey`. */
   const streamsOf = new Map<string, number>();
   const conversations = new Set<Conversation>();
+  const checkCutOff = cutOffCheck(log, () => endStreams(streams));
   let cancelCheck: Cancel | undefined;
   const scheduleCheck = (): void => {
     cancelCheck = clock.wakeAt(clock.now() + rightsCheckMs, () => {
       scheduleCheck();
+      void checkCutOff();
       for (const conversation of conversations) conversation.checkRights();
     });
   };
