@@ -1,6 +1,6 @@
 import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
-import { firstRoom, listsOf } from '../src/web/messages.ts';
+import { firstRoom, isWithClosedAccount, listsOf } from '../src/web/messages.ts';
 import {
   fileLine,
   parseFolder,
@@ -68,6 +68,14 @@ test('rooms and people are two lists, whose order does not depend on what is unr
     '@Bob',
     undefined,
   ]);
+});
+
+test('an account counts as closed only if the rooms and the people both say so', () => {
+  const room = (name: string, members: number) => ({ name, members, unread: 0, joined: true, lastSequence: 1 });
+  const rooms = [room('@closed', 1), room('@new', 2), room('@Left', 1), room('general', 1)];
+  const closed = (people: readonly string[]) => rooms.filter(({ name }) => isWithClosedAccount(name, rooms, people));
+  expect(closed(['ann', 'Left'])).toEqual([rooms[0]]);
+  expect(closed([])).toEqual([]);
 });
 
 test('a link keeps only the brackets that it has opened', () => {

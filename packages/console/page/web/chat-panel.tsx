@@ -1,6 +1,6 @@
 import type { JSX, RefObject } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { isSameRoom, nearestRoom, timeText } from '../../src/web/messages.ts';
+import { isSameRoom, isWithClosedAccount, nearestRoom, timeText } from '../../src/web/messages.ts';
 import { hashOf } from '../../src/web/place.ts';
 import { attach, Composer, type ComposerProps } from './composer.tsx';
 import { PeoplePanel } from './people-panel.tsx';
@@ -142,7 +142,13 @@ function OpenRoom(props: ChatPanelProps & { readonly room: string }): JSX.Elemen
               {chat.problem.value}
             </p>
           )}
-          <Composer {...props} />
+          {isWithClosedAccount(room, chat.rooms.value, chat.people.value) ? (
+            <p class="problem" role="status">
+              This account is closed, so you cannot write to it.
+            </p>
+          ) : (
+            <Composer {...props} />
+          )}
         </>
       ) : (
         <Refusal chat={chat} room={room} refusal={refusal} />

@@ -2,7 +2,7 @@
 import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { isSameRoom, listsOf, nearestRoom, type Entry } from '../../src/web/messages.ts';
+import { isSameRoom, isWithClosedAccount, listsOf, nearestRoom, type Entry } from '../../src/web/messages.ts';
 import { hashOf } from '../../src/web/place.ts';
 import type { ChatStore } from './chat-store.ts';
 import { Icon, RoomName } from './signs.tsx';
@@ -66,6 +66,7 @@ function List({ chat, room, label, entries }: ListProps): JSX.Element {
               onFocus={() => setFocused(name)}
             >
               <RoomName room={name} isClosed={invitedOnly} />
+              {isWithClosedAccount(name, chat.rooms.value, chat.people.value) && <small>(closed)</small>}
               {unread + mentions > 0 && (
                 <span class="unread">
                   {unread || mentions}

@@ -56,6 +56,13 @@ export function listsOf(
   };
 }
 
+/** Whether this is a conversation with a closed account. A new account may also be missing in `people`, but is a member. */
+export function isWithClosedAccount(room: string, rooms: readonly ChatRoom[], people: readonly string[]): boolean {
+  if (!room.startsWith('@') || people.length === 0) return false;
+  const lacksMember = rooms.some(({ name, members }) => members < 2 && isSameRoom(name, room));
+  return lacksMember && !people.some((name) => isSameRoom(`@${name}`, room));
+}
+
 /** The room to open if somebody has chosen none: a joined one if there is any, and `general` before others. */
 export function firstRoom(rooms: readonly ChatRoom[]): string | undefined {
   const rank = ({ name, joined }: ChatRoom): number =>
