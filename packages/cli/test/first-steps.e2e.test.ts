@@ -102,6 +102,8 @@ test.skipIf(python === undefined)(
       'start',
       '--role',
       'chat',
+      '--web',
+      '127.0.0.1:0',
       '--bind',
       '127.0.0.1:0',
       '--data-dir',
@@ -115,7 +117,9 @@ test.skipIf(python === undefined)(
     login.type(`${password}\r`);
     expect(await login.ended).toBe(0);
 
-    expect((await grp('chat', 'send', 'genral', 'tea', 'at', 'five', ...where)).stderr).toContain('genral is new');
+    expect((await grp('chat', 'send', 'genral', 'tea', 'at', 'five', ...where)).stderr).toContain(
+      'genral is new and public',
+    );
     expect((await grp('chat', 'send', 'genral', 'tea at six', ...where)).stderr).toBe('');
     expect((await grp('chat', 'search', 'five', 'tea', ...where)).stdout).toMatch(/^genral .* tea at five\n$/);
 
@@ -125,15 +129,26 @@ test.skipIf(python === undefined)(
     expect(await talk.ended).toBe(0);
     expect((await grp('chat', 'history', 'genral', ...where)).stdout).toMatch(/six\n.*ann: \/exit\n$/);
 
+    await grp('chat', 'delete-room', 'genral', ...where);
+    const slip = inTerminal(['chat', 'watch', 'genral', '--talk', ...where]);
+    await slip.sees(/does not exist.*public[^]*genral> /);
+    slip.type('/quit\r');
+    for (const words of ['send genral again', 'join plan', 'invite plns'])
+      expect((await grp('chat', ...words.split(' '), ...where)).stderr).toContain('is new and public');
+
     const secret = String((await grp('chat', 'create-account', 'bob', '--json', ...where)).lines[0]?.['password']);
     await grp('chat', 'create-room', 'plans', ...where);
-    const link = (await grp('chat', 'invite', 'plans', '--page', 'http://127.0.0.1', ...where)).stdout.trim();
+    expect((await grp('chat', 'invite', 'plans', '--page', 'example.org', ...where)).code).toBe(2);
+    // The login has only the chat's port.
+    const link = (await grp('chat', 'invite', 'plans', '--dir', folder)).stdout.trim();
     await grpWith(`${secret}\n`, 'chat', 'login', 'bob', '--password-stdin', ...where);
     expect((await grp('chat', 'join', link, ...where)).stdout).toBe('plans is one of your rooms.\n');
-    await grp('chat', 'send', 'plans', 'unread so far', '--as', 'ann', ...where);
+    await grp('chat', 'send', 'plans', 'unread\nso far', '--as', 'ann', ...where);
+    await grp('chat', 'send', '@bob', 'psst', '--as', 'ann', ...where);
 
     const bob = inTerminal(['chat', 'watch', 'plans', '--talk', ...where]);
-    await bob.sees('ann: unread so far');
+    await bob.sees(/ann: unread\n +\| {2}so far/);
+    await bob.sees('1 unread from ann');
     bob.type('/help\r/msg ann only for you\r//etc\r');
     await bob.sees(/\/\/TEXT[^]*Not sent: \/msg[^]* 2 {2}bob: \/etc/);
     await grp('chat', 'delete-room', 'plans', '--as', 'ann', ...where);

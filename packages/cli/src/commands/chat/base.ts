@@ -1,6 +1,7 @@
 // What the chat commands have in common: they find the servers and the login, and print messages.
 import type { ChatClient, ChatMessage } from '@grp/chat';
 import { GrpError, sanitizeText, formatAddress, parseAddress } from '@grp/core';
+import { isLoopback } from '@grp/core/edge';
 import type { Interfaces } from '@oclif/core';
 import { findLogin, keepLearnt, loggedInNames, type Login } from './logins.ts';
 import { withReason } from '../../client/failure.ts';
@@ -127,8 +128,33 @@ export abstract class ChatCommand extends GrpCommand {
     return { all: nodes.map((node) => chatAddress(node)), kept: undefined };
   }
 
-  /** Asks a node over HTTP for the address of its web page for people. @throws GrpError CHAT_NO_PAGE */
+  /** The address of the web page for people. Only if the chat names none, this needs the operator's port. */
   async webPage(flags: ChatFlagValues): Promise<string> {
+    const namesOtherNode = flags.node !== undefined && flags.servers !== undefined;
+    const named = namesOtherNode ? undefined : await this.#pageOfChat(flags);
+    try {
+      return named ?? (await this.#pageOfNode(flags));
+    } catch (cause) {
+      if (!(cause instanceof GrpError) || !['unreachable', 'denied'].includes(cause.kind)) throw cause;
+      const { code, kind, context } = cause;
+      const message = 'The chat names no web page that people can open.';
+      const hint = 'Add the address at which you open the page: --page https://chat.example.org';
+      throw new GrpError({ code, kind, message, hint, context, cause });
+    }
+  }
+
+  #pageOfChat(flags: ChatFlagValues): Promise<string | undefined> {
+    const isHere = (url: string): boolean => isLoopback(new URL(url).hostname.replaceAll(/[[\]]/g, ''));
+    return this.withChat(flags, async (client) => {
+      const page = await client.webPage();
+      if (page === undefined || !isHere(page)) return page;
+      // The loopback address of another host is of no use.
+      return (await client.servers()).every((server) => isHere(`http://${server}`)) ? page : undefined;
+    });
+  }
+
+  /** @throws GrpError CHAT_NO_PAGE */
+  async #pageOfNode(flags: ChatFlagValues): Promise<string> {
     const node = await this.client(flags);
     const { web } = await node.get<{ readonly web?: string }>('/v1/node/status');
     if (web === undefined) throw cliError('CHAT_NO_PAGE', { context: { url: node.url } });
@@ -163,6 +189,22 @@ export async function learntServers(client: ChatClient): Promise<readonly string
   return servers.length === 0 ? undefined : servers;
 }
 
+/** Tells a person that a command has created a room, because its name may be a slip. */
+export function newRoomText(room: string): string {
+  return `The room ${sanitizeText(room)} is new and public: everybody with an account can read it.`;
+}
+
+/** Servers up to 0.4.0 do not say it. */
+export async function isMissingRoom(client: ChatClient, room: string): Promise<boolean> {
+  return !room.startsWith('@') && (await client.describeRoom(room, { identity: true })).createdAt === 0;
+}
+
+/** Whether a message has created a public room. Its number alone does not tell: a room continues those of a deleted one. */
+export async function hasCreatedRoom(client: ChatClient, { room, at, sequence }: ChatMessage): Promise<boolean> {
+  const details = await client.describeRoom(room, { identity: true, timeoutMs: learnTimeoutMs }).catch(() => undefined);
+  return details?.invitedOnly === false && (sequence === 1 || details.createdAt === at);
+}
+
 /** The servers of `--servers` or of the cluster file. */
 async function namedServers(flags: ChatFlagValues): Promise<readonly string[] | undefined> {
   if (flags.servers !== undefined)
@@ -182,10 +224,17 @@ function chatAddress({ bind, ports }: Pick<ClusterNode, 'bind' | 'ports'>): stri
   return formatAddress(host, ports['chat'] ?? port + portOffsets.chat);
 }
 
-/** A message in one line: time, sender and text. The text is made safe to print. */
-export function messageText({ from, text, at, deleted, sequence }: ChatMessage, colours: Colours): string {
+/** Time, sender and text, made safe to print. @param lines keeps the text's lines, marked so that none looks like a message */
+export function messageText(
+  { from, text, at, deleted, sequence }: ChatMessage,
+  colours: Colours,
+  { lines = false } = {},
+): string {
   const time = localTime(at);
-  const content = deleted ? colours.dim('(deleted)') : sanitizeText(text, { lengthMax: 4_096 });
+  const lineBreak = `\n${colours.dim('|'.padStart(time.length + 5))}  `;
+  const content = deleted
+    ? colours.dim('(deleted)')
+    : sanitizeText(text, { lengthMax: 4_096, lines }).replaceAll('\n', lineBreak);
   return `${colours.dim(`${time} ${String(sequence).padStart(4)}`)}  ${colours.bold(sanitizeText(from))}: ${content}`;
 }
 

@@ -12,9 +12,12 @@ import { openBackupTarget, transfer } from '../../frame/transfer.ts';
 import {
   ChatCommand,
   chatFlags,
+  hasCreatedRoom,
+  isMissingRoom,
   learntServers,
   messageFields,
   messageText,
+  newRoomText,
   sessionFlags,
   timeoutMsDefault,
 } from './base.ts';
@@ -434,13 +437,18 @@ Exit code 7: no majority within --timeout (10s). Exit code 5: no server responde
 
       const messages = await this.withChat(flags, async (client) => {
         const sent = [];
-        for await (const text of typed === '-' ? pipedTexts() : [typed]) sent.push(await client.send(args.room, text));
+        for await (const text of typed === '-' ? pipedTexts() : [typed]) {
+          const message = await client.send(args.room, text);
+          sent.push(message);
+          if (sent.length > 1 || this.jsonEnabled() || args.room.startsWith('@')) continue;
+          if (await hasCreatedRoom(client, message)) this.say(newRoomText(args.room));
+          else if (message.sequence === 1)
+            this.say(`The room ${sanitizeText(args.room)} is new: this is its first message.`);
+        }
         return sent;
       });
       const last = messages.at(-1);
       if (last === undefined) throw usageError('There was nothing on stdin.');
-      if (messages[0]?.sequence === 1 && !args.room.startsWith('@'))
-        this.say(`The room ${sanitizeText(args.room)} is new: this is its first message.`);
       const from = sanitizeText(last.from);
       return this.show(document('grp.chat.send/1', { ...messageFields(last), count: messages.length }), () =>
         messages.length === 1
@@ -497,10 +505,15 @@ With --local, the server in --node responds from its own replica. This works wit
       page: text('address of the web page (default: that of the node)', 'URL'),
     },
     async run({ args: { room }, flags }) {
+      if (flags.page !== undefined && !URL.canParse(flags.page))
+        throw usageError('--page is not a URL.', 'Write it like https://chat.example.org');
+
       const page = new URL(flags.page ?? (await this.webPage(flags)));
       const expiresAt = Date.now() + (flags.days ?? 7) * 86_400_000;
       const token = await this.withChat(flags, async (client) => {
+        const isNew = await isMissingRoom(client, room);
         const invitation = await client.invite(room, expiresAt);
+        if (isNew) this.say(newRoomText(room));
         // Otherwise, the first guest would own a new room, and could delete it.
         if ((await client.describeRoom(room)).members.length === 0) await client.join(room);
         return invitation;

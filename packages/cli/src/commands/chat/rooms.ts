@@ -1,7 +1,15 @@
 // The chat commands for rooms, their members and their messages.
 import type { ChatClient } from '@grp/chat';
 import { defined, sanitizeText } from '@grp/core';
-import { ChatCommand, messageFields, messageText, sessionFlags, timeoutMsDefault } from './base.ts';
+import {
+  ChatCommand,
+  isMissingRoom,
+  messageFields,
+  messageText,
+  newRoomText,
+  sessionFlags,
+  timeoutMsDefault,
+} from './base.ts';
 import { command, GrpCommand } from '../../frame/base.ts';
 import { usageError } from '../../frame/errors.ts';
 import { argument, optionalArgument, toggle, whole } from '../../frame/flags.ts';
@@ -78,7 +86,9 @@ export const roomCommands = {
       const invitation = /\/invitation\/([\w-]+)$/.exec(args.room)?.[1];
       const room = await this.withChat(flags, async (client) => {
         const { room: wanted } = invitation === undefined ? args : await client.findInvitation(invitation);
+        const isNew = invitation === undefined && (await isMissingRoom(client, wanted));
         await client.join(wanted, { invitation });
+        if (isNew) this.say(newRoomText(wanted));
         return wanted;
       });
       return this.show(document('grp.chat.join/1', { room }), () => `${sanitizeText(room)} is one of your rooms.`);

@@ -1,4 +1,5 @@
 // `grp chat watch`: shows a room, and with `--talk` sends what a person types or a pipe brings.
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { ChatClient } from '@grp/chat';
 import { sanitizeText, type GrpError } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
@@ -7,7 +8,7 @@ import { argument, toggle, whole } from '../../frame/flags.ts';
 import { pipedLines } from '../../frame/input.ts';
 import { openLineEditor, type LineEditor } from '../../frame/line-editor.ts';
 import { outputClosed } from '../../frame/pipes.ts';
-import { ChatCommand, messageFields, messageText, sessionFlags } from './base.ts';
+import { ChatCommand, isMissingRoom, messageFields, messageText, sessionFlags } from './base.ts';
 
 const pauseMs = 1_000;
 const timeoutMs = 1_000;
@@ -131,6 +132,22 @@ function talkTyped(talk: Omit<Talk, 'onRefused'>, output: NodeJS.WriteStream, on
   return editor;
 }
 
+const directCheckMs = 5_000;
+
+/** Says who else has written to the person, until the talk ends. */
+async function announceDirect({ client, room, signal }: Omit<Talk, 'onRefused'>, editor: LineEditor): Promise<void> {
+  const announced = new Map<string, number>();
+  while (!signal.aborted) {
+    // The watch reports lasting errors.
+    for (const { name, unread, lastSequence: last } of await client.unread({ signal }).catch(() => [])) {
+      if (!name.startsWith('@') || name.toLowerCase() === room.toLowerCase() || announced.get(name) === last) continue;
+      announced.set(name, last);
+      editor.print(sanitizeText(`${unread} unread from ${name.slice(1)}. To read: grp chat history ${name}`));
+    }
+    await sleep(directCheckMs, undefined, { signal }).catch(() => {});
+  }
+}
+
 /** The lines of a pipe that are messages. @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG */
 export async function* pipedTexts(): AsyncGenerator<string, void> {
   for await (const { text } of pipedLines(process.stdin, { lineBytesMax })) if (text !== '') yield text;
@@ -193,6 +210,12 @@ export const ChatWatch = command(ChatCommand, {
 
       const leaving = process.stdin.isTTY ? ' /quit or Ctrl-D leaves. /help lists the commands.' : '';
       if (flags.talk) this.say(`You write as ${sanitizeText(name)}.${leaving}`);
+      if (flags.talk && incarnation === undefined && (await isMissingRoom(client, args.room))) {
+        const warning = `The room ${sanitizeText(args.room)} does not exist. If your message creates it, it is public.`;
+        // A person who types must see it, also with --json.
+        if (process.stdin.isTTY) process.stderr.write(`${warning}\n`);
+        else this.say(warning);
+      }
       if (skipped > 0)
         this.say(
           `For earlier unread messages: grp chat history ${sanitizeText(args.room)} --from ${after - skipped + 1}`,
@@ -209,16 +232,18 @@ export const ChatWatch = command(ChatCommand, {
       const talk = { client, room: args.room, pin, signal: either, onGone: fail };
       const screen = process.stdout.isTTY && !this.jsonEnabled() ? process.stdout : process.stderr;
       const editor = flags.talk && process.stdin.isTTY ? talkTyped(talk, screen, () => over.abort()) : undefined;
-      if (flags.talk && editor === undefined)
+      if (editor !== undefined) void announceDirect(talk, editor);
+      else if (flags.talk)
         talkPiped({ ...talk, onRefused: (text) => this.say(text) })
           .then(() => outputClosed)
           .then(() => over.abort(), fail);
 
+      const layout = { lines: screen === process.stdout };
       let seen = 0;
       try {
         for await (const message of client.watch(args.room, { after, incarnation, signal: either })) {
           if (this.jsonEnabled()) this.emit({ schema: 'grp.chat.message/1', ...messageFields(message) });
-          else (screen === process.stdout ? (editor ?? this) : this).print(messageText(message, this.colours));
+          else (screen === process.stdout ? (editor ?? this) : this).print(messageText(message, this.colours, layout));
           mark.saw(message.sequence, message.from.toLowerCase() === name.toLowerCase());
           if (flags.talk && seen === 0) void pin().catch(() => {}); // the next line asks again
           if (++seen === flags.count) break;
