@@ -133,7 +133,12 @@ export async function openKvRole(
     leaseRoute: () => loadLeaseRoute(group, options),
   });
   const etcd = etcdServer(context, { group, service });
-  const { port } = await etcd.start();
+  const { port } = await etcd.start().catch((cause: unknown) => {
+    // The host stops only roles that have opened, and these timers would keep the process alive.
+    service.close();
+    log.close();
+    throw cause;
+  });
   const { kv, leave } = createClient(context, { service, group, log });
   return {
     ...lifecycleOf(group),
