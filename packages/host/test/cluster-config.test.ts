@@ -1,7 +1,13 @@
-import type { Address } from '@grp/core';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { silentLogger, type Address } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test } from 'vitest';
+import { openDataDir } from '../src/data/data-dir.ts';
+import { createHost, defineRole } from '../src/index.ts';
 import { ownAddresses } from '../src/network/addresses.ts';
+import { keepSpareBase } from '../src/network/base-port.ts';
 
 const server = (id: string, host: string, port: number): ClusterServer => ({
   id,
@@ -16,10 +22,10 @@ const cluster = [server('a', host, 8_001), server('b', '127.94.0.2', 8_001), ser
 async function baseOf(
   name: string,
   offsets: number[],
-  { servers = cluster, taken = [] as number[], usesClientPorts = false } = {},
+  { servers = cluster, taken = [] as number[], listed = [] as 'client'[] } = {},
 ) {
   const isFree = async (_host: string, port: number): Promise<boolean> => !taken.includes(port);
-  return (await ownAddresses({ name }, servers, offsets, { isFree, usesClientPorts })).base;
+  return (await ownAddresses({ name }, servers, offsets, { isFree, listed })).base;
 }
 
 test('without a cluster file and options a node has the documented ports', async () => {
@@ -44,12 +50,65 @@ test('a node takes free ports where another program has one of the documented po
 });
 
 test.each([
-  ['kv', [8], false, [7_946, 7_954, 7_962]],
-  ['swim and dfs', [0, 6], false, [7_946, 7_954, 7_962]],
-  ['swim and kv', [0, 8], false, [7_946, 7_962, 7_978]],
-  ['swim, dfs and chat, whose listed port is 7960', [0, 6], true, [7_946, 7_962, 7_970]],
-])('servers on one host share no port with %s', async (_, offsets, usesClientPorts, ports) => {
-  const servers = [server('a', host, 8_001), server('b', host, 7_960), server('c', host, 8_003)];
-  const bases = await Promise.all(servers.map(({ id }) => baseOf(id, offsets, { servers, usesClientPorts })));
-  expect(bases.map(({ port }) => port)).toEqual(ports);
+  ['kv', [[8], [8], [8]], [], [7_946, 7_954, 7_962]],
+  ['swim, then swim and kv, then kv', [[0], [0, 8], [8]], [], [7_946, 7_954, 7_962]],
+  [
+    'swim and kv',
+    [
+      [0, 8],
+      [0, 8],
+      [0, 8],
+    ],
+    [],
+    [7_946, 7_994, 7_962],
+  ],
+  ['kv, then swim', [[8], [0], [0]], [], [7_946, 7_994, 7_962]],
+  ['dfs', [[6], [6], [6]], [], [7_946, 7_954, 7_962]],
+  ['dfs and chat, whose listed port is 7960', [[6], [6], [6]], ['client'], [7_946, 7_994, 7_962]],
+] as const)('servers on one host move only if their ports collide: %s', async (_, roles, listed, ports) => {
+  const servers = [server('a', host, 8_101), server('b', host, 7_960), server('c', host, 8_103)];
+  const [taken, bases]: [number[], number[]] = [[], []];
+  for (const [at, { id }] of servers.entries()) {
+    const offsets: number[] = [...(roles[at] ?? [])];
+    const { port } = await baseOf(id, offsets, { servers, taken, listed: [...listed] });
+    bases.push(port);
+    taken.push(...offsets.map((offset) => port + offset));
+  }
+  expect(bases).toEqual(ports);
+});
+
+test('a server keeps its spare base port, and its usual port for HTTP', async () => {
+  const dataDir = await openDataDir(await temporaryFolder());
+  const given = { name: 'c', dataDir: dataDir.folder, roles: [] };
+  const base = await baseOf('c', [0, 8], { taken: [7_954] });
+  await keepSpareBase({ given, cluster, base, logger: silentLogger }, dataDir).finally(() => dataDir.release());
+
+  const how = { isFree: async () => true };
+  expect(await ownAddresses(given, cluster, [0, 8], how)).toMatchObject({
+    base: { port: 7_986 },
+    http: { port: 7_961 },
+  });
+  expect((await ownAddresses(given, cluster.slice(1), [0, 8], how)).base.port).toBe(7_946);
+});
+
+test.each([
+  [3, true],
+  [4, false],
+])('a server that loses a port %i times while it starts opens: %s', async (losses, opens) => {
+  const clusterConfig = join(await temporaryFolder(), 'cluster.json');
+  await writeFile(clusterConfig, JSON.stringify({ servers: { a: '127.0.0.1:8001' } }));
+  let attempts = 0;
+  const unlucky = defineRole({
+    name: 'unlucky',
+    summary: 'Finds its port taken',
+    open() {
+      if (++attempts <= losses) throw Object.assign(new Error('taken'), { code: 'EADDRINUSE' });
+      return {};
+    },
+  });
+
+  const opening = createHost({ name: 'a', clusterConfig, http: '127.0.0.1:0', roles: [unlucky()] });
+  const opened = await opening.catch(() => undefined);
+  await opened?.close();
+  expect([attempts, opened !== undefined]).toEqual([4, opens]);
 });

@@ -1,4 +1,4 @@
-import { parseAddress, systemClock, systemRandom } from '@grp/core';
+import { isRecord, parseAddress, systemClock, systemRandom } from '@grp/core';
 import { opening, settlesWithin } from '@grp/core/edge';
 import { injectFaults, nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
 import { DataDisk, forbiddenIn, openDataDir } from '../data/data-dir.ts';
@@ -6,6 +6,7 @@ import { History } from '../data/history.ts';
 import { contentFoldersOf } from '../data/layout.ts';
 import { checkHostOptions } from '../options/host-options.ts';
 import type { Host, HostOptions } from '../host.ts';
+import { keepSpareBase } from '../network/base-port.ts';
 import { openNetworks, type Networks } from '../network/networks.ts';
 import { closeStepMs } from './lifecycle.ts';
 import { OpenHost, type Opened } from './open-host.ts';
@@ -36,8 +37,28 @@ export function realParts(): HostParts {
   return { clock: systemClock(), random: systemRandom(), aead: nodeAead(), openNetwork, injectFaults, resolveSeeds };
 }
 
-/** Like `createHost`, with its parts as a parameter. If something cannot be opened, closes everything before it. */
+/** Servers of a cluster file that start together can find the same port free. The one that loses it chooses again. */
+const portAttemptsMax = 4;
+
+/** Like `createHost`, with its parts as a parameter. */
 export async function assembleHost(given: HostOptions, parts: HostParts): Promise<Host> {
+  const choosesPorts = given.clusterConfig !== undefined && given.bind === undefined;
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await assembleOnce(given, parts);
+    } catch (cause) {
+      if (!choosesPorts || !isPortTaken(cause) || attempt === portAttemptsMax || given.signal?.aborted === true)
+        throw cause;
+    }
+  }
+}
+
+function isPortTaken(error: unknown): boolean {
+  return isRecord(error) && (error['code'] === 'EADDRINUSE' || isPortTaken(error['cause']));
+}
+
+/** If something cannot be opened, closes everything before it. */
+async function assembleOnce(given: HostOptions, parts: HostParts): Promise<Host> {
   const options = await resolveOptions(await withStoredName(given), parts);
   const { clock } = parts;
   const { config } = options;
@@ -52,6 +73,7 @@ export async function assembleHost(given: HostOptions, parts: HostParts): Promis
     }
     const networks = await openNetworks(options, parts);
     opened.push({ what: 'network', run: () => networks.close() });
+    if (dataDir !== undefined) await keepSpareBase(options, dataDir);
     const name = options.given.name ?? networks.defaultName;
     const recorder = await openRecorder(name, options, parts, networks);
     if (recorder !== undefined) opened.push({ what: 'recording', run: () => recorder.close() });

@@ -9,6 +9,7 @@ import { nodeError } from '../errors.ts';
 import type { HostOptions } from '../host.ts';
 import { defaultPort } from '../roles/membership.ts';
 import type { ResolvedOptions } from '../options/options.ts';
+import { chooseBase, placeOf, type PortNeeds } from './base-port.ts';
 import { httpOffset, type RolePort } from './ports.ts';
 
 /**
@@ -32,24 +33,22 @@ export async function readCluster(given: HostOptions): Promise<readonly ClusterS
   return servers;
 }
 
-/** The base ports of several servers on one host that use the same file are multiples of this apart. */
-const portsPerServer = 8;
 const loopback = '127.0.0.1';
 
 /**
  * The base address of a node and the address of its HTTP API: from the options, otherwise the default ports. A node of
  * a cluster file that has no option `bind` takes free ports if another program uses its default ones.
  * @param offsets of the roles whose ports the file does not name
- * @param how.usesClientPorts a role listens at the file's addresses for clients
  */
 export async function ownAddresses(
-  { bind, name, http }: Pick<HostOptions, 'bind' | 'name' | 'http'>,
+  { bind, name, http, dataDir }: Pick<HostOptions, 'bind' | 'name' | 'http' | 'dataDir'>,
   cluster: readonly ClusterServer[],
   offsets: readonly number[],
-  { usesClientPorts = false, isFree = canListen } = {},
+  { listed = [], isFree = canListen }: Partial<Omit<PortNeeds, 'offsets'>> = {},
 ): Promise<{ readonly base: HostPort; readonly http: HostPort }> {
+  const place = placeOf(cluster, name);
   const wantedBase =
-    bind === undefined ? defaultBase(cluster, name, offsets, usesClientPorts) : parseAddress(bind, defaultPort);
+    bind === undefined ? (place?.usual ?? { host: loopback, port: defaultPort }) : parseAddress(bind, defaultPort);
   const httpPort = offsetPort(wantedBase, httpOffset);
   const wantedHttp = http === undefined ? { host: loopback, port: httpPort } : parseAddress(http, httpPort);
   if (bind !== undefined || cluster.length === 0) return { base: wantedBase, http: wantedHttp };
@@ -58,40 +57,11 @@ export async function ownAddresses(
     const areFree = await Promise.all(needed.map((offset) => isFree(host, port + offset)));
     return { host, port: areFree.every(Boolean) ? port : 0 };
   };
+  const base = place === undefined ? wantedBase : await chooseBase(place, { offsets, listed, isFree }, dataDir);
   return {
-    base: await orFreePort(wantedBase, offsets),
+    base: await orFreePort(base, offsets),
     http: http === undefined ? await orFreePort(wantedHttp, [0]) : wantedHttp,
   };
-}
-
-/**
- * Of several servers on one host, each has the next base port with which its roles claim no port of the file or of an
- * earlier server. Example: with swim (+0) and kv (+8), 7954 belongs to the first server, so the second one has 7962.
- */
-function defaultBase(
-  cluster: readonly ClusterServer[],
-  name: string | undefined,
-  offsets: readonly number[],
-  usesClientPorts: boolean,
-): HostPort {
-  const own = cluster.find(({ id }) => id === name);
-  if (own === undefined) return { host: loopback, port: defaultPort };
-
-  const { host } = parseAddress(own.peer);
-  const neighbours = cluster.filter(({ peer }) => parseAddress(peer).host === host);
-  const listed = neighbours.flatMap(({ peer, client }) => (usesClientPorts ? [peer, client] : [peer]));
-  const claimed = new Set(
-    listed.map((address) => parseAddress(address)).flatMap((one) => (one.host === host ? one.port : [])),
-  );
-  const collides = (base: number): boolean => offsets.some((offset) => claimed.has(base + offset));
-
-  let port = defaultPort - portsPerServer;
-  for (let at = 0; at <= neighbours.indexOf(own); at++) {
-    do port += portsPerServer;
-    while (collides(port));
-    for (const offset of offsets) claimed.add(port + offset);
-  }
-  return { host, port };
 }
 
 /** With the base port 0, the system chooses all ports. */

@@ -37,11 +37,12 @@ export async function resolveOptions(
   const { cluster, listenAt, advertiseReason, ...reachable } = await reachableAddresses(asked, listed, logger);
   const given = { ...asked, ...reachable };
   const unlisted = [...ports].filter(([name, port]) => name !== 'raft' && port.isInClusterFile !== true);
+  const uses = { peer: ports.has('raft'), client: [...ports.values()].some((port) => port.isInClusterFile === true) };
   const { base, http } = await ownAddresses(
     given,
     cluster,
     unlisted.map(([, { offset }]) => offset),
-    { usesClientPorts: [...ports.values()].some((port) => port.isInClusterFile === true) },
+    { listed: (['peer', 'client'] as const).filter((kind) => uses[kind]) },
   );
   const offsetMax = Math.max(...Array.from(ports.values(), ({ offset }) => offset));
   checkPorts('bind', base.port, Math.max(offsetMax, httpOffset));

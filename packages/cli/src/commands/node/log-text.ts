@@ -45,6 +45,7 @@ export const warningTexts: Readonly<Record<string, string>> = {
   'node.address-unwritten': 'The address of this node could not be written to $file: $problem',
   'node.advertised-bridge': 'Other hosts may not reach this node at $address: $problem',
   'node.advertised-loopback': 'Other hosts cannot reach this node at $address: $problem',
+  'node.base-port-moved': 'The base port is $port, because a port from $insteadOf on is taken.',
   'node.bind-needed': 'The data directory remembers a cluster. $problem',
   'node.connections-refused': 'The port $port refuses connections: $reason',
   'node.disk': 'The data disk has a problem: $problem',
