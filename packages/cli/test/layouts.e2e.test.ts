@@ -5,6 +5,7 @@ import fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { diskContents } from '@grp/host/internal';
 import { createNode, type Node, type NodeOptions } from '@grp/node';
+import { dataNames, decideMoves } from '@grp/storage/internal';
 import { isLong } from '@grp/testkit/long';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { until } from '@grp/testkit/until';
@@ -77,6 +78,9 @@ test.for(rows)('a $kind at $level stays in use through recover, fork, set-aside 
     fs.mkdirSync(join(path, 'lost+found'));
     fs.writeFileSync(join(path, '.DS_Store'), '');
   }
+  const photos = join(dataDir, 'dfs/photos');
+  const sharesDisk = row.names.includes('dfs');
+  if (sharesDisk) fs.mkdirSync(photos);
   const inDir = ['--data-dir', dataDir];
   const hasAll = async (node: Node): Promise<void> => {
     const back = join(fs.mkdtempSync(join(top, 'back')), 'file');
@@ -103,6 +107,9 @@ test.for(rows)('a $kind at $level stays in use through recover, fork, set-aside 
   await withNode({ ...withFiles, dataDir, label: 'staging' }, hasAll);
 
   const { folder } = await succeeds('node', 'set-aside', ...inDir);
+  const left = (await dataNames(dirname(photos))).filter((name) => !/\block\b/i.test(name));
+  expect(left).toEqual(sharesDisk ? ['photos'] : []);
+  expect(fs.readdirSync(kept)).not.toContain('photos');
   await succeeds('restore', backups, '--name', 'a', ...inDir);
   await withNode({ ...withFiles, dataDir }, hasKey);
   await withNode({ ...withFiles, dataDir: String(folder), label: 'staging' }, hasAll);
@@ -174,4 +181,77 @@ test('raft log reads a read-only disk', async (context) => {
   await withNode({ dataDir: join(top, 'data') }, putKey);
   if (!mount(join(top, 'view'), ['--bind', '-o', 'ro', join(top, 'data')])) context.skip('this user may not mount');
   expect(await succeeds('raft', 'log', '--data-dir', join(top, 'view'))).toHaveProperty('index');
+});
+
+/** A stopped node with a key, in which each of `names` is a link to the same directory. */
+async function linkedNode(...names: string[]) {
+  const top = await temporaryFolder();
+  const [dataDir, disk] = [join(top, 'data'), join(top, 'disk')];
+  fs.mkdirSync(disk);
+  for (const path of names.map((name) => join(dataDir, name))) {
+    fs.mkdirSync(dirname(path), { recursive: true });
+    fs.symlinkSync(disk, path);
+  }
+  await withNode({ dataDir }, putKey);
+  return { top, dataDir, disk };
+}
+
+test('set-aside refuses two links to the same directory', async () => {
+  const { dataDir } = await linkedNode('raft/kv', 'dfs');
+  fs.mkdirSync(join(dataDir, 'raft/dfs-meta'));
+
+  for (const flags of [['--group', 'kv'], []])
+    expect(await errorOf('node', 'set-aside', ...flags, '--data-dir', dataDir)).toBe('RECOVERY_UNMOVABLE');
+  await withNode({ dataDir }, hasKey);
+});
+
+test('a repeated set-aside completes the interrupted one, and names no empty directory', async () => {
+  const { dataDir } = await linkedNode();
+  const kept = join(dataDir, 'set-aside/first');
+  fs.mkdirSync(join(kept, 'raft'), { recursive: true });
+  await decideMoves(dataDir, [[join(dataDir, 'raft/kv'), join(kept, 'raft/kv')]]);
+
+  expect(await errorOf('node', 'set-aside', '--data-dir', dataDir)).toBe('RECOVERY_NO_SERVER');
+  await withNode({ dataDir: kept }, hasKey);
+});
+
+test('recover ignores a draft that an interrupted command has left in a linked log', async () => {
+  const { dataDir, disk } = await linkedNode('raft/kv/log');
+  const other = await linkedNode();
+  for (const name of ['old', 'log'])
+    fs.cpSync(join(other.dataDir, 'raft/kv/log'), join(disk, 'grp.draft', name), { recursive: true });
+
+  await succeeds(...recover, 'kv', '--data-dir', dataDir);
+  await withNode({ dataDir }, hasKey);
+});
+
+test('a node starts if raft is a disk on which it owns only its group', async (context) => {
+  if (process.geteuid?.() !== 0) context.skip('this user may not act as another one');
+  const { top, dataDir, disk } = await linkedNode('raft');
+  for (const name of ['grp.lock', 'grp.owner']) fs.rmSync(join(disk, name));
+  fs.mkdirSync(join(disk, 'postgres'), { mode: 0o700 });
+  fs.chmodSync(top, 0o755);
+  spawnSync('chown', ['-R', '65534', dataDir, join(disk, 'kv')]);
+
+  process.seteuid?.(65_534);
+  await withNode({ dataDir }, hasKey).finally(() => process.seteuid?.(0));
+});
+
+test('set-aside moves everything back if the system refuses one rename', async (context) => {
+  if (process.geteuid?.() !== 0) context.skip('this user may not act as another one');
+  const { top, dataDir } = await linkedNode();
+  fs.chmodSync(top, 0o755);
+  spawnSync('chown', ['-R', '65534', dataDir]);
+  fs.mkdirSync(join(dataDir, 'raft/of-root'));
+
+  expect((await grp('node', 'set-aside', '--data-dir', dataDir)).code).not.toBe(0);
+  await withNode({ dataDir }, hasKey);
+});
+
+test('set-aside leaves the directories of other programs on the disk of raft', async () => {
+  const { dataDir, disk } = await linkedNode('raft');
+  fs.mkdirSync(join(disk, 'photos'));
+
+  expect(await succeeds('node', 'set-aside', '--data-dir', dataDir)).toMatchObject({ groups: ['kv'] });
+  expect(await dataNames(disk)).toEqual(['photos']);
 });

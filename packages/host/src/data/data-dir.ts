@@ -17,7 +17,7 @@ import type { HostConfig } from '../config.ts';
 import { nodeError } from '../errors.ts';
 import type { Impaired } from '../health/codes.ts';
 import { readWhole } from '../http/client.ts';
-import { listGroups, listVolumes } from './layout.ts';
+import { listGroups, listOwnVolumes } from './layout.ts';
 
 /**
  * Replaces the content of a file. A reader sees the old or the new text, never a part of it, even after a power
@@ -113,7 +113,7 @@ export async function openDataDir(path: string, contentFolders: readonly string[
   let unlockVolumes = async (): Promise<void> => {};
   const release = (): Promise<void> => unlockVolumes().finally(unlock);
   try {
-    const volumes = await listVolumes(folder, contentFolders);
+    const volumes = await listOwnVolumes(folder, contentFolders);
     unlockVolumes = await claimVolumes(folder, volumes);
     await finishMoves(folder);
     return { folder, volumes, file: (name) => join(folder, name), release };

@@ -1,8 +1,9 @@
 import { copyFile, link, lstat, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { dataNames, diskSpace, isFolder, keptPlace, type Move } from '@grp/storage/internal';
+import { diskSpace, isFolder, keptPlace, type Move } from '@grp/storage/internal';
 import { makeFolder, syncFolder } from '@grp/storage/node';
 import { recoveryError } from '../raft/backup.ts';
+import { listContent } from './layout.ts';
 
 /** A copy leaves this share of the free space, for the log that is written next. */
 const spareShare = 0.1;
@@ -10,9 +11,10 @@ const spareShare = 0.1;
 /**
  * Gives all files in a directory a second name below `wanted`, which needs no space. So they stay when metadata that has
  * lost entries takes them for garbage. A disk without hard links gets copies. After an error, nothing is kept.
+ * @param own see `listContent`
  * @throws GrpError RECOVERY_NO_SPACE
  */
-export async function keepContent(from: string, wanted: string): Promise<void> {
+export async function keepContent(from: string, wanted: string, own?: RegExp): Promise<void> {
   if (!(await isFolder(from))) return;
   const place = await keptPlace(from, wanted);
   const [folders, copies]: [string[], Move[]] = [[], []];
@@ -28,7 +30,8 @@ export async function keepContent(from: string, wanted: string): Promise<void> {
     if (!found.isDirectory() && source !== from) return;
     await makeFolder(target);
     folders.push(target);
-    for (const name of await dataNames(source)) await linkAll(join(source, name), join(target, name));
+    for (const name of await listContent(source, source === from ? own : undefined))
+      await linkAll(join(source, name), join(target, name));
   }
 
   try {

@@ -214,7 +214,7 @@ async function stoppedRole(roles: RecoveredRoles, group: string, suffix: string)
   const { keepContent } = await import('../data/keep-content.ts');
   const { readFirstLimits } = await import('./agreed-limits.ts');
   const { LimitedState } = await import('./limited-state.ts');
-  const content = replicatedFacts(roles, group)?.contentFolder;
+  const { contentFolder: content, contentNames } = replicatedFacts(roles, group) ?? {};
   const state = await replicatedFacts(roles, group)?.offline();
   return {
     state,
@@ -229,7 +229,7 @@ async function stoppedRole(roles: RecoveredRoles, group: string, suffix: string)
       return { group, ...remains, ...kept, ...(lost && { lost: { ...lost, ...kept } }) };
     },
     async keepContent(dataDir: DataDir, keptIn: string | undefined): Promise<void> {
-      if (content !== undefined && keptIn !== undefined) await keepContent(dataDir.file(content), keptIn);
+      if (content !== undefined && keptIn !== undefined) await keepContent(dataDir.file(content), keptIn, contentNames);
     },
     lastCommands({ lost }: SurvivorFacts): readonly Uint8Array[] {
       // Lost entries need a snapshot.
@@ -349,7 +349,8 @@ async function findGroup(dataDir: string, wanted: string | undefined): Promise<s
   return group;
 }
 
-function noServer(folder: string, group: string | undefined, groups: readonly string[]): Error {
+/** The error for a data directory that lacks the wanted group. */
+export function noServer(folder: string, group: string | undefined, groups: readonly string[]): Error {
   const context = { group: group ?? 'of any role', folder, groups: groups.join(', ') || 'none' };
   return recoveryError('RECOVERY_NO_SERVER', { context });
 }

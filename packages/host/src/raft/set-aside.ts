@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { lstat, realpath } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import {
@@ -15,10 +16,10 @@ import {
 import { makeFolder } from '@grp/storage/node';
 import { groupsIn, openDataDirAsOwner, type DataDir } from '../data/data-dir.ts';
 import { keepContent } from '../data/keep-content.ts';
-import { contentFoldersOf, listGroups } from '../data/layout.ts';
+import { contentFoldersOf, listContent, listGroups } from '../data/layout.ts';
 import { recoveryError } from './backup.ts';
 import { logFolder } from './identity.ts';
-import { refuseFolderOfProgram, replicatedFacts, type RecoveredRoles } from './recovery.ts';
+import { noServer, refuseFolderOfProgram, replicatedFacts, type RecoveredRoles } from './recovery.ts';
 
 /**
  * Moves raft groups of a stopped node into a new directory below `set-aside`, so that the node joins as a new server. The
@@ -36,26 +37,24 @@ export async function setAside(
   roles: RecoveredRoles,
 ): Promise<{ readonly groups: readonly string[]; readonly folder: string }> {
   refuseFolderOfProgram(options.dataDir);
-  const all = await groupsIn(options.dataDir);
-  const groups = all.filter((name) => (options.group ?? name) === name);
-  if (groups.length === 0) {
-    const group = options.group ?? 'of any role';
-    const context = { group, folder: options.dataDir, groups: all.join(', ') || 'none' };
-    throw recoveryError('RECOVERY_NO_SERVER', { context });
-  }
+  await findGroups(options.dataDir, options.group, roles); // a wrong path must create no directory
 
   const dataDir = await openDataDirAsOwner(options.dataDir, contentFoldersOf(roles));
   try {
-    const contents = groups.flatMap((group) => replicatedFacts(roles, group)?.contentFolder ?? []);
+    const groups = await findGroups(options.dataDir, options.group, roles); // the opening may have completed an earlier run
+    const contents = groups.flatMap((group) => {
+      const { contentFolder: name, contentNames: own } = replicatedFacts(roles, group) ?? {};
+      return name === undefined ? [] : [{ name, own }];
+    });
     const [kept, moved] = options.keepFiles === true ? [contents, []] : [[], contents];
     // The content goes first. The next group deletes as garbage all content for which it has no name.
     const parts: Part[] = [];
-    for (const name of moved) parts.push(...(await partsOf(dataDir.file(name))));
+    for (const { name, own } of moved) parts.push(...(await partsOf(dataDir.file(name), own)));
     for (const group of groups) parts.push(...(await partsOfGroup(logFolder(dataDir.folder, group))));
     await refuseUnmovable(dataDir, parts);
 
     const folder = join(dataDir.folder, 'set-aside', new Date().toISOString().replaceAll(':', '-'));
-    for (const name of kept) await keepContent(dataDir.file(name), join(folder, name));
+    for (const { name, own } of kept) await keepContent(dataDir.file(name), join(folder, name), own);
     const moves: (readonly Move[])[] = [];
     for (const { from, names } of parts) {
       const to = await keptPlace(from, join(folder, relative(dataDir.folder, from)));
@@ -71,14 +70,34 @@ export async function setAside(
   }
 }
 
+/** If `raft` is a volume, it may have directories of other programs. They stay. */
+async function findGroups(
+  folder: string,
+  wanted: string | undefined,
+  roles: RecoveredRoles,
+): Promise<readonly string[]> {
+  const all = await groupsIn(folder);
+  const isShared = await isVolume(join(folder, 'raft'));
+  const isOwn = (group: string): boolean =>
+    !isShared ||
+    replicatedFacts(roles, group) !== undefined ||
+    ['server.json', 'log/state'].some((file) => existsSync(join(logFolder(folder, group), file)));
+
+  const groups = all.filter((name) => (wanted === undefined ? isOwn(name) : name === wanted));
+  if (groups.length === 0) throw noServer(folder, wanted, all);
+  return groups;
+}
+
 /** A directory to move. With `names`, it stays in place, and only these entries move. */
 interface Part {
   readonly from: string;
   readonly names?: readonly string[];
+  /** The names are all its entries, whoever has written them. */
+  readonly takesAll?: boolean;
 }
 
-async function partsOf(from: string): Promise<readonly Part[]> {
-  if (await isVolume(from)) return [{ from, names: await dataNames(from) }];
+async function partsOf(from: string, own?: RegExp): Promise<readonly Part[]> {
+  if (await isVolume(from)) return [{ from, names: await listContent(from, own), takesAll: own === undefined }];
   return (await isFolder(from)) ? [{ from }] : [];
 }
 
@@ -89,7 +108,7 @@ async function partsOfGroup(from: string): Promise<readonly Part[]> {
   await finishMoves(from); // of an interrupted recovery
   const names = (await dataNames(from)).filter((name) => name !== 'log');
   return [
-    { from, names },
+    { from, names, takesAll: true },
     { from: log, names: await logFiles(log) },
   ];
 }
@@ -97,7 +116,13 @@ async function partsOfGroup(from: string): Promise<readonly Part[]> {
 /** Example: `dfs` is a link to /disk, and `raft` one to /disk/raft. All groups would move with the files. */
 async function refuseUnmovable({ folder, volumes = [] }: DataDir, parts: readonly Part[]): Promise<void> {
   const groups = (await listGroups(folder)).map((group) => logFolder(folder, group));
-  const used = await Promise.all([folder, ...volumes, ...groups].map((path) => realpath(path)));
+  const used = await Promise.all([...new Set([folder, ...volumes, ...groups])].map((path) => realpath(path)));
+
+  for (const { from } of parts.filter(({ takesAll }) => takesAll === true)) {
+    const real = await realpath(from);
+    if (used.filter((other) => other === real).length > 1)
+      throw recoveryError('RECOVERY_UNMOVABLE', { context: { path: from } });
+  }
 
   for (const path of parts.flatMap(({ from, names = [] }) => names.map((name) => join(from, name)))) {
     if (!(await lstat(path)).isDirectory()) continue;

@@ -43,6 +43,8 @@ export interface ReplicatedFacts {
   readonly group: string;
   /** A directory in the data directory whose content has a meaning only with the log of the group. */
   readonly contentFolder?: string;
+  /** The role's own names at the top of that directory (default: all). If it is a link or a mount, others stay in place. */
+  readonly contentNames?: RegExp;
   offline(): Promise<OfflineState>;
 }
 

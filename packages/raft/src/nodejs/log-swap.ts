@@ -73,6 +73,7 @@ async function decideByRename(folder: ServerFolder, { identity, write, keepIn }:
 
 async function decideByJournal(folder: ServerFolder, { identity, write, keepIn }: Swap): Promise<void> {
   const { log, draft, old, volumeDraft } = pathsOf(folder);
+  await rm(volumeDraft, { recursive: true, force: true }); // an interrupted restore may have left it
   await write(folder.at(volumeDraft));
   await folder.at(draft).writeIdentity(identity);
 

@@ -2,10 +2,10 @@
 //
 // Invariant: the journal decides. Before it exists, nothing has moved. While it exists, the next process that locks the
 // directory does the remaining renames before it reads anything. A rename is done if its target exists, so no target may
-// exist before its turn, and none may move again.
+// exist before its turn, and none may move again. If the system refuses a rename, the earlier ones are undone.
 import { access, constants, lstat, readdir, readFile, rm } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
-import { unlessMissing } from '@grp/core';
+import { systemErrorCode, unlessMissing } from '@grp/core';
 import { renameFile } from './file-names.ts';
 import { syncFolder } from './open-files.ts';
 import { replaceFile } from './replace-file.ts';
@@ -14,6 +14,8 @@ import { replaceFile } from './replace-file.ts';
 export type Move = readonly [from: string, to: string];
 
 const journalName = 'grp.moves';
+/** No repetition helps after these, so the journal would keep the directory from ever opening. */
+const refusals: readonly string[] = ['EACCES', 'EPERM', 'EXDEV', 'EBUSY'];
 
 /** The moves of these entries from one directory to another one. */
 export function movesOf(names: readonly string[], from: string, to: string): readonly Move[] {
@@ -48,7 +50,12 @@ export async function finishMoves(folder: string): Promise<void> {
 
   const moves = (JSON.parse(text) as readonly Move[]).map(([from, to]): Move => [join(folder, from), join(folder, to)]);
   for (const [at, [from, to]] of moves.entries()) {
-    if (!(await exists(to))) await renameFile(from, to);
+    if (!(await exists(to))) {
+      await renameFile(from, to).catch(async (cause: unknown) => {
+        if (refusals.includes(systemErrorCode(cause) ?? '')) await undoMoves(folder, moves.slice(0, at));
+        throw cause;
+      });
+    }
     // Moves between the same two directories share their syncs.
     const [nextFrom = '', nextTo = ''] = moves[at + 1] ?? [];
     if (dirname(nextFrom) === dirname(from) && dirname(nextTo) === dirname(to)) continue;
@@ -56,6 +63,17 @@ export async function finishMoves(folder: string): Promise<void> {
   }
 
   await rm(journal);
+  await syncFolder(folder);
+}
+
+/** In reverse order, so that the journal stays valid if this is interrupted. */
+async function undoMoves(folder: string, done: readonly Move[]): Promise<void> {
+  for (const [from, to] of done.toReversed()) {
+    await renameFile(to, from);
+    for (const path of [from, to]) await syncFolder(dirname(path));
+  }
+
+  await rm(join(folder, journalName));
   await syncFolder(folder);
 }
 
