@@ -98,6 +98,7 @@ describe('recorder', () => {
     const before = isLong ? await keptBytes() : 0;
     for (let count = 0; count < 200_000; count++) recorder.departure('swim', '127.0.0.1:7956', message);
     expect(recorder.omittedCount).toBeGreaterThan(199_000);
+    // oxlint-disable-next-line vitest/no-conditional-expect -- it depends on the machine
     if (isLong) expect((await keptBytes()) - before).toBeLessThan(8 * 1_048_576);
     await recorder.close();
   });

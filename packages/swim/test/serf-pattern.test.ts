@@ -90,6 +90,7 @@ describe('a tag pattern is read as Go reads it', () => {
     for (const expression of ['(a*)*b', '(a|a)*b', '((a+)+)+$', '(.*)*x(.*)*y', '(a?){300}a{300}b', '(^|a)*$']) {
       const startedAt = process.cpuUsage().user;
       expect(typeof matches(expression, text)).toBe('boolean');
+      // oxlint-disable-next-line vitest/no-conditional-expect -- it depends on the machine
       if (isLong) expect(process.cpuUsage().user - startedAt).toBeLessThan(2_000_000);
     }
   });

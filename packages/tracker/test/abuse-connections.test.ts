@@ -59,6 +59,7 @@ test.runIf(isLong)('10,000 idle connections: bounded, and a newcomer gets in all
   expect(edge.connections).toBeLessThanOrEqual(5_001);
   expect(refused).toBeGreaterThan(4_900);
   // Both ends of the simulated wire are included.
+  // oxlint-disable-next-line vitest/no-conditional-expect -- it depends on the machine
   if (isLong) expect(((await keptBytes()) - before) / 10_000).toBeLessThan(20_000);
   const ann = await party.add('ann');
   expect(ann.client.state).toBe('ready');
@@ -190,6 +191,7 @@ test('a flood of 10,000 messages a second from one member: others wait less than
   expect(sent).toBeGreaterThan(30_000);
   expect(loud).toBeLessThan(2 * quiet);
   expect(party.tracker().metrics().edge.dropped['paused']).toBeGreaterThan(10);
+  // oxlint-disable-next-line vitest/no-conditional-expect -- it depends on the machine
   if (isLong) expect((await keptBytes()) - before).toBeLessThan(64_000_000);
   expect(chatter('bob').client.state).toBe('ready');
 });

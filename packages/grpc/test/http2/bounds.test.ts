@@ -235,6 +235,7 @@ test('many small responses need little more memory than their bytes, and leave t
     receive(frame(types.window, 0, 0, number(2 ** 30)), frame(types.window, 0, 1, number(2 ** 30))),
   );
   expect(sent()).toHaveLength(Math.ceil(1_000_000 / 16_384));
+  // oxlint-disable-next-line vitest/no-conditional-expect -- it depends on the machine
   if (isLong) expect(took).toBeLessThan(1_000);
 });
 

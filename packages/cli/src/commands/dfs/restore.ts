@@ -196,14 +196,11 @@ export async function restoreStore(options: StoreRestoreOptions) {
   const { versions: corrupt, gaps } = chosenOf(backup.corruption, choice);
   const corruptNames = new Set(corrupt.map(({ name }) => name));
   for (const name of corruptNames) for (const typed of askingFor(choice, name)) unmatched.delete(typed);
+  const wantsKeys = isWhole(choice) && choice.withoutKeys !== true;
   return {
     ...counts,
     // A store without the backup's files has hardly revoked its keys, and the clients of S3 need them.
-    lacksKeys:
-      isWhole(choice) &&
-      choice.withoutKeys !== true &&
-      tally.skippedKeys.size > 0 &&
-      !(hadFile && tally.present + tally.repaired.length > 0),
+    lacksKeys: wantsKeys && tally.skippedKeys.size > 0 && !(hadFile && tally.present + tally.repaired.length > 0),
     present: Math.max(0, tally.present),
     restored: [...tally.restored].filter((name) => !tally.conflicts.has(name)),
     // The store may have just the version that is corrupt here. Nobody must be advised to erase it.
