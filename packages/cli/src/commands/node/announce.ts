@@ -44,16 +44,17 @@ export function announce(grp: GrpCommand, ready: ReadyDocument, node: Node): voi
     grp.print(`${ready.name} is ${state}: ${roles.join(', ')}; HTTP at ${ready.http}${web}. Ctrl-C leaves.`);
     if (reason !== undefined) grp.print(`It cannot serve yet, because ${reason}.`);
   };
-  if (ready.waitsFor !== undefined || node.status().ready) return print(ready.waitsFor);
+  if (ready.waitsFor !== undefined) print(ready.waitsFor);
+  else if (node.status().ready) return print(undefined);
 
   const late = setTimeout(() => {
     const [first] = node.status().notReady;
-    if (first !== undefined) print(first.reason);
+    if (first !== undefined && ready.waitsFor === undefined) print(first.reason);
   }, briefMs);
   // The event `ready` would be missing if the node was not ready only between two of its own checks.
   const poll = setInterval(() => {
     const { ready: isReady, state } = node.status();
-    if (!isReady && state === 'running') return;
+    if (!isReady && (state === 'running' || state === 'starting')) return;
     clearTimeout(late);
     clearInterval(poll);
     if (isReady) print(undefined);
