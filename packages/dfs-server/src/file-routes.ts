@@ -23,9 +23,9 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { asked, fullDiskHint, hasLeader, noQuorum, orUndefined, type DfsSource } from './asked.ts';
 import type { DfsPart } from './dfs-part.ts';
 import { putDocument } from './dfs-requests.ts';
-import { goneHint, isGone } from './gone.ts';
+import { isGone } from './gone.ts';
 import { evaluate, hasConditions, isRangeWanted, parseRange } from './http-conditions.ts';
-import { fileQuery } from './routes.ts';
+import { fileQuery, goneHint } from './routes.ts';
 import { bucketNameOf, parseDetails, wholeFactsOf } from './version-facts.ts';
 
 /** The mean over `transferStallMs`. Even the slowest mobile networks are ten times as fast. */

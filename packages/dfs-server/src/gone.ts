@@ -19,10 +19,6 @@ interface Store {
   digest(address: string, blob: string, isRead: boolean): Promise<string>;
 }
 
-/** What helps when content is gone. */
-export const goneHint =
-  'Restore it from a backup with "grp dfs restore", or put the file again. Or give it up: "grp dfs rm --erase NAME" deletes all its versions.';
-
 const goneListedMax = 20;
 const responseTimeoutMs = 1_000;
 const lackingCodes: readonly string[] = ['DFS_BLOB_NOT_FOUND', 'DFS_BLOB_DAMAGED'];

@@ -1,7 +1,11 @@
 import { plural, sanitizeText, shellWord } from '@grp/core';
 import { bytesText, get, optional, post, text, toggle, whole, type Field, type Terminal } from '@grp/host/api';
 import type { CheckReach, DfsRequests, RepairDocument } from './dfs-requests.ts';
-import { goneHint, type GoneVersion } from './gone.ts';
+import type { GoneVersion } from './gone.ts';
+
+/** What helps when content is gone. */
+export const goneHint =
+  'Restore it from a backup with "grp dfs restore", or put the file again. Or give it up: "grp dfs rm --erase NAME" deletes all its versions.';
 
 /** The file store checks the name, and responds with its own error code. */
 function anyText(help: string, shown = 'NAME'): Field<string> {

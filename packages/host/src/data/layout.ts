@@ -3,10 +3,14 @@
 import { mkdtemp, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemErrorCode } from '@grp/core';
-import type { Role } from '../roles/role.ts';
+
+/** As much of a role as names its directory. */
+interface RoleWithContent {
+  readonly definition: { readonly replicated?: boolean | { readonly contentFolder?: string | undefined } };
+}
 
 /** The directories in which these roles keep content beside their logs. */
-export function contentFoldersOf(roles: readonly Pick<Role, 'definition'>[]): readonly string[] {
+export function contentFoldersOf(roles: readonly RoleWithContent[]): readonly string[] {
   return roles.flatMap(({ definition: { replicated } }) =>
     typeof replicated === 'object' ? (replicated.contentFolder ?? []) : [],
   );
