@@ -216,6 +216,7 @@ test('a repeated set-aside completes the interrupted one, and names no empty dir
 });
 
 test('recover ignores a draft that an interrupted command has left in a linked log', async () => {
+  expect.hasAssertions();
   const { dataDir, disk } = await linkedNode('raft/kv/log');
   const other = await linkedNode();
   for (const name of ['old', 'log'])
@@ -227,6 +228,7 @@ test('recover ignores a draft that an interrupted command has left in a linked l
 
 test('a node starts if raft is a disk on which it owns only its group', async (context) => {
   if (process.geteuid?.() !== 0) context.skip('this user may not act as another one');
+  expect.hasAssertions();
   const { top, dataDir, disk } = await linkedNode('raft');
   for (const name of ['grp.lock', 'grp.owner']) fs.rmSync(join(disk, name));
   fs.mkdirSync(join(disk, 'postgres'), { mode: 0o700 });

@@ -96,6 +96,12 @@ function createClient(
   return { kv, leave };
 }
 
+/** The host stops only roles that have opened, and the timers of these parts would keep the process alive. */
+function giveUp(parts: readonly { close(): void }[], cause: unknown): never {
+  for (const part of parts) part.close();
+  throw cause;
+}
+
 /** Connects the store's state machine with its Raft group, and the store with the HTTP API. */
 export async function openKvRole(
   context: RoleContext,
@@ -133,12 +139,7 @@ export async function openKvRole(
     leaseRoute: () => loadLeaseRoute(group, options),
   });
   const etcd = etcdServer(context, { group, service });
-  const { port } = await etcd.start().catch((cause: unknown) => {
-    // The host stops only roles that have opened, and these timers would keep the process alive.
-    service.close();
-    log.close();
-    throw cause;
-  });
+  const { port } = await etcd.start().catch((cause: unknown) => giveUp([service, log], cause));
   const { kv, leave } = createClient(context, { service, group, log });
   return {
     ...lifecycleOf(group),

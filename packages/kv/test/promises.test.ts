@@ -109,9 +109,9 @@ test('leases end at a leader whose program blocks it every second', async () => 
 
   for (let second = 0; second < 10; second++) {
     world.pause('a');
-    await world.runFor(600);
+    await world.run(600);
     world.resume('a');
-    await world.runFor(400);
+    await world.run(400);
   }
   expect(service.store.keyCount).toBe(0);
 });

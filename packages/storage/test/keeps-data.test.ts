@@ -61,7 +61,7 @@ test.each<[string, (writer: SnapshotWriter, failOnce: () => void) => Promise<unk
   const disk = memoryDisk(new Map());
   const failures: Error[] = [];
   const append: Disk['append'] = (...given) =>
-    failures.length > 0 ? Promise.reject(failures.pop() as Error) : disk.append(...given);
+    failures.length > 0 ? Promise.reject(failures.pop()) : disk.append(...given);
   const log = await openOn({ ...disk, append });
   await log.snapshots.create({ index: 1, term: 1 }).commit();
   const writer = log.snapshots.create({ index: 2, term: 1 });

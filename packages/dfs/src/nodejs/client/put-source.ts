@@ -183,6 +183,32 @@ interface StreamOptions extends ChunkOwner {
   readonly onLeft: (readBytes: number) => void;
 }
 
+/** Node.js pauses a stream that loses its last pipe, such as one into a detector of file types. So the put has one, too. */
+function ownPipe(stream: Readable): Writable | undefined {
+  if (stream.listenerCount('data') <= 1 || stream.pipe !== Readable.prototype.pipe) return undefined;
+  return stream.pipe(new Writable({ objectMode: true, write: (_chunk, _encoding, done) => done() }));
+}
+
+function bytesOfChunk({ readableEncoding }: Readable, chunk: unknown): Uint8Array | undefined {
+  if (typeof chunk === 'string') return Buffer.from(chunk, readableEncoding ?? 'utf8');
+  return is.bytes.holds(chunk) ? (chunk as Uint8Array) : undefined;
+}
+
+/** Listens to a stream, and leaves it paused. */
+function takeHold(
+  stream: Readable,
+  listeners: Readonly<Record<string, (chunk: unknown) => void>>,
+  fail: SourceEvents['onFailed'],
+): void {
+  // It stays after the put, because nobody else may listen, and Node.js would end the process.
+  stream.on('error', (cause) => fail(causeText(cause), cause));
+  stream.pause();
+  for (const [event, listener] of Object.entries(listeners)) stream.on(event, listener);
+  stream.pause(); // other implementations resume with each listener
+  // A generator takes hold of its own source only when it is asked for a chunk.
+  if (stream.readableObjectMode) stream.read(0);
+}
+
 /**
  * A stream, read once.
  *
@@ -214,9 +240,7 @@ function streamSource(stream: Readable, { wasRead, onLeft, ...owner }: StreamOpt
   };
   const readOn = (): void => {
     if (state !== 'reading' || readBytes >= demanded) return;
-    // Node.js pauses a stream that loses its last pipe, such as one into a detector of file types. So the put has one, too.
-    if (pipe === undefined && stream.listenerCount('data') > 1 && stream.pipe === Readable.prototype.pipe)
-      pipe = stream.pipe(new Writable({ objectMode: true, write: (_chunk, _encoding, done) => done() }));
+    pipe ??= ownPipe(stream);
     stream.resume();
   };
   const fail = (problem: string, cause?: unknown): void => {
@@ -232,9 +256,8 @@ function streamSource(stream: Readable, { wasRead, onLeft, ...owner }: StreamOpt
   };
   const onChunk = (chunk: unknown): void => {
     if (state !== 'reading') return;
-    const bytes =
-      typeof chunk === 'string' ? Buffer.from(chunk, stream.readableEncoding ?? 'utf8') : (chunk as Uint8Array);
-    if (!is.bytes.holds(bytes)) return fail('it gave something else than bytes');
+    const bytes = bytesOfChunk(stream, chunk);
+    if (bytes === undefined) return fail('it gave something else than bytes');
 
     digest.update(bytes);
     readBytes += bytes.length;
@@ -252,13 +275,7 @@ function streamSource(stream: Readable, { wasRead, onLeft, ...owner }: StreamOpt
   };
 
   readersOf.set(stream, readers.add(readOn));
-  // It stays after the put, because nobody else may listen, and Node.js would end the process.
-  stream.on('error', (cause) => fail(causeText(cause), cause));
-  stream.pause();
-  stream.on('end', onEnd).on('close', onClose).on('resume', holdBack).on('data', onChunk);
-  holdBack(); // other implementations resume with each listener
-  // A generator takes hold of its own source only when it is asked for a chunk.
-  if (stream.readableObjectMode) stream.read(0);
+  takeHold(stream, { end: onEnd, close: onClose, resume: holdBack, data: onChunk }, fail);
   return {
     frames: undefined,
     start(given) {
