@@ -92,6 +92,45 @@ describe('at 1 Mbit/s', () => {
   });
 });
 
+describe('on a fast line that delivers frames in parts', () => {
+  test('the short frames of a former leader delay no election', async () => {
+    const { world, server, term } = await slowGroup({ isSplit: true });
+    world.network.partition(['a'], ['b'], ['c']);
+    await world.runUntil(() => server('c').status().role !== 'leader', { withinMs: 5_000, everyMs: 50 });
+    world.network.heal();
+    await world.run(4_000);
+    expect(term()).toBeGreaterThan(1);
+  });
+
+  test('later queries keep no client at a server that is behind', async () => {
+    const { world, client, server, outcome, lag } = await slowGroup({
+      isSplit: true,
+      stateBytes: 700_000,
+      config: { chunkBytes: 16_384 },
+    });
+    await outcome(server('c').transfer('b'));
+    await world.run(500);
+    world.network.cut({ from: 'b', to: 'c' });
+    await world.run(3_000);
+    await outcome(server('b').propose(new Uint8Array(1)));
+    server('b').snapshot();
+    await world.run(500);
+    world.network.heal();
+    world.network.set({ bandwidth: megabit }, { from: 'b', to: 'c' });
+    await world.run(2_000);
+
+    let doneCount = 0;
+    for (let count = 0; count < 5; count++) {
+      client.read(new Uint8Array(2_000)).then(
+        () => doneCount++,
+        () => {},
+      );
+      await world.run(500);
+    }
+    expect([doneCount, lag() > 0]).toEqual([5, true]);
+  });
+});
+
 describe('progress', () => {
   /** Nothing of the leader arrives whole. */
   function arriving(script: Script, ms: number): void {

@@ -30,6 +30,11 @@ const tickMs = 500;
 const helloTicksMax = 6;
 /** Shortest time between two keep-alives on a stream. */
 const keepaliveGapMs = 400;
+/**
+ * Fewer bytes of a frame are no progress. A stream may split any frame, and the keep-alives and pre-votes of a former
+ * leader must not delay an election.
+ */
+const partBytesMin = 256;
 
 /** Unencrypted streams, for the upgrade of a cluster with a key from a version that does not encrypt raft's streams. */
 export interface PlaintextPhase {
@@ -196,6 +201,8 @@ export class RaftNetwork {
     const reader = new FrameReader(frames.frameBytesMax);
     let joined: Joined | undefined;
     const arrival = new Arrival();
+    let partBytes = 0;
+    let hasBegun = false;
     let hasAdvanced = false;
     let early = 0;
     let keepaliveAt = -Infinity;
@@ -206,8 +213,11 @@ export class RaftNetwork {
       stream.abort();
     };
     const advance = (byteCount: number): void => {
-      if (!arrival.advances(byteCount, clock.now())) return;
-      hasAdvanced = true;
+      partBytes += byteCount;
+      if (partBytes < partBytesMin || !arrival.advances(byteCount, clock.now())) return;
+      // A client hears only of frames that take time. Otherwise, each new request would hide that earlier ones are stuck.
+      hasAdvanced ||= hasBegun;
+      hasBegun = true;
       joined?.receiving?.();
     };
     const keepAlive = (): void => {
@@ -235,8 +245,11 @@ export class RaftNetwork {
         }
         if (joined === undefined && early > helloBytesMax) return refuse();
 
-        if (received.length > 0) arrival.end();
-        else advance(bytes.length);
+        if (received.length > 0) {
+          arrival.end();
+          partBytes = 0;
+          hasBegun = false;
+        } else advance(bytes.length);
         keepAlive();
       },
       onDrain: () => joined?.drained?.(),

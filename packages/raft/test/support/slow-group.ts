@@ -1,5 +1,5 @@
 // Three whole servers and a client on the simulator's streams, with default settings and messages of their real size.
-import type { ByteStream, Streams } from '@grp/core';
+import type { ByteStream, StreamHandlers, Streams } from '@grp/core';
 import { createWorld, type Host } from '@grp/sim';
 import { openLog } from '@grp/storage';
 import { createRaft, RaftClient, RaftNetwork, type Raft } from '../../src/index.ts';
@@ -8,14 +8,17 @@ export const megabit = 125_000;
 const names = ['a', 'b', 'c'];
 const port = 7_950;
 
-/** `stateBytes` is the size of a snapshot, and of the response to a query. `wire` counts what is written to streams. */
-export async function slowGroup({ seed = 1, stateBytes = 10 } = {}) {
+/**
+ * `stateBytes` is the size of a snapshot, and of the response to a query. `wire` counts what is written to streams. With
+ * `isSplit`, servers receive everything in two parts.
+ */
+export async function slowGroup({ seed = 1, stateBytes = 10, isSplit = false, config = {} } = {}) {
   const world = createWorld<Host>({ seed, nodes: [...names, 'client'], start: (host) => host });
   const addresses = Object.fromEntries(names.map((name) => [name, world.address(name, port)]));
   const wire = { bytes: 0 };
   const portsOf = (name: string) => {
     const { streams, clock } = world.host(name);
-    return { streams: counted(streams(port), wire), clock };
+    return { streams: counted(streams(port), wire, isSplit), clock };
   };
 
   const servers = new Map<string, Raft>();
@@ -31,7 +34,13 @@ export async function slowGroup({ seed = 1, stateBytes = 10 } = {}) {
         random,
         logger,
       },
-      { id, stateMachine, clients: true, config: { trailingEntries: 0 }, bootstrap: { voters: names, addresses } },
+      {
+        id,
+        stateMachine,
+        clients: true,
+        config: { trailingEntries: 0, ...config },
+        bootstrap: { voters: names, addresses },
+      },
     );
     servers.set(id, raft);
     await raft.start();
@@ -64,7 +73,7 @@ export async function slowGroup({ seed = 1, stateBytes = 10 } = {}) {
   return { world, wire, client, server, outcome, term, lag };
 }
 
-function counted(streams: Streams, wire: { bytes: number }): Streams {
+function counted(streams: Streams, wire: { bytes: number }, isSplit: boolean): Streams {
   const count = (stream: ByteStream): ByteStream => {
     const write = stream.write.bind(stream);
     return Object.assign(stream, { write: (bytes: Uint8Array) => ((wire.bytes += bytes.length), write(bytes)) });
@@ -72,7 +81,19 @@ function counted(streams: Streams, wire: { bytes: number }): Streams {
   return {
     self: streams.self,
     dial: (...given) => count(streams.dial(...given)),
-    onAccept: (accept) => streams.onAccept((stream) => accept(count(stream))),
+    onAccept: (accept) =>
+      streams.onAccept((stream) => {
+        const handlers = accept(count(stream));
+        return isSplit && handlers !== undefined ? split(handlers) : handlers;
+      }),
     close: () => streams.close(),
   };
+}
+
+function split(handlers: StreamHandlers): StreamHandlers {
+  const onData = (bytes: Uint8Array): void => {
+    if (bytes.length > 1) handlers.onData?.(bytes.slice(0, -1));
+    handlers.onData?.(bytes.slice(-1));
+  };
+  return { ...handlers, onData };
 }
