@@ -3,7 +3,7 @@ import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import { Forwarding } from '../src/raft/forwarding.ts';
 import type { HostedGroup } from '../src/raft/hosted-group.ts';
-import { underOneLeader } from '../src/raft/replicated-log.ts';
+import { replicatedLog, underOneLeader } from '../src/raft/replicated-log.ts';
 
 test('a follower forwards a command although a fork has forgotten the address of a third server', async () => {
   const servers = Object.entries({ a: '10.0.0.1:7950', b: '10.0.0.2:7950', c: '' });
@@ -48,4 +48,24 @@ test('an attempt at a command lasts while the leader stays, and ends when it cha
     [60_000, 2_000],
     0,
   ]);
+});
+
+test('a cancelled command ends within 5 s at a leader that commits nothing', async () => {
+  const clock = new ManualClock();
+  const raft = {
+    status: () => ({ term: 1, leader: 'a' }),
+    propose: (_: Uint8Array, { signal }: { signal: AbortSignal }) =>
+      new Promise((_resolve, reject) => signal.addEventListener('abort', () => reject(signal.reason))),
+  };
+  const log = replicatedLog({ serving: true, raft } as unknown as HostedGroup, { clock, leader: () => 'a' });
+  const caller = new AbortController();
+  const errors: unknown[] = [];
+  log
+    .propose(Uint8Array.of(1), { signal: caller.signal, timeoutMs: Infinity })
+    .catch((error: unknown) => errors.push(error));
+
+  await clock.advance(100);
+  caller.abort();
+  await clock.advance(5_000);
+  expect([errors.length, clock.pendingCount]).toEqual([1, 0]);
 });

@@ -42,18 +42,23 @@ export function replicatedLog<Leader extends string>(
   },
 ) {
   const { clock, leader, reads = 'lease', levels, recheck } = options;
-  const propose = (command: Uint8Array, timeoutMs: number, hasWaited: boolean): Promise<Uint8Array> =>
+  const propose = (
+    command: Uint8Array,
+    timeoutMs: number,
+    hasWaited: boolean,
+    caller?: AbortSignal,
+  ): Promise<Uint8Array> =>
     (hasWaited ? recheck?.(command) : undefined)?.then((refusal) => {
       if (refusal !== undefined) throw refusal;
-      return propose(command, timeoutMs, true);
+      return propose(command, timeoutMs, true, caller);
     }) ??
-    underOneLeader({ group, clock }, responseTimeoutMsMax, { timeoutMs: Math.max(0, timeoutMs) }, (wait) =>
+    underOneLeader({ group, clock }, responseTimeoutMsMax, { timeoutMs: Math.max(0, timeoutMs), caller }, (wait) =>
       group.raft.propose(command, wait),
     );
 
   return {
     propose: (command: Uint8Array, { signal, timeoutMs = responseTimeoutMsMax }: Asking): Promise<Uint8Array> =>
-      acrossHandover(clock, signal, (waitedMs) => propose(command, timeoutMs, waitedMs > 0)),
+      acrossHandover(clock, signal, (waitedMs) => propose(command, timeoutMs, waitedMs > 0, signal)),
     readBarrier: ({ signal }: Asking): Promise<void> =>
       acrossHandover(clock, signal, () => group.server.read(() => undefined)),
     /** Whether this server's replica contains everything that is committed now: true on a leader with a lease. */
@@ -75,13 +80,14 @@ export function replicatedLog<Leader extends string>(
 
 /**
  * One attempt at a command. It lasts beyond `attemptMs` while the leader stays. That leader still has the command, or
- * is receiving it, so a second copy would only wait behind the first one.
+ * is receiving it, so a second copy would only wait behind the first one. `signal` ends the attempt at once, and `caller` only
+ * after `attemptMs`.
  * @throws GrpError RAFT_OUTCOME_UNKNOWN, and what `propose` throws
  */
 export function underOneLeader(
   { group, clock }: { readonly group: HostedGroup; readonly clock: Clock },
   attemptMs: number,
-  { signal, timeoutMs = attemptMs }: Asking,
+  { signal, timeoutMs = attemptMs, caller }: Asking & { readonly caller?: AbortSignal | undefined },
   propose: (wait: Asking) => Promise<Uint8Array>,
 ): Promise<Uint8Array> {
   const first = timeoutMs > attemptMs ? group.raft.status() : undefined;
@@ -95,7 +101,7 @@ export function underOneLeader(
   });
   const check = (): void => {
     const now = group.serving ? group.raft.status() : undefined;
-    if (now?.term === first.term && now.leader === first.leader)
+    if (now?.term === first.term && now.leader === first.leader && caller?.aborted !== true)
       cancel = clock.wakeAt(clock.now() + leaderCheckMs, check);
     else over.abort(raftError('RAFT_OUTCOME_UNKNOWN'));
   };
