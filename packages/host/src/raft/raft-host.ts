@@ -175,7 +175,9 @@ function backupRoute(app: Router, find: (group: string | undefined) => HostedGro
     if (group.hasContentElsewhere) throw recoveryError('BACKUP_WITHOUT_FILES', { context: { group: group.name } });
     const snapshot = await group.openBackup(query.timeoutMs ?? snapshotTimeoutMs);
     reply.header('content-type', 'application/octet-stream');
-    return reply.send(Readable.from(raftBackup(group, snapshot), { objectMode: false }));
+    const backup = Readable.from(raftBackup(group, snapshot), { objectMode: false });
+    // If the client has left, the generator never starts. An open snapshot stays on the disk.
+    return reply.send(backup.once('close', () => snapshot.close()));
   });
 }
 
