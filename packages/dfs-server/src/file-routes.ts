@@ -30,8 +30,6 @@ import { bucketNameOf, parseDetails, wholeFactsOf } from './version-facts.ts';
 
 /** The mean over `transferStallMs`. Even the slowest mobile networks are ten times as fast. */
 const uploadBytesPerSecondMin = 500;
-/** Time for the response to reach a client that is still sending. */
-const lastWordMs = 1_000;
 
 /**
  * The running uploads and downloads of this node's HTTP API. Their number is limited, and those without progress are
@@ -95,8 +93,7 @@ function cutWhenSlow(request: IncomingMessage, clock: Clock, stallMs: number): C
     // If there are unread bytes, the store is slower than the client.
     const isAwaited = request.readableLength === 0;
     if (isAwaited && socket.bytesRead - seen < bytesMin) {
-      refuseSlow(socket);
-      cancel = clock.wakeAt(clock.now() + lastWordMs, () => void socket.destroy());
+      refuseSlow(socket, clock);
       return;
     }
     seen = socket.bytesRead;

@@ -105,6 +105,19 @@ test('a client that is too slow with its request is cut off', async () => {
   expect(await readAll(socket)).toMatch(/^HTTP\/1\.1 408 .*NODE_REQUEST_INVALID/s);
 });
 
+test('a refused client loses its connection, even if it never closes its side', async () => {
+  const node = await openBareNode({});
+  const socket = connect({ port: Number(new URL(node.http).port), host: '127.0.0.1', allowHalfOpen: true });
+  onTestFinished(() => void socket.destroy());
+  socket.on('error', () => {}).resume();
+  // Only a write shows that the other side is gone.
+  const isCutOff = (): boolean => {
+    socket.write('no HTTP\r\n');
+    return socket.destroyed;
+  };
+  await expect.poll(isCutOff, soon).toBe(true);
+});
+
 test('one connection too many is closed, and the others continue', async () => {
   // Each stream makes room for two more connections.
   const node = await openBareNode({ config: { connectionsMax: 4, streamsMax: 1 } });
