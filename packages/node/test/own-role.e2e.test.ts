@@ -1,6 +1,6 @@
 // A role of somebody else, on three real nodes.
 import { join } from 'node:path';
-import { defineRole } from '@grp/host';
+import { defineRole, get as getRoute, serve, texts, whole } from '@grp/host';
 import { expect, test } from 'vitest';
 import { counter } from '@grp/testkit/counter';
 import { freePorts } from '@grp/testkit/free-ports';
@@ -69,4 +69,21 @@ test('the roles of grp listen at their offsets, and the tag `ports` names them',
   expect(node.status().ports).toEqual({ swim: base, gms: base + 1, http: base + 7 });
   await node.start();
   expect(node.swim?.self.tags).toEqual({ dc: 'a', ports: `gms:${base + 1}` });
+});
+
+test('a query can have a negative number, and a list of one text', async () => {
+  const echo = getRoute('/v1/echo', {
+    summary: 'Echoes',
+    flags: { by: whole('', -5, 5), tags: texts('', 'TAG', 4) },
+    answer: (_role: object, input) => input,
+  });
+  const role = defineRole({
+    name: 'echo',
+    summary: '',
+    open: () => ({ routes: (router) => serve(router, { echo }, {}) }),
+  });
+  const node = await openNode({ extraRoles: [role()] });
+  expect((await get(node, '/v1/echo?by=-2&tags=a')).body).toEqual({ by: -2, tags: ['a'] });
+  expect((await get(node, '/v1/echo?tags=a&tags=b')).body).toEqual({ tags: ['a', 'b'] });
+  expect((await get(node, '/v1/echo?by=-6')).status).toBe(400);
 });

@@ -13,7 +13,7 @@ export type Query = Readonly<Record<string, string | undefined>>;
 export function parseWhole(query: Query, key: string, min: number, max: number): number | undefined {
   const text = query[key];
   if (text === undefined) return undefined;
-  const value = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
+  const value = /^(?:-(?!0))?\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (value >= min && value <= max) return value;
   throw invalid(`${key} must be a whole number from ${min} to ${max}`);
 }
@@ -154,7 +154,8 @@ export function serve<Role>(router: Router, api: Api<Role>, role: Role, clock?: 
 type Taken = Partial<Pick<AnyRoute<never>, 'args' | 'flags' | 'ignoresUnknown'>>;
 
 /**
- * The options of a route with its input in the query. Numbers and booleans are converted, and all values are checked.
+ * The options of a route with its input in the query. Numbers, booleans and lists are converted, and all values are
+ * checked.
  */
 export function inQuery(taken: Taken) {
   const fields = Object.entries<Field<unknown>>({ ...taken.args, ...taken.flags });
@@ -167,6 +168,7 @@ export function inQuery(taken: Taken) {
         if (query[name] === undefined) continue;
         if (type === 'integer') query[name] = parseWhole(query as Query, name, minimum, maximum);
         if (type === 'boolean') query[name] = parseSwitch(query as Query, name);
+        if (type === 'array') query[name] = [query[name]].flat();
       }
     },
   };
