@@ -97,3 +97,11 @@ test('the log has one line for each change that lasts, also when a role does not
   ]);
   expect(clock.pendingCount).toBe(0);
 });
+
+test('a node whose roles take long to open is not called slow', async () => {
+  const { ready, clock } = readiness();
+  await clock.advance(10_000);
+  ready.watch();
+  ready.stop();
+  expect(ready.warnings()).toEqual([]);
+});

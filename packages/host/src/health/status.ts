@@ -131,7 +131,8 @@ const slowMs = 200;
 /** Measures the process: whether it gets the CPU in time, what it uses, and whether its clock was changed. */
 export class ProcessWatch {
   readonly #clock: Clock;
-  #dueAt: Millis;
+  /** The first check is never late, however long the roles take to open. */
+  #dueAt: Millis = Infinity;
   /** The difference between the two kinds of time, which changes only if somebody sets the clock. */
   #offset: Millis;
   #clockSetMs: number;
@@ -142,7 +143,6 @@ export class ProcessWatch {
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#dueAt = clock.now();
     this.#clockSetMs = clock.wallMs();
     this.#offset = clock.wallMs() - clock.now();
     this.#last = { at: clock.now(), cpuMicros: cpuMicros() };
