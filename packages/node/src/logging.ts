@@ -54,7 +54,9 @@ const loggerChecks: OptionChecks<LoggerOptions> = {
  */
 export function createLogger(given: LoggerOptions = {}): CountingLogger {
   const options = checkOptions('createLogger', given, loggerChecks);
-  const { format = 'pretty', level = 'info', fields = {} } = options;
+  const { format = 'pretty', level = 'info' } = options;
+  const fieldsOf = format === 'json' ? (all: LogFields) => all : withoutOwnKeys;
+  const fields = fieldsOf(options.fields ?? {});
   const textOf = format === 'json' ? (json: string) => json : prettyText(options);
   const note = (count: number): string =>
     textOf(`${JSON.stringify({ level: 'warn', time: new Date(), ...fields, count, event: 'log.dropped' })}\n`);
@@ -74,7 +76,7 @@ export function createLogger(given: LoggerOptions = {}): CountingLogger {
   );
   return {
     log(lineLevel, event, lineFields) {
-      log[lineLevel](lineFields ?? {}, event);
+      log[lineLevel](fieldsOf(lineFields ?? {}), event);
       if (['error', 'fatal'].includes(lineLevel)) output?.flush();
     },
     setLevel(next) {
@@ -113,6 +115,13 @@ function timeOfDay(time: Date): string {
 }
 
 const ownKeys: ReadonlySet<string> = new Set(['level', 'time', 'event']);
+
+/** A field such as `level` would replace that of its line, so it becomes `level_`. */
+function withoutOwnKeys(fields: LogFields): LogFields {
+  const entries = Object.entries(fields);
+  if (!entries.some(([key]) => ownKeys.has(key))) return fields;
+  return Object.fromEntries(entries.map(([key, value]) => [ownKeys.has(key) ? `${key}_` : key, value]));
+}
 
 function plainLine(line: Record<string, unknown>): string {
   const fields = Object.entries(line).filter(([key]) => !ownKeys.has(key));

@@ -87,3 +87,9 @@ test('a log file is for its owner alone, and continues by its name after it was 
   expect([await events(`${file}.1`), await events(file)]).toEqual([['a', 'b'], ['c']]);
   expect(() => createLogger({ file: join(folder, 'none', 'node.log') })).toThrow('there is no such file or directory');
 });
+
+test('pretty: fields can be called level, time and event', () => {
+  const { lines, logger } = logTo({ fields: { event: 'cup' } });
+  logger.log('warn', 'game.won', { level: 3, time: 'late' });
+  expect(lines.join('')).toMatch(/^\[[\d:.]+\] WARN: game\.won event_=cup level_=3 time_=late\n$/);
+});
