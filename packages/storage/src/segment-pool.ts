@@ -29,6 +29,11 @@ export interface LogOwner {
 /** Segments that are kept for reuse. More would only use space. */
 const rawMax = 1;
 const reserveCount = 2;
+/**
+ * A full disk reuses no segment that was shortened below this. With a next segment, entries may take the reserve of the
+ * active one. If the next one had no room either, the log would refuse the compaction that frees the disk.
+ */
+const reusedBytesMin = 65_536;
 /** A large segment is filled with zeros in steps of this size, because the log's own sync waits for each one. */
 const stepBytes = 524_288;
 /** A segment up to this size is filled at once. */
@@ -145,7 +150,8 @@ export class SegmentPool {
   async recycle(file: SegmentFile): Promise<void> {
     const { disk, folder, config } = this.#ground;
     const isReserve = this.#reserve.length < reserveCount && file.sizeBytes >= config.firstSegmentBytes;
-    const isWanted = this.isFull || (this.#raw.length < rawMax && file.sizeBytes >= this.#sizeBytes);
+    const isUsable = file.sizeBytes >= Math.min(reusedBytesMin, config.firstSegmentBytes);
+    const isWanted = (this.isFull && isUsable) || (this.#raw.length < rawMax && file.sizeBytes >= this.#sizeBytes);
     if ((isWanted || isReserve) && !(await this.#dropIfLost(file))) {
       const spare = { ...file, file: segmentName(folder, file.id, 'spare') };
       await disk.rename(file.file, spare.file);

@@ -2,7 +2,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Disk } from '@grp/core';
+import { setImmediate } from 'node:timers/promises';
+import { GrpError, type Disk } from '@grp/core';
 import { expect, onTestFinished, test } from 'vitest';
 import { inspectLog, openBlobs, openLog, type SnapshotWriter } from '../src/index.ts';
 import { nodeDisk } from '../src/nodejs/index.ts';
@@ -98,4 +99,42 @@ test('close waits for a batch that the commit hint fills', async () => {
   log.hintCommit(1);
   await done(world, log.close());
   expect(events).toMatchObject([{ type: 'durable' }]);
+});
+
+test('a log on a full disk can still be compacted after it has dropped the short segment of an earlier start', async () => {
+  const inner = memoryDisk(new Map());
+  let isFull = false;
+  const full = new GrpError({ code: 'DISK_FULL', kind: 'failure', message: 'full' });
+  const disk: Disk = {
+    ...inner,
+    preallocate: (...given) => (isFull ? Promise.reject(full) : inner.preallocate(...given)),
+  };
+  const options = { disk, clock, config: { ...smallConfig, segmentBytes: 131_072, firstSegmentBytes: 131_072 } };
+  const earlier = await openLog(options);
+  earlier.append(entries(1, 3));
+  await setImmediate();
+  earlier.append([entry(4)]);
+  await earlier.close();
+
+  const log = await openLog(options);
+  const fill = async (): Promise<void> => {
+    for (;;) {
+      await setImmediate();
+      log.append([entry(log.entries.lastIndex + 1, 1, 4_000)]);
+    }
+  };
+  const compact = async (index: number): Promise<void> => {
+    await log.snapshots.create({ index, term: 1 }).commit();
+    log.compact(index);
+  };
+  await setImmediate();
+  isFull = true;
+  await expect(fill()).rejects.toMatchObject({ code: 'STORAGE_FULL' });
+  await compact(4);
+  await expect(fill()).rejects.toMatchObject({ code: 'STORAGE_FULL' });
+
+  for (let vote = 0; vote < 120; vote++) log.append([], bytes('v'));
+  await compact(log.entries.lastIndex);
+  await setImmediate();
+  expect(() => log.append([entry(log.entries.lastIndex + 1, 1, 4_000)])).not.toThrow();
 });
