@@ -18,7 +18,7 @@ const stallMs: Millis = 500;
 /** After a longer pause, clients may have given up renewing at this server, as if there had been no leader. */
 const frozenMs: Millis = 2_000;
 const retryMs: Millis = 1_000;
-/** Leases that are ended in one tick. The others wait for the next one. */
+/** Leases that are ended in one tick. If there are more, the next tick comes as soon as the log has taken these. */
 const expiriesMax = 256;
 
 /**
@@ -114,6 +114,7 @@ export class LeaseKeeper {
     // ago, because their clients have had as many turns to reach it.
     const earlier = this.#ticks.push(now) > graceMs / tickMs ? this.#ticks.shift() : undefined;
     const dueAt = now >= this.#stalledUntil ? now : earlier;
+    const expiries: Promise<unknown>[] = [];
     if (leading() && dueAt !== undefined) {
       for (let count = 0; count < expiriesMax; count++) {
         const id = this.#deadlines.takeDue(dueAt);
@@ -121,9 +122,22 @@ export class LeaseKeeper {
         const lease = machine.state.leases.get(id);
         if (lease === undefined) continue;
         this.#deadlines.set(id, now + retryMs);
-        expire(id, lease.renewals).catch(() => {}); // tried again
+        expiries.push(expire(id, lease.renewals));
       }
     }
     this.#arm(now);
+
+    const isBehind = expiries.length === expiriesMax && now >= this.#stalledUntil;
+    Promise.all(expiries)
+      .then(() => isBehind && this.#tickedAt === now && this.#hurry())
+      .catch(() => {}); // tried again
+  }
+
+  /** Through a timer, so that requests have their turn in between. */
+  #hurry(): void {
+    if (this.#isStopped || this.#cancelTick === undefined) return;
+    const { clock } = this.#options;
+    this.#cancelTick();
+    this.#cancelTick = clock.wakeAt(clock.now(), () => this.#tick());
   }
 }

@@ -312,6 +312,8 @@ test('clients without gRPC send JSON to the same port', async () => {
   expect((await post(port, '/v3/kv/txn', create))[1]).not.toHaveProperty('succeeded');
   const [, range] = await post(port, '/v3/kv/range', { key: base64('a'), serializable: true });
   expect(range).toMatchObject({ count: '1', kvs: [{ key: base64('a'), value: base64('1'), create_revision: '2' }] });
+  const sorted = { key: base64('a'), sortOrder: 'DESCEND', sortTarget: 'MOD' };
+  expect(await post(port, '/v3/kv/range', sorted)).toMatchObject([200, { count: '1' }]);
   const [, renewed] = await post(port, '/v3/lease/keepalive', { ID: lease['ID'] });
   expect(renewed).toMatchObject({ result: { ID: lease['ID'], TTL: '30' } });
   const missing = { code: 5, error: 'etcdserver: requested lease not found' };

@@ -1,12 +1,13 @@
 // Promises of the guide that need an unusual order of calls, or much data.
 import { setImmediate } from 'node:timers/promises';
-import { encodeShape } from '@grp/core/wire';
+import { create, encodeShape } from '@grp/core/wire';
 import { expect, test, vi } from 'vitest';
 import { utf8 } from '../src/bytes.ts';
 import { gateOf } from '../src/etcd/admission.ts';
 import { lockCalls, type UnaryCall } from '../src/etcd/calls.ts';
-import { LockRequest } from '../src/etcd/messages.ts';
+import { LockRequest, WatchCreateRequest, WatchRequest } from '../src/etcd/messages.ts';
 import { EventCodec } from '../src/etcd/responses.ts';
+import { WatchStream } from '../src/etcd/watch-stream.ts';
 import type { KvService } from '../src/index.ts';
 import { Group } from './group.ts';
 import { aloneInCluster } from './local-log.ts';
@@ -114,4 +115,34 @@ test('leases end at a leader whose program blocks it every second', async () => 
     await world.run(400);
   }
   expect(service.store.keyCount).toBe(0);
+});
+
+test('leases end as fast as the log takes them, so that many short ones do not fill the store', async () => {
+  const { kv, clock, service } = oneServer();
+  for (let user = 0; user < 2_000; user++) await kv.put(`session/${user}`, 'ann', { ttlMs: 1_000 });
+
+  await clock.advance(1_200);
+  expect(service.store.keyCount).toBe(0);
+});
+
+test('a server that is behind reports no progress from before the start of a watch', async () => {
+  const { kv, clock, service } = oneServer();
+  const reported: number[] = [];
+  const write = (revision: number): boolean => reported.push(revision) > 0;
+  const stream = new WatchStream({ service, clock, codec: new EventCodec(), watchesMax: 1, write, fail: () => {} });
+  const startRevision = BigInt((await kv.put('other', '1')) + 2);
+  const value = create(WatchCreateRequest, { key: utf8('a'), startRevision, progressNotify: true });
+  stream.take(encodeShape(WatchRequest, { requestUnion: { case: 'createRequest', value } }));
+  reported.length = 0;
+  const reportBothWays = (): void => {
+    stream.take(encodeShape(WatchRequest, { requestUnion: { case: 'progressRequest', value: {} } }));
+    clock.advanceSync(600_000);
+  };
+
+  reportBothWays();
+  expect(reported).toEqual([]);
+
+  const revision = await kv.put('other', '2');
+  reportBothWays();
+  expect(reported).toEqual([revision, revision]);
 });

@@ -196,10 +196,14 @@ function renamed(json: unknown): unknown {
   if (typeof json !== 'object' || json === null) return json;
   return Object.fromEntries(
     Object.entries(json).map(([name, value]) => {
-      const own = name.replaceAll(/(?<=[a-z])[A-Z](?=[a-z])/g, (letter) => `_${letter.toLowerCase()}`);
+      const own = snakeCase(name);
       return [own, typeof value === 'number' ? (names[own]?.[value] ?? value) : renamed(value)];
     }),
   );
+}
+
+function snakeCase(name: string): string {
+  return name.replaceAll(/(?<=[a-z])[A-Z](?=[a-z])/g, (letter) => `_${letter.toLowerCase()}`);
 }
 
 async function readBody(request: IncomingMessage, bytesMax: number): Promise<JsonObject> {
@@ -228,7 +232,7 @@ function withExactNumbers(json: string): string {
 /** Replaces the names of numbers. */
 function numbered(field: string, value: unknown): unknown {
   if (field === 'filters' && Array.isArray(value)) return value.map((one) => numberOf(field, one));
-  return numberOf(field, value);
+  return numberOf(snakeCase(field), value);
 }
 
 function numberOf(field: string, value: unknown): unknown {

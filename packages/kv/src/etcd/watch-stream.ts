@@ -27,6 +27,7 @@ interface Watch {
   /** A response that names only the watch, encoded. */
   readonly head: Uint8Array;
   readonly watcher: Watcher;
+  readonly fromRevision: number;
   readonly prevKv: boolean;
   readonly fragment: boolean;
   /** Types of events that the client does not want. */
@@ -125,7 +126,7 @@ export class WatchStream {
       const range = { key: key.length === 0 ? new Uint8Array(1) : key, rangeEnd, fromRevision };
       const watcher = service.openWatcher(range);
       const head = encoded({ watchId: id });
-      const watch = { id, head, watcher, prevKv, fragment, unwanted: new Set(filters), reports };
+      const watch = { id, head, watcher, fromRevision, prevKv, fragment, unwanted: new Set(filters), reports };
       watcher.onReady = () => this.#schedule(watch);
       this.#watches.set(id, watch);
       this.#ready.add(watch);
@@ -177,7 +178,13 @@ export class WatchStream {
     }
     if (!this.#wantsReport || this.#isBlocked || this.#isClosed) return;
     this.#wantsReport = false;
+    for (const watch of this.#watches.values()) if (!this.#hasReached(watch)) return;
     this.#sendControl({ watchId: noId });
+  }
+
+  /** A client continues after the reported revision. If it has come up to 9 elsewhere, a report of 7 would repeat 8 and 9. */
+  #hasReached({ fromRevision }: Watch): boolean {
+    return this.#options.service.revision >= fromRevision - 1;
   }
 
   /** False: the watch has nothing more to tell now. */
@@ -236,7 +243,8 @@ export class WatchStream {
     const { clock } = this.#options;
     return clock.wakeAt(clock.now() + reportMs, () => {
       for (const watch of this.#watches.values())
-        if (watch.reports && !this.#ready.has(watch) && !this.#isBlocked) this.#sendControl({ watchId: watch.id });
+        if (watch.reports && this.#hasReached(watch) && !this.#ready.has(watch) && !this.#isBlocked)
+          this.#sendControl({ watchId: watch.id });
       this.#cancelReport = this.#armReport();
     });
   }
