@@ -26,6 +26,7 @@ import {
   Ending,
   guardedLogger,
   is,
+  namingCaller,
   reporterOf,
   required,
   settlesWithin,
@@ -227,7 +228,11 @@ class MessengerNode implements Messenger<unknown> {
     this.tracker.closed.then((error) => error && this.#ending.end(() => this.#stop({}), error)).catch(() => {});
   }
 
-  async start(options?: RequestOptions): Promise<void> {
+  start(options?: RequestOptions): Promise<void> {
+    return namingCaller(options, () => this.#start(options));
+  }
+
+  async #start(options?: RequestOptions): Promise<void> {
     this.#checkRunning();
     const { motd, observed } = await this.tracker.start(options);
     if (isLoopbackAddress(this.#address) && !isLoopbackAddress(observed)) {
@@ -238,7 +243,11 @@ class MessengerNode implements Messenger<unknown> {
     if (motd !== '') this.#events.emit({ type: 'motd', text: motd });
   }
 
-  async join(group: string, given?: JoinOptions): Promise<ShownGroup> {
+  join(group: string, given?: JoinOptions): Promise<ShownGroup> {
+    return namingCaller(given, () => this.#join(group, given));
+  }
+
+  async #join(group: string, given?: JoinOptions): Promise<ShownGroup> {
     this.#checkRunning();
     checkValue('messenger.join', 'the group', group, is.string);
     const {
@@ -263,7 +272,11 @@ class MessengerNode implements Messenger<unknown> {
     return groups.stateOf(state);
   }
 
-  async leave(name: string, reason?: string, options?: RequestOptions): Promise<void> {
+  leave(name: string, reason?: string, options?: RequestOptions): Promise<void> {
+    return namingCaller(options, () => this.#leave(name, reason, options));
+  }
+
+  async #leave(name: string, reason?: string, options?: RequestOptions): Promise<void> {
     const state = this.#find('messenger.leave', name);
     const wait = checkOptions('messenger.leave', options, waitChecks);
     wait.signal?.throwIfAborted();

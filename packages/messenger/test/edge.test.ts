@@ -68,3 +68,15 @@ test('a member that gives a loopback address to a tracker on another host is tol
   await room.world.run(10);
   expect(events).toContainEqual(expect.objectContaining({ type: 'trouble', code: 'MESSENGER_LOOPBACK' }));
 });
+
+test('a loop of calls at a closed messenger does not starve the event loop', async () => {
+  const room = await openRoom();
+  const { messenger } = await room.add('ann');
+  await room.settle(messenger.close());
+  for (const call of [() => messenger.start(), () => messenger.join('tea'), () => messenger.leave('tea')]) {
+    const turn = { hasCome: false };
+    setImmediate(() => (turn.hasCome = true));
+    for (let count = 0; count < 50_000 && !turn.hasCome; count++) await call().catch(() => {});
+    expect(turn.hasCome).toBe(true);
+  }
+});
