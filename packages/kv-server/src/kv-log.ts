@@ -1,4 +1,4 @@
-import type { Clock, Random, Streams } from '@grp/core';
+import type { Address, Clock, Millis, Random, Streams } from '@grp/core';
 import type { Membership } from '@grp/host';
 import { Forwarding, replicatedLog, type GroupLevel, type HostedGroup } from '@grp/host/raft';
 import type { KvMember, ReplicatedLog } from '@grp/kv';
@@ -13,6 +13,9 @@ interface KvLogOptions {
   readonly level: GroupLevel;
 }
 
+/** A leader that receives a follower's bytes responds about every 600 ms, at least with a keep-alive. */
+const leaderSilentMs: Millis = 1_000;
+
 /** The log of the store. It accepts commands on every server; followers send them to the leader. */
 export class KvLog implements ReplicatedLog {
   readonly levels: NonNullable<ReplicatedLog['levels']>;
@@ -24,6 +27,10 @@ export class KvLog implements ReplicatedLog {
    */
   #leads = false;
   readonly #forwarding: Forwarding;
+  /** The newest forwarded command, until it succeeds. */
+  #unanswered: Promise<Uint8Array> | undefined;
+  /** The last bytes that have arrived on a stream for forwarded commands. */
+  #heard: { readonly from: Address; readonly at: Millis } | undefined;
 
   constructor(options: KvLogOptions) {
     const { group, clock, level } = options;
@@ -34,7 +41,8 @@ export class KvLog implements ReplicatedLog {
         level.required >= wanted ? level.follow(wanted) : (await level.obtain(wanted)) === undefined,
     };
     this.#options = options;
-    this.#forwarding = new Forwarding(options);
+    const streams = reportingData(options.streams, (from) => (this.#heard = { from, at: clock.now() }));
+    this.#forwarding = new Forwarding({ ...options, streams });
     this.#own = replicatedLog(group, { clock, leader: () => group.leaderClientAddress() });
     group.on((event) => {
       if (event.type === 'role') this.#leads = event.role === 'leader';
@@ -53,6 +61,20 @@ export class KvLog implements ReplicatedLog {
     if (!this.serving) return undefined;
     const { leader, term } = this.#options.group.raft.status();
     return leader === undefined ? undefined : term;
+  }
+
+  /**
+   * Whether commands get to a leader. To know one is not enough: behind a one-way cut, a follower still hears heartbeats.
+   * But on the stream for forwarded commands, the leader only responds, so its bytes prove both directions.
+   */
+  reachesLeader(): boolean {
+    if (this.leaderTerm() === undefined) return false;
+    if (this.#leads || this.#unanswered === undefined) return true;
+
+    const { group, clock } = this.#options;
+    const heard = this.#heard;
+    if (heard === undefined || clock.now() - heard.at >= leaderSilentMs) return false;
+    return group.servers().some(({ leader, peer }) => leader && peer === heard.from);
   }
 
   differs(): boolean {
@@ -85,9 +107,13 @@ export class KvLog implements ReplicatedLog {
   }
 
   async propose(command: Uint8Array, options: Parameters<ReplicatedLog['propose']>[1]): Promise<Uint8Array> {
-    return (
-      (this.#leads ? undefined : this.#forwarding.propose(command, options)) ?? this.#own.propose(command, options)
-    );
+    const forwarded = this.#leads ? undefined : this.#forwarding.propose(command, options);
+    this.#unanswered = forwarded;
+    if (forwarded === undefined) return this.#own.propose(command, options);
+
+    const response = await forwarded;
+    if (this.#unanswered === forwarded) this.#unanswered = undefined;
+    return response;
   }
 
   readBarrier(options: { readonly signal?: AbortSignal }): Promise<void> {
@@ -97,6 +123,28 @@ export class KvLog implements ReplicatedLog {
   close(): void {
     this.#forwarding.close();
   }
+}
+
+/** The same streams. `onHeard` is called when bytes arrive on an outgoing one. */
+function reportingData(streams: Streams, onHeard: (from: Address) => void): Streams {
+  return {
+    get self() {
+      return streams.self;
+    },
+    dial(to, handlers, options) {
+      const onData = (bytes: Uint8Array): void => {
+        onHeard(to);
+        handlers.onData?.(bytes);
+      };
+      const onPartialRecord = (byteCount: number): void => {
+        onHeard(to);
+        handlers.onPartialRecord?.(byteCount);
+      };
+      return streams.dial(to, { ...handlers, onData, onPartialRecord }, options);
+    },
+    onAccept: (accept) => streams.onAccept(accept),
+    close: () => streams.close(),
+  };
 }
 
 /** Without swim, a server is asked at least this often. The learners of a large group ask each other less often. */

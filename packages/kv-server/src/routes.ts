@@ -65,9 +65,9 @@ function checkStore(group: HostedGroup, { headers }: Pick<HttpRequest, 'headers'
 
 /**
  * The open requests with the header `grp-attempt`. With the same header, the status tells whether such a request advances:
- * its body is arriving, or the server has it and knows a leader. Then a copy for another server would not be faster.
+ * its body is arriving, or the server has it and reaches a leader. Then a copy for another server would not be faster.
  */
-function watchAttempts(clock: Clock, hasLeader: () => boolean) {
+function watchAttempts(clock: Clock, reachesLeader: () => boolean) {
   const open = new Map<unknown, () => boolean>();
   return {
     onRequest: ({ headers: { 'grp-attempt': id }, raw }: HttpRequest, reply: HttpReply, done: () => void): void => {
@@ -79,7 +79,7 @@ function watchAttempts(clock: Clock, hasLeader: () => boolean) {
       open.set(id, () => {
         const byteCount = socket.bytesRead - seen;
         seen += byteCount;
-        return raw.complete ? hasLeader() : arrival.advances(byteCount, clock.now());
+        return raw.complete ? reachesLeader() : arrival.advances(byteCount, clock.now());
       });
       reply.raw.once('close', () => open.delete(id));
       done();
@@ -92,7 +92,7 @@ function watchAttempts(clock: Clock, hasLeader: () => boolean) {
 /** `/v1/kv/…`: every server accepts all requests. */
 export function kvRoutes(app: Router, { service, log, machine, group, clock }: KvRouteOptions): void {
   const hasLeader = (): boolean => log.leaderTerm() !== undefined;
-  const { onRequest, progressOf } = watchAttempts(clock, hasLeader);
+  const { onRequest, progressOf } = watchAttempts(clock, () => log.reachesLeader());
   for (const name of kvRequestNames) {
     const config = { right: readRequests.includes(name) ? 'read' : 'all' } as const;
     app.post<{ Body: JsonObject | null }>(
