@@ -50,6 +50,15 @@ test('an attempt at a command lasts while the leader stays, and ends when it cha
   ]);
 });
 
+test('a short command at the leader needs no status, signal or timer', async () => {
+  const clock = new ManualClock();
+  const calls: unknown[] = [];
+  const raft = { propose: async (_: Uint8Array, wait: object) => calls.push([wait, clock.pendingCount]) };
+  const log = replicatedLog({ serving: true, raft } as unknown as HostedGroup, { clock, leader: () => 'a' });
+  await log.propose(new Uint8Array(1_023), { timeoutMs: 60_000 });
+  expect(calls).toEqual([[{ timeoutMs: 5_000 }, 0]]);
+});
+
 test('a cancelled command ends within 5 s at a leader that commits nothing', async () => {
   const clock = new ManualClock();
   const raft = {
@@ -61,7 +70,7 @@ test('a cancelled command ends within 5 s at a leader that commits nothing', asy
   const caller = new AbortController();
   const errors: unknown[] = [];
   log
-    .propose(Uint8Array.of(1), { signal: caller.signal, timeoutMs: Infinity })
+    .propose(new Uint8Array(1_024), { signal: caller.signal, timeoutMs: Infinity })
     .catch((error: unknown) => errors.push(error));
 
   await clock.advance(100);

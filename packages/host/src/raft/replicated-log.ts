@@ -15,6 +15,8 @@ const leaderCheckMs = 500;
 
 /** After a change of the leader, the outcome is unknown after this time. Services that can repeat a command then do so. */
 const responseTimeoutMsMax = 5_000;
+/** A shorter command always ends after that time. Its rare copy costs less than watching the leader for each one. */
+const watchedBytesMin = 1_024;
 
 interface Asking {
   readonly signal?: AbortSignal;
@@ -52,9 +54,11 @@ export function replicatedLog<Leader extends string>(
       if (refusal !== undefined) throw refusal;
       return propose(command, timeoutMs, true, caller);
     }) ??
-    underOneLeader({ group, clock }, responseTimeoutMsMax, { timeoutMs: Math.max(0, timeoutMs), caller }, (wait) =>
-      group.raft.propose(command, wait),
-    );
+    (command.length < watchedBytesMin
+      ? group.raft.propose(command, { timeoutMs: Math.max(0, Math.min(timeoutMs, responseTimeoutMsMax)) })
+      : underOneLeader({ group, clock }, responseTimeoutMsMax, { timeoutMs: Math.max(0, timeoutMs), caller }, (wait) =>
+          group.raft.propose(command, wait),
+        ));
 
   return {
     propose: (command: Uint8Array, { signal, timeoutMs = responseTimeoutMsMax }: Asking): Promise<Uint8Array> =>
