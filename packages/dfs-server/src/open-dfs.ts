@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import { invariant, sleep, systemClock, type Closable } from '@grp/core';
 import { opening, RunningCalls } from '@grp/core/edge';
 import type { DfsClient } from '@grp/dfs/node';
@@ -72,9 +73,12 @@ async function started(host: Host, timeoutMs: number, signal: AbortSignal | unde
   invariant(client !== undefined, 'the host has the role');
 
   const calls = new RunningCalls();
+  let isClosing = false;
+  // Begun calls have only seconds to finish. The edge allows 100 failures in each turn, which would use up that time.
   const counted = <Call extends (...args: never[]) => Promise<unknown>>(call: Call): Call =>
-    ((...args) => calls.run(() => call(...args))) as Call;
+    ((...args) => calls.run(() => (isClosing ? call(...args).finally(setImmediate) : call(...args)))) as Call;
   const close = async (): Promise<void> => {
+    isClosing = true;
     if (calls.count > 0) await calls.finished(systemClock());
     await host.close();
   };
