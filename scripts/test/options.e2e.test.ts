@@ -4,6 +4,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { asPassed } from '../../packages/core/src/internal.ts';
 import { dfs } from '../../packages/dfs-server/src/index.ts';
 import { defineRole, type Host, type RoleContext } from '../../packages/host/src/index.ts';
 import { checksOf, commonChecks, hostSettings, type DeclaredOptions } from '../../packages/host/src/internal.ts';
@@ -93,7 +94,8 @@ async function waysThatLose(wish: Omit<Wish, 'extra'>, name: string, isOfHost: b
     if (opening === undefined) continue;
     const error: unknown = await opening.catch((cause: unknown) => cause);
     const given = (isOfHost ? wish.ofHost : wish.ofRole)[name];
-    if (!isDeepStrictEqual(arrived, given)) lost.push(`${way}: ${String(error)}`);
+    if (!isDeepStrictEqual(name === 'onError' ? asPassed(arrived) : arrived, given))
+      lost.push(`${way}: ${String(error)}`);
   }
   return lost;
 }

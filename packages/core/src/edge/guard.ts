@@ -85,13 +85,19 @@ export function guardedLogger(given: AnyLogger | undefined): Logger {
   return detached(() => boundLogger(given));
 }
 
-/** The loggers and functions that have their context. A handle passes them on to its parts, which check them again. */
-const bound = new WeakSet<object>([silentLogger]);
+/** From each wrapper with a context to what it wraps. A handle passes it on to its parts, which check it again. */
+const bound = new WeakMap<object, object>([[silentLogger, silentLogger]]);
+
+/** The logger or `onError` of the program itself, with all its methods. */
+export function asPassed<Value>(checked: Value): Value {
+  return (bound.get(checked as object) ?? checked) as Value;
+}
 
 /** Gives `onError` the present async context, unless it has one. */
 export function boundHandler(given: Report): Report {
-  const handler = bound.has(given) ? given : bindContext(given);
-  bound.add(handler);
+  if (bound.has(given)) return given;
+  const handler = bindContext(given);
+  bound.set(handler, given);
   return handler;
 }
 
@@ -107,7 +113,7 @@ export function boundLogger(given: AnyLogger | undefined): Logger {
   };
   const log: Logger['log'] = (...line) => logger.log(...line);
   const wrapper = { log: guarded(report, 'The logger', log) };
-  bound.add(wrapper);
+  bound.set(wrapper, given ?? logger);
   return wrapper;
 }
 

@@ -2,6 +2,7 @@ import { isIP } from 'node:net';
 import { Keyring, tryParseAddress, type HostPort } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
 import { guardedLogger, keyBytes } from '@grp/core/edge';
+import { asPassed } from '@grp/core/internal';
 import { HandshakeMeter } from '@grp/transport-udp';
 import { allowList } from '@grp/transport-udp/internal';
 import { ownAddresses, readCluster, roleAddresses } from '../network/addresses.ts';
@@ -35,7 +36,7 @@ export async function resolveOptions(
   const logger = guardedLogger(asked.logger);
   const listed = await readCluster(asked);
   const { cluster, listenAt, advertiseReason, ...reachable } = await reachableAddresses(asked, listed, logger);
-  const given = { ...asked, ...reachable };
+  const given = { ...asked, ...reachable, ...(asked.logger && { logger: asPassed(asked.logger) }) };
   const unlisted = [...ports].filter(([name, port]) => name !== 'raft' && port.isInClusterFile !== true);
   const uses = { peer: ports.has('raft'), client: [...ports.values()].some((port) => port.isInClusterFile === true) };
   const { base, http } = await ownAddresses(
