@@ -234,7 +234,10 @@ test('stat and the repair show a corrupt part under the name of its object', asy
   await (
     await uploadPart(bucket, content)
   )();
-  expect(await json('stat', name, '--verify')).toMatchObject({ underReplicated: false, parts: { count: 1 } });
+  // The server stores the small record of the object a moment after the log has it.
+  await expect
+    .poll(() => json('stat', name, '--verify'))
+    .toMatchObject({ underReplicated: false, parts: { count: 1 } });
 
   const folder = join(dir, 'data', 'dfs');
   for (const file of readdirSync(folder).filter((one) => one.endsWith('.log'))) {

@@ -187,7 +187,9 @@ test.each([
   async (oldHandshake, count) => {
     const versions: number[] = [];
     const old = createServer((socket) =>
-      socket.once('data', (bytes: Buffer) => (versions.push(bytes.readUInt8(4)), socket.resetAndDestroy())),
+      socket
+        .on('error', () => {})
+        .once('data', (bytes: Buffer) => (versions.push(bytes.readUInt8(4)), socket.resetAndDestroy())),
     );
     await once(old.listen(0, '127.0.0.1'), 'listening');
     ends.push(() => void old.close());
