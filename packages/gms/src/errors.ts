@@ -67,7 +67,7 @@ export const gmsError = defineErrors({
   GMS_UNSENT: {
     kind: 'unreachable',
     message: 'This member has left, and the others may lack $count of its messages.',
-    hint: 'Wait for a last multicast() before you leave, or leave with a longer timeout.',
+    hint: 'Wait for a last multicast before you leave, or leave with a longer timeout.',
   },
   GMS_STATE_TOO_NEW: {
     kind: 'conflict',
