@@ -85,12 +85,15 @@ export function guardedLogger(given: AnyLogger | undefined): Logger {
   return detached(() => boundLogger(given));
 }
 
-/** From each wrapper with a context to what it wraps. A handle passes it on to its parts, which check it again. */
-const bound = new WeakMap<object, object>([[silentLogger, silentLogger]]);
+/** From each function with a context to what the program passed. The parts of a handle copy and check it again. */
+const bound = new WeakMap<object, object>();
+
+const functionOf = (checked: unknown): object =>
+  (checked as { readonly log?: object } | undefined)?.log ?? (checked as object);
 
 /** The logger or `onError` of the program itself, with all its methods. */
 export function asPassed<Value>(checked: Value): Value {
-  return (bound.get(checked as object) ?? checked) as Value;
+  return (bound.get(functionOf(checked)) ?? checked) as Value;
 }
 
 /** Gives `onError` the present async context, unless it has one. */
@@ -104,7 +107,7 @@ export function boundHandler(given: Report): Report {
 /** Guards a logger, and gives it the present async context, unless it has one. */
 export function boundLogger(given: AnyLogger | undefined): Logger {
   const logger = loggerOf(given);
-  if (bound.has(logger)) return logger;
+  if (logger === silentLogger || bound.has(functionOf(logger))) return logger;
 
   let hasFailed = false;
   const report: Report = (error) => {
@@ -113,7 +116,7 @@ export function boundLogger(given: AnyLogger | undefined): Logger {
   };
   const log: Logger['log'] = (...line) => logger.log(...line);
   const wrapper = { log: guarded(report, 'The logger', log) };
-  bound.set(wrapper, given ?? logger);
+  bound.set(wrapper.log, given ?? logger);
   return wrapper;
 }
 
