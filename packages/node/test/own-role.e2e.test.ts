@@ -72,7 +72,7 @@ test('the roles of grp listen at their offsets, and the tag `ports` names them',
 });
 
 test('a query can have a negative number, and a list of one text', async () => {
-  const echo = getRoute('/v1/echo', {
+  const echo = getRoute('/v1/echo/values', {
     summary: 'Echoes',
     flags: { by: whole('', -5, 5), tags: texts('', 'TAG', 4) },
     answer: (_role: object, input) => input,
@@ -83,7 +83,7 @@ test('a query can have a negative number, and a list of one text', async () => {
     open: () => ({ routes: (router) => serve(router, { echo }, {}) }),
   });
   const node = await openNode({ extraRoles: [role()] });
-  expect((await get(node, '/v1/echo?by=-2&tags=a')).body).toEqual({ by: -2, tags: ['a'] });
-  expect((await get(node, '/v1/echo?tags=a&tags=b')).body).toEqual({ tags: ['a', 'b'] });
-  expect((await get(node, '/v1/echo?by=-6')).status).toBe(400);
+  expect((await get(node, '/v1/echo/values?by=-2&tags=a')).body).toEqual({ by: -2, tags: ['a'] });
+  expect((await get(node, '/v1/echo/values?tags=a&tags=b')).body).toEqual({ tags: ['a', 'b'] });
+  expect((await get(node, '/v1/echo/values?by=-6')).status).toBe(400);
 });
