@@ -1,4 +1,4 @@
-// The program of the start page and the developer's tutorial run as they are written: with their own ports, in a network
+// The README's first examples and the developer's tutorial run as they are written: with their own ports, in a network
 // namespace, and on the oldest Node.js.
 import { spawnSync } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -41,6 +41,16 @@ async function follow(page: string, steps: readonly Step[]): Promise<string> {
 }
 
 describe.skipIf(!hasNamespaces)('the first steps (need unshare, ip and curl)', { timeout: 600_000 }, () => {
+  test("the README's value survives the crash of the node that received it", async () => {
+    const [section = ''] =
+      /^## Install, run, test\n.*?^## /ms.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? [];
+    // The command is installed already.
+    const steps = parseSteps(section).filter(({ line }) => line.startsWith('grp '));
+
+    expect(steps.map(({ line, prints }) => `${line} ${prints}`).join()).toMatch(/ put .* kill .* get .* hello/);
+    expect(await follow('README.md', steps)).toBe('');
+  });
+
   test("the start page's program reports the other one's join, pause, return and crash", async () => {
     const terminals = parseSteps(startPage().markdown).map((one) => ({ ...one, isBackground: true }));
     const [first, second] = terminals as [Step, Step];

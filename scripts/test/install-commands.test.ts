@@ -33,6 +33,16 @@ test.each(libraries.map((one) => [basename(one.folder), one] as const))(
   },
 );
 
+test("the manual's overrides for pnpm and Yarn name the tarball of each dependency of swim", () => {
+  const page = readFileSync(new URL('../../docs/compatibility.md', import.meta.url), 'utf8');
+  const version = packages[0]?.manifest.version;
+  const overrides = withDependencies(['@grp/swim'])
+    .filter((name) => name !== '@grp/swim')
+    .map((name) => `  '${name}': file:./tarballs/grp-${basename(name)}-${version}.tgz\n`);
+
+  expect(page).toContain(`overrides:\n${overrides.join('')}`);
+});
+
 test('no README installs a package of grp from the registry, where it is not published', () => {
   const commands = packages.flatMap(
     ({ folder }) => readFileSync(join(folder, 'README.md'), 'utf8').match(/npm (?:i|install) [^\n`]*@grp\/.*/g) ?? [],

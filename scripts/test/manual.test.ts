@@ -89,7 +89,7 @@ test('each published package is one of the seven, built on them, or a part', () 
 });
 
 test('the README shows the packages in the order of the site', () => {
-  const section = /^## Packages\n.*?^## /ms.exec(read('README.md'))?.[0] ?? '';
+  const section = /^## The five systems\n.*?^## /ms.exec(read('README.md'))?.[0] ?? '';
   const shown = Array.from(section.matchAll(/\(packages\/([\w-]+)\/README/g), ([, folder]) => folder);
   expect(shown.length).toBeGreaterThan(20);
   expect(shown).toEqual(tiers.flatMap(({ folders }) => folders).slice(0, shown.length));

@@ -35,6 +35,7 @@ const kinds = {
 /** The same for the kinds that other tests run. */
 const testedElsewhere = [
   /^- alert: /, // metrics.test.ts
+  /^# pnpm-workspace\.yaml/, // scripts/test/install-commands.test.ts
   /^upstream grp /, // watch-failover.e2e.test.ts
   /^ExecStart=|^ENTRYPOINT |^kind: StatefulSet$/m, // operations-page.e2e.test.ts, and the soak `hosts`
 ];
