@@ -27,4 +27,9 @@ export const meantDifferences: readonly MeantDifference[] = [
     title: 'close is not starved by a leader that repeats election.observe without a pause',
     why: countsRefusals,
   },
+  {
+    file: 'node/test/web.e2e.test.ts',
+    title: 'the files of a missing room are closed, also to whoever takes its name',
+    why: 'Its chat was never restored, so it cannot have lost a private room. Such files are readable, as in 0.4.0.',
+  },
 ];
