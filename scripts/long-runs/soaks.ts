@@ -72,7 +72,7 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
     'full-load': {
       what: 'each system for a minute, as fast as backpressure allows',
       judges: [...stores, 'gms', 'ordering', 'link'],
-      minutes: 11,
+      minutes: 13,
     },
     years: { what: 'full stores, and steady use', judges: stores, minutes: 30 },
     ageing: {

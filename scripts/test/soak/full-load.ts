@@ -38,6 +38,11 @@ interface Sample {
 type Open = (member: Member) => Promise<() => void>;
 
 const sampleCount = 12;
+/**
+ * These systems run so many times as long, so that the first half has a whole cycle of their memory. The history of keys
+ * grows for 100,000 changes, and a snapshot then keeps old values for as many more (ADR 29).
+ */
+const timeFactors: Readonly<Record<string, number>> = { kv: 3 };
 const text = 'x'.repeat(1_000);
 const local = (port: number): string => `127.0.0.1:${port}`;
 
@@ -162,6 +167,10 @@ async function nextMessage(child: ChildProcess): Promise<Sample> {
   return message;
 }
 
+function memoryText(samples: readonly Sample[]): string {
+  return `${samples.map(({ bytes }) => Math.round(bytes / 1e6)).join(' ')} MB`;
+}
+
 /** Queues and caches swing, so the least memory of the last quarter is compared with the most of the first half. */
 function problemsOf(samples: readonly Sample[]): readonly string[] {
   const bytes = samples.map((one) => one.bytes);
@@ -169,7 +178,7 @@ function problemsOf(samples: readonly Sample[]): readonly string[] {
   const stalls = samples.some((one, at) => one.done === (samples[at - 1]?.done ?? 0));
   return [
     ...(samples.at(-1)?.problems ?? []),
-    ...(grows ? [`its memory grows: ${bytes.map((one) => Math.round(one / 1e6)).join(', ')} MB`] : []),
+    ...(grows ? [`its memory grows: ${memoryText(samples)}`] : []),
     ...(stalls ? [`it stalls: ${samples.map((one) => one.done).join(', ')}`] : []),
   ];
 }
@@ -184,7 +193,7 @@ async function judge(system: string, seconds: number): Promise<void> {
     const samples: Sample[] = [];
     child.send('begin');
     while (samples.length < sampleCount) {
-      await sleep((1_000 * seconds) / sampleCount);
+      await sleep((1_000 * seconds * (timeFactors[system] ?? 1)) / sampleCount);
       child.send('sample');
       samples.push(await nextMessage(child));
     }
@@ -195,9 +204,7 @@ async function judge(system: string, seconds: number): Promise<void> {
     await Promise.all(children.map(nextMessage));
     const all = await Promise.all(children.map(watch));
     const found = all.flatMap((samples, at) => problemsOf(samples).map((problem) => `  member ${at}: ${problem}\n`));
-    const figures = all
-      .map((samples) => samples.at(-1) as Sample)
-      .map((one) => `${one.done} calls, ${Math.round(one.bytes / 1e6)} MB`);
+    const figures = all.map((samples) => `${samples.at(-1)?.done} calls, ${memoryText(samples)}`);
     process.stdout.write(`${found.length > 0 ? 'FAILED' : 'ok'} ${system}: ${figures.join('; ')}\n${found.join('')}`);
     if (found.length > 0) process.exitCode = 1;
   } finally {
