@@ -13,6 +13,11 @@ const countsRefusals = 'It counts the refusals of a loop. They wait for a turn o
 /** The tests of the last release that may fail. They run all the same, and one that passes must leave this list. */
 export const meantDifferences: readonly MeantDifference[] = [
   {
+    file: 'cli/test/oldest-node.e2e.test.ts',
+    title: 'on Node 20.19.0 every entry of every package can be imported, without a warning',
+    why: "It reads the exports in the release's manifests, which this check removes. Today's test imports all entries.",
+  },
+  {
     file: 'kv/test/in-a-service.test.ts',
     title: 'close is not starved by a leader that repeats put without a pause',
     why: countsRefusals,
