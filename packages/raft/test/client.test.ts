@@ -8,10 +8,22 @@ const port = 7_950;
 const done: ClientResponse = { type: 'done', index: 0, answer: Uint8Array.of(7) };
 const noQueries: ClientResponse = { type: 'not-done', reason: 'no-queries', leader: '' };
 
-/** Reads from servers that give these responses, or none. They know no other servers. */
-async function read(seed: number, responses: readonly (ClientResponse | undefined)[]): Promise<unknown> {
+function read(seed: number, responses: readonly (ClientResponse | undefined)[]): Promise<unknown> {
+  return ask(
+    seed,
+    responses.map((response) => () => response),
+    (client) => client.read(Uint8Array.of(1)),
+  );
+}
+
+/** Asks servers that give these responses, or none. They know no other servers. */
+async function ask(
+  seed: number,
+  responders: readonly (() => ClientResponse | undefined)[],
+  call: (client: RaftClient) => Promise<unknown>,
+): Promise<unknown> {
   const world = createWorld({ seed, nodes: [], start: () => ({}) });
-  const servers = responses.map((response, at) => {
+  const servers = responders.map((nextResponse, at) => {
     world.addNode(`n${at}`);
     const host = world.host(`n${at}`);
     const network = new RaftNetwork({ streams: host.streams(port), clock: host.clock, logger: host.logger });
@@ -20,7 +32,10 @@ async function read(seed: number, responses: readonly (ClientResponse | undefine
       ...ignored,
       group: 'raft',
       self: `n${at}`,
-      serveClient: (_, respond) => response && respond(response),
+      serveClient: (_, respond) => {
+        const response = nextResponse();
+        if (response !== undefined) respond(response);
+      },
     });
     return world.address(`n${at}`, port);
   });
@@ -29,7 +44,7 @@ async function read(seed: number, responses: readonly (ClientResponse | undefine
   const client = new RaftClient({ streams: host.streams(port), clock: host.clock, random: host.random }, { servers });
   const ended: unknown[] = [];
   const end = (value: unknown): void => void ended.push(value);
-  client.read(Uint8Array.of(1)).then(end, end);
+  call(client).then(end, end);
   await world.runUntil(() => ended.length > 0, { withinMs: 10_000 });
   return ended[0];
 }
@@ -43,4 +58,15 @@ test.each([
 
 test('a query fails if no server has a function for it', async () => {
   expect(await read(1, [noQueries, noQueries])).toMatchObject({ code: 'RAFT_QUERIES_REFUSED' });
+});
+
+test('a refusal does not hide that an earlier attempt may have been applied', async () => {
+  const refusal: ClientResponse = { type: 'not-done', reason: 'no-clients', leader: '' };
+  const session = { id: 1, sequence: 1, acknowledged: 1 };
+  const propose = (...responses: ClientResponse[]): Promise<unknown> =>
+    ask(1, [() => responses.shift()], (client) => client.propose(Uint8Array.of(1), { session }));
+
+  const cause = { code: 'RAFT_CLIENTS_REFUSED' };
+  expect(await propose(refusal)).toMatchObject(cause);
+  expect(await propose({ type: 'unknown' }, refusal)).toMatchObject({ code: 'RAFT_OUTCOME_UNKNOWN', cause });
 });

@@ -495,7 +495,12 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     const other = reason === 'no-queries' ? this.#nextFor(asked, address) : undefined;
     if (other !== undefined) return this.#again(asked, other);
     const final = finalRefusals[reason];
-    if (final !== undefined) return asked.fail(raftError(final, { context: { group: this.#group, address } }));
+    if (final !== undefined) {
+      const cause = raftError(final, { context: { group: this.#group, address } });
+      // The refusal says that nothing was changed, but a former leader may have stored the command.
+      const mayBeApplied = asked.payload.type === 'command' && asked.isUncertain;
+      return asked.fail(mayBeApplied ? raftError('RAFT_OUTCOME_UNKNOWN', { cause }) : cause);
+    }
     this.#failovers.retry(address, `${address} has refused the request: ${reason}`);
     this.#servers.lead(reason === 'not-leader' && leader !== '' && leader !== address ? leader : undefined);
     return this.#again(asked, this.#servers.leader as Address | undefined);
