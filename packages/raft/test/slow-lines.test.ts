@@ -102,7 +102,10 @@ describe('on a fast line that delivers frames in parts', () => {
     expect(term()).toBeGreaterThan(1);
   });
 
-  test('later queries keep no client at a server that is behind', async () => {
+  test.each([
+    ['short', 2_000],
+    ['slow', 200_000],
+  ])('later %s queries keep no client at a server that is behind', async (_, bytes) => {
     const { world, client, server, outcome, lag } = await slowGroup({
       isSplit: true,
       stateBytes: 700_000,
@@ -119,15 +122,44 @@ describe('on a fast line that delivers frames in parts', () => {
     world.network.set({ bandwidth: megabit }, { from: 'b', to: 'c' });
     await world.run(2_000);
 
+    world.network.set({ bandwidth: 10 * megabit }, { from: 'client', to: 'c' });
     let doneCount = 0;
     for (let count = 0; count < 5; count++) {
-      client.read(new Uint8Array(2_000)).then(
+      client.read(new Uint8Array(bytes)).then(
         () => doneCount++,
         () => {},
       );
       await world.run(500);
     }
     expect([doneCount, lag() > 0]).toEqual([5, true]);
+  });
+});
+
+describe('a client', () => {
+  test.each([
+    ['leaves', 'command', 2_000],
+    ['leaves', 'response', 2_000],
+    ['keeps', 'command', 8_000],
+    ['keeps', 'response', 8_000],
+  ])('%s a server if an encrypted %s moves at %i bytes/s', async (verb, what, bandwidth) => {
+    const { world, wire, client } = await slowGroup({ stateBytes: 60_000 });
+    let hasLeft = false;
+    client.on('disconnected', () => (hasLeft = true));
+    wire.hasRecords = true;
+    world.network.set({ bandwidth }, what === 'command' ? { from: 'client', to: 'c' } : { from: 'c', to: 'client' });
+
+    // The response to this command waits behind the long message.
+    const long = what === 'command' ? client.propose(new Uint8Array(60_000)) : client.read(new Uint8Array(1));
+    await world.run(100);
+    void Promise.allSettled([long, client.propose(new Uint8Array(1))]);
+    await world.run(4_500);
+    expect(hasLeft).toBe(verb === 'leaves');
+  });
+
+  test('gets an unencrypted command through a line that only trickles, as in 0.5.0', async () => {
+    const { world, client, outcome } = await slowGroup();
+    world.network.set({ bandwidth: 2_000 }, { from: 'client' });
+    expect(await outcome(client.propose(new Uint8Array(12_000), { session: 'none' }))).toBe('done');
   });
 });
 

@@ -207,8 +207,8 @@ export class ClientConnection {
   }
 
   #takePart(byteCount: number): void {
-    this.#ticksSilent = 0;
     if (this.#arrival.advances(byteCount, this.#ticks * tickMs)) this.#advance();
+    if (this.isMoving) this.#ticksSilent = 0;
   }
 
   #advance(): void {

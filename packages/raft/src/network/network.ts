@@ -35,6 +35,8 @@ const keepaliveGapMs = 400;
  * leader must not delay an election.
  */
 const partBytesMin = 256;
+/** A client whose encrypted record has not advanced for this long gets no more keep-alives, so it tries another server. */
+const trickleMs = 1_500;
 
 /** Unencrypted streams, for the upgrade of a cluster with a key from a version that does not encrypt raft's streams. */
 export interface PlaintextPhase {
@@ -75,8 +77,8 @@ interface Joined {
   take(frame: Uint8Array): boolean;
   /** A long frame has advanced. */
   receiving?(): void;
-  /** What replaces the next keep-alive after that. */
-  readonly progress?: Uint8Array;
+  /** What replaces the next keep-alive after that. Only clients get it. */
+  progress?(): Uint8Array | undefined;
   drained?(): void;
   close(): void;
 }
@@ -204,6 +206,7 @@ export class RaftNetwork {
     let partBytes = 0;
     let hasBegun = false;
     let hasAdvanced = false;
+    let advancedAt = -Infinity;
     let early = 0;
     let keepaliveAt = -Infinity;
     this.#strange.set(stream, 0);
@@ -218,19 +221,20 @@ export class RaftNetwork {
       // A client hears only of frames that take time. Otherwise, each new request would hide that earlier ones are stuck.
       hasAdvanced ||= hasBegun;
       hasBegun = true;
+      advancedAt = clock.now();
       joined?.receiving?.();
     };
     const keepAlive = (): void => {
       if (joined?.keepalive === undefined || clock.now() - keepaliveAt < keepaliveGapMs) return;
       keepaliveAt = clock.now();
-      stream.write((hasAdvanced ? joined.progress : undefined) ?? joined.keepalive);
+      stream.write((hasAdvanced ? joined.progress?.() : undefined) ?? joined.keepalive);
       hasAdvanced = false;
     };
 
     return {
       onPartialRecord(byteCount) {
         advance(byteCount);
-        keepAlive();
+        if (joined?.progress === undefined || clock.now() - advancedAt < trickleMs) keepAlive();
       },
       onData: (bytes: Uint8Array) => {
         early += bytes.length;
@@ -607,6 +611,7 @@ function serveStream(
     return hasRoom;
   });
   let openCount = 0;
+  let openQueryCount = 0;
   // The list that was sent last. Even an empty one is sent, because a client holds its queries back until it has a
   // list.
   let sentServers: string | undefined;
@@ -623,7 +628,8 @@ function serveStream(
   };
   return {
     keepalive: frames.serverKeepalive,
-    progress: frames.serverProgress,
+    // An open query came before the arriving request. It waits for this server, not for the line.
+    progress: () => (openQueryCount === 0 ? frames.serverProgress : undefined),
     take(frame: Uint8Array): boolean {
       if (frames.isClientKeepalive(frame)) return true;
       const request = frames.decodeClientRequest(frame, payloads);
@@ -631,9 +637,12 @@ function serveStream(
       const { ticket, payload } = request;
       if (openCount >= openMax) say(ticket, { type: 'not-done', reason: 'overloaded', leader: '' });
       else {
+        const isQuery = payload.type === 'query';
         openCount++;
+        if (isQuery) openQueryCount++;
         serve(payload, (response) => {
           openCount--;
+          if (isQuery) openQueryCount--;
           say(ticket, response);
         });
       }

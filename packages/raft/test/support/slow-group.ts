@@ -8,6 +8,12 @@ export const megabit = 125_000;
 const names = ['a', 'b', 'c'];
 const port = 7_950;
 
+interface Wire {
+  bytes: number;
+  /** Long messages are delivered in records of 16 KiB, as with encryption. */
+  hasRecords: boolean;
+}
+
 /**
  * `stateBytes` is the size of a snapshot, and of the response to a query. `wire` counts what is written to streams. With
  * `isSplit`, servers receive everything in two parts.
@@ -15,7 +21,7 @@ const port = 7_950;
 export async function slowGroup({ seed = 1, stateBytes = 10, isSplit = false, config = {} } = {}) {
   const world = createWorld<Host>({ seed, nodes: [...names, 'client'], start: (host) => host });
   const addresses = Object.fromEntries(names.map((name) => [name, world.address(name, port)]));
-  const wire = { bytes: 0 };
+  const wire: Wire = { bytes: 0, hasRecords: false };
   const portsOf = (name: string) => {
     const { streams, clock } = world.host(name);
     return { streams: counted(streams(port), wire, isSplit), clock };
@@ -73,18 +79,18 @@ export async function slowGroup({ seed = 1, stateBytes = 10, isSplit = false, co
   return { world, wire, client, server, outcome, term, lag };
 }
 
-function counted(streams: Streams, wire: { bytes: number }, isSplit: boolean): Streams {
+function counted(streams: Streams, wire: Wire, isSplit: boolean): Streams {
   const count = (stream: ByteStream): ByteStream => {
     const write = stream.write.bind(stream);
     return Object.assign(stream, { write: (bytes: Uint8Array) => ((wire.bytes += bytes.length), write(bytes)) });
   };
   return {
     self: streams.self,
-    dial: (...given) => count(streams.dial(...given)),
+    dial: (to, handlers, options) => count(streams.dial(to, inRecords(handlers, wire), options)),
     onAccept: (accept) =>
       streams.onAccept((stream) => {
         const handlers = accept(count(stream));
-        return isSplit && handlers !== undefined ? split(handlers) : handlers;
+        return handlers && (isSplit ? split(handlers) : inRecords(handlers, wire));
       }),
     close: () => streams.close(),
   };
@@ -94,6 +100,18 @@ function split(handlers: StreamHandlers): StreamHandlers {
   const onData = (bytes: Uint8Array): void => {
     if (bytes.length > 1) handlers.onData?.(bytes.slice(0, -1));
     handlers.onData?.(bytes.slice(-1));
+  };
+  return { ...handlers, onData };
+}
+
+/** A short packet ends its record. */
+function inRecords(handlers: StreamHandlers, wire: Wire): StreamHandlers {
+  const parts: Uint8Array[] = [];
+  const onData = (bytes: Uint8Array): void => {
+    parts.push(bytes);
+    if (wire.hasRecords && bytes.length >= 500 && Buffer.concat(parts).length < 16_384)
+      handlers.onPartialRecord?.(bytes.length);
+    else for (const part of parts.splice(0)) handlers.onData?.(part);
   };
   return { ...handlers, onData };
 }
