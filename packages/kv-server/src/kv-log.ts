@@ -1,4 +1,4 @@
-import type { Address, Clock, Millis, Random, Streams } from '@grp/core';
+import type { Address, Clock, Millis, Random, StreamEnd, Streams } from '@grp/core';
 import type { Membership } from '@grp/host';
 import { Forwarding, replicatedLog, type GroupLevel, type HostedGroup } from '@grp/host/raft';
 import type { KvMember, ReplicatedLog } from '@grp/kv';
@@ -31,6 +31,8 @@ export class KvLog implements ReplicatedLog {
   #unanswered: Promise<Uint8Array> | undefined;
   /** The last bytes that have arrived on a stream for forwarded commands. */
   #heard: { readonly from: Address; readonly at: Millis } | undefined;
+  /** The last time that such a stream broke. */
+  #lost: { readonly to: Address; readonly at: Millis } | undefined;
 
   constructor(options: KvLogOptions) {
     const { group, clock, level } = options;
@@ -41,7 +43,10 @@ export class KvLog implements ReplicatedLog {
         level.required >= wanted ? level.follow(wanted) : (await level.obtain(wanted)) === undefined,
     };
     this.#options = options;
-    const streams = reportingData(options.streams, (from) => (this.#heard = { from, at: clock.now() }));
+    const streams = reporting(options.streams, {
+      onHeard: (from) => (this.#heard = { from, at: clock.now() }),
+      onLost: (to) => (this.#lost = { to, at: clock.now() }),
+    });
     this.#forwarding = new Forwarding({ ...options, streams });
     this.#own = replicatedLog(group, { clock, leader: () => group.leaderClientAddress() });
     group.on((event) => {
@@ -66,14 +71,18 @@ export class KvLog implements ReplicatedLog {
   /**
    * Whether commands get to a leader. To know one is not enough: behind a one-way cut, a follower still hears heartbeats.
    * But on the stream for forwarded commands, the leader only responds, so its bytes prove both directions.
+   *
+   * They prove nothing for a command that has waited `since` before a stream broke. If a line drops only large packets, the
+   * leader greets each new stream, and never gets the command.
    */
-  reachesLeader(): boolean {
+  reachesLeader(since: Millis): boolean {
     if (this.leaderTerm() === undefined) return false;
     if (this.#leads || this.#unanswered === undefined) return true;
 
     const { group, clock } = this.#options;
     const heard = this.#heard;
     if (heard === undefined || clock.now() - heard.at >= leaderSilentMs) return false;
+    if (this.#lost?.to === heard.from && this.#lost.at > since) return false;
     return group.servers().some(({ leader, peer }) => leader && peer === heard.from);
   }
 
@@ -125,8 +134,11 @@ export class KvLog implements ReplicatedLog {
   }
 }
 
-/** The same streams. `onHeard` is called when bytes arrive on an outgoing one. */
-function reportingData(streams: Streams, onHeard: (from: Address) => void): Streams {
+/** The same streams. `onHeard` is called when bytes arrive on an outgoing one, and `onLost` when one breaks. */
+function reporting(
+  streams: Streams,
+  { onHeard, onLost }: Record<'onHeard' | 'onLost', (peer: Address) => void>,
+): Streams {
   return {
     get self() {
       return streams.self;
@@ -140,7 +152,11 @@ function reportingData(streams: Streams, onHeard: (from: Address) => void): Stre
         onHeard(to);
         handlers.onPartialRecord?.(byteCount);
       };
-      return streams.dial(to, { ...handlers, onData, onPartialRecord }, options);
+      const onClose = (reason: StreamEnd): void => {
+        if (reason !== 'ended') onLost(to);
+        handlers.onClose?.(reason);
+      };
+      return streams.dial(to, { ...handlers, onData, onPartialRecord, onClose }, options);
     },
     onAccept: (accept) => streams.onAccept(accept),
     close: () => streams.close(),

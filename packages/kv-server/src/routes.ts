@@ -67,7 +67,7 @@ function checkStore(group: HostedGroup, { headers }: Pick<HttpRequest, 'headers'
  * The open requests with the header `grp-attempt`. With the same header, the status tells whether such a request advances:
  * its body is arriving, or the server has it and reaches a leader. Then a copy for another server would not be faster.
  */
-function watchAttempts(clock: Clock, reachesLeader: () => boolean) {
+function watchAttempts(clock: Clock, reachesLeader: (since: number) => boolean) {
   const open = new Map<unknown, () => boolean>();
   return {
     onRequest: ({ headers: { 'grp-attempt': id }, raw }: HttpRequest, reply: HttpReply, done: () => void): void => {
@@ -76,10 +76,14 @@ function watchAttempts(clock: Clock, reachesLeader: () => boolean) {
       const { socket } = raw;
       const arrival = new Arrival();
       let seen = socket.bytesRead;
+      let arrivingAt = clock.now();
       open.set(id, () => {
+        if (raw.complete) return reachesLeader(arrivingAt);
+
+        arrivingAt = clock.now();
         const byteCount = socket.bytesRead - seen;
         seen += byteCount;
-        return raw.complete ? reachesLeader() : arrival.advances(byteCount, clock.now());
+        return arrival.advances(byteCount, arrivingAt);
       });
       reply.raw.once('close', () => open.delete(id));
       done();
@@ -92,7 +96,7 @@ function watchAttempts(clock: Clock, reachesLeader: () => boolean) {
 /** `/v1/kv/…`: every server accepts all requests. */
 export function kvRoutes(app: Router, { service, log, machine, group, clock }: KvRouteOptions): void {
   const hasLeader = (): boolean => log.leaderTerm() !== undefined;
-  const { onRequest, progressOf } = watchAttempts(clock, () => log.reachesLeader());
+  const { onRequest, progressOf } = watchAttempts(clock, (since) => log.reachesLeader(since));
   for (const name of kvRequestNames) {
     const config = { right: readRequests.includes(name) ? 'read' : 'all' } as const;
     app.post<{ Body: JsonObject | null }>(

@@ -29,7 +29,7 @@ async function forward() {
   };
   const log = new KvLog({ group, clock, streams: { dial }, random: systemRandom() } as unknown as Options);
   onTestFinished(() => log.close());
-  expect(log.reachesLeader()).toBe(true);
+  expect(log.reachesLeader(0)).toBe(true);
 
   log.propose(new Uint8Array(700_000), { timeoutMs: 60_000 }).catch(() => {});
   line.handlers.onOpen?.();
@@ -39,7 +39,7 @@ async function forward() {
 
 test('a command does not advance at a follower that hears its leader, but cannot reach it', async () => {
   const { log } = await forward();
-  expect([log.leaderTerm(), log.reachesLeader()]).toEqual([1, false]);
+  expect([log.leaderTerm(), log.reachesLeader(0)]).toEqual([1, false]);
 });
 
 test('a forwarded command advances, and is sent once, while the leader responds', async () => {
@@ -47,10 +47,21 @@ test('a forwarded command advances, and is sent once, while the leader responds'
   for (let turn = 0; turn < 10; turn++) {
     line.handlers.onPartialRecord?.(10);
     await clock.advance(600);
-    expect(log.reachesLeader()).toBe(true);
+    expect(log.reachesLeader(0)).toBe(true);
   }
   expect(line.sentBytes / 700_000).toBeCloseTo(1);
 
   await clock.advance(400);
-  expect(log.reachesLeader()).toBe(false);
+  expect(log.reachesLeader(0)).toBe(false);
+});
+
+test('a command does not advance after its stream broke, although the leader greets the next stream', async () => {
+  const { clock, log, line } = await forward();
+  line.handlers.onClose?.('aborted');
+  await clock.advance(100);
+
+  log.propose(new Uint8Array(700_000), { timeoutMs: 60_000 }).catch(() => {});
+  line.handlers.onOpen?.();
+  line.handlers.onPartialRecord?.(10);
+  expect([log.reachesLeader(0), log.reachesLeader(clock.now())]).toEqual([false, true]);
 });
