@@ -1,6 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import dns, { type LookupAddress } from 'node:dns';
 import { once } from 'node:events';
+import { createServer as createHttp2Server } from 'node:http2';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { systemClock, type Address } from '@grp/core';
@@ -260,4 +261,22 @@ test('an attempt outlasts its timeout while its response arrives', async () => {
   } as const;
   const response = await channels.unary(call, { timeoutMs: 500, signal: new AbortController().signal, onProgress });
   expect([response, line.isSlow]).toMatchObject([{ messages: { length: 50 } }, false]);
+});
+
+test('logins that wait for a busy server delay no other request', async () => {
+  const [port] = await freePorts(1);
+  const paths: string[] = [];
+  const busy = createHttp2Server(({ url }) => paths.push(url));
+  busy.on('session', (session) => endings.push(() => session.destroy()));
+  await once(busy.listen(port, '127.0.0.1'), 'listening');
+  endings.push(() => busy.close());
+
+  const client = new ChatClient({ servers: [`127.0.0.1:${port}`], config: { attemptMs: 30_000 } });
+  endings.push(() => client.close());
+  const over = new AbortController();
+  endings.push(() => over.abort());
+  const { signal } = over;
+  const logins = Array.from({ length: 100 }, () => client.login('ann', 'p'.repeat(100), { signal }));
+  void Promise.allSettled([...logins, client.send('general', 'hello', { signal })]);
+  await vi.waitFor(() => expect(paths).toContainEqual(expect.stringContaining('/Send')), 20_000);
 });

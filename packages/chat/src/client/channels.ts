@@ -54,6 +54,8 @@ interface AttemptOptions {
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
   readonly onProgress?: (() => void) | undefined;
+  /** The request waits for the server's work, not for the line. So it takes no room in the send window. */
+  readonly isLongWork?: boolean;
 }
 
 /** How the connection to one server is secured. */
@@ -114,7 +116,8 @@ export class Channels {
     const body = Buffer.from(encodeShape(shape, create(shape, call.request)));
     const connection = this.#connection(call.server);
     const { window } = connection;
-    const turn = window.enter(body.length, wait.signal);
+    const bytes = wait.isLongWork === true ? 0 : body.length;
+    const turn = window.enter(bytes, wait.signal);
     let setback = turn && (await turn);
     if (setback !== undefined) return setback;
 
@@ -124,7 +127,7 @@ export class Channels {
       return outcome;
     } finally {
       if (setback !== undefined && !wait.signal.aborted && concernsAll(setback)) window.turnAway(setback);
-      window.leave(body.length, setback === undefined);
+      window.leave(bytes, setback === undefined);
     }
   }
 

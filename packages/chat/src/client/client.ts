@@ -591,6 +591,7 @@ export class ChatClient {
     const parts = this.#parts();
     // A second attempt would go to the same local server.
     const hedgeMs = this.#shared.local?.isReady() === true ? attemptMs : parts.timings.hedgeMs * factor;
+    const isLongWork = method === 'search' || hashing.includes(method);
     let lackOfUpgrade: string | undefined;
     // The older calls keep the codes that they have had in a release.
     const errorOf = (givenUp: GivenUp): Error =>
@@ -600,7 +601,8 @@ export class ChatClient {
     return callServers<ResponseOf<Name>>(
       async (server, over, onProgress) => {
         const call = { server, method, request, token, visitor: this.#visitor };
-        const response = await this.#shared.channels.unary(call, { timeoutMs: attemptMs, signal: over, onProgress });
+        const wait = { timeoutMs: attemptMs, signal: over, onProgress, isLongWork };
+        const response = await this.#shared.channels.unary(call, wait);
         if (!isSetback(response) || response.outcome === 'refused') this.#shared.directory.reached(server);
         if (isSetback(response) && response.isCause === true) lackOfUpgrade = response.problem;
         return response;
