@@ -123,6 +123,7 @@ export class OrderingNode implements Ordering {
   readonly #ending = new Ending();
   readonly closed: Promise<Error | undefined> = this.#ending.closed;
   readonly #copies: boolean;
+  readonly #wantsSequencer: boolean;
   /**
    * With `defer`, a step runs at the end of a turn. It then flushes the links, so that its messages do not wait another
    * turn.
@@ -171,6 +172,7 @@ export class OrderingNode implements Ordering {
     this.self = { ...self } as OrderingMember;
     this.order = order;
     this.#copies = payloads === 'copied';
+    this.#wantsSequencer = order === 'total' && sequencer === true;
     this.#flushes = defer !== undefined;
     this.#links = links;
     this.#queues = new LinkQueues(links);
@@ -306,23 +308,39 @@ export class OrderingNode implements Ordering {
     this.#end();
   }
 
-  #end(error?: Error): void {
+  /** Like `close`, for a listener that has not passed these messages of its batch on to the program. */
+  static closeBefore(node: OrderingNode, unseen: readonly Delivery[]): void {
+    node.#end(undefined, unseen);
+  }
+
+  #end(error?: Error, unseen: readonly Delivery[] = []): void {
     const release = (): void => {
       this.#driver.stop();
       this.#stalls.stop();
       this.#rejectWaiting(orderingError('ORDERING_CLOSED'));
       this.#events.close();
       for (const cancel of this.#cancels) cancel();
-      if (error === undefined) this.#sendOwed();
+      if (error === undefined) this.#sendOwed(unseen);
     };
     this.#ending.end(release, error).catch(() => {}); // `closed` has the error
   }
 
-  /** A listener can close the member in the middle of a step, so the rest of that step is owed, too. */
-  #sendOwed(): void {
+  /**
+   * A listener can close the member in the middle of a step, so the rest of that step is owed, too. But the machine counts
+   * all messages of the step as delivered. So the sender of a message that the program has not got hears nothing more.
+   */
+  #sendOwed(unseen: readonly Delivery[]): void {
+    const rest = this.#effects.slice(this.#begunCount);
+    const dropped = [...unseen, ...rest.flatMap((effect) => (effect.type === 'deliver' ? effect.deliveries : []))];
+    // A sequencer would pass the acknowledgement on to the senders.
+    if (dropped.length > 0 && this.#wantsSequencer) return;
+
+    const senders = new Set(dropped.map(({ sender }) => sender));
+    const members = this.#machine.view?.members ?? [];
+    const isTold = (peer: Address): boolean => !members.some(({ id, address }) => address === peer && senders.has(id));
     try {
-      for (const effect of [...this.#effects.slice(this.#begunCount), ...this.#machine.finish()])
-        if (effect.type === 'transmit') this.#transmit(effect.to, effect.message);
+      for (const effect of [...rest, ...this.#machine.finish()])
+        if (effect.type === 'transmit') this.#transmit(effect.to.filter(isTold), effect.message);
     } catch (cause) {
       // The program may have closed its links first.
       this.#logger.log('debug', 'ordering.unsent', { cause: causeText(cause) });

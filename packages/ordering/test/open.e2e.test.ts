@@ -38,6 +38,24 @@ test('a member that restarts with a new id takes part again in the next view', a
   expect([ann.got, bob.got]).toEqual([['before', 'after'], ['after']]);
 });
 
+test.each<Partial<OpenOrderingOptions>>([{ order: 'fifo' }, { order: 'total' }, { sequencer: true }])(
+  'with %o, a member that closes in its listener acknowledges no message after that one',
+  async (options) => {
+    for (const last of [1, 2]) {
+      const [ann, bob] = [await open(options), await open(options)];
+      for (const { member } of [ann, bob]) await member.setView({ number: 1, members: [ann.address, bob.address] });
+      bob.member.on('message', ({ payload }) => void (payload === last && bob.member.close()));
+      ann.member.send(1);
+      ann.member.send(2);
+      await bob.member.closed;
+
+      const settled = ann.member.settled(last === 1 ? { timeoutMs: 100 } : {});
+      const code = await settled.catch((cause: unknown) => (cause as { readonly code: string }).code);
+      expect([bob.got.length, code]).toEqual([last, last === 1 ? 'ORDERING_TIMEOUT' : undefined]);
+    }
+  },
+);
+
 test('a message that the codec cannot read is dropped and counted, and later ones arrive', async () => {
   const ann = await open();
   const raw = await open({ codec: { encode: (text) => Buffer.from(text as string), decode: String } });

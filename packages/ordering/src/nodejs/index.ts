@@ -146,9 +146,9 @@ async function open<Message>(options: OpenOrderingOptions): Promise<OpenedOrderi
   const logger = guardedLogger(given.logger);
   const members = wanted?.map((member) => (typeof member === 'string' ? member : { ...member }));
   const links = await openLinks({ ...given, config: { announcesAddress: true }, logger, onError });
-  let group: Ordering | undefined;
-  const release = async (): Promise<void> => {
-    group?.close();
+  let group: OrderingNode | undefined;
+  const release = async (unseen: readonly Delivery[] = []): Promise<void> => {
+    if (group !== undefined) OrderingNode.closeBefore(group, unseen);
     await links.close();
   };
   try {
@@ -196,7 +196,7 @@ interface ValueOptions extends Pick<OpenOptions, 'onError'> {
   readonly codec: Codec;
   readonly logger: Logger;
   readonly clock: Clock;
-  readonly release: () => Promise<void>;
+  readonly release: (unseen: readonly Delivery[]) => Promise<void>;
 }
 
 function withValues<Message>(group: Ordering, options: ValueOptions): OpenedOrdering<Message> {
@@ -210,13 +210,13 @@ function withValues<Message>(group: Ordering, options: ValueOptions): OpenedOrde
   const end = (error?: Error): Promise<void> =>
     ending.end(() => {
       listeners.close();
-      return release();
+      return release(decoding.batch.slice(decoding.begun));
     }, error);
   group.closed.then(end).catch(() => {}); // `closed` has the error
   for (const name of commonEvents) group.on(name, (value) => listeners.emit(name, value));
   const decoded = (messages: readonly UnsettledMessage[]) => decodeOwn<Message>(messages, codec, report);
   group.on('unsettled', ({ messages }) => listeners.emit('unsettled', { messages: decoded(messages) }));
-  const undecodedCount = decodeEach<Message>(group, options, (message) => listeners.emit('message', message));
+  const decoding = decodeEach<Message>(group, options, (message) => listeners.emit('message', message));
   return {
     self: group.self,
     order: group.order,
@@ -250,7 +250,7 @@ function withValues<Message>(group: Ordering, options: ValueOptions): OpenedOrde
     settled: (given) => group.settled(given),
     unsettled: () => decoded(group.unsettled()),
     statistics() {
-      const [statistics, undecoded] = [group.statistics(), undecodedCount()];
+      const [statistics, undecoded] = [group.statistics(), decoding.undecoded];
       return undecoded === 0 ? statistics : { ...statistics, refused: { ...statistics.refused, undecoded } };
     },
     close: () => end(),
@@ -274,31 +274,40 @@ function decodeOwn<Message>(
   });
 }
 
-/**
- * Decodes each delivered message and passes it to `take`. Returns a getter for the number that the codec could not
- * read.
- */
+interface Decoding {
+  /** The messages that are being passed on, and how many of them have begun. */
+  batch: readonly Delivery[];
+  begun: number;
+  /** The number of messages that the codec could not read. */
+  undecoded: number;
+}
+
+/** Decodes each delivered message and passes it to `take`. */
 function decodeEach<Message>(
   group: Ordering,
   { codec, logger, onError }: ValueOptions,
   take: (message: OpenedOrderingEvents<Message>['message']) => void,
-): () => number {
-  let undecoded = 0;
+): Readonly<Decoding> {
+  const decoding: Decoding = { batch: [], begun: 0, undecoded: 0 };
   group.on('deliver', (deliveries) => {
+    decoding.batch = deliveries;
+    decoding.begun = 0;
     for (const delivery of deliveries) {
+      decoding.begun++;
       let payload: Message;
       try {
         payload = callNow('codec.decode', () => codec.decode(delivery.payload)) as Message;
       } catch (cause) {
         const { sender } = delivery;
-        if (undecoded++ === 0) logger.log('warn', 'ordering.undecoded', { sender, cause: causeText(cause) });
+        if (decoding.undecoded++ === 0) logger.log('warn', 'ordering.undecoded', { sender, cause: causeText(cause) });
         // Another member must not be able to flood the process with warnings.
-        if (undecoded === 1 || onError !== undefined)
+        if (decoding.undecoded === 1 || onError !== undefined)
           reporterOf({ onError })(callbackError(`codec.decode of a message from ${sender}`, cause));
         continue;
       }
       take({ ...delivery, payload });
     }
+    decoding.batch = [];
   });
-  return () => undecoded;
+  return decoding;
 }
