@@ -12,7 +12,7 @@ function textCheck(max: number): Check {
   );
 }
 
-const idLengthMax = 510;
+export const idLengthMax = 510;
 
 /** The default id. Two members can have the same name and start, but not also the same address. */
 export function newMemberId(name: string, address: Address, clock: Clock): string {

@@ -16,7 +16,7 @@ import {
 } from '@grp/core';
 import { checkOptions, checkValue, is, required, warn } from '@grp/core/edge';
 import type { GroupMember, FailureDetector, Links } from './api.ts';
-import { clockCheck, idCheck } from './checks.ts';
+import { clockCheck, idCheck, idLengthMax } from './checks.ts';
 import { gmsError } from './errors.ts';
 import { Advances } from './lines.ts';
 
@@ -92,7 +92,7 @@ export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDet
     if (message[0] !== tag) {
       driver.push({ type: 'heard', from, id: undefined, isAsking: false });
       receive?.(from, message);
-    } else if (message.length > 2 && message.length <= idBytesMax)
+    } else if (message.length > 2 && message.length <= beatBytesMax)
       driver.push({ type: 'heard', from, id: text.decode(message.subarray(2)) as NodeId, isAsking: message[1] === 1 });
   });
   links.onReset((peer) => driver.push({ type: 'reset', peer }));
@@ -154,7 +154,8 @@ const membersCheck = is.listOf(
 
 /** The first byte of a heartbeat. The group's messages start with other bytes. */
 const tag = 0x31;
-const idBytesMax = 512;
+/** Each character of an id takes up to three bytes. */
+const beatBytesMax = 2 + 3 * idLengthMax;
 const text = new TextDecoder();
 
 type Input =

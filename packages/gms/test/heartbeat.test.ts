@@ -93,3 +93,20 @@ test('at 10 % loss nobody is suspected for a minute', async () => {
   await world.run(60_000);
   for (const name of world.names) expect(world.node(name).view?.id).toBe(before);
 });
+
+test('members whose ids have the most bytes stay in an idle group', async () => {
+  const world = createWorld({
+    seed: 1,
+    nodes: ['a', 'b'],
+    start({ name, transport, clock, random }) {
+      const id = (name === 'a' ? '語' : '本').repeat(510);
+      const links = createLinks({ transport: transport(1), clock, random });
+      const detector = createHeartbeatDetector({ links, id, clock });
+      return createGroup({ links: detector.links, detector, clock, random }, { id, name });
+    },
+  });
+  void world.node('a').join();
+  void world.node('b').join([world.address('a', 1)]);
+  await world.run(10_000);
+  for (const name of world.names) expect(world.node(name).view?.id).toBe(2);
+});
