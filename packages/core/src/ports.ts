@@ -79,6 +79,8 @@ export interface StreamHandlers {
 /** An ordered, reliable byte stream between two nodes, with backpressure in both directions. */
 export interface ByteStream {
   readonly peer: Address;
+  /** If known: a write aborts the stream while this many bytes wait to be sent. */
+  readonly bufferBytesMax?: number | undefined;
   /**
    * Sends bytes, also before the stream is open. False: the buffer is full, so wait for `onDrain`. Does nothing after
    * the stream has closed.

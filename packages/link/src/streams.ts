@@ -319,7 +319,9 @@ class Sender {
   }
 
   #writeWaiting(): void {
-    while (this.#blockedBytes < blockedBytesMax) {
+    // A stream is full after about one block. Half of its remaining buffer leaves room for the encryption.
+    const room = ((this.#stream.bufferBytesMax ?? Infinity) - blockBytes) / 2;
+    while (!this.#isBlocked || this.#blockedBytes < Math.min(room, blockedBytesMax)) {
       const next = this.#waiting.shift();
       if (next === undefined) return;
 

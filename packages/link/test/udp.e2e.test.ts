@@ -119,8 +119,14 @@ describe('a stream of messages both ways', () => {
   });
 });
 
-test('the longest message arrives over a stream that is busy with others', async () => {
-  const options = { hasStreams: true, config: { streamAfterBytes: 1 } };
+test.each<[string, Options]>([
+  ['the default buffer', {}],
+  ['a buffer of 1 MiB', { network: { streamBufferBytesMax: 1_048_576 } }],
+  ['the smallest buffer', { network: { streamBufferBytesMax: 65_536 } }],
+  ['a key and a buffer of 1 MiB', { key: new Uint8Array(32), network: { streamBufferBytesMax: 1_048_576 } }],
+  ['a key and the smallest buffer', { key: new Uint8Array(32), network: { streamBufferBytesMax: 65_536 } }],
+])('with %s, the longest message arrives over a stream that is busy with others', async (_name, given) => {
+  const options = { ...given, hasStreams: true, config: { streamAfterBytes: 1 } };
   const [a, b] = [await open(options), await open(options)];
   const inDatagrams = (): number | undefined => a.links.stats().peers[0]?.messagesSent;
   try {

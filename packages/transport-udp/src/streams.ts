@@ -242,9 +242,9 @@ const endByErrorCode: Readonly<Record<string, StreamEnd>> = {
 /** A `ByteStream` over one TCP socket. `onClose` is called after the socket has closed, never during a call. */
 class SocketStream implements ByteStream {
   readonly peer: Address;
+  readonly bufferBytesMax: number;
   readonly #socket: Socket;
   readonly #meter: BandwidthMeter;
-  readonly #bufferBytesMax: number;
   #handlers: StreamHandlers = {};
   #reason: StreamEnd | undefined; // the first cause wins
   #writable = true;
@@ -253,7 +253,7 @@ class SocketStream implements ByteStream {
     this.peer = peer;
     this.#socket = socket;
     this.#meter = meter;
-    this.#bufferBytesMax = settings.streamBufferBytesMax;
+    this.bufferBytesMax = settings.streamBufferBytesMax;
     socket.setNoDelay(true);
     // A peer that disappears is noticed after about 40 s: 30 s of silence, then ten probes, one per second.
     socket.setKeepAlive(true, 30_000);
@@ -336,7 +336,7 @@ class SocketStream implements ByteStream {
 
   #takes(bytes: Uint8Array): boolean {
     if (!this.#writable || !this.#alive()) return false;
-    if (this.#socket.writableLength >= this.#bufferBytesMax) {
+    if (this.#socket.writableLength >= this.bufferBytesMax) {
       this.#meter.drop('stream.write-overflow');
       this.abort();
       return false;

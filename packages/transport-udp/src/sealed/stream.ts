@@ -91,6 +91,10 @@ export class SealedStream implements ByteStream {
     this.peer = peer;
   }
 
+  get bufferBytesMax(): number | undefined {
+    return this.#inner?.bufferBytesMax;
+  }
+
   attach(handlers: StreamHandlers): void {
     this.#handlers = handlers;
   }
