@@ -1,6 +1,8 @@
 // Hosts with made-up roles, on real sockets.
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { closeSync, constants, openSync } from 'node:fs';
+import { connect } from 'node:net';
 import { join } from 'node:path';
 import { parseAddress } from '@grp/core';
 import { expect, onTestFinished, test } from 'vitest';
@@ -184,4 +186,23 @@ test.skipIf(process.platform === 'win32')('a role that cannot open is reported a
   });
 
   await expect(open([oven()], { dataDir })).rejects.toThrow('no gas');
+});
+
+test.each<[string, () => unknown]>([
+  ['throws', (): unknown => JSON.parse('{')],
+  ['rejects', () => Promise.reject(new SyntaxError('no greeting'))],
+])('if the function accept of a role %s, its connection ends and onError gets the error', async (_name, accept) => {
+  const causes: unknown[] = [];
+  let port = 0;
+  const greeter = made('greeter', ({ clients }) => ({
+    async listen() {
+      ({ port } = await clients.listener('greeter').listen({ host: '127.0.0.1', port: 0 }, { accept }));
+      return { greeter: { port } };
+    },
+  }));
+  const host = await open([greeter()], { onError: ({ cause }) => void causes.push(cause) });
+  await host.start();
+
+  for (let count = 0; count < 2; count++) await once(connect(port, '127.0.0.1').resume(), 'close');
+  expect(causes).toEqual([expect.any(SyntaxError), expect.any(SyntaxError)]);
 });

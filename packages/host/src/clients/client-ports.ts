@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { isIP, type Socket } from 'node:net';
 import { formatAddress, tryParseAddress, type Clock } from '@grp/core';
-import type { ClientListener, RefusalReason } from '@grp/core/edge';
+import { reporterOf, type ClientListener, type RefusalReason } from '@grp/core/edge';
 import { allowList } from '@grp/transport-udp/internal';
 import type { Impaired } from '../health/codes.ts';
 import { isLoopback } from '../http/sockets.ts';
@@ -59,7 +59,8 @@ export class ClientPorts implements Clients {
       refused,
       listen: async (at, service) => {
         const tls = this.#tls && filesFor(this.#tls, asksCertificate);
-        const port = new OpenPort(service, { tls, refused, admits: (socket) => this.#admits(name, socket) });
+        const report = reporterOf({ onError: this.#options.given.onError, logger: this.#options.logger });
+        const port = new OpenPort(service, { tls, refused, report, admits: (socket) => this.#admits(name, socket) });
         this.#open.set(port, { asksCertificate });
         await port.listen(at);
         this.#listensAt(name, at.host);

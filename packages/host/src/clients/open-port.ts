@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer, isIP, type AddressInfo, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type Server as TlsServer, type TLSSocket } from 'node:tls';
 import { systemErrorCode, type HostPort, type Millis } from '@grp/core';
-import type { ClientListener, ClientPort, ClientService } from '@grp/core/edge';
+import { guarded, type ClientListener, type ClientPort, type ClientService, type Report } from '@grp/core/edge';
 import { authoritiesIn, contextOf, type TlsFiles } from './tls-files.ts';
 
 /** What a port needs from its node. */
@@ -13,6 +13,7 @@ interface PortParts {
   /** Whether the network of a new connection is allowed. If not, the connection is closed. */
   readonly admits: (socket: Socket) => boolean;
   readonly refused: ClientListener<Socket>['refused'];
+  readonly report: Report;
 }
 
 const handshakeMs: Millis = 10_000;
@@ -48,7 +49,7 @@ export class OpenPort implements ClientPort {
     });
     this.#tls.on('secureConnection', (socket) => {
       if (this.#ca !== undefined) keepWhileOpen(this.#certified, socket);
-      service.accept(socket);
+      this.#serve(socket);
     });
     this.#tls.on('tlsClientError', (cause, socket) => this.#handshakeFailed(cause, socket));
   }
@@ -113,8 +114,17 @@ export class OpenPort implements ClientPort {
     if (socket.destroyed) return;
     keepWhileOpen(this.#sockets, socket);
     socket.on('error', () => {});
-    if (this.#tls === undefined) this.#service.accept(socket);
+    if (this.#tls === undefined) this.#serve(socket);
     else this.#tls.emit('connection', socket);
+  }
+
+  /** If the service throws or rejects, only this connection ends. */
+  #serve(socket: Socket): void {
+    const fail: Report = (error) => {
+      socket.destroy();
+      this.#parts.report(error);
+    };
+    guarded(fail, `The function accept of port ${this.port}`, () => this.#service.accept(socket))();
   }
 
   #handshakeFailed(cause: Error, socket: TLSSocket): void {
