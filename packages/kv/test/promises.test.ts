@@ -9,6 +9,7 @@ import { LockRequest, WatchCreateRequest, WatchRequest } from '../src/etcd/messa
 import { EventCodec } from '../src/etcd/responses.ts';
 import { WatchStream } from '../src/etcd/watch-stream.ts';
 import type { KvService } from '../src/index.ts';
+import { leaseText } from '../src/leases.ts';
 import { Group } from './group.ts';
 import { aloneInCluster } from './local-log.ts';
 import { oneServer } from './one-server.ts';
@@ -100,6 +101,23 @@ test('a barrier in a loop keeps its processes in the same round', async () => {
   void Promise.all([run(0), run(1)]);
   await world.runUntil(() => finished === 2, { withinMs: 20_000 });
   expect(early).toEqual([]);
+});
+
+test('a client remembers the last round of 1,000 barriers', async () => {
+  const { kv } = oneServer();
+  const slow = await kv.lease({ ttlMs: 60_000 });
+  for (const name of ['forgotten', 'kept']) {
+    // The key of a process that has not yet noticed the end of the round.
+    await kv.put(`${name}/${leaseText(slow.id)}`, '', { lease: slow.id });
+    await kv.barrier(name, 2);
+  }
+  for (let other = 1; other < 1_000; other++) await kv.barrier(`other${other}`, 1);
+
+  const passed: string[] = [];
+  for (const name of ['forgotten', 'kept']) void kv.barrier(name, 2).then(() => passed.push(name));
+  await expect.poll(() => passed).toContain('forgotten');
+  expect(passed).toEqual(['forgotten']);
+  expect(await kv.list({ prefix: 'kept/' })).toHaveLength(2);
 });
 
 test('leases end at a leader whose program blocks it every second', async () => {
