@@ -1,7 +1,6 @@
 import type { Address, Machine, Millis, Wake } from '@grp/core';
 import type { Stall } from '@grp/core/edge';
 import type { DeliveredMark, GroupMember, GroupStatus, View } from './api.ts';
-import { onDrained } from './fills.ts';
 import {
   askForGroup,
   askToJoin,
@@ -16,6 +15,7 @@ import {
   continueFlush,
   onAccepted,
   onDown,
+  onDrained,
   onFilled,
   onFlushAdvance,
   onFlushTimeout,

@@ -79,7 +79,7 @@ export class GroupState {
   progress: ProgressState = {};
   /** Set once a view without this member is decided. */
   departure: DepartureState | undefined;
-  /** The last fill to each member: `fills.ts`. */
+  /** The last fill to each member: see `sendMissing`. */
   readonly fills = new Map<Address, Fill>();
   /** How many messages were sent to each peer outside the view since the last one from it. */
   readonly sentSinceHeard = new Map<Address, number>();

@@ -5,7 +5,6 @@ import { GrpError } from '../errors.ts';
 import type { Clock, Millis } from '../ports.ts';
 import { nodeProcess } from './context.ts';
 import { settlesWithin } from './handle.ts';
-import { turnToAwait, type TurnLimit } from './turns.ts';
 
 /** The message on the tracing channel. It has no arguments and no result, because they can be secret. */
 interface CallMessage {
@@ -92,6 +91,40 @@ function redacted(cause: unknown): Error {
   const otherCode = name === 'AbortError' || name === 'TimeoutError' ? name : 'Error';
   const code = cause instanceof GrpError ? cause.code : otherCode;
   return Object.assign(new Error(code), { code, stack: `Error: ${code}` });
+}
+
+// No loop of calls starves the event loop.
+//
+// Invariant: only a limited number of calls begin and settle within one turn of the event loop. Further ones settle in the
+// next turn. For example, a worker repeats a call until its handle has closed. The closing handle refuses at once, so
+// without a turn, the timers and sockets that `close` waits for would never run.
+
+/** Unlike `setImmediate`, no fake timers replace its `yield`. Undefined in browsers. */
+const scheduler = nodeProcess?.getBuiltinModule?.('node:timers/promises').scheduler;
+
+interface TurnLimit {
+  readonly callsMax: number;
+  /** So many calls settle before a turn is watched, which costs a timer. */
+  readonly unwatchedMax: number;
+  count: number;
+  turn?: { readonly ended: Promise<void>; readonly lastCallBefore: number } | undefined;
+}
+
+/**
+ * Counts a call that settles. Returns the end of the turn if the call must wait for it.
+ * @param call its number; `lastCall` is that of the newest one
+ */
+function turnToAwait(limit: TurnLimit, call: number, lastCall: number): Promise<void> | undefined {
+  const { turn } = limit;
+  if (turn !== undefined) return call > turn.lastCallBefore && ++limit.count > limit.callsMax ? turn.ended : undefined;
+  if (++limit.count <= limit.unwatchedMax || scheduler?.yield === undefined) return undefined;
+
+  const ended = scheduler.yield().then(() => {
+    limit.turn = undefined;
+    limit.count = 0;
+  });
+  limit.turn = { ended, lastCallBefore: lastCall };
+  return undefined;
 }
 
 /** For each error that a call has thrown: the latest such call, and the stack without callers. */

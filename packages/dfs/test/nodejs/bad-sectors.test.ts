@@ -1,9 +1,9 @@
 // A disk that cannot read some blocks, in a compaction and at a start.
 import { createWorld } from '@grp/sim';
 import { expect, test } from 'vitest';
-import { badBlocksMax, salvage } from '../../src/nodejs/store/bad-sectors.ts';
 import type { BlobStore } from '../../src/nodejs/store/blob-store.ts';
 import type { StoreFile, StoreFolder } from '../../src/nodejs/store/files.ts';
+import { badBlocksMax, salvage } from '../../src/nodejs/store/recovery.ts';
 import { blobId } from '../support.ts';
 import { openSimulated } from './simulated-folder.ts';
 import { isIntact, store } from './store-support.ts';

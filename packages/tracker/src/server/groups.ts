@@ -10,6 +10,7 @@ import {
   checkReturn,
   depart,
   departuresOf,
+  expectMembers,
   expel,
   expelDenied,
   forgetMembers,
@@ -20,7 +21,6 @@ import {
   rejoin,
 } from './membership.ts';
 import { departureKey, floorKey, groupKey, saveGroup, totalsKey, viewKey } from './records.ts';
-import { expectMembers } from './recreation.ts';
 import {
   groupInfo,
   isExpired,

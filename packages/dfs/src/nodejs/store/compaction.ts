@@ -1,9 +1,8 @@
 import { unlessMissing } from '@grp/core';
-import { salvage } from './bad-sectors.ts';
 import { isFull } from './errors.ts';
 import type { KeptBlobs } from './kept-blobs.ts';
 import { recordKinds } from './record.ts';
-import { readRecords, reportUnreadable, type FoundRecord } from './recovery.ts';
+import { readRecords, reportUnreadable, salvage, type FoundRecord } from './recovery.ts';
 import type { Segment, StoreState } from './segments.ts';
 
 /** A record that no longer counts: its blob has moved, or was removed or replaced while it was copied. */
