@@ -51,6 +51,11 @@ export function portOfRole(tag: string | undefined, role: string): number | unde
   return Number.isInteger(port) && port > 0 && port <= 65_535 ? port : undefined;
 }
 
+/** The roles in the tag `ports` of a member. */
+export function rolesOfPorts(tag: string | undefined): readonly string[] {
+  return tag?.split(',').map((entry) => entry.replace(/:.*/, '')) ?? [];
+}
+
 /** A network with faults that can be changed while it runs. */
 type FaultyNetwork = Network & { readonly faults: Faults };
 

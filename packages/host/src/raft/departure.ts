@@ -9,7 +9,15 @@ import type { Impaired } from '../health/codes.ts';
 import type { Forgetting } from '../roles/running-role.ts';
 import { forgetEverywhere, forgetHere, isRunning, type ForgettingParts } from './forgetting.ts';
 import { isRetired, Retirement } from './retirement.ts';
-import { readDisk, groupObstacles, groupsOf, roleObstacles, serversOf, survey, type Survey } from './stop-check.ts';
+import {
+  readDisk,
+  groupObstacles,
+  groupsOf,
+  roleObstacles,
+  serversOf,
+  surveyGroups,
+  type Survey,
+} from './stop-check.ts';
 
 export type { StopObstacle };
 
@@ -54,15 +62,15 @@ export class Departure {
   /** Whether a node of this cluster may be stopped now, and its disk be given up. @throws GrpError NODE_UNKNOWN */
   async check(name: string = this.#parts.name) {
     const parts = this.#parts;
-    const [seen, disk] = await Promise.all([survey(parts), readDisk(parts, name)]);
-    this.#requireKnown(name, seen);
-    const obstacles = [...groupObstacles(parts, seen, name, disk), ...(await roleObstacles(parts, seen, name))];
-    const ids = seen.own.flatMap((group) => serversOf(group, name));
+    const [survey, disk] = await Promise.all([surveyGroups(parts), readDisk(parts, name)]);
+    this.#requireKnown(name, survey);
+    const obstacles = [...groupObstacles(parts, survey, name, disk), ...(await roleObstacles(parts, survey, name))];
+    const ids = survey.own.flatMap((group) => serversOf(group, name));
     const servers = parts.groups().flatMap((group) => group.servers().filter(({ id }) => ids.includes(id)));
     // The address of its HTTP API, if this host can reach it.
     const http = servers.find((server) => server.http !== null)?.http ?? null;
     const [stop, discardDisk] = [stopVerdict(obstacles, 'stop'), stopVerdict(obstacles, 'discard-disk')];
-    const verdicts: Verdicts = { stop, discardDisk, checked: groupsOf(seen).map((group) => group.name) };
+    const verdicts: Verdicts = { stop, discardDisk, checked: groupsOf(survey).map((group) => group.name) };
     const allowed = { mayStop: stop === 'yes', mayDiscardDisk: discardDisk === 'yes' };
     return asDocument('node.check-stop', { name, http, ...allowed, ...verdicts, obstacles, ...namedIn(disk) });
   }
@@ -81,14 +89,14 @@ export class Departure {
   }) {
     const parts = this.#parts;
     if (name !== parts.name) {
-      this.#requireKnown(name, await survey(parts));
+      this.#requireKnown(name, await surveyGroups(parts));
       throw nodeError('NODE_NOT_THIS_ONE', { context: { name, self: parts.name } });
     }
     let left = await this.#retirement.want(!cancel);
     const disk = await readDisk(parts, name);
     if (!cancel && isRetired(left)) {
       // Its disk may have data that no vote stands for.
-      const obstacles = groupObstacles(parts, await survey(parts), name, disk);
+      const obstacles = groupObstacles(parts, await surveyGroups(parts), name, disk);
       const waitsFor = obstacles.map(({ of, reason }) => `${of}: ${reason}`);
       left = { ...left, waitsFor, ...(stopVerdict(obstacles, 'discard-disk') === 'unknown' && { isUnknown: true }) };
     }
@@ -102,13 +110,13 @@ export class Departure {
    */
   async forget(name: string) {
     const parts = this.#parts;
-    const seen = await survey(parts);
-    if (isRunning(parts, seen, name)) throw nodeError('NODE_STILL_RUNS', { context: { name } });
-    const outcomes = await forgetEverywhere(parts, seen, name);
+    const survey = await surveyGroups(parts);
+    if (isRunning(parts, survey, name)) throw nodeError('NODE_STILL_RUNS', { context: { name } });
+    const outcomes = await forgetEverywhere(parts, survey, name);
     const removed = outcomes.flatMap(({ group, isRemoved }) => (isRemoved ? group : []));
     const left = outcomes.flatMap(({ group, obstacle }) => (obstacle === undefined ? [] : { group, reason: obstacle }));
     // A role may know a node that all groups and members have dropped long ago.
-    if (removed.length + left.length === 0) this.#requireKnown(name, seen);
+    if (removed.length + left.length === 0) this.#requireKnown(name, survey);
     // While a group still has the node, operators must still see it.
     if (left.length === 0) parts.membership?.forget?.(name);
     return asDocument('node.forget', { name, removed, left });
@@ -117,10 +125,11 @@ export class Departure {
   /** The part of `forget` in one group of this node, for a node that lacks the group. */
   async forgetIn(group: string, name: string): Promise<Forgetting> {
     const parts = this.#parts;
-    const seen = await survey(parts);
-    const own = seen.own.find((one) => one.name === group);
+    const survey = await surveyGroups(parts);
+    const own = survey.own.find((one) => one.name === group);
     if (own === undefined) return { isRemoved: false, obstacle: `${parts.name} does not have this group` };
-    if (isRunning(parts, seen, name)) return { isRemoved: false, obstacle: `${name} still responds to ${parts.name}` };
+    if (isRunning(parts, survey, name))
+      return { isRemoved: false, obstacle: `${name} still responds to ${parts.name}` };
     return forgetHere(parts, own, name);
   }
 
@@ -134,15 +143,15 @@ export class Departure {
     this.#retirement.close();
   }
 
-  #requireKnown(name: string, seen: Survey): void {
-    const named = groupsOf(seen).flatMap(({ servers, reports }) => [
+  #requireKnown(name: string, survey: Survey): void {
+    const named = groupsOf(survey).flatMap(({ servers, reports }) => [
       ...[...servers.voters, ...servers.learners].map((id) => currentNodeOf(id, reports)),
       // A seed that has been silent since it left the group is no node of the cluster.
       ...reports.flatMap(({ node, ageMs, state }) => (ageMs === Infinity && state !== 'foreign' ? [] : node)),
     ]);
     const known = new Set([this.#parts.name, ...this.#parts.members(), ...named]);
     // A group without a leader may have servers that are not known here.
-    if (known.has(name) || seen.own.some(({ doubt }) => doubt !== undefined)) return;
+    if (known.has(name) || survey.own.some(({ doubt }) => doubt !== undefined)) return;
     throw nodeError('NODE_UNKNOWN', { context: { name, nodes: [...known].toSorted().join(', ') } });
   }
 }

@@ -6,10 +6,10 @@ import { addressesOfRole, livingMembers } from '../roles/membership.ts';
 import type { Forgetting } from '../roles/running-role.ts';
 import { askNode } from './rpc.ts';
 import { RaftRequests } from './raft-requests.ts';
-import { groupsOf, serversOf, unseenRoles, type JudgedGroup, type Survey, type Witnesses } from './stop-check.ts';
+import { groupsOf, serversOf, unseenRoles, type JudgedGroup, type Survey, type SurveyParts } from './stop-check.ts';
 
 /** What a node needs to forget another one. */
-export interface ForgettingParts extends Witnesses {
+export interface ForgettingParts extends SurveyParts {
   /** Connects to the port of raft of other nodes, also if this node has no such port. */
   readonly streams?: (() => Streams) | undefined;
   readonly clock?: Clock;
@@ -19,8 +19,8 @@ export interface ForgettingParts extends Witnesses {
 const responseTimeoutMs = 20_000;
 
 /** Whether the membership or a group has signs of life of this node. */
-export function isRunning({ name, membership }: Witnesses, seen: Survey, node: string): boolean {
-  const heard = groupsOf(seen).flatMap(({ reports }) => reports.filter(({ ageMs }) => ageMs <= reportAgeMaxMs));
+export function isRunning({ name, membership }: SurveyParts, survey: Survey, node: string): boolean {
+  const heard = groupsOf(survey).flatMap(({ reports }) => reports.filter(({ ageMs }) => ageMs <= reportAgeMaxMs));
   const living = membership === undefined ? [] : livingMembers(membership).map((member) => member.name);
   return [name, ...heard.map((report) => report.node), ...living].includes(node);
 }
@@ -28,20 +28,20 @@ export function isRunning({ name, membership }: Witnesses, seen: Survey, node: s
 /** Tries each group, also if another one fails. */
 export async function forgetEverywhere(
   parts: ForgettingParts,
-  seen: Survey,
+  survey: Survey,
   node: string,
 ): Promise<readonly (Forgetting & { readonly group: string })[]> {
-  const tried = groupsOf(seen).map(async (group) => {
-    const outcome = await (seen.own.includes(group) ? forgetHere : forgetElsewhere)(parts, group, node);
+  const tried = groupsOf(survey).map(async (group) => {
+    const outcome = await (survey.own.includes(group) ? forgetHere : forgetElsewhere)(parts, group, node);
     return { group: group.name, ...outcome };
   });
-  const unseen = seen.others === undefined ? unseenRoles(parts.membership, node) : [];
+  const unseen = survey.others === undefined ? unseenRoles(parts.membership, node) : [];
   const obstacle = 'this node lacks these roles; run the command on a node that has them';
   return [...(await Promise.all(tried)), ...unseen.map(({ of: group }) => ({ group, isRemoved: false, obstacle }))];
 }
 
 /** For a group of this node: removes the node's servers, and then what the role stores about it. */
-export async function forgetHere(parts: Witnesses, group: JudgedGroup, node: string): Promise<Forgetting> {
+export async function forgetHere(parts: SurveyParts, group: JudgedGroup, node: string): Promise<Forgetting> {
   if (group.doubt !== undefined) return inDoubt(group, group.doubt.reason);
   const steps = serversOf(group, node).map((id) => ({ type: 'remove', id }) as const);
   try {
@@ -89,7 +89,7 @@ async function forgetElsewhere(parts: ForgettingParts, group: JudgedGroup, node:
 }
 
 /** The port of raft of another node. */
-function addressOf({ membership, groups }: Witnesses, node: string): string | undefined {
+function addressOf({ membership, groups }: SurveyParts, node: string): string | undefined {
   const servers = groups().flatMap((group) => group.servers().filter(({ peer }) => peer !== ''));
   return (
     addressesOfRole(membership, 'raft').get(node) ?? servers.find((server) => server.node === node)?.peer ?? undefined

@@ -21,7 +21,7 @@ import { recoveryError } from './backup.ts';
 import { followContacts, type Contacts } from './contacts.ts';
 import type { OpenOptions } from './group-options.ts';
 import { HostedGroup } from './hosted-group.ts';
-import { decodeRequest } from './rpc.ts';
+import { decodeRequest, type NodeRequest, type ServerFacts } from './rpc.ts';
 import { RaftRequests, raftStatus } from './raft-requests.ts';
 import { replicate, type ReplicatedMachine } from './replicate.ts';
 import { raftStreams } from './sealing.ts';
@@ -30,24 +30,24 @@ type Join = RaftNetwork['join'];
 
 /** The raft groups of one node, which share its port of raft, its HTTP API and its metrics. */
 export class RaftHost {
-  readonly #parts: RaftContext;
+  readonly #context: RaftContext;
   readonly #network: RaftNetwork;
   readonly #groups = new Map<string, HostedGroup>();
   readonly #contacts: Contacts;
   /** The states of all groups share this memory. */
   readonly #budget: MemorySize;
 
-  constructor(parts: RaftContext) {
-    const { network, clock, logger, recorder, options } = parts;
-    this.#parts = parts;
+  constructor(context: RaftContext) {
+    const { network, clock, logger, recorder, options, parts } = context;
+    this.#context = context;
     this.#budget = budgetOf(memoryLimits, options.given.raft?.memoryBudgetBytes);
     const resolve = async (address: string): Promise<readonly Address[]> =>
-      (await parts.parts.resolveSeeds([address], { defaultPort: defaultPort + raftPort.offset })).addresses;
+      (await parts.resolveSeeds([address], { defaultPort: defaultPort + raftPort.offset })).addresses;
     const { keyring, handshakes } = options;
     const sealing = {
       keyring,
       handshakes,
-      folder: parts.dataDir?.folder,
+      folder: context.dataDir?.folder,
       plaintext: options.given.raftPlaintext,
       clock,
       logger,
@@ -55,7 +55,7 @@ export class RaftHost {
     const ports = { ...raftStreams({ ...sealing, streams: network.streams }), clock, logger, resolve };
     this.#network = recorder === undefined ? new RaftNetwork(ports) : new RecordedNetwork(ports, recorder);
     this.#network.requests.answer = (request) => this.#respond(request);
-    this.#contacts = followContacts(parts);
+    this.#contacts = followContacts(context);
   }
 
   get groups(): readonly HostedGroup[] {
@@ -72,20 +72,20 @@ export class RaftHost {
    * @throws GrpError NODE_DATA_DIR_NEEDED
    */
   open(group: string, stateMachine: StateMachine, options: OpenOptions = {}): HostedGroup {
-    const { dataDir, recorder } = this.#parts;
+    const { dataDir, recorder } = this.#context;
     // A server without a disk would forget its votes.
     if (dataDir === undefined) throw nodeError('NODE_DATA_DIR_NEEDED', { context: { group } });
     const machine =
       recorder === undefined ? stateMachine : tapStateMachine(group, stateMachine, recorder, options.describe);
     const own = { contacts: this.#contacts, dataDir, ownBytes: () => this.#bytesLeftFor(group), document: raftStatus };
-    const hosted = new HostedGroup({ ...this.#parts, ...options, ...own }, this.#network, group, machine);
+    const hosted = new HostedGroup({ ...this.#context, ...options, ...own }, this.#network, group, machine);
     this.#groups.set(group, hosted);
     return hosted;
   }
 
   /** Opens the group of a role whose state machine uses JSON. */
   replicate<State, Command, Answer>(role: string, machine: ReplicatedMachine<State, Command, Answer>) {
-    return replicate(this.#parts, role, machine, (stateMachine, state) =>
+    return replicate(this.#context, role, machine, (stateMachine, state) =>
       this.open(role, stateMachine, { servesClients: true, ...state }),
     );
   }
@@ -113,7 +113,7 @@ export class RaftHost {
 
   /** Before the node stops: waits until all its groups have taken its votes, or cannot take them. */
   async giveUpVotes({ timeoutMs, signal }: RoleStop): Promise<void> {
-    const { clock, logger } = this.#parts;
+    const { clock, logger } = this.#context;
     const leaving = Promise.all(this.groups.map(({ manager }) => manager.leave()));
     if (await settlesWithin(clock, leaving, { ms: timeoutMs, signal })) return;
     logger.log('warn', 'raft.votes-kept', {
@@ -133,31 +133,42 @@ export class RaftHost {
     addRaftMetrics(registry, () => this.groups.map(({ server }) => server), this.#network);
   }
 
-  /** Responds to a request of another node. @throws Error if it is not a request; then there is no response */
+  /** Responds to a request of another node. @throws Error if it cannot; then there is no response */
   async #respond(bytes: Uint8Array): Promise<Uint8Array> {
     const request = decodeRequest(bytes);
-    if (request === undefined) throw new Error('that is no question of this version');
-    if (request.ask === 'forget') return encodeJson((await this.#parts.forget?.(request.group, request.node)) ?? {});
-    // A node that looks for its group does not know its lineage yet. One that sends its facts compares lineages itself.
-    const isForAny = request.ask === 'founding' || (request.ask === 'server' && request.from !== undefined);
-    const named = this.#groups.get(groupOfWire(request.group));
-    // A server without a log can join a group with any lineage.
-    const group = isForAny || named?.wireName === request.group || named?.isEmpty === true ? named : undefined;
-    if (request.ask === 'server') {
-      if (group !== undefined) return encodeJson(group.factsFor(request));
-      // A server that sends its facts stores the verdict permanently, so only the manager, which compares them, gives it.
-      const isSuperseded = named?.formerServers.includes(request.id ?? '') === true;
-      const nobody = { id: null, client: null, http: null, wantsIn: false, hasRemovedYou: false, isSuperseded };
-      return encodeJson({
-        node: this.#parts.name,
-        peer: this.#parts.network.self,
-        ...nobody,
-        formatLevel: newestLevel,
-      });
-    }
+    if (request === undefined) throw new Error('this version does not know that request');
+    if (request.ask === 'forget') return encodeJson((await this.#context.forget?.(request.group, request.node)) ?? {});
+
+    const group = this.#groupFor(request);
+    if (request.ask === 'server') return encodeJson(group?.factsFor(request) ?? this.#factsWithoutGroup(request));
     if (group === undefined) throw new Error('this node is not in that group');
-    if (request.ask !== 'founding') return encodeJson(await group.server.answer(request));
-    return encodeJson((await group.founding(request.question)) ?? { kind: 'none' });
+    if (request.ask === 'founding') return encodeJson((await group.founding(request.question)) ?? { kind: 'none' });
+    return encodeJson(await group.server.answer(request));
+  }
+
+  /** Undefined: this node has no group with the name and lineage that the request needs. */
+  #groupFor(request: NodeRequest): HostedGroup | undefined {
+    const group = this.#groups.get(groupOfWire(request.group));
+    // A node that looks for its group does not know its lineage yet. One that sends its facts compares lineages itself.
+    const isForAnyLineage = request.ask === 'founding' || (request.ask === 'server' && request.from !== undefined);
+    // A server without a log can join a group with any lineage.
+    return isForAnyLineage || group?.wireName === request.group || group?.isEmpty === true ? group : undefined;
+  }
+
+  #factsWithoutGroup({ group, id }: Extract<NodeRequest, { ask: 'server' }>): ServerFacts {
+    // A server that sends its facts stores the verdict permanently, so only the manager, which compares them, gives it.
+    const isSuperseded = this.#groups.get(groupOfWire(group))?.formerServers.includes(id ?? '') === true;
+    return {
+      node: this.#context.name,
+      peer: this.#context.network.self,
+      id: null,
+      client: null,
+      http: null,
+      wantsIn: false,
+      hasRemovedYou: false,
+      isSuperseded,
+      formatLevel: newestLevel,
+    };
   }
 }
 

@@ -5,7 +5,7 @@ import { judgeGroup } from '@grp/core/judgement';
 import { allVoters } from '@grp/raft/protocol';
 import type { Impaired } from '../health/codes.ts';
 import type { HostedGroup } from './hosted-group.ts';
-import type { Witnesses } from './stop-check.ts';
+import type { SurveyParts } from './stop-check.ts';
 
 /** What a node still has to move. */
 export interface Remainder {
@@ -27,7 +27,7 @@ export function isRetired({ votesLeft, filesLeft, bytesLeft, waitsFor }: Remaind
 
 /** Moves the votes and the data of this node to others, until it is cancelled or the node stops. */
 export class Retirement {
-  readonly #parts: Witnesses;
+  readonly #parts: SurveyParts;
   readonly #clock: Clock;
   readonly #report: Report;
   /** As of the last step; undefined: the node does not retire. */
@@ -38,7 +38,7 @@ export class Retirement {
   #isWanted = false;
   #isClosed = false;
 
-  constructor(parts: Witnesses, clock: Clock, report: Report) {
+  constructor(parts: SurveyParts, clock: Clock, report: Report) {
     this.#parts = parts;
     this.#clock = clock;
     this.#report = report;

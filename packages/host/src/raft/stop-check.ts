@@ -1,4 +1,9 @@
 // Collects the facts of all nodes for the health check, and asks the roles, when a node is to stop or lose its disk.
+//
+// Each `StopObstacle` names the group or role that objects (`of`), and the action that it forbids (`against`).
+//
+// Invariant: a disk may go only if its contents are known, and a working group has each of them. Example: n3 has data of
+// kv, but runs without that role. While kv has no leader, this may be the only copy. So n3 may stop, but keeps its disk.
 import { listText } from '@grp/core';
 import {
   currentNodeOf,
@@ -9,12 +14,13 @@ import {
   type StopObstacle,
 } from '@grp/core/judgement';
 import { diskContents, type DiskContents } from '../data/disk-contents.ts';
-import type { ClusterMember, Membership } from '../roles/membership.ts';
+import { rolesOfPorts } from '../network/ports.ts';
+import type { Membership } from '../roles/membership.ts';
 import type { RunningRole } from '../roles/running-role.ts';
 import type { HostedGroup } from './hosted-group.ts';
 
 /** The parts of a node that know something about the other nodes. */
-export interface Witnesses {
+export interface SurveyParts {
   /** The name of this node. */
   readonly name: string;
   readonly groups: () => readonly HostedGroup[];
@@ -47,7 +53,7 @@ function withLagging(own: GroupReports, reported: readonly GroupReports[] = []):
 }
 
 /** Asks all nodes now. Takes about a second if one is silent. */
-export async function survey({ groups, roles }: Witnesses): Promise<Survey> {
+export async function surveyGroups({ groups, roles }: SurveyParts): Promise<Survey> {
   const reporter = [...roles.values()].find((role) => role.groupReports !== undefined);
   const [reported] = await Promise.all([
     reporter?.groupReports?.(),
@@ -58,7 +64,7 @@ export async function survey({ groups, roles }: Witnesses): Promise<Survey> {
 }
 
 /** What a node has in its data directory. Undefined: it is silent, or no role of this node can ask it. */
-export async function readDisk({ name, dataDir, roles }: Witnesses, node: string): Promise<DiskContents | undefined> {
+export async function readDisk({ name, dataDir, roles }: SurveyParts, node: string): Promise<DiskContents | undefined> {
   if (node === name) return diskContents(dataDir);
   const reporter = [...roles.values()].find((role) => role.diskOf !== undefined);
   return reporter?.diskOf?.(node);
@@ -77,37 +83,47 @@ export function serversOf({ servers, reports }: JudgedGroup, node: string): read
 
 /** Why the raft groups need a node or its disk, or why this is not known. */
 export function groupObstacles(
-  parts: Witnesses,
-  seen: Survey,
+  parts: SurveyParts,
+  survey: Survey,
   node: string,
   disk: DiskContents | undefined,
 ): readonly StopObstacle[] {
-  const all = groupsOf(seen);
-  const works = (name: string): boolean => all.some((one) => one.name === name && !one.doubt);
+  const all = groupsOf(survey);
   // The obstacles of these groups already cover what the node has of them.
-  const covered = node === parts.name ? seen.own : all;
-  const { groups = [], setAside = [] } = disk ?? {};
-  const idle = groups.filter((name) => !covered.some((one) => one.name === name) && !works(name));
-  const needed = setAside.filter(({ copyOf }) => copyOf.length === 0 || !copyOf.every(works));
+  const covered = node === parts.name ? survey.own : all;
   return [
     ...all.flatMap((group) => group.obstacleTo(node) ?? []),
-    ...(seen.others?.flatMap((group) => unseenFiles(group, node)) ?? unseenRoles(parts.membership, node)),
-    ...idle.map((of): StopObstacle => ({
-      of,
+    ...(survey.others?.flatMap((group) => unseenFiles(group, node)) ?? unseenRoles(parts.membership, node)),
+    ...(disk === undefined ? [unseenDisk(all, node)] : diskObstacles(disk, node, { all, covered })),
+  ];
+}
+
+/** The data on a node's disk of which no working group has a replica. */
+function diskObstacles(
+  { groups = [], setAside = [] }: Partial<DiskContents>,
+  node: string,
+  { all, covered }: Readonly<Record<'all' | 'covered', readonly JudgedGroup[]>>,
+): readonly StopObstacle[] {
+  const isWorking = (name: string): boolean => all.some((group) => group.name === name && !group.doubt);
+  const withoutRole = groups.filter((name) => !covered.some((group) => group.name === name) && !isWorking(name));
+  const onlyCopies = setAside.filter(({ copyOf }) => copyOf.length === 0 || !copyOf.every(isWorking));
+
+  return [
+    ...withoutRole.map((group): StopObstacle => ({
+      of: group,
       against: 'discard-disk',
-      reason: `${node} has data of this group, but runs without its role; keep it with "grp node set-aside --group ${of}"`,
+      reason: `${node} has data of this group, but runs without its role; keep it with "grp node set-aside --group ${group}"`,
       waitMs: null,
       isUnknown: true,
       advice: [{ action: 'set-aside', node }],
     })),
-    ...needed.map(({ folder }): StopObstacle => ({
+    ...onlyCopies.map(({ folder }): StopObstacle => ({
       of: 'set-aside',
       against: 'discard-disk',
       reason: `${folder} on ${node} may be the only copy of its data; move it to another disk, or delete it if nobody needs it`,
       waitMs: null,
       advice: [{ action: 'move-data', node }],
     })),
-    ...(disk === undefined ? [unseenDisk(all, node)] : []),
   ];
 }
 
@@ -127,9 +143,9 @@ function unseenDisk(groups: readonly JudgedGroup[], node: string): StopObstacle 
   };
 }
 
-function askInstead(of: string, why: string, node: string): StopObstacle {
+function askInstead(subject: string, why: string, node: string): StopObstacle {
   const advice = [{ action: 'ask', node } as const];
-  return { of, against: 'stop', reason: `${why}; ask ${node}`, waitMs: null, isUnknown: true, advice };
+  return { of: subject, against: 'stop', reason: `${why}; ask ${node}`, waitMs: null, isUnknown: true, advice };
 }
 
 /** Only a node with the role knows the replicas of its files. */
@@ -142,27 +158,31 @@ function unseenFiles({ name, reports, hasContentElsewhere, doubt }: JudgedGroup,
 
 /** Without facts of the other nodes, only the membership shows that a node has roles that this one lacks. */
 export function unseenRoles(membership: Membership | undefined, node: string): StopObstacle[] {
-  const portsOf = (member: ClusterMember | undefined): readonly string[] =>
-    member?.tags['ports']?.split(',').map((entry) => entry.replace(/:.*/, '')) ?? [];
-  const theirs = portsOf(membership?.members().find(({ name }) => name === node));
-  const lacking = theirs.filter((port) => !portsOf(membership?.self).includes(port));
+  const ours = rolesOfPorts(membership?.self.tags['ports']);
+  const theirs = rolesOfPorts(membership?.members().find(({ name }) => name === node)?.tags['ports']);
+  const lacking = theirs.filter((role) => !ours.includes(role));
   if (!theirs.includes('raft') || lacking.length === 0) return [];
   return [askInstead(lacking.join(','), `this node does not run ${listText(lacking)}`, node)];
 }
 
 /** Why the roles of this node need another node or its disk, for example for the replicas of files. */
-export async function roleObstacles(parts: Witnesses, seen: Survey, node: string): Promise<readonly StopObstacle[]> {
+export async function roleObstacles(
+  parts: SurveyParts,
+  survey: Survey,
+  node: string,
+): Promise<readonly StopObstacle[]> {
   const obstacles: StopObstacle[] = [];
-  for (const [of, role] of parts.roles) {
-    const hosted = parts.groupOf?.(of);
-    const group = seen.own.find(({ name }) => name === hosted?.name);
+  for (const [roleName, role] of parts.roles) {
+    const hosted = parts.groupOf?.(roleName);
+    const group = survey.own.find(({ name }) => name === hosted?.name);
     // The role could not respond: its group forbids the stop already, or does not exist yet.
     const isForbidden = group?.doubt !== undefined && group.obstacleTo(node)?.against === 'stop';
     if (isForbidden || hosted?.manager.awaitsOthers() === true) continue;
-    for (const against of ['stop', 'discard-disk'] as const) {
-      const found = (await role.obstacles?.(node, against)) ?? [];
+
+    for (const action of ['stop', 'discard-disk'] as const) {
+      const found = (await role.obstacles?.(node, action)) ?? [];
       for (const { reason, waitMs = null, isUnknown } of found)
-        obstacles.push({ of, against, reason, waitMs, ...(isUnknown === true && { isUnknown }) });
+        obstacles.push({ of: roleName, against: action, reason, waitMs, ...(isUnknown === true && { isUnknown }) });
     }
   }
   return obstacles;

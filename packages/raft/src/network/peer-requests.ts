@@ -172,7 +172,7 @@ export class PeerRequests {
         onClose: (reason) => {
           this.#forget(to, stream, ask);
           cancel();
-          fail(isConnected ? 'it does not respond to such questions' : reason);
+          fail(isConnected ? 'it does not respond to such requests' : reason);
         },
       },
       { timeoutMs: dialMs + lateMs },

@@ -327,7 +327,7 @@ async function openParts<Command, Answer, Query, Result>(
   ends.push(() => server.stop().finally(finish));
   network.requests.answer = async (bytes) => {
     const request = parseProgramRequest(bytes, group, server.wireName);
-    if (request === undefined) throw new Error('that is no question for this server');
+    if (request === undefined) throw new Error('this server does not know that request');
     return encodeJson(await server.answer(request));
   };
   await startServer(server, folder, options);
