@@ -18,37 +18,40 @@ import type { DfsObservation } from './checkers.ts';
 
 export const dfsPort = 7_952;
 
-/** What the nodes and clients of a simulated store ask each other, and what they tell. */
-export interface Talk {
-  readonly meta: { readonly asked: Uint8Array; readonly told: Uint8Array };
+/** The requests between the nodes and clients of a simulated store, each with its response. */
+export interface Rpcs {
+  readonly meta: { readonly request: Uint8Array; readonly response: Uint8Array };
   readonly put: {
-    readonly asked: { readonly blob: BlobId; readonly epoch: number; readonly content: string };
-    readonly told: { readonly bytes: number } | Ack | 'refused' | 'full';
+    readonly request: { readonly blob: BlobId; readonly epoch: number; readonly content: string };
+    readonly response: { readonly bytes: number } | Ack | 'refused' | 'full';
   };
   /** A part of a blob comes in so many pieces. */
   readonly read: {
-    readonly asked: {
+    readonly request: {
       readonly blob: BlobId;
       readonly offset: number;
       readonly length: number;
       readonly pieces: number;
     };
-    readonly told: { readonly offset: number; readonly content: string } | ReadProblem;
+    readonly response: { readonly offset: number; readonly content: string } | ReadProblem;
   };
-  readonly check: { readonly asked: BlobId; readonly told: { readonly sha256: string } | ReadProblem };
-  readonly copy: { readonly asked: CopyOrder; readonly told: Ack | CopyProblem };
-  readonly delete: { readonly asked: DeletionOrder; readonly told: boolean };
+  readonly check: { readonly request: BlobId; readonly response: { readonly sha256: string } | ReadProblem };
+  readonly copy: { readonly request: CopyOrder; readonly response: Ack | CopyProblem };
+  readonly delete: { readonly request: DeletionOrder; readonly response: boolean };
 }
 
 /** Responds to requests of each kind, some of them with several messages. */
 export type Handlers = {
-  readonly [Kind in keyof Talk]?: (asked: Talk[Kind]['asked'], respond: (response: Talk[Kind]['told']) => void) => void;
+  readonly [Kind in keyof Rpcs]?: (
+    request: Rpcs[Kind]['request'],
+    respond: (response: Rpcs[Kind]['response']) => void,
+  ) => void;
 };
 
 /** A request, or without a kind a response, which has the number of its request. */
 export interface DfsMessage {
   readonly number: number;
-  readonly kind?: keyof Talk;
+  readonly kind?: keyof Rpcs;
   readonly value: unknown;
 }
 
@@ -96,7 +99,7 @@ export interface Store {
   readonly address: (name: string) => Address;
   readonly transport: (host: Host) => TypedTransport<DfsMessage>;
   readonly startRaft: (host: Host, state: StateMachine, onEffect: (effect: Effect) => void) => RaftServer<StateMachine>;
-  readonly trouble: () => LogFaults;
+  readonly logFaults: () => LogFaults;
   /** Above 0: the network repeats each deletion after at most this time. */
   readonly echoMs: () => Millis;
   readonly disk: (name: string) => BlobDisk;
@@ -151,11 +154,11 @@ export class Calls {
   }
 
   /** Asks another process. It may respond never, once or several times. */
-  ask<Kind extends keyof Talk>(
+  ask<Kind extends keyof Rpcs>(
     to: string,
     kind: Kind,
-    value: Talk[Kind]['asked'],
-    listener: (response: Talk[Kind]['told']) => void,
+    value: Rpcs[Kind]['request'],
+    listener: (response: Rpcs[Kind]['response']) => void,
   ): Call {
     const number = ++this.#number;
     this.#waiting.set(number, listener);

@@ -16,7 +16,7 @@ import type { Ended, ReadEnded } from '@grp/raft/protocol';
 import type { Host } from '@grp/sim';
 import type { RaftServer } from '../raft/server.ts';
 import { digestOf, type StoredBlob } from './blob-disk.ts';
-import { Calls, type Handlers, type Call, type Store, type Talk } from './calls.ts';
+import { Calls, type Handlers, type Call, type Store, type Rpcs } from './calls.ts';
 
 const detectMs = 100;
 
@@ -51,7 +51,7 @@ export class DfsNode {
     );
     this.#calls = new Calls(host, store, () => handlers);
     const files = serveFiles(host, store, this.meta, this.#calls);
-    const handlers: Handlers = { ...files, meta: (asked, respond) => this.#onRequest(asked, respond) };
+    const handlers: Handlers = { ...files, meta: (bytes, respond) => this.#onRequest(bytes, respond) };
     this.raft = store.startRaft(host, this.#stateMachine(), (effect) => {
       if (effect.type !== 'role') return;
       this.#machines.lead({ leading: effect.role === 'leader', serving: true, leader: effect.leader });
@@ -82,8 +82,8 @@ export class DfsNode {
     };
   }
 
-  #onRequest(asked: Uint8Array, respond: (response: Uint8Array) => void): void {
-    const request = decodeRequest(asked);
+  #onRequest(bytes: Uint8Array, respond: (response: Uint8Array) => void): void {
+    const request = decodeRequest(bytes);
     const isCurrent = this.#store.settings.reads === 'lease' && this.raft.replica.isLeased();
     if (request !== undefined) this.#machines.answer(request, isCurrent, (reply) => respond(encodeReply(reply)));
   }
@@ -123,9 +123,9 @@ export class DfsNode {
 
   /** Responses of the log can get lost. */
   #fromLog(ended: Ended | ReadEnded, done: (failure: LogFailure | undefined) => void): void {
-    const { trouble, count } = this.#store;
+    const { logFaults, count } = this.#store;
     const { random } = this.#host;
-    const { errors, silence } = trouble();
+    const { errors, silence } = logFaults();
     if (chance(random, silence)) return count('log-silent');
     const isLost = chance(random, errors);
     if (isLost) count('log-errors');
@@ -135,10 +135,10 @@ export class DfsNode {
   #order<Kind extends 'copy' | 'check' | 'delete'>(
     kind: Kind,
     { address }: { readonly address: string },
-    asked: Talk[Kind]['asked'],
-    done: (response: Talk[Kind]['told']) => void,
+    request: Rpcs[Kind]['request'],
+    done: (response: Rpcs[Kind]['response']) => void,
   ): Call {
-    const call = this.#calls.ask(address, kind, asked, (response) => {
+    const call = this.#calls.ask(address, kind, request, (response) => {
       call.end();
       done(response);
     });
@@ -277,7 +277,7 @@ function serveFiles(host: Host, store: Store, meta: DfsMeta, calls: Calls): Hand
     });
   }
 
-  function save(write: Talk['put']['asked'], done: (stored: Stored) => void): void {
+  function save(write: Rpcs['put']['request'], done: (stored: Stored) => void): void {
     const { name, clock, random } = host;
     const { incarnation } = server;
     const later = (ms: Millis, action: () => void): void => void clock.wakeAt(clock.now() + ms, action);
@@ -333,8 +333,8 @@ function serveFiles(host: Host, store: Store, meta: DfsMeta, calls: Calls): Hand
 
 function* piecesOf(
   stored: StoredBlob | 'unreachable' | 'missing',
-  { offset, length, pieces }: Talk['read']['asked'],
-): Generator<Talk['read']['told'], void> {
+  { offset, length, pieces }: Rpcs['read']['request'],
+): Generator<Rpcs['read']['response'], void> {
   if (typeof stored === 'string' || stored.isBad) {
     yield typeof stored === 'string' ? stored : 'bad';
     return;

@@ -149,7 +149,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
       address: (name) => (name.includes(':') ? name : world.address(name, dfsPort)) as Address,
       transport: (host) => bus.over(host.transport(dfsPort)),
       startRaft: (host, state, onEffect) => this.#raft.start(host, state, { onEffect }),
-      trouble: () => this.logTrouble,
+      logFaults: () => this.logTrouble,
       echoMs: () => this.echoMs,
       disk: (name) => this.disk(name),
       up: () => servers.filter((name) => this.#isUp(name) && !this.suspected.has(name)),
