@@ -1,13 +1,13 @@
-// Single rules about the identity of a group, on the state of one server.
+// Single rules about the identity of a group, on the state of one server. Only inputs of its machine lead to each state.
+import assert from 'node:assert';
 import { judgeGroup } from '@grp/core/judgement';
 import { createWorld } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
-import type { GroupFacts, GroupId } from '../src/managed/group/facts.ts';
+import type { GroupFacts, GroupId, Verdict } from '../src/managed/group/facts.ts';
 import { admits, mustStartOver, nextGroupId, rivalOf, foreignServersOf } from '../src/managed/group/identity.ts';
 import { nextSteps } from '../src/managed/group/leader.ts';
 import { ManagerMachine, verdictOn, viewOf, type GroupInput } from '../src/managed/group/machine.ts';
 import { reportsOf } from '../src/managed/group/reports.ts';
-import type { GroupState, KnownPeer } from '../src/managed/group/state.ts';
 import type { RaftStatus } from '../src/index.ts';
 
 const final: GroupId = { value: 'x', state: 'final' };
@@ -17,47 +17,70 @@ interface Given {
   readonly voters?: readonly string[];
   readonly learners?: readonly string[];
   readonly lastIndex?: number;
+  readonly status?: Partial<RaftStatus>;
+  /** What the other servers say about this one. */
+  readonly verdict?: Partial<Verdict>;
   /** The views of other servers of the cluster, by name. */
   readonly peers?: Readonly<Record<string, Partial<GroupFacts>>>;
 }
 
-/** The leader `a`. */
-function machineOf({ groupId = final, voters = ['a', 'b', 'c'], learners = [], lastIndex = 5, peers = {} }: Given) {
+/** The log of `a`, which leads if it is a voter with entries. */
+function statusOf({ voters = ['a', 'b', 'c'], learners = [], lastIndex = 5, status }: Given): RaftStatus {
+  const addresses = Object.fromEntries([...voters, ...learners].map((id) => [id, `${id}:1`]));
+  const configuration = { voters, learners, outgoing: [], addresses };
+  const leader = voters.includes('a') && lastIndex > 0 ? 'a' : undefined;
+  return {
+    id: 'a',
+    role: leader === undefined ? 'follower' : 'leader',
+    term: 1,
+    vote: leader,
+    votes: [],
+    leader,
+    followers: {},
+    firstIndex: 1,
+    snapshotIndex: 0,
+    lastIndex,
+    durableIndex: lastIndex,
+    commitIndex: lastIndex,
+    appliedIndex: lastIndex,
+    configuration,
+    configurationIndex: 0,
+    committedConfiguration: { index: 0, configuration },
+    isCaughtUp: leader !== undefined,
+    isRecovering: false,
+    stoppedFor: undefined,
+    ...status,
+  };
+}
+
+/** The server `a`, after its peers have responded. */
+function machineOf(given: Given): ManagerMachine {
+  const { groupId = final, peers = {}, verdict } = given;
   const { random } = createWorld({ seed: 1 });
   const options = { name: 'a', address: 'a:1', label: '', hasSeeds: false, voters: { min: 3, max: 7 } };
   const machine = new ManagerMachine({ ...options, random, now: 0, wallMs: 0 });
-  const addresses = Object.fromEntries([...voters, ...learners].map((id) => [id, `${id}:1`]));
-  const configuration = { voters, learners, outgoing: [], addresses };
-  const status = {
-    id: 'a',
-    role: 'leader',
-    leader: 'a',
-    isCaughtUp: true,
-    followers: {},
-    lastIndex,
-    commitIndex: lastIndex,
-    configuration,
-    configurationIndex: 0,
-  } as unknown as RaftStatus;
+  const status = statusOf(given);
   const surroundings = { contacts: Object.keys(peers).map((name) => `${name}:1`), members: [], announced: [] };
   machine.step([{ type: 'identified', identity: { id: 'a' }, memory: { groupId }, hasChecked: true }], 0);
   machine.step([{ type: 'observed', status, surroundings }], 0);
-  for (const [id, given] of Object.entries(peers)) {
-    const view = { ...viewOf(machine.state), ...given };
+
+  for (const [id, differences] of Object.entries(peers)) {
+    const view = { ...viewOf(machine.state), ...differences };
     const response = { node: id, id, peer: `${id}:1`, wantsIn: false, view, hasRemovedYou: false, hasYou: true };
-    machine.step([{ type: 'answered', from: `${id}:1`, response }], 0);
+    machine.step([{ type: 'answered', from: `${id}:1`, response: { ...response, ...verdict } }], 0);
   }
-  // The machine may have asked to start over.
-  machine.state.status = status;
+  // A machine that has asked to start over forgets the status.
+  machine.step([{ type: 'glanced', status }], 0);
   return machine;
 }
 
-const stateOf = (given: Given) => machineOf(given).state as GroupState & { status: RaftStatus };
+const stateOf = (given: Given) => machineOf(given).state;
 
 describe('a server', () => {
   test('that is the only voter admits only its learners, also from a release without ids', () => {
     const state = stateOf({ voters: ['a'], learners: ['b'] });
-    expect([admits(state, 'b', ''), admits(state, 'z', '')]).toEqual([true, false]);
+    expect(admits(state, 'b', '')).toBe(true);
+    expect(admits(state, 'z', '')).toBe(false);
     expect(admits(stateOf({}), 'z', '')).toBe(true);
   });
 
@@ -71,17 +94,17 @@ describe('a server', () => {
     expect(admits(stateOf({ groupId: { value: 'x', state } }), 'b', greeting)).toBe(isAdmitted);
   });
 
-  test.each<[said: string, verdict: object, isAdmitted: boolean, startsOver: boolean]>([
-    ['the leader says that it is no voter', { isVoter: false }, true, false],
-    ['the leader says that it is a voter', { isVoter: true }, false, true],
-    ['a leader of 0.2.0 has its address among the voters', { view: { leader: 'b', voters: ['a:1'] } }, false, true],
-    ['only a follower says that it is no voter', { isVoter: false, view: { leader: 'c' } }, false, false],
-  ])('that is empty and has its name as id, if %s', (_said, verdict, isAdmitted, startsOver) => {
-    const state = stateOf({ voters: [], lastIndex: 0, peers: { b: { phase: 'member', leader: 'b' } } });
-    const peer = state.peers.get('b:1') as KnownPeer;
-    const view = { ...peer.facts.view, ...(verdict as { view?: object }).view };
-    Object.assign(peer, { verdict: { ...peer.verdict, ...verdict, view } });
-    expect([admits(state, 'b', '=x'), mustStartOver(state)]).toEqual([isAdmitted, startsOver]);
+  test.each([
+    { said: 'the leader says that it is no voter', verdict: { isVoter: false }, isAdmitted: true },
+    { said: 'the leader says that it is a voter', verdict: { isVoter: true }, startsOver: true },
+    { said: 'a leader of 0.2.0 has its address among the voters', view: { voters: ['a:1'] }, startsOver: true },
+    { said: 'only a follower says that it is no voter', verdict: { isVoter: false }, view: { leader: 'c' } },
+  ])('that is empty and has its name as id, if $said', (row) => {
+    const { verdict = {}, view, isAdmitted = false, startsOver = false } = row;
+    const peers = { b: { phase: 'member', leader: 'b', ...view } } as const;
+    const state = stateOf({ voters: [], lastIndex: 0, peers, verdict });
+    expect(admits(state, 'b', '=x')).toBe(isAdmitted);
+    expect(mustStartOver(state)).toBe(startsOver);
   });
 
   test('takes a server of another lineage for a foreign server, also with the same id of the group', () => {
@@ -92,17 +115,18 @@ describe('a server', () => {
   test('whose id has become final takes another proposal for a foreign server, unless that may be outdated', () => {
     const groupId: GroupId = { value: 'y', state: 'founded' };
     const machine = machineOf({ groupId: { value: 'x', state: 'founded' }, peers: { b: { groupId } } });
-    const { verdict: response, facts } = machine.state.peers.get('b:1') as KnownPeer;
+    const response = machine.state.peers.get('b:1')?.verdict;
+    assert(response !== undefined);
     const foreignServersAfter = (input: GroupInput, now: number) => {
       machine.step([input], now);
       return foreignServersOf(machine.state).map(({ address }) => address);
     };
-    const input = { type: 'answered', from: 'b:1', response } as GroupInput;
+    const input: GroupInput = { type: 'answered', from: 'b:1', response };
 
     expect(foreignServersAfter({ type: 'survey' }, 1)).toEqual([]);
     expect(foreignServersAfter({ type: 'saved', memory: { groupId: final } }, 2)).toEqual([]);
     expect(foreignServersAfter(input, 3)).toEqual([]); // to the request of the survey
-    const request = { from: { ...facts, peer: 'new:1' }, isInvited: true };
+    const request = { from: { ...response, peer: 'new:1' }, isInvited: true };
     expect(foreignServersAfter({ type: 'asked', request }, 4)).toEqual(['new:1']);
     expect(foreignServersAfter(input, 5)).toEqual(['b:1', 'new:1']);
   });
@@ -134,8 +158,9 @@ describe('a server', () => {
 
     test('does not wait for a missing voter if the others agree, and otherwise only for a minute', () => {
       expect(nextGroupId(next(time, idAt('f', time + 5_000)))).toEqual(idAt('0', time + 5_000));
-      const state = Object.assign(next(time - yearMs, idAt('f', time)), { now: 60_000 });
-      expect(nextGroupId(state)).toEqual(idAt('0', time));
+      const machine = machineOf({ groupId: idAt('f', time - yearMs), peers: { b: { groupId: idAt('f', time) } } });
+      machine.step([{ type: 'wake' }], 60_000);
+      expect(nextGroupId(machine.state)).toEqual(idAt('0', time));
     });
 
     test('takes the proposal of a server that compares no clocks', () => {
@@ -145,28 +170,30 @@ describe('a server', () => {
 
   test('starts over beside an existing group only while its log is empty', () => {
     const given: Given = { groupId: { value: 'y', state: 'founded' }, peers: { b: { groupId: final } } };
-    expect([0, 1].map((lastIndex) => mustStartOver(stateOf({ ...given, lastIndex })))).toEqual([true, false]);
+    expect(mustStartOver(stateOf({ ...given, lastIndex: 0 }))).toBe(true);
+    expect(mustStartOver(stateOf({ ...given, lastIndex: 1 }))).toBe(false);
   });
 
   test('that has lost its log is neither new nor alone', () => {
     const peers = { b: { groupId: final } };
-    const emptied = stateOf({ groupId: { value: 'y', state: 'founded' }, voters: [], lastIndex: 0, peers });
-    const first = stateOf({ voters: ['a'] });
-    for (const { status } of [emptied, first]) Object.assign(status, { loss: { silentVoters: [] } });
-    expect([viewOf(emptied).phase, mustStartOver(emptied), admits(first, 'b', '=x')]).toEqual(['member', false, true]);
+    const status = { role: 'follower', leader: undefined, isRecovering: true, loss: { silentVoters: [] } } as const;
+    const emptied = stateOf({ groupId: { value: 'y', state: 'founded' }, voters: [], lastIndex: 0, peers, status });
+    expect(viewOf(emptied).phase).toBe('member');
+    expect(mustStartOver(emptied)).toBe(false);
+    expect(admits(stateOf({ voters: ['a'], status }), 'b', '=x')).toBe(true);
   });
 
   test('tells a server of its removal also if that has a snapshot from after the removal', () => {
-    const state = stateOf({});
-    Object.assign(state.status, { committedConfiguration: { index: 3, configuration: state.status.configuration } });
-    const verdicts = [4, 6].map((configurationIndex) => verdictOn(state, { id: 'd', configurationIndex }));
-    expect(verdicts.map(({ hasRemovedYou }) => hasRemovedYou)).toEqual([true, false]);
+    const committedConfiguration = { index: 3, configuration: statusOf({}).configuration };
+    const state = stateOf({ lastIndex: 5, status: { configurationIndex: 3, committedConfiguration } });
+    expect(verdictOn(state, { id: 'd', configurationIndex: 4 }).hasRemovedYou).toBe(true);
+    expect(verdictOn(state, { id: 'd', configurationIndex: 6 }).hasRemovedYou).toBe(false);
   });
 
   test('believes its log that a server of release 0.1.0 leads, which does not say so itself', () => {
     const doubts = [undefined, 1].map((leaderlessMs) => {
-      const state = stateOf({ peers: { b: { leader: undefined, leaderlessMs }, c: {} } });
-      Object.assign(state.status, { role: 'follower', leader: 'b' });
+      const peers = { b: { leader: undefined, leaderlessMs }, c: {} };
+      const state = stateOf({ peers, status: { role: 'follower', leader: 'b' } });
       return judgeGroup({ name: 'kv', reports: reportsOf(state) }).doubt?.reason;
     });
     expect(doubts).toEqual([undefined, 'it has no leader']);
@@ -174,9 +201,11 @@ describe('a server', () => {
 
   test('judges another group by its servers that respond, not by the last facts of one that has stopped', () => {
     const groupId: GroupId = { value: 'y', state: 'final' };
-    const state = stateOf({ peers: { b: {}, y1: { groupId, runningCount: 3 }, y2: { groupId, runningCount: 1 } } });
+    const peers = { b: {}, y1: { groupId, runningCount: 3 }, y2: { groupId, runningCount: 1 } };
+    const machine = machineOf({ peers });
+    const { state } = machine;
     expect(rivalOf(state, viewOf(state))?.facts.node).toBe('y1');
-    Object.assign(state.peers.get('y1:1') ?? {}, { reach: 'silent' });
+    machine.step([{ type: 'answered', from: 'y1:1', response: 'silent' }], 0);
     expect(rivalOf(state, viewOf(state))).toBeUndefined();
   });
 
@@ -192,9 +221,11 @@ describe('a server', () => {
 
 test('a leader forgets no learner before the id of the group is final, because the learner could not return', () => {
   const steps = (['assigned', 'final'] as const).map((state) => {
-    const own = stateOf({ groupId: { value: 'x', state }, voters: ['a'], learners: ['b'] });
-    own.absentSince.set('b', -600_000);
-    return nextSteps(own, own.status);
+    const given = { groupId: { value: 'x', state }, voters: ['a'], learners: ['b'] };
+    const machine = machineOf(given);
+    const status = statusOf(given);
+    machine.step([{ type: 'glanced', status }], 600_000);
+    return nextSteps(machine.state, status);
   });
   expect(steps).toEqual([[], [{ type: 'remove', id: 'b' }]]);
 });
