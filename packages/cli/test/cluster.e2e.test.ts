@@ -2,7 +2,7 @@ import { createSocket } from 'node:dgram';
 import { mkdtempSync, readdirSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import { killClusterNow } from '../src/commands/cluster/control.ts';
 import { isAlive, nodeFiles, readStateNow } from '../src/commands/cluster/state.ts';
 import { bringUp } from '../src/commands/cluster/up.ts';
@@ -16,8 +16,8 @@ interface ClusterNode {
   readonly ports: { readonly swim: number; readonly http: number };
 }
 
-const dir = mkdtempSync(join(tmpdir(), 'grp-cluster-'));
-const here = ['--dir', dir];
+let dir = '';
+let here: readonly string[] = [];
 
 async function nodes(): Promise<readonly ClusterNode[]> {
   return (await runGrp('cluster', 'status', ...here)).documents[0]?.['nodes'] as ClusterNode[];
@@ -29,13 +29,23 @@ async function statusAt(observer: string, name: string): Promise<string | undefi
   return members.find((member) => member.name === name)?.status;
 }
 
-beforeAll(async () => {
-  const up = await runGrp('cluster', 'up', '-n', '3', '--base-port', '0', '--detach', '--record', ...here);
-  if (up.code !== 0) throw new Error(`cluster up: ${JSON.stringify(up)}`);
-}, 60_000);
-afterAll(() => killClusterNow(dir));
-
 describe('a detached cluster', () => {
+  // Each test begins with three nodes in their first life. It reuses those of a test that has passed and left them so.
+  let isReusable = false;
+
+  beforeEach(async ({ onTestFailed }) => {
+    onTestFailed(() => void (isReusable = false));
+    if (isReusable) return;
+
+    if (dir !== '') killClusterNow(dir);
+    dir = mkdtempSync(join(tmpdir(), 'grp-cluster-'));
+    here = ['--dir', dir];
+    const up = await runGrp('cluster', 'up', '-n', '3', '--base-port', '0', '--detach', '--record', ...here);
+    if (up.code !== 0) throw new Error(`cluster up: ${JSON.stringify(up)}`);
+    isReusable = true;
+  }, 60_000);
+  afterAll(() => killClusterNow(dir));
+
   test('has all nodes running, each with its ports', async () => {
     const all = await nodes();
     expect(all.map(({ id, state }) => `${id} ${state}`)).toEqual(['n1 running', 'n2 running', 'n3 running']);
@@ -64,25 +74,6 @@ describe('a detached cluster', () => {
       error: { code: 'CLUSTER_NO_LEADER_ROLE' },
     });
     expect((await runGrp('cluster', 'kill', 'n9', ...here)).code).toBe(3);
-  });
-
-  test('notices a kill, and a restart is a new life with the same ports', async () => {
-    const before = (await nodes())[2];
-    expect((await runGrp('cluster', 'kill', 'n3', ...here)).documents[0]).toMatchObject({
-      schema: 'grp.cluster.kill/1',
-      id: 'n3',
-      state: 'killed',
-    });
-    expect((await runGrp('cluster', 'kill', 'n3', ...here)).code).toBe(6);
-    expect((await runGrp('cluster', 'wait', '--for', 'converged', '--timeout', '15s', ...here)).code).toBe(0);
-    expect(await statusAt('n1', 'n3')).toBe('down');
-    expect((await runGrp('cluster', 'restart', 'n3', ...here)).documents[0]).toMatchObject({
-      id: 'n3',
-      state: 'running',
-      ports: before?.ports,
-    });
-    expect((await runGrp('cluster', 'wait', '--for', 'converged', '--timeout', '15s', ...here)).code).toBe(0);
-    expect((await nodes())[2]?.pid).not.toBe(before?.pid);
   });
 
   test('a paused node can continue', async () => {
@@ -144,22 +135,41 @@ describe('a detached cluster', () => {
     expect(documents[0]).toMatchObject({ schema: 'grp.cluster.log/1', id: 'n1', line: expect.any(String) });
   });
 
-  test('reports a node that crashed by itself', async () => {
+  test('reports a kill, a restart, a crash and its end, and records each life', async () => {
+    isReusable = false;
+
+    // A restart is a new life with the same ports.
+    const before = (await nodes())[2];
+    expect((await runGrp('cluster', 'kill', 'n3', ...here)).documents[0]).toMatchObject({
+      schema: 'grp.cluster.kill/1',
+      id: 'n3',
+      state: 'killed',
+    });
+    expect((await runGrp('cluster', 'kill', 'n3', ...here)).code).toBe(6);
+    expect((await runGrp('cluster', 'wait', '--for', 'converged', '--timeout', '15s', ...here)).code).toBe(0);
+    expect(await statusAt('n1', 'n3')).toBe('down');
+    expect((await runGrp('cluster', 'restart', 'n3', ...here)).documents[0]).toMatchObject({
+      id: 'n3',
+      state: 'running',
+      ports: before?.ports,
+    });
+    expect((await runGrp('cluster', 'wait', '--for', 'converged', '--timeout', '15s', ...here)).code).toBe(0);
+    expect((await nodes())[2]?.pid).not.toBe(before?.pid);
+
+    // A crash is no kill by the command.
     const [, , n3] = await nodes();
     expect(n3?.pid).toBeGreaterThan(0);
     process.kill(n3?.pid as number, 'SIGKILL');
     await expect.poll(async () => (await nodes())[2]).toMatchObject({ state: 'exited', exitCode: null });
-  });
 
-  test('goes down, and may be asked again', async () => {
+    // `down` can be repeated.
     const down = await runGrp('cluster', 'down', ...here);
     expect(down.code).toBe(0);
     expect((await nodes()).map(({ state }) => state)).toEqual(['stopped', 'stopped', 'exited']);
     expect((await runGrp('cluster', 'down', ...here)).code).toBe(0);
     expect((await runGrp('swim', 'members', '--node', 'n1', ...here)).code).toBe(5);
-  });
 
-  test('was recorded, each life in a file of its own; its directory is one trace', async () => {
+    // Each life has a file of its own, and the directory is one trace.
     expect(readdirSync(join(dir, 'recordings'))).toEqual(['n1-1.trace', 'n2-1.trace', 'n3-1.trace', 'n3-2.trace']);
     const { code, documents } = await runGrp('lab', 'replay', dir, join(dir, 'recordings', 'n1-1.trace'));
     expect(code).toBe(0);
