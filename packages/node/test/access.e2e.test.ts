@@ -1,4 +1,5 @@
 // Every port and route of a node against every credential and network, before and after a rotation.
+// All tests share one node, because a credential that it has accepted before the rotation must fail afterwards.
 /* oxlint-disable vitest/expect-expect -- `checkTokens` has the assertion */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
@@ -138,7 +139,10 @@ const readSource = (path: string): string => readFileSync(new URL(`../../${path}
 const found = (text: string, pattern: RegExp): string[] => Array.from(text.matchAll(pattern), ([, name = '']) => name);
 const sorted = (names: Iterable<string>): readonly string[] => [...new Set(names)].toSorted();
 
-test('each port, route and method has a row', () => {
+const invalidMessage = Buffer.from([0xff]);
+const unimplemented = '12';
+
+test('each port, HTTP route and method of the chat has a row', () => {
   expect(sorted(Object.keys(node.status().ports))).toEqual(sorted(Object.keys(table.ports)));
   expect(servers.map((routes) => sorted(routes.keys()))).toEqual(
     [table.apiRoutes, table.pageRoutes].map((rows) => sorted(Object.keys(rows))),
@@ -146,13 +150,31 @@ test('each port, route and method has a row', () => {
   expect(sorted(found(readSource('chat/proto/grp/chat/v1/chat.proto'), /^ *rpc (\w+)/gm))).toEqual(
     sorted(Object.keys(table.chatMethods)),
   );
-  const unary = found(readSource('kv/src/etcd/calls.ts'), /^ {4,6}(?:async )?([A-Z][a-z]\w*)[(:]/gm);
-  const streams = found(readSource('kv/src/etcd/server.ts'), /#methods\.set\('\/[\w.]+\/(\w+)'/g);
-  expect(sorted([...unary, ...streams])).toEqual(
-    sorted(Object.keys(table.etcdMethods).map((one) => one.replace(/.*\//, ''))),
-  );
-  const json = found(readSource('kv/src/etcd/gateway.ts'), /(?:^ {2}|name === )'([a-z/]+)'(?:: \[|\) return \[)/gm);
-  expect(sorted(json)).toEqual(sorted(Object.keys(table.etcdRoutes)));
+});
+
+// The server lists no methods. So the test asks it for each word of its source that could be one.
+test("each method and route that etcd's port serves has a row", async () => {
+  const session = grpcSession(ports.kv);
+  onTestFinished(() => session.destroy());
+  const token = secrets.stays;
+  const source = ['calls', 'server', 'gateway'].map((name) => readSource(`kv/src/etcd/${name}.ts`)).join('\n');
+  const names = sorted(found(source, /\b([A-Z]\w+)[(:']/g));
+
+  const methods: string[] = [];
+  for (const service of sorted(found(source, /(\w+pb\.\w+)/g))) {
+    for (const path of names.map((name) => `/${service}/${name}`)) {
+      const trailers = await grpcAsk(session, path, { token }, invalidMessage);
+      if (trailers['grpc-status'] !== unimplemented) methods.push(path);
+    }
+  }
+  expect(sorted(methods)).toEqual(sorted(Object.keys(table.etcdMethods).map(etcdPath)));
+
+  const routes: string[] = [];
+  for (const name of sorted(found(source, /'([a-z][a-z/]*)'/g))) {
+    const { status } = await ask(ports.kv, `POST /v3/${name}`, { headers: { authorization: token }, body: '{' });
+    if (status !== 404) routes.push(name);
+  }
+  expect(routes).toEqual(sorted(Object.keys(table.etcdRoutes)));
 });
 
 /** Whether a port keeps a connection until the client has done its part, or responds. */
@@ -282,10 +304,9 @@ function tables(rights: Rights, closed: readonly string[]): void {
   test("each method of etcd's API needs its right, also as JSON", async () => {
     const session = grpcSession(ports.kv);
     onTestFinished(() => session.destroy());
-    const invalid = Buffer.from([0xff]);
     await checkTokens(table.etcdMethods, rights, async (row, token) => {
-      const trailers = await grpcAsk(session, etcdPath(row), token === undefined ? {} : { token }, invalid);
-      expect(trailers['grpc-status']).not.toBe('12'); // UNIMPLEMENTED
+      const trailers = await grpcAsk(session, etcdPath(row), token === undefined ? {} : { token }, invalidMessage);
+      expect(trailers['grpc-status']).not.toBe(unimplemented);
       return verdictIn(decodeURIComponent(trailers['grpc-message'] ?? ''));
     });
     await checkTokens(table.etcdRoutes, rights, async (row, token) => {
@@ -362,7 +383,16 @@ describe('before the rotation', () => {
   tables(before, []);
 });
 
-test('a rotation ends the streams that have lost their right, and no others', async () => {
+/** It happens once, so the test that watches it gets no second try. */
+let rotation: Promise<void> | undefined;
+
+async function rotate(): Promise<void> {
+  tokenFile(after);
+  await node.reload();
+  expect(await operate('chat/close-account', { name: 'dan' })).toMatchObject({ keysEnded: true });
+}
+
+test('a rotation ends the streams that have lost their right, and no others', { retry: 0 }, async () => {
   const session = grpcSession(ports.kv); // all calls share it
   onTestFinished(() => session.destroy());
   const ended: string[] = [];
@@ -386,9 +416,7 @@ test('a rotation ends the streams that have lost their right, and no others', as
   for (const [name, { cookie }] of people)
     follow(`${name} page`, await open(ports.web, 'GET /api/stream?room=general', { headers: { cookie } }));
 
-  tokenFile(after);
-  await node.reload();
-  expect(await operate('chat/close-account', { name: 'dan' })).toMatchObject({ keysEnded: true });
+  await (rotation ??= rotate());
   await operate('kv/put', { key: 'YQ==', value: Buffer.from('later').toString('base64') });
   const body = { room: 'general', text: 'later', id: 'b'.repeat(32) };
   await ask(ports.web, 'POST /api/messages', { headers: { cookie: people.get('ann')?.cookie ?? '' }, body });
@@ -405,6 +433,7 @@ test('a rotation ends the streams that have lost their right, and no others', as
 });
 
 describe('after the rotation', () => {
+  beforeAll(() => (rotation ??= rotate()));
   tables(after, ['dan']);
 });
 
@@ -427,9 +456,10 @@ test('with invitedOnly, an account needs an invitation, and its S3 keys end when
 });
 
 test('a right of a bucket is not taken from a name that only looks like its user', async () => {
-  const body = { name: 'photos', allow: { EVE: 'none' } };
+  await operate('dfs/bucket', { name: 'photos', allow: { '@ann': 'read' } });
+  const body = { name: 'photos', allow: { ANN: 'none' } };
   const { status, text } = await ask(ports.http, 'POST /v1/dfs/bucket', { token: secrets.stays, body });
-  expect([status, text]).toEqual([400, expect.stringContaining('--allow @eve=none')]);
+  expect([status, text]).toEqual([400, expect.stringContaining('--allow @ann=none')]);
 });
 
 test('a token that may read gets no secret of an S3 key', async () => {
@@ -458,6 +488,7 @@ test("a client that offers HTTP/2 and HTTP/1.1, as proxies do, gets HTTP/2 on et
   expect(socket.alpnProtocol).toBe('h2');
 });
 
+// This test comes last, and cannot run alone: it reads the traces of all the others.
 test('refusals are counted, changes name their token, and the log has no secret', async () => {
   const { text } = await ask(ports.http, 'GET /metrics', { token: secrets.scraper });
   const counted = found(text, /^grp_node_clients_refused_total\{(.*)\}/gm).map((labels) =>
