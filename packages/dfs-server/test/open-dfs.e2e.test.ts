@@ -1,6 +1,8 @@
 import { DfsClient } from '@grp/dfs/node';
+import { createHost } from '@grp/host';
 import { expect, onTestFinished, test } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
+import { dfs } from '../src/definition.ts';
 import { openDfs } from '../src/open-dfs.ts';
 
 test('openDfs stores a file, serves it to other programs, and has it after a restart', async () => {
@@ -16,6 +18,26 @@ test('openDfs stores a file, serves it to other programs, and has it after a res
 
   await using again = await openDfs(options);
   expect(content.equals(await again.read('notes/today'))).toBe(true);
+});
+
+test('puts succeed as soon as three new nodes have started', async () => {
+  const start = async (join: readonly string[]) => {
+    const dataDir = await temporaryFolder();
+    const host = await createHost({ bind: '127.0.0.1:0', dataDir, join, expect: 3, roles: [dfs()] });
+    onTestFinished(() => host.stop({ leave: false }));
+    await host.start();
+    await host.ready();
+    return host;
+  };
+  const first = await start([]);
+  const seeds = [`127.0.0.1:${first.status().ports['swim']}`];
+  const hosts = [first, await start(seeds), await start(seeds)];
+
+  // With five replicas, a put needs all three servers. With short pauses, it asks between their joins.
+  const servers = hosts.map((host) => `127.0.0.1:${host.status().ports['dfs']}`);
+  await using client = new DfsClient({ servers, replicas: 5, config: { retryMs: 5, retryMaxMs: 5 } });
+  const puts = [100, 100_000].map((bytes) => client.put(`${bytes}`, Buffer.alloc(bytes)));
+  expect(await Promise.all(puts)).toMatchObject([{ bytes: 100 }, { bytes: 100_000 }]);
 });
 
 test('openDfs says what it has waited for, and frees its directory', async () => {

@@ -13,6 +13,7 @@ class Service {
   readonly machine: RequestMachine;
   /** What each server has said about attributes. By default, all of them keep some. */
   readonly keepsDetails = new Map<string, boolean | undefined>();
+  running: readonly string[] = [];
   now = 0;
 
   constructor(settings: Parameters<typeof serviceConfig.resolve>[0] = {}) {
@@ -20,7 +21,7 @@ class Service {
     const config = serviceConfig.resolve(settings);
     const keepsDetails = (id: string) => (this.keepsDetails.has(id) ? this.keepsDetails.get(id) : true);
     const given = { meta: this.log.meta, config, random: seededRandom(1), free: () => new Map() };
-    this.machine = new RequestMachine({ ...given, keepsDetails });
+    this.machine = new RequestMachine({ ...given, keepsDetails, running: () => this.running });
     this.give({ type: 'leadership', leading: true, serving: true, leader: 'h:1' });
   }
 
@@ -267,6 +268,22 @@ describe('reads', () => {
     expect(responses()).toMatchObject([{ kind: 'placement' }, { kind: 'placement', writeQuorum: 5 }]);
     service.give({ type: 'leadership', leading: false, serving: true, leader: 'h:2' });
     expect(responses()).toMatchObject([{ kind: 'placement' }, { kind: 'not-leader', leader: 'h:2' }]);
+  });
+
+  test('of a placement wait up to 5 s for running servers to join, if these would be enough', () => {
+    const service = new Service();
+    const open = { kind: 'open-put', name: 'a', requestId: 'r', avoid: [] } as const;
+    const kindsAt = (now: number) => {
+      service.now = now;
+      const asked = [3, 9, 11].map((replicas) => service.ask(replicas, { ...open, replicas }));
+      return repliesOf(service.give(...asked)).map((reply) => (reply.kind === 'failed' ? reply.code : reply.kind));
+    };
+
+    service.running = ['n1', 'n2', 'n3', 'n4'];
+    expect(kindsAt(0)).toEqual(['placement', 'placement', 'placement']);
+    service.running = [...service.running, 'n5'];
+    for (const now of [10_000, 14_999]) expect(kindsAt(now)).toEqual(['placement', 'DFS_BUSY', 'placement']);
+    expect(kindsAt(15_000)).toEqual(['placement', 'placement', 'placement']);
   });
 
   test('of a placement under a condition are linearizable, and spare the bytes when it does not hold', () => {

@@ -27,12 +27,16 @@ export interface RequestMachineOptions {
   readonly keepsDetails?: (server: ServerId) => boolean | undefined;
   /** Whether this incarnation of a server retires and expects no more puts (default: none does). */
   readonly isClosed?: (server: ServerId, incarnation: number) => boolean;
+  /** The file servers that probably run now, whether or not they have joined (default: none). */
+  readonly running?: () => readonly ServerId[];
 }
 
 /** What one of many replicas in a command counts, compared with content. */
 const itemBytes = 128;
 /** Of names and attributes. With three bytes for each, an entry stays far below the 1 MiB that raft takes. */
 const entryCharactersMax = 65_536;
+/** How long puts wait for the next running server to join. */
+const joinTimeoutMs = 5_000;
 
 /** A request that waits for the result of a command. Without a request, the master waits. */
 interface Waiter {
@@ -79,6 +83,9 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     serving: false,
     leader: undefined,
   };
+  /** Since when puts wait for servers to join. Each change of the servers begins a new wait. */
+  #joinWait: { readonly serversChangedAt: number; readonly since: Millis } | undefined;
+  #now: Millis = 0;
   #effects: RequestEffect[] = [];
 
   constructor(options: RequestMachineOptions) {
@@ -87,6 +94,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
 
   step(inputs: readonly (RequestInput | Wake)[], now: Millis): readonly RequestEffect[] {
     this.#effects = [];
+    this.#now = now;
     for (const input of inputs) this.#take(input);
     for (let key = this.#deadlines.takeDue(now); key !== undefined; key = this.#deadlines.takeDue(now))
       this.#onTimeout(key);
@@ -414,9 +422,24 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     const writeQuorum = writeQuorumOf(count);
     const { leading, leader } = this.#leadership;
     // Too few servers end a put, and a follower may not know yet that another one has joined.
-    if (targets.length < writeQuorum && avoid.length === 0 && !leading && leader !== undefined)
-      return failureReply('not-leader', leader);
+    const isShort = targets.length < writeQuorum && avoid.length === 0;
+    if (isShort && !leading && leader !== undefined) return failureReply('not-leader', leader);
+    if (isShort && this.#waitsForJoins(writeQuorum - targets.length))
+      return failed('DFS_BUSY', 'running file servers have not joined the store yet');
     return { kind: 'placement', blob, epoch, targets, writeQuorum };
+  }
+
+  /**
+   * Whether so many further servers are about to join. For example, three new nodes run, and the log has only the first one. A
+   * single node refuses the same put at once.
+   */
+  #waitsForJoins(count: number): boolean {
+    const { servers, serversChangedAt } = this.#state;
+    const joining = this.#options.running?.().filter((id) => servers.get(id)?.up !== true) ?? [];
+    if (joining.length < count) return false;
+
+    if (this.#joinWait?.serversChangedAt !== serversChangedAt) this.#joinWait = { serversChangedAt, since: this.#now };
+    return this.#now - this.#joinWait.since < joinTimeoutMs;
   }
 
   get #state() {

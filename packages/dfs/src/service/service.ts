@@ -252,6 +252,7 @@ export class MetaMachines {
   readonly #master: Driver<MasterInput>;
   readonly #waiting = new PendingMap<number, (reply: MetaReply) => void>();
   readonly #ignoreMeta: () => void;
+  #running: readonly ServerId[] = [];
   #ticket = 0;
 
   /** @throws GrpError CONFIG_INVALID */
@@ -277,6 +278,7 @@ export class MetaMachines {
           ? master.free
           : new Map([...master.free, ...retiring.map((id) => [id, 0] as const)]);
       },
+      running: () => this.#running,
       isClosed: (server, incarnation) => master.isClosed(server, incarnation),
       storesInline: (server) => master.storesInline(server),
       keepsDetails: (server) => ports.hasLevels === true || master.keepsDetails(server),
@@ -311,6 +313,7 @@ export class MetaMachines {
 
   /** The file servers that probably run now. */
   up(servers: readonly ServerId[]): void {
+    this.#running = servers;
     this.#master.push({ type: 'up', servers });
   }
 
