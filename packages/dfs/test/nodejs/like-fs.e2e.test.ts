@@ -86,6 +86,17 @@ const sources: Record<string, (size: Size, to: Destination) => Promise<unknown>>
     stream.pipe(detector).on('close', () => stream.end(contents[size].subarray(10)));
     return to.store(stream);
   },
+  async 'a stream that gets and loses another pipe meanwhile'(size, to) {
+    const stream = new PassThrough();
+    const stored = to.store(stream);
+    stream.write(contents[size].subarray(0, 10));
+    do await setTimeout(1);
+    while (stream.readableLength > 0);
+
+    await once(stream.pipe(new PassThrough()).destroy(), 'close');
+    stream.end(contents[size].subarray(10));
+    return stored;
+  },
   'the output of a child': (size, to) => to.store(spawn('cat', [join(folder, size)]).stdout),
   async 'a counted HTTP request'(size, to) {
     const server = createServer();

@@ -1,5 +1,5 @@
 import { createHash, hash, type Hash } from 'node:crypto';
-import { Readable, Writable } from 'node:stream';
+import { Readable } from 'node:stream';
 import { crc32 } from 'node:zlib';
 import { causeText, freeMemory, sleep, type Clock } from '@grp/core';
 import { is } from '@grp/core/edge';
@@ -38,9 +38,6 @@ const readHint =
 
 /** Streams of which a failed put has taken a part. Another put would store the rest as if it were all. */
 const begun = new WeakSet<object>();
-
-/** The puts that read a stream. Each has a function that resumes it if the put wants more. */
-const readersOf = new WeakMap<Readable, Set<() => void>>();
 
 interface SourceOptions {
   readonly name: string;
@@ -183,12 +180,6 @@ interface StreamOptions extends ChunkOwner {
   readonly onLeft: (readBytes: number) => void;
 }
 
-/** Node.js pauses a stream that loses its last pipe, such as one into a detector of file types. So the put has one, too. */
-function ownPipe(stream: Readable): Writable | undefined {
-  if (stream.listenerCount('data') <= 1 || stream.pipe !== Readable.prototype.pipe) return undefined;
-  return stream.pipe(new Writable({ objectMode: true, write: (_chunk, _encoding, done) => done() }));
-}
-
 function bytesOfChunk({ readableEncoding }: Readable, chunk: unknown): Uint8Array | undefined {
   if (typeof chunk === 'string') return Buffer.from(chunk, readableEncoding ?? 'utf8');
   return is.bytes.holds(chunk) ? (chunk as Uint8Array) : undefined;
@@ -225,23 +216,21 @@ function streamSource(stream: Readable, { wasRead, onLeft, ...owner }: StreamOpt
   let state: 'reading' | 'ended' | 'over' = 'reading';
   let readBytes = 0;
   let demanded = 0;
-  let pipe: Writable | undefined;
-  const readers = readersOf.get(stream) ?? new Set<() => void>();
 
   const stop = (): void => {
     if (state === 'over') return;
     state = 'over';
-    if (pipe !== undefined) stream.unpipe(pipe);
-    stream.off('data', onChunk).off('end', onEnd).off('close', onClose).off('resume', holdBack).pause();
+    // In this order, another put of the stream resumes it.
+    stream.pause();
+    for (const [event, listener] of Object.entries(listeners)) stream.off(event, listener);
     onLeft(readBytes);
-
-    readers.delete(readOn);
-    for (const other of readers) other();
   };
   const readOn = (): void => {
-    if (state !== 'reading' || readBytes >= demanded) return;
-    pipe ??= ownPipe(stream);
-    stream.resume();
+    if (state === 'reading' && readBytes < demanded) stream.resume();
+  };
+  /** Node.js pauses a stream that loses its last pipe, such as one into a detector of file types. */
+  const onListenerRemoved = (event: unknown): void => {
+    if (event === 'data') readOn();
   };
   const fail = (problem: string, cause?: unknown): void => {
     if (state !== 'reading') return;
@@ -274,8 +263,8 @@ function streamSource(stream: Readable, { wasRead, onLeft, ...owner }: StreamOpt
     events?.onEnd(readBytes, digest.digest('hex'));
   };
 
-  readersOf.set(stream, readers.add(readOn));
-  takeHold(stream, { end: onEnd, close: onClose, resume: holdBack, data: onChunk }, fail);
+  const listeners = { end: onEnd, close: onClose, resume: holdBack, removeListener: onListenerRemoved, data: onChunk };
+  takeHold(stream, listeners, fail);
   return {
     frames: undefined,
     start(given) {
