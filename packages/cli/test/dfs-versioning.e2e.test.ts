@@ -197,6 +197,39 @@ test('rm warns of the removals that cannot be undone, and of no others', async (
   expect(await dfs('rm', `${bucket}/b`)).toMatchObject({ code: 0, stderr: '' });
 });
 
+test('rm --json says in its document, and only there, that it cannot be undone', async () => {
+  const bucket = await newBucket();
+  for (const key of ['ab', 'd/object']) await doors.S3.put(bucket, key, 'o');
+  for (const key of ['a', 'd/file', 'e/file']) await doors.DfsClient.put(bucket, key, 'o');
+  const isFinal = async (key: string, ...flags: readonly string[]) => {
+    const result = await dfs('rm', `${bucket}/${key}`, ...flags, '--json');
+    expect(result).toMatchObject({ code: 0, stderr: '', lines: [{ name: `${bucket}/${key}` }] });
+    return result.lines[0]?.['removalIsFinal'];
+  };
+
+  expect([await isFinal('a'), await isFinal('ab')]).toEqual([undefined, true]);
+  expect([await isFinal('e', '-r', '--yes'), await isFinal('d', '-r', '--yes')]).toEqual([undefined, true]);
+});
+
+test.each([
+  ['the file keeps more', 9, false, '1234'],
+  ['its bucket has versioning', 3, true, '1234'],
+  ['the file keeps fewer', 1, false, '34'],
+])('a restore that continues a history deletes no version if %s', async (_, keep, hasVersioning, expected) => {
+  const bucket = await newBucket();
+  const [name, backup] = [`${bucket}/a`, join(dir, `${bucket}.backup`)];
+  for (const text of '34') await client.put(name, Buffer.from(text), { keep: 2 });
+  await dfs('backup', backup);
+
+  // The file as an earlier backup would leave it.
+  await client.remove(name, { erase: 0 });
+  for (const text of '123') await client.put(name, Buffer.from(text), { keep, restoredVersion: Number(text) });
+  if (hasVersioning) await setVersioning(bucket, 'Enabled');
+
+  expect(await dfs('restore', backup, '--only', name)).toMatchObject({ code: 0 });
+  expect(await history(name)).toBe(expected);
+});
+
 test('the files of a removed directory can be listed, restored and erased', async () => {
   const { version } = await doors.DfsClient.put('old', 'a', '1');
   await doors.DfsClient.put('old', 'b', '2');

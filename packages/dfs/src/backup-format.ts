@@ -68,8 +68,8 @@ export type StoreRecord =
 
 /** What a store has, for a restore to compare with its backup. */
 export interface RestoreLookup {
-  /** The versions of each name, oldest first. Only buckets have their attributes. */
-  readonly files: readonly (readonly Omit<VersionFacts, 'replicas'>[])[];
+  /** The versions of each name, oldest first. Only buckets have their attributes. After 0.5.0, the newest has the file's `keep`. */
+  readonly files: readonly (readonly (Omit<VersionFacts, 'replicas'> & { readonly keep?: number })[])[];
   /** False: it never had a key, so none was revoked. */
   readonly hadKeys: boolean;
 }

@@ -11,5 +11,5 @@ export { withGate, type ClusterGate, type ClusterName } from './nodejs/net/clust
 export { putReplica } from './nodejs/net/put-replica.ts';
 export { versionsPerRecord } from './meta/file-table.ts';
 export { bucketNameOf } from './names.ts';
-export { isRemovalFinal } from './service/write-rules.ts';
+export { isRemovalFinal, versionsKept } from './service/write-rules.ts';
 export { listRemoved } from './meta/reads.ts';

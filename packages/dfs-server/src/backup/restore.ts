@@ -3,7 +3,14 @@ import { hash, randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { defined, GrpError, sleep, type Clock } from '@grp/core';
 import { dfsError, type DfsMeta } from '@grp/dfs';
-import { contentOfParts, Discarded, savedVersions, type RestoreLookup, type SavedVersion } from '@grp/dfs/internal';
+import {
+  contentOfParts,
+  Discarded,
+  savedVersions,
+  versionsKept,
+  type RestoreLookup,
+  type SavedVersion,
+} from '@grp/dfs/internal';
 import type { PutFileOptions } from '@grp/dfs/node';
 import { ownPrefix, unansweredError } from '@grp/dfs/protocol';
 import { backupParts } from '@grp/host/recovery';
@@ -16,9 +23,10 @@ import { bucketPrefix, parseNumbering, partPrefix } from './instant.ts';
 /** The versions that the store has under these names. */
 export function lookUpNames({ state }: DfsMeta, names: readonly string[]): RestoreLookup {
   const files = names.map((name) =>
-    (state.files.get(name)?.versions ?? []).map((version) => {
+    (state.files.get(name)?.versions ?? []).map((version, index, all) => {
       const attributes = name.startsWith(bucketPrefix) ? version.attributes : undefined;
-      return { ...factsOf(version), ...defined({ attributes, parts: version.parts && true }) };
+      const keep = index === all.length - 1 ? versionsKept(state, name) : undefined;
+      return { ...factsOf(version), ...defined({ attributes, keep, parts: version.parts && true }) };
     }),
   );
   // A key is a file with attributes.

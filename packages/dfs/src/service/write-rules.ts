@@ -80,6 +80,11 @@ function isProtected(state: MetaState, name: string): boolean {
   return (state.newest(name)?.version ?? Infinity) < bucket.changedAt;
 }
 
+/** How many versions a file keeps after a write without `keep`. */
+export function versionsKept(state: MetaState, name: string): number {
+  return isProtected(state, name) ? keepsAll : state.files.keepOf(name);
+}
+
 /** Whether a plain removal deletes the content at once, because its marker takes the place of the only version. */
 export function isRemovalFinal(state: MetaState, name: string): boolean {
   return state.files.keepOf(name) === 1 && !isProtected(state, name);

@@ -25,12 +25,14 @@ import {
 
 type RemoveFlags = GlobalFlags & { readonly erase: boolean; readonly yes: boolean; readonly removed: boolean };
 
+const scriptListTimeoutMs = 2_000;
+
 export function removeCommand(verb: string, summary: string) {
   return command(DfsCommand, {
     summary,
     hidden: verb === 'delete',
     description: `For an hour (default), you can read older versions with --version, and undo this with "dfs restore-version". Then they are deleted, unless their bucket has versioning.
-There is no undo for a file that keeps only one version, such as an S3 object in a bucket without versioning. The command says so first; "dfs ls --json" shows it as removalIsFinal.
+There is no undo for a file that keeps only one version, such as an S3 object in a bucket without versioning. The command says so first. With --json, its result has removalIsFinal, which "dfs ls --json" shows beforehand.
 With -r, removes each file below a directory in this way. It asks first; a script needs --yes. Exit code 1: you declined, or some files changed meanwhile, and stay.
 ${removedHint}`,
     examples: {
@@ -54,24 +56,34 @@ ${removedHint}`,
 
       const query = { 'if-version': flags['if-version'], erase: flags.erase || undefined };
       const name = await this.storedName(flags, args.name);
-      if (!flags.erase && !this.jsonEnabled()) {
-        const { files } = await this.ask(flags, (client) => client.ask(dfsApi.ls, { prefix: name, limit: 1 }));
-        warnIfFinal(
-          this,
-          files.filter((file) => file.name === name),
-        );
-      }
+      const listed = flags.erase ? [] : await listFile(this, name, flags);
+      warnIfFinal(this, listed);
 
       const path = filePath(name, query);
       const remove = (client: NodeClient) => client.delete<{ readonly name: string; readonly version: number }>(path);
       const recursive = (prefix: string): string =>
         `To remove its files: ${this.commandText(`rm -r ${shellWord(prefix)}`, flags)}`;
       const removed = await this.unlessDirectory(this.ask(flags, remove, false), args.name, flags, recursive);
-      return this.show(removed, () =>
+      return this.show({ ...removed, ...finalField(listed) }, () =>
         query.erase ? 'Erased, with all its versions.' : `Removed, as version ${removed.version}.`,
       );
     },
   });
+}
+
+/** With `--json`, the list only adds a field. So it must not fail the removal, or delay it for long. */
+async function listFile(grp: DfsCommand, name: string, flags: GlobalFlags): Promise<readonly ListedFile[]> {
+  const list = async (given: GlobalFlags) => {
+    const { files } = await grp.ask(given, (client) => client.ask(dfsApi.ls, { prefix: name, limit: 1 }));
+    return files.filter((file) => file.name === name);
+  };
+  if (!grp.jsonEnabled()) return list(flags);
+  return list({ ...flags, timeout: Math.min(flags.timeout || Infinity, scriptListTimeoutMs) }).catch(() => []);
+}
+
+/** The warning for `--json`, which leaves stderr empty. */
+function finalField(removed: readonly ListedFile[]): { readonly removalIsFinal?: true } {
+  return removed.some(({ removalIsFinal }) => removalIsFinal) ? { removalIsFinal: true } : {};
 }
 
 function warnIfFinal(grp: DfsCommand, files: readonly ListedFile[]): void {
@@ -99,7 +111,9 @@ async function removeDirectory(grp: DfsCommand, name: string, flags: RemoveFlags
     throw cutShort(`${report.files} of the ${files.length} files are removed`, repeatHint);
 
   if (report.changed.length > 0) process.exitCode = 1;
-  return grp.show(document('grp.dfs.rm-directory/1', { name, ...report }), () =>
+  const changed = new Set(report.changed);
+  const final = finalField(erase ? [] : files.filter((file) => !changed.has(file.name)));
+  return grp.show(document('grp.dfs.rm-directory/1', { name, ...report, ...final }), () =>
     removalReportText(report, erase, flags.removed),
   );
 }

@@ -361,7 +361,10 @@ async function findDue(run: Run, batch: readonly SavedVersion[]): Promise<readon
     const { replicas: wanted, version } = saved.facts;
     const replicas = target.serverCount > 0 && target.serverCount < writeQuorumOf(wanted) ? target.serverCount : wanted;
     if (replicas < wanted) tally.loweredFrom = Math.max(tally.loweredFrom ?? 0, wanted);
-    due.push({ ...saved, file: { ...saved.file, ifVersion: run.file.newest }, facts: { ...saved.facts, replicas } });
+    // A lower number than the store's would delete versions that the backup lacks.
+    const keep = Math.max(saved.file.keep, run.file.stored.at(-1)?.keep ?? 0);
+    const file = { ...saved.file, keep, ifVersion: run.file.newest };
+    due.push({ ...saved, file, facts: { ...saved.facts, replicas } });
     run.file.newest = version;
   }
   return due;
