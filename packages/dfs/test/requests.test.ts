@@ -270,7 +270,7 @@ describe('reads', () => {
     expect(responses()).toMatchObject([{ kind: 'placement' }, { kind: 'not-leader', leader: 'h:2' }]);
   });
 
-  test('of a placement wait up to 5 s for running servers to join, if these would be enough', () => {
+  test('of a placement wait for a leader, and 5 s for running servers to join, if these would be enough', () => {
     const service = new Service();
     const open = { kind: 'open-put', name: 'a', requestId: 'r', avoid: [] } as const;
     const kindsAt = (now: number) => {
@@ -282,6 +282,9 @@ describe('reads', () => {
     service.running = ['n1', 'n2', 'n3', 'n4'];
     expect(kindsAt(0)).toEqual(['placement', 'placement', 'placement']);
     service.running = [...service.running, 'n5'];
+    service.give({ type: 'leadership', leading: false, serving: true, leader: undefined });
+    for (const now of [0, 9_000]) expect(kindsAt(now)).toEqual(['placement', 'DFS_BUSY', 'placement']);
+    service.give({ type: 'leadership', leading: true, serving: true, leader: 'h:1' });
     for (const now of [10_000, 14_999]) expect(kindsAt(now)).toEqual(['placement', 'DFS_BUSY', 'placement']);
     expect(kindsAt(15_000)).toEqual(['placement', 'placement', 'placement']);
   });

@@ -35,7 +35,7 @@ export interface RequestMachineOptions {
 const itemBytes = 128;
 /** Of names and attributes. With three bytes for each, an entry stays far below the 1 MiB that raft takes. */
 const entryCharactersMax = 65_536;
-/** How long puts wait for the next running server to join. */
+/** How long the leader lets puts wait for the next running server to join. */
 const joinTimeoutMs = 5_000;
 
 /** A request that waits for the result of a command. Without a request, the master waits. */
@@ -437,6 +437,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     const { servers, serversChangedAt } = this.#state;
     const joining = this.#options.running?.().filter((id) => servers.get(id)?.up !== true) ?? [];
     if (joining.length < count) return false;
+    if (!this.#leadership.leading) return true; // nobody can join before the election
 
     if (this.#joinWait?.serversChangedAt !== serversChangedAt) this.#joinWait = { serversChangedAt, since: this.#now };
     return this.#now - this.#joinWait.since < joinTimeoutMs;
