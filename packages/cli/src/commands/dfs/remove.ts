@@ -25,7 +25,7 @@ import {
 
 type RemoveFlags = GlobalFlags & { readonly erase: boolean; readonly yes: boolean; readonly removed: boolean };
 
-const scriptListTimeoutMs = 2_000;
+const scriptListTimeoutMs = 5_000;
 
 export function removeCommand(verb: string, summary: string) {
   return command(DfsCommand, {
@@ -56,14 +56,17 @@ ${removedHint}`,
 
       const query = { 'if-version': flags['if-version'], erase: flags.erase || undefined };
       const name = await this.storedName(flags, args.name);
-      const listed = flags.erase ? [] : await listFile(this, name, flags);
+      const group = new GroupClient(await this.clients(flags)); // once, because a TLS file can be a pipe
+      const timeoutMs = flags.timeout ?? transferTimeoutMs;
+      const listed = flags.erase ? [] : await listFile(this, group, name, timeoutMs);
       warnIfFinal(this, listed);
 
       const path = filePath(name, query);
       const remove = (client: NodeClient) => client.delete<{ readonly name: string; readonly version: number }>(path);
       const recursive = (prefix: string): string =>
         `To remove its files: ${this.commandText(`rm -r ${shellWord(prefix)}`, flags)}`;
-      const removed = await this.unlessDirectory(this.ask(flags, remove, false), args.name, flags, recursive);
+      const removal = group.ask(remove, { isRepeatable: false, timeoutMs });
+      const removed = await this.unlessDirectory(removal, args.name, flags, recursive);
       return this.show({ ...removed, ...finalField(listed) }, () =>
         query.erase ? 'Erased, with all its versions.' : `Removed, as version ${removed.version}.`,
       );
@@ -72,13 +75,14 @@ ${removedHint}`,
 }
 
 /** With `--json`, the list only adds a field. So it must not fail the removal, or delay it for long. */
-async function listFile(grp: DfsCommand, name: string, flags: GlobalFlags): Promise<readonly ListedFile[]> {
-  const list = async (given: GlobalFlags) => {
-    const { files } = await grp.ask(given, (client) => client.ask(dfsApi.ls, { prefix: name, limit: 1 }));
+async function listFile(grp: DfsCommand, group: GroupClient, name: string, timeoutMs: number) {
+  const send = (client: NodeClient) => client.ask(dfsApi.ls, { prefix: name, limit: 1 });
+  const list = async (ms: number): Promise<readonly ListedFile[]> => {
+    const { files } = await group.ask(send, { isRepeatable: true, timeoutMs: ms });
     return files.filter((file) => file.name === name);
   };
-  if (!grp.jsonEnabled()) return list(flags);
-  return list({ ...flags, timeout: Math.min(flags.timeout || Infinity, scriptListTimeoutMs) }).catch(() => []);
+  if (!grp.jsonEnabled()) return list(timeoutMs);
+  return list(Math.min(timeoutMs, scriptListTimeoutMs)).catch(() => []);
 }
 
 /** The warning for `--json`, which leaves stderr empty. */
