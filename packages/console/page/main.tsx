@@ -91,6 +91,10 @@ addEventListener('hashchange', () => {
 });
 effect(() => void openLab());
 effect(() => {
+  // `grp lab open` has no cluster to show at its bare address.
+  if (live.connection.value === 'none' && location.hash === '') location.replace('#/lab');
+});
+effect(() => {
   document.title =
     route.value.page === 'live'
       ? `grp · ${route.value.job ?? 'cluster'}`

@@ -41,6 +41,21 @@ describe.skipIf(noBrowser !== undefined)(`the raft playground in a browser${why}
     expect(await other.evaluate<number>('document.documentElement.scrollWidth')).toBe(1_024);
   });
 
+  test('the bare address opens the lab', async () => {
+    const page = await open(new URL(String(lab.document['url'])).origin);
+    await page.waitForURL(/#\/lab$/);
+    await expect.poll(() => page.title()).toBe('grp · lab · lessons');
+  });
+
+  test('on a phone, the button for the theme stays in the first row', async () => {
+    const page = await open(`${new URL(String(lab.document['url'])).origin}/#/`);
+    await page.locator('[data-connection=none]').waitFor();
+    for (const width of [320, 360, 390]) {
+      await page.setViewportSize({ width, height: 700 });
+      expect((await page.getByRole('button', { name: /theme/ }).boundingBox())?.y).toBeLessThan(20);
+    }
+  });
+
   test('other lessons lead to what breaks a promise, and take faults and sizes', async () => {
     const base = new URL(String(lab.document['url'])).origin;
     const page = await open(`${base}/#/lab/order?t=0`);
