@@ -4,7 +4,7 @@ const errorOf = defineErrors({
   DFS_NAME_INVALID: {
     kind: 'usage',
     message: '$file is not a valid file name: $problem.',
-    hint: 'A name has 1 to 1,024 bytes of UTF-8, such as logs/a.txt. It must not start with / or contain NUL, "." or "..".',
+    hint: 'A name has 1 to 1,024 bytes of UTF-8, such as logs/a.txt. It must not start with / or contain NUL, and no part of its path may be "." or "..".',
   },
   DFS_REQUEST_INVALID: { kind: 'usage', message: 'The request is invalid: $problem.' },
   DFS_NOT_FOUND: {

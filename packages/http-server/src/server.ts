@@ -73,7 +73,7 @@ const nameError = defineErrors({
   DFS_NAME_INVALID: {
     kind: 'usage',
     message: 'That is not a valid file name: it is not valid UTF-8, URL-encoded.',
-    hint: 'A name has 1 to 1,024 bytes of UTF-8, such as logs/a.txt. It must not start with / or contain NUL, "." or "..".',
+    hint: 'A name has 1 to 1,024 bytes of UTF-8, such as logs/a.txt. It must not start with / or contain NUL, and no part of its path may be "." or "..".',
   },
 });
 
