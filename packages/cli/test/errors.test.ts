@@ -21,6 +21,9 @@ describe('errors', () => {
     [['zzzzzz'], 2, 'CLI_UNKNOWN_COMMAND', 'grp help commands'],
     [['swim', 'members', 'n3'], 2, 'CLI_ARGUMENT', 'grp swim members --help'],
     [['swim', 'members', '--wacth'], 2, 'CLI_UNKNOWN_FLAG', '--watch'],
+    [['node', 'start', '--jion', 'a'], 2, 'CLI_UNKNOWN_FLAG', 'Did you mean --join?'],
+    [['node', 'start', '--join', 'a', 'b', '--name', 'c'], 2, 'CLI_ARGUMENT', '--join A,B'],
+    [['node', 'start', '--join', 'a', '--name', 'b', 'c'], 2, 'CLI_ARGUMENT', 'Add --help'],
     [['node', 'start', '--replica-id=3'], 2, 'CLI_UNKNOWN_FLAG', 'Use --name NAME.'],
     [['node', 'start', '--port', '7946'], 2, 'CLI_UNKNOWN_FLAG', 'Use --bind HOST:PORT.'],
     [['node', 'start', '-p', '7946'], 2, 'CLI_UNKNOWN_FLAG', 'Use --bind HOST:PORT.'],
@@ -89,5 +92,15 @@ describe('errors', () => {
     const { code, stdout } = await grp('--version');
     expect(code).toBe(0);
     expect(stdout).toMatch(/^@grp\/cli\/\d+\.\d+\.\d+/);
+  });
+});
+
+test.each([
+  ['http://a:7946', 'such as server1:7946'],
+  ['a b', 'with commas'],
+])('--join "%s" is refused with the right form', async (seed, advice) => {
+  expect(await grp('node', 'start', '--join', seed)).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining(advice),
   });
 });

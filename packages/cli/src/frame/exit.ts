@@ -64,7 +64,10 @@ interface ParserError extends Error {
   readonly oclif?: { readonly exit?: number };
   readonly flags?: readonly string[];
   readonly args?: readonly { readonly name: string }[];
-  readonly parse?: { readonly input?: { readonly flags?: Record<string, unknown> } };
+  readonly parse?: {
+    readonly input?: { readonly flags?: Record<string, { readonly delimiter?: string }> };
+    readonly output?: { readonly raw?: readonly { readonly flag?: string; readonly input: string }[] };
+  };
 }
 
 /** Converts any thrown value to an error with a code, a hint and an exit code. */
@@ -116,6 +119,7 @@ function parserError(error: ParserError): GrpError | undefined {
     case 'RequiredArgsError':
       return missingArguments(error);
     case 'UnexpectedArgsError':
+      return cliError('CLI_ARGUMENT', { context: { what: `${what}.` }, hint: listHint(error) });
     case 'ArgInvalidOptionError':
       return cliError('CLI_ARGUMENT', { context: { what: `${what}.` } });
     case 'FlagInvalidOptionError':
@@ -126,6 +130,15 @@ function parserError(error: ParserError): GrpError | undefined {
     default:
       return undefined;
   }
+}
+
+/** For `--join a b`: the surplus words directly follow a flag that takes a list. */
+function listHint({ args = [], parse }: ParserError): string | undefined {
+  const tokens = parse?.output?.raw ?? [];
+  const surplus = tokens.filter(({ flag }) => flag === undefined).slice(-args.length);
+  const { flag = '' } = tokens[tokens.findIndex((token) => token === surplus[0]) - 1] ?? {};
+  if (parse?.input?.flags?.[flag]?.delimiter !== ',') return undefined;
+  return `Separate several values with commas and no spaces: --${flag} A,B`;
 }
 
 function missingArguments({ args = [] }: ParserError): GrpError {

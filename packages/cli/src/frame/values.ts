@@ -6,14 +6,16 @@ import { cliError, valueError } from './errors.ts';
 
 /**
  * The candidate with the fewest different letters, if they are at most a third of its length. Two swapped neighbours
- * count once. Undefined: no candidate is similar enough.
+ * count once, and win a tie: `jion` means `join`, not `json`. Undefined: no candidate is similar enough.
  */
 export function nearest(text: string, candidates: readonly string[]): string | undefined {
+  const letters = (word: string): string => word.split('').toSorted().join('');
   let best: string | undefined;
   let least = Math.max(1, Math.floor(text.length / 3)) + 1;
   for (const candidate of candidates) {
     const distance = editDistance(text.toLowerCase(), candidate.toLowerCase());
-    if (distance < least) {
+    const winsTie = best !== undefined && distance === least && letters(candidate) === letters(text);
+    if (distance < least || winsTie) {
       least = distance;
       best = candidate;
     }

@@ -96,9 +96,15 @@ function checkSeeds(seeds: readonly string[]): readonly string[] {
     throw invalidOption('join', 'it must be an array of host:port');
   for (const seed of seeds) {
     if (typeof seed !== 'string') throw invalidOption('join', `it has a value of the type ${typeof seed}`);
-    if (!isSeed(seed)) throw invalidOption('join', `${JSON.stringify(seed)} is not host:port`);
+    if (!isSeed(seed)) throw invalidOption('join', `${JSON.stringify(seed)} is not host:port. ${seedAdvice(seed)}`);
   }
   return [...seeds];
+}
+
+function seedAdvice(seed: string): string {
+  return seed.includes('://')
+    ? 'Write no URL, but the host and base port of a member, such as server1:7946'
+    : 'Write server1, 10.0.0.1:7946 or [::1]:7946, and separate several with commas';
 }
 
 function checkExpect({ expect = 1 }: HostOptions, roles: readonly Role[], cluster: readonly ClusterServer[]): void {
