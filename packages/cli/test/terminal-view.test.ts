@@ -257,6 +257,45 @@ describe('the view', () => {
     expect(node.clock.pendingCount).toBe(0);
   });
 
+  test('says that its data is new, also if it creates a group later', () => {
+    const { view, follow, news, clock } = openView();
+    for (const group of ['chat', 'kv']) view.log('info', 'raft.begins-empty', { group });
+    follow();
+    view.log('info', 'raft.begins-empty', { group: 'dfs-meta' });
+    clock.advanceSync(1_000);
+    expect(news().map((line) => line.split('.')[0])).toEqual([
+      'a is ready',
+      'The data of chat and kv is new',
+      'The data of dfs-meta is new',
+    ]);
+  });
+
+  test.each([
+    [['swim', 'chat', 'kv'], 'other-group', ['']],
+    [['chat', 'kv', 'dfs'], 'other-group', [' --group chat', ' --group kv']],
+    [['chat', 'kv'], 'superseded', [' --group chat', ' --group kv']],
+  ])('gives one command only if all groups are foreign: %j, %s', (roles, cause, endings) => {
+    const setAside = 'grp node set-aside --data-dir /data';
+    const notReady = ['chat', 'kv'].map((role) => {
+      const command = `${setAside} --group ${role}`;
+      return { role, code: cause, cause, reason: `run: ${command}`, command };
+    });
+    const node = openView(statusOf('127.0.0.1:7946', { ready: false, roles, notReady, disk: { folder: '/data' } }));
+    node.follow();
+    for (const { role, reason } of notReady)
+      node.view.log('error', 'raft.other-group', { group: role, node: 'b', hint: reason });
+    node.clock.advanceSync(10_000);
+    expect(node.texts.join('\n').match(/grp node set-aside.*/g)).toEqual(endings.map((end) => setAside + end));
+  });
+
+  test('gives the advice for a refused node once for all its groups', () => {
+    const { view, follow, texts } = openView();
+    follow();
+    for (const node of ['b', 'c'])
+      for (const group of ['chat', 'kv']) view.log('warn', 'raft.other-group', { group, node, hint: 'Stop it.' });
+    expect(texts.slice(1).map((text) => text.endsWith('Stop it.'))).toEqual([true, false, true, false]);
+  });
+
   test('holds back at most 20 warnings for its block, and loses none if the node does not start', () => {
     const { view, news } = openView();
     for (let count = 0; count < 20; count++) view.log('warn', 'node.limit');

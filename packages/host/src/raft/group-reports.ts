@@ -143,7 +143,7 @@ export function foreignServerWatch(group: string, dataDir: string, logger: Logge
     for (const server of foreignServers.filter((one) => !reported.has(keyOf(one)))) {
       const hint =
         refusal ??
-        `Its data directory has another Raft group ${group} than ${dataDir}, so it is refused. It ${mayHoldWrites}. To let it join, stop it, and run there: ${setAsideCommand(group, 'DIR')}`;
+        `Its data directory has another Raft group ${group} than ${dataDir}, so it is refused. It ${mayHoldWrites}. To let it join, stop it, and run this there, without --group if it has only run alone: ${setAsideCommand(group, 'DIR')}`;
       logger.log(refusal === undefined ? 'warn' : 'error', 'raft.other-group', { group, node: server.node, hint });
     }
     reported = new Set(foreignServers.map(keyOf));

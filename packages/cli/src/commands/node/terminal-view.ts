@@ -1,8 +1,9 @@
 // What `grp node start` shows in a terminal instead of its log: the first screen, then members, leaders and warnings.
-import { isRecord, type Cancel, type Clock, type LogFields, type LogLevel } from '@grp/core';
+import { isRecord, listText, shellWord, type Cancel, type Clock, type LogFields, type LogLevel } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
 import type { HostEvent } from '@grp/host';
 import type { NodeStatus } from '@grp/node';
+import { invocation } from '../../frame/errors.ts';
 import { wrapAdvice } from '../../frame/output.ts';
 import { firstScreen, type Page, type ScreenMember, type ScreenStatus, type Start } from './first-screen.ts';
 import { isOwnEvent, logText, safe, warningText } from './log-text.ts';
@@ -17,9 +18,11 @@ import {
   type MemberNews,
 } from './member-news.ts';
 
+type ViewedStatus = ScreenStatus & Pick<NodeStatus, 'notReady'>;
+
 /** The parts of a node that the view reads. */
 export interface ViewedNode {
-  status(): ScreenStatus & Pick<NodeStatus, 'notReady'>;
+  status(): ViewedStatus;
   on(listener: (event: HostEvent) => void): Cancel;
   readonly swim: { members(): readonly (ScreenMember & { readonly status: string })[] } | undefined;
 }
@@ -59,6 +62,10 @@ export class TerminalView {
   /** Warnings of the start, which follow the first screen. */
   readonly #held: string[] = [];
   readonly #members = noMembers();
+  /** The Raft groups that this node has created, until a line names them. */
+  readonly #newGroups: string[] = [];
+  /** The last node that has another Raft group. Its further groups need no advice of their own. */
+  #refusedNode: unknown;
   #name = '';
   /** With the membership, its events stand for those of the multicast group and of the Raft groups. */
   #hasSwim = false;
@@ -97,11 +104,24 @@ export class TerminalView {
   log(level: LogLevel, event: string, fields: LogFields = {}): void {
     if (event === 'node.stopped' && this.#phase === 'stopping') return this.#line(`${this.#name} has stopped.`);
     this.#showNews([...trackerNews(event, fields), ...(this.#hasSwim ? [] : serverNews(event, fields))]);
+    if (event === 'raft.begins-empty') this.#newGroups.push(safe(fields['group']));
     if (level === 'debug' || (level === 'info' && isOwnEvent(event)) || repeatedEvents.test(event)) return;
     // While the node is not ready, it has said what it waits for.
     if (event === 'gms.stalled' && (this.#phase === 'starting' || this.#reported.length > 0)) return;
     if (event === 'node.join-failed' && this.#reported.length > 0) return;
+    if (event === 'raft.other-group') return this.#onOtherGroup(level, event, fields);
 
+    this.#showLogged(level, event, fields);
+  }
+
+  #onOtherGroup(level: keyof typeof toneOf, event: string, fields: LogFields): void {
+    if (level === 'error') return; // this node is not ready, with the same text as its reason
+
+    this.#showLogged(level, event, fields['node'] === this.#refusedNode ? { ...fields, hint: '' } : fields);
+    this.#refusedNode = fields['node'];
+  }
+
+  #showLogged(level: keyof typeof toneOf, event: string, fields: LogFields): void {
     const label = { info: '', warn: 'Warning: ', error: 'Error: ' }[level];
     const text = this.#stamped(label + (level === 'info' ? logText : warningText)(event, fields), toneOf[level]);
 
@@ -128,6 +148,7 @@ export class TerminalView {
       return;
     }
 
+    this.#reportNewGroups();
     const now = this.#options.clock.now();
     const isReported = String(status.notReady.map(keyOf)) === String(this.#reported);
     this.#changedAt = isReported ? undefined : (this.#changedAt ?? now);
@@ -137,20 +158,28 @@ export class TerminalView {
     if (status.ready) this.#line(`${this.#name} is ready.`, 'green');
   }
 
-  #showFirst(node: ViewedNode, status: ReturnType<ViewedNode['status']>): void {
+  #showFirst(node: ViewedNode, status: ViewedStatus): void {
     const { start, page, print } = this.#options;
     const living = node.swim?.members().filter((one) => one.status === 'alive' || one.status === 'suspect');
     print(firstScreen(status, living ?? groupMembers(this.#members), start, page()));
     this.#phase = 'shown';
 
     this.#release();
+    this.#reportNewGroups();
     for (const text of this.#servers.values()) this.#line(text);
     for (const [group, leader] of this.#leaders) this.#reportLeader(group, leader);
     this.#reportReasons(status);
   }
 
+  #reportNewGroups(): void {
+    if (this.#newGroups.length === 0) return;
+    const groups = listText(this.#newGroups.splice(0));
+    this.#line(`The data of ${groups} is new. If you expected data, check --data-dir and --join.`, 'yellow');
+  }
+
   /** Names the new reasons. Roles with the same one share a line. */
-  #reportReasons({ notReady }: Pick<NodeStatus, 'notReady'>): void {
+  #reportReasons(status: ViewedStatus): void {
+    const notReady = withJointAdvice(status);
     const news = notReady.filter((one) => !this.#reported.includes(keyOf(one)));
     this.#reported = notReady.map(keyOf);
     for (const reason of new Set(news.map((one) => one.reason))) {
@@ -216,7 +245,23 @@ export class TerminalView {
   }
 }
 
+const rolesWithoutRaft: readonly string[] = ['swim', 'gms', 'tracker'];
+
+/**
+ * A node that first ran without `--join` has created all its Raft groups, so one command sets them aside. If any group may
+ * belong to the cluster, each reason keeps its own command.
+ */
+function withJointAdvice({ notReady, roles, disk }: ViewedStatus): NodeStatus['notReady'] {
+  const foreign = notReady.filter((one) => 'cause' in one && one.cause === 'other-group' && 'command' in one);
+  const areAll = roles.every((role) => rolesWithoutRaft.includes(role) || foreign.some((one) => one.role === role));
+  if (!areAll || foreign.length < 2 || disk?.folder === undefined) return notReady;
+
+  const command = `${invocation()} node set-aside --data-dir ${shellWord(disk.folder)}`;
+  const reason = `its data belongs to another cluster, as after a first start without --join. If you have stored something here, the other nodes lack it, and "node status" has the details. To join them, stop this node, run this command, which deletes nothing, and start it with --join: ${command}`;
+  return notReady.map((one) => (foreign.includes(one) ? { ...one, reason } : one));
+}
+
 /** The text of a reason may have counters, so it is not compared. */
-function keyOf({ role, code }: NodeStatus['notReady'][number]): string {
-  return `${role} ${code}`;
+function keyOf(one: NodeStatus['notReady'][number]): string {
+  return `${one.role} ${one.code} ${'command' in one}`;
 }
