@@ -133,7 +133,7 @@ test.skipIf(python === undefined)(
     const slip = inTerminal(['chat', 'watch', 'genral', '--talk', ...where]);
     await slip.sees(/does not exist.*public[^]*genral> /);
     slip.type('/quit\r');
-    for (const words of ['send genral again', 'join plan', 'invite plns'])
+    for (const words of ['send genral again', 'send tae hello --json', 'join plan', 'invite plns'])
       expect((await grp('chat', ...words.split(' '), ...where)).stderr).toContain('is new and public');
 
     const secret = String((await grp('chat', 'create-account', 'bob', '--json', ...where)).lines[0]?.['password']);
@@ -235,3 +235,14 @@ test('without a tracker, the messenger says how to start one', async () => {
     /^grp: No tracker responds .*\n {2}Start one with "grp node start --role tracker"/,
   );
 });
+
+test.skipIf(python === undefined)(
+  '"cluster up" suggests commands that work for its roles and flags',
+  async () => {
+    const where = ['--base-port', '0', '--dir', await temporaryFolder()];
+    const up = inTerminal(['cluster', 'up', '-n', '1', '--role', 'chat', '--chat-invited-only', ...where]);
+    await up.sees(/In another terminal: .*cluster status/);
+    expect(up.screen()).toContain('chat create-account NAME');
+  },
+  180_000,
+);

@@ -1,6 +1,6 @@
 // What the chat commands have in common: they find the servers and the login, and print messages.
 import type { ChatClient, ChatMessage } from '@grp/chat';
-import { GrpError, sanitizeText, formatAddress, parseAddress } from '@grp/core';
+import { GrpError, sanitizeText, formatAddress, parseAddress, shellWord } from '@grp/core';
 import { isLoopback } from '@grp/core/edge';
 import type { Interfaces } from '@oclif/core';
 import { findLogin, keepLearnt, loggedInNames, type Login } from './logins.ts';
@@ -10,7 +10,7 @@ import { readTls } from '../../client/tls.ts';
 import { withWaitingNote } from '../../client/waiting.ts';
 import { isAlive, readRunningState, type ClusterNode } from '../cluster/state.ts';
 import { dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
-import { cliError } from '../../frame/errors.ts';
+import { cliError, invocation } from '../../frame/errors.ts';
 import { list, text, verbatim } from '../../frame/flags.ts';
 import { readTextFile } from '../../frame/input.ts';
 import { neededLevel } from '../../frame/level-rise.ts';
@@ -189,9 +189,35 @@ export async function learntServers(client: ChatClient): Promise<readonly string
   return servers.length === 0 ? undefined : servers;
 }
 
-/** Tells a person that a command has created a room, because its name may be a slip. */
-export function newRoomText(room: string): string {
-  return `The room ${sanitizeText(room)} is new and public: everybody with an account can read it.`;
+/** These flags decide which chat a command reaches, and as whom. */
+const reachFlags = [
+  'servers',
+  'cluster-config',
+  'node',
+  'dir',
+  'as',
+  'token-file',
+  'tls-ca',
+  'tls-cert',
+  'tls-key',
+] as const;
+
+/** A chat command to suggest. It reaches the same chat as the command with these flags. */
+export function suggestedCommand(words: string, flags: Partial<ChatFlagValues>): string {
+  const same = reachFlags.flatMap((flag) =>
+    flags[flag] === undefined ? [] : `--${flag} ${shellWord(String(flags[flag]))}`,
+  );
+  return sanitizeText([invocation(), 'chat', words, ...same].join(' '), { lengthMax: 4_096 });
+}
+
+/** Prints also with `--json`, because no words may become public or get lost in silence. */
+export function warn(line: string): void {
+  process.stderr.write(`${line}\n`);
+}
+
+/** Says that a command has created a room, because its name may be a slip. */
+export function warnOfNewRoom(room: string): void {
+  warn(`The room ${sanitizeText(room)} is new and public: everybody with an account can read it.`);
 }
 
 /** Servers up to 0.4.0 do not say it. */

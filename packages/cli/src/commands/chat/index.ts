@@ -17,9 +17,10 @@ import {
   learntServers,
   messageFields,
   messageText,
-  newRoomText,
   sessionFlags,
+  suggestedCommand,
   timeoutMsDefault,
+  warnOfNewRoom,
 } from './base.ts';
 import { findLogin, forgetLogins, keepLogins } from './logins.ts';
 import { roomCommands } from './rooms.ts';
@@ -204,20 +205,14 @@ export const chatCommands = {
           await client.login(args.name, password);
           await client.join('', { invitation }).finally(() => client.logout());
         } catch (cause) {
-          this.say(`${sanitizeText((cause as Error).message)} To enter the room after the login: grp chat join LINK`);
+          this.say(
+            `${sanitizeText((cause as Error).message)} To enter the room after the login: ${suggestedCommand('join LINK', flags)}`,
+          );
         }
       });
-      const where = {
-        servers: flags.servers?.join(','),
-        'cluster-config': flags['cluster-config'],
-        node: flags.node,
-        dir: flags.dir,
-      };
-      const again = Object.entries(where).map(([flag, value]) => (value === undefined ? '' : ` --${flag} ${value}`));
-      return this.show(document('grp.chat.register/1', { name: args.name }), () =>
-        sanitizeText(`${args.name} is registered. Log in next: grp chat login ${args.name}${again.join('')}`, {
-          lengthMax: 4_096,
-        }),
+      return this.show(
+        document('grp.chat.register/1', { name: args.name }),
+        () => `${sanitizeText(args.name)} is registered. Log in next: ${suggestedCommand(`login ${args.name}`, flags)}`,
       );
     },
   }),
@@ -350,7 +345,7 @@ export const chatCommands = {
       );
       if (!keysEnded)
         this.say(
-          `If @${sanitizeText(name)} has S3 keys, check with "grp dfs keys" that they have ended; "grp dfs revoke" ends one.`,
+          `If the cluster stores files and @${sanitizeText(name)} has S3 keys, check with "grp dfs keys" that they have ended; "grp dfs revoke" ends one.`,
         );
       if (invitationCount > 0) this.say(openLinksText(name, { invitations, invitationCount }));
       return this.show(
@@ -440,8 +435,8 @@ Exit code 7: no majority within --timeout (10s). Exit code 5: no server responde
         for await (const text of typed === '-' ? pipedTexts() : [typed]) {
           const message = await client.send(args.room, text);
           sent.push(message);
-          if (sent.length > 1 || this.jsonEnabled() || args.room.startsWith('@')) continue;
-          if (await hasCreatedRoom(client, message)) this.say(newRoomText(args.room));
+          if (sent.length > 1 || args.room.startsWith('@')) continue;
+          if (await hasCreatedRoom(client, message)) warnOfNewRoom(args.room);
           else if (message.sequence === 1)
             this.say(`The room ${sanitizeText(args.room)} is new: this is its first message.`);
         }
@@ -513,7 +508,7 @@ With --local, the server in --node responds from its own replica. This works wit
       const token = await this.withChat(flags, async (client) => {
         const isNew = await isMissingRoom(client, room);
         const invitation = await client.invite(room, expiresAt);
-        if (isNew) this.say(newRoomText(room));
+        if (isNew) warnOfNewRoom(room);
         // Otherwise, the first guest would own a new room, and could delete it.
         if ((await client.describeRoom(room)).members.length === 0) await client.join(room);
         return invitation;

@@ -6,7 +6,7 @@ import {
   isMissingRoom,
   messageFields,
   messageText,
-  newRoomText,
+  warnOfNewRoom,
   sessionFlags,
   timeoutMsDefault,
 } from './base.ts';
@@ -88,7 +88,7 @@ export const roomCommands = {
         const { room: wanted } = invitation === undefined ? args : await client.findInvitation(invitation);
         const isNew = invitation === undefined && (await isMissingRoom(client, wanted));
         await client.join(wanted, { invitation });
-        if (isNew) this.say(newRoomText(wanted));
+        if (isNew) warnOfNewRoom(wanted);
         return wanted;
       });
       return this.show(document('grp.chat.join/1', { room }), () => `${sanitizeText(room)} is one of your rooms.`);

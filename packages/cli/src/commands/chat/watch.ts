@@ -8,7 +8,15 @@ import { argument, toggle, whole } from '../../frame/flags.ts';
 import { pipedLines } from '../../frame/input.ts';
 import { openLineEditor, type LineEditor } from '../../frame/line-editor.ts';
 import { outputClosed } from '../../frame/pipes.ts';
-import { ChatCommand, isMissingRoom, messageFields, messageText, sessionFlags } from './base.ts';
+import {
+  ChatCommand,
+  isMissingRoom,
+  messageFields,
+  messageText,
+  sessionFlags,
+  suggestedCommand,
+  warn,
+} from './base.ts';
 
 const pauseMs = 1_000;
 const timeoutMs = 1_000;
@@ -49,6 +57,8 @@ interface Talk {
   readonly pin: () => Promise<string | undefined>;
   /** The room is gone. */
   readonly onGone: (cause: unknown) => void;
+  /** The whole line of another command for this chat. */
+  readonly suggest: (words: string) => string;
   /** Ends the talk. */
   readonly signal: AbortSignal;
   /** Gets the report about a line that was not sent. The next ones are still sent. */
@@ -89,15 +99,18 @@ const leavingLines: readonly string[] = ['/quit', '/exit', '!q'];
 const helpText = `/help   shows this list
 /quit   leaves, as do /exit, !q and Ctrl-D
 //TEXT  sends /TEXT
-To write to one person, leave and run: grp chat watch @NAME --talk`;
+To write to one person, leave and run:`;
 
 /** What a typed line means: a text to send, a note for the person, or the end. */
-function parseTyped(line: string): { readonly text: string } | { readonly note: string } | 'end' {
+function parseTyped(
+  line: string,
+  suggest: Talk['suggest'],
+): { readonly text: string } | { readonly note: string } | 'end' {
   const trimmed = line.trim();
   if (leavingLines.includes(trimmed)) return 'end';
   if (!trimmed.startsWith('/')) return { text: line };
   if (trimmed.startsWith('//')) return { text: line.replace('/', '') };
-  if (trimmed === '/help') return { note: helpText };
+  if (trimmed === '/help') return { note: `${helpText} ${suggest('watch @NAME --talk')}` };
   return { note: `Unknown command. /help lists the commands, and // writes a slash.\nNot sent: ${shownLine(line)}` };
 }
 
@@ -115,7 +128,7 @@ function talkTyped(talk: Omit<Talk, 'onRefused'>, output: NodeJS.WriteStream, on
     stays: () => output !== process.stdout,
     async onLine(text, { isPasted }) {
       if (talk.signal.aborted) return editor.print(`Not sent: ${shownLine(text)}`);
-      const entered = isPasted ? { text } : parseTyped(text);
+      const entered = isPasted ? { text } : parseTyped(text, talk.suggest);
       if (entered === 'end') return onEnd();
       if ('note' in entered) return editor.print(entered.note);
 
@@ -135,14 +148,17 @@ function talkTyped(talk: Omit<Talk, 'onRefused'>, output: NodeJS.WriteStream, on
 const directCheckMs = 5_000;
 
 /** Says who else has written to the person, until the talk ends. */
-async function announceDirect({ client, room, signal }: Omit<Talk, 'onRefused'>, editor: LineEditor): Promise<void> {
+async function announceDirect(
+  { client, room, signal, suggest }: Omit<Talk, 'onRefused'>,
+  editor: LineEditor,
+): Promise<void> {
   const announced = new Map<string, number>();
   while (!signal.aborted) {
     // The watch reports lasting errors.
     for (const { name, unread, lastSequence: last } of await client.unread({ signal }).catch(() => [])) {
       if (!name.startsWith('@') || name.toLowerCase() === room.toLowerCase() || announced.get(name) === last) continue;
       announced.set(name, last);
-      editor.print(sanitizeText(`${unread} unread from ${name.slice(1)}. To read: grp chat history ${name}`));
+      editor.print(`${unread} unread from ${sanitizeText(name.slice(1))}. To read: ${suggest(`history ${name}`)}`);
     }
     await sleep(directCheckMs, undefined, { signal }).catch(() => {});
   }
@@ -200,6 +216,7 @@ export const ChatWatch = command(ChatCommand, {
   },
   async run({ args, flags }) {
     const { signal } = this.armSignals();
+    const suggest = (words: string): string => suggestedCommand(words, flags);
     await this.withChat(flags, async (client, name) => {
       const pin = pinRoom(client, args.room);
       const incarnation = flags.talk || process.stdout.isTTY ? await pin() : undefined;
@@ -210,16 +227,10 @@ export const ChatWatch = command(ChatCommand, {
 
       const leaving = process.stdin.isTTY ? ' /quit or Ctrl-D leaves. /help lists the commands.' : '';
       if (flags.talk) this.say(`You write as ${sanitizeText(name)}.${leaving}`);
-      if (flags.talk && incarnation === undefined && (await isMissingRoom(client, args.room))) {
-        const warning = `The room ${sanitizeText(args.room)} does not exist. If your message creates it, it is public.`;
-        // A person who types must see it, also with --json.
-        if (process.stdin.isTTY) process.stderr.write(`${warning}\n`);
-        else this.say(warning);
-      }
+      if (flags.talk && incarnation === undefined && (await isMissingRoom(client, args.room)))
+        warn(`The room ${sanitizeText(args.room)} does not exist. If your message creates it, it is public.`);
       if (skipped > 0)
-        this.say(
-          `For earlier unread messages: grp chat history ${sanitizeText(args.room)} --from ${after - skipped + 1}`,
-        );
+        this.say(`For earlier unread messages: ${suggest(`history ${args.room} --from ${after - skipped + 1}`)}`);
 
       const mark = readMark(client, args.room);
       const over = new AbortController();
@@ -229,12 +240,12 @@ export const ChatWatch = command(ChatCommand, {
         problem = cause;
         over.abort();
       };
-      const talk = { client, room: args.room, pin, signal: either, onGone: fail };
+      const talk = { client, room: args.room, pin, signal: either, onGone: fail, suggest };
       const screen = process.stdout.isTTY && !this.jsonEnabled() ? process.stdout : process.stderr;
       const editor = flags.talk && process.stdin.isTTY ? talkTyped(talk, screen, () => over.abort()) : undefined;
       if (editor !== undefined) void announceDirect(talk, editor);
       else if (flags.talk)
-        talkPiped({ ...talk, onRefused: (text) => this.say(text) })
+        talkPiped({ ...talk, onRefused: warn })
           .then(() => outputClosed)
           .then(() => over.abort(), fail);
 

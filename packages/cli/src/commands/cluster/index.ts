@@ -150,8 +150,9 @@ Logs, data and recordings are in --dir. "lab replay" and "lab export" read the r
       progress.close();
       if (this.jsonEnabled()) this.emit(up);
       else {
+        const isByInvitation = 'chat-invited-only' in flags && flags['chat-invited-only'] === true;
         this.print(clusterText(up, this.terminal));
-        this.print(`\n${await pagesText(up, dirHint(flags))}`);
+        this.print(`\n${pagesText(up, dirHint(flags), isByInvitation)}`);
       }
       const absent = await absentVoters(dir, up.nodes);
       if (absent !== undefined)
@@ -171,7 +172,7 @@ Logs, data and recordings are in --dir. "lab replay" and "lab export" read the r
 });
 
 /** The addresses of the console, of the web page, and for S3 clients. */
-async function pagesText({ nodes }: ClusterDocument, hint: string): Promise<string> {
+function pagesText({ nodes }: ClusterDocument, hint: string, isByInvitation: boolean): string {
   const [first] = nodes;
   if (first === undefined) return '';
   const isBuilt = existsSync(join(consoleFolder(), 'index.html'));
@@ -182,7 +183,7 @@ async function pagesText({ nodes }: ClusterDocument, hint: string): Promise<stri
   if (web !== undefined && isBuilt)
     lines.push(
       `${chat}: http://127.0.0.1:${web}/`,
-      `  Make an account first: ${invocation()} chat register NAME${hint}`,
+      `  Make an account first: ${invocation()} chat ${isByInvitation ? 'create-account' : 'register'} NAME${hint}`,
     );
   if (s3 !== undefined)
     lines.push(`S3 clients: http://127.0.0.1:${s3}`, `  Make a key first: ${invocation()} dfs key NAME${hint}`);
@@ -191,7 +192,10 @@ async function pagesText({ nodes }: ClusterDocument, hint: string): Promise<stri
 
 /** Watches the cluster. Reports nodes that end by themselves, and stops all nodes when it is interrupted. */
 async function attend(grp: GrpCommand, dir: string, { signal }: Interruption, hint: string): Promise<void> {
-  grp.say(`Up. Ctrl-C stops it. In another terminal: ${invocation()} swim members --watch${hint}`);
+  const hasSwim = (await requireState(dir)).nodes.every(({ roles }) => roles.includes('swim'));
+  const next = hasSwim ? 'swim members --watch' : 'cluster status';
+  grp.say(`Up. Ctrl-C stops it. In another terminal: ${invocation()} ${next}${hint}`);
+
   const reported = new Set<number>();
   while (!signal.aborted) {
     const { nodes } = await requireState(dir);
