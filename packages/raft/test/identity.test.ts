@@ -3,6 +3,7 @@ import assert from 'node:assert';
 import { judgeGroup } from '@grp/core/judgement';
 import { createWorld } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
+import { successorOf } from '../src/managed/group/copies.ts';
 import type { GroupFacts, GroupId, Verdict } from '../src/managed/group/facts.ts';
 import { admits, mustStartOver, nextGroupId, rivalOf, foreignServersOf } from '../src/managed/group/identity.ts';
 import { nextSteps } from '../src/managed/group/leader.ts';
@@ -77,6 +78,16 @@ function machineOf(given: Given): ManagerMachine {
 const stateOf = (given: Given) => machineOf(given).state;
 
 describe('a server', () => {
+  test('that got the only vote from its leader is no copy, unlike one that never followed it', () => {
+    const peers = { b: { leader: 'b', voters: ['a', 'b'], lastIndex: 5 } };
+    const alone = { voters: ['a'], learners: ['b'], lastIndex: 7 };
+    const heir = machineOf({ voters: ['a', 'b'], status: { role: 'follower', leader: 'b' }, peers });
+    heir.step([{ type: 'glanced', status: statusOf(alone) }], 1);
+
+    expect(successorOf(heir.state)).toBeUndefined();
+    expect(successorOf(stateOf({ ...alone, peers }))?.node).toBe('b');
+  });
+
   test('that is the only voter admits only its learners, also from a release without ids', () => {
     const state = stateOf({ voters: ['a'], learners: ['b'] });
     expect(admits(state, 'b', '')).toBe(true);

@@ -204,6 +204,7 @@ function observe(state: GroupState, status: RaftStatus | undefined): void {
   if (before !== undefined && status !== undefined && before.configuration !== status.configuration)
     noteDropped(state, before, status);
   if (status?.leader !== undefined) state.ledAt = state.now;
+  if (status?.leader !== undefined && status.leader !== status.id) state.followed = status.leader;
   // A leader sends only to servers of the group, so this server was added again, or the verdict was outdated.
   if (status?.leader !== undefined && hasServer(state, status.id)) state.isRemoved = false;
   if (status?.leader !== before?.leader || status?.isCaughtUp !== before?.isCaughtUp) notifyPeers(state, needsProgress);

@@ -192,6 +192,8 @@ export interface GroupState {
   leavingSince: Millis | undefined;
   /** The last time at which this server knew a leader. */
   ledAt: Millis;
+  /** The last other leader that this server has followed since its process started. */
+  followed?: ServerId;
   /** Whether this server may serve although it has not heard all its contacts: see `isChecking`. */
   hasChecked: boolean;
   /** When the log was first seen open. */
