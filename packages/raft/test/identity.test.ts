@@ -80,12 +80,16 @@ const stateOf = (given: Given) => machineOf(given).state;
 describe('a server', () => {
   test('that got the only vote from its leader is no copy, unlike one that never followed it', () => {
     const peers = { b: { leader: 'b', voters: ['a', 'b'], lastIndex: 5 } };
-    const alone = { voters: ['a'], learners: ['b'], lastIndex: 7 };
+    const alone = { voters: ['a'], learners: ['b'], lastIndex: 7, status: { configurationIndex: 6 } };
     const heir = machineOf({ voters: ['a', 'b'], status: { role: 'follower', leader: 'b' }, peers });
     heir.step([{ type: 'glanced', status: statusOf(alone) }], 1);
 
     expect(successorOf(heir.state)).toBeUndefined();
     expect(successorOf(stateOf({ ...alone, peers }))?.node).toBe('b');
+
+    // Here, b got its second voter after the handover.
+    heir.step([{ type: 'glanced', status: statusOf({ ...alone, status: { configurationIndex: 4 } }) }], 2);
+    expect(successorOf(heir.state)?.node).toBe('b');
   });
 
   test('that is the only voter admits only its learners, also from a release without ids', () => {

@@ -69,8 +69,8 @@ export function successorOf(state: GroupState): PeerFacts | undefined {
   return knownPeers(state).find(({ reach, facts: { view } }) => {
     if (reach !== 'answers' || !hasSameGroup(state, view) || (view.leader ?? status.id) === status.id) return false;
     // A leader that hands this server the only vote has two voters for a moment, and its last facts may be from then.
-    const hasGrown = view.voters.length > 1 && view.leader !== state.followed;
-    return hasGrown || view.lastIndex > status.lastIndex;
+    if (view.leader === state.followed && view.lastIndex <= status.configurationIndex) return false;
+    return view.voters.length > 1 || view.lastIndex > status.lastIndex;
   })?.facts;
 }
 
