@@ -32,7 +32,7 @@ export function removeCommand(verb: string, summary: string) {
     summary,
     hidden: verb === 'delete',
     description: `For an hour (default), you can read older versions with --version, and undo this with "dfs restore-version". Then they are deleted, unless their bucket has versioning.
-There is no undo for a file that keeps only one version, such as an S3 object in a bucket without versioning. The command says so first. With --json, its result has removalIsFinal, which "dfs ls --json" shows beforehand.
+There is no undo for a file that keeps only one version, such as an S3 object in a bucket without versioning. The command says so first. With --json, its result has removalIsFinal, which "dfs ls --json" shows beforehand. The field can be missing although there is no undo: if the lookup of a single file fails or takes over 5s, the command still removes it.
 With -r, removes each file below a directory in this way. It asks first; a script needs --yes. Exit code 1: you declined, or some files changed meanwhile, and stay.
 ${removedHint}`,
     examples: {
