@@ -8,33 +8,11 @@ export interface MeantDifference {
   readonly why: string;
 }
 
-const countsRefusals = 'It counts the refusals of a loop. They wait for a turn of the event loop, not for the clock.';
-
 /** The tests of the last release that may fail. They run all the same, and one that passes must leave this list. */
 export const meantDifferences: readonly MeantDifference[] = [
   {
     file: 'cli/test/oldest-node.e2e.test.ts',
     title: 'on Node 20.19.0 every entry of every package can be imported, without a warning',
     why: "It reads the exports in the release's manifests, which this check removes. Today's test imports all entries.",
-  },
-  {
-    file: 'kv/test/in-a-service.test.ts',
-    title: 'close is not starved by a leader that repeats put without a pause',
-    why: countsRefusals,
-  },
-  {
-    file: 'kv/test/in-a-service.test.ts',
-    title: 'close is not starved by a leader that repeats observe without a pause',
-    why: countsRefusals,
-  },
-  {
-    file: 'kv/test/in-a-service.test.ts',
-    title: 'close is not starved by a leader that repeats election.observe without a pause',
-    why: countsRefusals,
-  },
-  {
-    file: 'node/test/web.e2e.test.ts',
-    title: 'the files of a missing room are closed, also to whoever takes its name',
-    why: 'Its chat was never restored, so it cannot have lost a private room. Such files are readable, as in 0.4.0.',
   },
 ];

@@ -24,6 +24,7 @@ export const releaseLevels: Readonly<Record<string, number>> = {
   a8d621eb: 5,
   '475ed8a7': 6,
   da865171: 6,
+  f2e26798: 6,
   today: 6,
 };
 
