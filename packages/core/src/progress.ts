@@ -1,8 +1,6 @@
 // Tells a slow line from a silent peer: a peer is not silent while the awaited message, or one before it, advances.
 import type { Cancel, Clock, Millis } from './ports.ts';
 
-/** Fewer bytes per ms are a trickle, which counts as silence: 32 kbit/s. On an encrypted stream, bytes count twice. */
-const rateMin = 4;
 /** The shortest time between two reports about one message. */
 const reportEveryMs: Millis = 40;
 const patienceMsMax: Millis = 1_500;
@@ -22,18 +20,65 @@ export function stillMoving(server: string): string {
   return `the time was over while data was still moving to or from ${server}`;
 }
 
-/** Watches the bytes of one long message at a time. */
-export class Arrival {
-  #reportedAt: Millis | undefined;
-  #bytesSince = 0;
+/** What counts as progress since the last report. Less is a trickle, which counts as silence. */
+export interface ProgressRule {
+  readonly bytesMin: number;
+  readonly bytesPerMsMin: number;
+  /** The time between two reports grows from the first of these to the second, while the message arrives. */
+  readonly reportMsMin: Millis;
+  readonly reportMsMax: Millis;
+}
 
-  /** More bytes have arrived. True: there is progress to report. The beginning of a message counts as progress. */
+/** 32 kbit/s. On an encrypted stream, bytes count twice. */
+const usualRule: ProgressRule = {
+  bytesMin: 0,
+  bytesPerMsMin: 4,
+  reportMsMin: reportEveryMs,
+  reportMsMax: reportEveryMs,
+};
+/** A longer gap between bytes is a pause or an outage, and says nothing about the line. */
+const gapMsMax: Millis = 250;
+
+/** The meter of progress for all protocols. It watches the bytes of one long message at a time. */
+export class Arrival {
+  readonly #rule: ProgressRule;
+  #reportedAt: Millis | undefined;
+  #heardAt: Millis = 0;
+  #bytesSince = 0;
+  #flowingMs: Millis = 0;
+
+  constructor(rule: ProgressRule = usualRule) {
+    this.#rule = rule;
+  }
+
+  /** For how long the bytes of this message have kept coming. */
+  get flowingMs(): Millis {
+    return this.#flowingMs;
+  }
+
+  /** Measures from now on. Without this call, the first bytes begin a message, and count as progress. */
+  begin(now: Millis): void {
+    this.#reportedAt = now;
+    this.#heardAt = now;
+    this.#bytesSince = 0;
+    this.#flowingMs = 0;
+  }
+
+  /** More bytes have arrived. True: there is progress to report. */
   advances(byteCount: number, now: Millis): boolean {
-    this.#bytesSince += byteCount;
-    if (this.#reportedAt !== undefined) {
-      const sinceMs = now - this.#reportedAt;
-      if (sinceMs < reportEveryMs || this.#bytesSince < rateMin * sinceMs) return false;
+    if (this.#reportedAt === undefined) {
+      this.begin(now);
+      return true;
     }
+    this.#bytesSince += byteCount;
+    this.#flowingMs += Math.min(now - this.#heardAt, gapMsMax);
+    this.#heardAt = now;
+
+    const { bytesMin, bytesPerMsMin, reportMsMin, reportMsMax } = this.#rule;
+    const sinceMs = now - this.#reportedAt;
+    const intervalMs = Math.min(Math.max(reportMsMin, this.#flowingMs / 4), reportMsMax);
+    if (sinceMs < intervalMs) return false;
+    if (this.#bytesSince < Math.max(bytesMin, bytesPerMsMin * sinceMs)) return false;
 
     this.#reportedAt = now;
     this.#bytesSince = 0;

@@ -1,8 +1,9 @@
 // On a slow line, content arrives about once, and a server that has failed is still given up.
 import { randomBytes } from 'node:crypto';
 import { sleep, type Streams } from '@grp/core';
+import { Arrival } from '@grp/core/internal';
 import { expect, test } from 'vitest';
-import { advances, beginArrival, patienceOf } from '../../src/nodejs/net/progress.ts';
+import { frameProgress, patienceOf } from '../../src/nodejs/net/progress.ts';
 import { inStore, type Scene } from './simulated-store.ts';
 
 const megabit = 125_000;
@@ -112,7 +113,12 @@ test('a timeout says that data was still moving', () =>
   }));
 
 test('a trickle is no progress', () => {
-  expect([999, 1_000].map((bytes) => advances(beginArrival(0), bytes, 1_000))).toEqual([false, true]);
+  const advances = (bytes: number): boolean => {
+    const arrival = new Arrival(frameProgress);
+    arrival.begin(0);
+    return arrival.advances(bytes, 1_000);
+  };
+  expect([999, 1_000].map(advances)).toEqual([false, true]);
 });
 
 test('the patience with a server has a limit and an end', () => {

@@ -21,7 +21,7 @@ import {
 } from './frames.ts';
 import { checkOf } from './cluster.ts';
 import { transferConfig, type TransferConfig } from './config.ts';
-import { patienceOf, reportMsMin, watchSilence, type SlowFrame } from './progress.ts';
+import { frameProgress, patienceOf, watchSilence, type SlowFrame } from './progress.ts';
 import { awaitHello, keepAlive, noRequest, Session } from './session.ts';
 
 /** Receives the frames of a request, and the end of the connection. */
@@ -120,7 +120,7 @@ export class Connection {
     pending.heard.onFrame(frame);
 
     const now = this.#clock.now();
-    if (now - Math.max(this.#respondedAt, pending.begunAt) < reportMsMin) return;
+    if (now - Math.max(this.#respondedAt, pending.begunAt) < frameProgress.reportMsMin) return;
     this.#respondedAt = now;
     this.#notify(pending.begunAt);
   }

@@ -4,39 +4,13 @@
 // that, because the system also takes bytes for a frozen one. So a server reports the frames that are arriving.
 import type { Cancel, Clock, Millis } from '@grp/core';
 
-/** Less is a trickle, which counts as silence. It is low, because each replica of each put has only its share of a line. */
-const bytesPerMsMin = 1;
-/** The time between two reports grows from the first of these to the second. On a fast line, a frame is complete before. */
-export const reportMsMin: Millis = 25;
-const reportMsMax: Millis = 500;
-/** A longer gap between bytes is a pause or an outage, and says nothing about the line. */
-const gapMsMax: Millis = 250;
+/**
+ * What counts as progress of a frame. The rate is low, because each replica of each put has only its share of a line. On a
+ * fast line, a frame is complete before the first report.
+ */
+export const frameProgress = { bytesMin: 0, bytesPerMsMin: 1, reportMsMin: 25, reportMsMax: 500 } as const;
 const patienceMsMax: Millis = 10_000;
 const rememberedMs: Millis = 30_000;
-
-/** A frame of which a part has arrived. */
-export interface Arrival {
-  readonly begunAt: Millis;
-  heardAt: Millis;
-  reportedAt: Millis;
-  /** For how long its bytes have kept coming. */
-  flowingMs: Millis;
-}
-
-export function beginArrival(now: Millis): Arrival {
-  return { begunAt: now, heardAt: now, reportedAt: now, flowingMs: 0 };
-}
-
-/** The frame now has so many bytes. True: that is progress to report. */
-export function advances(arrival: Arrival, bytes: number, now: Millis): boolean {
-  arrival.flowingMs += Math.min(now - arrival.heardAt, gapMsMax);
-  arrival.heardAt = now;
-
-  const intervalMs = Math.min(Math.max(reportMsMin, arrival.flowingMs / 4), reportMsMax);
-  if (now - arrival.reportedAt < intervalMs || bytes < bytesPerMsMin * (now - arrival.begunAt)) return false;
-  arrival.reportedAt = now;
-  return true;
-}
 
 /** The slowest recent frame to or from one server. */
 export interface SlowFrame {

@@ -1,4 +1,5 @@
 import type { Address, ByteStream, Clock, StreamEnd, StreamHandlers, Streams } from '@grp/core';
+import { Arrival } from '@grp/core/internal';
 import { nextTurn } from '@grp/core/edge';
 import {
   bodies,
@@ -20,7 +21,7 @@ import {
 } from './frames.ts';
 import { isOtherCluster, type ClusterCheck, type ClusterName } from './cluster.ts';
 import { transferConfig, type TransferConfig } from './config.ts';
-import { advances, beginArrival, type Arrival } from './progress.ts';
+import { frameProgress } from './progress.ts';
 import type { FrameBuffers } from '../store/frame-buffers.ts';
 
 /** Smaller parts are joined before they are written, because a copy costs less than a system call. */
@@ -101,7 +102,7 @@ export class Session {
     this.handlers = {
       onData: (bytes) => {
         this.receivedBytes += bytes.length;
-        if (this.#reader.push(bytes)) this.#watchArrival();
+        if (this.#reader.push(bytes)) this.#watchArrival(bytes.length);
         else this.cut('no-protocol');
       },
       readInto: () => this.#reader.nextMemory(),
@@ -199,15 +200,18 @@ export class Session {
     else this.#stream.abort();
   }
 
-  #watchArrival(): void {
+  #watchArrival(byteCount: number): void {
     const { arrivals } = this.#options;
     const { partial } = this.#reader;
     if (arrivals === undefined || partial === undefined || this.peer === undefined) return;
 
     const now = arrivals.clock.now();
-    const arrival = (this.#arrival ??= beginArrival(now));
-    if (advances(arrival, partial.bytes, now))
-      arrivals.onProgress({ request: partial.request, flowingMs: Math.round(arrival.flowingMs) });
+    if (this.#arrival === undefined) {
+      this.#arrival = new Arrival(frameProgress);
+      this.#arrival.begin(now);
+    }
+    if (this.#arrival.advances(byteCount, now))
+      arrivals.onProgress({ request: partial.request, flowingMs: Math.round(this.#arrival.flowingMs) });
   }
 
   #heard(frame: WireFrame): void {
