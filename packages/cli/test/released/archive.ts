@@ -1,8 +1,14 @@
 import { spawn } from 'node:child_process';
-import { createReadStream, createWriteStream } from 'node:fs';
+import { createReadStream, createWriteStream, readFileSync, writeFileSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
-import { constants, createBrotliCompress, createBrotliDecompress } from 'node:zlib';
+import {
+  brotliCompressSync,
+  brotliDecompressSync,
+  constants,
+  createBrotliCompress,
+  createBrotliDecompress,
+} from 'node:zlib';
 
 /** A window of 16 MiB: the logs of three servers repeat each other, and brotli then stores them once. */
 const windowBits = 24;
@@ -25,6 +31,15 @@ export async function unpackFolder(file: string, folder: string): Promise<void> 
   const tar = spawn('tar', ['--ignore-zeros', '-xf', '-', '-C', folder], { stdio: ['pipe', 'inherit', 'inherit'] });
   const decompress = createBrotliDecompress({ chunkSize: 1_048_576 });
   await Promise.all([ended(tar), pipeline(createReadStream(file), decompress, tar.stdin)]);
+}
+
+/** Writes a value as compressed JSON. */
+export function packJson(value: unknown, file: string): void {
+  writeFileSync(file, brotliCompressSync(JSON.stringify(value)));
+}
+
+export function unpackJson(file: string): unknown {
+  return JSON.parse(brotliDecompressSync(readFileSync(file)).toString());
 }
 
 async function ended(child: ReturnType<typeof spawn>): Promise<void> {

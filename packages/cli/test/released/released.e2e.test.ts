@@ -1,4 +1,4 @@
-import { globSync, mkdtempSync, readFileSync } from 'node:fs';
+import { globSync, mkdtempSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
@@ -9,7 +9,7 @@ import { killClusterNow } from '../../src/commands/cluster/control.ts';
 import { readState } from '../../src/commands/cluster/state.ts';
 import { runGrp } from '../support/process.ts';
 import { grp } from '../support/run.ts';
-import { unpackFolder } from './archive.ts';
+import { unpackFolder, unpackJson } from './archive.ts';
 import { changedFields, readFields, type Fields } from './fields.ts';
 import { ask, differences, type Account, type Asked, type Document, type Recorded } from './requests.ts';
 
@@ -56,9 +56,7 @@ function expectedResponse(request: Recorded, all: readonly Recorded[], release: 
 describe.each(releases)('the data folders of three nodes of release %s', (release) => {
   const work = mkdtempSync(join(tmpdir(), 'grp-released-'));
   const folder = join(work, 'cluster');
-  const { roles, accounts, recorded, fields } = JSON.parse(
-    readFileSync(join(import.meta.dirname, `${release}.json`), 'utf8'),
-  ) as {
+  const { roles, accounts, recorded, fields } = unpackJson(join(import.meta.dirname, `${release}.json.br`)) as {
     roles: readonly string[];
     accounts: readonly Account[];
     recorded: readonly Recorded[];

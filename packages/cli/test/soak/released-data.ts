@@ -4,12 +4,12 @@
 //   npm run soak -- released-data --from CHECKOUT --name NAME [--objects] [--base-port N]
 //
 // CHECKOUT is a clone at the released commit in which `npm run grp -- --version` has run. The result is
-// packages/cli/test/released/NAME.tar.br, and NAME.json with what that release reports about it. With --objects,
+// packages/cli/test/released/NAME.tar.br, and NAME.json.br with what that release reports about it. With --objects,
 // it is NAME-objects, with the data of S3 clients: a local cluster with a tracker has no port for them.
 import { spawn, type ChildProcess, type ChildProcessByStdio } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { globSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { globSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
@@ -20,7 +20,7 @@ import { httpOffset } from '@grp/node';
 import { killClusterNow } from '../../src/commands/cluster/control.ts';
 import { portStep } from '../../src/commands/cluster/up.ts';
 import { waitFor } from '../../src/frame/wait.ts';
-import { packFolder } from '../released/archive.ts';
+import { packFolder, packJson } from '../released/archive.ts';
 import { readFields } from '../released/fields.ts';
 import { writeObjects } from '../released/objects.ts';
 import { logIn, ask, fetchS3Url, type Document, type ReadRequest, type Recorded } from '../released/requests.ts';
@@ -173,7 +173,7 @@ try {
   for (const request of aboutObjects ? [...aboutObjects, { argv: ['dfs', 'keys'] }] : await readRequests())
     recorded.push({ ...request, answer: await ask(cluster, request, accounts) });
   const fields = await readFields(http);
-  writeFileSync(`${target}.json`, `${JSON.stringify({ roles, accounts, recorded, fields }, undefined, 2)}\n`);
+  packJson({ roles, accounts, recorded, fields }, `${target}.json.br`);
   process.stdout.write(`${JSON.stringify({ archive: `${target}.tar.br`, answers: recorded.length })}\n`);
 } finally {
   for (const child of others) child.kill('SIGKILL');
