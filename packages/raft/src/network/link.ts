@@ -129,6 +129,11 @@ export class Link {
     if (this.#isPlain) this.#connection?.stream.abort();
   }
 
+  /** Drops the messages that are under way, also those in the system's buffer, and connects again. */
+  dropQueue(): void {
+    if (this.isOpen) this.#connection?.stream.abort();
+  }
+
   close(): void {
     this.#isClosed = true;
     this.isOpen = false;

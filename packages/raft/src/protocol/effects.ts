@@ -219,6 +219,8 @@ export interface RaftStorage {
 /** Sends messages to the other servers. Messages can be lost, repeated and reordered, but not changed. */
 export interface RaftPeers {
   send(to: ServerId, message: Message): void;
+  /** Drops the messages that are under way. Without it, the followers of a slow leader first receive all of them. */
+  dropQueues?(): void;
   /** Sets the current servers and their addresses. */
   configure(configuration: Configuration): void;
 }
