@@ -11,6 +11,9 @@ const otherStoreIntervalMs: Millis = 600_000;
 const otherStoreHint =
   'The client sends no requests there. This is normal behind a tunnel, and for a moment after a restore. If the store was restored, one of the given addresses must reach it.';
 
+const slowHint =
+  'Later requests go to another server. Check the network and the load of this one. If all servers are named in turn, check those of the client.';
+
 /** Logs addresses and problems, but no part of a request. `skipped` counts the lines that were left out before one. */
 export class FailoverLog {
   readonly #logger: Logger;
@@ -45,6 +48,11 @@ export class FailoverLog {
     else if (this.#hasRetried) this.#log('info', 'client-recovered', { server });
     this.#hasRetried = false;
   }
+
+  /** The client has left a server that responds, but slowly. */
+  readonly slow = (server: string, waitedMs: Millis): void => {
+    this.#log('warn', 'client-slow-server', { server, waitedMs: Math.round(waitedMs), hint: slowHint });
+  };
 
   /** A learnt address has a server of another store. */
   otherStore(server: string): void {

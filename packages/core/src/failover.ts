@@ -2,9 +2,11 @@ import { tryParseAddress } from './address.ts';
 import { drive, type Machine, type Wake } from './driver.ts';
 import { checkValue, is } from './edge/checks.ts';
 import { bindContext } from './edge/context.ts';
+import { guarded, warn } from './edge/guard.ts';
 import type { Cancel, Clock, Millis, Random } from './ports.ts';
 import { Advances, patienceAfter, stillMoving } from './progress.ts';
 import { below, fraction } from './random.ts';
+import { SlowServers } from './slow-servers.ts';
 
 /** The result of a failed attempt at one server. Another server, or a later attempt, may succeed. */
 export interface Setback {
@@ -94,6 +96,7 @@ export type FailoverEffect =
  * 5. A server whose silence has lasted for `hedgeMs`, over one request or several, is no longer asked first.
  * 6. In `callServers`, a server is not silent while this request or an earlier one advances there. On a slow line, a copy
  *    for another server would only take away a part of the line.
+ * 7. With `onSlow`, later requests begin at another server if one has taken `hedgeMs` or timed out despite its progress.
  */
 export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   readonly #options: FailoverOptions;
@@ -160,7 +163,7 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   /** Until then, the server does not count as silent. */
   #movesUntil(server: string, askedAt: Millis): Millis {
     const { servers, hedgeMs } = this.#options;
-    const last = advancesAt(servers).latest(server, askedAt);
+    const last = historyOf(servers).advances.latest(server, askedAt);
     if (last === undefined || last.at <= askedAt) return -Infinity;
     return last.at + hedgeMs + patienceAfter(last.at - last.askedAt);
   }
@@ -260,12 +263,17 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   }
 }
 
-/** All requests of a client share its servers, and so their progress. */
-const advances = new WeakMap<FailoverServers, Advances>();
+/** What the requests of a client have seen of its servers. */
+interface ServerHistory {
+  readonly advances: Advances;
+  readonly slow: SlowServers;
+}
 
-function advancesAt(servers: FailoverServers): Advances {
-  let known = advances.get(servers);
-  if (known === undefined) advances.set(servers, (known = new Advances()));
+const histories = new WeakMap<FailoverServers, ServerHistory>();
+
+function historyOf(servers: FailoverServers): ServerHistory {
+  let known = histories.get(servers);
+  if (known === undefined) histories.set(servers, (known = { advances: new Advances(), slow: new SlowServers() }));
   return known;
 }
 
@@ -320,6 +328,11 @@ export interface FailoverCallOptions extends Omit<FailoverOptions, 'deadline'> {
   readonly signal?: AbortSignal | undefined;
   /** Makes the error for a call that has given up. */
   readonly errorOf: (givenUp: GivenUp) => Error;
+  /**
+   * Pass it if each server can execute the request. If the request advances too slowly, later ones begin at another server,
+   * and this function gets the one that was left. The request itself stays where it is.
+   */
+  readonly onSlow?: ((server: string, waitedMs: Millis) => void) | undefined;
 }
 
 /**
@@ -334,7 +347,7 @@ const endedByOtherAttempt = 'another attempt has ended the call';
  * @throws the error of an attempt, the signal's reason, or the error of `errorOf`
  */
 export function callServers<Result>(attempt: FailoverAttempt<Result>, options: FailoverCallOptions): Promise<Result> {
-  const { clock, timeoutMs, signal, errorOf, servers } = options;
+  const { clock, timeoutMs, signal, errorOf, servers, hedgeMs } = options;
   return new Promise((resolve, reject) => {
     const over = new AbortController();
     let isOver = false;
@@ -342,6 +355,8 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
     // The machine finds the progress of an attempt by the time of the step that began it.
     let steppedAt: Millis = 0;
     let stopListening: Cancel | undefined;
+    /** The attempt that has advanced, while it is the only one. If several servers wait, none of them is the cause. */
+    let moving: Asked | undefined;
     const machine = new FailoverMachine({ ...options, deadline: clock.now() + timeoutMs });
     const end = (settle: () => void): void => {
       if (isOver) return;
@@ -353,24 +368,41 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
       if (runningCount > 0) over.abort(endedByOtherAttempt);
     };
     const onAbort = (): void => {
-      machine.abandon(clock.now());
+      const now = clock.now();
+      // Callers that give up early add up their waits, as they do at a silent server.
+      if (moving && now - servers.silentSince(moving.server, moving.askedAt) >= hedgeMs) leaveSlow(moving, options);
+      machine.abandon(now);
       end(() => reject(signal?.reason));
+    };
+    const giveUp = (givenUp: GivenUp): void => {
+      if (moving !== undefined) leaveSlow(moving, options);
+      end(() => reject(errorOf(givenUp)));
+    };
+    const advance = (asked: Asked): void => {
+      const { server, askedAt } = asked;
+      const at = clock.now();
+      historyOf(servers).advances.note({ server, askedAt, at });
+      if (isOver || runningCount > 1) return;
+      moving = asked;
+      if (at - askedAt >= hedgeMs) leaveSlow(asked, options);
     };
     // The driver has no async context. With that of the caller, a trace shows each attempt as a part of its call.
     const ask = bindContext((server: string): void => {
       runningCount++;
-      const askedAt = steppedAt;
-      const onProgress = (): void => advancesAt(servers).note({ server, askedAt, at: clock.now() });
-      attempt(server, over.signal, onProgress).then(
+      moving = undefined;
+      const asked = { server, askedAt: steppedAt };
+      attempt(server, over.signal, () => advance(asked)).then(
         (outcome) => {
-          runningCount--;
           if (isOver) return;
-          if (isSetback(outcome)) driver.push({ type: 'setback', server, setback: outcome });
-          else {
-            onProgress();
-            servers.worked(server);
-            end(() => resolve(outcome));
+          if (isSetback(outcome)) {
+            runningCount--;
+            moving = undefined;
+            return driver.push({ type: 'setback', server, setback: outcome });
           }
+          advance(asked);
+          runningCount--;
+          if (!wasLeft(asked, servers)) servers.worked(server);
+          end(() => resolve(outcome));
         },
         (cause: unknown) => {
           runningCount--;
@@ -384,13 +416,44 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
         nextDeadline: () => machine.nextDeadline(),
       },
       clock,
-      perform: (effect) => (effect.type === 'ask' ? ask(effect.server) : end(() => reject(errorOf(effect)))),
+      perform: (effect) => (effect.type === 'ask' ? ask(effect.server) : giveUp(effect)),
       onFatal: (cause) => end(() => reject(cause)),
     });
     if (signal?.aborted === true) return onAbort();
     stopListening = signal && listenForAbort(signal, onAbort);
     driver.push({ type: 'start' });
   });
+}
+
+/** One attempt. */
+interface Asked {
+  readonly server: string;
+  readonly askedAt: Millis;
+}
+
+/** The attempt has taken too long. If the client is still at its server, it tries one that may be faster. */
+function leaveSlow({ server, askedAt }: Asked, { servers, clock, onSlow }: FailoverCallOptions): void {
+  if (onSlow === undefined) return;
+  const { slow } = historyOf(servers);
+  const now = clock.now();
+  const waitedMs = now - askedAt;
+  slow.note(server, waitedMs, now);
+  if (prefersOther(servers, server)) return;
+
+  const others = servers.all.filter((other) => other !== server);
+  const next = slow.beginTrial(others, waitedMs, now);
+  if (next === undefined) return;
+  servers.worked(next);
+  guarded(warn, 'onSlow', onSlow)(server, waitedMs);
+}
+
+/** The last responses of a slow server must not bring the client back. */
+function wasLeft({ server, askedAt }: Asked, servers: FailoverServers): boolean {
+  return prefersOther(servers, server) && historyOf(servers).slow.isNotedSince(server, askedAt);
+}
+
+function prefersOther({ leader }: FailoverServers, server: string): boolean {
+  return leader !== undefined && leader !== server;
 }
 
 /**

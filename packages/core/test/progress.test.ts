@@ -69,7 +69,7 @@ test('a slow response before a request does not delay its hedge', async () => {
   expect(held.asked).toEqual(['a:1', 'b:1']);
 });
 
-test('a timeout holds despite progress, says so, and leaves the client at its server', async () => {
+test('a timeout holds despite progress, says so, and without onSlow keeps the client at its server', async () => {
   const { servers, call, during } = client();
   const long = call(1_000);
   await during(1_000, () => long.advance());

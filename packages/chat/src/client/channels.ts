@@ -77,7 +77,7 @@ export class Channels {
   readonly #route = new ProxyRoute();
   readonly #connections = new Map<string, Connection>();
   readonly #store: ClientStore;
-  readonly #failovers: FailoverLog;
+  readonly failovers: FailoverLog;
   readonly #advances = new Advances();
   /** The open streams. */
   readonly #streams = new Set<ConverseStream>();
@@ -102,7 +102,7 @@ export class Channels {
         },
       },
     );
-    this.#failovers = new FailoverLog(logger, clock, 'chat');
+    this.failovers = new FailoverLog(logger, clock, 'chat');
     this.#clock = clock;
     this.#securityOf = securityOf;
   }
@@ -163,7 +163,7 @@ export class Channels {
           if (error === null) {
             connection.heard();
             if (method === 'listServers') this.#recordList(server, response as ResponseOf<'listServers'>);
-            else this.#failovers.succeeded(server);
+            else this.failovers.succeeded(server);
             resolve(response as ResponseOf<Name>);
             return;
           }
@@ -228,12 +228,12 @@ export class Channels {
 
     if (this.#connections.size > 0) this.#store.record(server, textOf(error, trailers.store));
     if (textOf(error, trailers.code) !== 'CHAT_OTHER_STORE') return this.#logged(server, outcome);
-    this.#failovers.otherStore(server);
+    this.failovers.otherStore(server);
     return outcome;
   }
 
   #logged(server: string, setback: Setback): Setback {
-    this.#failovers.retry(server, setback.problem);
+    this.failovers.retry(server, setback.problem);
     return setback;
   }
 

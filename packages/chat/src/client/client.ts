@@ -590,8 +590,12 @@ export class ChatClient {
     );
     const parts = this.#parts();
     // A second attempt would go to the same local server.
-    const hedgeMs = this.#shared.local?.isReady() === true ? attemptMs : parts.timings.hedgeMs * factor;
+    const isLocal = this.#shared.local?.isReady() === true;
+    const hedgeMs = isLocal ? attemptMs : parts.timings.hedgeMs * factor;
     const isLongWork = method === 'search' || hashing.includes(method);
+    // A write has an id, and only the leader executes it.
+    const canMove = !isLocal && !isLongWork && !('requestId' in request);
+    const onSlow = canMove ? this.#shared.failovers.slow : undefined;
     let lackOfUpgrade: string | undefined;
     // The older calls keep the codes that they have had in a release.
     const errorOf = (givenUp: GivenUp): Error =>
@@ -608,7 +612,7 @@ export class ChatClient {
         return response;
       },
       // Each request has an id, so that the servers execute it once.
-      { ...parts, ...parts.timings, hedgeMs, timeoutMs, signal, isRepeatable: true, errorOf },
+      { ...parts, ...parts.timings, hedgeMs, timeoutMs, signal, isRepeatable: true, errorOf, onSlow },
     );
   }
 
@@ -653,8 +657,8 @@ function newCalls() {
 function sharedParts(options: ChatClientOptions) {
   const { servers, tls, credentials, local, clock = systemClock(), random = systemRandom() } = options;
   const config = clientConfig.resolve(options.config);
-  const network: Ways = new Channels(clock, securityOf(tls, credentials), options);
-  const ways = local === undefined ? network : localFirst(local, network);
+  const network = new Channels(clock, securityOf(tls, credentials), options);
+  const ways: Ways = local === undefined ? network : localFirst(local, network);
   // A request can start the timers of a connection, which outlive it.
   const channels: Ways = {
     unary: (request, wait) => detached(() => ways.unary(request, wait)),
@@ -662,7 +666,7 @@ function sharedParts(options: ChatClientOptions) {
     close: () => ways.close(),
   };
   const directory = new Directory({ servers, channels, clock, random });
-  return { config, channels, local, directory, random, clock, begun: newCalls() };
+  return { config, channels, local, directory, random, clock, failovers: network.failovers, begun: newCalls() };
 }
 
 function errorAfter(timeoutMs: number): (givenUp: GivenUp) => Error {
