@@ -8,6 +8,7 @@ import {
   failoverDefaults,
   FailoverServers,
   type GrpError,
+  isSetback,
   sleep,
   tryParseAddress,
   type Clock,
@@ -18,8 +19,8 @@ import {
   type Setback,
 } from '@grp/core';
 import { anySignal, sharedAbortController } from '@grp/core/compat';
-import { bypassesProxy, detached } from '@grp/core/edge';
-import { GrpcReads } from '@grp/core/internal';
+import { bypassesProxy, detached, Stalls, type Stall } from '@grp/core/edge';
+import { FailoverLog, GrpcReads } from '@grp/core/internal';
 import { create, encodeShape } from '@grp/core/wire';
 import { Client, connectivityState, credentials, Metadata, status, type ServiceError } from '@grpc/grpc-js';
 import type { ReadOptions } from '../backend.ts';
@@ -112,13 +113,17 @@ const same = <Bytes>(bytes: Bytes): Bytes => bytes;
 export class Endpoints {
   readonly #endpoints = new Map<string, Endpoint>();
   readonly #servers: FailoverServers;
+  readonly #failovers: FailoverLog;
+  readonly #stalls: Stalls;
   readonly #options: EtcdClientOptions & { readonly clock: Clock; readonly random: Random };
   readonly #over = sharedAbortController();
 
   /** @throws GrpError KV_OPTION_INVALID */
   constructor(options: EtcdClientOptions & { readonly clock: Clock; readonly random: Random }) {
-    const { endpoints, user, password, random } = options;
+    const { endpoints, user, password, random, clock, logger } = options;
     this.#options = options;
+    this.#failovers = new FailoverLog(logger, clock, 'kv');
+    this.#stalls = new Stalls(clock, logger, 'kv.stalled');
     if (!Array.isArray(endpoints) || endpoints.length === 0) throw wrong('endpoints', 'it must be a list of addresses');
     if ((user === undefined) !== (password === undefined))
       throw wrong('user', 'give a user and a password, or neither');
@@ -130,11 +135,11 @@ export class Endpoints {
         address,
         connect,
         reads,
-        clock: options.clock,
+        clock,
         client: detached(connect),
         token: undefined,
         repeatable: new Set(),
-        renewals: new Renewals(options.clock, (metadata) => openStream(endpoint, keepAliveMethod, metadata)),
+        renewals: new Renewals(clock, (metadata) => openStream(endpoint, keepAliveMethod, metadata)),
         watches: undefined,
         check: undefined,
       };
@@ -267,8 +272,18 @@ export class Endpoints {
     { signal, timeoutMs = this.#options.timeoutMs ?? timeoutMsDefault }: ReadOptions,
   ): Promise<Result> {
     const { clock, random } = this.#options;
-    // The connection, its login and its streams outlive the call that opens them.
-    return callServers<Result>((...given) => detached(() => attempt(...given)), {
+    let failed: Setback | undefined;
+    const logged: FailoverAttempt<Result> = async (server, over, onProgress) => {
+      // The connection, its login and its streams outlive the call that opens them.
+      const outcome = await detached(() => attempt(server, over, onProgress));
+      if (over.aborted) return outcome;
+      if (isSetback(outcome)) {
+        failed = outcome;
+        this.#failovers.retry(server, outcome.problem);
+      } else this.#failovers.succeeded(server);
+      return outcome;
+    };
+    const call = callServers<Result>(logged, {
       ...failoverDefaults,
       hedgeMs,
       servers: this.#servers,
@@ -278,7 +293,12 @@ export class Endpoints {
       timeoutMs,
       signal: signal === undefined ? this.#over.signal : anySignal([signal, this.#over.signal]),
       errorOf: ({ problem }) => kvError('KV_UNAVAILABLE', { context: { problem } }),
+      onSlow: this.#failovers.slow,
     });
+    return this.#stalls.during(call, (): Stall => ({
+      what: 'A request to etcd',
+      waitsFor: `a response from ${this.addresses.join(', ')}${failed === undefined ? '' : `: ${failed.problem}`}`,
+    }));
   }
 
   /** Waits for a connection, so that a failure is known to come before the request was sent. @throws Error why there is none */
