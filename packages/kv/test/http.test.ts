@@ -54,6 +54,22 @@ test('writes that come together are one request, which takes effect once, also i
   expect(asked).toBeLessThanOrEqual(4);
 });
 
+test('writes that come together stay below 1 MiB, the default limit of nginx', async () => {
+  const { service } = oneServer();
+  const lengths: number[] = [];
+  const transport: KvTransport = {
+    async post(_server, _path, body) {
+      lengths.push(JSON.stringify(body).length);
+      return one(JSON.stringify(await answerKvRequest(service, { name: 'batch', body: { ...body } }, {})));
+    },
+    get: async () => one('{}'),
+  };
+  await using kv = connectKv({ servers: ['one:1'], transport });
+  await Promise.all(Array.from({ length: 1_000 }, (_, at) => kv.put(`${at}`, 'x'.repeat(1_000))));
+  expect(lengths).toHaveLength(2);
+  expect(Math.max(...lengths)).toBeLessThanOrEqual(2 ** 20);
+});
+
 test('servers of earlier versions get each write alone', async () => {
   const { service, machine } = oneServer();
   const transport: KvTransport = {

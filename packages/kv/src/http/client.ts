@@ -104,8 +104,9 @@ const foundingMs = 500;
 /** A read or a write takes some milliseconds, a change of leaders some hundred. */
 const hedgeMs = 1_000;
 
-/** Most bytes of the commands that are sent together, and of those that wait. */
-const batchBytesMax = 900_000;
+/** Most bytes of the commands that are sent together. In base64, they stay below nginx's default limit of 1 MiB. */
+const batchBytesMax = 780_000;
+/** Most bytes of the commands that wait. */
 const waitingBytesMax = 268_435_456;
 /** How servers of earlier versions refuse several commands together, and how long each one is then sent alone. */
 const unknownRoute = 'NODE_ROUTE_UNKNOWN';
@@ -445,6 +446,7 @@ export class KvHttpClient implements KvBackend {
       isRepeatable: true,
       timeoutMs,
       signal: this.#untilClosed(signal),
+      onSlow: this.#failovers.slow,
       errorOf: ({ problem, reason }) =>
         kvError('KV_UNAVAILABLE', {
           context: { problem: (otherStore ?? problem) === problem ? problem : `${problem}, and ${otherStore}` },
