@@ -4,6 +4,7 @@
  * @module
  */
 export { FailoverLog } from './failover-log.ts';
+export { SlowServers } from './slow-servers.ts';
 export {
   isExpectedStore,
   isFinalName,
