@@ -132,6 +132,7 @@ export class RaftNetwork {
     return {
       send: (to, message) => group.send(to, message),
       configure: (configuration) => group.configure(configuration),
+      dropQueues: () => group.dropQueues(),
       close: () => {
         group.close();
         this.#endPlaintext(options.group);
@@ -425,6 +426,10 @@ class Group {
   send(to: ServerId, message: Message): void {
     const isSent = this.#links.get(to)?.send((writer) => writeMessage(writer, message, this.#entries)) === true;
     if (!isSent) this.#ports.drop();
+  }
+
+  dropQueues(): void {
+    for (const link of this.#links.values()) link.dropQueue();
   }
 
   /**
