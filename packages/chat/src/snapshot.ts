@@ -17,8 +17,6 @@ export const snapshotError = defineErrors({
 type Content = SnapshotRecord['record'];
 type ContentOf<Case extends Content['case']> = Extract<Content, { case: Case }>['value'];
 
-/** Longest record. The longest message has 64 KiB of text. */
-const recordBytesMax = 1_048_576;
 const idBytes = 16;
 
 /**
@@ -105,7 +103,8 @@ function framed(record: Content): Uint8Array {
 /** Restores a state from the output of `captureState`, in chunks of any size. */
 export class StateRestorer {
   readonly #state: ChatState;
-  readonly #reader = new FrameReader(recordBytesMax);
+  /** No limit, as in the writer. The reader holds only bytes that have arrived, so a corrupt length reserves no memory. */
+  readonly #reader = new FrameReader(Infinity);
   #begun = false;
 
   constructor(config?: Partial<StateConfig>) {
@@ -114,9 +113,7 @@ export class StateRestorer {
 
   /** @throws GrpError CHAT_SNAPSHOT_INVALID */
   push(chunk: Uint8Array): void {
-    const records = this.#reader.push(chunk);
-    if (records === undefined) throw invalid('a record is too long');
-    for (const record of records) {
+    for (const record of this.#reader.push(chunk) ?? []) {
       const message = this.#begun ? readMessageRecord(record, 0, record.length) : undefined;
       if (message === undefined) this.#restore(readRecord(record));
       else this.#message(decodeText(message.room) ?? '', message);

@@ -172,7 +172,6 @@ interface Whole {
 }
 
 const version = 1;
-const recordBytesMax = 40_000_000;
 const pieceBytes = 65_536;
 
 /**
@@ -220,7 +219,8 @@ function* framed(records: Iterable<Content | StoredVersion>): Generator<Uint8Arr
 class SnapshotRestorer {
   readonly #state: KvState;
   readonly #requests: CompletedRequests;
-  readonly #reader = new FrameReader(recordBytesMax);
+  /** No limit, as in the writer. The reader holds only bytes that have arrived, so a corrupt length reserves no memory. */
+  readonly #reader = new FrameReader(Infinity);
   #hasHead = false;
 
   constructor(config: KvConfig) {
@@ -230,9 +230,7 @@ class SnapshotRestorer {
 
   /** @throws GrpError KV_SNAPSHOT_INVALID */
   push(chunk: Uint8Array): void {
-    const records = this.#reader.push(Buffer.from(chunk));
-    if (records === undefined) throw invalid('a record is too long');
-    for (const record of records) {
+    for (const record of this.#reader.push(Buffer.from(chunk)) ?? []) {
       const whole = Buffer.isBuffer(record) ? record : Buffer.from(record.buffer, record.byteOffset, record.length);
       const version = codec.readVersion(whole);
       if (version === undefined) this.#restore(readRecord(record));

@@ -90,7 +90,7 @@ export class PartsReader {
   applied: number | undefined;
   #isPlain = false;
   #held: Uint8Array[] = [];
-  readonly #frames = new FrameReader(2 ** 31);
+  readonly #frames = new FrameReader(Infinity);
   #hasEnded = false;
 
   /** Returns the encoded values that are complete now. @throws Error if the snapshot is cut, or of a newer release */
