@@ -3,6 +3,7 @@ import { detached } from '@grp/core/edge';
 import type { Carried } from './backend.ts';
 import * as codec from './codec.ts';
 import { kvError } from './errors.ts';
+import type { Command } from './log-messages.ts';
 import type { RequestOp, TxnRequest } from './messages.ts';
 import { isPartial } from './reads.ts';
 
@@ -17,8 +18,10 @@ export interface BatcherOptions {
   readonly waitingBytesMax: number;
 }
 
-/** Most commands of an entry whose responses may be long. */
+/** Most commands that leave together and whose responses may be long. */
 const longResultsMax = 16;
+/** A key with its value has less than 1 MB under all settings, so this many fit into a frame between servers (32 MiB). */
+const entryValuesMax = 32;
 
 interface Waiting {
   readonly command: Uint8Array;
@@ -90,7 +93,7 @@ export class Batcher {
   }
 
   #next(): void {
-    const { clock, propose, newRequestId, entryBytesMax } = this.#options;
+    const { clock, entryBytesMax } = this.#options;
     while (this.#waiting.length > 0) {
       const now = clock.now();
       const isFull = this.#waitingBytes >= entryBytesMax;
@@ -101,14 +104,31 @@ export class Batcher {
       const hasGoneBack = now < Math.max(this.#leftAt, this.#endedAt);
       if (!hasAll && now < leavesAt && !hasGoneBack) return this.#wakeAt(leavesAt);
       this.#leftAt = now;
-      const batch = this.#take();
-      this.#entries++;
-      const commands = batch.map(({ command }) => command);
+      this.#send(this.#take());
+    }
+  }
+
+  /** The parts of a batch leave together and count as one entry, so that splitting it adds no pauses. */
+  #send(batch: readonly Waiting[]): void {
+    const { propose, newRequestId } = this.#options;
+    const parts = splitByResponses(batch);
+    let unanswered = parts.length;
+    const onAnswered = (): void => {
+      unanswered--;
+      if (unanswered === 0) this.#ended(batch.length);
+    };
+
+    this.#entries++;
+    for (const part of parts) {
+      const commands = part.map(({ command }) => command);
       propose(codec.encodeBatch(commands, newRequestId())).then(
-        (result) => this.#settleBatch(batch, result),
+        (result) => {
+          resolveAll(part, result);
+          onAnswered();
+        },
         (cause: unknown) => {
-          for (const { reject } of batch) reject(cause);
-          this.#ended(batch.length);
+          for (const { reject } of part) reject(cause);
+          onAnswered();
         },
       );
     }
@@ -122,13 +142,6 @@ export class Batcher {
       this.#wakesAt = undefined;
       this.#next();
     });
-  }
-
-  #settleBatch(batch: readonly Waiting[], result: Uint8Array): void {
-    const results = codec.decodeBatchResults(result);
-    invariant(results?.length === batch.length, 'each command of a batch has a response');
-    for (const [index, { resolve }] of batch.entries()) resolve(results[index] as Uint8Array);
-    this.#ended(batch.length);
   }
 
   #ended(count: number): void {
@@ -159,15 +172,63 @@ export class Batcher {
   }
 }
 
-/** Whether the response to a command may contain values. */
-export function hasLongResult(request: codec.CommandRequest): boolean {
-  if (request.case === 'txn') return operationsOf(request.value).some(({ request: one }) => asksForValues(one));
-  return (request.case === 'put' || request.case === 'deleteRange') && request.value.prevKv;
+function resolveAll(batch: readonly Waiting[], result: Uint8Array): void {
+  const results = codec.decodeBatchResults(result);
+  invariant(results?.length === batch.length, 'each command of a batch has a response');
+  for (const [index, { resolve }] of batch.entries()) resolve(results[index] as Uint8Array);
 }
 
-function asksForValues(one: RequestOp['request']): boolean {
-  if (one.case === 'requestPut' || one.case === 'requestDeleteRange') return one.value.prevKv;
-  return one.case !== 'requestRange' || !one.value.countOnly;
+/**
+ * Invariant: the response to a part fits into one frame, because the part has one command or returns few values. For
+ * example, 16 transactions that each read a key stay together. If each reads a prefix, they become 16 parts.
+ */
+function splitByResponses(batch: readonly Waiting[]): readonly (readonly Waiting[])[] {
+  if (batch.length === 1) return [batch];
+  const parts: Waiting[][] = [];
+  let room = -Infinity;
+  for (const waiting of batch) {
+    const values = waiting.hasLongResult ? mostValues(codec.decodeCommand(waiting.command)?.request) : 0;
+    if (values > room) {
+      parts.push([]);
+      room = entryValuesMax;
+    }
+    parts.at(-1)?.push(waiting);
+    room -= values;
+  }
+  return parts;
+}
+
+/** How many values the response to a command or an operation can have, whatever the store contains. */
+function mostValues(request: Command['request'] | RequestOp['request'] | undefined): number {
+  switch (request?.case) {
+    case 'put':
+    case 'requestPut':
+      return request.value.prevKv ? 1 : 0;
+    case 'deleteRange':
+    case 'requestDeleteRange':
+      return request.value.prevKv ? mostKeys(request.value) : 0;
+    case 'requestRange':
+      return request.value.countOnly ? 0 : mostKeys(request.value);
+    case 'txn':
+    case 'requestTxn':
+      return Math.max(mostValuesOfBranch(request.value.success), mostValuesOfBranch(request.value.failure));
+    default:
+      return 0;
+  }
+}
+
+function mostValuesOfBranch(operations: readonly RequestOp[]): number {
+  return operations.reduce((sum, { request }) => sum + mostValues(request), 0);
+}
+
+function mostKeys({ rangeEnd, limit = 0n }: { readonly rangeEnd: Uint8Array; readonly limit?: bigint }): number {
+  if (rangeEnd.length === 0) return 1;
+  return limit > 0n ? Number(limit) : Infinity;
+}
+
+/** Whether the response to a command may contain values. */
+export function hasLongResult(request: codec.CommandRequest): boolean {
+  return mostValues(request) > 0;
 }
 
 export function operationsOf({ success, failure }: TxnRequest): readonly RequestOp[] {

@@ -12,7 +12,7 @@ import { PutRequestSchema, TxnRequestSchema } from './gen/grp/kv/v1/kv_pb.ts';
 import { AnswerSchema, CommandSchema } from './gen/grp/kv/v1/log_pb.ts';
 import { KvMachine, KvService, type KvServiceConfig } from '../src/index.ts';
 import { aloneInCluster, localService } from './local-log.ts';
-import { del, grant, op, put, snapshotBytes, txn } from './support.ts';
+import { del, grant, op, put, range, snapshotBytes, txn } from './support.ts';
 
 /** A store whose log takes entries and confirms reads when the test lets it. */
 function open(config: Partial<KvServiceConfig> = {}) {
@@ -236,4 +236,36 @@ test('a transaction of plain puts has the same response and the same errors as a
     expect(found.at(-1)).toBe(await respond(keys, [isNew]));
   }
   expect(found.map((one) => one.startsWith('2 '))).toEqual([true, true, false, false, false]);
+});
+
+const allKeys = { rangeEnd: utf8('z') };
+
+test.each([
+  { reads: 'a key', request: txn([], [op(put('a', '')), op(range('b'))]), sizes: [16] },
+  {
+    reads: 'a count',
+    request: txn([], [op(put('a', '')), op(range('b', { ...allKeys, countOnly: true }))]),
+    sizes: [16],
+  },
+  {
+    reads: 'four keys',
+    request: txn([], [op(put('a', '')), op(range('b', { ...allKeys, limit: 4n }))]),
+    sizes: [8, 8],
+  },
+  { reads: 'a range', request: txn([], [op(put('a', ''))], [op(txn([], [op(range('b', allKeys))]))]) },
+  { reads: 'a deleted range', request: del('a', 'z', true) },
+])('16 commands that return $reads leave at once, in entries whose responses fit into a frame', async (row) => {
+  const { entries, service } = open();
+  const results = Array.from({ length: 16 }, () => service.execute(row.request));
+  await new Promise(setImmediate);
+  expect(entries.map(({ command }) => commandsOfBatch(command)?.length)).toEqual(row.sizes ?? results.map(() => 1));
+  for (const { commit } of entries.splice(0).toReversed()) commit();
+  await Promise.all(results);
+
+  const next = service.execute(put('a', ''));
+  await new Promise(setImmediate);
+  expect(entries).toHaveLength(1);
+  entries[0]?.commit();
+  await next;
+  service.close();
 });
