@@ -1,8 +1,9 @@
 import { checkValue, is, tagOf } from './edge/checks.ts';
 import { edgeError } from './edge/errors.ts';
-import { isFirstWarning, isThenable, warn, warned } from './edge/guard.ts';
+import { callNow, isFirstWarning, isThenable, warn, warned } from './edge/guard.ts';
 import { fieldsOfArray, isTypedArray, typeNameOf, type TypedArray } from './edge/typed-arrays.ts';
 import { causeText, GrpError } from './errors.ts';
+import { StateChanges } from './state-changes.ts';
 
 /** True for an object that is not an array, such as a parsed JSON object. */
 export function isRecord(value: unknown): value is Record<string, unknown> {
@@ -92,6 +93,15 @@ export const jsonCodec: Codec = {
 
 const decodable = is.such(is.bytes.wanted, (value) => ArrayBuffer.isView(value) || tagOf(value) === 'ArrayBuffer');
 
+/**
+ * Calls a program's codec with a copy of the bytes. A codec may return views of its input, as that of `node:v8` does.
+ * Through them, the program would change a message that grp still has to send.
+ */
+export function decodeCopy(bytes: Uint8Array, codec: Codec): unknown {
+  const own = codec === jsonCodec ? bytes : Uint8Array.prototype.slice.call(bytes); // a Buffer stays a Buffer
+  return callNow('codec.decode', () => codec.decode(own));
+}
+
 /** As `JSON.stringify`. @throws GrpError VALUE_NOT_JSON */
 export function jsonText(value: unknown, replacer?: (key: string, value: unknown) => unknown): string {
   let text: string | undefined;
@@ -125,6 +135,8 @@ interface Format {
   readonly level: number;
   /** Nobody restores the result, so a change needs no warning. */
   readonly isQuiet?: boolean;
+  /** Only for a state. */
+  readonly changes?: StateChanges | undefined;
 }
 
 /** As `checkJson`, but returns the format level that the value needs. @throws GrpError VALUE_NOT_JSON */
@@ -136,7 +148,12 @@ export function checkedLevel(value: unknown, format: Format): number {
   } catch (cause) {
     throw notJson(value, cause); // a getter or `toJSON` has failed
   }
-  if (loss === undefined) return walk.needed;
+  if (loss === undefined) {
+    format.changes?.warn();
+    return walk.needed;
+  }
+  if (format.changes?.noteStop(lossText(loss, walk)) === true) return checkedLevel(value, format);
+
   const error = notJson(value, new TypeError(lossText(loss, walk)));
   if (walk.change === undefined) throw error;
   // Once for each kind of change, because the paths may contain ids.
@@ -150,7 +167,7 @@ export function checkedLevel(value: unknown, format: Format): number {
  * @throws GrpError VALUE_NOT_JSON
  */
 export function checkPlainState(state: unknown): void {
-  checkedLevel(state, { level: typedArrayLevel, isQuiet: true });
+  checkedLevel(state, { level: typedArrayLevel, isQuiet: true, changes: new StateChanges() });
 }
 
 /** Names the first part of a checked state that needs this format level. It warns once for each level. */
@@ -163,8 +180,9 @@ export function warnOfLevel(state: unknown, level: number): void {
   warn(error, error.hint);
 }
 
-function newWalk({ level, isQuiet = false }: Format, stopsAt: number): Walk {
-  return { level, isQuiet, stopsAt, needed: 1, path: [], deep: undefined, change: undefined };
+function newWalk(format: Format, stopsAt: number): Walk {
+  const { level, isQuiet = false } = format;
+  return { level, isQuiet, changes: format.changes, stopsAt, needed: 1, path: [], deep: undefined, change: undefined };
 }
 
 function lossText(loss: string | undefined, walk: Walk): string {
@@ -197,26 +215,20 @@ interface Walk extends Required<Format> {
 /** Most values are less deep, and need no search for cycles. */
 const cycleDepth = 32;
 
-/** Describes the first part that would be lost. */
+/** Describes the first part that would be lost. Each further call in this recursion would lower the depth that it accepts. */
 function lossIn(given: unknown, walk: Walk, depth: number): string | undefined {
   let value = given;
   if ((typeof value === 'object' && value !== null) || typeof value === 'bigint') {
     const { toJSON } = value as { readonly toJSON?: unknown };
     if (typeof toJSON === 'function') {
-      if (ArrayBuffer.isView(value)) return undefined;
+      const change = walk.changes?.inConverted(value as object);
+      if (change !== undefined || ArrayBuffer.isView(value)) return change;
       value = toJSON.call(value, '');
       if (value === null && tagOf(given) === 'Date') return changed('an invalid Date', 'null', walk);
     }
   }
-  if (typeof value === 'number') {
-    if (Number.isFinite(value)) return undefined;
-    if (walk.level >= extendedLevel) return extension(String(value), walk);
-    return depth === 0 ? String(value) : changed(String(value), 'null', walk); // nothing of the whole value would arrive
-  }
-  if (typeof value === 'function') return depth === 0 ? 'a function' : changed('a function', 'function', walk);
-  if (typeof value === 'symbol') return 'a symbol';
-  if (typeof value === 'bigint') return extension('a BigInt', walk);
-  if (typeof value !== 'object' || value === null) return undefined;
+  if (typeof value !== 'object') return lossInPrimitive(value, walk, depth);
+  if (value === null) return undefined;
   if (depth < cycleDepth) return lossInObject(value, walk, depth + 1);
   const deep = (walk.deep ??= new Set());
   if (deep.has(value)) return 'part of a circular structure';
@@ -226,32 +238,63 @@ function lossIn(given: unknown, walk: Walk, depth: number): string | undefined {
   return loss;
 }
 
+/** At depth 0, a change is a loss, because nothing of the value would arrive. */
+function lossInPrimitive(value: unknown, walk: Walk, depth: number): string | undefined {
+  if (typeof value === 'number') {
+    if (Number.isFinite(value)) return undefined;
+    if (walk.level >= extendedLevel) return extension(String(value), walk);
+    return depth === 0 ? String(value) : changed(String(value), 'null', walk);
+  }
+  if (typeof value === 'function') return depth === 0 ? 'a function' : changed('a function', 'function', walk);
+  if (typeof value === 'symbol') return 'a symbol';
+  return typeof value === 'bigint' ? extension('a BigInt', walk) : undefined;
+}
+
 function lossInObject(value: object, walk: Walk, depth: number): string | undefined {
+  const change = walk.changes?.inObject(value);
+  if (change !== undefined) return change;
   if (Array.isArray(value)) return lossInItems(value, walk, depth);
   if (isTypedArray(value)) return lossInTypedArray(value, walk, depth);
+
   const keys = Object.keys(value);
-  const prototype: unknown = Object.getPrototypeOf(value);
-  // Under Jest, a plain object can have the `Object.prototype` of another realm.
-  if (prototype !== Object.prototype && prototype !== null && Object.getPrototypeOf(prototype) !== null) {
+  if (isInstance(value)) {
     const tag = tagOf(value);
     if (tag === 'Map' || tag === 'Set') return lossInCollection(value as Set<unknown>, keys, walk, depth);
     if (tag === 'Number' || tag === 'String' || tag === 'Boolean') return lossIn(value.valueOf(), walk, depth);
-    const name = (tag === 'Object' && value.constructor?.name) || tag;
-    if (tag === 'Error' || tag === 'DataView' || isThenable(value)) return `an object of the class ${name}`;
-    if (keys.length === 0) {
-      const hasMore = tag !== 'Object' || Reflect.ownKeys(value).length > 0 || isIterable(value);
-      if (hasMore || isHiding(prototype as object)) return `an object of the class ${name}`;
-      if (walk.level >= typedArrayLevel && declaresPrivateFields(prototype as object))
-        return `an object of the class ${name} with only private fields`;
-      warnOfEmpty(name);
-    }
-  } else if (keys.length === 0 && isIterable(value)) return 'an iterable';
+    const hidden = hiddenContent(value, keys, walk);
+    if (hidden !== undefined) return hidden;
+  } else if (keys.length === 0 && isIterable(value)) {
+    return 'an iterable';
+  }
+
   for (const key of keys) {
     const loss = lossIn((value as Record<string, unknown>)[key], walk, depth);
     if (loss === undefined) continue;
     walk.path.push(key);
     return loss;
   }
+  return undefined;
+}
+
+function isInstance(value: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  // Under Jest, a plain object can have the `Object.prototype` of another realm.
+  return prototype !== Object.prototype && prototype !== null && Object.getPrototypeOf(prototype) !== null;
+}
+
+/** Describes an instance whose content is not in its fields. It warns of one that only may have such content. */
+function hiddenContent(value: object, keys: readonly string[], walk: Walk): string | undefined {
+  const tag = tagOf(value);
+  const name = (tag === 'Object' && value.constructor?.name) || tag;
+  if (tag === 'Error' || tag === 'DataView' || isThenable(value)) return `an object of the class ${name}`;
+  if (keys.length > 0) return undefined;
+
+  const prototype = Object.getPrototypeOf(value) as object;
+  const hasMore = tag !== 'Object' || Reflect.ownKeys(value).length > 0 || isIterable(value);
+  if (hasMore || isHiding(prototype)) return `an object of the class ${name}`;
+  if (walk.level >= typedArrayLevel && declaresPrivateFields(prototype))
+    return `an object of the class ${name} with only private fields`;
+  warnOfEmpty(name);
   return undefined;
 }
 
@@ -271,8 +314,23 @@ function lossInCollection(
   return (
     extension(what, walk) ??
     (field === undefined ? undefined : changed(`${what} with the field ${field}`, 'fields', walk)) ??
-    lossInItems([...items], walk, depth)
+    lossInEntries(items, tagOf(items) === 'Map', walk, depth)
   );
+}
+
+/** Unlike in an array, `undefined` survives here. */
+function lossInEntries(entries: Iterable<unknown>, arePairs: boolean, walk: Walk, depth: number): string | undefined {
+  let index = 0;
+  for (const entry of entries) {
+    const isPair = arePairs && Array.isArray(entry);
+    const loss = isPair ? lossInEntries(entry, false, walk, depth + 1) : lossIn(entry, walk, depth);
+    if (loss !== undefined) {
+      walk.path.push(index);
+      return loss;
+    }
+    index++;
+  }
+  return undefined;
 }
 
 const declaredField = /(?<=[{};\s])(?<!\bstatic\s+)#[\w$]+(?=\s*[=;}\n])/g;
@@ -330,7 +388,9 @@ function isIterable(value: object): boolean {
 
 function lossInItems(items: readonly unknown[], walk: Walk, depth: number): string | undefined {
   for (let index = 0; index < items.length; index++) {
-    const loss = lossIn(items[index], walk, depth);
+    // With `items[index]`, V8 may box the floats of an array, which triples the memory of a state for as long as it lives.
+    const item: unknown = walk.level === 1 ? items[index] : Reflect.get(items, index);
+    const loss = item === undefined ? walk.changes?.inMissingItem() : lossIn(item, walk, depth);
     if (loss === undefined) continue;
     walk.path.push(index);
     return loss;

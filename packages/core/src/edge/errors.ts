@@ -16,6 +16,11 @@ const texts = {
     message: '$call ignores the option $name, because $reason.',
     hint: 'Leave it out.',
   },
+  VALUE_CHANGED: {
+    kind: 'usage',
+    message: 'The state will differ after a restore from JSON, because $value.',
+    hint: 'Keep plain data in the state, and each object in one place. Or rebuild the rest in restore.',
+  },
   VALUE_EMPTY: {
     kind: 'usage',
     message: 'An instance of the class $name has no fields, so JSON writes {} for it.',

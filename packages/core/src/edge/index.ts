@@ -33,5 +33,5 @@ export { mayRetry, retryUntil, sharedTraits, type RetryAbilities, type RetryOpti
 export { lookupUsualMs, resolveEarly, type EarlySeeds } from './seeds.ts';
 export type { Allowance, BudgetStatus, MemorySize, Shortfall, SizedState } from './sized-state.ts';
 export { Stalls, warnThrough, type Stall } from './stalls.ts';
-export { checkJson, jsonText } from '../values.ts';
+export { checkJson, decodeCopy, jsonText } from '../values.ts';
 export { exitWithoutThreads, ownThreadOptions } from './threads.ts';

@@ -2,7 +2,8 @@
 // arrays: see raft's PROTOCOL.md.
 import { tagOf } from '../edge/checks.ts';
 import { arrayOfBytes, bytesOfArray, fieldsOfArray, isTypedArray, typeNameOf } from '../edge/typed-arrays.ts';
-import { checkedLevel, extendedLevel, jsonCodec, jsonText, typedArrayLevel, warnOfLevel } from '../values.ts';
+import { StateChanges } from '../state-changes.ts';
+import { checkedLevel, extendedLevel, jsonText, typedArrayLevel, warnOfLevel } from '../values.ts';
 import { joined } from './bytes.ts';
 
 /** No JSON begins like this. The level follows. */
@@ -24,10 +25,16 @@ interface EncodedState {
  * Uses the oldest format that can hold the state.
  * @param level the level of the last snapshot, which this one must keep
  * @param groupLevel the level of the Raft group. If the state raises it, a warning names the value.
+ * @param options.isExport the value has rows of a database, whose prototypes and identities mean nothing
  * @throws GrpError VALUE_NOT_JSON
  */
-export function encodeState(state: unknown, level = 1, groupLevel = typedArrayLevel): EncodedState {
-  const needed = checkedLevel(state, { level: typedArrayLevel });
+export function encodeState(
+  state: unknown,
+  level = 1,
+  groupLevel = typedArrayLevel,
+  { isExport = false }: { readonly isExport?: boolean } = {},
+): EncodedState {
+  const needed = checkedLevel(state, { level: typedArrayLevel, changes: isExport ? undefined : new StateChanges() });
   if (needed > groupLevel) warnOfLevel(state, needed);
   return encodeAt(state, Math.max(needed, stateLevelAt(level)));
 }
@@ -58,10 +65,29 @@ function encodeAt(state: unknown, level: number): EncodedState {
 /** Reads the result of `encodeState`. */
 export function decodeState(bytes: Uint8Array): { readonly state: unknown; readonly level: number } {
   const level = levelOfState(bytes);
-  if (level === 1) return { state: jsonCodec.decode(bytes), level };
+  if (level === 1) return { state: bytes.length === 0 ? undefined : parse(bytes), level };
   if (level !== stateLevelAt(level)) throw new Error(`the snapshot has the format level ${level}, of a newer release`);
-  const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes.subarray(head.length + 1));
-  return { state: JSON.parse(text, revive) as unknown, level };
+  return { state: revive(parse(bytes.subarray(head.length + 1))), level };
+}
+
+/** A function of its own, so that the text is garbage afterwards. */
+function parse(bytes: Uint8Array): unknown {
+  return JSON.parse(longText(bytes));
+}
+
+/** The longest string of V8. Node.js 20 decodes no more bytes at once, even if they are fewer characters. */
+const decodedBytesMax = 2 ** 29 - 24;
+
+/** Decodes the UTF-8 of any string. */
+export function longText(bytes: Uint8Array, bytesMax = decodedBytesMax): string {
+  const decoder = new TextDecoder('utf-8', { fatal: true });
+  if (bytes.length <= bytesMax) return decoder.decode(bytes);
+
+  const pieceBytes = Math.ceil(bytesMax / 16);
+  let text = '';
+  for (let at = 0; at < bytes.length; at += pieceBytes)
+    text += decoder.decode(bytes.subarray(at, at + pieceBytes), { stream: true });
+  return text + decoder.decode();
 }
 
 /** The format level of the result of `encodeState`; 1 for all other bytes. */
@@ -112,18 +138,72 @@ function reviveArray([, name, text, fields = {}]: readonly unknown[]): unknown {
   return Object.defineProperties(arrayOfBytes(name as string, bytes), Object.getOwnPropertyDescriptors(fields));
 }
 
-function revive(_key: string, value: unknown): unknown {
-  if (typeof value === 'string' && value.startsWith('$')) {
-    if (value[1] === '$') return value.slice(1);
-    if (value[1] === 'n') return BigInt(value.slice(2));
-    if (value[1] === 'f') return Number(value.slice(2));
-    return value === '$undefined' ? undefined : marks[value.slice(1) as keyof typeof marks];
+/** An array or object of parsed JSON, whose items before `at` are revived. */
+interface Container {
+  readonly items: Record<string | number, unknown>;
+  /** Undefined: it is an array. */
+  readonly keys: readonly string[] | undefined;
+  readonly length: number;
+  at: number;
+}
+
+/**
+ * Replaces the marks in parsed JSON, in place and from the inside out. A reviver of `JSON.parse` cannot read all that the
+ * writer writes: it reaches half of its depth, and on Node.js 24 it needs several times the memory of the state.
+ */
+function revive(parsed: unknown): unknown {
+  const outer: Container[] = [];
+  let current = containerOf([parsed]);
+  for (;;) {
+    const inner = reviveUntilObject(current);
+    if (inner !== undefined) {
+      outer.push(current);
+      current = containerOf(inner);
+      continue;
+    }
+
+    const parent = outer.pop();
+    if (parent === undefined) return current.items[0];
+    if (Array.isArray(current.items)) parent.items[currentKey(parent)] = reviveList(current.items);
+    parent.at++;
+    current = parent;
   }
-  if (!Array.isArray(value)) return value;
-  if (value[0] === marks.typed) return reviveArray(value);
-  if (value[0] === marks.set) return new Set(value.slice(1));
-  if (value[0] !== marks.map) return value;
+}
+
+function containerOf(value: object): Container {
+  const keys = Array.isArray(value) ? undefined : Object.keys(value);
+  return { items: value as Container['items'], keys, length: (keys ?? (value as unknown[])).length, at: 0 };
+}
+
+function currentKey({ keys, at }: Container): string | number {
+  return keys?.[at] ?? at;
+}
+
+/** Revives strings up to the next array or object, and returns that. Undefined: the container has ended. */
+function reviveUntilObject(container: Container): object | undefined {
+  for (; container.at < container.length; container.at++) {
+    const key = currentKey(container);
+    // With `items[key]`, V8 may convert an array of floats into one of boxed numbers, which is three times as large.
+    const item: unknown = Reflect.get(container.items, key);
+    if (typeof item === 'object' && item !== null) return item;
+    if (typeof item === 'string' && item.startsWith('$')) container.items[key] = reviveString(item);
+  }
+  return undefined;
+}
+
+function reviveString(value: string): unknown {
+  if (value[1] === '$') return value.slice(1);
+  if (value[1] === 'n') return BigInt(value.slice(2));
+  if (value[1] === 'f') return Number(value.slice(2));
+  return value === '$undefined' ? undefined : marks[value.slice(1) as keyof typeof marks];
+}
+
+function reviveList(list: readonly unknown[]): unknown {
+  const mark: unknown = Reflect.get(list, 0);
+  if (mark === marks.typed) return reviveArray(list);
+  if (mark === marks.set) return new Set(list.slice(1));
+  if (mark !== marks.map) return list;
   const map = new Map<unknown, unknown>();
-  for (let at = 1; at < value.length; at += 2) map.set(value[at], value[at + 1]);
+  for (let at = 1; at < list.length; at += 2) map.set(list[at], list[at + 1]);
   return map;
 }

@@ -1,6 +1,16 @@
 // What stands between a server and the functions of a program: their errors, and their results.
 import { causeText, GrpError, isRecord, parseRecord, type Clock, type Codec } from '@grp/core';
-import { callbackError, callNow, checkValue, is, isThenable, tagOf, within, type Report } from '@grp/core/edge';
+import {
+  callbackError,
+  callNow,
+  checkValue,
+  decodeCopy,
+  is,
+  isThenable,
+  tagOf,
+  within,
+  type Report,
+} from '@grp/core/edge';
 import type { WaitOptions } from '../checks.ts';
 import { raftError } from '../errors.ts';
 import type { StateMachine } from './state-machine.ts';
@@ -161,7 +171,7 @@ export function encoded(value: unknown, codec: Codec): Uint8Array {
 
 /** Calls a codec of the program. */
 export function decoded(bytes: Uint8Array, codec: Codec): unknown {
-  return callNow('codec.decode', () => codec.decode(bytes));
+  return decodeCopy(bytes, codec);
 }
 
 /** A copy of the same class. `slice` of a `Buffer` would not copy. */

@@ -99,8 +99,9 @@ export class ValueSnapshots {
     const before = (): Promise<void> => this.#obtain(header.level, header.isInParts ? 'is in parts' : why);
 
     const groupLevel = Math.max(level, levels?.().required ?? typedArrayLevel);
+    const isExport = onDisk !== undefined;
     const encode = (value: unknown): Uint8Array =>
-      codec === jsonCodec ? encodeState(value, 1, groupLevel).bytes : encoded(value, codec);
+      codec === jsonCodec ? encodeState(value, 1, groupLevel, { isExport }).bytes : encoded(value, codec);
     // Any part can be the first one with a typed array.
     const whenAllowed = (bytes: Uint8Array): Uint8Array | Promise<Uint8Array> => {
       if (this.#levelOf(bytes) <= level) return bytes;
