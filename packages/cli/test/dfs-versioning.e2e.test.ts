@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { S3 } from '@aws-sdk/client-s3';
+import { ownPrefix } from '@grp/dfs/protocol';
 import { DfsClient } from '@grp/dfs/node';
 import { createNode } from '@grp/node';
 import { until } from '@grp/testkit/until';
@@ -16,6 +17,7 @@ let node: Awaited<ReturnType<typeof createNode>>;
 let http = '';
 let s3: S3;
 let client: DfsClient;
+const bucketPrefix = `${ownPrefix}bucket/`;
 let bucketCount = 0;
 
 const dfs = (...argv: readonly string[]) => grp('dfs', ...argv, '--node', http);
@@ -42,7 +44,7 @@ beforeAll(async () => {
     maxAttempts: 1,
     credentials,
   });
-  client = new DfsClient({ servers: [`127.0.0.1:${ports['dfs']}`] });
+  client = new DfsClient({ servers: [`127.0.0.1:${ports['dfs']}`], anyNames: true });
 }, 60_000);
 
 afterAll(async () => {
@@ -135,6 +137,72 @@ test('keep and erase also count in a bucket with versioning', async () => {
   expect(await history(`${bucket}/a`)).toBe('23');
   await dfs('rm', '--erase', `${bucket}/a`);
   expect(await history(`${bucket}/a`)).toBe('');
+});
+
+describe('after versioning is suspended', () => {
+  /** A file with seven versions from the time of versioning. */
+  async function suspended() {
+    const bucket = await newBucket();
+    const name = `${bucket}/a`;
+    const put = async (texts: string, options = {}): Promise<void> => {
+      for (const text of texts) await client.put(name, Buffer.from(text), options);
+    };
+    await setVersioning(bucket, 'Enabled');
+    await put('abcdefg');
+    await setVersioning(bucket, 'Suspended');
+    return { bucket, name, put };
+  }
+
+  test.each(Object.entries(doors))(
+    'later versions through %s are limited, and earlier ones stay',
+    async (way, door) => {
+      const { bucket, name } = await suspended();
+      for (const text of '123') await door.put(bucket, 'a', text);
+      await s3.putBucketAcl({ Bucket: bucket, ACL: 'public-read' });
+      for (const text of '4567') await door.put(bucket, 'a', text);
+      expect(await history(name)).toBe(way === 'S3' ? 'abcdefg7' : 'abcdefg34567');
+    },
+  );
+
+  test('concurrent puts and removals are limited, too', async () => {
+    const { name, put } = await suspended();
+    await Promise.all(Array.from({ length: 40 }, () => put('x')));
+    await client.remove(name);
+    expect(await history(name)).toBe('abcdefgxxxx-');
+  });
+
+  test('a second time of versioning is kept like the first', async () => {
+    const { bucket, name, put } = await suspended();
+    await setVersioning(bucket, 'Enabled');
+    await put('hi');
+    await setVersioning(bucket, 'Suspended');
+    await put('123456');
+    expect(await history(name)).toBe('abcdefghi23456');
+  });
+
+  test('an explicit keep counts', async () => {
+    const { name, put } = await suspended();
+    await put('1', { keep: 13 });
+    await put('234567');
+    expect(await history(name)).toBe('bcdefg1234567');
+  });
+
+  test('a point that was copied from another record erases nothing, and the next suspension sets a new one', async () => {
+    const { bucket, name, put } = await suspended();
+    const [record] = await client.versions(bucketPrefix + bucket);
+    await client.put(bucketPrefix + bucket, Buffer.alloc(0), { attributes: record?.attributes, at: 1 });
+    await put('hijklm');
+    await setVersioning(bucket, 'Suspended');
+    await put('123456');
+    expect(await history(name)).toBe('abcdefghijklm23456');
+  });
+
+  test('an object of S3 stays beside the later files of its name', async () => {
+    const { bucket } = await suspended();
+    await doors.S3.put(bucket, 'b', 'o');
+    for (const text of '1234567') await doors.DfsClient.put(bucket, 'b', text);
+    expect(await history(`${bucket}/b`)).toBe('o34567');
+  });
 });
 
 describe.each([20_000, 2_000_000])('an upload of %i bytes', (bytes) => {

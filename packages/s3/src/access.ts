@@ -249,7 +249,9 @@ export class Access {
       const { name: _name, ...changed } = { ...bucketOf(file), ...checkOptions('changeBucket', wanted, bucketChecks) };
       checkValue('changeBucket', 'owner', changed.owner, is.string);
       try {
-        if (JSON.stringify(changed) === file.attributes) this.#note(file.name, file.version);
+        // The store records the point of a suspension with each write. Older releases have left none.
+        const isSame = changed.versioning !== 'Suspended' && JSON.stringify(changed) === file.attributes;
+        if (isSame) this.#note(file.name, file.version);
         else await this.#write(file.name, changed, file.version);
         return { ...changed, name };
       } catch (cause) {
@@ -394,7 +396,9 @@ export async function orConflict<Result>(change: Promise<Result>): Promise<Resul
 }
 
 function bucketOf(file: StoredVersion): Bucket {
-  return { ...(parseAccessRecord(file) as Bucket), name: file.name.slice(bucketPrefix.length) };
+  // `suspended` belongs to the file store.
+  const { suspended: _, ...bucket } = parseAccessRecord(file) as Bucket & { readonly suspended?: unknown };
+  return { ...bucket, name: file.name.slice(bucketPrefix.length) };
 }
 
 function parseAccessRecord({ attributes = '{}' }: StoredVersion): unknown {

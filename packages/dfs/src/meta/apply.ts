@@ -132,6 +132,18 @@ function arePartsThere(
   return prefix === parts.prefix && bytes === parts.bytes;
 }
 
+/** A format: replicas compare their results, so these texts stay the same in all releases. */
+const fullTexts = {
+  files: (count: number): string => `it has ${count} files`,
+  quota: (bytes: number): string => `its quota is ${bytes} bytes`,
+};
+
+/** The setting that has refused a put. */
+export function limitOf({ config, hasDetails }: MetaState, { problem }: Extract<Result, { kind: 'full' }>): string {
+  if (problem === fullTexts.quota(config.quotaBytes)) return 'quotaBytes';
+  return hasDetails ? 'objectsMax' : 'filesMax';
+}
+
 /** Undefined: the put is within the limits of the store. */
 export function fullness(
   state: MetaState,
@@ -140,8 +152,8 @@ export function fullness(
   const { quotaBytes, objectsMax } = state.config;
   const filesMax = state.hasDetails ? objectsMax : state.config.filesMax;
   if (state.files.size >= filesMax && !state.files.has(name))
-    return { kind: 'full', problem: `it has ${filesMax} files` };
-  if (state.bytes + bytes > quotaBytes) return { kind: 'full', problem: `its quota is ${quotaBytes} bytes` };
+    return { kind: 'full', problem: fullTexts.files(filesMax) };
+  if (state.bytes + bytes > quotaBytes) return { kind: 'full', problem: fullTexts.quota(quotaBytes) };
   return undefined;
 }
 

@@ -1,6 +1,6 @@
 import { Deadlines, invariant, type Machine, type Millis, type Random, type Wake } from '@grp/core';
 import type { ServiceConfig } from '../config.ts';
-import { conflictOf, fullness } from '../meta/apply.ts';
+import { conflictOf, fullness, limitOf } from '../meta/apply.ts';
 import { decodeResults, encodeCommands, type Command, type Result } from '../meta/commands.ts';
 import type { DfsMeta } from '../meta/meta.ts';
 import { browse, isIdOfOtherFile, listFiles, lookup, stat, versionsOf, viewOf, type FreeBytes } from '../meta/reads.ts';
@@ -12,7 +12,15 @@ import { placeReplicas } from '../placement.ts';
 import { requestProblem } from '../codec.ts';
 import { hasDetails } from './levels.ts';
 import type { LogFailure, RequestEffect, RequestInput, MasterRequest } from './requests.ts';
-import { isAllowed, lockOf, refusalCommand, refused, withVersioning, type WriteLock } from './write-rules.ts';
+import {
+  isAllowed,
+  lockOf,
+  refusalCommand,
+  refused,
+  surplusAfter,
+  withVersioning,
+  type WriteLock,
+} from './write-rules.ts';
 
 /** Options of `RequestMachine`. */
 export interface RequestMachineOptions {
@@ -37,6 +45,8 @@ const itemBytes = 128;
 const entryCharactersMax = 65_536;
 /** How long the leader lets puts wait for the next running server to join. */
 const joinTimeoutMs = 5_000;
+/** How many surplus versions one write erases. Later writes erase the others. */
+const surplusMax = 16;
 
 /** A request that waits for the result of a command. Without a request, the master waits. */
 interface Waiter {
@@ -47,6 +57,8 @@ interface Waiter {
   readonly refusal?: MetaReply;
   readonly lock?: WriteLock | undefined;
   readonly wallMs?: number;
+  /** The command erases a surplus version after a write. The last such command has the response to that write. */
+  readonly surplus?: { readonly version: number; readonly reply: MetaReply | undefined };
 }
 
 interface Reader {
@@ -63,11 +75,14 @@ interface Reader {
  */
 export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   readonly #options: RequestMachineOptions;
-  readonly #deadlines = new Deadlines<string>();
+  /** By the number of an entry or a barrier. No number is used for both. */
+  readonly #deadlines = new Deadlines<number>();
   readonly #entries = new Map<number, readonly Waiter[]>();
   readonly #barriers = new Map<number, readonly Reader[]>();
   /** The blobs of puts whose refusal for a limit is on its way to the log. */
   readonly #overLimit = new Set<BlobId>();
+  /** Surplus versions whose erasure is on its way to the log. */
+  readonly #erasing = new Set<number>();
   #waiting: Waiter[] = [];
   #reading: Reader[] = [];
   #number = 0;
@@ -258,7 +273,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
 
       const entry = ++this.#number;
       this.#entries.set(entry, waiters);
-      this.#deadlines.set(`entry ${entry}`, now + this.#options.config.requestTimeoutMs);
+      this.#deadlines.set(entry, now + this.#options.config.requestTimeoutMs);
       this.#effects.push({ type: 'propose', entry, bytes: encodeCommands(commandsOf(waiters)) });
     }
   }
@@ -317,7 +332,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     const barrier = ++this.#number;
     this.#barriers.set(barrier, this.#reading);
     this.#reading = [];
-    this.#deadlines.set(`barrier ${barrier}`, now + this.#options.config.requestTimeoutMs);
+    this.#deadlines.set(barrier, now + this.#options.config.requestTimeoutMs);
     this.#effects.push({ type: 'barrier', barrier });
   }
 
@@ -338,11 +353,35 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   #takeEntry(entry: number): readonly Waiter[] {
     const waiters = this.#entries.get(entry) ?? [];
     this.#entries.delete(entry);
-    this.#deadlines.delete(`entry ${entry}`);
+    this.#deadlines.delete(entry);
     return waiters;
   }
 
-  #finish({ ticket, request, refusal, wallMs = 0 }: Waiter, result: Result | undefined, failure: LogFailure): void {
+  /** Responds to a committed write, after the versions that it has made surplus are erased. */
+  #acknowledge(ticket: number, request: MetaRequest, reply: MetaReply): void {
+    const versions = surplusAfter(this.#state, request)
+      .filter((version) => !this.#erasing.has(version))
+      .slice(-surplusMax);
+    if (versions.length === 0 || !('name' in request)) return this.#give(ticket, reply);
+
+    for (const version of versions) {
+      const requestId = `surplus ${version} ${this.#state.position}`;
+      const command: Command = { kind: 'remove', name: request.name, requestId, at: 0, erase: version };
+      const surplus = { version, reply: version === versions.at(-1) ? reply : undefined };
+      this.#erasing.add(version);
+      this.#waiting.push({ ticket, command, request: undefined, surplus });
+    }
+  }
+
+  /** The write counts even if the erasure has failed. The next write repeats that. */
+  #onErased(ticket: number, { version, reply }: NonNullable<Waiter['surplus']>): void {
+    this.#erasing.delete(version);
+    if (reply !== undefined) this.#give(ticket, reply);
+  }
+
+  #finish(waiter: Waiter, result: Result | undefined, failure: LogFailure): void {
+    const { ticket, request, refusal, surplus, wallMs = 0 } = waiter;
+    if (surplus !== undefined) return this.#onErased(ticket, surplus);
     if (request === undefined) return void this.#effects.push({ type: 'result', ticket, result });
     this.waitingCount--;
     if (request.kind === 'commit-put' && refusal?.kind === 'failed') {
@@ -355,7 +394,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
 
     const reply = result === undefined ? undefined : replyOf(request, result, this.#state, () => this.#view());
     const { serversChangedAt, forgottenTo } = this.#state;
-    if (reply?.kind === 'committed') this.#give(ticket, { ...reply, serversChangedAt });
+    if (reply?.kind === 'committed') this.#acknowledge(ticket, request, { ...reply, serversChangedAt });
     else if (result?.kind === 'conflict' && refusal !== undefined) this.#give(ticket, refusal);
     else if (reply?.kind === 'tombstoned' && forgottenTo !== undefined) this.#give(ticket, { ...reply, forgottenTo });
     else this.#give(ticket, reply ?? failureReply(failure, this.#leadership.leader));
@@ -364,7 +403,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   #onBarrier(barrier: number, failure: LogFailure | undefined): void {
     const readers = this.#barriers.get(barrier) ?? [];
     this.#barriers.delete(barrier);
-    this.#deadlines.delete(`barrier ${barrier}`);
+    this.#deadlines.delete(barrier);
     for (const { ticket, request, wallMs = 0 } of readers) {
       this.waitingCount--;
       if (failure !== undefined) this.#give(ticket, failureReply(failure, this.#leadership.leader));
@@ -373,10 +412,9 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     }
   }
 
-  #onTimeout(key: string): void {
-    const [what, number] = key.split(' ');
-    if (what === 'entry') this.#failEntry(Number(number), 'unknown');
-    else this.#onBarrier(Number(number), 'no-quorum');
+  #onTimeout(number: number): void {
+    if (this.#entries.has(number)) this.#failEntry(number, 'unknown');
+    else this.#onBarrier(number, 'no-quorum');
   }
 
   #read(request: MetaRequest): MetaReply {
@@ -508,14 +546,8 @@ function replyOf(request: MetaRequest, result: Result, state: MetaState, view: (
       return result.version === 0 ? { kind: 'not-found' } : { kind: 'not-found', deletedAt: result.version };
     case 'stale':
       return { kind: 'stale-epoch', view: view(), valid: result.valid };
-    case 'full': {
-      // Replicas compare their results, so the text in the result must stay the same in all releases.
-      const ofFiles = state.hasDetails ? 'objectsMax' : 'filesMax';
-      return failed(
-        'DFS_FULL',
-        `${result.problem} (dfs.limits.${result.problem.endsWith('files') ? ofFiles : 'quotaBytes'})`,
-      );
-    }
+    case 'full':
+      return failed('DFS_FULL', `${result.problem} (dfs.limits.${limitOf(state, result)})`);
     case 'committed':
       return { ...result, serversChangedAt: 0 };
     default:

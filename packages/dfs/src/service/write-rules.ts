@@ -1,9 +1,10 @@
 // What the leader decides about a write before the log has it. Log entries know nothing of buckets, so all releases apply
 // them alike.
 import { parseRecord } from '@grp/core';
+import { attributesMax } from '../codec.ts';
 import type { BucketCondition, MetaRequest } from '../messages.ts';
-import type { Command } from '../meta/commands.ts';
-import { keepsAll } from '../meta/records.ts';
+import type { Command, CommandOf } from '../meta/commands.ts';
+import { keepsAll, type VersionRecord } from '../meta/records.ts';
 import type { MetaState } from '../meta/state.ts';
 import { bucketNameOf, bucketPrefix, uploadPrefix } from '../names.ts';
 
@@ -65,6 +66,8 @@ export function refusalCommand({ name, requestId }: { readonly name: string; rea
 export function withVersioning(state: MetaState, request: MetaRequest, command: Command): Command {
   if (command.kind !== 'put' && (command.kind !== 'remove' || command.erase !== undefined)) return command;
 
+  if (command.kind === 'put' && command.name.startsWith(bucketPrefix)) return withSwitch(state, request, command);
+
   const seen = 'ifBucket' in request ? request.ifBucket : undefined;
   const isKept =
     seen === undefined
@@ -77,7 +80,54 @@ export function withVersioning(state: MetaState, request: MetaRequest, command: 
 function isProtected(state: MetaState, name: string): boolean {
   const bucket = bucketIn(state, bucketNameOf(name));
   if (bucket?.versioning !== 'Suspended') return bucket?.versioning === 'Enabled';
-  return (state.newest(name)?.version ?? Infinity) < bucket.changedAt;
+  return (state.newest(name)?.version ?? Infinity) <= (bucket.suspendedAt ?? bucket.changedAt);
+}
+
+/**
+ * Records in the attributes of a bucket at which position its versioning was suspended.
+ *
+ * Invariant: no version from a time of versioning is above a recorded position. Example: under a leader of 0.6.0, versioning is
+ * turned on and off again, which copies the old position. So a position counts only in the record whose blob it names.
+ */
+function withSwitch(state: MetaState, request: MetaRequest, command: CommandOf<'put'>): Command {
+  const record = parseRecord(command.attributes ?? '{}');
+  if (record?.['versioning'] !== 'Suspended') return command;
+  // Only a restore sets the time. The versions that it brings afterwards may get new numbers.
+  if ('at' in request && request.at !== undefined) return command;
+
+  const position = bucketIn(state, command.name.slice(bucketPrefix.length))?.suspendedAt ?? state.position;
+  const attributes = JSON.stringify({ ...record, suspended: { position, blob: command.blob } });
+  return attributes.length > attributesMax ? command : { ...command, attributes };
+}
+
+/**
+ * The versions to erase after a write, newest first. A file from a time of versioning keeps all versions, because a lower `keep`
+ * would drop the oldest. So those since the suspension are limited here: with 3 from before and 6 since, the fourth one goes.
+ */
+export function surplusAfter(state: MetaState, request: MetaRequest): readonly number[] {
+  if (request.kind !== 'commit-put' && request.kind !== 'remove') return [];
+  if (request.keep !== undefined || state.files.keepOf(request.name) < keepsAll) return [];
+  if (request.kind === 'remove' && request.erase !== undefined) return [];
+  const suspendedAt = bucketIn(state, bucketNameOf(request.name))?.suspendedAt;
+  if (suspendedAt === undefined) return [];
+
+  const later: number[] = [];
+  for (const one of state.files.history(request.name)) {
+    if (one.version <= suspendedAt) break;
+    if (!isOfS3(one)) later.push(one.version);
+  }
+  // If the file has no other versions, a user has chosen its `keep`.
+  if (later.length === state.files.countOf(request.name)) return [];
+  return later.slice(state.config.keepVersions);
+}
+
+/**
+ * Reads S3's stored attributes. S3 limits its own versions, and those with an id stay, also if a restore has given them new
+ * numbers.
+ */
+function isOfS3({ attributes }: VersionRecord): boolean {
+  const { e: etag, v: isVersioned } = parseRecord(attributes ?? '{}') ?? {};
+  return etag !== undefined || isVersioned === 1 || attributes === '{}';
 }
 
 /** How many versions a file keeps after a write without `keep`. */
@@ -94,6 +144,8 @@ function bucketIn(state: MetaState, name: string) {
   const record = state.newest(bucketPrefix + name);
   if (record === undefined) return undefined;
 
-  const { createdAt, versioning } = parseRecord(record.attributes ?? '{}') ?? {};
-  return { created: String(createdAt), versioning: versioning ?? undefined, changedAt: record.version };
+  const { createdAt, versioning, suspended } = parseRecord(record.attributes ?? '{}') ?? {};
+  const { position, blob } = (suspended ?? {}) as { readonly position?: number; readonly blob?: string };
+  const suspendedAt = versioning === 'Suspended' && blob === record.blob ? position : undefined;
+  return { created: String(createdAt), versioning: versioning ?? undefined, changedAt: record.version, suspendedAt };
 }
