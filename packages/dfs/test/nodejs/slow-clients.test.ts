@@ -130,3 +130,13 @@ test('a server keeps a limited number of blobs for readers', () =>
       'done',
     ]);
   }));
+
+test('a put that reaches no server takes nothing from a web stream, so it can be repeated', () =>
+  inStore(async ({ client, world }) => {
+    const body = ReadableStream.from(['first ', 'second'].map((word) => Buffer.from(word)));
+    for (const name of ['n1', 'n2']) world.pause(name);
+    await expect(client.put('a', body)).rejects.toMatchObject({ code: 'DFS_META_UNREACHABLE' });
+    for (const name of ['n1', 'n2']) world.resume(name);
+    await client.put('a', body);
+    expect(Buffer.from(await client.read('a')).toString()).toBe('first second');
+  }));

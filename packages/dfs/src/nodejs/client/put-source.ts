@@ -82,7 +82,7 @@ export function openSource(from: unknown, { name, frees, signal, crcs }: SourceO
       // As in `stream.pipeline`: a signal destroys streams, but the request of a server still needs its response.
       if (signal?.aborted === true && !isServerRequest(from)) from.destroy();
     };
-    return streamSource(from, { frees, isLent: !frees, wasRead: false, onLeft });
+    return streamSource(from, { frees, isLent: !frees, wasRead: false, onLeft, readsEarly: from.readableObjectMode });
   }
   if (typeof from !== 'object' || from === null || !(Symbol.asyncIterator in from)) {
     const problem = 'the content is not a Uint8Array, a Blob, a stream or an async iterable';
@@ -100,9 +100,11 @@ function iterableSource(from: AsyncIterable<unknown>, { frees, isLent }: ChunkOw
   const web = 'getReader' in from ? (from as ReadableStream<unknown>) : undefined;
   const wasRead = web !== undefined && Readable.isDisturbed(web as never);
   const iterator = web?.values({ preventCancel: true }) ?? from[Symbol.asyncIterator]();
+  let isBegun = false;
   const pieces: AsyncIterableIterator<unknown> = {
     [Symbol.asyncIterator]: () => pieces,
     async next() {
+      isBegun = true;
       const next = await iterator.next();
       // Copied here, because the stream below reads ahead.
       const { value } = next as { readonly value: unknown };
@@ -113,10 +115,10 @@ function iterableSource(from: AsyncIterable<unknown>, { frees, isLent }: ChunkOw
   const stream = Readable.from(pieces, { highWaterMark: 1 });
   const onLeft = (): void => {
     // Other iterables begin again for each reader.
-    if (web !== undefined || (iterator as object) === from) begun.add(from);
+    if (web === undefined ? (iterator as object) === from : isBegun) begun.add(from);
     stream.destroy();
   };
-  return streamSource(stream, { frees, isLent: false, wasRead, onLeft });
+  return streamSource(stream, { frees, isLent: false, wasRead, onLeft, readsEarly: web === undefined });
 }
 
 /** Of `node:http` or `node:http2`. The response that a client gets has no method. */
@@ -176,6 +178,8 @@ interface ChunkOwner {
 interface StreamOptions extends ChunkOwner {
   /** Somebody has read from the web stream before. If nothing is left, this was not an empty file. */
   readonly wasRead: boolean;
+  /** A generator takes hold of its own source only when it is asked for a chunk. A web stream loses nothing while it waits. */
+  readonly readsEarly: boolean;
   /** Called if the put no longer reads the stream, although it has not ended. */
   readonly onLeft: (readBytes: number) => void;
 }
@@ -196,8 +200,6 @@ function takeHold(
   stream.pause();
   for (const [event, listener] of Object.entries(listeners)) stream.on(event, listener);
   stream.pause(); // other implementations resume with each listener
-  // A generator takes hold of its own source only when it is asked for a chunk.
-  if (stream.readableObjectMode) stream.read(0);
 }
 
 /**
@@ -206,7 +208,7 @@ function takeHold(
  * Invariant: no chunk and no end is missed, and no frame is reported before the first `demand`, when no server could take it.
  * For example, Node.js resumes the output of a child that exits while the put still looks for servers.
  */
-function streamSource(stream: Readable, { wasRead, onLeft, ...owner }: StreamOptions): PutSource {
+function streamSource(stream: Readable, { wasRead, readsEarly, onLeft, ...owner }: StreamOptions): PutSource {
   const digest = createHash('sha256');
   const frames = frameCutter(owner, (frame) => events?.onFrame(frame));
   /** Chunks that came before the first `demand`, although the stream was paused. */
@@ -265,6 +267,7 @@ function streamSource(stream: Readable, { wasRead, onLeft, ...owner }: StreamOpt
 
   const listeners = { end: onEnd, close: onClose, resume: holdBack, removeListener: onListenerRemoved, data: onChunk };
   takeHold(stream, listeners, fail);
+  if (readsEarly) stream.read(0);
   return {
     frames: undefined,
     start(given) {
