@@ -9,6 +9,7 @@ import { setImmediate } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { chainRun } from '../../../packages/dfs/test/nodejs/simulated-chain.ts';
 import { clusterRun } from '../../../packages/dfs/test/nodejs/simulated-cluster.ts';
+import { slowServerRun } from '../../../packages/dfs/test/nodejs/simulated-slow-server.ts';
 import { storeRuns } from '../../../packages/dfs/test/nodejs/store-runs.ts';
 import { simProtocols, type ScenarioOptions, type SimProtocol } from '../../../packages/lab/src/index.ts';
 import { outageScenarios, runOutage } from '../../../packages/messenger/test/support/outages.ts';
@@ -62,6 +63,8 @@ const subjects: Readonly<Record<string, Subject>> = {
   'dfs-store': { seeds: 1_000, run: storeRuns },
   'dfs-cluster': { seeds: 1_000, run: (seed) => clusterRun(seed) },
   'dfs-chain': { seeds: 1_000, run: chainRun },
+  // One of the real file servers is slow.
+  'dfs-slow': { seeds: 200, run: slowServerRun },
 };
 
 /** @param firstOfTen of ten seeds, so many run the first scenario; the others go through all scenarios in turn */

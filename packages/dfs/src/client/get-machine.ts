@@ -12,6 +12,13 @@ import type { ClientConfig } from '../config.ts';
  */
 type Phase = 'idle' | 'finding' | 'taking' | 'supplying' | 'reading' | 'digesting' | 'checking' | 'closed';
 
+interface Read {
+  readonly number: number;
+  readonly from: FileServer;
+  /** The bytes that the consumer had received before. */
+  readonly startedAt: number;
+}
+
 // The stall time halves when data has arrived without a stall for this many stall times.
 const steadyFactor = 10;
 /** How often the stall time doubles at most. */
@@ -21,6 +28,8 @@ const emptyRoundsMax = 2;
 /** A get leaves a slow server for one that may be so many times faster, if so many frames are left. */
 const fasterFactor = 4;
 const framesLeftMin = 4;
+/** After so many stall times at a server that is slow but advances, a get tries another one. */
+export const trialStalls = 10;
 const goneProblem = 'its content is gone: all file servers run, and none has a good replica';
 
 /**
@@ -36,7 +45,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   #holders: readonly FileServer[] = [];
   /** Servers with a replica that were not asked yet, the next one first. */
   #untried: FileServer[] = [];
-  #read: { readonly number: number; readonly from: FileServer; readonly startedAt: number } | undefined;
+  #read: Read | undefined;
   #check: { readonly number: number; readonly at: FileServer } | undefined;
   readonly #sources = new Set<ServerId>();
   /** Servers that have no replica, or a bad one. */
@@ -54,6 +63,9 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   #arrivingSince: Millis | undefined;
   /** How long the last frame of each server took that was asked. Infinity: it has sent none. */
   readonly #frameMs = new Map<ServerId, Millis>();
+  /** How long the latest frames of this read took, as far back as all were slow. */
+  #slowMs: Millis = 0;
+  #hasLeftFrame = false;
   #stalls = 0;
   /** When the last stall happened, or when the stall time was last shortened. */
   #steadySince: Millis = 0;
@@ -289,6 +301,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     this.#phase = 'reading';
     this.#read = { number: ++this.#number, from, startedAt: this.#given };
     this.#arrivingSince = undefined;
+    this.#slowMs = 0;
     this.#frameMs.set(from.id, Infinity);
     this.#movedAt = this.#now;
     const [offset, length] = [this.#offset + this.#given, this.#length - this.#given];
@@ -300,6 +313,34 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     if (read !== this.#read?.number) return;
     this.#movedAt = this.#progressAt = this.#now;
     this.#arrivingSince ??= this.#now;
+    this.#tryInsideFrame(this.#read, this.#now - this.#arrivingSince);
+  }
+
+  /**
+   * Leaves a slow server for one that is not known to be slow. That loses a part of a frame, so a get does it only once.
+   *
+   * Example: a frame takes 8 s, and the get moves after 1 s. If the client's own line is the cause, the next server is as slow.
+   * The client then remembers both as slow, and later gets do not move to them.
+   */
+  #tryInsideFrame(read: Read, waitedMs: Millis): void {
+    const { config, patienceMs = () => 0 } = this.#options;
+    if (this.#hasLeftFrame || this.#isPaused) return;
+    if (this.#slowMs + waitedMs < trialStalls * config.stallMs) return;
+
+    const fastMs = Math.min(config.stallMs, patienceMs(read.from) / fasterFactor);
+    const other = this.#untried.find((server) => patienceMs(server) < fastMs);
+    if (other === undefined) return;
+    this.#hasLeftFrame = true;
+    this.#frameMs.set(read.from.id, patienceMs(read.from));
+    const moved = { from: read.from.address, to: other.address, waitedMs: this.#slowMs + waitedMs };
+    this.#effects.push({ type: 'cancel', read: read.number, hasStalled: true, moved });
+    this.#move(read.from, other);
+  }
+
+  /** If the new server fails, the get returns to the slow one. */
+  #move(from: FileServer, to: FileServer): void {
+    this.#untried = [to, from, ...this.#untried.filter((server) => server !== to)];
+    this.#next();
   }
 
   #onData(read: number, bytes: number): void {
@@ -315,18 +356,20 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     // Each replica may be corrupt in another frame.
     this.#lackingNow.clear();
     this.#sources.add(this.#read.from.id);
+
+    const tookMs = this.#now - (this.#arrivingSince ?? this.#now);
+    this.#arrivingSince = undefined;
+    this.#frameMs.set(this.#read.from.id, tookMs);
+    this.#slowMs = tookMs > this.#stallMs() ? this.#slowMs + tookMs : 0;
     if (this.#given >= this.#length) this.#finishReading();
-    else if (this.#length - this.#given >= framesLeftMin * frameBytes) this.#tryFaster(this.#read);
+    else if (this.#length - this.#given >= framesLeftMin * frameBytes) this.#tryFaster(this.#read, tookMs);
   }
 
   /**
-   * The slow line may be that of this server alone. So the get tries each other holder, but only between two frames, where
+   * The slow line may be that of this server alone. So a long get tries each other holder between two frames, where
    * little is lost. If the client's own line is slow, none is faster, and the get stays at the last one.
    */
-  #tryFaster({ number, from }: { readonly number: number; readonly from: FileServer }): void {
-    const tookMs = this.#now - (this.#arrivingSince ?? this.#now);
-    this.#arrivingSince = undefined;
-    this.#frameMs.set(from.id, tookMs);
+  #tryFaster({ number, from }: Read, tookMs: Millis): void {
     if (tookMs <= this.#stallMs() || this.#isPaused) return;
 
     const frameMsOf = (server: FileServer): Millis =>
@@ -334,8 +377,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     const faster = this.#holders.find((server) => fasterFactor * frameMsOf(server) < tookMs);
     if (faster === undefined) return;
     this.#effects.push({ type: 'cancel', read: number, hasStalled: false });
-    this.#untried = [faster, from, ...this.#untried.filter((server) => server !== faster)];
-    this.#next();
+    this.#move(from, faster);
   }
 
   #leave(problem: ReadProblem, hasStalled = false): void {
@@ -486,8 +528,16 @@ export type GetEffect =
       readonly offset: number;
       readonly length: number;
     }
-  /** The consumer must not receive anything more of this read. `hasStalled`: the server made no progress for too long. */
-  | { readonly type: 'cancel'; readonly read: number; readonly hasStalled: boolean }
+  /**
+   * The consumer must not receive anything more of this read. `hasStalled`: the server made too little progress for too long.
+   * `moved`: it was still sending, and the get continues at another address.
+   */
+  | {
+      readonly type: 'cancel';
+      readonly read: number;
+      readonly hasStalled: boolean;
+      readonly moved?: { readonly from: string; readonly to: string; readonly waitedMs: Millis };
+    }
   /** Ask a second holder for the digest of its replica, computed from its bytes as they are now. */
   | { readonly type: 'check'; readonly check: number; readonly at: FileServer; readonly blob: BlobId }
   /** The consumer has received everything. Respond with its SHA-256. */

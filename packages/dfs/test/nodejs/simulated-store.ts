@@ -34,8 +34,9 @@ export async function inStore(
   story: (scene: Scene) => Promise<void>,
   clientStreams = (streams: Streams, _clock: Clock): Streams => streams,
   names: readonly string[] = ['n1', 'n2'],
+  seed = 1,
 ): Promise<void> {
-  const world = createWorld({ seed: 1 });
+  const world = createWorld({ seed });
   const meta = new DfsMeta();
   const stores: BlobStore[] = [];
   let service: MetaService;

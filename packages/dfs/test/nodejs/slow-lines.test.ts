@@ -4,6 +4,7 @@ import { sleep, type Streams } from '@grp/core';
 import { Arrival } from '@grp/core/internal';
 import { expect, test } from 'vitest';
 import { frameProgress, patienceOf } from '../../src/nodejs/net/progress.ts';
+import { slowServerRun } from './simulated-slow-server.ts';
 import { inStore, type Scene } from './simulated-store.ts';
 
 const megabit = 125_000;
@@ -92,6 +93,58 @@ test('a get leaves the only slow server after one frame', () =>
     await reader.read('a');
     expect(Math.round((clock.now() - began) / 1_000)).toBe(1);
   }));
+
+test.each([
+  { bytes: 200_000, bandwidth: megabit / 4 },
+  { bytes: 2_000_000, bandwidth: megabit },
+  { bytes: 4_000_000, bandwidth: 10 * megabit },
+])(
+  'a get of $bytes bytes leaves the only slow server after a second, and the next one avoids it',
+  ({ bytes, bandwidth }) =>
+    onLine(async ({ client, open, limit, clock }) => {
+      const content = randomBytes(bytes);
+      const [near = ''] = (await client.put('a', content)).replicas;
+      const reader = open({ near });
+      await reader.read('a');
+      await sleep(clock, 1_000);
+      limit(bandwidth, near);
+      const began = clock.now();
+      for (let count = 0; count < 3; count++) expect(content.equals(await reader.read('a'))).toBe(true);
+      expect(clock.now() - began).toBeGreaterThan(1_000);
+      expect(clock.now() - began).toBeLessThan(2_000);
+    }),
+);
+
+test.each(['n1', 'n2', 'n3'])(
+  'a read that asks for the lookup and the file at once leaves %s if that is slow',
+  (slow) =>
+    onLine(async ({ client, limit, clock }) => {
+      await client.put('a', randomBytes(1_000_000), { replicas: 3 });
+      await sleep(clock, 1_000);
+      await client.read('a');
+      limit(megabit, slow);
+      const began = clock.now();
+      for (let count = 0; count < 4; count++) await client.read('a');
+      expect(clock.now() - began).toBeLessThan(2_000);
+    }),
+);
+
+test('a get returns to the slow server if the other one is frozen', () =>
+  onLine(async ({ client, open, limit, clock, world }) => {
+    const [near = '', other = ''] = (await client.put('a', randomBytes(1_000_000))).replicas;
+    const reader = open({ near });
+    await reader.servers();
+    limit(megabit, near);
+    world.pause(other);
+    const began = clock.now();
+    await reader.read('a');
+    expect(clock.now() - began).toBeLessThan(11_000);
+  }));
+
+// `npm run soak -- seeds dfs-slow` runs many seeds.
+test.each([3, 4, 5])('puts and gets at a steady rate pass one slow server (seed %i)', async (seed) => {
+  expect((await slowServerRun(seed)).violations).toEqual([]);
+});
 
 test('a put replaces a server that freezes while its frame arrives', () =>
   onLine(async ({ client, limit, clock, world, stores }) => {

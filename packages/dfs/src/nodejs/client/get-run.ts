@@ -295,11 +295,12 @@ export class GetRun {
     this.#uncredited = 0;
   }
 
-  #cancel({ read: number, hasStalled }: Extract<GetEffect, { type: 'cancel' }>): void {
+  #cancel({ read: number, hasStalled, moved }: Extract<GetEffect, { type: 'cancel' }>): void {
     const read = this.#read;
     if (read?.number !== number) return;
     this.#read = undefined;
     if (hasStalled) this.#options.onStalled(read.from);
+    if (moved !== undefined) this.#options.meta.follow(moved.from, moved.to, moved.waitedMs);
     read.get.cancel();
   }
 

@@ -10,6 +10,7 @@ import {
   type Random,
   type Setback,
   GrpError,
+  type Millis,
 } from '@grp/core';
 import { anySignal, sharedAbortController } from '@grp/core/compat';
 import { FailoverLog, otherStoreProblem, patienceAfter } from '@grp/core/internal';
@@ -19,6 +20,7 @@ import type { MetaReply, MetaRequest } from '../../messages.ts';
 import type { TransferConfig } from '../net/config.ts';
 import type { ServerId } from '../../model.ts';
 import type { Peers } from '../net/peer.ts';
+import { rememberedMs } from '../net/progress.ts';
 import { otherStore } from '../net/session.ts';
 import type { BlobStore } from '../store/blob-store.ts';
 import type { FrameBuffers } from '../store/frame-buffers.ts';
@@ -65,6 +67,8 @@ export class MetaClient {
   readonly #context: ClientContext;
   readonly #servers: FailoverServers;
   readonly #failovers: FailoverLog;
+  /** A leader that responds slowly. */
+  #slow = { address: '', until: -Infinity };
   readonly #closed = sharedAbortController();
   /** The leader, according to another node. Forgotten when it does not respond. */
   #leader: string | undefined;
@@ -83,7 +87,7 @@ export class MetaClient {
    * client is closed.
    */
   ask(request: MetaRequest, signal?: AbortSignal): Promise<MetaReply | undefined> {
-    return this.#call((address, _signal, advanced) => this.#askAt(address, request, advanced), signal);
+    return this.#call(request, (address, _signal, advanced) => this.#askAt(address, request, advanced), signal);
   }
 
   /**
@@ -95,7 +99,7 @@ export class MetaClient {
     const { clock, transfer } = this.#context;
     let moving: { readonly attempt: Promise<MetaReply | Setback>; readonly at: number } | undefined;
     let isOverdue = false;
-    const reply = await this.#call((address, _signal, advanced) => {
+    const reply = await this.#call(request, (address, _signal, advanced) => {
       const attempt = this.#askAt(address, request, () => {
         moving = { attempt, at: clock.now() };
         if (isOverdue) onProgress();
@@ -110,8 +114,12 @@ export class MetaClient {
     return 'kind' in late ? late : undefined;
   }
 
-  async #call(attempt: FailoverAttempt<MetaReply>, signal?: AbortSignal): Promise<MetaReply | undefined> {
-    const { clock, random, transfer } = this.#context;
+  async #call(
+    { kind }: MetaRequest,
+    attempt: FailoverAttempt<MetaReply>,
+    signal?: AbortSignal,
+  ): Promise<MetaReply | undefined> {
+    const { clock, random, transfer, local } = this.#context;
     if (this.#leader !== this.#servers.leader && this.#leader !== undefined) this.#servers.lead(this.#leader);
     const over = signal === undefined ? this.#closed.signal : anySignal([signal, this.#closed.signal]);
     const first = this.firstAddress;
@@ -123,6 +131,8 @@ export class MetaClient {
         signal: over,
         isRepeatable: true,
         errorOf: () => noResponse,
+        // A lookup brings a small file, and each server can respond to it.
+        onSlow: kind === 'lookup' && local === undefined ? this.#noteSlow : undefined,
       });
     } catch (cause) {
       if (this.#servers.leader === undefined) this.#leader = undefined; // it was silent for too long
@@ -167,7 +177,22 @@ export class MetaClient {
   /** The current addresses of the nodes, and which of them leads. A client inside a node keeps asking this node first. */
   learn(servers: readonly string[], leader: string | undefined): void {
     this.#servers.learn(servers);
-    if (this.#context.local === undefined) this.#leader = leader;
+    const isSlow = leader === this.#slow.address && this.#context.clock.now() < this.#slow.until;
+    if (this.#context.local === undefined && !isSlow) this.#leader = leader;
+  }
+
+  /** A lookup or a get has left this server. For a while, it is asked first only if another one names it for a write. */
+  readonly #noteSlow = (address: string, waitedMs: Millis): void => {
+    this.#failovers.slow(address, waitedMs);
+    if (address !== this.#leader) return;
+    this.#slow = { address, until: this.#context.clock.now() + rememberedMs };
+    this.#leader = undefined;
+  };
+
+  /** A get has moved from one server to another. Lookups follow it, because they would wait behind the rest of its frame. */
+  follow(from: string, to: string, waitedMs: Millis): void {
+    if (this.firstAddress === from) this.#servers.worked(to);
+    this.#noteSlow(from, waitedMs);
   }
 
   /** Ends all requests. */

@@ -342,9 +342,9 @@ export class FrameReader {
     return true;
   }
 
-  /** The frame of which only a part has arrived. */
-  get partial(): { readonly request: number; readonly bytes: number } | undefined {
-    return this.#got === 0 ? undefined : { request: this.#request, bytes: this.#got };
+  /** The request of the frame of which only a part has arrived. */
+  get partial(): { readonly request: number } | undefined {
+    return this.#got === 0 ? undefined : { request: this.#request };
   }
 
   /** The stream has ended. */

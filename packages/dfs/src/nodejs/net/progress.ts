@@ -10,7 +10,8 @@ import type { Cancel, Clock, Millis } from '@grp/core';
  */
 export const frameProgress = { bytesMin: 0, bytesPerMsMin: 1, reportMsMin: 25, reportMsMax: 500 } as const;
 const patienceMsMax: Millis = 10_000;
-const rememberedMs: Millis = 30_000;
+/** For how long a client remembers that a server was slow. */
+export const rememberedMs: Millis = 30_000;
 
 /** The slowest recent frame to or from one server. */
 export interface SlowFrame {
