@@ -165,7 +165,7 @@ test.each([
 
 test('a node that is not ready has its reason on the screen once', () => {
   const nodes = ['n1', 'n2', 'n3'].map((name) => node(name, { ready: false, whyNotReady: 'kv: it reads its log' }));
-  const findings = [{ level: 'notice', what: 'n1 cannot write yet' }] as const;
+  const findings = [{ level: 'notice', what: 'n1 cannot write yet', nodes: ['n1'] }] as const;
   const text = topText({ ...sample(1, ...nodes), findings }, { colours, width: 80 });
   expect(text).toContain('n1 cannot write yet.\nn2 and n3 are not ready: kv: it reads its log\n');
 });

@@ -210,7 +210,7 @@ export class LastResponses {
     const last = this.#last.get(name);
     const since = last?.at ?? this.#awaited.get(name) ?? now;
     if (last === undefined) this.#awaited.set(name, since);
-    const isSlow = (node['reach'] === 'silent' || node['reach'] === 'failed') && now - since < slowMs;
+    const isSlow = (node['reach'] === 'silent' || node['reach'] === 'failed') && Math.abs(now - since) < slowMs;
     return {
       ...node,
       ...(isSlow && { reach: 'late', reason: '', documents: last?.node['documents'] ?? {} }),
@@ -402,14 +402,18 @@ const briefMs = { notReady: 3_000, warnings: 20_000 };
 
 const isNewNode = (status: Json): boolean => number(status['uptimeMs'], startMs) < startMs;
 
+/** The time of a node's own clock when it wrote its status. The sum, for old releases, is wrong after the clock was set. */
+function timeOfNode({ process, startedAt, uptimeMs }: Json): number {
+  return number(record(process)['wallMs'], Date.parse(text(startedAt)) + number(uptimeMs, startMs));
+}
+
+/** A reason from the future is not brief: the clock was set back since. */
 function reasonsOf(status: Json, kind: keyof typeof briefMs, aheadMs = 0): readonly Reason[] {
-  const uptimeMs = number(status['uptimeMs'], startMs);
-  // The node's own time, because the clocks may differ.
-  const now = Date.parse(text(status['startedAt'])) + uptimeMs;
+  const now = timeOfNode(status);
   return records(status[kind]).map((one) => {
     const reported = Date.parse(text(one['since'])) || undefined;
     const [role, code] = [text(one['role'], '?'), text(one['code'])];
-    const isNew = isNewNode(status) || (reported !== undefined && now - reported < briefMs[kind]);
+    const isNew = isNewNode(status) || (reported !== undefined && Math.abs(now - reported) < briefMs[kind]);
     const since = reported && (Math.abs(aheadMs) < 5_000 ? reported : reported - aheadMs);
     const words = text(one['reason'], 'it is not ready');
     const command = text(one['command']) || commandOfOlderNode(code, words, one);

@@ -1,6 +1,7 @@
 import { promisify } from 'node:util';
 import { constants, gzip } from 'node:zlib';
 import { parseRecord, type Cancel, type Clock } from '@grp/core';
+import { groupBy } from '@grp/core/compat';
 import { settlesWithin } from '@grp/core/edge';
 import type { HostConfig } from '@grp/host';
 import { EventHub, type EventSink, type Subscription } from '@grp/host/api';
@@ -10,6 +11,7 @@ import type { FastifyReply } from 'fastify';
 import { documentsOneByOne } from './documents.ts';
 import type { PeerChannel } from './peer-channel.ts';
 import {
+  otherNode,
   urlOf,
   type AskOptions,
   type AskPeer,
@@ -19,6 +21,7 @@ import {
   type PeerResponse,
   type PeerStream,
 } from './peers.ts';
+import { record } from './read.ts';
 
 /** A node of the cluster with its documents. */
 export interface ClusterNode {
@@ -64,6 +67,8 @@ export class ClusterView {
   readonly #parts: ClusterParts;
   /** How each node has last responded. */
   readonly #ways = new Map<string, 'http' | 'channel'>();
+  /** Nodes at whose HTTP address another node responds. */
+  readonly #replaced = new Set<string>();
   #last: { readonly at: number; readonly nodes: Promise<readonly ClusterNode[]> } | undefined;
 
   constructor(parts: ClusterParts) {
@@ -84,7 +89,9 @@ export class ClusterView {
     timeoutMs = peerTimeoutMs,
   ): Promise<readonly ClusterNode[]> {
     const peers = this.#parts.peers();
-    for (const name of this.#ways.keys()) if (!peers.some((peer) => peer.name === name)) this.#ways.delete(name);
+    const names = new Set(peers.map(({ name }) => name));
+    for (const known of [this.#ways, this.#replaced])
+      for (const name of known.keys()) if (!names.has(name)) known.delete(name);
     const asked = peers.map((peer, index) => {
       const path = index < askedMax ? pathOf(peer.name) : undefined;
       return this.#one(peer, path, { token, timeoutMs });
@@ -113,7 +120,8 @@ export class ClusterView {
     const node = { name: peer.name, isSelf: false, documents: {} };
     if (url === undefined || path === undefined) return { ...node, http: url ?? null, reach: 'skipped' };
     const options = { url, credentials: credentialsFor(peer, token, isSealed), timeoutMs };
-    const overHttp = async (): Promise<Reached> => ({ ...(await askAnyRelease(ask, path, options)), http: url });
+    const overHttp = async (): Promise<Reached> =>
+      this.#ifOwn(peer, { ...(await askAnyRelease(ask, path, options)), http: url });
     const response = await (channel === undefined
       ? overHttp()
       : this.#eitherWay(peer, overHttp, async () => ({ ...(await channel.ask(peer, path, timeoutMs)), http: null })));
@@ -121,6 +129,15 @@ export class ClusterView {
       return { ...node, http: response.http, reach: response.reach, reason: response.reason };
     const { documents = {} } = response.document;
     return { ...node, http: response.http, reach: 'ok', documents: documents as ClusterNode['documents'] };
+  }
+
+  /** A response counts only for the node that it names. One without a status is from the same node as the last one with it. */
+  #ifOwn({ name }: PeerAddress, response: Reached): Reached {
+    if (response.reach !== 'ok') return response;
+    const responder = record(record(response.document['documents'])['node.status'])['name'];
+    if (responder === name) this.#replaced.delete(name);
+    else if (responder !== undefined) this.#replaced.add(name);
+    return this.#replaced.has(name) ? { ...otherNode, http: null } : response;
   }
 
   /** Asks the way that has worked last, otherwise both ways. Older releases respond only over HTTP. */
@@ -132,7 +149,7 @@ export class ClusterView {
     // On this machine, every HTTP API can be reached.
     if (isLoopback(host)) {
       const response = await overHttp();
-      const second = response.reach === 'denied' ? await overChannel() : undefined;
+      const second = response.reach === 'denied' || this.#replaced.has(name) ? await overChannel() : undefined;
       return second?.reach === 'ok' ? second : response;
     }
     const known = this.#ways.get(name);
@@ -286,7 +303,9 @@ export class ClusterEvents {
   #poll(): void {
     const { clock, peers } = this.#parts;
     for (const [name, followed] of this.#followed) this.#newSecond(name, followed);
-    for (const peer of peers().slice(0, askedMax)) if (!this.#followed.has(peer.name)) this.#follow(peer);
+    // Of several nodes with one address, only the first runs.
+    const byAddress = groupBy(peers().slice(0, askedMax), ({ host, port }) => `${host} ${port}`);
+    for (const [peer] of byAddress.values()) if (peer && !this.#followed.has(peer.name)) this.#follow(peer);
     this.#cancelPoll = clock.wakeAt(clock.now() + pollIntervalMs, () => this.#poll());
   }
 

@@ -8,6 +8,8 @@ export interface Finding extends Advice {
   readonly loses?: 'redundancy' | 'service';
   /** Without a full stop, because the time may follow. */
   readonly what: string;
+  /** The nodes for which it explains why they are not ready. Older releases do not report it. */
+  readonly nodes?: readonly string[];
   /** In wall-clock ms. */
   readonly since?: number | undefined;
   readonly why?: string;

@@ -138,10 +138,11 @@ export function healthOf(model: ClusterModel): readonly Finding[] {
       }));
   const spare = spareOf(model);
   const count = rows.filter(isThere).length;
+  const unasked = rows.filter((row) => isThere(row) && row.reach === 'skipped').length;
   return [
     {
       level: 'well',
-      what: count === 1 ? 'The node works' : `All ${count} nodes work`,
+      what: wellText(count, unasked),
       ...(spare !== undefined && {
         effect: spare === 0 ? aloneText(count) : `The cluster tolerates ${plural(spare, 'failure')}.`,
       }),
@@ -163,6 +164,11 @@ function servesAllRoles(model: ClusterModel): boolean {
   return [...new Set(rows.flatMap(({ roles }) => roles))].every(
     (role) => (role === 'raft' && hasLog) || rows.some((row) => serves(row, role)),
   );
+}
+
+function wellText(count: number, unasked: number): string {
+  if (unasked > 0) return `Only ${count - unasked} of ${count} nodes are asked, and they report no problem`;
+  return count === 1 ? 'The node works' : `All ${count} nodes work`;
 }
 
 const aloneText = (count: number): string =>
@@ -226,7 +232,9 @@ function leaderFindings(model: ClusterModel): readonly Finding[] {
     }
     const names = waiting.map((one) => one.name);
     const why = `${names.length === 1 ? 'it does' : 'they do'} not reach the leader ${leader}`;
-    return [{ ...common, what: `${listText(names)} cannot write to`, why, ...networkAdvice(rows, [leader]) }];
+    return [
+      { ...common, what: `${listText(names)} cannot write to`, nodes: names, why, ...networkAdvice(rows, [leader]) },
+    ];
   });
   // One lost majority usually stops several logs.
   return [...groupBy(found, ({ what, why, todo }) => `${what} ${why} ${todo}`).values()].map((same) => {
@@ -242,7 +250,9 @@ function startFindings(rows: Rows): readonly Finding[] {
     (row) => isThere(row) && !row.isSelf && row.isNew && row.notReady.some((one) => one.isBrief),
   );
   const names = namesOf(starting);
-  return names.length === 0 ? [] : [{ level: 'notice', what: `${listText(names)} ${is(names)} starting` }];
+  return names.length === 0
+    ? []
+    : [{ level: 'notice', what: `${listText(names)} ${is(names)} starting`, nodes: names }];
 }
 
 /** Other nodes may be unready for a moment. But the page of the node that was asked must not look well meanwhile. */
@@ -260,7 +270,7 @@ function ownFindings({ rows, raft }: ClusterModel): readonly Finding[] {
     return roles.includes(role) && reason?.isBrief === true && !isReported ? [{ group, why: reason.words }] : [];
   });
   const what = `${name} cannot write to ${listText(waiting.map(({ group }) => logName(group)))} yet`;
-  return waiting.slice(0, 1).map(({ why }) => ({ level: 'notice', what, why }));
+  return waiting.slice(0, 1).map(({ why }) => ({ level: 'notice', what, nodes: [name], why }));
 }
 
 function isLeaderless({ role, code }: Reason, group: string): boolean {
@@ -370,7 +380,7 @@ function reasonFindings(rows: Rows, model: ClusterModel): readonly Finding[] {
     const given = code === 'not-added' ? addAdvice(command ?? '', all) : { commands: [command ?? ''] };
     const advice = command === undefined ? reasonAdvice(row, code, todo) : given;
     const spare = code === 'disk' ? spareText(model) : undefined;
-    return { level, what, since, why, ...(spare && { effect: spare }), ...advice };
+    return { level, what, nodes: names, since, why, ...(spare && { effect: spare }), ...advice };
   });
 }
 
@@ -396,7 +406,7 @@ function keyFindings(withOtherKey: Rows, others: Rows, model: ClusterModel): rea
   const effect = [`The others refuse ${names.length === 1 ? 'its' : 'their'} messages.`, spareText(model)]
     .filter(Boolean)
     .join(' ');
-  return [{ level: 'trouble', what, since, effect, todo, ...(commands && { commands }) }];
+  return [{ level: 'trouble', what, nodes: names, since, effect, todo, ...(commands && { commands }) }];
 }
 
 function memberFindings(rows: Rows, model: ClusterModel): readonly Finding[] {
@@ -484,12 +494,13 @@ function disagreements(rows: Rows): string | undefined {
 
 function deliveryFindings(rows: Rows): readonly Finding[] {
   const joined = rows.flatMap(({ group }) => (group?.status === 'joined' ? [group] : []));
-  return [...groupBy(joined, ({ sequence }) => sequence)]
-    .filter(([, parts]) => new Set(parts.map(({ orderHash }) => orderHash)).size > 1)
-    .map(([sequence]) => ({
+  // Each group numbers its messages by itself.
+  return [...groupBy(joined, ({ group, sequence }) => JSON.stringify([group, sequence])).values()]
+    .filter((parts) => new Set(parts.map(({ orderHash }) => orderHash)).size > 1)
+    .map(([first]) => ({
       level: 'trouble',
       loses: 'service',
-      what: `Members of the multicast group have different messages up to number ${sequence}`,
+      what: `Members of the multicast group have different messages up to number ${first?.sequence}`,
       todo: 'This is a bug in grp. Keep the logs and report it:',
       commands: ['grp gms view --json'],
     }));

@@ -2,7 +2,7 @@ import { listText, plural } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
 import { groupBy } from '@grp/core/compat';
 import { healthTraits } from '@grp/host/api';
-import type { ClusterModel } from './cluster-state.ts';
+import type { ClusterModel, NodeRow, RaftGroup } from './cluster-state.ts';
 import {
   timesOf,
   timesWithoutMembers,
@@ -94,7 +94,7 @@ export class IncidentLog {
   readonly #waiting = new Map<string, number>();
   /** The logs of the cluster. A history can also have those of roles that no node has any more. */
   #logs: readonly string[] | undefined;
-  /** The name of the group of the role gms. */
+  /** The name of the group of the role gms. Several groups share one lane. */
   #group = 'default';
   /** Whether some node still has the role gms. */
   #hasGroup = true;
@@ -125,33 +125,53 @@ export class IncidentLog {
   observe({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, now: number): void {
     const by = rows.find(({ isSelf }) => isSelf)?.name ?? '';
     if (raft.length > 0) this.#logs = raft.map(({ name }) => name);
-    this.#group = rows.find(({ group }) => group !== undefined)?.group?.group ?? this.#group;
+    const groups = new Set(rows.flatMap(({ group }) => group?.group ?? []));
+    if (groups.size > 0) this.#group = [...groups].join(' or ');
     this.#hasGroup = rows.some(({ roles }) => roles.includes('gms'));
-    const missed: Fact[] = [];
-    for (const { name, state, changedAt, group, reach, silentSince } of rows) {
-      if (reach === 'ok') this.#heardAt.set(name, now);
-      if (reach === 'ok') this.#silent.delete(name);
-      else if (silentSince !== undefined && !this.#silent.has(name)) {
-        this.#silent.add(name);
-        // While no page was open, nobody has asked the node.
-        if (now - silentSince < staleMs) missed.push({ kind: 'lost', at: silentSince, by: name, node: name });
-      }
-      const { isDown, reportedAt } = this.#known.get(name) ?? { isDown: false, reportedAt: 0 };
-      const isChange = isDown ? state === 'alive' : state === 'down';
-      // Without a time, the failure was before the page was opened, and nobody knows when.
-      const at = isDown ? (changedAt ?? now) : changedAt;
-      if (isChange && at !== undefined && now - reportedAt >= staleMs)
-        missed.push({ kind: isDown ? 'back' : 'down', at, by, node: name });
-      if (group?.status === 'joined' && now - (this.#waiting.get(name) ?? now) >= staleMs)
-        missed.push({ kind: 'unblocked', at: now, by: name });
+
+    const missed = [
+      ...rows.flatMap((row) => [
+        this.#noteReach(row, now),
+        this.#missedState(row, by, now),
+        this.#missedUnblock(row, now),
+      ]),
+      ...raft.map((group) => this.#missedLeader(group, now)),
+    ];
+    for (const fact of missed) if (fact !== undefined) this.#note(fact, now);
+  }
+
+  /** Returns a fact if the node has just stopped responding. */
+  #noteReach({ name, reach, silentSince }: NodeRow, now: number): Fact | undefined {
+    if (reach === 'ok') {
+      this.#heardAt.set(name, now);
+      this.#silent.delete(name);
+      return undefined;
     }
-    for (const { name: group, term, leader } of raft) {
-      const known = this.#leaders.get(group);
-      const isNews = known === undefined || known.term < term || (known.leader !== leader && known.term === term);
-      if (leader !== undefined && isNews && now - (known?.at ?? 0) >= staleMs)
-        missed.push({ kind: 'role', at: now, by: leader, group, term, leader });
-    }
-    for (const fact of missed) this.#note(fact, now);
+    if (silentSince === undefined || this.#silent.has(name)) return undefined;
+
+    this.#silent.add(name);
+    // While no page was open, nobody has asked the node.
+    return now - silentSince < staleMs ? { kind: 'lost', at: silentSince, by: name, node: name } : undefined;
+  }
+
+  #missedState({ name: node, state, changedAt }: NodeRow, by: string, now: number): Fact | undefined {
+    const { isDown, reportedAt } = this.#known.get(node) ?? { isDown: false, reportedAt: 0 };
+    if (now - reportedAt < staleMs) return undefined;
+    if (isDown) return state === 'alive' ? { kind: 'back', at: changedAt ?? now, by, node } : undefined;
+    // Without a time, the failure was before the page was opened, and nobody knows when.
+    return state === 'down' && changedAt !== undefined ? { kind: 'down', at: changedAt, by, node } : undefined;
+  }
+
+  #missedUnblock({ name, group }: NodeRow, now: number): Fact | undefined {
+    const waitedMs = now - (this.#waiting.get(name) ?? now);
+    return group?.status === 'joined' && waitedMs >= staleMs ? { kind: 'unblocked', at: now, by: name } : undefined;
+  }
+
+  #missedLeader({ name: group, term, leader }: RaftGroup, now: number): Fact | undefined {
+    const known = this.#leaders.get(group);
+    if (leader === undefined || now - (known?.at ?? 0) < staleMs) return undefined;
+    const isNews = known === undefined || known.term < term || (known.leader !== leader && known.term === term);
+    return isNews ? { kind: 'role', at: now, by: leader, group, term, leader } : undefined;
   }
 
   #note(fact: Fact, now: number): void {
@@ -522,33 +542,68 @@ const memberWords: Readonly<Record<string, readonly [words: string, tone: EventL
 
 /** The events of one node in words, the newest first. Changes that pass by themselves are left out. */
 export function eventLines(events: readonly Json[]): readonly EventLine[] {
-  const leaders = new Map<string, string>();
+  const shown: Shown = { leaders: new Map(), isReady: false };
   const lines: EventLine[] = [];
-  let isReady = false;
   for (const event of events) {
-    const [at, noun, type] = [number(event['at']), text(event['noun']), text(event['type'])];
-    const line = (words: string, tone: EventLine['tone'] = 'plain') => lines.push({ at, words, tone });
-    if (noun === 'swim' && Object.hasOwn(memberWords, type)) {
-      const [words, tone] = memberWords[type] as (typeof memberWords)[string];
-      line(`${text(record(event['member'])['name'], text(event['name']))} ${words}`, tone);
-    } else if (noun === 'gms' && type === 'excluded') line('The multicast group has excluded this node', 'bad');
-    else if (noun === 'raft' && type === 'role') {
-      const [group, leader] = [text(event['group'], 'raft'), leaderIn(event)];
-      if (leader === '' || leaders.get(group) === leader) continue;
-      leaders.set(group, leader);
-      line(`${leader} leads ${logName(group)}`);
-    } else if (noun === 'node' && type === 'absent') {
-      const what = event['cause'] === 'pause' ? 'was frozen' : 'did not run';
-      line(`This node ${what} for ${spanText(number(event['forMs']))}`, event['cause'] === 'stop' ? 'plain' : 'bad');
-    } else if (noun === 'node') {
-      const reasons = lastingReasons(event);
-      if (type === 'stopping') line('This node stops');
-      else if (reasons.length > 0) line(`This node is not ready: ${reasons.join('; ')}`, 'bad');
-      else if (type === 'ready' && !isReady) line('This node is ready', 'good');
-      isReady = reasons.length === 0 && type !== 'stopping' && (isReady || type === 'ready');
-    }
+    const line = lineOf(shown, event);
+    if (line !== undefined) lines.push({ at: number(event['at']), ...line });
   }
   return lines.toReversed();
+}
+
+/** What earlier lines have said, so that later ones do not repeat it. */
+interface Shown {
+  readonly leaders: Map<string, string>;
+  isReady: boolean;
+}
+
+type Line = Omit<EventLine, 'at'> | undefined;
+
+function lineOf(shown: Shown, event: Json): Line {
+  const type = text(event['type']);
+  switch (event['noun']) {
+    case 'swim': {
+      if (!Object.hasOwn(memberWords, type)) return undefined;
+      const [words, tone] = memberWords[type] as (typeof memberWords)[string];
+      return { words: `${text(record(event['member'])['name'], text(event['name']))} ${words}`, tone };
+    }
+    case 'gms':
+      return type === 'excluded' ? { words: 'The multicast group has excluded this node', tone: 'bad' } : undefined;
+    case 'raft':
+      return type === 'role' ? leaderLine(shown, event) : undefined;
+    case 'node':
+      return type === 'absent' ? absenceLine(event) : readinessLine(shown, event);
+    default:
+      return undefined;
+  }
+}
+
+function leaderLine({ leaders }: Shown, event: Json): Line {
+  const group = text(event['group'], 'raft');
+  const leader = leaderIn(event);
+  if (leader === '' || leaders.get(group) === leader) return undefined;
+  leaders.set(group, leader);
+  return { words: `${leader} leads ${logName(group)}`, tone: 'plain' };
+}
+
+function absenceLine({ cause, forMs }: Json): Line {
+  const what = cause === 'pause' ? 'was frozen' : 'did not run';
+  return { words: `This node ${what} for ${spanText(number(forMs))}`, tone: cause === 'stop' ? 'plain' : 'bad' };
+}
+
+function readinessLine(shown: Shown, event: Json): Line {
+  if (event['type'] === 'stopping') {
+    shown.isReady = false;
+    return { words: 'This node stops', tone: 'plain' };
+  }
+  const reasons = lastingReasons(event);
+  if (reasons.length > 0) {
+    shown.isReady = false;
+    return { words: `This node is not ready: ${reasons.join('; ')}`, tone: 'bad' };
+  }
+  if (event['type'] !== 'ready' || shown.isReady) return undefined;
+  shown.isReady = true;
+  return { words: 'This node is ready', tone: 'good' };
 }
 
 /** The node that an event names as leader; empty: none. Releases up to 0.2.0 send only the id of its server. */

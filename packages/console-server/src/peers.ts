@@ -128,6 +128,9 @@ export type PeerResponse =
       readonly status?: number;
     };
 
+/** The node that was asked no longer runs at this address. */
+export const otherNode: PeerResponse = { reach: 'refused', reason: 'another node has its address' };
+
 export interface AskOptions {
   readonly url: string;
   /** The token that both nodes have, and how to prove it. Undefined if there is no token. */
@@ -228,6 +231,7 @@ async function ask(
 
 export function decodeResponse(status: number, text: string): PeerResponse {
   if (status === 401 || status === 403) return { reach: 'denied', reason: 'it wants another token' };
+  if (status === 421) return otherNode;
   const document = status === 200 ? parseRecord(text) : undefined;
   return document === undefined
     ? { reach: 'failed', reason: `it responded with status ${status}`, status }

@@ -86,6 +86,7 @@ function peersOf({ name: self, membership, options, host }: RoleContext): readon
   const servers = host.groups().flatMap((group) => peersOfGroup(group));
   const members = membership
     ?.members()
+    .toSorted((a, b) => rankOf(a) - rankOf(b))
     .flatMap((member) => (member.id === membership.self.id ? [] : peerOfMember(member)));
   const ofRoles = (): readonly PeerAddress[] =>
     [...options.ports].flatMap(
@@ -99,4 +100,9 @@ function peersOf({ name: self, membership, options, host }: RoleContext): readon
   // After a restart, the membership does not list a server that has stayed away.
   for (const name of [self, ...(members ?? []).map((member) => member.name)]) further.delete(name);
   return [...(members ?? []), ...further.values()];
+}
+
+/** Only the first nodes are asked, so former members must not take the places of those that run. */
+function rankOf({ status }: { readonly status: string }): number {
+  return ['down', 'left'].indexOf(status);
 }

@@ -1,5 +1,6 @@
 // The services of a cluster: who leads each, and how many more of its servers may fail.
 import { plural } from '@grp/core';
+import { groupBy } from '@grp/core/compat';
 import { filesGroup, judgeGroup, type GroupJudgement } from '@grp/core/judgement';
 import { nodeIn, isLagging, isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
 import { putSpare, readSpare, underReplicatedIn } from './file-health.ts';
@@ -47,8 +48,8 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
     };
   });
   const parts = rows.flatMap(({ group }) => group ?? []);
-  const newest = parts.toSorted((a, b) => b.view - a.view)[0];
-  if (newest !== undefined) {
+  for (const same of groupBy(parts, ({ group }) => group).values()) {
+    const newest = same.reduce((best, part) => (part.view > best.view ? part : best));
     const { group, leader, members, sequence } = newest;
     const running = rows.filter((row) => members.includes(row.name) && isThere(row)).length;
     const spare = running - Math.floor(members.length / 2) - 1;

@@ -1,4 +1,5 @@
 // Members that stop a multicast group: the failure detector still reaches them, so the group does not exclude them.
+import { groupBy } from '@grp/core/compat';
 import { isThere, type ClusterModel, type NodeRow, type Reason } from './cluster-state.ts';
 import type { Finding } from './finding.ts';
 
@@ -15,6 +16,10 @@ const words = {
  */
 export function stuckMemberFindings({ rows }: Pick<ClusterModel, 'rows'>): readonly Finding[] {
   const members = rows.filter((row) => isThere(row) && row.roles.includes('gms'));
+  return [...groupBy(members, ({ group }) => group?.group).values()].flatMap(findingsInGroup);
+}
+
+function findingsInGroup(members: readonly NodeRow[]): readonly Finding[] {
   return members.flatMap((member) => {
     const others = members.filter((row) => row !== member);
     const blaming = others.filter((row) => [named(row, 'isDeafTo'), named(row, 'isIgnoredBy')].includes(member.name));
@@ -51,6 +56,7 @@ function stopAdvice({ name, http }: NodeRow, [witness]: readonly NodeRow[], why:
     level: 'trouble',
     loses: 'service',
     what: `${name} stops the multicast group`,
+    nodes: [name],
     since: witness && lagOf(witness)?.since,
     why,
     todo: `Open the port of gms on ${name} for UDP and TCP, or stop the node ${where}:`,

@@ -120,13 +120,15 @@ test('a peer that says too much is cut short, with a count; and no more than 64 
   expect(received.at(-1)).toMatchObject({ node: 'bob', event: { noun: 'node', type: 'dropped', count: 600 } });
   peers[0]?.stream.event('{"noun":"gms","type":"message"}');
   expect(received.length).toBe(402);
-  const many = cluster(Array.from({ length: 100 }, (_, index) => ({ ...bob, name: `n${index}` })));
+  const many = cluster(Array.from({ length: 100 }, (_, index) => ({ ...bob, name: `n${index}`, port: 1 + index })));
   reader(many.events);
   expect(many.peers.length).toBe(64);
 });
 
 test('peers share 1,000 deliveries a second, and everything else that happens still comes', async () => {
-  const { clock, peers, events } = cluster(Array.from({ length: 50 }, (_, index) => ({ ...bob, name: `n${index}` })));
+  const { clock, peers, events } = cluster(
+    Array.from({ length: 50 }, (_, index) => ({ ...bob, name: `n${index}`, port: 1 + index })),
+  );
   const { received } = reader(events);
   for (const { stream } of peers) {
     for (let count = 0; count < 100; count++) stream.event('{"noun":"gms","type":"message"}');

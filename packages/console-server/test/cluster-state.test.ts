@@ -224,7 +224,7 @@ test.each([...notReadyCodes, 'of a later version'])(
 test('a start is only a notice, an election gets some seconds, and a full disk does not', () => {
   const all = (one: object) => healthOf(clusterModel({ nodes: [node('n1'), one, node('n10')] }));
   expect(all(unready('n2', 'chat', 'starting', { uptimeMs: 14_000 }))).toEqual([
-    { level: 'notice', what: 'n2 is starting' },
+    { level: 'notice', what: 'n2 is starting', nodes: ['n2'] },
   ]);
   expect(all(unready('n2', 'chat', 'starting', { uptimeMs: 15_000 }))[0]?.level).toBe('notice');
   expect(all(unready('n2', 'gms', 'group', { since: 598_000 }))[0]?.level).toBe('well');
@@ -578,4 +578,31 @@ test('for a node without a known address, no command is offered that asks anothe
 test('a group names the nodes with its role that do not run', () => {
   const model = clusterModel({ nodes: [node('n1', {}, { 'swim.members': members({ n2: 'down' }) }), node('n10')] });
   expect(['raft', 'kv'].map((group) => reportsOn(model, group).awayNodes)).toEqual([['n2'], []]);
+});
+
+test.each([
+  ['forward', -3_600_000, -10_000, 'unready'],
+  ['forward', -3_600_000, -1_000, 'alive'],
+  ['back', 3_600_000, 3_590_000, 'unready'],
+  ['back', 3_600_000, -1_000, 'alive'],
+])('after the clock was set %s (start at %i), a problem from %i makes a node %s', (_, start, since, expected) => {
+  const iso = (ms: number): string => new Date(now + ms).toISOString();
+  const notReady = [{ role: 'queue', code: 'broken', since: iso(since) }];
+  const status = { startedAt: iso(start - 60_000), uptimeMs: 60_000, process: { wallMs: now }, notReady };
+  expect(clusterModel({ nodes: [node('n1', {}, { 'node.status': status })] }).rows.map(shownState)[0]).toBe(expected);
+});
+
+test('nodes that were not asked are not said to work', () => {
+  expect(texts(clusterModel({ nodes: [node('n1'), node('n2')] }))).toEqual([expect.stringMatching(/^Only 2 of 3/)]);
+});
+
+test('multicast groups with different names are different services, whose messages are not compared', () => {
+  const nodes = names.map((name) => {
+    const view = { id: 1, leader: name, members: [{ id: name, name }] };
+    const delivered = { sequence: 1, orderHash: name };
+    return node(name, {}, { 'gms.view': { status: 'joined', group: `of-${name}`, view, delivered } });
+  });
+  const model = clusterModel({ nodes });
+  expect(healthOf(model)).toMatchObject([{ level: 'well' }]);
+  expect(servicesOf(model).map(({ name }) => name)).toEqual(names.map((name) => `the group of-${name}`));
 });

@@ -3,7 +3,7 @@ import { systemClock, type Address } from '@grp/core';
 import type { HostedGroup } from '@grp/host/raft';
 import { expect, test } from 'vitest';
 import { ClusterView } from '../src/cluster.ts';
-import { decodeResponse, peersOfGroup, type PeerResponse } from '../src/peers.ts';
+import { decodeResponse, otherNode, peersOfGroup, type PeerResponse } from '../src/peers.ts';
 
 const ok: PeerResponse = { reach: 'ok', document: { documents: { 'node.status': { name: 'bob' } } } };
 const failure = (reach: Exclude<PeerResponse['reach'], 'ok'>, reason = ''): PeerResponse => ({ reach, reason });
@@ -60,4 +60,15 @@ test('a server whose disk has moved is asked under the name of its new node', ()
     raft: { status: () => ({ id: 'n1' }) },
   };
   expect(peersOfGroup(group as unknown as HostedGroup).map(({ name }) => name)).toEqual(['n2', 'n4']);
+});
+
+test('the response of a new node at the same address does not count for the old one', async () => {
+  const from = (documents: object) => (): PeerResponse => ({ reach: 'ok', document: { documents } });
+  const ways = { http: from({ 'node.status': { name: 'eve' } }), channel: (): PeerResponse => otherNode };
+  const { bob } = view(ways);
+  expect(await bob()).toMatchObject({ reach: 'refused', http: null });
+  ways.http = from({ history: '' });
+  expect(await bob()).toMatchObject({ reach: 'refused' });
+  ways.http = () => ok;
+  expect(await bob()).toMatchObject({ reach: 'ok', http: url });
 });

@@ -88,7 +88,7 @@ test('another key or none reads nothing, and the key opens no other route', asyn
   for (const path of ['/v1/swim/keys', `${self}/../../swim/keys`, '/v1/node/stop'])
     expect(await ask(path)).toEqual({ reach: 'failed', reason: 'it responded with status 404', status: 404 });
   expect(await channel.ask({ ...peer, name: 'cleo' }, self, 30_000)).toMatchObject({
-    reason: 'it responded with status 421',
+    reason: 'another node has its address',
   });
 });
 

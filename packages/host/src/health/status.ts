@@ -300,7 +300,7 @@ export class Readiness {
     if (roles !== this.#reported) onChange({ noun: 'node', type: isReady ? 'ready' : 'not-ready', reasons });
     this.#reported = roles;
     const isBrief = ({ code, since }: NotReady): boolean =>
-      code === 'no-leader' && clock.wallMs() - Date.parse(since) < electionMs;
+      code === 'no-leader' && Math.abs(clock.wallMs() - Date.parse(since)) < electionMs;
     if (roles === this.#logged?.roles || (!isReady && missing.every(isBrief))) return;
     // Shortly after the start, this is normal. Later, a log with only the warnings also has the end of each problem.
     const level = this.#logged === undefined ? 'info' : isReady ? this.#logged.level : 'warn';

@@ -267,13 +267,11 @@ export function clusterSource(clients: readonly [NodeClient, ...NodeClient[]], t
   };
 
   /** Nodes that another one reaches by an address that is not its own loopback are likely to be reached from here, too. */
-  const learn = (nodes: NodesDocument['nodes']): void => {
+  const learn = (nodes: NodesDocument['nodes'], { rows }: ReturnType<LastResponses['take']>): void => {
     const isLocal = isLoopbackUrl(current.url);
-    for (const { name, http, reach, isSelf, documents } of nodes) {
+    for (const { name, http, reach, isSelf } of nodes) {
       if (isSelf || http === null || reach !== 'ok' || (isLoopbackUrl(http) && !isLocal)) continue;
-      const status = documents['node.status'];
-      const theirMs = status === undefined ? Date.now() : Date.parse(status.startedAt) + status.uptimeMs;
-      const aheadMs = theirMs - Date.now();
+      const aheadMs = rows.find((row) => row.name === name)?.clock?.aheadMs ?? 0;
       learned.set(name, { url: http, ask: () => askLearned(http, name, aheadMs) });
     }
     const names = new Set(nodes.map(({ name }) => name));
@@ -284,8 +282,9 @@ export function clusterSource(clients: readonly [NodeClient, ...NodeClient[]], t
     firstResponse([current, ...given, ...learned.values()], async (endpoint) => {
       const { nodes } = await endpoint.ask();
       current = endpoint;
-      learn(nodes);
-      return sampleOf(nodes, endpoint.url, summarize(lastResponses.take({ nodes }, Date.now())).findings);
+      const model = lastResponses.take({ nodes }, Date.now());
+      learn(nodes, model);
+      return sampleOf(nodes, endpoint.url, summarize(model).findings);
     });
 }
 
@@ -367,9 +366,9 @@ function whyNotReady({
   return first === undefined ? {} : { whyNotReady: `${first.role}: ${first.reason}` };
 }
 
-/** The reasons of nodes that no finding on the screen names, for example because they have just started. */
+/** The reasons of nodes that no finding on the screen explains, for example because they have just started. */
 function reasonLines({ nodes, findings = [] }: TopSample, { yellow }: Colours, width = 100): readonly string[] {
-  const named = new Set(findings.slice(0, findingsMax).flatMap(({ what }) => what.split(/,? /)));
+  const named = new Set(findings.slice(0, findingsMax).flatMap((finding) => finding.nodes ?? []));
   const unreported = nodes.filter((node) => node.whyNotReady !== undefined && !named.has(node.name));
   return [...groupBy(unreported, (node) => node.whyNotReady)].slice(0, findingsMax).flatMap(([why, same]) => {
     const who = `${listText(same.map(({ name }) => name))} ${same.length === 1 ? 'is' : 'are'}`;
@@ -497,6 +496,7 @@ export function ratesOf(node: TopNode, now: TopSample, before?: TopSample): Row[
   const from = isSameCount ? old : { bytesIn: 0, bytesOut: 0 };
   const since = Date.parse(isSameCount && before !== undefined ? before.at : traffic.since);
   const ageMs = Date.parse(now.at) - since;
+  if (isSameCount && ageMs < 0) return undefined; // this host's clock was set back
   // The clock of the node may be wrong. Its counters are at most as old as the node.
   const isWrong = !isSameCount && uptimeMs !== null && (ageMs < 0 || ageMs > uptimeMs + 1_000);
   const seconds = Math.max(0.001, (isWrong ? uptimeMs : ageMs) / 1_000);
