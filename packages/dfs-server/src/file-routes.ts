@@ -625,13 +625,15 @@ export const filesPath = '/v1/dfs/files/';
  * @throws GrpError DFS_NAME_INVALID
  */
 export function nameInUrl(url: string, isObject = false): string {
-  const text = (url.split('?', 1)[0] ?? '').slice(filesPath.length);
+  // By segments, because the router also accepts escapes in the route's own part of the path.
+  const segments = (url.split('?', 1)[0] ?? '').split('/');
+  const text = segments.slice(filesPath.split('/').length - 1).join('/');
   return nameFromBytes(percentDecoded(text), isObject);
 }
 
 /** The file, or the beginning of the names, that a request is about. */
-export function fileIn({ url, query, body }: FastifyRequest): string {
-  if (url.startsWith(filesPath)) return nameInUrl(url);
+export function fileIn({ url, query, body, routeOptions }: FastifyRequest): string {
+  if (routeOptions.url === `${filesPath}*`) return nameInUrl(url);
   const { name: file, prefix } = { ...(query as Query), ...(body as Query | undefined) };
   return file ?? prefix ?? '';
 }

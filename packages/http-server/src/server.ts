@@ -41,7 +41,7 @@ function httpStatusOf(error: GrpError): number {
 function handleFailures(app: FastifyInstance, { logger, config, report }: ServerOptions): void {
   app.setErrorHandler((cause: FastifyError | GrpError, request, reply) => {
     // The route of a role may throw anything.
-    const error = asGrpError(cause ?? new Error(String(cause)), config.bodyBytesMax);
+    const error = asGrpError(cause ?? new Error(String(cause)), config.bodyBytesMax, request.routeOptions.bodyLimit);
     // If the client has disconnected, its request was cancelled.
     if (error.code === 'NODE_INTERNAL' && !reply.raw.destroyed) {
       const { method, url } = request;
@@ -51,7 +51,7 @@ function handleFailures(app: FastifyInstance, { logger, config, report }: Server
     }
     return send(reply, error);
   });
-  app.setNotFoundHandler((request, reply) => send(reply, notFound(app, request)));
+  app.setNotFoundHandler((request, reply) => send(reply, notFound(app, request, reply)));
 }
 
 async function parseJson(_request: FastifyRequest, text: string): Promise<unknown> {
@@ -81,7 +81,7 @@ function send(reply: FastifyReply, error: GrpError): FastifyReply {
   return reply.code(httpStatusOf(error)).type('application/json; charset=utf-8').send({ error });
 }
 
-function asGrpError(cause: FastifyError | GrpError, bodyBytesMax: number): GrpError {
+function asGrpError(cause: FastifyError | GrpError, bodyBytesMax: number, routeBytesMax = bodyBytesMax): GrpError {
   if (cause instanceof GrpError) return cause;
   const { code, statusCode, validation } = cause;
   if (validation !== undefined) {
@@ -90,7 +90,11 @@ function asGrpError(cause: FastifyError | GrpError, bodyBytesMax: number): GrpEr
     const problem = typeof unknown === 'string' ? `it takes no ${JSON.stringify(unknown.slice(0, 40))}` : cause.message;
     return httpError(where, { context: { problem } });
   }
-  if (statusCode === 413) return httpError('NODE_BODY_TOO_LARGE', { context: { max: bodyBytesMax } });
+  if (statusCode === 413) {
+    // The setting does not change a limit that the route has itself.
+    const hint = routeBytesMax === bodyBytesMax ? undefined : 'Split the request.';
+    return httpError('NODE_BODY_TOO_LARGE', { context: { max: routeBytesMax }, hint });
+  }
   if (statusCode === 415) return httpError('NODE_MEDIA_TYPE');
   if (code === 'FST_ERR_CTP_EMPTY_JSON_BODY') {
     const hint = 'Send {} when there is nothing to say.';
@@ -122,12 +126,14 @@ function absentRole(app: FastifyInstance, path: string): GrpError | undefined {
   return httpError('NODE_ROLE_ABSENT', { context: { role } });
 }
 
-function notFound(app: FastifyInstance, request: FastifyRequest): GrpError {
+function notFound(app: FastifyInstance, request: FastifyRequest, reply: FastifyReply): GrpError {
   const { method } = request;
   const path = request.url.split('?', 1)[0]?.slice(0, 200) ?? '';
   const allowed = (['GET', 'POST'] as const).filter((other) => app.hasRoute({ method: other, url: path }));
   if (allowed.length === 0)
     return absentRole(app, path) ?? httpError('NODE_ROUTE_UNKNOWN', { context: { method, path } });
+  const all = app.supportedMethods.filter((other) => app.hasRoute({ method: other, url: path }));
+  void reply.header('allow', all.join(', '));
   return httpError('NODE_METHOD_WRONG', { context: { method, path, allowed: allowed.join(' and ') } });
 }
 
@@ -231,6 +237,11 @@ export function createServer(options: ServerOptions) {
   };
 }
 
+/** A target may be an absolute URL (RFC 9112 §3.2.2). Routes and guards see only its path and query. */
+function originForm({ url = '/' }: { readonly url?: string | undefined }): string {
+  return url.startsWith('/') ? url : url.replace(/^https?:\/\/[^/?]*\/?/i, '/');
+}
+
 function build({ config, proxyHops = 0 }: ServerOptions): FastifyInstance {
   const common = {
     bodyLimit: config.bodyBytesMax,
@@ -244,6 +255,7 @@ function build({ config, proxyHops = 0 }: ServerOptions): FastifyInstance {
     // Values in a body are not converted, and unknown ones are refused, not dropped.
     ajv: { customOptions: { coerceTypes: false, removeAdditional: false, useDefaults: true, allErrors: false } },
     schemaController: { compilersFactory: { buildValidator } },
+    rewriteUrl: originForm,
     frameworkErrors: frameworkFailure,
     clientErrorHandler: refuseUnreadable,
   } as const;

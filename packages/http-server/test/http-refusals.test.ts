@@ -188,3 +188,8 @@ test.each(Object.keys(exitCodes) as ErrorKind[])('an error of kind %s has the st
     { error: { code: 'SOME_CODE', message: 'What.', hint: expect.stringMatching(/^\S.*\.$/) } },
   ]);
 });
+
+test('405 names the allowed methods in its header', async () => {
+  const response = await testApi().ask({ method: 'DELETE', url: '/v1/swim/health' });
+  expect([response.statusCode, response.headers['allow']]).toEqual([405, 'GET, HEAD']);
+});
