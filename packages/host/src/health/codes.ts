@@ -76,6 +76,8 @@ const warnings = {
   'other-group': {},
   /** Raft reaches the leader, but the requests of a role do not reach its port. */
   'leader-port': { isLasting: true },
+  /** A member of a group responds, but is too slow for the load. The reason names it. */
+  'slow-peer': { isLasting: true },
   /** A new role waits until enough nodes have it. */
   unfounded: notReady.unfounded,
   retiring: { isLasting: true },
