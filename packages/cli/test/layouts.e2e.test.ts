@@ -257,3 +257,30 @@ test('set-aside leaves the directories of other programs on the disk of raft', a
   expect(await succeeds('node', 'set-aside', '--data-dir', dataDir)).toMatchObject({ groups: ['kv'] });
   expect(await dataNames(disk)).toEqual(['photos']);
 });
+
+test.for(['mount', 'link to a mount'])('a node refuses to start while its %s has no disk', async (kind, context) => {
+  const top = await temporaryFolder();
+  const [dataDir, disk, copy] = [join(top, 'data'), join(top, 'disk'), join(top, 'copy')];
+  const point = kind === 'mount' ? join(dataDir, 'raft') : join(top, 'mnt');
+  for (const folder of [dataDir, disk]) fs.mkdirSync(folder);
+  if (!mount(point, ['--bind', disk])) context.skip('this user may not mount');
+  if (kind !== 'mount') fs.symlinkSync(point, join(dataDir, 'raft'));
+  const unmount = (): void => expect(spawnSync('umount', [point]).status).toBe(0);
+  await withNode({ dataDir }, putKey);
+
+  unmount();
+  await expect(withNode({ dataDir }, hasKey)).rejects.toMatchObject({ code: 'DISK_NOT_MOUNTED' });
+  expect(fs.readdirSync(point)).toEqual([]);
+  mount(point, ['--bind', disk]);
+  await withNode({ dataDir }, hasKey);
+  spawnSync('cp', ['-aL', dataDir, copy]);
+  await withNode({ dataDir: copy }, hasKey);
+
+  // The two ways out after the loss of the disk.
+  unmount();
+  mount(point);
+  await withNode({ dataDir }, putKey);
+  unmount();
+  fs.rmSync(join(dataDir, 'grp.mounts'));
+  await withNode({ dataDir }, putKey);
+});

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { chmod, chown, readdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
+import { chmod, chown, mkdir, readdir, readFile, realpath, rename, stat, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { forbiddenIn, openDataDir } from '../src/data/data-dir.ts';
@@ -173,4 +173,32 @@ test('a node that must not use a file names it, its owner, and the command that 
   const foreign = forbiddenIn(folder, refused);
   expect(foreign?.message).toContain(`belongs to user ${otherUser}`);
   expect(foreign?.hint).toBe(`Run: sudo chown -R 0:0 ${folder}`);
+});
+
+test.skipIf(process.platform === 'win32')(
+  'the advice for a forbidden file on a linked disk names that disk',
+  async () => {
+    const [folder, disk] = [await temporaryFolder(), await realpath(await temporaryFolder())];
+    await symlink(disk, join(folder, 'dfs'));
+    const refused = { code: 'EACCES', path: join(folder, 'dfs', 'grp.lock') };
+    expect(forbiddenIn(folder, refused)?.hint).toBe(`Run: chmod -R u+rwX ${disk}`);
+    if (!isRoot) return;
+    await chown(disk, otherUser, otherUser);
+    expect(forbiddenIn(folder, refused)?.hint).toBe(`Run: sudo chown -R 0:0 ${disk}`);
+  },
+);
+
+test('a directory whose recorded mount is gone opens only with data in its place', async () => {
+  const folder = await temporaryFolder();
+  const record = join(folder, 'grp.mounts');
+  await writeFile(record, '{"mounts":["raft"]}\n');
+  const refusal = { code: 'DISK_NOT_MOUNTED', hint: expect.stringContaining(record) };
+  await expect(openDataDir(folder)).rejects.toMatchObject(refusal);
+  await mkdir(join(folder, 'raft/kv/log'), { recursive: true });
+  await writeFile(join(folder, 'raft/.DS_Store'), '');
+  await expect(openDataDir(folder)).rejects.toMatchObject(refusal);
+
+  await writeFile(join(folder, 'raft/kv/log/state'), '');
+  await (await openDataDir(folder)).release();
+  expect(await readFile(record, 'utf8')).toBe('{"mounts":[]}\n');
 });

@@ -1,4 +1,4 @@
-import { createReadStream, lstatSync } from 'node:fs';
+import { createReadStream, lstatSync, realpathSync, statSync } from 'node:fs';
 import { rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import {
@@ -17,7 +17,7 @@ import type { HostConfig } from '../config.ts';
 import { nodeError } from '../errors.ts';
 import type { Impaired } from '../health/codes.ts';
 import { readWhole } from '../http/client.ts';
-import { listGroups, listOwnVolumes } from './layout.ts';
+import { listGroups, listOwnVolumes, listVolumes } from './layout.ts';
 
 /**
  * Replaces the content of a file. A reader sees the old or the new text, never a part of it, even after a power
@@ -102,17 +102,19 @@ export interface DataDir {
 /**
  * Creates the directory if necessary (mode 0700), locks it and its volumes, and completes an interrupted command.
  * @param contentFolders see `contentFoldersOf`
- * @throws GrpError NODE_DATA_DIR_LOCKED, NODE_DATA_DIR_UNUSABLE, NODE_DATA_FORBIDDEN, DISK_SHARED, DISK_LINK_DANGLING
+ * @throws GrpError NODE_DATA_DIR_LOCKED, NODE_DATA_DIR_UNUSABLE, NODE_DATA_FORBIDDEN, DISK_SHARED, DISK_LINK_DANGLING,
+ * DISK_NOT_MOUNTED
  */
 export async function openDataDir(path: string, contentFolders: readonly string[] = []): Promise<DataDir> {
   const folder = resolve(path);
   const { lockFolder } = await import('@grp/storage/node');
-  const { claimVolumes, finishMoves } = await import('@grp/storage/internal');
+  const { checkMounts, claimVolumes, finishMoves } = await import('@grp/storage/internal');
   const unlock = await lockFolder(folder, 'lock').catch(unusable(folder));
 
   let unlockVolumes = async (): Promise<void> => {};
   const release = (): Promise<void> => unlockVolumes().finally(unlock);
   try {
+    await checkMounts(folder, await listVolumes(folder, contentFolders));
     const volumes = await listOwnVolumes(folder, contentFolders);
     unlockVolumes = await claimVolumes(folder, volumes);
     await finishMoves(folder);
@@ -128,10 +130,12 @@ export function groupsIn(path: string): Promise<readonly string[]> {
   return listGroups(path).catch(unusable(resolve(path)));
 }
 
+const volumeCodes: readonly string[] = ['DISK_SHARED', 'DISK_LINK_DANGLING', 'DISK_NOT_MOUNTED'];
+
 /** For `catch`: says why this data directory cannot be used. */
 function unusable(folder: string): (cause: unknown) => never {
   return (cause) => {
-    if (cause instanceof GrpError && ['DISK_SHARED', 'DISK_LINK_DANGLING'].includes(cause.code)) throw cause;
+    if (cause instanceof GrpError && volumeCodes.includes(cause.code)) throw cause;
     if (cause instanceof GrpError && cause.code === 'DISK_LOCKED')
       throw nodeError('NODE_DATA_DIR_LOCKED', { context: cause.context, hint: cause.hint, cause });
     const first = cause instanceof GrpError ? (cause.cause ?? cause) : cause;
@@ -208,7 +212,7 @@ export function forbiddenIn(folder: string | undefined, cause: unknown): GrpErro
     if (relative(resolve(folder), resolve(path)).startsWith('..') || found === undefined) continue;
     const { file, uid } = found;
     const owner = uid === 0 ? 'root' : `user ${uid}`;
-    const target = shellWord(resolve(folder));
+    const target = shellWord(treeOf(file, resolve(folder)));
     const command =
       uid === user ? `chmod -R u+rwX ${target}` : `sudo chown -R ${user}:${process.getegid?.()} ${target}`;
     return nodeError('NODE_DATA_FORBIDDEN', { context: { file, owner, user }, hint: `Run: ${command}`, cause });
@@ -216,10 +220,17 @@ export function forbiddenIn(folder: string | undefined, cause: unknown): GrpErro
   return undefined;
 }
 
+/** The directory from which `chown -R`, which follows no links, reaches a file of a data directory. */
+function treeOf(file: string, folder: string): string {
+  for (let path = file; path.length >= folder.length && path !== dirname(path); path = dirname(path))
+    if (lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true) return realpathSync(path);
+  return folder;
+}
+
 /** The file, or the directory above it that hides it. */
 function nearest(file: string): { readonly file: string; readonly uid: number } | undefined {
   try {
-    return { file, uid: lstatSync(file).uid };
+    return { file, uid: statSync(file).uid };
   } catch {
     return dirname(file) === file ? undefined : nearest(dirname(file));
   }

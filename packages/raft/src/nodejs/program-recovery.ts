@@ -6,6 +6,7 @@ import { GrpError, jsonCodec, systemClock } from '@grp/core';
 import { checkOptions, guardedLogger, is, reporterOf, required, warnThrough } from '@grp/core/edge';
 import {
   backupParts,
+  checkMounts,
   claimVolumes,
   isVolume,
   readContent,
@@ -170,7 +171,7 @@ function offlineMachine(options: CheckedOptions<unknown, unknown, unknown, unkno
 
 /**
  * Locks the directory of a server. Returns it, and the function that releases it.
- * @throws GrpError DISK_LOCKED, DISK_SHARED, DISK_LINK_DANGLING
+ * @throws GrpError DISK_LOCKED, DISK_SHARED, DISK_LINK_DANGLING, DISK_NOT_MOUNTED
  */
 export async function lockedFolder(
   options: Pick<CheckedOptions<never, unknown, never, unknown>, 'id' | 'group' | 'servers' | 'dataDir' | 'logger'>,
@@ -185,6 +186,7 @@ export async function lockedFolder(
   const release = (): Promise<void> => unlockLog().finally(unlock);
   try {
     const log = join(path, 'log');
+    await checkMounts(path, [log]);
     if (await isVolume(log)) unlockLog = await claimVolumes(path, [log]);
     await finishSwap(folder);
   } catch (cause) {

@@ -20,6 +20,7 @@ export { salvagedParts } from './salvage.ts';
 export { decideMoves, exists, finishMoves, movesOf, type Move } from './moves.ts';
 export { readOnlyDisk } from './node-disk.ts';
 export {
+  checkMounts,
   claimVolumes,
   dataNames,
   isFolder,

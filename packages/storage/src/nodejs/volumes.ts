@@ -15,8 +15,10 @@ export const keptName = 'grp.set-aside';
 /** The directory in a volume for data that a restore or a recovery is writing. */
 export const volumeDraftName = 'grp.draft';
 const ownerName = 'grp.owner';
+/** The file in a data directory that lists its mount points. */
+const mountsName = 'grp.mounts';
 
-const volumeNames = /^disk-check$|^grp\.(?:set-aside|draft|owner|lock|moves)(?:\.|$)/;
+const volumeNames = /^disk-check$|^grp\.(?:set-aside|draft|owner|lock|moves|mounts)(?:\.|$)/;
 const systemNames =
   /^(?:lost\+found|\.DS_Store|\.fseventsd|\.Spotlight-V100|\.Trash(?:es|-\d+)|\.snapshots?|\.zfs|@eaDir|\$RECYCLE\.BIN|System Volume Information)$/;
 
@@ -52,8 +54,15 @@ export async function isFolder(path: string): Promise<boolean> {
 /** Whether a directory is a link or a mount point. @throws GrpError DISK_LINK_DANGLING */
 export async function isVolume(path: string): Promise<boolean> {
   if (!(await isFolder(path))) return false;
-  const [own, parent] = await Promise.all([lstat(path), stat(dirname(path))]);
-  return own.isSymbolicLink() || own.dev !== parent.dev || (await mountPoints()).includes(await realpath(path));
+  return (await lstat(path)).isSymbolicLink() || isMounted(path);
+}
+
+/** Whether a path is a mount point, or a link to one. @throws GrpError DISK_LINK_DANGLING */
+async function isMounted(path: string): Promise<boolean> {
+  if (!(await isFolder(path))) return false;
+  const real = await realpath(path);
+  const [own, parent] = await Promise.all([stat(real), stat(dirname(real))]);
+  return own.dev !== parent.dev || (await mountPoints()).includes(real);
 }
 
 /** A bind mount can have the device of its parent, but no rename crosses it. See proc_pid_mountinfo(5). */
@@ -131,14 +140,55 @@ async function refuseOtherOwner(dataDir: string, path: string): Promise<void> {
 
 async function recordOwner(dataDir: string, volume: string): Promise<void> {
   const text = `${JSON.stringify({ owner: await realpath(dataDir), name: relative(dataDir, volume) })}\n`;
-  if (text === (await readOwner(volume))) return;
-  await replaceFile(join(volume, ownerName), text).catch((cause: unknown) => {
+  if (text !== (await readOwner(volume))) await replaceUnlessFull(join(volume, ownerName), text);
+}
+
+async function replaceUnlessFull(file: string, text: string): Promise<void> {
+  await replaceFile(file, text).catch((cause: unknown) => {
     if (!isDiskFull(cause)) throw cause; // otherwise, the server reports its disk, and the next start tries again
   });
 }
 
 async function readOwner(volume: string): Promise<string> {
   return (await readFile(join(volume, ownerName), 'utf8').catch(unlessMissing)) ?? '';
+}
+
+/**
+ * Compares the mounts of a locked data directory with those of its last start, and records them.
+ *
+ * Invariant: no server begins an empty log where a disk is only missing. Example: `raft` was a mount point, and is now an
+ * empty directory. Writes would be acknowledged there, and the mount would hide them later. A mounted empty disk is a
+ * replacement, and a directory with data is a copy, so both open.
+ * @throws GrpError DISK_NOT_MOUNTED
+ */
+export async function checkMounts(dataDir: string, volumes: readonly string[]): Promise<void> {
+  const file = join(dataDir, mountsName);
+  const recorded = await readMounts(file);
+  const mounts: string[] = [];
+  const missing: string[] = [];
+  for (const name of new Set([...recorded, ...volumes.map((volume) => relative(dataDir, volume))])) {
+    const path = join(dataDir, name);
+    if (await isMounted(path)) mounts.push(name);
+    else if (recorded.includes(name) && !(await hasData(path))) missing.push(path);
+  }
+  if (missing.length > 0) throw volumeError('DISK_NOT_MOUNTED', { context: { paths: missing.join(', '), file } });
+
+  if (mounts.join('\n') !== recorded.join('\n')) await replaceUnlessFull(file, `${JSON.stringify({ mounts })}\n`);
+}
+
+async function readMounts(file: string): Promise<readonly string[]> {
+  const { mounts } = parseRecord((await readFile(file, 'utf8').catch(unlessMissing)) ?? '') ?? {};
+  return Array.isArray(mounts) ? mounts.filter((name) => typeof name === 'string') : [];
+}
+
+/** Empty directories are no data, because they may be further mount points. The copy of an unused disk has only its owner. */
+async function hasData(folder: string): Promise<boolean> {
+  for (const entry of (await readdir(folder, { withFileTypes: true }).catch(unlessMissing)) ?? []) {
+    if (entry.name === ownerName) return true;
+    if (isReservedName(entry.name)) continue;
+    if (!entry.isDirectory() || (await hasData(join(folder, entry.name)))) return true;
+  }
+  return false;
 }
 
 /** Undefined: this process sees nothing at this path. */
@@ -153,6 +203,11 @@ const volumeError = defineErrors({
     kind: 'failure',
     message: '$path is a symbolic link to $target, which does not exist.',
     hint: 'Mount its disk, or correct the link. If its data is lost permanently, create that directory.',
+  },
+  DISK_NOT_MOUNTED: {
+    kind: 'failure',
+    message: 'No disk is mounted at $paths, unlike at the last start, and there is no data.',
+    hint: 'Mount the disk. If it is lost permanently, mount an empty one, or delete the file $file.',
   },
   DISK_SHARED: {
     kind: 'conflict',

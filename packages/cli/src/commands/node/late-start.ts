@@ -3,6 +3,7 @@ import { GrpError, sleep, systemErrorCode, type Clock, type Logger } from '@grp/
 
 const lateCodes: readonly string[] = [
   'DISK_LINK_DANGLING',
+  'DISK_NOT_MOUNTED',
   'NETWORK_ADDRESS_UNAVAILABLE',
   'NETWORK_ADVERTISE_UNKNOWN',
   'NETWORK_HOST_UNKNOWN',
