@@ -130,7 +130,8 @@ export class StateRestorer {
   #restore({ record }: SnapshotRecord): void {
     if (record.case === 'head') {
       const { version, appliedIndex, atMs } = record.value;
-      if (!versions.includes(version)) throw invalid(`it has version ${version}`);
+      if (!versions.includes(version))
+        throw invalid(`it has version ${version}`, { isNewer: version > Math.max(...versions) });
       this.#state.restoreHead(appliedIndex, atMs, version);
       this.#begun = true;
       return;
@@ -210,6 +211,6 @@ function readRecord(bytes: Uint8Array): SnapshotRecord {
   return record;
 }
 
-function invalid(problem: string) {
-  return snapshotError('CHAT_SNAPSHOT_INVALID', { context: { problem } });
+function invalid(problem: string, facts: { readonly isNewer?: boolean } = {}) {
+  return snapshotError('CHAT_SNAPSHOT_INVALID', { context: { problem, ...facts } });
 }

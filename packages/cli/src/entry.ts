@@ -28,6 +28,11 @@ export function workerEntry(): readonly string[] {
   return entryOf(new URL('./commands/gms/wall/worker-main.ts', import.meta.url));
 }
 
+/** The arguments with which Node loads the backup of a Raft group. */
+export function loaderEntry(): readonly string[] {
+  return entryOf(new URL('./commands/backup/load-main.ts', import.meta.url));
+}
+
 /** The arguments with which Node runs the command line itself. */
 export function cliEntry(): readonly string[] {
   const bin = fileURLToPath(new URL('../bin', import.meta.url));

@@ -248,7 +248,7 @@ class SnapshotRestorer {
   #restore({ record }: SnapshotRecord): void {
     if (record.case === 'head') {
       const { version: found, revision, compactedRevision } = record.value;
-      if (found !== version) throw invalid(`it has version ${found}`);
+      if (found !== version) throw invalid(`it has version ${found}`, { isNewer: found > version });
       if (this.#hasHead) throw invalid('it has two heads');
       this.#state.store.restoreHead(Number(revision), Number(compactedRevision));
       this.#hasHead = true;
@@ -278,8 +278,8 @@ function readRecord(bytes: Uint8Array): SnapshotRecord {
   return record;
 }
 
-function invalid(problem: string) {
-  return kvError('KV_SNAPSHOT_INVALID', { context: { problem } });
+function invalid(problem: string, facts: { readonly isNewer?: boolean } = {}) {
+  return kvError('KV_SNAPSHOT_INVALID', { context: { problem, ...facts } });
 }
 
 /** The responses to the last requests, so that a request that is sent again after a failover changes nothing. */

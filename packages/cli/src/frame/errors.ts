@@ -386,6 +386,11 @@ export const cliError = defineErrors({
     message: 'There is no backup in $dir: $problem.',
     hint: `Give the directory of "${grp} backup". For a single file, use "${grp} raft restore" or "${grp} dfs restore".`,
   },
+  BACKUP_UNLOADABLE: {
+    kind: 'failure',
+    message: 'The checksums of $file are right, but its state does not load: $problem.',
+    hint: `Earlier backups are unchanged; keep them. Try the backup of another server. "${grp} raft backup" saves a group without loading it.`,
+  },
   BACKUP_INVALID: {
     kind: 'failure',
     message: 'The backup $path cannot be used: $problem.',

@@ -127,7 +127,7 @@ export class LimitedState implements StateMachine {
     this.#beginning = size === undefined ? Uint8Array.from(bytes) : undefined;
     if (size === undefined) return;
     const limits = size === 0 ? this.#first : this.#read(bytes.subarray(0, size), 'limits');
-    if (limits === undefined) throw invalid('a snapshot has limits that this release does not know');
+    if (limits === undefined) throw invalid('a snapshot has limits that this release does not know', { isNewer: true });
     this.#isInLog = size > 0;
     this.#hasApplied = false;
     this.#use(limits);
@@ -177,6 +177,6 @@ function after(first: Uint8Array, pieces: Iterable<Uint8Array>): IterableIterato
   };
 }
 
-function invalid(problem: string): Error {
-  return nodeError('NODE_LIMITS_INVALID', { context: { problem } });
+function invalid(problem: string, facts: { readonly isNewer?: boolean } = {}): Error {
+  return nodeError('NODE_LIMITS_INVALID', { context: { problem, ...facts } });
 }

@@ -12,6 +12,8 @@ export type { GroupResponses, GroupRequest } from '../managed/rpc.ts';
 export { notReadyBy, notReadyByConflict, roleNews } from '../managed/readiness.ts';
 export { isListOf, isOptional, isText } from '../managed/shapes.ts';
 export { indexAfterLoss } from '../server/offline.ts';
+export { isOutOfMemory } from '../state/callbacks.ts';
+export { formatVersion as sessionsVersion } from '../state/sessions.ts';
 export { dialRequests } from './connect-raft.ts';
 export { finishSwap } from './log-swap.ts';
 export { ManagedServer } from './managed-server.ts';

@@ -10,6 +10,7 @@ import { argument, text, toggle, verbatim, whole } from '../../frame/flags.ts';
 import { document } from '../../frame/output.ts';
 import { isBuiltInRole } from '../../roles/names.ts';
 import type { Backup, OtherRun } from './directory.ts';
+import type { NotLoaded } from './restore.ts';
 import { groupText, type KeepReason, type SavedPart } from './runs.ts';
 
 /** A server first writes the state to its disk, which takes long for a large one. */
@@ -38,6 +39,17 @@ const reasonTexts: Readonly<Record<KeepReason, string>> = {
   unfinished: 'is still being written, or cannot be deleted',
 };
 
+const skipTexts: Readonly<Record<NotLoaded['reason'], string>> = {
+  'own-role': 'it belongs to a role of your own',
+  'newer-format': 'a newer release of grp has written it',
+  memory: 'this host has too little free memory to load it',
+  'no-process': 'this command cannot start a process to load it',
+};
+
+function notLoadedText({ group, reason }: NotLoaded): string {
+  return safe(`Only the checksums of ${groupText(group)} were compared, because ${skipTexts[reason]}.`);
+}
+
 /** Warns before somebody relies on the wrong run. */
 function choiceLines({ path, missing, others }: Backup & { readonly others: readonly OtherRun[] }): readonly string[] {
   return [
@@ -55,8 +67,8 @@ function shown<Found extends Backup>({ nodes: _nodes, follows: _follows, ...fiel
 export const BackUp = command(GrpCommand, {
   summary: 'Back up all Raft groups and files of a running cluster',
   description: `The backup has everything that was acknowledged before the command started, also password hashes and S3 secrets. Only you can read it.
-Each run writes a subdirectory of DIR. Then it deletes the backups of the same cluster beyond --keep, and prints each. A backup stays if it may have data that the new one lacks, or is being restored.
-Exit code 1: the backup lacks something, and the command says what.`,
+Each run writes a subdirectory of DIR, and checks that it loads. Then it deletes the backups of the same cluster beyond --keep, and prints each. A backup stays if it may have data that the new one lacks, or is being restored.
+Exit code 1: the backup lacks something or does not load, and the command says why.`,
   examples: {
     'Each night, for the cluster of the node on this host': 'grp backup /var/backups/grp --keep 7',
     'Roles that run on different nodes': 'grp backup backups --node db1,files1 --token-file token',
@@ -84,6 +96,7 @@ Exit code 1: the backup lacks something, and the command says what.`,
     const unusual = saved.others.filter(({ reason }) => reason !== 'recent');
     const lines = [
       ...saved.leftOut.map((what) => `Left out ${what}.`),
+      ...saved.notLoaded.map(notLoadedText),
       ...noteMissing(saved),
       ...unusual.map(({ path, reason }) => `Kept ${path}, because it ${reasonTexts[reason]}.`),
       `${saved.path} is ${saved.missing.length === 0 ? 'complete' : 'NOT complete'}.`,
@@ -116,14 +129,14 @@ export const Restore = command(GrpCommand, {
   summary: 'Start a new cluster from a backup, or check the backup',
   description: `Writes all Raft groups into the empty data directory of one stopped node, and prints the next steps: start the nodes, then restore the files. Names and addresses can be new. Nodes of the old cluster cannot join with their data.
 It takes the newest backup in DIR. If that is incomplete, or DIR has backups of other clusters, it names the others.
-Exit code 1: the backup is corrupt, or lacks something.`,
+Exit code 1: the backup is corrupt, does not load, or lacks something.`,
   examples: {
     'Restore the newest backup in a directory': 'grp restore /var/backups/grp --data-dir /var/lib/grp --name server1',
     'Check it': 'grp restore /var/backups/grp --check',
   },
   args: { dir: argument('a directory that "backup" wrote, or one of its subdirectories') },
   flags: {
-    check: toggle('only read the backup, and compare its checksums'),
+    check: toggle('only compare the checksums, and try to load each state'),
     'data-dir': verbatim('data directory of the first node of the new cluster', 'DIR'),
     name: text('name of this node', 'NAME'),
   },
@@ -136,9 +149,14 @@ Exit code 1: the backup is corrupt, or lacks something.`,
     const others = choiceLines(backup);
     const content = `${backup.parts.map(partText).join(', ')}, as of ${safe(backup.at)}`;
     if (flags.check) {
-      await checkCluster(this, backup);
-      const lines = [`${backup.path} is intact: ${content}.`, ...noteMissing(backup), ...others];
-      return this.show(document('grp.backup.check/1', shown(backup)), () => lines.join('\n'));
+      const notLoaded = await checkCluster(this, backup);
+      const lines = [
+        `${backup.path} is intact: ${content}.`,
+        ...notLoaded.map(notLoadedText),
+        ...noteMissing(backup),
+        ...others,
+      ];
+      return this.show(document('grp.backup.check/1', { ...shown(backup), notLoaded }), () => lines.join('\n'));
     }
     const { 'data-dir': dataDir, name } = flags;
     if (dataDir === undefined || name === undefined) throw cliError('RECOVERY_FIRST_SERVER_NEEDED');

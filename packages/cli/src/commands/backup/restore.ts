@@ -10,6 +10,7 @@ import type { GrpCommand } from '../../frame/base.ts';
 import { cliError } from '../../frame/errors.ts';
 import { transfer } from '../../frame/transfer.ts';
 import type { Backup } from './directory.ts';
+import { loadState, type SkipReason } from './load.ts';
 import { markRestoring, whileRestoring } from './restore-mark.ts';
 import { type SavedPart } from './runs.ts';
 
@@ -25,31 +26,59 @@ interface FirstNode {
 async function withProgress(
   grp: GrpCommand,
   { group, bytes }: Pick<SavedPart, 'group' | 'bytes'>,
-  read: (onProgress: OnProgress) => Promise<unknown>,
+  read: (onProgress: OnProgress, signal: AbortSignal) => Promise<unknown>,
 ): Promise<void> {
   const leftover = () => ['nothing was changed', 'Run the command again.'] as const;
   const label = group === filesGroup ? 'files' : group;
   await transfer(grp, { label, total: bytes, leftover }, async ({ signal, progress }) => {
     let seen = 0;
-    await read((done) => {
+    const onProgress: OnProgress = (done) => {
       signal.throwIfAborted();
       progress.add(done - seen);
       seen = done;
-    });
+    };
+    await read(onProgress, signal);
   });
 }
 
-/** Reads every byte, and compares all checksums. @throws GrpError for the first corrupt file */
-export async function checkCluster(grp: GrpCommand, { path, parts }: Backup): Promise<void> {
+/** A group of which only the checksums were compared. */
+export interface NotLoaded {
+  readonly group: string;
+  readonly reason: SkipReason;
+}
+
+/**
+ * Reads every byte, compares all checksums, and loads each state with the code that a restore uses.
+ * @throws GrpError for the first file that is corrupt or does not load
+ */
+export async function checkCluster(
+  grp: GrpCommand,
+  { path, parts }: Pick<Backup, 'path' | 'parts'>,
+): Promise<readonly NotLoaded[]> {
+  const notLoaded: NotLoaded[] = [];
   for (const part of parts) {
-    const file = join(path, part.file);
-    let done = 0;
-    await withProgress(grp, part, (onProgress) =>
-      part.group === filesGroup
-        ? checkStoreBackup(file, (bytes) => onProgress((done += bytes)))
-        : checkBackup(file, onProgress),
-    );
+    await withProgress(grp, part, async (onProgress, signal) => {
+      const reason = await checkPart(join(path, part.file), part, onProgress, signal);
+      if (reason !== undefined) notLoaded.push({ group: part.group, reason });
+    });
   }
+  return notLoaded;
+}
+
+async function checkPart(
+  file: string,
+  { group, bytes }: SavedPart,
+  onProgress: OnProgress,
+  signal: AbortSignal,
+): Promise<SkipReason | undefined> {
+  if (group === filesGroup) {
+    // Files are restored one by one, so their reader needs little memory.
+    let done = 0;
+    await checkStoreBackup(file, (count) => onProgress((done += count)));
+    return undefined;
+  }
+  await checkBackup(file, onProgress);
+  return loadState(file, { bytes, signal });
 }
 
 /**

@@ -11,6 +11,7 @@ import type { GrpCommand } from '../../frame/base.ts';
 import { cliError } from '../../frame/errors.ts';
 import { openBackupTarget, transfer } from '../../frame/transfer.ts';
 import { beginRun, fileOfGroup, prune, readRuns } from './directory.ts';
+import { checkCluster } from './restore.ts';
 import { compareOrigins, newestOf, type SavedNode, type SavedPart } from './runs.ts';
 import { coverageOf, groupStatus, survey, type AskedNode } from './survey.ts';
 
@@ -18,6 +19,10 @@ import { coverageOf, groupStatus, survey, type AskedNode } from './survey.ts';
 const serverShare = 0.9;
 
 const leftover = () => ['no backup was written', 'Earlier backups are unchanged. Run the command again.'] as const;
+
+function throwIfInterrupted({ interruption }: GrpCommand): void {
+  if (interruption?.signal.aborted === true) throw interruption.cutShort(...leftover());
+}
 
 interface GroupBackup {
   readonly client: NodeClient;
@@ -134,7 +139,7 @@ interface ClusterBackup {
 /**
  * Saves every group that one of the nodes has. `leftOut` names data that no backup contains, and `others` the runs that
  * stay in the directory.
- * @throws GrpError BACKUP_NOTHING, and the error of a group that cannot be saved; earlier backups are unchanged then
+ * @throws GrpError BACKUP_NOTHING, and the error of a group that cannot be saved or loaded; earlier backups are unchanged then
  */
 export async function saveCluster(
   grp: GrpCommand,
@@ -158,17 +163,22 @@ export async function saveCluster(
       const one = await savePart(grp, group, asked, { path: draft.path, timeoutMs });
       saved.push(one);
       onPart(one.part);
-      if (grp.interruption?.signal.aborted === true) throw grp.interruption.cutShort(...leftover());
+      throwIfInterrupted(grp);
     }
+
+    // Before the run has its name: from then on, it replaces earlier runs, and a restore prefers it.
+    const parts = saved.map(({ part }) => part);
+    const notLoaded = await checkCluster(grp, { path: draft.path, parts });
+    throwIfInterrupted(grp);
 
     const backup = await draft.finish({
       roles: [...new Set(asked.flatMap(({ status }) => status.roles))],
-      parts: saved.map(({ part }) => part),
+      parts,
       missing: [...missing, ...saved.flatMap((one) => one.missing)],
       notes: saved.flatMap((one) => one.notes),
       nodes,
     });
-    return { ...backup, leftOut, others: await prune(dir, backup, keep, onDeleted) };
+    return { ...backup, leftOut, notLoaded, others: await prune(dir, backup, keep, onDeleted) };
   } finally {
     await draft.close();
   }

@@ -64,7 +64,8 @@ For all groups and the files: grp backup DIR`,
     if (args.file === '-') return undefined;
     return this.show(
       document('grp.raft.backup/1', { path, group, index, term, bytes, at, server, ...leftOut }),
-      () => `${path}: the group ${group} up to entry ${index}, ${bytesText(bytes)}, complete and checked.`,
+      () =>
+        `${path}: the group ${group} up to entry ${index}, ${bytesText(bytes)}, complete and checked by its checksums.`,
     );
   },
 });
@@ -209,7 +210,7 @@ Changes after the backup are lost. People stay logged in.`,
   },
   args: { file: argument('a file that "raft backup" wrote') },
   flags: {
-    check: toggle('only check the file and show what it contains'),
+    check: toggle('only compare the checksums, and show what the file contains'),
     'data-dir': verbatim('data directory of the first server of the new group', 'DIR'),
     name: text('name of this server', 'NAME'),
   },
