@@ -1,5 +1,6 @@
 import { chance, below, type Disk, type Random, type Millis } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
+import { warnOfUnknown } from './checks.ts';
 import { drawDelay, type Delay } from './random.ts';
 import type { Engine } from './engine.ts';
 import { diskError } from './errors.ts';
@@ -25,6 +26,8 @@ interface DiskOptions {
   readonly settings: DiskSettings;
 }
 
+const faultNames = ['readError', 'writeError', 'syncError', 'lostSync', 'rot', 'slowMs', 'hang', 'full'] as const;
+
 /** The disk of one host. It keeps all data when a process crashes, but not in a power cut. */
 export class SimDisk implements DiskControl {
   readonly #options: DiskOptions;
@@ -41,6 +44,7 @@ export class SimDisk implements DiskControl {
   }
 
   setFaults(faults: DiskFaults): void {
+    warnOfUnknown('disk.setFaults', faults, faultNames);
     const { engine, owner } = this.#options;
     this.#faults = faults;
     if (Object.keys(faults).length > 0) engine.trace.text('disk-fault', engine.now, owner, JSON.stringify(faults));

@@ -20,6 +20,11 @@ export const simError = defineErrors({
     kind: 'violated',
     message: '$failureCount of $seedCount seeds failed.\n$report',
   },
+  SIM_NOTHING_CHECKED: {
+    kind: 'usage',
+    message: '$check has checked nothing, because $reason.',
+    hint: 'This is a warning. Change the test, because it would also pass with a wrong program.',
+  },
   SIM_NODE_FAILED: {
     kind: 'violated',
     message: 'Node $node threw at $now ms (seed $seed): $reason',

@@ -1,4 +1,5 @@
 import { defined, type Millis } from '@grp/core';
+import { warnOfNothingChecked, warnOfUnknown } from './checks.ts';
 
 /** Something that should never have happened. */
 export interface Violation {
@@ -63,7 +64,9 @@ export class History<Event> {
   readonly #events: Event[] = [];
   #count = 0;
 
-  constructor({ checkers = [], keepMax = 100_000 }: HistoryOptions<Event> = {}) {
+  constructor(options: HistoryOptions<Event> = {}) {
+    warnOfUnknown('History', options, ['checkers', 'keepMax']);
+    const { checkers = [], keepMax = 100_000 } = options;
     this.#checkers = checkers;
     this.#keepMax = keepMax;
   }
@@ -84,16 +87,19 @@ export class History<Event> {
     return this.#events;
   }
 
-  /** Asks every checker. */
+  /** Asks every checker. Warns if there is no event or no checker. */
   finish(): readonly Violation[] {
+    if (this.#count === 0) warnOfNothingChecked('A history', 'it has no events');
+    else if (this.#checkers.length === 0) warnOfNothingChecked('A history', 'it has no checkers');
     return this.#checkers.flatMap((checker) => checker.finish());
   }
 }
 
 /** Runs one checker over events from elsewhere. */
 export function checkEvents<Event>(events: Iterable<Event>, checker: Checker<Event>): readonly Violation[] {
-  for (const event of events) checker.observe(event);
-  return checker.finish();
+  const history = new History({ checkers: [checker], keepMax: 0 });
+  for (const event of events) history.record(event);
+  return history.finish();
 }
 
 /** One operation of one client, for consistency checkers. */
@@ -111,6 +117,13 @@ export interface Operation<Value = unknown> {
   readonly out: Value | null;
   /** `ok`: executed. `fail`: certainly not executed. `info`: unknown; it may even be executed later. */
   readonly type: 'ok' | 'fail' | 'info';
+  /**
+   * How many calls and responses came before the call at the same instant (default 0). `OperationHistory` sets it. If two
+   * events of an instant have the same number, all events of that instant count as concurrent.
+   */
+  readonly callOrder?: number;
+  /** The same for the response. */
+  readonly returnOrder?: number;
 }
 
 /** An operation that has not ended yet. Only the first result counts. */
@@ -120,13 +133,14 @@ export interface OngoingOperation<Value> {
   info(): void;
 }
 
-/** Records the operations of clients. */
+/** Records the operations of clients, with the order of their calls and responses. Use one for all clients. */
 export class OperationHistory<Value = unknown> {
   readonly #now: () => Millis;
   readonly #operations: Operation<Value>[] = [];
   readonly #open = new Map<number, Operation<Value>>();
   readonly #restarts = new Map<string, number>();
   #number = 0;
+  #lastEvent = { at: -Infinity, order: 0 };
 
   constructor(now: () => Millis) {
     this.#now = now;
@@ -141,31 +155,45 @@ export class OperationHistory<Value = unknown> {
     const number = this.#number++;
     const restarts = this.#restarts.get(asked.process) ?? 0;
     const process = restarts === 0 ? asked.process : `${asked.process}~${restarts}`;
+    const call = this.#nextEvent();
     this.#open.set(number, {
       process,
       f: asked.f,
       key: asked.key,
       value: asked.value ?? null,
-      call: this.#now(),
+      call: call.at,
       return: null,
       out: null,
       type: 'info',
+      ...(call.order > 0 && { callOrder: call.order }),
     });
     const end = (type: Operation['type'], out?: Value): void => {
       const operation = this.#open.get(number);
       if (operation === undefined) return;
       this.#open.delete(number);
-      const returned = type === 'info' ? null : this.#now();
-      this.#operations.push({ ...operation, type, return: returned, out: out ?? null });
-      // The operation may still take effect later, so the next one of this client must not seem to come after it.
-      if (type === 'info') this.#restarts.set(asked.process, restarts + 1);
+      if (type === 'info') {
+        this.#operations.push(operation);
+        // The operation may still take effect later, so the next one of this client must not seem to come after it.
+        this.#restarts.set(asked.process, restarts + 1);
+        return;
+      }
+      const { at, order } = this.#nextEvent();
+      this.#operations.push({
+        ...operation,
+        type,
+        return: at,
+        out: out ?? null,
+        ...(order > 0 && { returnOrder: order }),
+      });
     };
     return { ok: (out) => end('ok', out), fail: () => end('fail'), info: () => end('info') };
   }
 
   /** All operations, in order of their calls. Operations that have not ended yet count as `info`. */
   all(): readonly Operation<Value>[] {
-    return [...this.#operations, ...this.#open.values()].toSorted((a, b) => a.call - b.call);
+    return [...this.#operations, ...this.#open.values()].toSorted(
+      (a, b) => a.call - b.call || (a.callOrder ?? 0) - (b.callOrder ?? 0),
+    );
   }
 
   /** One JSON object a line. */
@@ -173,5 +201,12 @@ export class OperationHistory<Value = unknown> {
     return this.all()
       .map((operation) => `${JSON.stringify(operation)}\n`)
       .join('');
+  }
+
+  #nextEvent(): { readonly at: Millis; readonly order: number } {
+    const at = this.#now();
+    const last = this.#lastEvent;
+    this.#lastEvent = { at, order: at === last.at ? last.order + 1 : 0 };
+    return this.#lastEvent;
   }
 }

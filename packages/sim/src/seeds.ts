@@ -1,4 +1,5 @@
 import { checkOptions, checkValue, is, required, type OptionChecks } from '@grp/core/edge';
+import { warnOfNothingChecked } from './checks.ts';
 import type { Violation } from './history.ts';
 import { simError } from './errors.ts';
 
@@ -60,6 +61,7 @@ export async function runSeeds(given: SeedsOptions): Promise<SeedsReport> {
     const failure = await runSeed(options, seed, isRepeated, counts);
     if (failure !== undefined) failures.push(failure);
   }
+  if (seedCount === 0) warnOfNothingChecked('runSeeds', `it ran no seed from ${from} to ${to}`);
   return { seedCount, repeatedCount, failures, counts };
 }
 

@@ -1,4 +1,5 @@
 import type { Address, Cancel, Transport } from '@grp/core';
+import { warnOfUnknown } from './checks.ts';
 
 /** Sends objects instead of bytes, by reference. An object must not be changed after it was sent. */
 export interface TypedTransport<Message> {
@@ -26,6 +27,7 @@ export class TypedMessages<Message> {
   #serial = 0;
 
   constructor(options: { readonly keepMax?: number; readonly sizeOf?: (message: Message) => number } = {}) {
+    warnOfUnknown('TypedMessages', options, ['keepMax', 'sizeOf']);
     this.#keepMax = options.keepMax ?? 1_048_576;
     this.#sizeOf = options.sizeOf;
   }

@@ -336,3 +336,56 @@ test('a run of 20,000 events is judged without a time that grows with its square
   }
   expect(judge([...events, calm])).toEqual({});
 });
+
+describe('members that leave', () => {
+  const inOrder = (node: string, ...messages: string[]): Plain[] => messages.map((one) => deliver(node, one, 1));
+  const disorder = [
+    ...twoSent,
+    ...inOrder('n1', 'n2-1', 'n1-1'),
+    ...['n2', 'n3'].flatMap((node) => inOrder(node, 'n1-1', 'n2-1')),
+  ];
+  const allLeave = all.map((node) => end('leave', node));
+  const firstLeaves = [end('leave', 'n1'), install('n2', 2, 'n2', 'n3'), install('n3', 2, 'n2', 'n3')];
+
+  test('must agree on the order, whether all leave at once, all in turn, or one after the recovery', () => {
+    expect(Object.keys(judge([...disorder, calm, ...allLeave]))).toEqual(['total order']);
+    expect(Object.keys(judge([...disorder, calm, ...firstLeaves, ...allLeave.slice(1)]))).toEqual(['total order']);
+    expect(judge([...disorder, calm, ...firstLeaves], { withinMs: 1 })).toHaveProperty('total order');
+  });
+
+  test('may differ during faults, like members that crash', () => {
+    expect(judge([...disorder, ...firstLeaves, calm])).toEqual({});
+  });
+
+  test('must deliver only the messages that had time to arrive', () => {
+    const events = [...opening, send('n1-1'), ...everywhere('n1-1', 1, 1, ['n1', 'n2']), calm, ...allLeave];
+    expect(judge(events)).toEqual({});
+    expect(judge(events, { withinMs: 1 })).toEqual({
+      'liveness after faults stop': ['n3 never delivered n1-1 of n1.'],
+    });
+  });
+});
+
+test('a group without a member after the faults is not live', () => {
+  const found = { 'liveness after faults stop': ['The group has no member after the faults.'] };
+  expect(judge([calm])).toEqual(found);
+  expect(judge([...opening, ...all.map((node) => end('crash', node)), calm, start('n4'), end('crash', 'n4')])).toEqual(
+    found,
+  );
+});
+
+describe('an excluded member', () => {
+  const excluded = [...opening, install('n1', 2, 'n1', 'n2'), install('n2', 2, 'n1', 'n2'), end('exclude', 'n3')];
+
+  test.each([
+    ['alone', install('n3', 3, 'n3')],
+    ['with a new member', install('n4', 3, 'n3', 'n4')],
+    ['whose views count from the beginning', install('n3', 0, 'n3')],
+  ])('must not found a group %s', (_, founding) => {
+    expect(judge([...excluded, founding])['primary uniqueness']).toEqual([expect.stringContaining('founded')]);
+  });
+
+  test('may be the first to install the view in which it returns', () => {
+    expect(judge([...excluded, ...all.toReversed().map((node) => install(node, 3, ...all)), calm])).toEqual({});
+  });
+});

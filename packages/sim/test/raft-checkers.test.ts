@@ -1,4 +1,4 @@
-import { checkEvents, type Operation } from '@grp/sim';
+import { checkEvents, OperationHistory, type Operation } from '@grp/sim';
 import {
   checkLinearizability,
   electionSafety,
@@ -56,6 +56,12 @@ test('leader completeness: a leader of a later term lacks what was committed; an
   expect(checkEvents([...applied, role('b', 3, [1])], leaderCompleteness())).toEqual([]);
   expect(checkEvents([...applied, role('b', 4, [1])], leaderCompleteness())).toHaveLength(1);
   expect(checkEvents([...applied, role('b', 4)], leaderCompleteness())).toHaveLength(1);
+});
+
+test('leader completeness: an old leader must not commit an entry that its successor lacks', () => {
+  const commit: RaftEvent = { ...place, type: 'apply', entry: entry(1, 2, 'x') };
+  expect(checkEvents([role('a', 2), role('b', 3, [2]), commit], leaderCompleteness())).toEqual([]);
+  expect(checkEvents([role('a', 2), role('b', 3), commit], leaderCompleteness())).toMatchObject([{ node: 'b' }]);
 });
 
 test('leader append-only: a leader that cuts its log, and a deposed one that may', () => {
@@ -135,4 +141,46 @@ test('linearizability: thousands of operations in moments, and a search that wou
   const read = operation('r', ['read', null, 99], [200, 201]);
   const given = checkLinearizability([...tangle, read], registerModel, { statesMax: 1_000 });
   expect(given).toMatchObject({ violations: [], undecided: ['k'] });
+});
+
+test('linearizability: the recorded order decides within one instant', () => {
+  function missedWrite(isConcurrent: boolean): readonly Operation[] {
+    const history = new OperationHistory(() => 7);
+    const write = history.begin({ process: 'a', f: 'write', key: 'k', value: 1 });
+    if (!isConcurrent) write.ok();
+    history.begin({ process: 'b', f: 'read', key: 'k' }).ok();
+    write.ok();
+    return history
+      .toJsonLines()
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line) as Operation);
+  }
+  expect(verdict(...missedWrite(false))).toBe(1);
+  expect(verdict(...missedWrite(true))).toBe(0);
+});
+
+test('linearizability: equal times are concurrent without a common recording', () => {
+  expect(verdict(operation('a', ['write', 1, null], [0, 5]), operation('a', ['read', null, null], [5, 9]))).toBe(0);
+  const reader = new OperationHistory(() => 7);
+  const writer = new OperationHistory(() => 7);
+  for (let count = 0; count < 3; count++) reader.begin({ process: 'b', f: 'read', key: 'k' }).ok();
+  writer.begin({ process: 'a', f: 'write', key: 'k', value: 1 }).ok();
+  expect(verdict(...reader.all(), ...writer.all())).toBe(0);
+});
+
+test.each([
+  [
+    { a: 1, b: [2] },
+    { b: [2], a: 1 },
+    { a: 1, b: ['2'] },
+  ],
+  [new Map([[1, 2]]), new Map([[1, 2]]), new Map([[1, 3]])],
+  [Uint8Array.of(1), Buffer.of(1), Uint8Array.of(2)],
+  [new Date(1), new Date(1), new Date(2)],
+])('linearizability: a register compares %o by its content', (value, same, other) => {
+  const write = operation('a', ['write', value, null], [0, null]);
+  expect(verdict(write, operation('b', ['read', null, same], [2, 3]))).toBe(0);
+  expect(verdict(write, operation('b', ['cas', [same, 1], true], [2, 3]))).toBe(0);
+  expect(verdict(write, operation('b', ['read', null, other], [2, 3]))).toBe(1);
 });

@@ -1,4 +1,5 @@
 import type { Millis } from '@grp/core';
+import { warnOfNothingChecked, warnOfUnknown } from '../checks.ts';
 import { Findings, type Checker } from '../history.ts';
 
 /** The length of a queue. */
@@ -20,6 +21,7 @@ export function boundedQueues(options: {
   /** The entries that may be left in a queue at the end (default: any number). */
   readonly restMax?: number;
 }): Checker<{ readonly type: string } | QueueEvent> {
+  warnOfUnknown('boundedQueues', options, ['limits', 'restMax']);
   const findings = new Findings('bounded queues');
   const { limits, restMax = Infinity } = options;
   const last = new Map<string, QueueEvent>();
@@ -34,6 +36,7 @@ export function boundedQueues(options: {
       if (size > (limits[queue] ?? -1) && size > (worst.get(key)?.size ?? -1)) worst.set(key, event);
     },
     () => {
+      if (last.size === 0) warnOfNothingChecked('boundedQueues', 'no event has the type queue');
       for (const event of worst.values()) {
         const { node, queue, size } = event;
         const limit = limits[queue];

@@ -101,6 +101,8 @@ export interface Participant<Own> {
   /** The last one it installed. */
   view: GroupView | undefined;
   end: EndEvent['type'] | undefined;
+  /** The time of its first end; Infinity while it lives. */
+  endedAt: Millis;
 }
 
 /** The living processes and their views. Every checker has its own copy. */
@@ -130,14 +132,23 @@ export class Participants<Own> {
       this.of(event.node).view = event.view;
       this.latest = Math.max(this.latest ?? event.view.id, event.view.id);
     } else if (isEnd(event)) {
-      this.of(event.node).end = event.type;
+      const participant = this.of(event.node);
+      participant.end = event.type;
+      participant.endedAt = Math.min(participant.endedAt, event.at);
       // An excluded process still runs and may join again.
       if (event.type === 'exclude') this.#begin(event.node);
     }
   }
 
   #begin(node: string): Participant<Own> {
-    const participant = { node, index: this.all.length, own: this.#make(), view: undefined, end: undefined };
+    const participant = {
+      node,
+      index: this.all.length,
+      own: this.#make(),
+      view: undefined,
+      end: undefined,
+      endedAt: Infinity,
+    };
     this.all.push(participant);
     this.#byNode.set(node, participant);
     return participant;
@@ -262,19 +273,40 @@ export class Sends {
 
 type Fact = DeliverEvent | StateEvent;
 
+/** The level of delivery, and the time in which a group recovers after `calm`. */
+export interface GroupGuarantees {
+  readonly delivery: GroupDelivery;
+  readonly withinMs: Millis;
+}
+
 /**
  * Passes on the events that other members must agree with. At the level `safe` these are all events. At `agreed`, the
  * events of a view count only if the process continues to the next view, or is in the last view at the end. The last
  * deliveries of crashed and excluded processes may differ (Défago, Schiper, Urbán 2004, §2: non-uniform properties).
+ *
+ * A process that leaves during faults may be cut off, and the others then treat it as crashed. So the last view of a
+ * leaver counts only if no view follows, or if the faults were over: the group had recovered, or all members leave.
  */
 export function confirmed(
-  delivery: GroupDelivery,
+  { delivery, withinMs }: GroupGuarantees,
   take: (participant: Participant<unknown>, fact: Fact) => void,
 ): { readonly observe: (event: GroupEvent) => void; readonly finish: () => void } {
   const participants = new Participants<Fact[]>(() => []);
   const pass = (participant: Participant<Fact[]>): void => {
     for (const fact of participant.own.splice(0)) take(participant, fact);
   };
+  /** Processes that asked to leave after `calm`, in the view that was the latest then. */
+  const calmLeavers = new Set<Participant<Fact[]>>();
+  let calmAt = Infinity;
+
+  function countsAtEnd(participant: Participant<Fact[]>): boolean {
+    const { end, endedAt, view } = participant;
+    if (end === 'crash' || end === 'exclude') return false;
+    if (view?.id === participants.latest) return true;
+    if (!calmLeavers.has(participant)) return false;
+    return endedAt >= calmAt + withinMs || participants.living.length === 0;
+  }
+
   return {
     observe(event) {
       if (event.type === 'deliver' || event.type === 'state') {
@@ -284,12 +316,18 @@ export function confirmed(
         return;
       }
       if (event.type === 'install') pass(participants.of(event.node));
-      if (isEnd(event)) participants.of(event.node).own.length = 0;
+      else if (event.type === 'calm') {
+        calmAt = event.at;
+        calmLeavers.clear();
+      } else if (event.type === 'leave') {
+        const leaver = participants.of(event.node);
+        if (event.at >= calmAt && leaver.end === undefined && leaver.view?.id === participants.latest)
+          calmLeavers.add(leaver);
+      } else if (isEnd(event)) participants.of(event.node).own.length = 0;
       participants.note(event);
     },
     finish() {
-      for (const participant of participants.living)
-        if (participant.view?.id === participants.latest) pass(participant);
+      for (const participant of participants.all) if (countsAtEnd(participant)) pass(participant);
     },
   };
 }

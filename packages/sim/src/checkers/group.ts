@@ -1,4 +1,5 @@
 import type { Millis } from '@grp/core';
+import { warnOfChoice, warnOfNothingChecked, warnOfUnknown } from '../checks.ts';
 import { Findings, type Checker } from '../history.ts';
 import {
   confirmed,
@@ -9,6 +10,7 @@ import {
   type DeliverEvent,
   type GroupDelivery,
   type GroupEvent,
+  type GroupGuarantees,
   type GroupView,
   type InstallEvent,
   type Participant,
@@ -41,18 +43,23 @@ export interface GroupCheckersOptions {
  */
 export function groupCheckers(options: GroupCheckersOptions = {}): readonly Checker<GroupEvent>[] {
   const { delivery = 'agreed', orders = ['fifo', 'causal', 'total'], quorum = 'majority', withinMs = 30_000 } = options;
+  warnOfUnknown('groupCheckers', options, ['delivery', 'orders', 'quorum', 'withinMs']);
+  warnOfChoice('groupCheckers', 'delivery', delivery, ['agreed', 'safe']);
+  warnOfChoice('groupCheckers', 'quorum', quorum, ['majority', 'none']);
+  for (const order of [orders].flat()) warnOfChoice('groupCheckers', 'orders', order, ['fifo', 'causal', 'total']);
+
   return [
     integrity(),
     validity(),
     virtualSynchrony(),
     ...(delivery === 'safe' ? [uniformAgreement()] : []),
-    ...(orders.includes('total') ? [totalOrder({ delivery }), noGaps()] : []),
+    ...(orders.includes('total') ? [totalOrder({ delivery, withinMs }), noGaps()] : []),
     ...(orders.includes('fifo') ? [fifoOrder()] : []),
     ...(orders.includes('causal') ? [causalOrder()] : []),
-    sameViewDelivery({ delivery }),
+    sameViewDelivery({ delivery, withinMs }),
     viewAgreement(),
     ...(quorum === 'majority' ? [primaryUniqueness()] : []),
-    stateCut({ delivery }),
+    stateCut({ delivery, withinMs }),
     singleLeader(),
     groupLiveness({ withinMs }),
   ];
@@ -215,7 +222,7 @@ interface Pair {
  * Total order: any two processes deliver the messages that both deliver in the same order, and each sequence number
  * belongs to one message (Défago, Schiper, Urbán 2004, §2.3; uniform at the level `safe`).
  */
-function totalOrder({ delivery }: { readonly delivery: GroupDelivery }): Checker<GroupEvent> {
+function totalOrder(guarantees: GroupGuarantees): Checker<GroupEvent> {
   const findings = new Findings('total order');
   const positions: number[] = [];
   const holders = new Map<string, Holder[]>();
@@ -260,7 +267,7 @@ function totalOrder({ delivery }: { readonly delivery: GroupDelivery }): Checker
       findings.add(`Place ${sequence} is ${first.message} at ${first.node} and ${message} at ${node}.`, event);
   }
 
-  const { observe, finish } = confirmed(delivery, (participant, event) => {
+  const { observe, finish } = confirmed(guarantees, (participant, event) => {
     if (event.type !== 'deliver') return;
     checkSequence(event);
     const position = positions[participant.index] ?? 0;
@@ -353,11 +360,11 @@ function causalOrder(): Checker<GroupEvent> {
  * Same-view delivery: a message is delivered in one view by all that deliver it, and this is the view that each of them
  * is in (Chockler, Keidar, Vitenberg 2001, property 4.3).
  */
-function sameViewDelivery({ delivery }: { readonly delivery: GroupDelivery }): Checker<GroupEvent> {
+function sameViewDelivery(guarantees: GroupGuarantees): Checker<GroupEvent> {
   const findings = new Findings('same-view delivery');
   const participants = new Participants(() => undefined);
   const first = new Map<string, DeliverEvent>();
-  const { observe, finish } = confirmed(delivery, (_life, event) => {
+  const { observe, finish } = confirmed(guarantees, (_life, event) => {
     if (event.type !== 'deliver') return;
     const { message, node, view } = event;
     const known = first.get(message);
@@ -420,16 +427,28 @@ function viewAgreement(): Checker<GroupEvent> {
 function primaryUniqueness(): Checker<GroupEvent> {
   const findings = new Findings('primary uniqueness');
   const participants = new Participants(() => undefined);
-  const leavers = new Set<string>();
-  const formerMembers = new Set<string>();
+  const leftAt = new Map<string, Millis>();
+  /** The last view of each node, also from before an exclusion. */
+  const lastViews = new Map<string, GroupView>();
+  const firstInstalls = new Map<number, InstallEvent>();
+  /** The first view, and those that some member has entered from an earlier one. */
+  const connected = new Set<number>();
   const judged = new Set<string>();
   let founding: InstallEvent | undefined;
-  function enterView({ id, members }: GroupView, event: InstallEvent): void {
+
+  function keptCount(before: GroupView, { view, at }: InstallEvent): number {
+    const hasLeft = (member: string): boolean => (leftAt.get(member) ?? Infinity) <= at;
+    return before.members.filter((member) => view.members.includes(member) || hasLeft(member)).length;
+  }
+
+  function enterView(before: GroupView, event: InstallEvent): void {
+    const { id, members } = before;
     const { node, view } = event;
     const step = `${id} ${view.id}`;
     if (id === view.id || judged.has(step)) return;
     judged.add(step);
-    const kept = members.filter((member) => view.members.includes(member) || leavers.has(member)).length;
+    connected.add(view.id);
+    const kept = keptCount(before, event);
     if (kept * 2 > members.length) return;
     findings.add(
       `${node} went from view ${id} to view ${view.id} with ${kept} of its ${members.length} members.`,
@@ -437,9 +456,12 @@ function primaryUniqueness(): Checker<GroupEvent> {
     );
   }
 
-  function found(event: InstallEvent): void {
+  function enterFirstView(event: InstallEvent): void {
     const { node, view } = event;
-    if ([node, ...view.members].some((member) => formerMembers.has(member))) return;
+    const hasOnlyNewMembers = ![node, ...view.members].some((member) => lastViews.has(member));
+    const countsAnew = view.id < (lastViews.get(node)?.id ?? -Infinity);
+    if (!hasOnlyNewMembers && !countsAnew) return;
+    connected.add(view.id);
     if (founding !== undefined)
       findings.add(
         `${node} founded a group with view ${view.id}; ${founding.node} had founded one with view ${founding.view.id}.`,
@@ -448,26 +470,42 @@ function primaryUniqueness(): Checker<GroupEvent> {
     founding ??= event;
   }
 
+  // A view that only joiners have installed needs a majority of the view before it, too. For example, {c} after {a, b}
+  // is a split brain. Only the end shows this, because a joiner may install a view before the older members do.
+  function checkViewsOfJoiners(): void {
+    const installs = [...firstInstalls.values()].toSorted((a, b) => a.view.id - b.view.id);
+    for (const [index, event] of installs.entries()) {
+      const { node, view } = event;
+      const before = installs[index - 1]?.view;
+      if (before === undefined || connected.has(view.id)) continue;
+      const kept = keptCount(before, event);
+      if (kept * 2 > before.members.length) continue;
+      const share = `${kept} of the ${before.members.length} members of view ${before.id}`;
+      findings.add(`${node} founded a second group: view ${view.id} has ${share}.`, event);
+    }
+  }
+
   return findings.checker((event) => {
-    if (event.type === 'leave') leavers.add(event.node);
+    if (event.type === 'leave' && !leftAt.has(event.node)) leftAt.set(event.node, event.at);
     if (event.type === 'install') {
       const { view: before } = participants.of(event.node);
-      if (before === undefined) found(event);
+      if (before === undefined) enterFirstView(event);
       else enterView(before, event);
-      formerMembers.add(event.node);
+      lastViews.set(event.node, event.view);
+      if (!firstInstalls.has(event.view.id)) firstInstalls.set(event.view.id, event);
     }
     participants.note(event);
-  });
+  }, checkViewsOfJoiners);
 }
 
 /**
  * State-transfer cut: a joiner's state is exactly that of every other member after the same message. Compares the
  * digests of all states and deliveries that carry one.
  */
-function stateCut({ delivery }: { readonly delivery: GroupDelivery }): Checker<GroupEvent> {
+function stateCut(guarantees: GroupGuarantees): Checker<GroupEvent> {
   const findings = new Findings('state-transfer cut');
   const known = new Map<number, { readonly node: string; readonly digest: string }>();
-  const { observe, finish } = confirmed(delivery, (_life, event) => {
+  const { observe, finish } = confirmed(guarantees, (_life, event) => {
     const { node, sequence, digest } = event;
     if (sequence === undefined || digest === undefined) return;
     const first = known.get(sequence);
@@ -514,12 +552,13 @@ interface Progress {
   /** The number of the event with its first view or its state. */
   since: number;
   readonly delivered: Set<string>;
-  readonly sent: { readonly message: string; readonly order: number }[];
+  readonly sent: { readonly message: string; readonly order: number; readonly at: Millis }[];
 }
 
 /**
  * Liveness: within `withinMs` after the end of all faults, one view contains exactly the living members, and each has
- * delivered all messages that living members sent since it joined. A run without a `calm` event is a violation.
+ * delivered all messages that living members sent since it joined. If the sender or the receiver leaves, a message
+ * is due only if it had `withinMs` to arrive. A run without a `calm` event, or without a member after it, is a violation.
  */
 function groupLiveness({ withinMs }: { readonly withinMs: Millis }): Checker<GroupEvent> {
   const findings = new Findings('liveness after faults stop');
@@ -549,12 +588,14 @@ function groupLiveness({ withinMs }: { readonly withinMs: Millis }): Checker<Gro
     }
   }
 
-  function checkDelivered(living: readonly Participant<Progress>[]): void {
-    for (const { node, own } of living) {
-      const missing = living.flatMap(({ own: { sent }, node: sender }) =>
-        sent
-          .filter(({ message, order: sentAt }) => sentAt > own.since && !own.delivered.has(message))
-          .map(({ message }) => `${message} of ${sender}`),
+  function checkDelivered(calm: Millis): void {
+    const correct = participants.all.filter(({ end }) => end === undefined || end === 'leave');
+    for (const { node, own, endedAt } of correct) {
+      const missing = correct.flatMap((sender) =>
+        sender.own.sent
+          .filter((sent) => sent.order > own.since && !own.delivered.has(sent.message))
+          .filter(({ at }) => Math.max(at, calm) + withinMs <= Math.min(endedAt, sender.endedAt))
+          .map(({ message }) => `${message} of ${sender.node}`),
       );
       if (missing.length === 0) continue;
       const more = missing.length > 1 ? `, nor ${missing.length - 1} more` : '';
@@ -568,7 +609,7 @@ function groupLiveness({ withinMs }: { readonly withinMs: Millis }): Checker<Gro
       if (event.type === 'calm') calmAt = event.at;
       else {
         const { own } = participants.of(event.node);
-        if (event.type === 'send') own.sent.push({ message: event.message, order });
+        if (event.type === 'send') own.sent.push({ message: event.message, order, at: event.at });
         else if (event.type === 'deliver') own.delivered.add(event.message);
         else if (event.type === 'state') own.since = order;
         else if (event.type === 'install') {
@@ -582,9 +623,25 @@ function groupLiveness({ withinMs }: { readonly withinMs: Millis }): Checker<Gro
       const { living } = participants;
       if (calmAt === undefined) findings.add('The faults never stopped: there is no calm in this run.');
       else {
+        if (living.length === 0) checkEndedGroup(findings, participants, { calm: calmAt, withinMs });
         checkViews(living, calmAt);
-        checkDelivered(living);
+        checkDelivered(calmAt);
       }
     },
   );
+}
+
+/** Judges a run at whose end no process lives. That alone is no violation, because a test may close all members. */
+function checkEndedGroup(
+  findings: Findings,
+  participants: Participants<Progress>,
+  { calm, withinMs }: { readonly calm: Millis; readonly withinMs: Millis },
+): void {
+  const members = participants.all.filter(({ view }) => view !== undefined);
+  const leavers = members.filter(({ end }) => end === 'leave');
+  const hasSurvived = members.some(({ endedAt }) => endedAt > calm);
+  const hasEndedInOrder = leavers.some(({ view }) => view?.id === participants.latest);
+  if (!hasSurvived && !hasEndedInOrder) findings.add('The group has no member after the faults.');
+  else if (!leavers.some(({ endedAt }) => endedAt >= calm + withinMs))
+    warnOfNothingChecked('The liveness of a group', `all members crashed, or left within ${withinMs} ms after calm`);
 }

@@ -1,4 +1,6 @@
+import type { Millis } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
+import { warnOfNothingChecked, warnOfUnknown } from '../checks.ts';
 import type { Violation, Operation } from '../history.ts';
 
 /** The correct responses of one object to a sequence of operations. */
@@ -34,13 +36,19 @@ const checker = 'linearizability';
 /**
  * Linearizability (Herlihy, Wing 1990): there is an order of the operations, each at one instant between its call and its
  * return, in which every response is right. The search is Wing and Gong's (1993) with Lowe's memory of what was tried
- * (2017), for each key by itself, which is enough because linearizability is local.
+ * (2017), for each key by itself, which is enough because linearizability is local. Warns if no operation has succeeded.
  */
 export function checkLinearizability<Value, State>(
   operations: readonly Operation<Value>[],
   model: SequentialModel<Value, State>,
-  { statesMax = 2_000_000 }: LinearizabilityOptions = {},
+  options: LinearizabilityOptions = {},
 ): LinearizabilityReport {
+  warnOfUnknown('checkLinearizability', options, ['statesMax']);
+  const { statesMax = 2_000_000 } = options;
+  if (!operations.some(({ type }) => type === 'ok'))
+    warnOfNothingChecked('checkLinearizability', 'no operation has succeeded');
+
+  const unordered = unorderedInstants(operations);
   const objects = groupBy(
     operations.filter(({ type }) => type !== 'fail'),
     ({ key }) => key,
@@ -49,7 +57,7 @@ export function checkLinearizability<Value, State>(
   const undecided: string[] = [];
   let statesVisited = 0;
   for (const [key, all] of objects) {
-    const search = new Search(model.relevant?.(all) ?? all, model, statesMax);
+    const search = new Search(model.relevant?.(all) ?? all, unordered, model, statesMax);
     const verdict = search.run();
     statesVisited += search.statesVisited;
     if (verdict === 'undecided') undecided.push(key);
@@ -89,12 +97,17 @@ class Search<Value, State> {
   /** The operation whose return could be passed the fewest times. */
   stuckAt: Operation<Value> | undefined;
 
-  constructor(operations: readonly Operation<Value>[], model: SequentialModel<Value, State>, statesMax: number) {
+  constructor(
+    operations: readonly Operation<Value>[],
+    unordered: ReadonlySet<Millis>,
+    model: SequentialModel<Value, State>,
+    statesMax: number,
+  ) {
     this.#model = model;
     this.#statesMax = statesMax;
     this.#chosen = new Uint32Array((operations.length + 31) >> 5);
     this.#responsesLeft = operations.filter(({ type }) => type === 'ok').length;
-    const nodes = timeline(operations);
+    const nodes = timeline(operations, unordered);
     this.#head = nodes[0];
     this.#sentinel = { operation: {} as Operation<Value>, number: -1, isCall: false } as unknown as Node<Value>;
     if (this.#head !== undefined) link(this.#sentinel, this.#head);
@@ -164,19 +177,42 @@ class Search<Value, State> {
   }
 }
 
-/** Calls and returns by time; at one instant calls come first, which allows more. */
-function timeline<Value>(operations: readonly Operation<Value>[]): Node<Value>[] {
-  const nodes: { readonly at: number; readonly node: Node<Value> }[] = [];
+/**
+ * The instants at which the order of events is unknown, because two of them have the same number. This is so in a history
+ * that has only times, and in one that is put together from several recordings.
+ */
+function unorderedInstants(operations: readonly Operation[]): ReadonlySet<Millis> {
+  const taken = new Set<string>();
+  const unordered = new Set<Millis>();
+  const note = (at: Millis, order = 0): void => {
+    const place = `${at} ${order}`;
+    if (taken.has(place)) unordered.add(at);
+    taken.add(place);
+  };
+  for (const operation of operations) {
+    note(operation.call, operation.callOrder);
+    if (operation.return !== null) note(operation.return, operation.returnOrder);
+  }
+  return unordered;
+}
+
+/** Calls and returns as they happened. At an instant with an unknown order, calls come first, which allows more. */
+function timeline<Value>(operations: readonly Operation<Value>[], unordered: ReadonlySet<Millis>): Node<Value>[] {
+  const nodes: { readonly at: Millis; readonly order: number; readonly node: Node<Value> }[] = [];
+  const add = (node: Node<Value>, at: Millis, recordedOrder = 0): void => {
+    const callsFirst = node.isCall ? 0 : 1;
+    nodes.push({ at, order: unordered.has(at) ? callsFirst : recordedOrder, node });
+  };
   for (const [number, operation] of operations.entries()) {
     const common = { operation, number, match: undefined, previous: undefined, next: undefined };
     const call: Node<Value> = { ...common, isCall: true };
-    nodes.push({ at: operation.call, node: call });
+    add(call, operation.call, operation.callOrder);
     if (operation.type !== 'ok') continue;
     call.match = { ...common, isCall: false };
-    nodes.push({ at: operation.return ?? Infinity, node: call.match });
+    add(call.match, operation.return ?? Infinity, operation.returnOrder);
   }
   const sorted = nodes
-    .toSorted((a, b) => a.at - b.at || Number(b.node.isCall) - Number(a.node.isCall) || a.node.number - b.node.number)
+    .toSorted((a, b) => a.at - b.at || a.order - b.order || a.node.number - b.node.number)
     .map(({ node }) => node);
   for (const [index, node] of sorted.entries()) if (index > 0) link(sorted[index - 1] as Node<Value>, node);
   return sorted;
@@ -197,32 +233,49 @@ function relink<Value>(node: Node<Value>): void {
   if (node.next !== undefined) node.next.previous = node;
 }
 
-/** A register with `read`, `write` and `cas` (`value` is then `[expected, wanted]`, `out` whether it was so). */
+/**
+ * A register with `read`, `write` and `cas` (`value` is then `[expected, wanted]`, `out` whether it was so).
+ * Objects are equal if they have the same content.
+ */
 export const registerModel: SequentialModel<unknown, unknown> = {
   initial: null,
   step(state, { f, value, out, type }) {
     if (f === 'write') return value;
-    if (f === 'read') return type !== 'ok' || out === state ? state : undefined;
+    if (f === 'read') return type !== 'ok' || isSame(out, state) ? state : undefined;
     const [expected, wanted] = value as readonly [unknown, unknown];
-    const holds = state === expected;
+    const holds = isSame(state, expected);
     if (type === 'ok' && out !== holds) return undefined;
     return holds ? wanted : state;
   },
-  keyOf: (state) => JSON.stringify(state),
+  keyOf: contentOf,
   relevant(operations) {
-    const seen = new Set<unknown>();
+    const seen = new Set<string>();
     // A failed `cas` can depend on a write that was never read.
     let lastFailureAt = -Infinity;
     for (const { f, value, out, type, return: end } of operations) {
-      if (f === 'read' && type === 'ok') seen.add(out);
+      if (f === 'read' && type === 'ok') seen.add(contentOf(out));
       if (f !== 'cas') continue;
-      seen.add((value as readonly unknown[])[0]);
+      seen.add(contentOf((value as readonly unknown[])[0]));
       if (type === 'ok' && out === false) lastFailureAt = Math.max(lastFailureAt, end ?? Infinity);
     }
     return operations.filter(({ f, value, type, call }) => {
       if (type === 'ok') return true;
       if (f === 'read') return false;
-      return call <= lastFailureAt || seen.has(f === 'cas' ? (value as readonly unknown[])[1] : value);
+      const written = f === 'cas' ? (value as readonly unknown[])[1] : value;
+      return call <= lastFailureAt || seen.has(contentOf(written));
     });
   },
 };
+
+function isSame(a: unknown, b: unknown): boolean {
+  return a === b || (typeof a === 'object' && contentOf(a) === contentOf(b));
+}
+
+/** A text that is equal for equal values, whatever the order of their fields. */
+function contentOf(value: unknown): string {
+  if (typeof value !== 'object' || value === null) return JSON.stringify(value);
+  if (Symbol.iterator in value) return `[${Array.from(value as Iterable<unknown>, contentOf).join()}]`;
+  if ('toJSON' in value) return JSON.stringify(value);
+  const fields = Object.entries(value).filter(([, field]) => field !== undefined);
+  return `{${fields.map(contentOf).toSorted().join()}}`;
+}

@@ -1,4 +1,5 @@
 import type { Millis } from '@grp/core';
+import { warnOfUnknown } from '../checks.ts';
 import { Findings, type Checker } from '../history.ts';
 
 /** All faults have ended. */
@@ -16,12 +17,13 @@ export interface ProgressEvent {
 
 /**
  * Liveness: after the last `calm`, all given clients make progress within `withinMs`. A run without a `calm` event is a
- * violation. Other events are ignored.
+ * violation, and so is an empty list of nodes. Other events are ignored.
  */
 export function livenessAfterCalm(options: {
   readonly withinMs: Millis;
   readonly nodes: readonly string[];
 }): Checker<{ readonly type: string } | CalmEvent | ProgressEvent> {
+  warnOfUnknown('livenessAfterCalm', options, ['withinMs', 'nodes']);
   const findings = new Findings('liveness after calm');
   const { withinMs, nodes } = options;
   let calmAt: Millis | undefined;
@@ -38,6 +40,7 @@ export function livenessAfterCalm(options: {
     },
     () => {
       if (calmAt === undefined) return findings.add('Calm never came.');
+      if (nodes.length === 0) return findings.add('No node has made progress, because the list of nodes is empty.');
       for (const node of nodes) {
         const at = progressAt.get(node);
         if (at !== undefined && at <= calmAt + withinMs) continue;

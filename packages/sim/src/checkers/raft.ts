@@ -135,42 +135,88 @@ export function logMatching(): Checker<RaftEvent> {
   });
 }
 
+type RoleEvent = Extract<RaftEvent, { readonly type: 'role' }>;
+
+/** A leader, with the part of its log that nobody had applied when it was elected. */
+interface Election {
+  readonly node: string;
+  readonly term: number;
+  /** The terms of its entries from the index `from` on. */
+  readonly tail: readonly number[];
+  readonly from: number;
+}
+
+/** Of a longer tail, only so many entries are checked. */
+const tailMax = 10_000;
+
 /**
  * Leader Completeness: an entry that is committed in a term is present in the logs of the leaders of all later terms
  * (§5.4). An entry counts as committed once any state machine applied it, in the term that its server was in then: the
  * commit itself can only have been earlier. A leader of an older term who learns late of its election may well lack it.
+ * The commit can also come after the later election, as when a deposed leader commits without a majority.
  */
 export function leaderCompleteness(): Checker<RaftEvent> {
   const findings = new Findings('leader completeness');
   const committed = new Map<number, { readonly term: number; readonly inTerm: number }>();
   const terms = new Map<string, number>();
   const leading = new Map<string, number>();
-  return findings.checker((event) => {
-    if (event.type === 'apply') {
-      const { index, term } = event.entry;
-      if (!committed.has(index)) committed.set(index, { term, inTerm: terms.get(event.node) ?? Infinity });
-      return;
+  const elections: Election[] = [];
+  let lastCommitted = 0;
+
+  function report(leader: Election, has: number | undefined, entry: Omit<LoggedEntry, 'payload'>, at: Millis): void {
+    const { node, term } = leader;
+    const instead = has === undefined ? 'nothing' : `an entry of term ${has}`;
+    const message = `${node} leads in term ${term} with ${instead} at ${entry.index}, where term ${entry.term} was committed.`;
+    findings.add(message, { at, node });
+  }
+
+  function commit(entry: LoggedEntry, { node, at }: Happened): void {
+    const { index, term } = entry;
+    const inTerm = Math.max(term, terms.get(node) ?? Infinity);
+    committed.set(index, { term, inTerm });
+    lastCommitted = Math.max(lastCommitted, index);
+    for (const election of elections) {
+      const offset = index - election.from;
+      if (election.term <= inTerm || offset < 0 || offset >= tailMax) continue;
+      if (election.tail[offset] !== term) report(election, election.tail[offset], entry, at);
     }
+  }
+
+  function elect(event: RoleEvent): void {
+    const from = Math.max(lastCommitted + 1, event.firstIndex);
+    const election = { node: event.node, term: event.term, tail: termsFrom(event, from), from };
+    elections.push(election);
+    for (const [index, { term, inTerm }] of committed) {
+      // Entries in a snapshot are compared by the state machines.
+      if (index < event.firstIndex || inTerm >= event.term) continue;
+      const has = event.termAt(index);
+      if (has !== term) return report(election, has, { index, term }, event.at);
+    }
+  }
+
+  return findings.checker((event) => {
+    if (event.type === 'apply' && !committed.has(event.entry.index)) commit(event.entry, event);
     if (event.type === 'start') leading.delete(event.node);
     if (event.type !== 'role') return;
-    const { node, role, term, at } = event;
+    const { node, role, term } = event;
     terms.set(node, term);
-    if (role !== 'leader') {
-      leading.delete(node);
-      return;
-    }
-    if (leading.get(node) === term) return;
-    leading.set(node, term);
-    for (const [index, { term: entryTerm, inTerm }] of committed) {
-      // Entries in a snapshot are compared by the state machines.
-      if (index < event.firstIndex || inTerm >= term || event.termAt(index) === entryTerm) continue;
-      const has = event.termAt(index);
-      const instead = has === undefined ? 'nothing' : `an entry of term ${has}`;
-      const message = `${node} leads in term ${term} with ${instead} at ${index}, where term ${entryTerm} was committed.`;
-      findings.add(message, { at, node });
-      return;
+    if (role !== 'leader') leading.delete(node);
+    else if (leading.get(node) !== term) {
+      leading.set(node, term);
+      elect(event);
     }
   });
+}
+
+/** A copy, because `termAt` may read a log that changes, or that is gone after a crash. */
+function termsFrom(event: RoleEvent, from: number): readonly number[] {
+  const terms: number[] = [];
+  while (terms.length < tailMax) {
+    const term = event.termAt(from + terms.length);
+    if (term === undefined) break;
+    terms.push(term);
+  }
+  return terms;
 }
 
 /**
