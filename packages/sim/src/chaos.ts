@@ -2,6 +2,7 @@ import { below, chance, fraction, pick, sample, type Millis, type Random } from 
 import { checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
 import { exponential, seededRandom } from './random.ts';
 import type { LinkSettings } from './links.ts';
+import { networkOf, type Network } from './network.ts';
 import type { TraceKind } from './trace.ts';
 import type { World } from './world.ts';
 
@@ -55,13 +56,16 @@ export interface Chaos {
   readonly plan: Readonly<Partial<Record<FaultKind | 'bandwidth', number>>>;
   /** How often each fault has happened. A kind of the plan with 0 was not tested. */
   report(): Readonly<Record<FaultKind, number> & { bandwidth?: number }>;
-  /** Causes no new faults from now on. Present faults last until their time is over, or until `world.calm()`. */
+  /**
+   * Causes no new faults from now on. Loss, duplication, reordering and delay end at once. Other faults last until their
+   * time is over, or until `world.calm()`.
+   */
   stop(): void;
 }
 
 /**
  * Causes random faults, which follow from the world's seed. `world.calm()` ends them. Check safety before, and liveness
- * afterwards.
+ * afterwards. With any `kinds`, even none, streams also split and join writes at any byte.
  * @example
  * const storm = chaos(world, { durationMs: 60_000 });
  * await world.run(60_000);
@@ -82,6 +86,9 @@ const chaosChecks: OptionChecks<ChaosOptions> = {
   downMax: is.number({ max: Infinity }),
   spare: is.listOf(is.string),
 };
+
+/** The faults that are settings of all links. They have no duration: each one replaces the last. */
+const linkKinds = ['loss', 'duplication', 'reorder', 'delay'] as const;
 
 const withoutDisk = faultKinds.filter((kind) => kind !== 'wipe' && kind !== 'disk');
 
@@ -109,7 +116,10 @@ class Storm implements Chaos {
   readonly #random: Random;
   readonly #before: Readonly<Record<TraceKind, number>>;
   readonly #endsAt: Millis;
+  readonly #network: Network | undefined;
+  readonly #settingsBefore: LinkSettings | undefined;
   #isOver = false;
+  #isCalm = false;
   #slowCount = 0;
 
   constructor(world: World<unknown>, options: ChaosOptions) {
@@ -119,14 +129,25 @@ class Storm implements Chaos {
     this.#before = world.counts();
     this.#endsAt = world.now + (options.durationMs ?? Infinity);
     this.plan = drawPlan(this.#random.fork('plan'), options);
-    world.onCalm(() => this.stop());
+    this.#network = networkOf(world.network);
+    this.#settingsBefore = this.#network?.links.common;
+    if (this.#network !== undefined) this.#network.stormCount++;
+    world.onCalm(() => {
+      this.#isCalm = true;
+      this.stop();
+    });
     world.note('chaos', this.plan);
     this.#setNetwork();
     this.#scheduleNext();
   }
 
   stop(): void {
+    if (this.#isOver) return;
     this.#isOver = true;
+    if (this.#network === undefined) return;
+    this.#network.stormCount--;
+    const changed = linkKinds.filter((kind) => kind in this.plan);
+    this.#network.links.set(Object.fromEntries(changed.map((kind) => [kind, this.#settingsBefore?.[kind]])));
   }
 
   report(): ReturnType<Chaos['report']> {
@@ -150,7 +171,7 @@ class Storm implements Chaos {
       if (kind === 'partition') this.#partition();
       else if (kind === 'bandwidth') this.#slowLines();
       else if (kind === 'cut') this.#cut();
-      else if (kind === 'loss' || kind === 'duplication' || kind === 'reorder' || kind === 'delay') this.#setNetwork();
+      else if (linkKinds.some((one) => one === kind)) this.#setNetwork();
       else if (kind !== undefined) this.#hit(kind);
       this.#scheduleNext();
     });
@@ -257,7 +278,7 @@ class Storm implements Chaos {
   #later(undo: () => void, afterMs?: Millis): void {
     const ms = afterMs ?? (this.#options.lastsMs ?? 3_000) * exponential(this.#random);
     this.#world.at(this.#world.now + ms, () => {
-      if (!this.#isOver) undo();
+      if (!this.#isCalm) undo();
     });
   }
 }

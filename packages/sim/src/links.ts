@@ -99,6 +99,11 @@ export class Links {
     this.#refresh();
   }
 
+  /** The settings of the pairs without a rule. */
+  get common(): LinkSettings {
+    return this.#common;
+  }
+
   between(from: number, to: number): Link {
     if (this.#uniform) return this.#shared;
     const key = from * 65_536 + to;

@@ -8,6 +8,7 @@ import {
   type Millis,
   type Transport,
 } from '@grp/core';
+import { warnOfUnknown } from './checks.ts';
 import { drawDelay } from './random.ts';
 import type { Engine, Task } from './engine.ts';
 import { Links, type LinkSettings, type Pair } from './links.ts';
@@ -116,6 +117,8 @@ export class Network {
   readonly engine: Engine;
   readonly hosts: NetworkHost[] = [];
   readonly links: Links;
+  /** While a storm runs, streams split and join writes. */
+  stormCount = 0;
   readonly #byIp = new Map<string, NetworkHost>();
   readonly #byAddress = new Map<string, Endpoint>();
   readonly #random;
@@ -267,7 +270,16 @@ export interface NetworkControl {
   reaches(from: string, to: string): boolean;
 }
 
-export function networkControl(engine: Engine, network: Network): NetworkControl {
+const controlled = Symbol('network');
+
+type OwnControl = NetworkControl & { readonly [controlled]?: Network };
+
+/** The network behind a control; undefined if a program has implemented the control itself. */
+export function networkOf(control: NetworkControl): Network | undefined {
+  return (control as OwnControl)[controlled];
+}
+
+export function networkControl(engine: Engine, network: Network): OwnControl {
   const byName = (name: string): NetworkHost => {
     const host = network.hosts.findLast((candidate) => candidate.name === name);
     if (host === undefined) throw simError('SIM_NODE_UNKNOWN', { context: { name } });
@@ -279,12 +291,15 @@ export function networkControl(engine: Engine, network: Network): NetworkControl
   };
   const indices = (names: string | readonly string[] | undefined): readonly number[] | undefined =>
     names === undefined ? undefined : select(names).map((host) => host.index);
-  const setCuts = ({ from, to }: PairNames, isCut: boolean): void => {
+  const setCuts = (pair: PairNames, isCut: boolean): void => {
+    warnOfUnknown(isCut ? 'network.cut' : 'network.mend', pair, ['from', 'to']);
+    const { from, to } = pair;
     for (const source of select(from))
       for (const target of select(to)) if (source !== target) network.setCut({ from: source, to: target }, isCut);
   };
 
   return {
+    [controlled]: network,
     partition(...groups) {
       const split = groups.map((names) => names.map(byName));
       for (const host of network.hosts) host.group = 0;
@@ -303,7 +318,9 @@ export function networkControl(engine: Engine, network: Network): NetworkControl
       network.heal();
       engine.trace.world('heal');
     },
-    set(settings, { from, to } = {}) {
+    set(settings, pair = {}) {
+      warnOfUnknown('network.set', pair, ['from', 'to']);
+      const { from, to } = pair;
       network.links.set(settings, { from: indices(from), to: indices(to) });
       engine.trace.world('network');
     },
@@ -331,8 +348,10 @@ export function openTransport(
   network: Network,
   endpoint: Endpoint,
   proc: SimProcess,
-  { maxPayloadBytes = 1_400, socketBufferBytes = 212_992 }: TransportOptions = {},
+  options: TransportOptions = {},
 ): Transport {
+  warnOfUnknown('host.transport', options, ['maxPayloadBytes', 'socketBufferBytes']);
+  const { maxPayloadBytes = 1_400, socketBufferBytes = 212_992 } = options;
   const { engine } = proc;
   const { trace } = engine;
   if (endpoint.socket !== undefined) throw simError('SIM_PORT_IN_USE', { context: { address: endpoint.address } });

@@ -17,6 +17,8 @@ export class Runner {
   readonly #engine: Engine;
   readonly #eachEvent: boolean;
   #busy = false;
+  #syncRunCount = 0;
+  #pendingRunCount = 0;
   #failure: { readonly cause: unknown } | undefined;
 
   constructor(engine: Engine, promises: 'each-event' | 'settled') {
@@ -24,9 +26,18 @@ export class Runner {
     this.#eachEvent = promises === 'each-event';
   }
 
-  /** Reports a failure outside of an event; the next step throws it. */
-  fail(cause: unknown): void {
-    this.#failure ??= { cause };
+  /**
+   * Returns the handler for the rejection of a start that begins now. The present or the next run throws the failure. But
+   * a synchronous run ends before the handler is called, and may be the test's last. Then the handler itself throws, and
+   * the unhandled rejection fails the test.
+   */
+  watchStart(node: string): (cause: unknown) => void {
+    const syncRunsBefore = this.#syncRunCount;
+    return (cause) => {
+      if (this.#failure !== undefined) return;
+      this.#failure = { cause: this.failed(cause, node) };
+      if (this.#syncRunCount > syncRunsBefore && this.#pendingRunCount === 0) this.#throwFailure();
+    };
   }
 
   runSync(until: Millis): void {
@@ -36,6 +47,7 @@ export class Runner {
       this.#throwFailure();
       if (engine.diskSettled) throw simError('SIM_NEEDS_ASYNC');
     });
+    this.#syncRunCount++;
   }
 
   async run(until: Millis): Promise<void> {
@@ -81,6 +93,8 @@ export class Runner {
       if (everyMs === 0 && engine.queue.nextAt <= deadline) this.#exclusively(() => engine.step(deadline));
       else this.runSync(Math.min(engine.now + (everyMs === 0 ? withinMs : everyMs), deadline));
     }
+    this.#throwFailure();
+    this.#syncRunCount++;
     return engine.now - startedAt;
   }
 
@@ -94,11 +108,13 @@ export class Runner {
       await turns.next();
       this.#throwFailure();
     };
+    this.#pendingRunCount++;
     try {
       await settle(); // for promises of the test itself
       await body(settle);
       await settle();
     } finally {
+      this.#pendingRunCount--;
       turns.close();
     }
   }

@@ -1,4 +1,5 @@
 import {
+  below,
   chance,
   type Address,
   type ByteStream,
@@ -9,6 +10,7 @@ import {
   type StreamHandlers,
   type Streams,
 } from '@grp/core';
+import { joined } from '@grp/core/wire';
 import { simError } from './errors.ts';
 import type { Link } from './links.ts';
 import { Timer, type SimProcess, type CrashKind, type Job } from './process.ts';
@@ -21,6 +23,8 @@ export interface SimStreamsOptions {
   readonly endpoint: Endpoint;
   readonly proc: SimProcess;
   readonly random: Random;
+  /** Decides where writes are split and joined. */
+  readonly chunkRandom: Random;
   readonly settings: StreamSettings;
 }
 
@@ -168,6 +172,8 @@ class StreamSocket implements ByteStream, Job {
   /** The way to the peer. */
   readonly flow: Flow;
   readonly #settings: StreamSettings;
+  readonly #network: Network;
+  readonly #chunkRandom: Random;
   readonly #onGone: () => void;
   /** The other end. */
   other: StreamSocket | undefined;
@@ -200,11 +206,18 @@ class StreamSocket implements ByteStream, Job {
   #posted = false;
 
   /** @param onGone called when the socket is closed */
-  constructor({ proc, settings }: SimStreamsOptions, peer: Address, flow: Flow, onGone: () => void) {
+  constructor(
+    { proc, settings, network, chunkRandom }: SimStreamsOptions,
+    peer: Address,
+    flow: Flow,
+    onGone: () => void,
+  ) {
     this.proc = proc;
     this.peer = peer;
     this.flow = flow;
     this.#settings = settings;
+    this.#network = network;
+    this.#chunkRandom = chunkRandom;
     this.#onGone = onGone;
     this.#credit = settings.windowBytes;
   }
@@ -289,6 +302,8 @@ class StreamSocket implements ByteStream, Job {
   }
 
   onReset(): void {
+    // Bytes that wait only to be joined with others still reach the process.
+    if (this.#received.length > 0 && !this.proc.blocked) this.#dispatch();
     this.fail(this.state === 'connecting' ? 'refused' : 'reset');
   }
 
@@ -296,6 +311,8 @@ class StreamSocket implements ByteStream, Job {
     if (this.#isGone()) return;
     this.#received.push(bytes);
     this.#ackBytes += bytes.length;
+    // The process may read only after the other segments of this instant have arrived.
+    if (!this.proc.blocked && this.#stormChooses()) return this.#scheduleDispatch();
     this.#dispatch();
     this.#acknowledge();
   }
@@ -398,11 +415,29 @@ class StreamSocket implements ByteStream, Job {
   }
 
   #dispatchData(handlers: StreamHandlers): void {
-    const bytes = this.#received.shift() as Uint8Array;
+    const bytes = this.#read();
     const { engine, owner } = this.proc;
     engine.trace.bytes('stream.data', engine.now, owner, bytes);
     this.#creditBytes += bytes.length;
     handlers.onData?.(bytes);
+  }
+
+  /** The next segment. In a storm, a read can take several segments, and end at any byte. */
+  #read(): Uint8Array {
+    const received = this.#received;
+    let bytes = received.shift() as Uint8Array;
+    while (received.length > 0 && this.#stormChooses()) bytes = joined([bytes, received.shift() as Uint8Array]);
+    if (bytes.length === 1 || !this.#stormChooses()) return bytes;
+
+    // Half of the cuts fall into the first bytes, where a frame has its header.
+    const range = this.#stormChooses() ? Math.min(bytes.length, 16) : bytes.length;
+    const length = 1 + below(this.#chunkRandom, range - 1);
+    received.unshift(bytes.subarray(length));
+    return bytes.subarray(0, length);
+  }
+
+  #stormChooses(): boolean {
+    return this.#network.stormCount > 0 && chance(this.#chunkRandom, 0.5);
   }
 
   #acknowledge(): void {

@@ -1,6 +1,6 @@
 import { chance, type Address, type LogFields, type Millis, type Random } from '@grp/core';
 import { callNow, checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
-import { diskChecks, linkChecks, streamChecks, timeCheck } from './checks.ts';
+import { diskChecks, linkChecks, streamChecks, timeCheck, warnOfNothingChecked } from './checks.ts';
 import { defaultDiskSettings, SimDisk, type DiskControl, type DiskSettings } from './disk.ts';
 import { Engine } from './engine.ts';
 import { simError } from './errors.ts';
@@ -83,7 +83,10 @@ export interface World<App> {
   host(name: string): Host;
   address(name: string, port: number): Address;
   state(name: string): 'running' | 'paused' | 'crashed';
-  /** Whether the condition is true for all running nodes. */
+  /**
+   * Whether the condition is true for all nodes that have not crashed or exited. If there is none, it is false in the
+   * condition of `runUntil` and `runUntilSync`, which test liveness. Elsewhere it is then true, with a warning.
+   */
   everyNode(holds: (app: App, name: string) => boolean): boolean;
 
   /** Kills a process, or cuts the power of its host, so that the disk loses data that was not synced. */
@@ -157,13 +160,6 @@ const untilChecks: OptionChecks<UntilOptions> = { withinMs: timeCheck, everyMs: 
 const portCheck = is.whole({ max: 65_535 });
 const crashCheck = is.oneOf('process', 'host');
 
-/** A promise would count as true at once. */
-function checkedCondition(call: string, condition: () => boolean): () => boolean {
-  checkValue(call, 'the condition', condition, is.function);
-  const what = `The condition of ${call}`;
-  return () => callNow(what, condition);
-}
-
 /** A machine, and the process on it. */
 interface Machine<App> {
   readonly name: string;
@@ -195,6 +191,7 @@ class SimWorld<App> implements World<App> {
   readonly #runner: Runner;
   readonly #machines = new Map<string, Machine<App>>();
   readonly #calmListeners: (() => void)[] = [];
+  #isInCondition = false;
 
   constructor(options: WorldOptions<App>) {
     this.#options = options;
@@ -261,9 +258,12 @@ class SimWorld<App> implements World<App> {
 
   everyNode(holds: (app: App, name: string) => boolean): boolean {
     checkValue('world.everyNode', 'the condition', holds, is.function);
-    for (const machine of this.#machines.values()) {
-      if (!isRunning(machine)) continue;
-      const { app, name } = machine;
+    const running = [...this.#machines.values()].filter(isRunning);
+    if (running.length === 0) {
+      if (this.#isInCondition) return false;
+      warnOfNothingChecked('world.everyNode', 'no node is running');
+    }
+    for (const { app, name } of running) {
       if (app === undefined || !callNow('The condition of world.everyNode', () => holds(app, name))) return false;
     }
     return true;
@@ -390,16 +390,30 @@ class SimWorld<App> implements World<App> {
 
   runUntil(condition: () => boolean, options?: UntilOptions): Promise<Millis> {
     return this.#runner.until(
-      checkedCondition('world.runUntil', condition),
+      this.#condition('world.runUntil', condition),
       checkOptions('world.runUntil', options, untilChecks),
     );
   }
 
   runUntilSync(condition: () => boolean, options?: UntilOptions): Millis {
     return this.#runner.untilSync(
-      checkedCondition('world.runUntilSync', condition),
+      this.#condition('world.runUntilSync', condition),
       checkOptions('world.runUntilSync', options, untilChecks),
     );
+  }
+
+  /** Refuses a condition that returns a promise, which would count as true at once. */
+  #condition(call: string, condition: () => boolean): () => boolean {
+    checkValue(call, 'the condition', condition, is.function);
+    const what = `The condition of ${call}`;
+    return () => {
+      this.#isInCondition = true;
+      try {
+        return callNow(what, condition);
+      } finally {
+        this.#isInCondition = false;
+      }
+    };
   }
 
   note(text: string, fields?: LogFields): void {
@@ -447,12 +461,13 @@ class SimWorld<App> implements World<App> {
       return;
     }
     engine.settled = true;
+    const fail = this.#runner.watchStart(machine.name);
     app.then(
       (ready) => {
         if (proc === machine.proc) machine.app = ready;
       },
       (cause: unknown) => {
-        if (proc.alive) this.#runner.fail(this.#runner.failed(cause, machine.name));
+        if (proc.alive) fail(cause);
       },
     );
   }
@@ -486,7 +501,7 @@ class SimWorld<App> implements World<App> {
       streams: (port) => {
         const own = endpoint(port);
         const random = streamRandom.fork(`${incarnation}:${own.code}`);
-        return new SimStreams({ network, endpoint: own, proc, random, settings });
+        return new SimStreams({ network, endpoint: own, proc, random, chunkRandom: random.fork('chunks'), settings });
       },
       exit: (reason) => {
         if (!proc.alive) return;

@@ -78,6 +78,50 @@ describe('chaos', () => {
   });
 });
 
+describe('a stopped storm', () => {
+  test.each([1, 2, 3])('ends its faults, and keeps the settings of the test (seed %i)', (seed) => {
+    const world = createWorld<Talker>({ seed, nodes, start: talker([]) });
+    world.network.set({ duplication: 1 });
+    const wild = chaos(world, { swarm: false, everyMs: 100 });
+    world.runFor(10_000);
+    wild.stop();
+    world.runFor(100_000);
+    for (const name of nodes) for (let count = 0; count < 20; count++) world.node(name).send(addressOf(1));
+    world.runFor(1);
+    expect(world.node('a').heard).toHaveLength(20 + 2 * 4 * 20);
+  });
+});
+
+describe('streams', () => {
+  const written = Array.from({ length: 12 }, (_, index) => index);
+
+  /** The chunks in which three writes of four bytes arrive. The writer crashes right after them. */
+  function chunksOf(seed: number, prepare: (world: World<unknown>) => unknown): number[][] {
+    const world = createWorld({ seed, nodes: ['a', 'b'], network: { delay: 1 }, start: ({ streams }) => streams(1) });
+    const chunks: number[][] = [];
+    world.node('b').onAccept(() => ({ onData: (bytes) => chunks.push([...bytes]) }));
+    const stream = world.node('a').dial(world.address('b', 1), {});
+    prepare(world);
+    world.runFor(10);
+    for (const at of [0, 4, 8]) stream.write(Uint8Array.from(written.slice(at, at + 4)));
+    world.crash('a');
+    world.runFor(10);
+    return chunks;
+  }
+
+  test('are split at any byte and joined in a storm, and lose nothing', () => {
+    const runs = Array.from({ length: 30 }, (_, seed) => chunksOf(seed, (world) => chaos(world, { kinds: [] })));
+    for (const chunks of runs) expect(chunks.flat()).toEqual(written);
+    expect(new Set(runs.flat().map(([first]) => first))).toEqual(new Set(written));
+    expect(runs.flat().some(({ length }) => length > 4)).toBe(true);
+  });
+
+  test('keep their writes whole after it', () => {
+    const chunks = chunksOf(1, (world) => chaos(world, { kinds: [] }).stop());
+    expect(chunks.map(({ length }) => length)).toEqual([4, 4, 4]);
+  });
+});
+
 describe('seeds', () => {
   test('a failing seed is named, with its reasons and the command that replays it', async () => {
     const report = await runSeeds({

@@ -1,5 +1,5 @@
 import { below, chance, pick, sample, type Millis, type Random } from '@grp/core';
-import type { PairNames, World } from '@grp/sim';
+import { chaos as storm, type PairNames, type World } from '@grp/sim';
 
 /** The parts of a run that faults need. */
 export interface ChaosTarget {
@@ -29,6 +29,7 @@ export function chaos<Run extends ChaosTarget, Kind extends string>(run: Run, op
   const { world, random } = run;
   const { durationMs, faults, kinds, pauseMs, victim = anyNode, pass = (ms) => world.runFor(ms) } = options;
   const endsAt = world.now + durationMs;
+  storm(world, { kinds: [], durationMs: 0 }); // streams split and join writes until `calm`
   while (world.now < endsAt && !run.hasViolations) {
     const kind = pick(random, kinds) as Kind;
     faults[kind](run, victim(run));

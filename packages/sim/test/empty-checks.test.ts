@@ -1,0 +1,84 @@
+// No check passes in silence because it had nothing to look at.
+import { spawnSync } from 'node:child_process';
+import { checkEvents, createWorld, History, runSeeds, TypedMessages } from '@grp/sim';
+import {
+  boundedQueues,
+  checkLinearizability,
+  electionSafety,
+  groupCheckers,
+  livenessAfterCalm,
+  registerModel,
+  type GroupEvent,
+} from '@grp/sim/checkers';
+import { sourceFlags } from '@grp/testkit/examples';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+
+const world = () => createWorld({ seed: 1, nodes: ['a', 'b'], start: () => ({}) });
+
+function closeOnlyMember(): void {
+  const history = new History<GroupEvent>({ checkers: groupCheckers() });
+  history.record({ type: 'install', at: 0, node: 'a', view: { id: 1, members: ['a'] } });
+  history.record({ type: 'calm', at: 1 });
+  history.record({ type: 'crash', at: 2, node: 'a' });
+  expect(history.finish()).toEqual([]);
+}
+
+test.each<[string, () => unknown]>([
+  ['it ran no seed from 1 to 0', () => runSeeds({ from: 1, to: 0, run: () => ({ traceHash: '' }) })],
+  ['it has no events', () => checkEvents([], electionSafety())],
+  ['no operation has succeeded', () => checkLinearizability([], registerModel)],
+  ['no event has the type queue', () => checkEvents([{ type: 'other' }], boundedQueues({ limits: {} }))],
+  ['no node is running', () => expect(createWorld({ seed: 1 }).everyNode(() => false)).toBe(true)],
+  ['all members crashed', closeOnlyMember],
+  [
+    'Did you mean syncError?',
+    () =>
+      world()
+        .disk('a')
+        .setFaults({ syncErrors: 1 } as never),
+  ],
+  ['Did you mean from?', () => world().network.cut({ fromm: 'a' } as never)],
+  ['Did you mean checkers?', () => new History({ checker: [] } as never)],
+  ['Did you mean sizeOf?', () => new TypedMessages({ sizeof: () => 1 } as never)],
+  ['Did you mean orders?', () => groupCheckers({ order: ['total'] } as never)],
+  ['totl', () => groupCheckers({ orders: ['totl' as never] })],
+  ['save', () => groupCheckers({ delivery: 'save' as never })],
+  ['majorty', () => groupCheckers({ quorum: 'majorty' as never })],
+])('a warning says "%s"', async (text, call) => {
+  const emitted = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  onTestFinished(() => emitted.mockRestore());
+  await call();
+  expect(emitted.mock.calls.map(([message]) => message)).toEqual([expect.stringContaining(text)]);
+});
+
+test('liveness fails without a node', async () => {
+  const ended = world();
+  const isHealthy = (): boolean => ended.everyNode(() => true);
+  ended.host('a').exit('the log is torn');
+  expect(ended.runUntilSync(isHealthy)).toBe(0);
+  ended.host('b').exit('the log is torn');
+  expect(() => ended.runUntilSync(isHealthy, { withinMs: 50 })).toThrow(/did not happen/);
+  await expect(ended.runUntil(isHealthy, { withinMs: 50 })).rejects.toThrow(/did not happen/);
+  expect(checkEvents([{ type: 'calm', at: 0 }], livenessAfterCalm({ withinMs: 1, nodes: [] }))).toHaveLength(1);
+});
+
+describe('a rejected start', () => {
+  const broken = () => createWorld({ seed: 1, nodes: ['a'], start: () => Promise.reject(new Error('no port')) });
+
+  test('fails the next run', async () => {
+    const first = broken();
+    first.runFor(1);
+    await expect(first.run(1)).rejects.toThrow(/Node a threw .* no port/);
+    const second = broken();
+    await Promise.resolve();
+    expect(() => second.runUntilSync(() => true)).toThrow(/Node a threw .* no port/);
+  });
+
+  test('fails the process if a synchronous run was the last one', () => {
+    const program = `import { createWorld } from '@grp/sim';
+      createWorld({ seed: 1, nodes: ['a'], start: () => Promise.reject(new Error('no port')) }).runFor(1);`;
+    const flags = [...sourceFlags, '--input-type=module', '-e', program];
+    const ended = spawnSync(process.execPath, flags, { cwd: import.meta.dirname, encoding: 'utf8' });
+    expect(ended).toMatchObject({ status: 1, stderr: expect.stringMatching(/Node a threw .* no port/) });
+  });
+});
