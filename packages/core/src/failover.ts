@@ -397,7 +397,8 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
           if (isSetback(outcome)) {
             runningCount--;
             moving = undefined;
-            return driver.push({ type: 'setback', server, setback: outcome });
+            driver.push({ type: 'setback', server, setback: outcome });
+            return;
           }
           advance(asked);
           runningCount--;
