@@ -1,6 +1,7 @@
 import { appendFile, readFile, stat, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Cancel, Clock, Logger } from '@grp/core';
+import { inspect } from 'node:util';
+import type { Cancel, Clock, LogFields, Logger } from '@grp/core';
 import type { NodeEventBody } from '../http/events.ts';
 
 /** The parts of a node's history, with their shares of the space. */
@@ -105,7 +106,7 @@ export class History {
     return {
       log: (level, event, fields) => {
         logger.log(level, event, fields);
-        if (level !== 'debug') this.add('log', { level, event, fields });
+        if (level !== 'debug') this.add('log', { level, event, fields: fields && storable(fields) });
       },
     };
   }
@@ -284,5 +285,19 @@ class Part {
     } catch {
       // The disk is full or fails. Its state is in the status of the node.
     }
+  }
+}
+
+/** A role can log values that JSON refuses, such as a bigint or an error with a cycle. They become text. */
+function storable(fields: LogFields): object {
+  return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, storableValue(value)]));
+}
+
+function storableValue(value: unknown): unknown {
+  try {
+    JSON.stringify(value);
+    return value;
+  } catch {
+    return value instanceof Error ? String(value) : inspect(value, { depth: 1, breakLength: Infinity });
   }
 }

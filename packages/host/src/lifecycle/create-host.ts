@@ -1,5 +1,5 @@
 import { isRecord, parseAddress, systemClock, systemRandom } from '@grp/core';
-import { opening, settlesWithin } from '@grp/core/edge';
+import { guardedLogger, opening, settlesWithin } from '@grp/core/edge';
 import { injectFaults, nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
 import { DataDisk, forbiddenIn, openDataDir } from '../data/data-dir.ts';
 import { History } from '../data/history.ts';
@@ -82,7 +82,8 @@ async function assembleOnce(given: HostOptions, parts: HostParts): Promise<Host>
     if (addressKeeper !== undefined) opened.push({ what: 'address', run: () => addressKeeper.close() });
     const history = await History.open({ clock, bytesMax: config.historyBytesMax, folder: dataDir?.file('history') });
     opened.push({ what: 'history', run: () => history.close() });
-    const logger = history.tap(recorder === undefined ? options.logger : tapLogger(options.logger, recorder));
+    const recorded = recorder === undefined ? options.logger : tapLogger(options.logger, recorder);
+    const logger = guardedLogger(history.tap(recorded));
     const disk = dataDir && new DataDisk({ dataDir, clock, logger, config });
     disk?.watch();
     if (disk !== undefined) opened.push({ what: 'data disk', run: () => disk.stop() });
