@@ -1,7 +1,7 @@
 // A host follows the convention of all handles.
 import type { GrpError } from '@grp/core';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { createHost, defineRole, type HostOptions, type RoleContext, type RunningRole } from '../src/index.ts';
 
 async function open(running: RunningRole = {}, options: Partial<HostOptions> = {}) {
@@ -54,4 +54,38 @@ test('a signal cancels the opening, also of a role that never opens, and frees t
   });
   await expect(createHost({ roles: [stuck()], dataDir, signal: cancel.signal })).rejects.toBe('enough');
   await (await open({}, { dataDir })).host.close();
+});
+
+test('the logger of a role never throws, and the history keeps what JSON refuses as text', async () => {
+  const { host, context } = await open();
+  const error = new Error('refused');
+  Object.assign(error, { request: { error } });
+  context.logger.log('warn', 'oven.failed', { balance: 10n, error, count: 1 } as never);
+  const unreadable = Object.defineProperty({}, 'heat', { enumerable: true, get: () => expect.unreachable() });
+  using warnings = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  context.logger.log('warn', 'oven.odd', unreadable);
+  expect(warnings).toHaveBeenCalledOnce();
+  expect(context.host.history.since('log', 0, 65_536)).toContain(
+    '{"balance":"10n","error":"Error: refused","count":1}',
+  );
+  await host.close();
+});
+
+test('roles that hang in stop keep no other role running, and each is stopped once', async () => {
+  const steps: string[] = [];
+  const released = Promise.withResolvers<void>();
+  const role = (name: string, stopped: () => Promise<void> | void) => {
+    const stop = async (): Promise<void> => {
+      steps.push(`stop ${name}`);
+      await stopped();
+    };
+    return defineRole({ name, summary: '', open: () => ({ stop, close: () => void steps.push(`close ${name}`) }) })();
+  };
+  const hang = (): Promise<void> => released.promise;
+  const host = await createHost({
+    roles: [role('first', released.resolve), role('second', hang), role('third', hang)],
+  });
+  await host.start();
+  await host.stop({ timeoutMs: 0 });
+  expect(steps).toEqual(['stop third', 'stop second', 'stop first', 'close third', 'close second', 'close first']);
 });

@@ -4,6 +4,13 @@ import { settlesWithin } from '@grp/core/edge';
 import { nodeError } from '../errors.ts';
 import type { StopOptions } from '../host.ts';
 import type { NodeState } from '../health/status.ts';
+import type { RoleStop } from '../network/ports.ts';
+import type { RunningRole } from '../roles/running-role.ts';
+
+interface ClosingStep {
+  readonly what: string;
+  readonly run: () => Promise<void>;
+}
 
 /** The functions that start and stop all roles of a node. */
 export interface Lifetime {
@@ -14,8 +21,8 @@ export interface Lifetime {
   joined(): boolean;
   /** Leaves the cluster within `timeoutMs`, or until `signal` aborts. */
   leave(options: { leave: boolean; timeoutMs: number; signal: AbortSignal }): Promise<void>;
-  /** The steps that close everything, in order. Each has a time limit. If one fails, the others still run. */
-  closing(): readonly { readonly what: string; readonly run: () => Promise<void> }[];
+  /** The steps that close everything after `leave`, in order. Each has a time limit. If one fails, the others still run. */
+  closing(): readonly ClosingStep[];
 }
 
 export interface LifecycleOptions {
@@ -139,7 +146,7 @@ export class Lifecycle {
   }
 
   async #stop(how: { leave: boolean; timeoutMs: number; cause: GrpError | undefined }): Promise<void> {
-    const { lifetime, clock, logger, onStopping } = this.#options;
+    const { lifetime, logger, onStopping } = this.#options;
     const { leave, timeoutMs, cause } = how;
     const wasStarted = this.#starting !== undefined;
     this.state = 'stopping';
@@ -148,22 +155,63 @@ export class Lifecycle {
     onStopping();
     const { signal } = this.#hurry;
     const leaving = { leave: leave && wasStarted, timeoutMs, signal, ...(cause && { cause }) };
-    const steps = [
-      { what: 'leave', ms: timeoutMs + leaveSlackMs, run: () => lifetime.leave(leaving) },
-      ...lifetime.closing().map((step) => ({ ms: closeStepMs, what: step.what, run: () => step.run() })),
-    ];
-    for (const { what, ms, run } of steps) {
-      try {
-        const inTime = await settlesWithin(clock, run(), { ms });
-        if (!inTime) logger.log('warn', 'node.stop-slow', { what, ms });
-      } catch (failure) {
-        logger.log('warn', 'node.stop-failed', { what, message: failure instanceof Error ? failure.message : '' });
-      }
-    }
+    await this.#runStep({ what: 'leave', run: () => lifetime.leave(leaving) }, timeoutMs + leaveSlackMs);
+    for (const step of lifetime.closing()) await this.#runStep(step, closeStepMs);
     this.state = 'stopped';
     logger.log('info', 'node.stopped');
     this.#stopped.resolve(cause);
     // One turn later, so that listeners of `onStopped` learn the reason before waiting promises reject.
     setImmediate(() => this.#ended.reject(cause ?? nodeError('NODE_STOPPED')));
+  }
+
+  async #runStep({ what, run }: ClosingStep, ms: number): Promise<void> {
+    const { clock, logger } = this.#options;
+    try {
+      const inTime = await settlesWithin(clock, run(), { ms });
+      if (!inTime) logger.log('warn', 'node.stop-slow', { what, ms });
+    } catch (failure) {
+      logger.log('warn', 'node.stop-failed', { what, message: failure instanceof Error ? failure.message : '' });
+    }
+  }
+}
+
+/**
+ * Stops the roles of a node in reverse order, each once.
+ *
+ * Invariant: each role is stopped before anything is closed. If one hangs until the time for leaving is over, the others stop
+ * in `lateSteps`, where each has a time limit of its own.
+ */
+export class RoleStops {
+  /** The roles whose `stop` was not called yet. */
+  readonly #running: Map<string, RunningRole>;
+  readonly #how: RoleStop;
+  #isLate = false;
+
+  constructor(roles: ReadonlyMap<string, RunningRole>, how: RoleStop) {
+    this.#running = new Map([...roles].toReversed());
+    this.#how = how;
+  }
+
+  /** @throws the first error of a role, after all have stopped */
+  async run(timeoutMs: number): Promise<void> {
+    const failures: unknown[] = [];
+    for (const name of this.#running.keys()) {
+      if (this.#isLate) break;
+      await this.#stop(name, timeoutMs).catch((cause: unknown) => failures.push(cause));
+    }
+    if (failures.length > 0) throw failures[0];
+  }
+
+  /** Takes the remaining roles away from `run`. */
+  lateSteps(): readonly ClosingStep[] {
+    this.#isLate = true;
+    const timeoutMs = Math.min(this.#how.timeoutMs, closeStepMs - leaveSlackMs);
+    return Array.from(this.#running.keys(), (name) => ({ what: name, run: () => this.#stop(name, timeoutMs) }));
+  }
+
+  async #stop(name: string, timeoutMs: number): Promise<void> {
+    const role = this.#running.get(name);
+    this.#running.delete(name);
+    await role?.stop?.({ ...this.#how, timeoutMs });
   }
 }

@@ -13,7 +13,7 @@ import { hostEvents, hostHandle } from './host-handle.ts';
 import { createMetrics } from '../health/host-metrics.ts';
 import type { Host, HostEvent } from '../host.ts';
 import { EventHub, type NodeEventBody } from '../http/events.ts';
-import { Lifecycle } from './lifecycle.ts';
+import { Lifecycle, RoleStops } from './lifecycle.ts';
 import { announceTlsName, livingMembers, type Membership } from '../roles/membership.ts';
 import { Registry } from '@grp/core/metrics';
 import { encrypted, type Networks } from '../network/networks.ts';
@@ -98,6 +98,8 @@ export class OpenHost {
   #raft: RaftHost | undefined;
   /** Undefined: nobody has asked about a node that is to go. */
   #departure: Departure | undefined;
+  /** Defined once the node stops. */
+  #stops: RoleStops | undefined;
 
   constructor(resources: Resources) {
     const { options, parts, networks, opened, history, disk } = resources;
@@ -128,7 +130,7 @@ export class OpenHost {
         started: () => this.#all().every((role) => role.started?.() ?? isRoleReady(role)),
         joined: () => this.#hasJoined(),
         leave: (how) => this.#leave(how),
-        closing: () => opened.toReversed(),
+        closing: () => [...(this.#stops?.lateSteps() ?? []), ...opened.toReversed()],
       },
     });
     this.#seeds = new SeedWatch({ options, parts, clock, logger }, networks, () => this.#isAlone());
@@ -422,22 +424,13 @@ export class OpenHost {
   async #leave(how: RoleStop): Promise<void> {
     const { clock } = this.#resources.parts;
     const deadline = clock.now() + how.timeoutMs;
+    this.#stops = new RoleStops(this.#roles, how);
     this.#seeds.stop();
     this.#portWatch.stop();
     this.#forwarding.stop();
     this.#departure?.close();
     if (how.leave) await this.#raft?.giveUpVotes({ ...how, timeoutMs: how.timeoutMs * votesShare });
-    const rest = { ...how, timeoutMs: Math.max(0, Math.round(deadline - clock.now())) };
-    // A role that fails to stop must not keep the others running.
-    const failures: unknown[] = [];
-    for (const role of this.#all().toReversed()) {
-      try {
-        await role.stop?.(rest);
-      } catch (cause) {
-        failures.push(cause);
-      }
-    }
-    if (failures.length > 0) throw failures[0];
+    await this.#stops.run(Math.max(0, Math.round(deadline - clock.now())));
   }
 
   async #openDeparture(): Promise<Departure> {
