@@ -1,6 +1,6 @@
 import { styleText } from 'node:util';
 import { sanitizeText, type LogFields, type Logger, type LogLevel } from '@grp/core';
-import { checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
+import { callbackError, checkOptions, checkValue, is, warnOnce, type OptionChecks } from '@grp/core/edge';
 import { pino, stdTimeFunctions, type DestinationStream } from 'pino';
 import { fileOutput, standardOutput } from './log-output.ts';
 
@@ -55,8 +55,7 @@ const loggerChecks: OptionChecks<LoggerOptions> = {
 export function createLogger(given: LoggerOptions = {}): CountingLogger {
   const options = checkOptions('createLogger', given, loggerChecks);
   const { format = 'pretty', level = 'info' } = options;
-  const fieldsOf = format === 'json' ? (all: LogFields) => all : withoutOwnKeys;
-  const fields = fieldsOf(options.fields ?? {});
+  const fields = { ...withoutOwnKeys(options.fields ?? {}) };
   const textOf = format === 'json' ? (json: string) => json : prettyText(options);
   const note = (count: number): string =>
     textOf(`${JSON.stringify({ level: 'warn', time: new Date(), ...fields, count, event: 'log.dropped' })}\n`);
@@ -67,7 +66,9 @@ export function createLogger(given: LoggerOptions = {}): CountingLogger {
   const log = pino(
     {
       level,
-      base: { ...fields },
+      // With `base`, a field that a line has, too, would be written twice.
+      base: null,
+      mixin: () => ({ ...fields }),
       messageKey: 'event',
       timestamp: stdTimeFunctions.isoTime,
       formatters: { level: (label) => ({ level: label }) },
@@ -76,8 +77,12 @@ export function createLogger(given: LoggerOptions = {}): CountingLogger {
   );
   return {
     log(lineLevel, event, lineFields) {
-      log[lineLevel](fieldsOf(lineFields ?? {}), event);
-      if (['error', 'fatal'].includes(lineLevel)) output?.flush();
+      try {
+        log[lineLevel](withoutOwnKeys(lineFields ?? {}), event);
+        if (['error', 'fatal'].includes(lineLevel)) output?.flush();
+      } catch (cause) {
+        warnOnce(callbackError('The logger', cause), 'The line is lost.');
+      }
     },
     setLevel(next) {
       checkValue('logger.setLevel', 'level', next, isLevel);

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { readFile, rename, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -92,4 +93,19 @@ test('pretty: fields can be called level, time and event', () => {
   const { lines, logger } = logTo({ fields: { event: 'cup' } });
   logger.log('warn', 'game.won', { level: 3, time: 'late' });
   expect(lines.join('')).toMatch(/^\[[\d:.]+\] WARN: game\.won event_=cup level_=3 time_=late\n$/);
+});
+
+test('json: no key appears twice in a line', () => {
+  const { lines, logger } = logTo({ format: 'json', fields: { event: 'cup', node: 'ann' } });
+  logger.log('warn', 'game.won', { level: 3, time: 'late', node: 'bob' });
+  const [line = ''] = lines;
+  expect(`${JSON.stringify(JSON.parse(line))}\n`).toBe(line);
+  const renamed = { event_: 'cup', level_: 3, time_: 'late' };
+  expect(JSON.parse(line)).toMatchObject({ level: 'warn', event: 'game.won', node: 'bob', ...renamed });
+});
+
+test('a stream that throws gives a warning, and the call returns', async () => {
+  const warned = once(process, 'warning');
+  createLogger({ stream: { write: () => expect.unreachable('the stream is broken') } }).log('info', 'a');
+  expect(await warned).toMatchObject([{ code: 'CALLBACK_FAILED', message: expect.stringContaining('broken') }]);
 });
