@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { expect, onTestFinished, test } from 'vitest';
-import { connectKv } from '../src/http/connect.ts';
+import { connectKv, withDefaultPort } from '../src/http/connect.ts';
 
 /** A server without leases, and the tokens that it has received. */
 async function listen(): Promise<{ readonly address: string; readonly tokens: Set<unknown> }> {
@@ -56,4 +56,9 @@ test('requests without progress give one warning, which names the server and its
   expect(logger.lines.filter(({ level }) => level === 'warn')).toMatchObject([{ code: 'NO_PROGRESS', message }]);
   await kv.close();
   expect(clock.pendingCount).toBe(0);
+});
+
+test('a host without a port is asked as it is, and then at the default port', () => {
+  expect(withDefaultPort(['a:1', 'b'])).toEqual({ servers: ['a:1', 'b', 'b:7953'], first: 'b' });
+  expect(withDefaultPort(['a:1', '[::1]:2'])).toEqual({ servers: ['a:1', '[::1]:2'] });
 });

@@ -57,6 +57,8 @@ import { refusesLists, WatchStreams, type OpenedStream } from './watch-streams.t
 export interface KnownServers {
   /** As `host:port`. */
   readonly servers: readonly string[];
+  /** The one to ask first (default: a random one). */
+  readonly first?: string | undefined;
   /** Default: the program has given all of `servers`. */
   readonly store?: KnownStore | undefined;
 }
@@ -158,6 +160,7 @@ export class KvHttpClient implements KvBackend {
     const { servers, clock = systemClock(), random = systemRandom(), timeoutMs = timeoutMsDefault } = options;
     this.#options = options;
     this.#servers = new FailoverServers({ servers, random });
+    if (options.first !== undefined) this.#servers.worked(options.first);
     this.#store = new ClientStore(options.store ?? { given: servers }, {
       clock,
       logger: options.store === undefined ? options.logger : silentLogger, // the client of the main thread warns
@@ -278,6 +281,7 @@ export class KvHttpClient implements KvBackend {
     const store = this.#store;
     return this.#options.leaseRoute?.(() => ({
       servers: this.#servers.all,
+      first: this.#options.first && this.#servers.leader,
       store: { given: store.given, id: store.id },
     }));
   }

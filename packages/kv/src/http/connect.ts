@@ -1,4 +1,4 @@
-import { silentLogger, type Clock, type OpenOptions, type Random } from '@grp/core';
+import { silentLogger, tryParseAddress, type Clock, type OpenOptions, type Random } from '@grp/core';
 import { checkOptions, is, openChecks, required, warn, warnThrough, type OptionChecks } from '@grp/core/edge';
 import type { LeaseRoute } from '../backend.ts';
 import { Kv } from '../client/kv.ts';
@@ -11,7 +11,7 @@ import { httpTransport, transportChecks, type HttpTransportOptions, type KvTrans
 export interface KvClientOptions extends OpenOptions {
   /**
    * The HTTP API of nodes with the role kv, as `host:port` or URL. One that runs is enough: it tells where the others
-   * are.
+   * are. A host without a port is asked at port 80 or 443, and then at 7953.
    */
   readonly servers: readonly string[];
   /** The bearer token of the HTTP API. */
@@ -27,6 +27,8 @@ export interface KvClientOptions extends OpenOptions {
   readonly clock?: Clock;
   readonly random?: Random;
 }
+
+const defaultPort = 7953;
 
 const isUrl = (server: string): boolean => /^https?:\/\//.test(server);
 /** A list that was split at commas may have spaces and empty items. */
@@ -68,7 +70,7 @@ export function connectKv(given: KvClientOptions): Kv {
     return { module: route.module, target: () => ({ ...known(), token: token?.toString(), tokenFile, tls }) };
   };
   const backend = new KvHttpClient({
-    servers: places.map(placeOf),
+    ...(transport === undefined ? withDefaultPort(places.map(placeOf)) : { servers: places.map(placeOf) }),
     transport: transport ?? httpTransport({ token, tokenFile, tls }),
     timeoutMs,
     clock,
@@ -79,6 +81,12 @@ export function connectKv(given: KvClientOptions): Kv {
     leaseRoute: transport === undefined && clock === undefined ? leaseRoute : undefined,
   });
   return new Kv(backend, { clock, logger, onError });
+}
+
+/** A host without a port can be a proxy at port 80 or 443, which is asked first, or a node at its default port. */
+export function withDefaultPort(given: readonly string[]): Pick<KnownServers, 'servers' | 'first'> {
+  const hosts = given.filter((server) => tryParseAddress(`${server}:${defaultPort}`) !== undefined);
+  return { servers: [...given, ...hosts.map((host) => `${host}:${defaultPort}`)], first: hosts[0] };
 }
 
 function warnOfPath(server: string, logger: OpenOptions['logger']): void {
