@@ -185,7 +185,13 @@ export interface KvEntry {
 /** A change that a watch reports. */
 export type KvChange =
   | { readonly type: 'put'; readonly key: string; readonly entry: KvEntry; readonly previous: KvEntry | undefined }
-  | { readonly type: 'delete'; readonly key: string; readonly previous: KvEntry | undefined };
+  | {
+      readonly type: 'delete';
+      readonly key: string;
+      readonly previous: KvEntry | undefined;
+      /** The revision of the deletion. It is not enumerable. */
+      readonly revision?: number;
+    };
 
 /** All changes of a range in one revision, or in several if there are many. */
 export interface KvChanges {
@@ -213,9 +219,10 @@ export function entryOf({ key, value, lease, modRevision, createRevision, versio
 export function changeOf({ type, kv, prevKv }: Event): KvChange {
   const key = decodeText(kv?.key ?? new Uint8Array(0));
   const previous = prevKv && entryOf(prevKv);
-  return type === eventTypes.delete || kv === undefined
-    ? { type: 'delete', key, previous }
-    : { type: 'put', key, entry: entryOf(kv), previous };
+  if (kv === undefined) return { type: 'delete', key, previous };
+  if (type !== eventTypes.delete) return { type: 'put', key, entry: entryOf(kv), previous };
+  // Programs compare whole changes, and write them as JSON.
+  return Object.defineProperty({ type: 'delete', key, previous }, 'revision', { value: Number(kv.modRevision) });
 }
 
 /** Converts keys for a request. */
@@ -225,7 +232,9 @@ export function rangeOfKeys(keys: KvKeys): { readonly key: Uint8Array; readonly 
     throw invalid('keys must be a string, { prefix } or { from, to }');
   if ('from' in keys) {
     const { from, to } = checkOptions('A range of keys', keys, { from: anything, to: anything });
-    return { key: utf8(from), rangeEnd: utf8(to) };
+    // No key is empty, so the first possible one is a zero byte.
+    const isFromStart = from === '' && to !== '';
+    return { key: isFromStart ? new Uint8Array(1) : utf8(from), rangeEnd: utf8(to) };
   }
   const prefix = utf8(checkOptions('A range of keys', keys, { prefix: anything }).prefix);
   if (prefix.length === 0) return { key: new Uint8Array(1), rangeEnd: new Uint8Array(1) };
