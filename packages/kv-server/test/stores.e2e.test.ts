@@ -119,6 +119,28 @@ for (const [index, [title, open]] of Object.entries(stores).entries()) {
       await observed.return();
     });
 
+    test('a watch continues from a read, also if the revisions of its entries have left the history', async () => {
+      const kv = await open();
+      const keys = { prefix: named('old/') };
+      await kv.put(`${keys.prefix}a`, '1');
+      await kv.put(named('other'), '1');
+      await kv.compact(await kv.put(named('other'), '2'));
+      const revision = await kv.revision(keys);
+      await kv.delete(keys);
+      expect(await kv.list(keys, { revision })).toMatchObject([{ value: '1' }]);
+      const watch = kv.watch(keys, { fromRevision: revision + 1 });
+      const [change] = (await watch.next()).value?.changes ?? [];
+      await watch.return();
+      expect(change).toEqual({ type: 'delete', key: `${keys.prefix}a` });
+      expect(change).toHaveProperty('revision', revision + 1);
+    });
+
+    test('a range from the empty string begins at the first key', async () => {
+      const kv = await open();
+      for (const key of ['!a', '!b']) await kv.put(key, '');
+      expect(await kv.list({ from: '', to: '!b' })).toMatchObject([{ key: '!a' }]);
+    });
+
     test('a lock has one holder at a time, with growing tokens, and a former holder cannot write', async () => {
       const [a, b] = [await open(), await open()];
       const name = named('lock');
@@ -176,6 +198,7 @@ describe.skipIf(!hasEtcd)('a client of etcd', () => {
     await expect(connect({ password: 'wrong' }).get('a')).rejects.toMatchObject({ code: 'KV_DENIED', kind: 'denied' });
     const app = connect({ user: 'app', password: 'apple' });
     await (await app.lock('app/report')).release();
+    expect(await app.revision({ prefix: 'app/' })).toBeGreaterThan(1);
     expect(await app.members()).toMatchObject([{ alive: true }]);
     await expect(app.put('other', '')).rejects.toMatchObject({ code: 'KV_DENIED' });
     await expect(app.watch('other').next()).rejects.toMatchObject({ code: 'KV_DENIED' });

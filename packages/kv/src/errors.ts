@@ -55,7 +55,7 @@ const texts = {
   KV_COMPACTED: {
     kind: 'not-found',
     message: 'Revision $revision was deleted; the oldest available one is $oldest.',
-    hint: 'Read the current state, and watch from the revision after it. The history is limited by kv.limits.historyChangesMax and historyBytesMax.',
+    hint: 'Read the current state, and watch from the revision after that of the store, which kv.revision returns. The history is limited by kv.limits.historyChangesMax and historyBytesMax.',
   },
   KV_REVISION_FUTURE: {
     kind: 'usage',
@@ -124,6 +124,11 @@ const texts = {
     kind: 'conflict',
     message: 'The lease $id was lost: it was revoked or could not be renewed in time.',
     hint: 'Its keys are deleted. Create a new lease, and write them again.',
+  },
+  KV_RELEASE_FAILED: {
+    kind: 'unreachable',
+    message: 'The $what could not be released: $problem',
+    hint: 'The client repeats its releases until it is closed. After that, others wait for the time to live.',
   },
   KV_BARRIER_TIMEOUT: {
     kind: 'conflict',

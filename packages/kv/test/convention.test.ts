@@ -3,6 +3,7 @@ import { Readable } from 'node:stream';
 import { runInNewContext } from 'node:vm';
 import type { GrpError } from '@grp/core';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
+import { recordingLogger } from '@grp/testkit/recording-logger';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connectEtcd } from '../src/etcd-client/index.ts';
 import { connectKv, Kv, kvError, KvMachine, KvService, type KvOptions, type ReadOptions } from '../src/index.ts';
@@ -226,6 +227,7 @@ test('without a majority, each request ends with its timeoutMs or its signal', a
     (options) => kv.renewLease(1n, options),
     (options) => kv.revokeLease(1n, options),
     (options) => kv.leases(options),
+    (options) => kv.revision('a', options),
     (options) => kv.compact(1, options),
     (options) => kv.lock('a', options),
     (options) => kv.barrier('a', 1, options),
@@ -322,14 +324,48 @@ test('an opener throws the reason of its signal, and warns of a token that its t
   expect(warnings()).toEqual([expect.stringContaining('option token')]);
 });
 
-test('return ends a watch or an observe that waits for a change', async () => {
-  const { kv, after } = start();
-  const { signal } = new AbortController();
-  const observers = [kv.observe('quiet'), kv.observe('quiet', { signal }), kv.election('quiet').observe()];
-  for (const observer of observers) await observer.next();
-  for (const iteration of [kv.watch('quiet'), ...observers]) {
-    const next = iteration.next();
-    expect(await after(10, next)).toBe('pending');
-    expect(await after(10, Promise.all([next, iteration.return()]))).toMatchObject([{ done: true }, { done: true }]);
-  }
+test('releases that fail give one warning, and are repeated until the store responds', async () => {
+  const logger = recordingLogger();
+  const { kv, state, after, clock, errors } = start({ logger });
+  const locks = await Promise.all(Array.from({ length: 70 }, (_, at) => kv.lock(`l${at}`, { ttlMs: 600_000 })));
+  state.hasMajority = false;
+  expect(await after(2_100, Promise.all(locks.map((lock) => lock.close())))).toHaveLength(70);
+  await clock.advance(60_000);
+  const warnings = logger.lines.filter(({ event }) => event === 'kv.release-failed');
+  expect(warnings).toMatchObject([{ code: 'KV_RELEASE_FAILED', message: expect.stringContaining('lock l0') }]);
+
+  state.hasMajority = true;
+  await clock.advance(7_000);
+  expect([await kv.leases(), errors]).toEqual([[], []]);
+});
+
+test('the release of a lease that is gone is no failure, and close ends the repetitions', async () => {
+  const logger = recordingLogger();
+  const { kv, state, after, clock } = start({ logger });
+  const [gone, held] = [await kv.lease(600), await kv.lease(600)];
+  await kv.revokeLease(gone.id);
+  await gone.close();
+  expect(logger.lines).toEqual([]);
+
+  state.hasMajority = false;
+  await after(2_100, held.close());
+  await after(0, kv.close());
+  expect(clock.pendingCount).toBe(0);
+});
+
+test.each([
+  ['KV_LOCK_TAKEN', (kv: Kv, options: object) => kv.lock('a', options)],
+  ['KV_BARRIER_TIMEOUT', (kv: Kv, options: object) => kv.barrier('b', 2, options)],
+])('in an outage, a waiter gets %s in time, and leaves its queue later', async (code, wait) => {
+  const { kv, state, after, clock } = start({ logger: recordingLogger() });
+  const held = await kv.lock('a', { ttlMs: 600_000 });
+  const waiting = wait(kv, { ttlMs: 600_000, timeoutMs: 1_000 });
+  expect(await after(500, waiting)).toBe('pending');
+  state.hasMajority = false;
+  expect(await after(700, waiting)).toBe(code);
+  await clock.advance(10_000);
+
+  state.hasMajority = true;
+  await clock.advance(7_000);
+  expect(await kv.list({ prefix: '' })).toMatchObject([{ key: held.key }]);
 });

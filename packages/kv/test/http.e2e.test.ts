@@ -1,8 +1,10 @@
 // The client of nodes over real HTTP.
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
+import { promisify } from 'node:util';
 import { create } from '@grp/core/wire';
 import { expect, onTestFinished, test } from 'vitest';
 import { utf8 } from '../src/bytes.ts';
@@ -59,4 +61,26 @@ test('requests share connections, and what a server refuses keeps its code and i
   });
   expect(connections).toBeLessThanOrEqual(2); // the second one asks where the servers are
   expect([...tokens]).toEqual(['Bearer secret']);
+});
+
+test('a release that keeps failing is reported, and lets the process end', async () => {
+  const { service } = oneServer();
+  const server = createServer(async (request, response) => {
+    const name = request.url?.slice('/v1/kv/'.length) ?? '';
+    if (name !== 'lease-grant') return void response.destroy();
+    const body = (await json(request)) as Record<string, unknown>;
+    return void response.end(JSON.stringify(await answerKvRequest(service, { name, body }, {})));
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+
+  // The last timer lets the repetitions begin.
+  const program = `
+    import { connectKv } from '${new URL('../src/index.ts', import.meta.url).href}';
+    const lease = await connectKv({ servers: ['127.0.0.1:${(server.address() as AddressInfo).port}'] }).lease(600);
+    await lease.close();
+    setTimeout(() => {}, 500);`;
+  const args = ['--conditions=@grp/source', '--input-type=module', '--eval', program];
+  const { stderr } = await promisify(execFile)(process.execPath, args, { timeout: 30_000 });
+  expect(stderr).toContain('KV_RELEASE_FAILED');
 });

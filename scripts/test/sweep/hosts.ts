@@ -63,6 +63,7 @@ const kvMethods: Subject<Kv>['methods'] = {
   grantLease: [{ ttlMs: 60_000 }, wait],
   renewLease: async (client) => [(await client.grantLease({ ttlMs: 60_000 })).id, wait],
   revokeLease: async (client) => [(await client.grantLease({ ttlMs: 60_000 })).id, wait],
+  revision: ['a', wait],
   leases: [wait],
   lock: () => [fresh(), wait],
   semaphore: () => [fresh(), 2, wait],

@@ -4,7 +4,7 @@ import { eventTypes, keyOf, utf8 } from '../bytes.ts';
 import { kvError } from '../errors.ts';
 import { leaseText } from '../leases.ts';
 import { PutRequest, RangeRequest } from '../messages.ts';
-import { defaultTtl, KvLease, type Client } from './lease.ts';
+import { defaultTtl, KvLease, withdraw, type Client } from './lease.ts';
 import { lateError, timed, resolveTtl, type BarrierOptions } from './options.ts';
 import { readAll } from './pages.ts';
 import { isQueued } from './queues.ts';
@@ -56,7 +56,7 @@ export async function waitForAll(client: Client, name: string, count: number, op
       if (!over.aborted) throw cause;
     } finally {
       cancelWithdrawal();
-      await KvLease.end(lease);
+      await withdraw(client, lease, signal);
     }
     signal?.throwIfAborted();
     client.calls.throwIfClosing();

@@ -71,6 +71,7 @@ import {
 } from './options.ts';
 import { readAll } from './pages.ts';
 import { Queues } from './queues.ts';
+import { Releases } from './releases.ts';
 import { TimedBackend } from './timed-backend.ts';
 import {
   changeOf,
@@ -136,12 +137,8 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
 
   constructor(backend: KvBackend, options: KvOptions = {}) {
     checkValue('new Kv', 'backend', backend, is.objectWith('execute', 'range', 'watch', 'close'));
-    const {
-      clock = systemClock(),
-      onClose = async () => {},
-      ended,
-      ...rest
-    } = checkOptions('new Kv', options, kvChecks);
+    const { clock: givenClock, onClose = async () => {}, ended, ...rest } = checkOptions('new Kv', options, kvChecks);
+    const clock = givenClock ?? systemClock();
     const logger = guardedLogger(rest.logger);
     const report = reporterOf({ onError: rest.onError, logger });
     const notify = (event: KvEvent): void => {
@@ -153,7 +150,17 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     this.#calls = new Calls(clock);
     this.#clock = clock;
     const watchDelayMs = backend.revision === undefined ? remoteWatchDelayMs : 0;
-    this.#client = { backend: this.#backend, calls: this.#calls, clock, watchDelayMs, logger, report, tell: notify };
+    const releases = new Releases(this.#backend, givenClock ?? systemClock({ keepsAlive: false }), rest.logger);
+    this.#client = {
+      backend: this.#backend,
+      calls: this.#calls,
+      releases,
+      clock,
+      watchDelayMs,
+      logger,
+      report,
+      tell: notify,
+    };
     this.#queues = new Queues(this.#backend, clock);
     this.#events = newEvents(report);
     this.#onClose = onClose;
@@ -195,6 +202,18 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     return this.#calls.run('kv.list', options, async () => {
       const { value } = await this.#read(keys, checkOptions('kv.list', options, readChecks));
       return value.map(entryOf);
+    });
+  }
+
+  /**
+   * Returns the newest revision of the whole store. Read at this revision and watch from the next one, to miss no change.
+   * @param keys any that the caller may read, because etcd grants rights by key
+   * @throws GrpError KV_UNAVAILABLE
+   */
+  revision(keys: KvKeys, options: ReadOptions = {}): Promise<number> {
+    return this.#calls.run('kv.revision', options, async () => {
+      const request = create(RangeRequest, { key: rangeOfKeys(keys).key, countOnly: true });
+      return (await this.#backend.range(request, checkWait('kv.revision', options))).revision;
     });
   }
 
@@ -478,6 +497,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     const release = async (): Promise<void> => {
       const finishing = this.#calls.finish(this.backend.closed);
       if (finishing !== undefined) await finishing;
+      this.#client.releases.close();
       await this.#backend.close();
       this.#events.close();
       await this.#onClose();

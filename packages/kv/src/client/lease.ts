@@ -11,16 +11,26 @@ import {
   type Millis,
 } from '@grp/core';
 import { sharedAbortController, withResolvers } from '@grp/core/compat';
-import { callbackError, checkOptions, detached, is, required, traced, type Report } from '@grp/core/edge';
+import {
+  callbackError,
+  checkOptions,
+  detached,
+  is,
+  required,
+  settlesWithin,
+  traced,
+  type Report,
+} from '@grp/core/edge';
 import { create } from '@grp/core/wire';
 import type { KvBackend, ReadOptions } from '../backend.ts';
 import { kvError } from '../errors.ts';
 import { leaseText } from '../leases.ts';
-import { LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest } from '../messages.ts';
+import { LeaseGrantRequest, LeaseKeepAliveRequest } from '../messages.ts';
 import type { Calls } from './calls.ts';
 import { codeOf } from './following.ts';
 import { withToJson } from './json.ts';
 import type { LeaseThread } from './lease-thread.ts';
+import type { Releases } from './releases.ts';
 import { whole } from './transactions.ts';
 
 /** This process has lost a lease or a lock that it has not given up itself. */
@@ -39,6 +49,7 @@ export type KvEvent = KvLostEvent;
 export interface Client {
   readonly backend: KvBackend;
   readonly calls: Calls;
+  readonly releases: Releases;
   readonly clock: Clock;
   /** How long the holder of a lock waits before it watches its key. */
   readonly watchDelayMs: Millis;
@@ -58,7 +69,8 @@ const marginPart = 0.1;
 const renewalsPerTtl = 3;
 /** A lease whose creation has taken this share of its time is renewed before it is used. */
 const latePart = 2 / 3;
-const revokeTimeoutMs = 2_000;
+/** A store that works releases a lease within this time. */
+const withdrawalMs: Millis = 200;
 
 /** Creates a lease that is not renewed automatically. @throws GrpError if the store refuses it */
 export async function grantLease(
@@ -210,7 +222,7 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     this.#ended.resolve(event.error);
   }
 
-  /** Ends the lease and deletes its keys. If no server can be reached, it ends by itself. */
+  /** Ends the lease and deletes its keys. If that fails within 2 s, it warns, resolves, and tries again in the background. */
   close(): Promise<void> {
     return traced('kv.lease.revoke', undefined, () => KvLease.end(this));
   }
@@ -220,8 +232,7 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
       this.#cancelTimer();
       detached(() => this.#lost.abort());
       this.#events.close();
-      const value = create(LeaseRevokeRequest, { ID: this.id });
-      await this.#backend.execute({ case: 'leaseRevoke', value }, { timeoutMs: revokeTimeoutMs }).catch(() => {});
+      await this.#client.releases.release(this.id, this.#name);
       this.#ended.resolve(undefined);
     }
     await this.closed;
@@ -270,4 +281,11 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
       }
     }
   }
+}
+
+/** Ends the lease of a waiter. Once its signal has aborted, it waits only a moment longer, and the release continues without it. */
+export async function withdraw({ clock }: Client, lease: KvLease, signal: AbortSignal | undefined): Promise<void> {
+  const ended = KvLease.end(lease);
+  const isInTime = await settlesWithin(clock, ended, { signal });
+  if (!isInTime) await settlesWithin(clock, ended, { ms: withdrawalMs });
 }

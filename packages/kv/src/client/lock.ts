@@ -8,7 +8,7 @@ import { kvError } from '../errors.ts';
 import { leaseText } from '../leases.ts';
 import { PutRequest, RangeRequest, type Event, type KeyValue } from '../messages.ts';
 import { againMs, codeOf, nextChange } from './following.ts';
-import { defaultTtl, KvLease, type Client, type KvLostEvent } from './lease.ts';
+import { defaultTtl, KvLease, withdraw, type Client, type KvLostEvent } from './lease.ts';
 import { lateError, timed, resolveTtl, resolveWaitMs, type LockOptions } from './options.ts';
 import { readPages } from './pages.ts';
 import { isQueued, type Queues, type Semaphore } from './queues.ts';
@@ -170,7 +170,7 @@ export async function acquire(
     } catch (cause) {
       const isLost = lease.isLost;
       const isAborted = signal?.aborted === true;
-      await KvLease.end(lease);
+      await withdraw(client, lease, signal);
       if (isAborted) throw signal.reason;
       options.signal?.throwIfAborted();
       calls.throwIfClosing();
