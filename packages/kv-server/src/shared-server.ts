@@ -297,7 +297,9 @@ async function respond(
     const servers = (await service.members()).map((member) => ({ ...member, id: member.name }));
     return void response.end(JSON.stringify({ servers }));
   }
-  const body = parseRecord(Buffer.from((await readWhole(request, bodyBytesMax)) ?? []).toString());
+  const bytes = await readWhole(request.iterator({ destroyOnReturn: false }), bodyBytesMax);
+  request.resume(); // the rest of a refused body would block the next request on this connection
+  const body = bytes && parseRecord(bytes.toString());
   if (body === undefined)
     throw kvError('KV_REQUEST_TOO_LARGE', {
       context: { bytes: headers['content-length'] ?? 'more', max: bodyBytesMax },
