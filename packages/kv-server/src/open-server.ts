@@ -1,7 +1,7 @@
 // Opens a server of the store on the thread that calls it.
 import { defineErrors, GrpError, systemClock, type Clock } from '@grp/core';
-import { guardedLogger, is, opening, type Check } from '@grp/core/edge';
-import { createHost, type HostOptions, type Role } from '@grp/host';
+import { guardedLogger, is, Stalls, type Stall, opening, type Check } from '@grp/core/edge';
+import { createHost, type Host, type HostOptions, type Role } from '@grp/host';
 import { httpOffset, isRoleList, isWaitMs, splitOptions, withDefault } from '@grp/host/internal';
 import type { Kv, KvService } from '@grp/kv';
 import { swim } from '@grp/swim-server';
@@ -158,10 +158,27 @@ async function buildServer(options: HostOptions, timeoutMs: number, clock: Clock
       }
       const cause = await failure();
       if (cause !== undefined) throw cause;
+      warnOfOutages(host, options, clock);
     },
     stop: (how) => host.stop(how),
     closed: host.closed,
   };
+}
+
+/** Gives the warning NO_PROGRESS, as clients of other servers do. It follows the server's state, which costs requests nothing. */
+function warnOfOutages(host: Host, { logger, bind = defaultBind }: HostOptions, clock: Clock): void {
+  const stalls = new Stalls(clock, logger, 'kv.stalled');
+  const describe = (): Stall | undefined => {
+    const problem = host.status().notReady.find(({ role }) => role === 'kv');
+    return problem && { what: `The store at ${bind}`, waitsFor: `its servers, because ${problem.reason}` };
+  };
+  stalls.set(describe, !host.status().ready);
+  host.on('not-ready', () => stalls.set(describe, true));
+  host.on('ready', () => {
+    stalls.stop();
+    stalls.progress();
+  });
+  void host.closed.then(() => stalls.stop());
 }
 
 /** Writes a warning to the given logger, otherwise as one of the process. */
