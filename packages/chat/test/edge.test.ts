@@ -1,5 +1,6 @@
 // Mistakes of a program that uses the chat. No server runs: each mistake is found at the call.
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { withDefaultPorts } from '../src/client/directory.ts';
 import { archiveLines, ChatClient, ChatMachine, createChatServer, createPasswordHasher } from '../src/index.ts';
 import { ChatState } from '../src/state.ts';
 import { Script } from './support.ts';
@@ -62,4 +63,15 @@ test('a watch ends when its client is closed, or the client whose connections it
   own.close();
   parent.close();
   expect((await Promise.all(waiting)).map(({ done }) => done)).toEqual([true, true]);
+});
+
+test('a host without a port gets the default ones, and other addresses stay', () => {
+  const others = ['b:1', '[::1]:2', 'unix:/run/chat', 'dns:///chat'];
+  expect(withDefaultPorts(['a', '[::1]', ...others])).toEqual([
+    'a:7951',
+    'a:443',
+    '[::1]:7951',
+    '[::1]:443',
+    ...others,
+  ]);
 });

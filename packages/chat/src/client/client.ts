@@ -1,5 +1,6 @@
 import {
   callServers,
+  GrpError,
   isSetback,
   systemClock,
   systemRandom,
@@ -19,6 +20,7 @@ import {
   required,
   RunningCalls,
   secret,
+  Stalls,
   traced,
   waitChecks,
   type Check,
@@ -26,7 +28,7 @@ import {
 } from '@grp/core/edge';
 import type { MethodName, RequestOf, ResponseOf } from '../messages.ts';
 import { Channels } from './channels.ts';
-import { Directory } from './directory.ts';
+import { Directory, withDefaultPorts } from './directory.ts';
 import { localFirst, type Ways } from './local.ts';
 import type { ChatVisitor, LocalChat } from '../ports.ts';
 import { chatError } from '../errors.ts';
@@ -46,7 +48,7 @@ import { watchRoom } from './watch.ts';
 export interface ChatClientOptions {
   /**
    * The servers as `host:port`, also with host names. One running server is enough, because it sends the addresses of
-   * the others.
+   * the others. A host without a port is asked at 7951 and 443.
    */
   readonly servers: readonly string[];
   /** @deprecated Has no effect: the servers name their leader. */
@@ -59,7 +61,7 @@ export interface ChatClientOptions {
   readonly token?: string | undefined;
   /** `local` of a server in this process. While it is ready, the client asks it without a socket. */
   readonly local?: LocalChat | undefined;
-  /** Gets the retries and failovers. */
+  /** Gets the retries, the failovers and the warning NO_PROGRESS, which otherwise goes to the process. */
   readonly logger?: OpenOptions['logger'];
   readonly clock?: Clock;
   readonly random?: Random;
@@ -166,6 +168,8 @@ const hashingFactor = 4;
 const searchFactor = 4;
 /** Most messages in one response. */
 const pageMax = 1_000;
+/** Far above each limit that a server can have, and below that of a request. */
+const textBytesMax = 200_000;
 
 /**
  * A client of a chat with several servers. It finds the leader and repeats unanswered requests. Each request has an id,
@@ -448,6 +452,7 @@ export class ChatClient {
     return this.#run('chat.send', given, async (call) => {
       const checks = { requestId: is.bytes, incarnation: wordCheck };
       const { requestId: own, incarnation, ...options } = checked('send', { room, text }, given, checks);
+      checkTextBytes(text);
       const requestId = own === undefined ? this.#id() : Uint8Array.from(own);
       const { message } = await call('send', { requestId, room, text, incarnation }, options);
       return messageOf(message);
@@ -602,7 +607,7 @@ export class ChatClient {
       method === 'deleteRoom' && givenUp.problem === lackOfUpgrade
         ? chatError('CHAT_UPGRADE_NEEDED', { context: { problem: lackOfUpgrade } })
         : errorAfter(timeoutMs)(givenUp);
-    return callServers<ResponseOf<Name>>(
+    const outcome = callServers<ResponseOf<Name>>(
       async (server, over, onProgress) => {
         const call = { server, method, request, token, visitor: this.#visitor };
         const wait = { timeoutMs: attemptMs, signal: over, onProgress, isLongWork };
@@ -614,13 +619,14 @@ export class ChatClient {
       // Each request has an id, so that the servers execute it once.
       { ...parts, ...parts.timings, hedgeMs, timeoutMs, signal, isRepeatable: true, errorOf, onSlow },
     );
+    return parts.warnIfStalled(outcome);
   }
 
   #parts() {
-    const { config, directory, clock, random } = this.#shared;
+    const { config, directory, clock, random, warnIfStalled } = this.#shared;
     const { hedgeMs, backoffMinMs, backoffMaxMs } = config;
     const timings: FailoverTimings = { hedgeMs, backoffMinMs, backoffMaxMs };
-    return { servers: directory.servers, clock, random, timings };
+    return { servers: directory.servers, clock, random, timings, warnIfStalled };
   }
 
   /** Creates the id of a request, which stays the same when the request is sent again. */
@@ -630,6 +636,14 @@ export class ChatClient {
     for (let offset = 0; offset < 16; offset += 4) view.setUint32(offset, this.#shared.random.nextU32());
     return id;
   }
+}
+
+/** gRPC would refuse a very long request before the chat can say why. @throws GrpError CHAT_TEXT_TOO_LONG */
+function checkTextBytes(text: string): void {
+  const bytes = Buffer.byteLength(text);
+  if (bytes <= textBytesMax) return;
+  const { code, kind, hint } = chatError('CHAT_TEXT_TOO_LONG');
+  throw new GrpError({ code, kind, hint, message: `The message has ${bytes} bytes, more than any server accepts.` });
 }
 
 /** Reads all pages of rooms. Servers before 0.1.0 may respond to the first request with all rooms. */
@@ -655,9 +669,10 @@ function newCalls() {
 
 /** What a client has in common with those from `as`. */
 function sharedParts(options: ChatClientOptions) {
-  const { servers, tls, credentials, local, clock = systemClock(), random = systemRandom() } = options;
+  const servers = withDefaultPorts(options.servers);
+  const { logger, tls, credentials, local, clock = systemClock(), random = systemRandom() } = options;
   const config = clientConfig.resolve(options.config);
-  const network = new Channels(clock, securityOf(tls, credentials), options);
+  const network = new Channels(clock, securityOf(tls, credentials), { servers, logger });
   const ways: Ways = local === undefined ? network : localFirst(local, network);
   // A request can start the timers of a connection, which outlive it.
   const channels: Ways = {
@@ -666,7 +681,23 @@ function sharedParts(options: ChatClientOptions) {
     close: () => ways.close(),
   };
   const directory = new Directory({ servers, channels, clock, random });
-  return { config, channels, local, directory, random, clock, failovers: network.failovers, begun: newCalls() };
+  const stalls = new Stalls(clock, logger, 'chat.stalled');
+  const stall = () => ({
+    what: 'A request to the chat',
+    waitsFor: `a response from ${directory.servers.all.join(', ')}`,
+  });
+  const warnIfStalled = <Result>(call: Promise<Result>): Promise<Result> => stalls.during(call, stall);
+  return {
+    config,
+    channels,
+    warnIfStalled,
+    local,
+    directory,
+    random,
+    clock,
+    failovers: network.failovers,
+    begun: newCalls(),
+  };
 }
 
 function errorAfter(timeoutMs: number): (givenUp: GivenUp) => Error {

@@ -1,5 +1,5 @@
 // The list of servers that a client knows.
-import { FailoverServers, isSetback, type Clock, type Random, type Setback } from '@grp/core';
+import { FailoverServers, isSetback, tryParseAddress, type Clock, type Random, type Setback } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
 import { detached } from '@grp/core/edge';
 import type { ResponseOf } from '../messages.ts';
@@ -13,6 +13,17 @@ const refreshMs = 10_000;
 /** The same while the client is in use. A fast deployment replaces all servers within seconds. */
 const busyRefreshMs = 1_000;
 const attemptMs = 2_000;
+
+/** Those of a chat server, and of a proxy for gRPC. */
+const defaultPorts = [7951, 443];
+
+/** Gives each host without a port the default ones. */
+export function withDefaultPorts(servers: readonly string[]): readonly string[] {
+  return servers.flatMap((server) => {
+    const addresses = defaultPorts.map((port) => `${server}:${port}`);
+    return addresses.every((address) => tryParseAddress(address) !== undefined) ? addresses : [server];
+  });
+}
 
 interface DirectoryOptions {
   readonly servers: readonly string[];

@@ -9,7 +9,7 @@ import {
   type Random,
   type Setback,
 } from '@grp/core';
-import { namingCaller } from '@grp/core/edge';
+import { namingCaller, stoppable } from '@grp/core/edge';
 import type { ConverseResponse } from '../messages.ts';
 import type { ConverseStream } from './channels.ts';
 import type { Ways } from './local.ts';
@@ -22,6 +22,7 @@ interface WatchOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly timings: FailoverTimings;
+  readonly warnIfStalled: <Result>(call: Promise<Result>) => Promise<Result>;
   readonly token: string | undefined;
   readonly room: string;
   /** Sequence of the last message that the reader has. */
@@ -44,13 +45,22 @@ interface Followed {
 
 /**
  * Follows a room, also after failovers. The reader gets each message once and in order. Each new stream starts with the
- * last returned message, which shows whether the chat was restored meanwhile. It ends when one of the signals aborts.
+ * last returned message, which shows whether the chat was restored meanwhile. It ends when one of the signals aborts, or when its
+ * reader calls `return`.
  */
-export async function* watchRoom(
+export function watchRoom(
   options: Omit<WatchOptions, 'signal'>,
   signals: readonly (AbortSignal | undefined)[],
 ): AsyncGenerator<ChatMessage, void> {
   const over = new AbortController();
+  return stoppable(messagesUntil(options, signals, over), () => over.abort());
+}
+
+async function* messagesUntil(
+  options: Omit<WatchOptions, 'signal'>,
+  signals: readonly (AbortSignal | undefined)[],
+  over: AbortController,
+): AsyncGenerator<ChatMessage, void> {
   const stop = (): void => over.abort();
   for (const signal of signals) signal?.addEventListener('abort', stop);
   try {
@@ -144,7 +154,7 @@ async function follow(options: WatchOptions, from: number): Promise<Followed> {
   const errorOf = ({ problem }: GivenUp): Error => new Error(problem); // cannot happen without a deadline
   try {
     const settings = { ...options, ...timings, timeoutMs: Infinity, isRepeatable: true, errorOf };
-    const followed = await callServers(attempt, settings);
+    const followed = await options.warnIfStalled(callServers(attempt, settings));
     streams.delete(followed.stream);
     return followed;
   } finally {
