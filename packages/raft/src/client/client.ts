@@ -38,7 +38,14 @@ import {
   type OptionChecks,
   type Stall,
 } from '@grp/core/edge';
-import { ClientStore, FailoverLog, isExpectedStore, otherStoreProblem, stillMoving } from '@grp/core/internal';
+import {
+  ClientStore,
+  FailoverLog,
+  isExpectedStore,
+  otherStoreProblem,
+  SlowServers,
+  stillMoving,
+} from '@grp/core/internal';
 import { errorOfText } from '../state/callbacks.ts';
 import {
   responseTimeoutMs,
@@ -169,6 +176,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   readonly #ports: RaftClientPorts;
   readonly #dial: Dial;
   readonly #servers: FailoverServers;
+  readonly #slow = new SlowServers();
   readonly #store: ClientStore;
   /** The last server of another store, until a request succeeds. */
   #refused: Address | undefined;
@@ -371,7 +379,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     if (this.#failIfObsolete(asked)) return;
     if (this.#cancelPause === undefined) {
       const leader = isQuery(asked) ? undefined : this.#ports.leader?.();
-      return this.#connection(leader as Address | undefined).ask(asked);
+      return this.#askAt(leader as Address | undefined, asked);
     }
     if (this.#waiting.length >= waitingMax)
       return asked.fail(raftError('RAFT_OVERLOADED', { context: { id: 'client' } }));
@@ -388,6 +396,14 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     else if (generation !== this.#store.generation) asked.fail(sessionError('session-expired', asked));
     else return false;
     return true;
+  }
+
+  /** A server that still has the query gets no copy of it. */
+  #askAt(to: Address | undefined, asked: Asked): void {
+    const connection = this.#connection(to);
+    if (asked.keptAs !== undefined)
+      for (const old of this.#old) if (old.address === connection.address && old.resume(asked)) return;
+    connection.ask(asked);
   }
 
   #connection(to?: Address): ClientConnection {
@@ -460,9 +476,8 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   }
 
   /** Sends these requests to another server. The others still wait for this one. */
-  #giveUp(connection: ClientConnection, which: (asked: Asked) => boolean): void {
+  #giveUp(connection: ClientConnection, asked: readonly Asked[]): void {
     this.#servers.failed(connection.address);
-    const asked = connection.drop(which);
     if (asked.length > 0) this.#failovers.retry(connection.address, `${connection.address} did not respond in time`);
     if (connection === this.#current) this.#leave();
     for (const one of asked) this.#again(one);
@@ -472,11 +487,13 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     if (response === 'not-sent') return this.#again(asked);
     if (response.type === 'done') {
       this.#backoff.reset();
-      this.#servers.worked(address);
+      // The last responses of a server that was left must not bring the client back.
+      if (!isQuery(asked) || address === (this.#current?.address ?? address)) this.#servers.worked(address);
       this.#failovers.succeeded(address);
       this.#refused = undefined;
       if (this.#ports.leader === undefined) this.#store.used(); // a follower knows its group
       this.#stalls.progress();
+      asked.deadline = -Infinity; // the next sweep forgets it at other servers
       return asked.done(response);
     }
     if (response.type === 'session-refused') return asked.fail(sessionError(response.reason, asked));
@@ -520,7 +537,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   #again(asked: Asked, leader?: Address): void {
     if (this.#failIfObsolete(asked)) return;
     if (leader !== undefined && this.#cancelPause === undefined && leader !== this.#current?.address)
-      return this.#connection(leader).ask(asked);
+      return this.#askAt(leader, asked);
     const { clock } = this.#ports;
     this.#cancelPause ??= clock.wakeAt(clock.now() + this.#backoff.next(), () => {
       this.#cancelPause = undefined;
@@ -555,10 +572,23 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   /** Leaves a server that does not respond, and closes the connection to a former leader after its last request. */
   #watch(connection: ClientConnection): void {
     connection.tick();
-    if (connection.isSilent) this.#giveUp(connection, isRepeatable);
+    if (connection.isSilent) this.#giveUp(connection, connection.drop(isRepeatable));
     else if (connection.isFruitless && (connection.size === 0 || (connection.hasQuery && this.#servers.all.length > 1)))
-      this.#giveUp(connection, isQuery);
+      this.#giveUp(connection, connection.shareQueries());
+    else if (connection === this.#current) this.#leaveIfSlow(connection);
     if (connection.size === 0 && this.#old.delete(connection)) connection.close();
+  }
+
+  /** If queries advance too slowly, later ones begin at a server that may be faster. Those under way stay. */
+  #leaveIfSlow({ address, slowQueryMs }: ClientConnection): void {
+    if (slowQueryMs === undefined) return;
+    const now = this.#ports.clock.now();
+    this.#slow.note(address, slowQueryMs, now);
+    const others = this.#servers.all.filter((server) => server !== address);
+    const next = this.#slow.beginTrial(others, slowQueryMs, now);
+    if (next === undefined) return;
+    this.#failovers.slow(address, slowQueryMs);
+    this.#connection(next as Address);
   }
 
   readonly #stall = (): Stall => ({

@@ -23,6 +23,8 @@ export interface Asked {
   readonly generation: number | undefined;
   /** For a query: the servers that were tried since one had no function for it. */
   tried?: Set<string>;
+  /** For a query: its tickets on the connections that have shared it. */
+  keptAs?: Map<ClientConnection, number>;
   readonly done: (response: DoneResponse) => void;
   readonly fail: (cause: unknown) => void;
 }
@@ -59,6 +61,10 @@ export class ClientConnection {
   readonly #payloads = new PayloadCodec();
   readonly #requests: frames.FrameSender;
   readonly #asked = new Map<number, Asked>();
+  /** Queries that the client has also sent elsewhere. Only their success counts here. */
+  readonly #kept = new Map<number, Asked>();
+  /** One query at a time is timed, even after its caller has given up. */
+  #timed: { readonly ticket: number; readonly tick: number } | undefined;
   /**
    * Requests that wait for the server's first list of addresses. Queries always do, because older servers would close the
    * stream. With `checksStore`, all do, so that a server of another store gets none.
@@ -134,7 +140,7 @@ export class ClientConnection {
 
   /** Requests without a response. */
   get size(): number {
-    return this.#asked.size;
+    return this.#asked.size + this.#kept.size;
   }
 
   /**
@@ -159,8 +165,14 @@ export class ClientConnection {
     return [...this.#asked.values()].some(isQuery);
   }
 
+  /** How long a query has waited, if that is too long and no command needs this server. */
+  get slowQueryMs(): Millis | undefined {
+    const ticks = this.#ticks - (this.#timed?.tick ?? Infinity);
+    return ticks >= queryTicks && [...this.#asked.values()].every(isQuery) ? ticks * tickMs : undefined;
+  }
+
   get owesResponse(): boolean {
-    return this.#asked.size > 0 || this.#hasDropped;
+    return this.size > 0 || this.#hasDropped;
   }
 
   /** Call this every `tickMs` while the server owes a response. It closes the connection to a failed server. */
@@ -185,6 +197,8 @@ export class ClientConnection {
 
   /** Removes requests and returns them. Later responses to them are ignored, so it is unknown how they end. */
   drop(which: (asked: Asked) => boolean): readonly Asked[] {
+    for (const [ticket, asked] of this.#kept) if (which(asked)) this.#kept.delete(ticket);
+
     const dropped: Asked[] = [];
     for (const [ticket, asked] of this.#asked) {
       if (!which(asked)) continue;
@@ -196,6 +210,30 @@ export class ClientConnection {
     return dropped;
   }
 
+  /**
+   * Returns the queries, so that another server can try. They keep their place here: on a slow line, a second attempt
+   * would begin again at the end of the leader's queue.
+   */
+  shareQueries(): readonly Asked[] {
+    const queries = [...this.#asked].filter(([, asked]) => isQuery(asked));
+    for (const [ticket, asked] of queries) {
+      this.#asked.delete(ticket);
+      if (this.#held?.delete(ticket) === true) continue;
+      this.#kept.set(ticket, asked);
+      (asked.keptAs ??= new Map()).set(this, ticket);
+    }
+    return queries.map(([, asked]) => asked);
+  }
+
+  /** Waits here again for a query of `shareQueries`. False: this connection does not have it. */
+  resume(asked: Asked): boolean {
+    const ticket = asked.keptAs?.get(this);
+    if (ticket === undefined || !this.#kept.delete(ticket)) return false;
+    this.#asked.set(ticket, asked);
+    if (this.isFruitless) this.#ticksFruitless = 0;
+    return true;
+  }
+
   close(): void {
     if (this.#isOpen) this.#stream.end();
     else this.#stream.abort();
@@ -203,6 +241,7 @@ export class ClientConnection {
   }
 
   #write(ticket: number, { payload }: Asked): void {
+    if (payload.type === 'query') this.#timed ??= { ticket, tick: this.#ticks };
     this.#requests.frame((writer) => frames.writeClientRequest(writer, { ticket, payload }, this.#payloads));
   }
 
@@ -240,15 +279,21 @@ export class ClientConnection {
     }
 
     if (frames.isServerProgress(response.ticket, response.response)) this.#advance();
-    else if (response.ticket !== 0) this.#advancedTick = -Infinity;
-
-    const asked = this.#asked.get(response.ticket);
-    this.#asked.delete(response.ticket);
-    if (response.ticket !== 0) this.#hasDropped = false;
-    if (response.response.type === 'done' && response.ticket !== 0) this.#ticksFruitless = 0;
-    if (asked !== undefined) this.#listener.settle(asked, response.response);
-    else if (response.ticket === 0) this.#sendsKeepalives = true;
+    if (response.ticket === 0) this.#sendsKeepalives = true;
+    else this.#takeResponse(response.ticket, response.response);
     return true;
+  }
+
+  #takeResponse(ticket: number, response: ClientResponse): void {
+    const isDone = response.type === 'done';
+    this.#advancedTick = -Infinity;
+    this.#hasDropped = false;
+    if (isDone) this.#ticksFruitless = 0;
+    if (ticket === this.#timed?.ticket) this.#timed = undefined;
+
+    const asked = this.#asked.get(ticket) ?? (isDone ? this.#kept.get(ticket) : undefined);
+    if (!this.#asked.delete(ticket)) this.#kept.delete(ticket);
+    if (asked !== undefined) this.#listener.settle(asked, response);
   }
 
   #broken(): void {
@@ -262,6 +307,7 @@ export class ClientConnection {
     this.#isClosed = true;
     const open = [...this.#asked];
     this.#asked.clear();
+    this.#kept.clear();
     for (const [ticket, asked] of open) {
       const wasSent = ticket <= this.#sentThrough && this.#held?.has(ticket) !== true;
       this.#listener.settle(asked, wasSent ? { type: 'unknown' } : 'not-sent');

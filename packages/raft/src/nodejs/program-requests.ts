@@ -12,6 +12,7 @@ import {
 import type { ClientReadOptions, RaftClient } from '../client/client.ts';
 import { raftError, readTimedOut } from '../errors.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
+import type { ServerId } from '../protocol/types.ts';
 import type { Raft, RaftEvent } from '../server/api.ts';
 import { copyOfResult, describeThrown, errorOfThrown, resultWithin } from '../state/callbacks.ts';
 import { encodeValue, decodeValue, type ValueMachine } from '../state/value-machine.ts';
@@ -30,7 +31,7 @@ export interface RequestParts<Command, Answer, Query, Result> {
   readonly refusal: () => GrpError | undefined;
 }
 
-/** A server that is behind tries a read for this long, and then forwards it. */
+/** A server that is behind, or on a slow line, tries a read for this long, and then forwards it. */
 const behindMs: Millis = 1_000;
 const backoffMs: Millis = 20;
 
@@ -99,12 +100,19 @@ export function createRequests<Command, Answer, Query, Result>(
     // One more backoff, so that a read never gives up before its timeout.
     const retry = { clock, timeoutMs: waitMs + backoffMs, backoffMs, signal, retriesAfter, timedOut };
 
+    let followed: { readonly leader: ServerId | undefined; readonly sinceMs: Millis } | undefined;
     return retryUntil(retry, async (waitedMs) => {
       const leftMs = Math.max(0, waitMs - waitedMs);
       const wait = (ms: Millis): WaitOptions => ({ timeoutMs: ms, ...(signal && { signal }) });
-      isForwarded = lacksState(server, waitedMs);
+      const { role, leader } = server.status() ?? {};
+      if (followed === undefined || followed.leader !== leader) followed = { leader, sinceMs: waitedMs };
+      const isLagging = role === 'follower' && leader !== undefined && waitedMs - followed.sinceMs >= behindMs;
+      isForwarded = isLagging || lacksState(server, waitedMs);
       if (isForwarded) return client.read(codec.decode(bytes) as Query, wait(leftMs));
-      const result = await server.read(() => runQuery(bytes, options, parts), wait(Math.min(leftMs, behindMs)));
+
+      // A leader waits for its round of heartbeats. That of a second attempt would be at the end of the queue.
+      const attemptMs = role === 'leader' ? leftMs : Math.min(leftMs, behindMs);
+      const result = await server.read(() => runQuery(bytes, options, parts), wait(attemptMs));
       return decodeValue(result, codec, 'query') as Result;
     });
   }
