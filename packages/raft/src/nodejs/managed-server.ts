@@ -109,6 +109,7 @@ export class ManagedServer {
   /** The last opening of the log. */
   #opening: Promise<void> = Promise.resolve();
   #hasOrphanedLog = false;
+  #slowFollowers: readonly string[] = [];
   #conflict: GroupConflict | undefined;
   #refusal: NotReady | undefined;
   /** A conflict has stopped this server permanently. */
@@ -188,6 +189,11 @@ export class ManagedServer {
   /** The corruption that it has found on its disk within the last day. */
   get damage(): string | undefined {
     return this.status()?.damage ?? this.#ports.folder.damage;
+  }
+
+  /** On the leader: the nodes that lag by seconds although they respond, as of the last poll. */
+  get slowFollowers(): readonly string[] {
+    return this.#slowFollowers;
   }
 
   /** Whether it has dropped an incomplete end of its log at its start, as the only voter. */
@@ -542,11 +548,22 @@ export class ManagedServer {
     const { level } = this.consistency;
     if (this.#refusal === undefined && level.required < manager.offeredLevel(this.#founders))
       level.follow(manager.firstLevel(this.#founders));
+    this.#noteSlowFollowers();
     this.#ports.onPoll();
     // Two servers with one id must not both vote, and a group that was replaced must not acknowledge writes.
     if (conflict?.isFinal !== true || this.#isFenced) return;
     this.#isFenced = true;
     open?.raft.stop().catch(this.#ports.onFatal);
+  }
+
+  #noteSlowFollowers(): void {
+    const followers = Object.entries(this.status()?.followers ?? {});
+    const nodes = followers.filter(([, { isSlow }]) => isSlow).map(([id]) => this.manager.nodeOf(id));
+    const hint = 'It stores entries seconds later than the others. Check its network and its disk.';
+    for (const follower of nodes)
+      if (!this.#slowFollowers.includes(follower))
+        this.#ports.logger.log('warn', 'raft.slow-follower', { group: this.group, follower, hint });
+    this.#slowFollowers = nodes;
   }
 
   #onEvent(event: RaftEvent): void {

@@ -144,7 +144,14 @@ export type Effect =
    */
   | { readonly type: 'read-ready'; readonly ticket: Ticket; readonly mustConfirm: boolean }
   | { readonly type: 'read-confirmed'; readonly ticket: Ticket }
-  | { readonly type: 'role'; readonly role: RoleName; readonly term: Term; readonly leader: ServerId | undefined }
+  | {
+      readonly type: 'role';
+      readonly role: RoleName;
+      readonly term: Term;
+      readonly leader: ServerId | undefined;
+      /** It has given up the leadership because it is slow. The host should drop the messages that are under way. */
+      readonly hasYielded?: boolean;
+    }
   | { readonly type: 'configuration'; readonly index: LogIndex; readonly configuration: Configuration }
   | { readonly type: 'transferred'; readonly ticket: Ticket; readonly isDone: boolean }
   /** Takes a snapshot of the state machine, which has applied all entries up to `index` and no later ones. */

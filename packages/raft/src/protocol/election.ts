@@ -5,6 +5,7 @@ import { allVoters, comparePriorities, majority } from './configurations.ts';
 import { beginLeading } from './leader.ts';
 import { endRecovery, mayVoteFor } from './recovery.ts';
 import { becomeFollower, electionTimeoutMs, wantsSlowBeats, stepDown, waitForElection } from './roles.ts';
+import { reportedPriority } from './slowness.ts';
 import { drop, send, setTerm, setVote, type RaftState } from './state.ts';
 
 // Elections: terms, votes and timeouts (§5.2, §5.4.1), with pre-votes and priorities.
@@ -133,7 +134,8 @@ function heedsLeader({ role, rules, now, election, config }: RaftState): boolean
 function objects(state: RaftState, from: ServerId, { priority, last }: VoteRequest): boolean {
   const { election, config, rules, log } = state;
   if (!config.priorityElections || election.hasObjected) return false;
-  if (comparePriorities(state, { id: from, priority }) > 0 || !isElectable(state)) return false;
+  const self = { id: state.id, priority: reportedPriority(state) };
+  if (comparePriorities(self, { id: from, priority }) > 0 || !isElectable(state)) return false;
   if (!rules.isUpToDate(log.last, last)) return false;
   election.hasObjected = true;
   if (state.role === 'follower') waitForElection(state, state.now);
@@ -214,7 +216,8 @@ function campaign(state: RaftState, isTransfer: boolean): void {
 }
 
 function voteRequests(state: RaftState, isPreVote: boolean): (readonly [ServerId, VoteRequest])[] {
-  const { configuration, id, log, priority, election } = state;
+  const { configuration, id, log, election } = state;
+  const priority = reportedPriority(state);
   const term = isPreVote ? state.term + 1 : state.term;
   const isTransfer = !isPreVote && election.isTransfer;
   const request = { type: 'vote-request', term, isPreVote, isTransfer, last: log.last, priority } as const;

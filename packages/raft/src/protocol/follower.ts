@@ -5,17 +5,8 @@ import type { AppendRequest, SnapshotRequest } from './messages.ts';
 import type { LogIndex, ServerId, Term } from './types.ts';
 import { checkGoal, heedSetBack, learnGoal } from './recovery.ts';
 import { becomeFollower, hearLeader, lagMsMax, leaderTimeoutMs, waitForElection, wantsSlowBeats } from './roles.ts';
-import {
-  quarantinePriority,
-  appendToLog,
-  drop,
-  emit,
-  installed,
-  type RaftState,
-  send,
-  setCommit,
-  truncateFrom,
-} from './state.ts';
+import { reportedPriority } from './slowness.ts';
+import { appendToLog, drop, emit, installed, type RaftState, send, setCommit, truncateFrom } from './state.ts';
 
 export function onAppend(state: RaftState, from: ServerId, request: AppendRequest): void {
   if (!follow(state, from, request.term)) return sendTerm(state, from);
@@ -160,7 +151,7 @@ export function onInstalled(state: RaftState, id: string, isWhole: boolean): voi
 /** Acknowledges what is on disk, once per step. */
 export function acknowledge(state: RaftState): void {
   const { leader, log, rules, disk, following, term, recovery, isLowOnSpace } = state;
-  const priority = state.isQuarantined ? quarantinePriority : state.priority;
+  const priority = reportedPriority(state);
   if (state.role !== 'follower' || leader === undefined || following.verifiedTerm !== term) return;
   const verified = Math.min(following.verified, log.lastIndex);
   const stored = rules.appendsWaitForDisk ? Math.min(verified, log.durable) : verified;

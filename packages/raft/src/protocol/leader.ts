@@ -8,6 +8,7 @@ import { type Configuration, type Entry, entryBytes, type LogIndex, type Payload
 import { allVoters, comparePriorities, isVoter, quorumValue, targetOf, transition } from './configurations.ts';
 import { Progress, unnoticedLife } from './progress.ts';
 import { endHandover, lagMsMax, slowBeatMs, stepDown } from './roles.ts';
+import { isLastResort, measureLag, reportedPriority } from './slowness.ts';
 import {
   quarantinePriority,
   appendToLog,
@@ -57,7 +58,7 @@ function append(state: RaftState, payload: Payload): LogIndex {
   const entry: Entry = { index: log.lastIndex + 1, term, payload };
   appendToLog(state, [entry]);
   const bytes = entryBytes(entry);
-  leading.uncommitted.push({ index: entry.index, bytes });
+  leading.uncommitted.push({ index: entry.index, bytes, at: state.now });
   leading.uncommittedBytes += bytes;
   leading.usedAt = state.now;
   return entry.index;
@@ -133,7 +134,10 @@ function successors({ configuration, log, now, config, leading }: RaftState): Pr
     .filter((progress) => progress.priority !== quarantinePriority)
     .filter((progress) => progress.mode === 'replicate' && progress.recovery === undefined)
     .toSorted(
-      (a, b) => Number(b.match === log.lastIndex) - Number(a.match === log.lastIndex) || comparePriorities(a, b),
+      (a, b) =>
+        Number(isLastResort(a)) - Number(isLastResort(b)) ||
+        Number(b.match === log.lastIndex) - Number(a.match === log.lastIndex) ||
+        comparePriorities(a, b),
     );
 }
 
@@ -538,6 +542,7 @@ export function escape(state: RaftState): void {
 
 export function onHandoverTimeout(state: RaftState): void {
   endHandover(state, false);
+  state.handover.failedAt = state.now;
   // This server cannot lead while its disk does not respond, or its state is in doubt.
   if (state.isStalled || state.isQuarantined) stepDown(state);
 }
@@ -576,18 +581,22 @@ function begin(
  * unless a transfer has chosen this leader.
  */
 function considerTakeover(state: RaftState): void {
-  const { config, now, log, handover } = state;
+  const { config, now, log, handover, leading } = state;
   // Checks only once per heartbeat, because comparing the voters takes as long as the rest of a small write.
   handover.handoverCheckAt = now + config.heartbeatMs;
+  for (const progress of leading.followers.values()) measureLag(state, progress);
   if (!config.priorityElections || handover.target !== undefined) return;
-  if (now - handover.ledSince < config.takeoverStableMs * handover.backOff) return;
+  if (now - Math.max(handover.ledSince, handover.failedAt) < config.takeoverStableMs * handover.backOff) return;
+  // No successor would get the queued entries before the handover times out.
+  if (now - (leading.uncommitted[0]?.at ?? now) > config.transferTimeoutMs) return;
+
+  const self = { id: state.id, priority: reportedPriority(state) };
   const isDue = (candidate: Progress): boolean =>
+    !isLastResort(candidate) &&
     candidate.stableSince !== undefined &&
     now - candidate.stableSince >= config.takeoverStableMs &&
     log.lastIndex - candidate.match <= config.caughtUpEntries &&
-    (handover.chosenTerm === state.term
-      ? candidate.priority > state.priority
-      : comparePriorities(candidate, state) < 0);
+    (handover.chosenTerm === state.term ? candidate.priority > state.priority : comparePriorities(candidate, self) < 0);
   const successor = successors(state).filter(isDue).toSorted(comparePriorities)[0];
   if (successor === undefined) return;
   handover.backOff = Math.min(handover.backOff * 2, backOffMax);

@@ -11,6 +11,7 @@ import * as reads from './reads.ts';
 import * as recovery from './recovery.ts';
 import * as repair from './repair.ts';
 import { becomeFollower } from './roles.ts';
+import { considerYielding, sitOutElection, wasSlow } from './slowness.ts';
 import { drop, emit, knownConfiguration, RaftState, refuse, send, type RaftMachineOptions } from './state.ts';
 
 /** If a timer fires this much too late, the process or the machine was paused. */
@@ -45,6 +46,8 @@ export interface RaftStatus extends recovery.RecoveryStatus {
   readonly isRecovering: boolean;
   /** True while its disk is full. Then it does not lead. */
   readonly isLowOnSpace?: boolean;
+  /** True if it has led within the last minute, and could not send its entries as fast as they came. */
+  readonly isSlow?: boolean;
   /**
    * The corruption that it has found on its disk within the last day: while it was running, or as the only voter at its
    * start.
@@ -65,6 +68,8 @@ export interface FollowerStatus {
   readonly silentMs?: Millis;
   /** Set while its disk has no room for more entries. */
   readonly isLowOnSpace?: boolean;
+  /** Set while it responds, but stores entries seconds later than a quorum. */
+  readonly isSlow?: boolean;
 }
 
 /**
@@ -96,6 +101,7 @@ export class RaftMachine implements Machine<Input, Effect> {
         election.postponeElection(state, now - due);
         leader.postponeStepDown(state, now - due);
       }
+      if (state.role === 'leader') considerYielding(state);
       runDeadlines(state);
       this.#emitRole();
       endStep(state);
@@ -138,11 +144,19 @@ export class RaftMachine implements Machine<Input, Effect> {
       isRecovering: state.recovery.isNeeded,
       ...recovery.recoveryStatus(state),
       ...(state.isLowOnSpace && { isLowOnSpace: true }),
+      ...(wasSlow(state) && { isSlow: true }),
       stoppedFor: state.stoppedFor,
       followers: Object.fromEntries(
-        [...leading.followers].map(([id, { match, next, mode, heardAt, isLowOnSpace }]) => [
+        [...leading.followers].map(([id, { match, next, mode, heardAt, isLowOnSpace, isSlow }]) => [
           id,
-          { match, next, mode, silentMs: state.now - heardAt, ...(isLowOnSpace && { isLowOnSpace }) },
+          {
+            match,
+            next,
+            mode,
+            silentMs: state.now - heardAt,
+            ...(isLowOnSpace && { isLowOnSpace }),
+            ...(isSlow && { isSlow }),
+          },
         ]),
       ),
       votes: state.role === 'leader' ? [] : [...election.votes].flatMap(([id, isGranted]) => (isGranted ? id : [])),
@@ -155,11 +169,12 @@ export class RaftMachine implements Machine<Input, Effect> {
   }
 
   #emitRole(): void {
-    const { role, term, leader } = this.#state;
+    const { role, term, leader, slowness } = this.#state;
     const reported = this.#reported;
     if (reported?.role === role && reported.term === term && reported.leader === leader) return;
     this.#reported = { role, term, leader };
-    emit(this.#state, { type: 'role', role, term, leader });
+    const hasYielded = reported?.role === 'leader' && reported.term === slowness.yieldedTerm;
+    emit(this.#state, { type: 'role', role, term, leader, ...(hasYielded && { hasYielded }) });
   }
 }
 
@@ -236,7 +251,10 @@ function receive(state: RaftState, from: ServerId, message: Message): void {
   election.trustAgain(state, from);
   if (message.type === 'append-response' || message.type === 'snapshot-response') {
     if (message.term > state.term) return becomeFollower(state, message.term, undefined);
-    if (message.term < state.term || state.role !== 'leader') return drop(state, 'stale-response');
+    if (message.term < state.term || state.role !== 'leader') {
+      sitOutElection(state);
+      return drop(state, 'stale-response');
+    }
   }
   (messageHandlers[message.type] as MessageHandler<never>)(state, from, message as never);
 }

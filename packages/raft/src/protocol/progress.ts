@@ -51,6 +51,10 @@ export class Progress {
   heardAt: Millis;
   /** Since when it has accepted entries without a problem. */
   stableSince: Millis | undefined;
+  /** An earlier commit index with its time, by which `measureLag` measures. */
+  goal: { readonly index: LogIndex; readonly at: Millis } | undefined;
+  /** It responds, but lags by seconds. */
+  isSlow = false;
   priority = 0;
   isLowOnSpace = false;
   /** It has asked for fewer heartbeats. */

@@ -74,6 +74,7 @@ export class RaftState {
   readonly following = new FollowingState();
   leading = new LeadingState(0);
   readonly handover = new HandoverState();
+  readonly slowness = new SlownessState();
   readonly reads = new ReadsState();
   readonly applier = new ApplierState();
   readonly recovery: RecoveryState;
@@ -247,7 +248,7 @@ export class LeadingState {
   /** The results of `rankOf` for each follower; empty after a change of voters or priorities. */
   readonly ranks = new Map<ServerId, number>();
   uncommittedBytes = 0;
-  readonly uncommitted: { readonly index: LogIndex; readonly bytes: number }[] = [];
+  readonly uncommitted: { readonly index: LogIndex; readonly bytes: number; readonly at: Millis }[] = [];
   /** The last time at which an entry was appended or a read needed a round. */
   usedAt: Millis;
   /** After this leader has asked another server to take over, it has no lease for the rest of the term. */
@@ -266,6 +267,8 @@ class HandoverState {
   ledSince: Millis = 0;
   /** The earliest time for a handover to a voter of higher priority. */
   handoverCheckAt: Millis = 0;
+  /** When the last handover has timed out. */
+  failedAt: Millis = -Infinity;
   backOff = 1;
   /** The term for which a transfer has chosen this server. As its leader, it hands over only to a higher priority. */
   chosenTerm: Term | undefined;
@@ -279,6 +282,16 @@ interface HandoverTarget {
   /** The next leader keeps the leadership although another server has a higher id. */
   readonly isLasting: boolean;
   isNotified: boolean;
+}
+
+/** What a server remembers of being a slow leader: `slowness.ts`. */
+class SlownessState {
+  /** When its queue was last too old. */
+  noticedAt: Millis = -Infinity;
+  yieldedAt: Millis = -Infinity;
+  yieldedTerm: Term | undefined;
+  /** How often the group had tried another leader by then, including that time. */
+  trials = 0;
 }
 
 /** Pending reads: `reads.ts`. */

@@ -76,7 +76,14 @@ export interface GuardedServer {
 
 /** An event of a server. */
 export type RaftEvent =
-  | { readonly type: 'role'; readonly role: RoleName; readonly term: Term; readonly leader: ServerId | undefined }
+  | {
+      readonly type: 'role';
+      readonly role: RoleName;
+      readonly term: Term;
+      readonly leader: ServerId | undefined;
+      /** It has given up the leadership because it could not send its entries as fast as they came. */
+      readonly hasYielded?: boolean;
+    }
   | { readonly type: 'configuration'; readonly index: LogIndex; readonly configuration: Configuration }
   | { readonly type: 'applied'; readonly index: LogIndex }
   | { readonly type: 'recovered' }

@@ -246,6 +246,8 @@ class RaftNode implements Raft {
         else if (effect.type === 'apply')
           this.#events.emit({ type: 'applied', index: effect.entries.at(-1)?.index ?? 0 });
         else if (effect.type === 'stopped') this.#fault(effect.reason);
+        if (effect.type === 'role' && effect.hasYielded === true)
+          this.#ports.logger.log('warn', 'raft.slow-leader', { group, id, hint: slowLeaderHint });
       },
       onRestored: () => void (this.#isRestoring = false),
       onSnapshotFailed: (cause) => this.#snapshotFailed(cause),
@@ -562,6 +564,9 @@ function withoutOriginal(restored: Restored, forkedAt: LogIndex | undefined): Re
     damage: { ...damage, ...(damage.configuration && { configuration: forget(damage.configuration) }) },
   };
 }
+
+const slowLeaderHint =
+  'This server could not send its entries as fast as they came, so it lets another one lead. Check its network.';
 
 const fullDiskHint =
   'Nothing was changed. Its disk is full, so it cannot lead. Free some space, and it continues by itself.';

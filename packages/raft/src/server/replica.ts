@@ -73,6 +73,8 @@ interface AcceptedProposal {
 /** The maps of callers are copied after so many more requests than they hold. */
 const renewalCount = 256;
 
+const overwritten: Ended = { type: 'not-done', reason: 'overwritten', leader: undefined };
+
 type Performer<Given> = (effect: Given) => void;
 type Performers = { readonly [Type in Effect['type']]?: Performer<Extract<Effect, { type: Type }>> };
 
@@ -89,6 +91,7 @@ export class Replica {
   /** Callers whose entries are in the log. */
   #accepted = new Map<LogIndex, AcceptedProposal>();
   #takenCount = 0;
+  #appliedTerm: Term = 0;
   readonly #performers: Performers;
 
   constructor(options: ReplicaOptions) {
@@ -215,6 +218,9 @@ export class Replica {
   #performersOf({ peers, storage }: ReplicaOptions): Performers {
     return {
       send: ({ to, message }) => peers.send(to, message),
+      role: ({ hasYielded = false }) => {
+        if (hasYielded) peers.dropQueues?.();
+      },
       configuration: ({ configuration }) => peers.configure(configuration),
       apply: ({ entries }) => this.#apply(entries),
       accepted: ({ ticket, index, term }) => {
@@ -304,11 +310,22 @@ export class Replica {
       const waiting = this.#accepted.get(entry.index);
       if (waiting === undefined) continue;
       this.#accepted.delete(entry.index);
-      notifyCallers(waiting, (term) =>
-        term === entry.term ? outcome : { type: 'not-done', reason: 'overwritten', leader: undefined },
-      );
+      notifyCallers(waiting, (term) => (term === entry.term ? outcome : overwritten));
     }
-    this.#push({ type: 'applied', index: (entries.at(-1) as Entry).index });
+    const { index, term } = entries.at(-1) as Entry;
+    if (term > this.#appliedTerm) this.#endProposalsBefore(term);
+    this.#appliedTerm = term;
+    this.#push({ type: 'applied', index });
+  }
+
+  /**
+   * An entry of this term is committed, and terms never fall in a log. So no proposal of an earlier term can follow it.
+   * Otherwise, the callers of a former leader would wait until its slow line has brought the entries that replace theirs.
+   */
+  #endProposalsBefore(term: Term): void {
+    const ended = [...this.#accepted].filter(([, waiting]) => waiting.term < term);
+    for (const [index] of ended) this.#accepted.delete(index);
+    for (const [, waiting] of ended) notifyCallers(waiting, () => overwritten);
   }
 
   /** The caller with this ticket, which waits no longer. */

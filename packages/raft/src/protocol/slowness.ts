@@ -1,0 +1,133 @@
+// One slow server must not hold the others back (ADR 38). A leader whose queue keeps ageing yields, and then rests: it
+// reports a priority below all others. A follower that lags does not take over.
+import type { Millis } from '@grp/core';
+import { patienceAfter } from '@grp/core/internal';
+import { quorumValue } from './configurations.ts';
+import type { Progress } from './progress.ts';
+import { endHandover, lagMsMax, stepDown, waitForElection } from './roles.ts';
+import { quarantinePriority, type RaftState } from './state.ts';
+
+/** How long a server rests after the first trial of another leader. */
+const restMs: Millis = 300_000;
+/** How long that leader stays at least, even if it is no faster. */
+const stayMs: Millis = 30_000;
+/** Both times double with each trial, up to this one. */
+const trialsMax = 6;
+/** The followers' patience with the last message of the former leader, and their election, fit into this time. */
+const sitOutMs: Millis = 3_000;
+/** For so long after its queue was too old, a server reports that it is slow. */
+const reportMs: Millis = 60_000;
+
+/** A longer wait behind other entries is too long: 2 s with the preset `lan`, and 4.8 s with `wan`. */
+function queueMsMax({ config }: RaftState): Millis {
+  return Math.max(2_000, 2 * config.quorumTimeoutMs);
+}
+
+function doubled(firstMs: Millis, trials: number): Millis {
+  return trials === 0 ? 0 : firstMs * 2 ** (trials - 1);
+}
+
+/**
+ * The priority that this server reports. While it rests, that is `quarantinePriority` less the number of trials. So leaders
+ * of all releases rank it last and hand over to it only on request, and the next leader learns the number.
+ */
+export function reportedPriority({ isQuarantined, priority, slowness, now }: RaftState): number {
+  if (isQuarantined) return quarantinePriority;
+  const { yieldedAt, trials } = slowness;
+  return now < yieldedAt + doubled(restMs, trials) ? quarantinePriority - trials : priority;
+}
+
+/** 0: the server with this priority does not rest. */
+function trialsIn(priority: number): number {
+  return Math.min(Math.max(0, quarantinePriority - priority), trialsMax);
+}
+
+/** Whether this follower would be a bad leader, because it rests or lags. */
+export function isLastResort({ priority, isSlow }: Progress): boolean {
+  return isSlow || trialsIn(priority) > 0;
+}
+
+/** Whether this server has recently been a leader whose queue kept ageing. */
+export function wasSlow({ slowness, now }: RaftState): boolean {
+  return now - slowness.noticedAt < reportMs;
+}
+
+/**
+ * Whether requests still arrive although an entry has waited too long behind another one. One long command or one burst
+ * ends by itself, and would have to be sent again after an election. Slow disks do not count, because they delay no round.
+ */
+function isQueueAgeing(state: RaftState): boolean {
+  const { confirmedAt, uncommitted, usedAt } = state.leading;
+  const lagMs = state.now - confirmedAt;
+  if (lagMs <= queueMsMax(state) || state.now < state.graceUntil) return false;
+  const waitingSince = uncommitted[1]?.at ?? Infinity;
+  return usedAt - waitingSince > queueMsMax(state) || lagMs > lagMsMax;
+}
+
+/** Whether a quorum without this server responds, and could commit entries. */
+function canOthersServe({ configuration, leading, config, now }: RaftState): boolean {
+  const heardAt = quorumValue(configuration, (voter) => {
+    const progress = leading.followers.get(voter);
+    if (progress === undefined || progress.recovery !== undefined || progress.isLowOnSpace) return -Infinity;
+    return progress.heardAt;
+  });
+  return now - heardAt <= config.quorumTimeoutMs;
+}
+
+/**
+ * A leader cannot tell whether its own line is slow or all lines are. So it lets another server try.
+ *
+ * Invariant: while a server rests, trials become rarer. Example: all lines are too slow for the load. `c` yields after 2 s.
+ * `b` sees that `c` rests after one trial, and stays for 30 s. `a` sees two trials, and stays for 60 s.
+ */
+export function considerYielding(state: RaftState): void {
+  const { config, slowness, leading, handover, now } = state;
+  if (!isQueueAgeing(state) || !canOthersServe(state)) return;
+  slowness.noticedAt = now;
+  if (!config.checkQuorum) return;
+
+  const priorities = [...leading.followers.values()].map(({ priority }) => priority);
+  const groupTrials = trialsIn(Math.min(reportedPriority(state), ...priorities));
+  if (now - handover.ledSince < doubled(stayMs, groupTrials)) return;
+
+  // A server that is slow again soon after its rest continues its own count.
+  const isRelapse = now - slowness.yieldedAt < 2 * doubled(restMs, slowness.trials);
+  slowness.trials = Math.min(Math.max(groupTrials, isRelapse ? slowness.trials : 0) + 1, trialsMax);
+  slowness.yieldedAt = now;
+  slowness.yieldedTerm = state.term;
+  // The server to which a transfer was under way may not be the one that is elected.
+  endHandover(state, false);
+  stepDown(state);
+  sitOutElection(state);
+}
+
+/**
+ * A server that has yielded has the longest log, so it would win the election. It waits anew after each response of its
+ * former followers: if its host cannot drop the queue, they elect nobody before they have received all of it.
+ */
+export function sitOutElection(state: RaftState): void {
+  if (state.term === state.slowness.yieldedTerm) waitForElection(state, state.now + queueMsMax(state) + sitOutMs);
+}
+
+/**
+ * Measures how long a follower needs to reach what a quorum has committed. That is a time, because a count of entries says
+ * nothing about their size. It is near 0 if the leader is the slow one.
+ */
+export function measureLag(state: RaftState, progress: Progress): void {
+  const { config, commit, now } = state;
+  const { goal, heardAt, match, mode } = progress;
+  if (mode !== 'replicate' || now - heardAt > config.quorumTimeoutMs + patienceAfter(Infinity)) {
+    progress.goal = undefined;
+    progress.isSlow = false;
+    return;
+  }
+
+  const lagMs = now - (goal?.at ?? now);
+  if (goal === undefined || match >= goal.index) {
+    progress.goal = { index: commit, at: now };
+    if (lagMs < queueMsMax(state)) progress.isSlow = false;
+    return;
+  }
+  if (lagMs > config.transferTimeoutMs) progress.stableSince = undefined;
+  if (lagMs > 2 * queueMsMax(state)) progress.isSlow = true;
+}
