@@ -1,7 +1,7 @@
 // What a raft group tells its operator: the commands that help, and the findings that are worth a line in the log.
 import { listText, shellWord, type Logger, type Millis } from '@grp/core';
 import type { NotReady, RaftStatus, ServerId } from '@grp/raft';
-import { notReadyByConflict } from '@grp/raft/internal';
+import { notReadyByConflict, type ManagedServer } from '@grp/raft/internal';
 import {
   differenceText,
   type GroupAdvice,
@@ -53,6 +53,21 @@ export function withRecoverAdvice(
 /** The finding of the servers that continue although the replicas differ. */
 export function differenceWarning({ check: { difference, isAside } }: ReplicaConsistency): Impaired | undefined {
   return difference === undefined || isAside ? undefined : { code: 'replicas', reason: differenceText(difference) };
+}
+
+/** The finding of a server that has been a slow leader, or that leads slow followers. */
+export function slownessWarning(
+  server: Pick<ManagedServer, 'group' | 'status' | 'slowFollowers'>,
+): Impaired | undefined {
+  const { group, slowFollowers } = server;
+  if (server.status()?.isSlow === true)
+    return {
+      code: 'slow-peer',
+      reason: `as leader of the Raft group ${group}, it could not send its entries as fast as they came`,
+    };
+  if (slowFollowers.length === 0) return undefined;
+  const reason = `in the Raft group ${group}, entries take seconds longer to reach ${slowFollowers.join(', ')}`;
+  return { code: 'slow-peer', reason };
 }
 
 /** The finding of a server whose snapshot waits for a format level. */
