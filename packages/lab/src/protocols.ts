@@ -88,6 +88,7 @@ const ofRaft = {
   partition: raft.partitionRaftRun,
   power: raft.powerCutRun,
   steady: raft.steadyRaftRun,
+  slow: raft.slowServerRun,
 } satisfies Scenarios;
 
 // With three replicas, the store can only choose their servers if there are more than three servers.

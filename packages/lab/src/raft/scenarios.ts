@@ -1,6 +1,7 @@
 import { below, chance, pick, sample, type Millis } from '@grp/core';
 import { seededRandom } from '@grp/sim';
 import { median } from '../engine/run.ts';
+import { checkProgress, slowNode } from '../engine/slow-node.ts';
 import { writeOf } from './client.ts';
 import { strainLeases } from './lease-faults.ts';
 import { RaftRun, smallLimits, type RaftRunOptions, type RaftRunReport } from './run.ts';
@@ -108,6 +109,29 @@ export function powerCutRun(options: RaftRunOptions & { readonly durationMs: Mil
     }
     run.until(() => run.leader() !== undefined, 10_000, 'an election after a power cut');
   }
+  return settled(run);
+}
+
+/**
+ * One server, usually the leader, has lines that are too slow for the load. The others must serve as if it were dead.
+ * Lines and writes have a tenth of their real size.
+ */
+export function slowServerRun(options: RaftRunOptions & { readonly durationMs: Millis }): RaftRunReport {
+  const run = withLeader({ pauseMs: 300, ...options, nodeCount: Math.max(3, options.nodeCount) });
+  const { world, random } = run;
+  world.runFor(below(random, 1_000));
+  const slow = (chance(random, 0.7) ? run.leader() : undefined) ?? (pick(random, world.names) as string);
+  // As on a stream, messages wait instead of being dropped.
+  slowNode(run, slow, { bandwidth: 12_500, queueBytesMax: 1e9 });
+
+  const call = (succeed: () => void): void => {
+    const leader = run.leader();
+    if (leader === undefined) return;
+    world.node(leader).replica.propose(writeOf('load'.padEnd(2_000), `load@${world.now}`), ({ type }) => {
+      if (type === 'done') succeed();
+    });
+  };
+  checkProgress(run, { call, everyMs: 100, durationMs: options.durationMs });
   return settled(run);
 }
 
