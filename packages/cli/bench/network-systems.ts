@@ -5,7 +5,10 @@ import { createWriteStream, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { Keyring, systemRandom } from '@grp/core';
+import { DfsClient } from '@grp/dfs/node';
 import { until } from '@grp/testkit/until';
+import { dialStreams, nodeAead, sealStreams } from '@grp/transport-udp';
 import { newsOfLine } from '../src/commands/bench/swim-measure.ts';
 import { addressOf, hosts, startOn } from './network-hosts.ts';
 
@@ -109,6 +112,16 @@ export async function startGrp(folder: string, roles: string, logLevel: 'info' |
         startSeconds * 1_000,
       ),
   };
+}
+
+/** A client of the file store on these nodes. */
+export async function connectFiles(grp: Awaited<ReturnType<typeof startGrp>>): Promise<DfsClient> {
+  const { ports } = await until(() => grp.get<{ ports: { dfs: number } }>(1, '/v1/node/status'), 'the ports');
+  const keyring = new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [clusterKey] });
+  return new DfsClient({
+    servers: hosts.map((host) => `${addressOf(host)}:${ports.dfs}`),
+    streams: sealStreams({ streams: dialStreams(), keyring }),
+  });
 }
 
 /** The sum of the latest terms of all Raft groups. Each election raises it. */

@@ -43,6 +43,7 @@ export const sections: readonly Section[] = [
   { name: 'backup', of: 'cli', isLong: true },
   { name: 'network', of: 'cli', isLong: true },
   { name: 'slow-line', of: 'cli', isLong: true },
+  { name: 'slow-node', of: 'cli', isLong: true },
 ];
 
 /** One run of `all.ts`. */

@@ -3,13 +3,11 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { ChatClient } from '@grp/chat';
-import { causeText, Keyring, silentLogger as logger, systemRandom } from '@grp/core';
-import { DfsClient } from '@grp/dfs/node';
+import { causeText, silentLogger as logger } from '@grp/core';
 import { connectKv, type Kv } from '@grp/kv';
 import { connectEtcd } from '@grp/kv/etcd';
 import { pause, round } from '@grp/testkit/bench/measuring';
 import { until } from '@grp/testkit/until';
-import { dialStreams, nodeAead, sealStreams } from '@grp/transport-udp';
 import {
   addressOf,
   client,
@@ -20,7 +18,7 @@ import {
   setPlugged,
   startOn,
 } from './network-hosts.ts';
-import { clusterKey, startEtcd, startGrp, termsOf } from './network-systems.ts';
+import { connectFiles, startEtcd, startGrp, termsOf } from './network-systems.ts';
 
 export interface LinePlan {
   readonly part: keyof typeof parts;
@@ -193,12 +191,7 @@ async function startNodes(roles: string) {
 
 async function files(): Promise<void> {
   const grp = await startNodes('swim,dfs');
-  const { ports } = await until(() => grp.get<{ ports: { dfs: number } }>(1, '/v1/node/status'), 'the ports');
-  const keyring = new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [clusterKey] });
-  const store = new DfsClient({
-    servers: addresses(ports.dfs),
-    streams: sealStreams({ streams: dialStreams(), keyring }),
-  });
+  const store = await connectFiles(grp);
   await store.put('warm', randomBytes(100_000));
 
   limitLines(everybody, megabits);
