@@ -141,8 +141,8 @@ test('a get returns to the slow server if the other one is frozen', () =>
     expect(clock.now() - began).toBeLessThan(11_000);
   }));
 
-// `npm run soak -- seeds dfs-slow` runs many seeds.
-test.each([3, 4, 5])('puts and gets at a steady rate pass one slow server (seed %i)', async (seed) => {
+// `npm run soak -- seeds dfs-slow` runs many seeds. With 11, the leader's incoming line is full of replicas.
+test.each([3, 5, 11])('puts and gets at a steady rate pass one slow server (seed %i)', async (seed) => {
   expect((await slowServerRun(seed)).violations).toEqual([]);
 });
 

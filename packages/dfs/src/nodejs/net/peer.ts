@@ -198,6 +198,8 @@ export class Peer {
   readonly #options: PeersOptions;
   readonly #clock: Clock;
   #shared: Connection | undefined;
+  /** For requests to the metadata service while the line is slow. */
+  #beside: Connection | undefined;
   readonly #idle: { readonly connection: Connection; readonly cancel: () => void }[] = [];
   readonly #all = new Set<Connection>();
   #gathering: Promise<void> | undefined;
@@ -221,9 +223,20 @@ export class Peer {
 
   /** The connection for requests and small blobs. */
   shared(): Connection {
-    this.#shared?.session.checkStore();
-    if (this.#shared === undefined || this.#shared.isGone) this.#shared = this.#connect(() => {});
+    this.#shared = this.#usable(this.#shared);
     return this.#shared;
+  }
+
+  /** On a slow line, a commit must not wait behind a replica that its put no longer needs. */
+  #forMeta(): Connection {
+    if (this.patienceMs === 0) return this.shared();
+    this.#beside = this.#usable(this.#beside);
+    return this.#beside;
+  }
+
+  #usable(known: Connection | undefined): Connection {
+    known?.session.checkStore();
+    return known === undefined || known.isGone ? this.#connect(() => {}) : known;
   }
 
   /** A connection for one large transfer, so that other requests do not wait for it. */
@@ -318,7 +331,7 @@ export class Peer {
       readonly onProgress?: (() => void) | undefined;
     },
   ): Promise<Result> {
-    const connection = this.shared();
+    const connection = kind === kinds.metaRequest ? this.#forMeta() : this.shared();
     const { expected, decode, milliseconds = this.#options.config.requestMs } = how;
     return new Promise((resolve, reject) => {
       const over = (): void => {
