@@ -47,7 +47,9 @@ function scoreOf(seed: number, { id, freeBytes }: FileServer): number {
   const hash = (mix(seed ^ fnv1a(id)) + 0.5) / 0x1_0000_0000;
   // With the exact free space, the choice would change with every report. With powers of two, it changes only when the
   // space halves.
-  const weight = Math.max(1, Math.floor(Math.log2(Math.max(2, freeBytes))) - 19);
+  const mebibyteBits = 20;
+  const doublings = Math.floor(Math.log2(Math.max(2, freeBytes))) - mebibyteBits;
+  const weight = 1 + Math.max(0, doublings);
   return -weight / Math.log(hash);
 }
 

@@ -69,6 +69,8 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #restarts = 0;
   #hasAsked = false;
   #lastProblem = 'no server responded';
+  /** The last problem is a server without room. */
+  #isLastFull = false;
   #now: Millis = 0;
   #effects: PutEffect[] = [];
 
@@ -119,6 +121,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
         return this.#onStored(input.stream, input.ack);
       case 'stream-failed':
         this.#lastProblem = `a server was ${input.problem}`;
+        this.#isLastFull = input.problem === 'full';
         return this.#streams.failed(input.stream, input.problem);
       case 'source':
         this.#onSource();
@@ -237,6 +240,11 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
 
   #askAgain(problem: string): void {
     this.#lastProblem = problem;
+    this.#isLastFull = false;
+    this.#askLater();
+  }
+
+  #askLater(): void {
     this.#awaited = 0;
     this.#inDoubtAt = this.#now;
     this.#askAgainAt = this.#now + this.#backoff.next();
@@ -250,23 +258,42 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
 
     const failure = finalFailure(reply);
     const isOver = failure !== undefined || reply.kind === 'stale-epoch' || reply.kind === 'tombstoned';
-    if (this.#phase === 'inline' && isOver) {
-      if (reply.kind === 'stale-epoch') [this.#inlineBlob, this.#inlineEpoch] = [this.#blob, reply.view.epoch];
-      this.#blob = ''; // no server has received content
-      return failure === undefined ? this.#begin() : this.#fail(failure);
-    }
+    if (this.#phase === 'inline' && isOver) return this.#endInline(reply, failure);
     if (failure !== undefined) return this.#failUnlessStored(failure);
-    if (reply.kind === 'placement' && this.#phase === 'placing') {
-      const { targets, blob, epoch } = reply;
-      if (targets.length < this.#quorum) return this.#tooFew(targets.length);
-      this.#backoff.reset();
-      return this.#open(blob, epoch, targets);
+
+    switch (reply.kind) {
+      case 'placement':
+        return this.#onPlacement(reply);
+      case 'committed':
+        return this.#onCommitted(reply);
+      case 'stale-epoch':
+        return this.#onStale(reply);
+      case 'tombstoned':
+        return this.#onTombstoned();
+      case 'failed':
+        return this.#askAgain(reply.message);
+      default:
+        return this.#askAgain(`the response was ${reply.kind}`);
     }
-    if (reply.kind === 'placement' && this.#phase === 'streaming') return this.#replace(reply.targets, reply.epoch);
-    if (reply.kind === 'committed') return this.#onCommitted(reply);
-    if (reply.kind === 'stale-epoch') return this.#onStale(reply);
-    if (reply.kind === 'tombstoned') return this.#onTombstoned();
-    this.#askAgain(reply.kind === 'failed' ? reply.message : `the response was ${reply.kind}`);
+  }
+
+  /** The leader has not taken the content inside the commit. Unless that is final, the put sends it to the servers. */
+  #endInline(reply: MetaReply, failure: Failure | undefined): void {
+    if (reply.kind === 'stale-epoch') {
+      this.#inlineBlob = this.#blob;
+      this.#inlineEpoch = reply.view.epoch;
+    }
+    this.#blob = ''; // no server has received content
+    if (failure === undefined) this.#begin();
+    else this.#fail(failure);
+  }
+
+  #onPlacement({ targets, blob, epoch }: Extract<MetaReply, { kind: 'placement' }>): void {
+    if (this.#phase === 'streaming') return this.#replace(targets, epoch);
+    if (this.#phase !== 'placing') return this.#askAgain('the response was placement');
+    if (targets.length < this.#quorum) return this.#tooFew(targets.length);
+    this.#backoff.reset();
+    this.#open(blob, epoch, targets);
   }
 
   /** Opens streams to further servers, to replace those that failed or stalled. */
@@ -278,10 +305,10 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     for (const to of fresh) this.#openStream(to, epoch);
     if (this.#streams.hopeful >= this.#quorum) return;
     // The leader also knows that the servers are full, so it does not help to wait.
-    if (this.#lastProblem === 'a server was full' && targets.length < this.#quorum) return this.#tooFew(targets.length);
+    if (this.#isLastFull && targets.length < this.#quorum) return this.#tooFew(targets.length);
     // Only servers that failed are left. They may have recovered.
     this.#streams.forgetFailed();
-    this.#askAgain(this.#lastProblem);
+    this.#askLater();
   }
 
   #onStored(stream: number, ack: Ack): void {

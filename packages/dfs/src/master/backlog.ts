@@ -103,11 +103,11 @@ export class Backlog {
   /** False: no copy or read can begin now. */
   #startOne(context: MasterContext, queue: Queue, repair: Repair, drops: Drops): boolean {
     const { now, config } = context;
-    const { verdict: usual, move } = queue;
-    if (queue.page?.length === 0 || (move !== undefined && isComplete(move))) return false;
-    if (!(usual.kind === 'copy' ? repair.canStart(context, usual) : drops.canStart(context, usual))) return false;
+    const { move } = queue;
+    if (!canStart(context, queue, repair, drops)) return false;
 
     const servers = repair.usableServers(context);
+    // If a new page has only versions that cannot be repaired, the next one begins behind them, after a pause.
     let isStuck = queue.page === undefined && move === undefined;
     let after: BlobId | undefined;
     let outcome: Outcome = 'skipped';
@@ -116,14 +116,17 @@ export class Backlog {
     while (outcome === 'skipped' && page.length > 0) {
       const blob = page.shift() as BlobId;
       const replicas = context.replicasOf(blob);
-      const verdict = replicas && (move ? moveOf(context, move, replicas, servers) : decide(replicas, servers));
+      if (replicas === undefined) {
+        isStuck = false; // the version was deleted meanwhile
+        continue;
+      }
+      const verdict = move ? moveOf(context, move, replicas, servers) : decide(replicas, servers);
       // A page comes from the whole group, so it also has the versions whose replicas are all corrupt.
-      if (verdict?.kind === 'blocked' || verdict?.kind === 'lost') after = blob;
+      if (verdict.kind === 'blocked' || verdict.kind === 'lost') after = blob;
       else isStuck = false;
 
-      if (verdict?.kind === 'copy') outcome = repair.start(context, blob, verdict);
-      if (verdict?.kind === 'drop' && !repair.isCopying(blob)) outcome = drops.start(context, blob, verdict);
-      if (outcome === 'started' && move !== undefined) move.movedBytes += replicas?.bytes ?? 0;
+      outcome = start(context, blob, verdict, repair, drops);
+      if (outcome === 'started' && move !== undefined) move.movedBytes += replicas.bytes;
       if (outcome === 'busy') page.unshift(blob);
       if (outcome === 'again') page.push(blob);
     }
@@ -143,6 +146,18 @@ export class Backlog {
       .toSorted((a, b) => a.version - b.version)
       .map(({ blob }) => blob);
   }
+}
+
+function canStart(context: MasterContext, { page, move, verdict }: Queue, repair: Repair, drops: Drops): boolean {
+  if (page?.length === 0) return false;
+  if (move !== undefined && isComplete(move)) return false;
+  return verdict.kind === 'copy' ? repair.canStart(context, verdict) : drops.canStart(context, verdict);
+}
+
+function start(context: MasterContext, blob: BlobId, verdict: Verdict, repair: Repair, drops: Drops): Outcome {
+  if (verdict.kind === 'copy') return repair.start(context, blob, verdict);
+  if (verdict.kind === 'drop' && !repair.isCopying(blob)) return drops.start(context, blob, verdict);
+  return 'skipped';
 }
 
 /** A version that is not worth a move counts as blocked, so that the next page begins behind it. */

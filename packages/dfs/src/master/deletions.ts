@@ -27,7 +27,10 @@ export class Deletions {
       }
       const items: Deletion[] = [];
       // A server that is slow can have very many.
-      for (const [blob, epoch] of deletions) if (items.push({ blob, epoch }) === config.deletionsPerRequestMax) break;
+      for (const [blob, epoch] of deletions) {
+        items.push({ blob, epoch });
+        if (items.length === config.deletionsPerRequestMax) break;
+      }
       const order = { deletion: context.number(), at: server, items };
       const deadline = now + config.copyTimeoutMs;
       this.#orders.set(order.deletion, { ...order, deadline });

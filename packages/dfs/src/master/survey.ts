@@ -48,6 +48,13 @@ export function sampleOf({ blobs }: MetaState, cohort: Cohort, max: number, afte
 
 type Health = Pick<RepairStatus, 'idle' | 'underReplicated' | 'lost'> & Partial<RepairStatus>;
 
+/** Versions without a good replica that are not lost, because the log itself has their content. */
+function countOnlyInLog(context: MasterContext): number {
+  let count = 0;
+  for (const { blob } of context.state.inline.entries()) if (context.replicasOf(blob)?.good.length === 0) count++;
+  return count;
+}
+
 /** Counts the verdicts. */
 export function healthOf(context: MasterContext): Health {
   const { state, running } = context;
@@ -72,9 +79,7 @@ export function healthOf(context: MasterContext): Health {
     for (const { blob } of blobs) if (state.inline.get(blob) === undefined) unrepairable.push(blob);
   }
 
-  // The log itself has the content of these.
-  if (counts.lost > 0)
-    for (const { blob } of state.inline.entries()) if (context.replicasOf(blob)?.good.length === 0) counts.lost--;
+  if (counts.lost > 0) counts.lost -= countOnlyInLog(context);
 
   const { underReplicated, lost, ...optional } = counts;
   return {

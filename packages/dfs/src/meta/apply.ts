@@ -157,24 +157,33 @@ export function fullness(
   return undefined;
 }
 
+/** Undefined: the removal can take effect. */
+function removalConflictOf(state: MetaState, command: CommandOf<'remove'>): Remembered | undefined {
+  const { name, ifVersion, attributes, erase, restoredVersion } = command;
+  const newest = state.newest(name);
+  const version = newest?.version ?? 0;
+  const isThere = newest?.blob !== undefined;
+  const conflict = { kind: 'conflict', version, deleted: newest !== undefined && !isThere } as const;
+
+  if (ifVersion !== undefined && ifVersion !== version) return conflict;
+  if (!mayReturn(state, version, restoredVersion)) return conflict;
+  // The deletion marker of S3, or of a restore, needs no file.
+  if (attributes !== undefined || restoredVersion !== undefined) return undefined;
+  // A removed file still has versions to erase.
+  if (erase !== undefined && newest !== undefined) return undefined;
+  return isThere ? undefined : conflict;
+}
+
 function applyRemove(state: MetaState, command: CommandOf<'remove'>): Result {
-  const { name, requestId, ifVersion, at, attributes, keep, erase, restoredVersion } = command;
+  const { name, requestId, at, attributes, keep, erase, restoredVersion } = command;
   const remembered = state.requests.get(requestId);
   if (remembered !== undefined) return remembered;
-  const newest = state.newest(name);
-  const isThere = newest?.blob !== undefined;
-  const isEnough =
-    (attributes ?? restoredVersion) !== undefined || (erase !== undefined && newest !== undefined) || isThere;
-  const holds = isEnough && (ifVersion === undefined || ifVersion === (newest?.version ?? 0));
-  if (!holds || !mayReturn(state, newest?.version ?? 0, restoredVersion)) {
-    const outcome: Remembered = {
-      kind: 'conflict',
-      version: newest?.version ?? 0,
-      deleted: newest !== undefined && !isThere,
-    };
-    state.remember(requestId, outcome, name);
-    return outcome;
+  const conflict = removalConflictOf(state, command);
+  if (conflict !== undefined) {
+    state.remember(requestId, conflict, name);
+    return conflict;
   }
+
   const version = restoredVersion ?? state.position;
   const changedAt = restoredVersion === undefined ? undefined : state.position;
   const marker = {
