@@ -280,21 +280,11 @@ export class JobsMachine {
     if (job === undefined || record === undefined || job.isWriting || job.attempt !== undefined) return false;
 
     const { run } = record;
-    const { definition } = job;
     const now = this.clusterTime(time);
-    const isHeld = job.hold.value !== undefined;
-    const takesRequest = record.asked !== undefined && definition.mayRun && !isHeld;
-    if (isOpen(run) && run.at <= at) {
-      // The starts of a run stand by for its attempt. Later ones must not pile up behind it.
-      const isOwn = run.at === at || isRunOfStart(record, definition, job.schedule, at);
-      if (record.paused === true) return !(isOwn && isHeld) && !takesRequest;
-      // A start of this time may have begun a missed run instead of its own.
-      const standsBy = isOwn || run.startedAt >= at;
-      return !standsBy && definition.overlap === 'skip' && now >= at && (isHeld || awaitsRetry(run, now));
-    }
+    if (isOpen(run) && run.at <= at) return isOverBeside(job, record, run, { at, now });
 
     if (throughOf(record) >= at) return true;
-    if (record.paused === true) return !takesRequest || isOpen(run);
+    if (record.paused === true) return !takesRequest(job, record) || isOpen(run);
     return now >= at && dueRun(job.schedule, withSchedule(record, job, at - 1), now, job.definition).at === undefined;
   }
 
@@ -429,8 +419,7 @@ export class JobsMachine {
   #whileWorking(job: Job, attempt: Attempt, now: Millis): readonly JobsEffect[] {
     const { name, only } = job.definition;
     const record = job.record?.value;
-    const mustStop = this.#phase === 'closing' || record?.run?.stop === true;
-    const reason = this.#holds(job, attempt) ? (mustStop ? 'stopped' : undefined) : 'lost';
+    const reason = this.#abortReason(job, attempt);
     if (reason !== undefined && attempt.aborted !== reason) {
       attempt.aborted = reason;
       return [{ type: 'abort', name, reason }];
@@ -449,14 +438,12 @@ export class JobsMachine {
       job.until = step.until;
     }
 
-    if (attempt.isOverdue === true) return [];
-    const overdueAt = Math.max(schedule.next(throughOf(record)) ?? Infinity, attempt.run.startedAt) + overdueMs;
-    if (now < overdueAt) {
-      job.until = Math.min(job.until, overdueAt);
-      return [];
-    }
-    attempt.isOverdue = true;
-    return job.wasOverdue ? [] : [{ type: 'notice', notice: { type: 'overdue', name } }];
+    return watchOverdue(job, attempt, record, now);
+  }
+
+  #abortReason(job: Job, attempt: Attempt): 'lost' | 'stopped' | undefined {
+    if (!this.#holds(job, attempt)) return 'lost';
+    return this.#phase === 'closing' || job.record?.value?.run?.stop === true ? 'stopped' : undefined;
   }
 
   #write(job: Job, wanted: JobRecord, hold: JobWrite['hold']): JobsEffect {
@@ -468,12 +455,7 @@ export class JobsMachine {
     const change = old && unannouncedChange(job, old, wanted);
     const record = change === undefined ? wanted : { ...wanted, rules: rulesVersion };
     const notices: JobNotice[] = change === undefined ? [] : [{ type: 'times-changed', name, change }];
-    if (old !== undefined && record.through < old.through)
-      notices.push({ type: 'set-back', name, through: old.through });
-    if (hold === 'take' && isOpen(old?.run) && old.run.result === undefined && old.run.startedAt !== job.lastStart)
-      notices.push({ type: 'taken-over', name, host: old.run.host });
-    if (job.attempt === undefined && record.problem !== undefined && old?.problem === undefined)
-      notices.push({ type: 'no-host', name, problem: record.problem });
+    notices.push(...noticesOf(job, record, hold));
     invariant(hold !== 'take' || isOpen(record.run), 'a host holds only an open run');
     if (hold === 'release') job.wasOverdue = job.attempt?.isOverdue === true;
     job.isWriting = true;
@@ -506,7 +488,7 @@ export class JobsMachine {
 
   /** The next step for a job that this host does not run. */
   #next(job: Job, record: JobRecord | undefined, { now, latest }: ClusterTime): JobStep {
-    const { cron, timeZone, only, mayRun, on = {} } = job.definition;
+    const { cron, timeZone, only } = job.definition;
     if (record === undefined)
       return replaceWith({
         cron,
@@ -528,15 +510,7 @@ export class JobsMachine {
       only === undefined ? this.#nextOfSchedule(job, record, now) : this.#nextOfStart(job, record, only, now);
     if (step.type === 'write') return step;
     if (unannouncedChange(job, record, record) !== undefined) return replaceWith(record);
-    job.needsHostSince = step.needsHost === true ? (job.needsHostSince ?? now) : undefined;
-    if (job.needsHostSince === undefined) return step;
-    const deadline = job.needsHostSince + (mayRun ? abandonedMs : noHostMs);
-    if (now < deadline) return { type: 'wait', until: Math.min(step.until, deadline) };
-    // This host may run the job, but the open run is that of an earlier start.
-    if (mayRun) return isOpen(record.run) ? giveUp(record, record.run, now) : step;
-    const tags = Object.entries(on).map(([tag, value]) => `${tag}=${value}`);
-    const problem = `no host with ${tags.length === 1 ? 'the tag' : 'the tags'} ${tags.join(', ')} begins its run`;
-    return record.problem === undefined ? replaceWith(recordProblem(record, problem, now)) : step;
+    return watchHosts(job, record, step, now);
   }
 
   /** The schedule of the program that started last counts from now on. A run that is due by the old one begins first. */
@@ -574,6 +548,67 @@ export class JobsMachine {
   #apply(job: Job, situation: Pick<JobSituation, 'record' | 'schedule' | 'now' | 'mayRun'>): JobStep {
     return nextStep(job.definition, { ...situation, isHeld: job.hold.value !== undefined, host: this.#host });
   }
+}
+
+/** Whether somebody has asked for a run that this host can begin. */
+function takesRequest({ definition, hold }: Job, { asked }: JobRecord): boolean {
+  return asked !== undefined && definition.mayRun && hold.value === undefined;
+}
+
+/**
+ * Whether a start for the time `at` has nothing left to do, although a run is open. The starts of that run stand by for its
+ * attempt. Later ones must not pile up behind it.
+ */
+function isOverBeside(job: Job, record: JobRecord, run: JobRun, { at, now }: Record<'at' | 'now', Millis>): boolean {
+  const isHeld = job.hold.value !== undefined;
+  const isOwn = run.at === at || isRunOfStart(record, job.definition, job.schedule, at);
+  if (record.paused === true) return !(isOwn && isHeld) && !takesRequest(job, record);
+
+  // A start of this time may have begun a missed run instead of its own.
+  if (isOwn || run.startedAt >= at) return false;
+  if (job.definition.overlap !== 'skip' || now < at) return false;
+  return isHeld || awaitsRetry(run, now);
+}
+
+/** Reports an attempt that still works when the next run is overdue, unless the one before was overdue, too. */
+function watchOverdue(job: Job, attempt: Attempt, record: JobRecord, now: Millis): readonly JobsEffect[] {
+  if (attempt.isOverdue === true) return [];
+  const nextAt = parseTimes(job, record).next(throughOf(record)) ?? Infinity;
+  const overdueAt = Math.max(nextAt, attempt.run.startedAt) + overdueMs;
+  if (now < overdueAt) {
+    job.until = Math.min(job.until, overdueAt);
+    return [];
+  }
+  attempt.isOverdue = true;
+  return job.wasOverdue ? [] : [{ type: 'notice', notice: { type: 'overdue', name: job.definition.name } }];
+}
+
+/** Ends the wait for a run that no host begins. */
+function watchHosts(job: Job, record: JobRecord, step: Extract<JobStep, { type: 'wait' }>, now: Millis): JobStep {
+  const { mayRun, on = {} } = job.definition;
+  job.needsHostSince = step.needsHost === true ? (job.needsHostSince ?? now) : undefined;
+  if (job.needsHostSince === undefined) return step;
+  const deadline = job.needsHostSince + (mayRun ? abandonedMs : noHostMs);
+  if (now < deadline) return { type: 'wait', until: Math.min(step.until, deadline) };
+
+  // This host may run the job, but the open run is that of an earlier start.
+  if (mayRun) return isOpen(record.run) ? giveUp(record, record.run, now) : step;
+  const tags = Object.entries(on).map(([tag, value]) => `${tag}=${value}`);
+  const problem = `no host with ${tags.length === 1 ? 'the tag' : 'the tags'} ${tags.join(', ')} begins its run`;
+  return record.problem === undefined ? replaceWith(recordProblem(record, problem, now)) : step;
+}
+
+/** What the operator should know if `record` replaces the stored one. */
+function noticesOf(job: Job, record: JobRecord, hold: JobWrite['hold']): readonly JobNotice[] {
+  const { name } = job.definition;
+  const old = job.record?.value;
+  const notices: JobNotice[] = [];
+  if (old !== undefined && record.through < old.through) notices.push({ type: 'set-back', name, through: old.through });
+  if (hold === 'take' && isOpen(old?.run) && old.run.result === undefined && old.run.startedAt !== job.lastStart)
+    notices.push({ type: 'taken-over', name, host: old.run.host });
+  if (job.attempt === undefined && record.problem !== undefined && old?.problem === undefined)
+    notices.push({ type: 'no-host', name, problem: record.problem });
+  return notices;
 }
 
 function newJob(definition: JobDefinition): Job {
