@@ -77,10 +77,11 @@ export class Figures {
     return this.#histograms.flatMap(({ id, title, bounds }) => {
       const added = nodes.flatMap((samples) =>
         samples.flatMap(([second, { counts }], index) => {
-          const [now, before] = [counts?.[id], samples[index - 1]?.[1].counts?.[id]];
-          if (second * 1_000 < from || now === undefined || before === undefined) return [];
-          const isRestart = before.some((count, bucket) => count > (now[bucket] ?? 0));
-          return [isRestart ? now : now.map((count, bucket) => count - (before[bucket] ?? 0))];
+          const later = counts?.[id];
+          const earlier = samples[index - 1]?.[1].counts?.[id];
+          if (second * 1_000 < from || later === undefined || earlier === undefined) return [];
+          const isRestart = earlier.some((count, bucket) => count > (later[bucket] ?? 0));
+          return [isRestart ? later : later.map((count, bucket) => count - (earlier[bucket] ?? 0))];
         }),
       );
       const counts = [...bounds, Infinity].map((_, bucket) => added.reduce((sum, one) => sum + (one[bucket] ?? 0), 0));
@@ -91,22 +92,33 @@ export class Figures {
   #linesOf({ id, isRate, isShared }: ChartDefinition): ReadonlyMap<string, ReadonlyMap<number, number>> {
     const lines = new Map<string, Map<number, number>>();
     for (const [node, samples] of this.#nodes) {
-      const sorted = [...samples].toSorted(([a], [b]) => a - b);
-      for (const [index, [time, { figures = {} }]] of sorted.entries())
-        for (const [key, value] of Object.entries(figures)) {
-          if (key !== id && !key.startsWith(`${id} `)) continue;
-          const [before, earlier] = sorted[index - 1] ?? [];
-          const last = earlier?.figures?.[key];
-          // A counter that is smaller than before has begun anew.
-          if (isRate && (before === undefined || last === undefined || value < last)) continue;
-          const shown = isRate ? (value - (last ?? 0)) / (time - (before ?? 0)) : value;
-          const name = isShared ? key.slice(id.length + 1) || 'all nodes' : node;
-          const line = lines.get(name) ?? new Map<number, number>();
-          lines.set(name, line.set(time, Math.max(line.get(time) ?? 0, shown)));
-        }
+      for (const { key, time, value } of pointsOf(samples, id, isRate === true)) {
+        const name = isShared ? key.slice(id.length + 1) || 'all nodes' : node;
+        const line = lines.get(name) ?? new Map<number, number>();
+        line.set(time, Math.max(line.get(time) ?? 0, value));
+        lines.set(name, line);
+      }
     }
     return lines;
   }
+}
+
+/** The values of one node for a chart. A key is the chart's id, perhaps with a label after a space. */
+function* pointsOf(samples: ReadonlyMap<number, Sample>, id: string, isRate: boolean) {
+  let previous: { readonly time: number; readonly figures: NonNullable<Sample['figures']> } = { time: 0, figures: {} };
+  for (const [time, { figures = {} }] of [...samples].toSorted(([a], [b]) => a - b)) {
+    for (const [key, figure] of Object.entries(figures)) {
+      if (key !== id && !key.startsWith(`${id} `)) continue;
+      const value = isRate ? rateOf(previous.figures[key], figure, time - previous.time) : figure;
+      if (value !== undefined) yield { key, time, value };
+    }
+    previous = { time, figures };
+  }
+}
+
+/** Undefined: the counter is new, or it is smaller than before, so it has begun anew. */
+function rateOf(earlier: number | undefined, later: number, seconds: number): number | undefined {
+  return earlier === undefined || later < earlier ? undefined : (later - earlier) / seconds;
 }
 
 /** Adds a time without values wherever samples are missing, so that no line is drawn through it. */

@@ -264,7 +264,7 @@ export class Readiness {
   }
 
   #reasons(): readonly Omit<NotReady, 'since'>[] {
-    const { state, roles, disk, isAwaited, silentSeeds, closedPorts } = this.#parts;
+    const { state, roles, disk, isAwaited } = this.#parts;
     if (state() === 'stopping' || state() === 'stopped')
       return [{ role: 'node', code: 'stopping', reason: 'it is stopping' }];
     const found: Omit<NotReady, 'since'>[] = [];
@@ -272,6 +272,16 @@ export class Readiness {
       if (!isRoleReady(running) && isAwaited?.(role) !== true)
         found.push({ role, ...(running.notReady?.() ?? stillStarting) });
     }
+    this.#nameUnreached(found);
+    const problem = disk?.problem();
+    if (problem !== undefined) found.push({ role: 'disk', code: 'disk', reason: problem });
+    if (found.length === 0 && state() === 'starting') found.push({ role: 'node', ...stillStarting });
+    return found;
+  }
+
+  /** Adds the silent seeds and the closed ports, each to the first reason that they can explain. */
+  #nameUnreached(found: Omit<NotReady, 'since'>[]): void {
+    const { silentSeeds, closedPorts } = this.#parts;
     const waiting = found.find(({ code }) => code !== 'starting');
     const seeds = silentSeeds?.()?.join(', ') ?? '';
     if (waiting !== undefined && seeds !== '') {
@@ -283,10 +293,6 @@ export class Readiness {
     const stuck = found.find(({ command }) => command === undefined);
     if (stuck !== undefined && ports !== '')
       found[found.indexOf(stuck)] = { ...stuck, reason: `${stuck.reason}; it cannot reach ${ports}` };
-    const problem = disk?.problem();
-    if (problem !== undefined) found.push({ role: 'disk', code: 'disk', reason: problem });
-    if (found.length === 0 && state() === 'starting') found.push({ role: 'node', ...stillStarting });
-    return found;
   }
 
   /** Tells if other roles are missing than at the last call. The log does not have elections that are over in a moment. */
