@@ -17,8 +17,8 @@ const projects = { test: ['unit', 'smoke'], 'test:rest': ['slow-unit', 'surface'
 /** Task → the commands it runs in turn; further arguments go to the last one. */
 const tasks = {
   demo: [['node', ...grp, 'demo']],
-  docs: [['node', ...sources, 'scripts/site/main.ts']],
-  site: [['node', ...sources, 'packages/console/bin/site.ts']],
+  'build:manual': [['node', ...sources, 'scripts/site/main.ts']],
+  'build:lab': [['node', ...sources, 'packages/console/bin/site.ts']],
   grp: [['node', ...grp]],
   check: [['turbo', 'run', 'format', 'lint', 'types', 'test', 'test:scripts']],
   test: [['vitest', 'run']],
@@ -46,6 +46,8 @@ const tasks = {
     ['oxfmt', '.'],
   ],
 };
+// Their earlier names.
+Object.assign(tasks, { docs: tasks['build:manual'], site: tasks['build:lab'] });
 
 const [task, ...rest] = process.argv.slice(2);
 if (task === undefined || !Object.hasOwn(tasks, task))

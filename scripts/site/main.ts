@@ -1,6 +1,6 @@
 // Builds the site of the manual, with the API reference and the lab:
 //
-//   npm run docs [-- --check]
+//   npm run build:manual [-- --check]
 //
 // With --check, it only checks the docstrings of the API.
 import { rmSync } from 'node:fs';

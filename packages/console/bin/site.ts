@@ -1,10 +1,10 @@
-// Builds the lab as a directory of files that any web server can publish: `npm run site -- DIR`.
+// Builds the lab as a directory of files that any web server can publish: `npm run build:lab -- DIR`.
 import { mkdir, readdir } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { build } from 'vite';
 
 const [folder, ...more] = process.argv.slice(2);
-if (folder === undefined || folder.startsWith('-') || more.length > 0) fail('usage: npm run site -- DIR', 2);
+if (folder === undefined || folder.startsWith('-') || more.length > 0) fail('usage: npm run build:lab -- DIR', 2);
 
 // npm changes to the directory of the project. INIT_CWD is the directory in which the command was typed.
 const outDir = resolve(process.env['INIT_CWD'] ?? '.', folder);

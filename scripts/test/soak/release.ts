@@ -131,8 +131,8 @@ const releaseSteps = {
     await run('git', ['clone', '--quiet', root, '.']);
     await run('npm', ['run', 'demo']);
     if (hasGenerator()) throw new Error('npm run demo has installed the tools of the site');
-    await run('npm', ['run', 'docs']);
-    if (!existsSync(join(work, 'site/api/index.html'))) throw new Error('npm run docs has written no site');
+    await run('npm', ['run', 'build:manual']);
+    if (!existsSync(join(work, 'site/api/index.html'))) throw new Error('npm run build:manual has written no site');
   },
   async tarball(machine: Machine, root: string) {
     const [file = ''] = globSync(join(root, 'tarballs/grp-cli-*.tgz'));
