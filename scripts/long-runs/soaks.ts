@@ -23,7 +23,7 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
     'long-tests': { what: 'the files and seeds that .ci/run leaves out', judges: 'all', minutes: 45, readsPages: true },
     mistakes: {
       what: 'a test notices each planted mistake',
-      judges: ['swim', 'gms', 'ordering', 'link', 'tracker', 'raft', 'storage', 'kv', 'chat', 'dfs'],
+      judges: ['core', 'swim', 'gms', 'ordering', 'link', 'tracker', 'raft', 'storage', 'kv', 'jobs', 'chat', 'dfs'],
       minutes: 10,
     },
     seeds: {
@@ -108,7 +108,7 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
 export const soaks: ReadonlyMap<string, Soak> = new Map(Object.values(soakGroups).flatMap(Object.entries<Soak>));
 
 /** Programs among the soaks that judge nothing. CONTRIBUTING.md says when to use them. */
-export const tools: readonly string[] = ['mutants', 'released-data'];
+export const tools: readonly string[] = ['released-data'];
 
 /** The program of a soak or tool, relative to the root. */
 export function findProgram(root: string, name: string): string | undefined {

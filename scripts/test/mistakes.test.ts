@@ -2,7 +2,6 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { readMistakes } from './soak/support/mistakes.ts';
-import { Mutator, type Mutant } from './soak/support/mutator.ts';
 
 const mistakes = readMistakes();
 const check = (patches: readonly string[]) =>
@@ -31,27 +30,4 @@ test.each(mistakes)('the mistake $name can be planted, and names the test that n
   expect(isExplained, `${file} must name a test file that exists, or say after "Not noticed:" what else protects`).toBe(
     true,
   );
-});
-
-test('a mutation changes comparisons, conditions, numbers and statements inside functions', () => {
-  const mutants: Mutant[] = [];
-  const source = `const max: number = 4;
-function add(list: number[], one: number): void {
-  if (one <= max && list.length > 0) list.push(one + 1);
-}`;
-  const { text } = new Mutator('packages/x/src/a.ts', source, mutants);
-  expect(text.startsWith('const max: number = 4;')).toBe(true);
-  expect(new Set(mutants.map(({ place }) => place))).toEqual(new Set(['x/src/a.ts:3']));
-  expect(mutants.map(({ change }) => change).toSorted()).toEqual([
-    '0 → 1',
-    '1 → 2',
-    'list.length > 0 → list.length >= 0',
-    'list.length > 0 → true',
-    'one + 1 → one',
-    'one <= max && list.length > 0 → false',
-    'one <= max && list.length > 0 → true',
-    'one <= max → one < max',
-    'one <= max → true',
-    'without list.push(one + 1);',
-  ]);
 });
