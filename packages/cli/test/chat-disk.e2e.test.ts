@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ChatClient } from '@grp/chat';
 import { isLong } from '@grp/testkit/long';
+import { whyNoSickDisk } from '@grp/testkit/sick-disk';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { killClusterNow, restartNode } from '../src/commands/cluster/control.ts';
 import { untilLed } from '../src/commands/cluster/up.ts';
@@ -10,7 +11,7 @@ import { readState } from '../src/commands/cluster/state.ts';
 import { bringUp } from '../src/index.ts';
 import { chatClient, judge, write } from '../src/commands/demo/story.ts';
 import { unequal } from './support/rot.ts';
-import { feltBy, makeSick, makeWell, preloadSickDisk, Pulse, untilBeats, whyNoSickDisk } from './support/sick-disk.ts';
+import { feltBy, makeSick, makeWell, preloadSickDisk, Pulse, untilBeats } from './support/sick-disk.ts';
 
 /** `npm run soak -- long-tests` also lets a sync fail, and expects the speed of an idle machine. */
 const why = whyNoSickDisk();

@@ -1,4 +1,4 @@
-// What is mechanical in the contract of the command line: with --json every leaf gives JSON, also when it fails.
+// With --json, every command prints JSON, also when it fails.
 import { exitCodes } from '@grp/core';
 import { describe, expect, test } from 'vitest';
 import { COMMANDS } from '../src/commands.ts';
@@ -6,7 +6,7 @@ import { grp, type Outcome } from './support/run.ts';
 
 const ids = Object.keys(COMMANDS);
 
-/** These begin something when they are let: they are only asked what cannot be. */
+/** These commands start processes or long work, so they are run only with a wrong flag. */
 const starters = new Set([
   'node:start',
   'cluster:up',
@@ -42,12 +42,9 @@ describe.each(ids)('%s', (id) => {
     expectError(outcome);
   });
 
-  test.skipIf(starters.has(id))(
-    'without anything to ask it says so in JSON, with an exit code of the manual',
-    async () => {
-      const outcome = await grp(...words, '--json', '--node', nowhere, '--dir', '/nowhere/grp', '--timeout', '300ms');
-      expect(outcome.stdout).not.toBe('');
-      (outcome.code === 0 ? expectDocuments : expectError)(outcome);
-    },
-  );
+  test.skipIf(starters.has(id))('without a running node, it prints its result or its error as JSON', async () => {
+    const outcome = await grp(...words, '--json', '--node', nowhere, '--dir', '/nowhere/grp', '--timeout', '300ms');
+    expect(outcome.stdout).not.toBe('');
+    (outcome.code === 0 ? expectDocuments : expectError)(outcome);
+  });
 });

@@ -5,20 +5,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { isLong } from '@grp/testkit/long';
+import { buildSickDisk, whyNoSickDisk } from '@grp/testkit/sick-disk';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { inspectLog } from '../src/index.ts';
 import { nodeDisk } from '../src/nodejs/index.ts';
 import { entry } from './world.ts';
 
-const source = fileURLToPath(new URL('support/badfs.c', import.meta.url));
 const child = fileURLToPath(new URL('badfs-child.ts', import.meta.url));
 
-function whyNot(): string | undefined {
-  if (process.platform !== 'linux') return 'the shim is for Linux';
-  return spawnSync('gcc', ['--version']).status === 0 ? undefined : 'there is no gcc';
-}
-
-const reason = whyNot();
+const reason = whyNoSickDisk();
 if (reason !== undefined) process.stderr.write(`failing disk calls are not tested: ${reason}\n`);
 
 /** `npm test` tries the first rule of each kind. */
@@ -37,9 +32,7 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
   let shim = '';
   beforeAll(() => {
     folder = mkdtempSync(join(tmpdir(), 'grp-badfs-'));
-    shim = join(folder, 'badfs.so');
-    const built = spawnSync('gcc', ['-O2', '-shared', '-fPIC', '-o', shim, source, '-ldl'], { encoding: 'utf8' });
-    if (built.status !== 0) throw new Error(built.stderr);
+    shim = buildSickDisk(folder);
   });
   afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -53,7 +46,10 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
       {
         encoding: 'utf8',
         timeout: 60_000,
-        env: { ...process.env, ...(rules === undefined ? {} : { LD_PRELOAD: shim, BADFS_MATCH: data, BADFS: rules }) },
+        env: {
+          ...process.env,
+          ...(rules === undefined ? {} : { LD_PRELOAD: shim, SICK_DISK_MATCH: data, SICK_DISK: rules }),
+        },
       },
     );
     const lines = stdout.trim().split('\n');

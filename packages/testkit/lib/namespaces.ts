@@ -119,14 +119,14 @@ export class Hosts {
     { resolvConf, env }: Surroundings = {},
   ): ChildProcess {
     const node = [process.execPath, ...process.execArgv, ...args];
-    const script = 'mount --bind "$0" /etc/resolv.conf && exec "$@"';
-    const mounted = resolvConf === undefined ? [] : ['unshare', '--mount', 'sh', '-c', script, resolvConf];
-    return spawn('ip', [...this.inside(host), ...mounted, ...node], { stdio, env });
+    return spawn('ip', [...this.inside(host, resolvConf), ...node], { stdio, env });
   }
 
   /** Arguments of `ip` before a command that runs on a host. */
-  inside(host: number): readonly string[] {
-    return ['netns', 'exec', this.#space(host)];
+  inside(host: number, resolvConf?: string): readonly string[] {
+    const script = 'mount --bind "$0" /etc/resolv.conf && exec "$@"';
+    const mounted = resolvConf === undefined ? [] : ['unshare', '--mount', 'sh', '-c', script, resolvConf];
+    return ['netns', 'exec', this.#space(host), ...mounted];
   }
 
   /** Takes the host's address away, and gives it another one. */

@@ -6,13 +6,14 @@
 // document; exit code 8: a promise is broken.
 //
 //   npm run soak -- jobs [--rounds 3] [--port 28000] [--part nodes|programs]
-import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { execFileSync, type ChildProcess } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { nodeCommand, nodeStart, startProcess, stopProcess } from '@grp/testkit/soak-processes';
 
 const { values } = parseArgs({
   options: {
@@ -53,9 +54,7 @@ function commandOf(seconds: number): string {
 const addresses = nodes.map((one) => `127.0.0.1:${Number(values.port) + one * 20}`);
 
 function launch(node: number, args: readonly string[]): void {
-  const output = openSync(join(dir, `n${node}.log`), 'a');
-  running.set(node, spawn(process.execPath, [...process.execArgv, ...args], { stdio: ['ignore', output, output] }));
-  closeSync(output);
+  running.set(node, startProcess([...nodeCommand, ...args], { log: join(dir, `n${node}.log`) }));
 }
 
 function start(node: number): void {
@@ -67,12 +66,7 @@ function start(node: number): void {
     name: `n${node}`,
     'data-dir': join(dir, String(node)),
   };
-  launch(node, [
-    entry,
-    'node',
-    'start',
-    ...Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, String(value)]),
-  ]);
+  launch(node, [entry, ...nodeStart(flags)]);
 }
 
 function startProgram(node: number): void {
@@ -80,10 +74,7 @@ function startProgram(node: number): void {
 }
 
 async function stop(node: number, signal: NodeJS.Signals): Promise<void> {
-  const child = running.get(node) as ChildProcess;
-  const ended = new Promise((resolve) => child.once('exit', resolve));
-  child.kill(signal);
-  await ended;
+  await stopProcess(running.get(node), signal);
 }
 
 /** A frozen host freezes its commands, too. */

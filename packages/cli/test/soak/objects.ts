@@ -3,14 +3,14 @@
 // document; exit code 8: an object is missing or wrong, or the space of deleted objects does not come back.
 //
 //   npm run soak -- objects [--objects 300000] [--step 100000] [--bytes 1000] [--connections 64] [--port 0]
-import { spawn, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
-import { lstatSync, mkdirSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import type { ChildProcess } from 'node:child_process';
+import { lstatSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { startProcess, stopProcess } from '@grp/testkit/soak-processes';
 import type { RaftStatusDocument, RepairDocument } from '@grp/node/api';
 import { Connection, sentOf, type Sent } from '@grp/testkit/s3-connection';
 import { NodeClient } from '../../src/client/http-client.ts';
@@ -104,11 +104,9 @@ async function start(node: Running): Promise<void> {
   const spec: NodeSpec = { options, logFormat: 'json', joinTimeoutMs: 0 };
   const files = ['options.json', 'exit.json'].map((name) => join(folder, name));
   writeFileSync(files[0] as string, JSON.stringify(spec));
-  const log = openSync(join(folder, 'log'), 'a');
   const watch = fileURLToPath(new URL('support/pauses.ts', import.meta.url));
-  const child = spawn(process.execPath, ['--import', watch, ...nodeEntry(), ...files], {
-    stdio: ['ignore', log, log, 'ipc'],
-  });
+  const command = [process.execPath, '--import', watch, ...nodeEntry(), ...files];
+  const child = startProcess(command, { log: join(folder, 'log'), hasChannel: true });
   child.on('message', (pauseMs) => (node.pauseMs = Math.max(node.pauseMs, Number(pauseMs))));
   node.child = child;
   while (!(await node.client.ready().catch(() => false))) {
@@ -122,10 +120,7 @@ async function start(node: Running): Promise<void> {
 async function stop(node: Running, signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<void> {
   const { child } = node;
   node.child = undefined;
-  if (child === undefined || child.exitCode !== null) return;
-  const ended = once(child, 'exit');
-  child.kill(signal);
-  await ended;
+  await stopProcess(child, signal);
 }
 
 /** Returns the leader of the metadata, and one of the others. */

@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { ChildProcess } from 'node:child_process';
+import { stopProcess } from '@grp/testkit/soak-processes';
 import { until } from '@grp/testkit/until';
 import type { Machines, RunOptions } from './machines.ts';
 import type { PageCommand } from './operations-page.ts';
@@ -60,11 +61,7 @@ export class Servers {
   }
 
   async stop(host: number, signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
-    const node = this.#nodes.get(host);
-    if (node === undefined || node.exitCode !== null || node.signalCode !== null) return;
-    const ended = once(node, 'exit');
-    node.kill(signal);
-    await ended;
+    await stopProcess(this.#nodes.get(host), signal);
   }
 
   /** Sends a signal that does not end the node. */

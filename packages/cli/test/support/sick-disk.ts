@@ -1,33 +1,17 @@
-import { execFileSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ChatClient } from '@grp/chat';
+import { buildSickDisk } from '@grp/testkit/sick-disk';
 import { nodeFiles } from '../../src/commands/cluster/state.ts';
-
-const source = fileURLToPath(new URL('sick-disk.c', import.meta.url));
 
 /** What a disk may do for a while. */
 export type DiskFault = 'hang' | 'full' | 'fail';
 
-/** Why it cannot be done here; undefined: it can. */
-export function whyNoSickDisk(): string | undefined {
-  if (process.platform !== 'linux') return 'the shim is for Linux';
-  try {
-    execFileSync('gcc', ['--version'], { stdio: 'ignore' });
-    return undefined;
-  } catch {
-    return 'gcc is not installed';
-  }
-}
-
 /** Builds the shim; nodes started by this process have it from now on, until the returned function is called. */
 export function preloadSickDisk(folder: string): () => void {
-  const shim = join(folder, 'sick-disk.so');
-  execFileSync('gcc', ['-O2', '-shared', '-fPIC', '-o', shim, source, '-ldl']);
   const before = process.env['LD_PRELOAD'];
-  process.env['LD_PRELOAD'] = shim;
+  process.env['LD_PRELOAD'] = buildSickDisk(folder);
   return () => {
     if (before === undefined) delete process.env['LD_PRELOAD'];
     else process.env['LD_PRELOAD'] = before;

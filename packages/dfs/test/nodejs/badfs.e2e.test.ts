@@ -4,19 +4,14 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { buildSickDisk, whyNoSickDisk } from '@grp/testkit/sick-disk';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openBlobStore } from '../../src/nodejs/store/blob-store.ts';
 import { isIntact, store } from './store-support.ts';
 
-const source = fileURLToPath(new URL('../../../storage/test/support/badfs.c', import.meta.url));
 const child = fileURLToPath(new URL('store-child.ts', import.meta.url));
 
-function whyNot(): string | undefined {
-  if (process.platform !== 'linux') return 'the shim is for Linux';
-  return spawnSync('gcc', ['--version']).status === 0 ? undefined : 'there is no gcc';
-}
-
-const reason = whyNot();
+const reason = whyNoSickDisk();
 
 interface Reported {
   readonly lines: readonly string[];
@@ -31,9 +26,7 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
   let shim = '';
   beforeAll(() => {
     folder = mkdtempSync(join(tmpdir(), 'grp-dfs-badfs-'));
-    shim = join(folder, 'badfs.so');
-    const built = spawnSync('gcc', ['-O2', '-shared', '-fPIC', '-o', shim, source, '-ldl'], { encoding: 'utf8' });
-    if (built.status !== 0) throw new Error(built.stderr);
+    shim = buildSickDisk(folder);
   });
   afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -44,7 +37,10 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
       {
         encoding: 'utf8',
         timeout: 60_000,
-        env: { ...process.env, ...(rules === undefined ? {} : { LD_PRELOAD: shim, BADFS_MATCH: data, BADFS: rules }) },
+        env: {
+          ...process.env,
+          ...(rules === undefined ? {} : { LD_PRELOAD: shim, SICK_DISK_MATCH: data, SICK_DISK: rules }),
+        },
       },
     );
     const lines = stdout.trim().split('\n');

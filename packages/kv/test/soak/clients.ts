@@ -6,15 +6,16 @@
 // Needs root, `ip` and `nft`.
 //
 //   npm run soak -- clients [--seconds 30] [--faults cut,kill,freeze] [--etcd] [--from CHECKOUT]
-import { spawn, type ChildProcess } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, existsSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { flagWords, startProcess } from '@grp/testkit/soak-processes';
 import { checkNeeds } from '@grp/testkit/needs';
 import { Hosts } from '@grp/testkit/namespaces';
 import type { Order } from './clients/program.ts';
@@ -57,10 +58,9 @@ const lostInFreeze: string[] = [];
 let fault = 'none';
 
 function run(name: string, host: number, argv: readonly string[]): ChildProcess {
-  const log = openSync(join(dir, `${name}.log`), 'a');
+  const log = join(dir, `${name}.log`);
   const env = { ...process.env, ETCDCTL_API: '3', NODE_COMPILE_CACHE: join(dir, 'cache') };
-  const child = spawn('ip', [...hosts.inside(host), ...argv], { stdio: ['ignore', 'pipe', log], env });
-  closeSync(log);
+  const child = startProcess(['ip', ...hosts.inside(host), ...argv], { log, stdout: 'pipe', env });
   running.set(name, child);
   return child;
 }
@@ -88,7 +88,7 @@ function startServer(host: number): void {
         'data-dir': join(dir, name),
         'token-file': join(dir, 'token'),
       };
-  const args = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]);
+  const args = flagWords(flags);
   const root = host === 1 && values.from !== undefined ? values.from : pathOf('../../../..');
   const grp = [process.execPath, ...process.execArgv, join(root, 'packages/cli/bin/dev.ts'), 'node', 'start'];
   run(name, host, [...(values.etcd ? ['etcd'] : grp), ...args]).stdout?.resume();

@@ -6,9 +6,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { isRunning, nodeCommand, nodeStart, startProcess, stopProcess } from '@grp/testkit/soak-processes';
 import { Hosts } from '@grp/testkit/namespaces';
+import { buildSickDisk, whyNoSickDisk } from '@grp/testkit/sick-disk';
 import { until } from '@grp/testkit/until';
-import { preloadSickDisk, whyNoSickDisk } from '../../support/sick-disk.ts';
 import type { ClientOrder } from './client.ts';
 import { History, type ClientReport } from './judge.ts';
 import type { OperatorReport, OperatorTask } from './operator.ts';
@@ -62,11 +63,7 @@ export class Cluster {
       );
       for (const descriptor of stdio) closeSync(descriptor);
     }
-    if (this.hasSickDisk) {
-      const restore = preloadSickDisk(this.dir);
-      this.#shim = process.env['LD_PRELOAD'];
-      restore();
-    }
+    if (this.hasSickDisk) this.#shim = buildSickDisk(this.dir);
   }
 
   /** All nodes have the same ports on hosts of their own, and different ones on the loopback interface. */
@@ -102,11 +99,8 @@ export class Cluster {
 
   #start(name: string, host: number, args: readonly string[], how: ProgramStart = {}): ChildProcess {
     const { stdout = 'pipe', log = join(this.dir, `${name}.log`), resolvConf, env } = how;
-    const stdio = ['ignore', stdout, openSync(log, 'a')] as const;
-    const child =
-      this.hosts?.start(host, args, [...stdio], { resolvConf, env }) ??
-      spawn(process.execPath, [...process.execArgv, ...args], { stdio: [...stdio], env });
-    closeSync(stdio[2]);
+    const onHost = this.hosts === undefined ? [] : ['ip', ...this.hosts.inside(host, resolvConf)];
+    const child = startProcess([...onHost, ...nodeCommand, ...args], { log, stdout, env });
     this.running.set(name, child);
     return child;
   }
@@ -126,25 +120,20 @@ export class Cluster {
       'data-dir': join(this.dir, `n${node}`, 'data'),
       'token-file': join(this.dir, 'token'),
     };
-    const args = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]);
 
     const resolvConf = nameServer === undefined ? undefined : join(this.dir, 'resolv.conf');
     if (resolvConf !== undefined) writeFileSync(resolvConf, `nameserver ${nameServer}\n`);
     const env = { ...process.env, ...(this.#shim !== undefined && { LD_PRELOAD: this.#shim }) };
     const how = { stdout: 'ignore', log: this.#pipeOf(node), resolvConf, env } as const;
-    this.#start(`n${node}`, node, [this.#entry, 'node', 'start', ...args], how);
+    this.#start(`n${node}`, node, [this.#entry, ...nodeStart(flags)], how);
   }
 
   hasEnded(node: number): boolean {
-    const child = this.running.get(`n${node}`);
-    return child?.exitCode !== null || child.signalCode !== null;
+    return !isRunning(this.running.get(`n${node}`));
   }
 
-  async stopNode(node: number, signal: NodeJS.Signals): Promise<void> {
-    if (this.hasEnded(node)) return;
-    const child = this.running.get(`n${node}`) as ChildProcess;
-    child.kill(signal);
-    await once(child, 'exit');
+  stopNode(node: number, signal: NodeJS.Signals): Promise<void> {
+    return stopProcess(this.running.get(`n${node}`), signal);
   }
 
   startClients(): void {

@@ -1,13 +1,13 @@
 // The nodes of a part, and what each part asserts: that they keep serving, and that they refuse quickly.
 import assert from 'node:assert/strict';
-import { execFile, spawn, type ChildProcess } from 'node:child_process';
+import { execFile, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { until } from '@grp/testkit/until';
+import { nodeStart, startProcess, untilReady } from '@grp/testkit/soak-processes';
 import { freeBasePorts } from '../../../src/commands/cluster/up.ts';
 import type { Usage } from '../support/usage.ts';
 
@@ -128,12 +128,7 @@ export class Rig {
     };
     this.#running = { cluster };
 
-    for (const address of addresses('http'))
-      await until(
-        async () => (await fetch(`http://${address}/readyz`).catch(() => {}))?.ok,
-        `${address} is ready`,
-        120_000,
-      );
+    for (const { child, ports } of nodes) await untilReady(child, `http://127.0.0.1:${ports.http}`, 120_000);
     // The next report has the pauses of the start, which delay nobody.
     if (plan.isQuiet !== true) await Promise.all(nodes.map(({ child }) => once(child, 'message')));
     for (const { child } of nodes)
@@ -161,17 +156,14 @@ export class Rig {
       ...(plan.hasPage === true && base === bases[0] && { web: at(ports.web) }),
     };
     const probe = fileOf(plan.isQuiet === true ? '../support/usage.ts' : '../support/pauses.ts');
-    const words = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
-    const child = this.spawn(name, ['--import', probe, grp, 'node', 'start', ...words], plan.wrapper?.(dataDir));
+    const child = this.spawn(name, ['--import', probe, grp, ...nodeStart(flags)], plan.wrapper?.(dataDir));
     return { child, dataDir, ports };
   }
 
   /** Starts Node.js with a channel for messages. Its output goes into `NAME.log`. */
   spawn(name: string, args: readonly string[], wrapper: readonly string[] = []): ChildProcess {
-    const log = openSync(this.path(`${name}.log`), 'a');
-    const [program = '', ...words] = [...wrapper, process.execPath, ...fromSources, ...args];
-    const child = spawn(program, words, { stdio: ['ignore', log, log, 'ipc'] });
-    closeSync(log);
+    const command = [...wrapper, process.execPath, ...fromSources, ...args];
+    const child = startProcess(command, { log: this.path(`${name}.log`), hasChannel: true });
     this.#children.add(child);
     return child.once('exit', () => this.#children.delete(child));
   }

@@ -1,14 +1,14 @@
 // Copies beside a running original, made in each way that the manual or a help text names. Whatever the copy does, the data
 // and the health of the original must not change. All nodes run on loopback, where each reaches all others.
 import assert from 'node:assert/strict';
-import { execFile, spawn, type ChildProcess } from 'node:child_process';
+import { execFile, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { once } from 'node:events';
-import { closeSync, cpSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { nodeStart, startProcess, stopProcess } from '@grp/testkit/soak-processes';
 import { connectKv } from '@grp/kv';
 import { eventually } from '@grp/testkit/until';
 import { releaseIn, type Release } from '../support/releases.ts';
@@ -97,21 +97,15 @@ async function withKv<Value>(side: Side, name: string, use: (kv: ReturnType<type
 
 function start(side: Side): ChildProcess[] {
   const { release, names, folderOf, flags } = side;
-  const [program, ...first] = release.command;
-  const seeds = ['--join', names.map((name) => addressOf(side, name)).join()];
+  const common = { role: 'kv,dfs,gms', join: names.map((name) => addressOf(side, name)).join() };
   return names.map((name) => {
-    const place = ['--name', name, '--bind', addressOf(side, name), '--data-dir', folderOf(name)];
-    const args = [...first, 'node', 'start', '--role', 'kv,dfs,gms', ...place, ...seeds, ...flags];
-    const log = openSync(`${folderOf(name)}.log`, 'a');
-    const child = spawn(program, args, { stdio: ['ignore', log, log] });
-    closeSync(log);
-    return child;
+    const args = nodeStart({ ...common, name, bind: addressOf(side, name), 'data-dir': folderOf(name) });
+    return startProcess([...release.command, ...args, ...flags], { log: `${folderOf(name)}.log` });
   });
 }
 
 async function kill(children: readonly ChildProcess[]): Promise<void> {
-  const running = children.filter(({ exitCode, signalCode }) => exitCode === null && signalCode === null);
-  await Promise.all(running.map((child) => (child.kill('SIGKILL'), once(child, 'exit'))));
+  await Promise.all(children.map((child) => stopProcess(child, 'SIGKILL')));
 }
 
 async function ready(side: Side): Promise<void> {

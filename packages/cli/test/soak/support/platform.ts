@@ -1,22 +1,17 @@
 // Runs real nodes as a platform does: each new node has a new name, new ports and an empty disk.
-import { execFile, spawn, type ChildProcess } from 'node:child_process';
+import { execFile, type ChildProcess } from 'node:child_process';
 import { randomInt } from 'node:crypto';
-import { once } from 'node:events';
-import { closeSync, mkdtempSync, openSync } from 'node:fs';
+import { mkdtempSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { until } from '@grp/testkit/until';
+import { nodeStart, startProcess, stopProcess, untilReady } from '@grp/testkit/soak-processes';
 
 const grp = [...process.execArgv, fileURLToPath(new URL('../../../bin/dev.ts', import.meta.url))];
-const children = new Set<ChildProcess>();
 
-process.on('exit', () => {
-  for (const child of children) child.kill('SIGKILL');
-});
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(1));
 
 export interface Host {
@@ -52,35 +47,22 @@ export class Cluster {
 
   async start(host: Host): Promise<void> {
     const { name, port, seeds } = host;
-    const flags = [
-      '--role',
-      this.#options.role,
-      '--name',
+    const args = nodeStart({
       name,
-      '--bind',
-      `127.0.0.1:${port}`,
-      '--data-dir',
-      join(this.dir, name),
-    ];
-    if (seeds.length > 0) flags.push('--join', seeds.join(','));
-    flags.push(...this.#options.flags(this.dir));
-    const log = openSync(join(this.dir, `${name}.log`), 'a');
-    const own = this.#options.execArgv?.(name);
-    host.child = spawn(process.execPath, [...(own ?? []), ...grp, 'node', 'start', ...flags], {
-      stdio: own === undefined ? ['ignore', log, log] : ['ignore', log, log, 'ipc'],
+      role: this.#options.role,
+      bind: `127.0.0.1:${port}`,
+      join: seeds.join(',') || undefined,
+      'data-dir': join(this.dir, name),
     });
-    closeSync(log);
-    children.add(host.child);
+    const own = this.#options.execArgv?.(name);
+    const command = [process.execPath, ...(own ?? []), ...grp, ...args, ...this.#options.flags(this.dir)];
+    host.child = startProcess(command, { log: join(this.dir, `${name}.log`), hasChannel: own !== undefined });
     await this.untilReady(host);
     this.hosts.push(host);
   }
 
   async untilReady(host: Host): Promise<void> {
-    const isReady = async (): Promise<boolean> => {
-      mustRun(host);
-      return (await fetch(`${httpOf(host)}/readyz`).catch(() => undefined))?.ok === true;
-    };
-    await until(isReady, `${host.name} is ready`, 300_000);
+    await untilReady(host.child, httpOf(host), 300_000);
   }
 
   seeds(): readonly string[] {
@@ -96,11 +78,8 @@ export class Cluster {
 
   async end(host: Host, signal: NodeJS.Signals): Promise<void> {
     this.hosts = this.hosts.filter((other) => other !== host);
-    const child = host.child as ChildProcess;
     mustRun(host);
-    child.kill(signal);
-    await once(child, 'exit');
-    children.delete(child);
+    await stopProcess(host.child, signal);
   }
 
   /** Stops a node and deletes its disk. Files need longer than a stop allows, so they retire first. */
