@@ -1,12 +1,13 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { symlinkSync } from 'node:fs';
+import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { startGuarded } from '../src/frame/guarded-command.ts';
+import { lookUp } from '../src/commands/cluster/state.ts';
 
 const env = {
   'db.password': 'top secret "$HOME" ${HOME} \\n\n#',
@@ -53,5 +54,64 @@ describe.skipIf(process.platform === 'win32').each(['program', 'a=b'])('the comm
     await once(grp.stdout, 'readable');
     grp.stdin.write('now');
     expect(await text(grp.stdout)).toBe('begun\n');
+  });
+});
+
+describe.runIf(process.platform === 'linux').each([
+  { where: 'in its group', prefix: '', keepsTerminal: false },
+  { where: 'in another group', prefix: 'setsid', keepsTerminal: false },
+  { where: 'in a terminal', prefix: '', keepsTerminal: true },
+])('a worker behind a script, $where', ({ prefix, keepsTerminal }) => {
+  /** The worker ignores signals, and ends after `finish`. */
+  async function start(rest = '; echo finished') {
+    const done = join(await temporaryFolder(), 'done');
+    const worker = `trap "echo term" TERM; echo $$; until [ -e ${done} ]; do sleep 0.05; done`;
+    const left = Promise.withResolvers<readonly number[]>();
+    const command = startGuarded(['sh', '-c', `${prefix} sh -c '${worker}' ${rest}`], {
+      env: { GRP_LOCK_NAME: done },
+      keepsTerminal,
+      stdio: ['ignore', 'pipe', 'ignore'],
+      onLeftBehind: left.resolve,
+    });
+    const lines: string[] = [];
+    command.child.stdout?.on('data', (chunk: Buffer) => lines.push(String(chunk).trim()));
+    await expect.poll(() => lines).toHaveLength(1);
+    const pid = Number(lines[0]);
+    onTestFinished(() => void (lookUp(pid) && process.kill(pid, 'SIGKILL')));
+    return { ...command, pid, lines, left: left.promise, finish: () => writeFileSync(done, '') };
+  }
+
+  test('gets the signal once, and may finish its task', async () => {
+    const { stop, exitCode, pid, lines, left, finish } = await start();
+    stop('SIGTERM');
+    expect(await Promise.race([left, exitCode])).toContain(pid);
+    finish();
+    expect([await exitCode, lookUp(pid)]).toEqual([143, undefined]);
+    await expect.poll(() => lines.slice(1)).toEqual(['term']);
+  });
+
+  test('is killed if the lock is lost while it finishes', async () => {
+    const { stop, exitCode, pid, left } = await start();
+    stop('SIGTERM');
+    await left;
+    stop('SIGTERM', 10);
+    await exitCode;
+    expect(lookUp(pid)).toBeUndefined();
+  });
+
+  test.runIf(keepsTerminal)('is found although Ctrl-C has ended the script first', async () => {
+    const { child, stop, exitCode, pid, left, finish } = await start();
+    child.kill('SIGKILL');
+    await once(child, 'exit');
+    stop('SIGINT');
+    expect(await Promise.race([left, exitCode])).toContain(pid);
+    finish();
+    await exitCode;
+  });
+
+  test('stays as a daemon if the script ends by itself', async () => {
+    const { exitCode, pid } = await start('&');
+    expect(await exitCode).toBe(0);
+    expect(lookUp(pid)).toBeDefined();
   });
 });

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { constants } from 'node:os';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { exitCodes, GrpError } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
 import { cliError, clusterFileHint, usageError } from './errors.ts';
@@ -52,6 +53,14 @@ export function armSignals(onSecond: () => void = () => {}): Interruption {
       process.off('SIGTERM', handle);
     },
   };
+}
+
+const signalDelayMs = 20;
+
+/** Ctrl-C reaches all programs of a terminal, and we may notice the end of another one first. Waits for our own signal. */
+export async function pendingSignals(): Promise<void> {
+  await sleep(signalDelayMs);
+  await nextTurn(); // a timer that is late runs before the listeners of signals
 }
 
 /** As in a shell: 128 + the number of the signal. */

@@ -1,15 +1,18 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { execFileSync, spawn, spawnSync, type ChildProcess, type SpawnOptions } from 'node:child_process';
 import type { Socket } from 'node:net';
 import spawnOnWindows from 'cross-spawn';
 import { cliError } from './errors.ts';
-import { exitCodeOfSignal } from './exit.ts';
+import { exitCodeOfSignal, pendingSignals } from './exit.ts';
+import { trackDescendants, type RunningProcess } from './descendants.ts';
 
 const isPosix = process.platform !== 'win32';
 /**
- * Gets the process to watch, and then a line when that one has ended. If this process ends without a word, for example by
- * `kill -9`, the watcher ends the command. Some shells do not know `kill -- -1`.
+ * Gets lines with the processes to watch. The last one is empty when they have ended. If this process ends before that, for
+ * example by `kill -9`, the watcher ends them. Some shells do not know `kill -- -1`.
  */
-const watcher = 'read -r target || exit; read -r end && exit; kill -TERM "$target"; sleep 2; kill -KILL "$target"';
+const watcher = `targets=; while read -r line; do targets=$line; done; [ -n "$targets" ] || exit
+for one in $targets; do kill -TERM $one; done; sleep 2; for one in $targets; do kill -KILL $one; done`;
 /**
  * Begins the command only when its watcher knows it, and tells why a command cannot be started. It gets the program, and
  * then the words to run.
@@ -23,6 +26,9 @@ shift; exec 3>&-; exec "$@"`;
 
 /** How long the last output of a command may take after its end. */
 const outputMs = 1_000;
+const pollMs = 100;
+/** A process of another user, or one that waits for a disk, can outlast SIGKILL. */
+const killedMs = 1_000;
 
 /** A stream of a command: as `spawn` names it, or a descriptor of this process. */
 type Stdio = 'inherit' | 'ignore' | 'pipe' | number;
@@ -35,6 +41,8 @@ interface GuardedOptions {
    * this group is stopped.
    */
   readonly keepsTerminal: boolean;
+  /** Called once if the command has ended after `stop`, and these descendants still run. */
+  readonly onLeftBehind?: (pids: readonly number[]) => void;
 }
 
 /** A command that does not outlive this process, however it ends. */
@@ -42,58 +50,125 @@ export interface GuardedCommand {
   readonly child: ChildProcess;
   /** Sends a signal to the command and to all that it has started. Windows has no signals, and ends them at once. */
   readonly kill: (signal: NodeJS.Signals) => void;
+  /**
+   * Like `kill`, and `exitCode` then waits for all descendants. Without this, a command may leave a daemon.
+   * @param graceMs SIGKILL follows after this time (default: never)
+   */
+  readonly stop: (signal: NodeJS.Signals, graceMs?: number) => void;
   /** The exit code, or at least 128 if a signal has ended the command. @throws GrpError CLI_USAGE if it cannot start */
   readonly exitCode: Promise<number>;
 }
 
-export function startGuarded(
-  [command = '', ...args]: readonly string[],
-  { env, stdio, keepsTerminal }: GuardedOptions,
-): GuardedCommand {
-  const detached = isPosix && !keepsTerminal;
-  const options = { env: { ...process.env, ...env }, detached };
-  const watch = isPosix
-    ? spawn('/bin/sh', ['-c', watcher], { detached: true, stdio: ['pipe', 'ignore', 'ignore'] })
-    : undefined;
-  const child = isPosix
-    ? startOnPosix(command, args, { ...options, stdio: [...stdio] })
-    : startOnWindows(command, args, { ...options, stdio: [...stdio] });
-  const target = detached ? -(child.pid ?? 0) : (child.pid ?? 0);
-  const start = child.stdio[3] as Socket | undefined;
+export function startGuarded([command = '', ...args]: readonly string[], options: GuardedOptions): GuardedCommand {
+  const { env, stdio, keepsTerminal } = options;
+  const common = { env: { ...process.env, ...env }, stdio: [...stdio] };
+  if (!isPosix) {
+    const child = startOnWindows(command, args, common);
+    const kill = (): void => endOnWindows(child);
+    const stop = (signal: NodeJS.Signals): void => void (isFromTerminal(signal, options) || kill());
+    return { child, kill, stop, exitCode: exitCodeOfChild(child, command) };
+  }
+
+  const watch = startWatcher();
+  const child = startOnPosix(command, args, { ...common, detached: !keepsTerminal });
+  const { kill, stop, untilEnded } = guard(child, options, watch);
+  const exitCode = exitCodeOfChild(child, command).finally(untilEnded);
+  (child.stdio[3] as Socket | undefined)?.write('go\n');
+  return { child, kill, stop, exitCode };
+}
+
+/** In a terminal, Ctrl-C reaches the command without us. */
+function isFromTerminal(signal: NodeJS.Signals, { keepsTerminal }: GuardedOptions): boolean {
+  return keepsTerminal && signal === 'SIGINT';
+}
+
+function startWatcher(): Socket {
+  const watch = spawn('/bin/sh', ['-c', watcher], { detached: true, stdio: ['pipe', 'ignore', 'ignore'] });
+  watch.unref();
+  return (watch.stdin as Socket).unref().on('error', () => {}); // a signal may end the shell before it reads
+}
+
+function guard(child: ChildProcess, options: GuardedOptions, watch: Socket) {
+  const root = (): number | undefined => ((child.exitCode ?? child.signalCode) === null ? child.pid : undefined);
+  const group = options.keepsTerminal ? undefined : child.pid;
+  const descendants = trackDescendants(root, group, options.env);
+  /** The last signal of `stop`, and the process groups that have got it. */
+  let stopping: { readonly signal: NodeJS.Signals; readonly groups: Set<number | undefined> } | undefined;
+  let killer: NodeJS.Timeout | undefined;
+  let giveUpAt = Infinity;
+
+  /** A negative target is a process group. */
+  const targetsOf = (found: readonly RunningProcess[]): readonly number[] => {
+    const others = found.filter((one) => one.group !== group).map(({ pid }) => pid);
+    return [...new Set([group === undefined ? root() : -group, ...others])].filter((one) => one !== undefined);
+  };
+  const survey = (): readonly RunningProcess[] => {
+    const found = descendants();
+    watch.write(`${targetsOf(found).join(' ')}\n`);
+    return found;
+  };
+  watch.write(`${targetsOf([]).join(' ')}\n`);
+
+  const kill = (signal: NodeJS.Signals): void => {
+    // A program that gives its children other groups, as PostgreSQL does, passes signals on in its own way.
+    const reachesAll = group === undefined || signal === 'SIGKILL';
+    for (const target of targetsOf(reachesAll ? descendants() : [])) sendSignal(target, signal);
+  };
+  const stop = (signal: NodeJS.Signals, graceMs?: number): void => {
+    survey(); // before the signal ends a parent
+    stopping = { signal, groups: new Set([group]) };
+    if (!isFromTerminal(signal, options)) kill(signal);
+    if (signal === 'SIGKILL') giveUpAt = performance.now() + killedMs;
+    if (graceMs !== undefined) killer ??= setTimeout(stop, graceMs, 'SIGKILL');
+  };
+  /** Nobody else passes the signal on to an orphan in another group, such as `timeout 1h worker` in a script. */
+  const signalOrphans = (left: readonly RunningProcess[], { signal, groups }: NonNullable<typeof stopping>): void => {
+    for (const one of left) {
+      if (group === undefined || groups.has(one.group) || left.some(({ pid }) => pid === one.parent)) continue;
+      groups.add(one.group);
+      sendSignal(-one.group, signal);
+    }
+  };
+
+  const untilEnded = async (): Promise<void> => {
+    if (options.keepsTerminal) await pendingSignals();
+    for (let polls = 0; performance.now() < giveUpAt; polls++) {
+      if (stopping === undefined) break;
+      const left = survey();
+      // A process may start another one and end while the list is read, so an empty list is read again.
+      if (left.length === 0 && survey().length === 0) break;
+
+      signalOrphans(left, stopping);
+      if (giveUpAt < Infinity) kill('SIGKILL');
+      if (polls === 1) options.onLeftBehind?.(left.map(({ pid }) => pid));
+      await sleep(pollMs);
+    }
+    clearTimeout(killer);
+    watch.end('\n');
+  };
+  return { kill, stop, untilEnded };
+}
+
+function exitCodeOfChild(child: ChildProcess, command: string): Promise<number> {
   let problem = '';
-  start?.setEncoding('utf8').on('data', (code: string) => (problem += code));
-  // A signal may end the shells before they read.
-  for (const stream of [start, watch?.stdin]) stream?.on('error', () => {});
-  if (child.pid === undefined) watch?.stdin?.end();
-  else watch?.stdin?.write(`${target}\n`);
-  start?.write('go\n');
-  const exitCode = new Promise<number>((resolve, reject) => {
+  const gateSocket = child.stdio[3] as Socket | undefined;
+  gateSocket?.setEncoding('utf8').on('data', (code: string) => (problem += code));
+  gateSocket?.on('error', () => {}); // a signal may end the shell before it reads
+
+  return new Promise<number>((resolve, reject) => {
     const cannotStart = (cause: { readonly code?: string; readonly message?: string }): void => {
       const what = `${JSON.stringify(command)} cannot be started: ${cause.code ?? cause.message}.`;
       reject(cliError('CLI_USAGE', { context: { what }, cause }));
     };
-    child.once('error', cannotStart);
     const settle = (code: number | null, signal: NodeJS.Signals | null): void => {
       if (problem !== '') cannotStart({ code: problem.trim() });
       else resolve(code ?? exitCodeOfSignal(signal ?? 'SIGKILL'));
     };
-    child.once('exit', (code, signal) => {
-      watch?.stdin?.end('end\n');
-      // Something that it has left in the background may keep the output open.
-      setTimeout(() => settle(code, signal), outputMs).unref();
-    });
+    child.once('error', cannotStart);
+    // Something that it has left in the background may keep the output open.
+    child.once('exit', (code, signal) => setTimeout(settle, outputMs, code, signal).unref());
     child.once('close', settle); // now all of its output is there
   });
-  watch?.unref();
-  (watch?.stdin as Socket | undefined)?.unref();
-  return {
-    child,
-    kill(signal) {
-      if (!isPosix) return endOnWindows(child);
-      for (const pid of detached ? [target] : withDescendants(target)) sendSignal(pid, signal);
-    },
-    exitCode,
-  };
 }
 
 /** A shell may drop a variable such as `spring.profiles.active`, and it sets some others itself. */
@@ -167,26 +242,10 @@ function endOnWindows(child: ChildProcess): void {
 }
 
 function sendSignal(pid: number, signal: NodeJS.Signals): void {
-  if (pid === 0) return; // this would be our own group
+  if (Math.abs(pid) <= 1) return; // 0 would be our own group, and -1 every process
   try {
     process.kill(pid, signal);
   } catch {
     // It has already ended.
   }
-}
-
-/** A process and all that it has started, itself last. */
-function withDescendants(pid: number): readonly number[] {
-  if (pid === 0) return [pid];
-  let pairs: readonly (readonly number[])[] = [];
-  try {
-    const list = execFileSync('ps', ['-A', '-o', 'pid=,ppid='], { encoding: 'utf8' });
-    pairs = list.split('\n').map((line) => line.trim().split(/\s+/).map(Number));
-  } catch {
-    // Without `ps`, only the process itself is known.
-  }
-  const found = [pid];
-  // The list grows while it is read.
-  for (const parent of found) for (const [id = 0, from] of pairs) if (from === parent) found.push(id);
-  return found.toReversed();
 }

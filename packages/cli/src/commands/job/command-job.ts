@@ -97,22 +97,19 @@ export async function runJobCommand(
     GRP_JOB_ATTEMPT: String(run.attempt),
   };
   const stdio = [stdin, stdout.descriptor, (stderr ?? stdout).descriptor] as const;
-  const { child, kill, exitCode } = startGuarded(command, { env, keepsTerminal: false, stdio });
+  const onLeftBehind = (): void => stop('SIGKILL');
+  const { child, stop, exitCode } = startGuarded(command, { env, keepsTerminal: false, stdio, onLeftBehind });
   stdout.started(child.stdout);
   stderr?.started(child.stderr);
-  let timer: NodeJS.Timeout | undefined;
   let stoppedBy: string | undefined;
-  const stop = (): void => {
+  const onAbort = (): void => {
     stoppedBy = (signal.reason as Partial<GrpError> | undefined)?.code ?? 'JOB_STOPPED';
-    kill('SIGTERM');
-    timer = setTimeout(() => kill('SIGKILL'), stoppedBy === 'JOB_LOST' ? lostGraceMs : graceMs);
+    stop('SIGTERM', stoppedBy === 'JOB_LOST' ? lostGraceMs : graceMs);
   };
-  signal.addEventListener('abort', stop, { once: true });
-  if (signal.aborted) stop();
+  signal.addEventListener('abort', onAbort, { once: true });
+  if (signal.aborted) onAbort();
   await exitCode.catch(() => {}); // thrown below, when the streams are closed
-  clearTimeout(timer);
-  signal.removeEventListener('abort', stop);
-  if (stoppedBy !== undefined) kill('SIGKILL'); // what the command has left behind
+  signal.removeEventListener('abort', onAbort);
   const output = (await Promise.all([stdout.finish(signal), stderr?.finish(signal)])).join('');
   const code = await exitCode;
   const end = child.signalCode === null ? `exit code ${code}` : `${child.signalCode} has ended the command`;

@@ -216,27 +216,28 @@ export async function runHeld(
   onStop: () => void = () => {},
 ): Promise<number> {
   const env = { GRP_LOCK_NAME: lock.name, GRP_LOCK_TOKEN: String(lock.token) };
-  const keepsTerminal = process.stdin.isTTY;
-  const { kill, exitCode } = startGuarded(command, { env, keepsTerminal, stdio: ['inherit', 'inherit', 'inherit'] });
-  // In a terminal, Ctrl-C reaches the command without us.
+  const { kill, stop, exitCode } = startGuarded(command, {
+    env,
+    keepsTerminal: process.stdin.isTTY,
+    stdio: ['inherit', 'inherit', 'inherit'],
+    onLeftBehind: (pids) => process.stderr.write(`grp: Waiting for the processes of the command: ${pids.join(' ')}\n`),
+  });
   const forward = (name: NodeJS.Signals): void => {
-    if (stopping.includes(name)) onStop();
-    if (!keepsTerminal || name !== 'SIGINT') kill(name);
+    if (!stopping.includes(name)) return kill(name);
+    onStop();
+    stop(name);
   };
   for (const name of forwarded) process.on(name, forward);
-  let timer: NodeJS.Timeout | undefined;
-  const stop = (): void => {
-    kill('SIGTERM');
-    timer = setTimeout(() => kill('SIGKILL'), ttl * 1_000 * graceShare);
-  };
-  lock.signal.addEventListener('abort', stop, { once: true });
+  const onLost = (): void => stop('SIGTERM', ttl * 1_000 * graceShare);
+  lock.signal.addEventListener('abort', onLost, { once: true });
+  if (lock.signal.aborted) onLost();
+
   try {
     const code = await exitCode;
     lock.check();
     return code;
   } finally {
-    clearTimeout(timer);
-    lock.signal.removeEventListener('abort', stop);
+    lock.signal.removeEventListener('abort', onLost);
     for (const name of forwarded) process.off(name, forward);
   }
 }
@@ -265,8 +266,10 @@ abstract class HoldingCommand extends KvCommand {
         let wasStopped = false;
         const work = async (lock: KvLock): Promise<void> => {
           if (command.length > 0) {
+            signal.throwIfAborted();
+            const running = runHeld(lock, command, ttl, () => (wasStopped = true));
             interruption.disarm(); // from now on the command gets the signals
-            process.exitCode = await runHeld(lock, command, ttl, () => (wasStopped = true));
+            process.exitCode = await running;
             return;
           }
           this.print(`${lock.key} ${lock.token}`);
@@ -546,7 +549,7 @@ export const kvCommands = {
   }),
   'kv:lock': command(HoldingCommand, {
     summary: 'Run a command under a distributed lock: on one host at a time',
-    description: `Waits until no other process holds the lock, then runs COMMAND, and frees the lock when it ends. Exit code and signals of COMMAND pass through. If the lock is lost, because no majority of the servers could be reached in time, COMMAND gets SIGTERM and then SIGKILL before another host can have the lock. If grp itself is killed, COMMAND is stopped, too. COMMAND finds the fencing token in GRP_LOCK_TOKEN. Without COMMAND the lock is held until Ctrl-C.`,
+    description: `Waits until no other process holds the lock, then runs COMMAND, and frees the lock when it ends. Exit code and signals of COMMAND pass through. After SIGINT, SIGTERM or SIGQUIT, the lock is held until all processes of COMMAND have ended. If the lock is lost, because no majority of the servers could be reached in time, they get SIGTERM and then SIGKILL before another host can have the lock. If grp itself is killed, COMMAND is stopped, too. COMMAND finds the fencing token in GRP_LOCK_TOKEN. Without COMMAND the lock is held until Ctrl-C.`,
     examples: {
       'A backup that never runs twice at a time': 'grp kv lock backup -- ./backup.sh',
       'Give up if another host holds the lock': 'grp kv lock deploy --wait 0s -- ./deploy.sh',
