@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // The published command. The compile cache saves about a sixth of the start-up.
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import module from 'node:module';
 
 const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
@@ -13,8 +13,12 @@ const argv = process.argv.slice(2);
 if (argv.length === 1 && argv[0] === '--version') {
   // The text of oclif, without loading it: scripts ask for it, and expect a response at once.
   const { name, version } = JSON.parse(readFileSync(new URL('package.json', root), 'utf8'));
-  console.log(`${name}/${version} ${process.platform}-${process.arch} node-${process.version}`);
-  process.exit(0);
+  try {
+    writeFileSync(1, `${name}/${version} ${process.platform}-${process.arch} node-${process.version}\n`);
+    process.exit(0);
+  } catch {
+    // The command below knows what to do if stdout is closed or full.
+  }
 }
 // Users of a command cannot do anything about its libraries. With --no-deprecation, the property is read-only.
 Reflect.set(process, 'noDeprecation', true);

@@ -1,9 +1,9 @@
 import { fileURLToPath } from 'node:url';
 import { homedir, userInfo } from 'node:os';
-import type { GrpError } from '@grp/core';
+import { exitCodes, type GrpError } from '@grp/core';
 import { beforeSeparator, wordsFirst } from './frame/argv.ts';
 import { guardAgainstHangs } from './frame/hangs.ts';
-import { guardPipes } from './frame/pipes.ts';
+import { guardOutput } from './frame/pipes.ts';
 import { isOn, wantsJson } from './frame/values.ts';
 import { jsonText, tableWidth, visibleText, wrapAdvice } from './frame/output.ts';
 import { exitCodeOf, toGrpError } from './frame/exit.ts';
@@ -23,7 +23,13 @@ export interface CliOptions {
  * as text on stderr, or with `--json` as a document on stdout.
  */
 export async function runCli(given: readonly string[], { root, pjson }: CliOptions): Promise<number> {
-  guardPipes();
+  const endOutput = guardOutput();
+  const code = await runCommand(given, { root, pjson });
+  const hasFailed = endOutput();
+  return hasFailed && code === 0 ? exitCodes.failure : code;
+}
+
+async function runCommand(given: readonly string[], { root, pjson }: CliOptions): Promise<number> {
   describeUser();
   const argv = given[0]?.startsWith('--') ? wordsFirst(given, (await import('./frame/flags.ts')).globalFlags) : given;
   const [noun = '', verb] = argv;

@@ -59,6 +59,8 @@ export abstract class GrpCommand extends Command {
   sections: Readonly<Record<string, Section>> = {};
   /** Handles signals until the end of the command. */
   interruption: Interruption | undefined;
+  /** Where results are printed: on stderr, if the content of a file goes to stdout. */
+  results: NodeJS.WriteStream = process.stdout;
   #json = false;
   #colourless = false;
   #hasSaid = false;
@@ -205,8 +207,9 @@ export abstract class GrpCommand extends Command {
   }
 
   /** Prints data for people on stdout. Nothing with `--json`. */
-  print(text: string): void {
-    if (!this.jsonEnabled()) process.stdout.write(`${text}\n`);
+  print(line: string | Uint8Array): void {
+    if (this.jsonEnabled()) return;
+    this.results.write(typeof line === 'string' ? `${line}\n` : Buffer.concat([line, Buffer.from('\n')]));
   }
 
   /** Prints notes for people on stderr. Nothing with `--json`. */
@@ -216,7 +219,7 @@ export abstract class GrpCommand extends Command {
 
   /** Prints one line of JSON at once, for streams and for commands that continue after their document. */
   emit(value: object): void {
-    process.stdout.write(`${jsonText(value)}\n`);
+    this.results.write(`${jsonText(value)}\n`);
   }
 
   /** Returns the document for `--json`, or prints its text. */
@@ -395,7 +398,7 @@ export abstract class GrpCommand extends Command {
   }
 
   protected override logJson(value: unknown): void {
-    process.stdout.write(`${jsonText(value)}\n`);
+    this.results.write(`${jsonText(value)}\n`);
   }
 }
 

@@ -16,6 +16,11 @@ export function jsonText(value: unknown): string {
   );
 }
 
+/** An entry of a list as one line, without control characters. Only a terminal gets it cut to `lengthMax`. */
+export function entryText(text: string, lengthMax = 10_000, isTerminal = process.stdout.isTTY): string {
+  return sanitizeText(text, { lengthMax: isTerminal ? lengthMax : Infinity });
+}
+
 /** A document that starts with its schema. */
 export function document<Body extends object>(
   schema: `grp.${string}.${string}/${number}`,
@@ -59,7 +64,7 @@ export function table<Row>(
   { colours, width }: TableOptions,
 ): string {
   const all = columns.map((column): FittedColumn<Row> => {
-    const cells = rows.map((row) => sanitizeText(column.text(row), { lengthMax: 1_100 }));
+    const cells = rows.map((row) => entryText(column.text(row), 1_100, width !== undefined));
     const titled = (widths: readonly number[]): number => Math.max(textWidth(column.title), usualWidth(widths));
     const whole = cells.map(textWidth);
     const natural = width === undefined ? titled(whole) : Math.max(textWidth(column.title), widest(whole));
@@ -353,7 +358,7 @@ export function eventText(event: Readonly<Record<string, unknown>>, colours: Col
 }
 
 function safe(value: unknown): string {
-  return sanitizeText(typeof value === 'string' ? value : (JSON.stringify(value) ?? ''), { lengthMax: 1_024 });
+  return entryText(typeof value === 'string' ? value : (JSON.stringify(value) ?? ''), 1_024);
 }
 
 /** Shows control and invisible characters by their code. If they were dropped, an error could name another file. */

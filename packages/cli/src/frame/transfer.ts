@@ -11,11 +11,19 @@ import { type Progress, openProgress } from './output.ts';
 import { setOnlyPrinting } from './pipes.ts';
 import type { GrpCommand } from './base.ts';
 
-/** Writes bytes to stdout. Resolves when the system has them. If the reader has ended, the process ends. */
+/** Writes bytes to stdout. Resolves when the system has them. If it takes no more, the process ends. */
 export async function writeToStdout(bytes: Uint8Array): Promise<void> {
   setOnlyPrinting(true);
   if (!process.stdout.write(bytes)) await once(process.stdout, 'drain');
   else if (process.stdout.writableLength > 0) await new Promise((resolve) => process.stdout.write('', resolve));
+}
+
+/** A result that is printed on stdout would become a part of a file with such a name. */
+const stdoutNames: readonly string[] = ['/dev/stdout', '/dev/fd/1', '/proc/self/fd/1'];
+
+function stdoutTarget(path: string): Target {
+  const nothing = async (): Promise<void> => {};
+  return { path, write: writeToStdout, finish: nothing, discard: nothing, discardNow() {} };
 }
 
 /** The target of a get. */
@@ -45,6 +53,7 @@ export async function openTarget(
   name: string,
   { isPrivate = false, isNameGiven = true, isNew = false } = {},
 ): Promise<Target> {
+  if (stdoutNames.includes(given) && !isPrivate) return stdoutTarget(given);
   const isFolder = given.endsWith('/') || (await stat(given).catch(() => undefined))?.isDirectory() === true;
   const path = isFolder ? resolvePlace(given, name) : resolve(given);
   try {
@@ -162,13 +171,9 @@ async function copyInto({ path, file, draft }: Replacement): Promise<void> {
 }
 
 async function deviceTarget(path: string): Promise<Target> {
-  try {
-    const handle = await open(path, 'w');
-    const close = () => handle.close().catch(() => {});
-    return { path, write: (bytes) => writeAll(handle, bytes, path), finish: close, discard: close, discardNow() {} };
-  } catch (cause) {
-    throw unwritable(path, cause);
-  }
+  const handle = await open(path, 'w');
+  const close = () => handle.close().catch(() => {});
+  return { path, write: (bytes) => writeAll(handle, bytes, path), finish: close, discard: close, discardNow() {} };
 }
 
 async function writeAll(handle: FileHandle, bytes: Uint8Array, path: string): Promise<void> {
@@ -193,8 +198,7 @@ function unwritable(file: string, cause: unknown, hint?: string): Error {
  * stdout.
  */
 export async function openBackupTarget(path: string): Promise<Target> {
-  const nothing = async (): Promise<void> => {};
-  if (path === '-') return { path, write: writeToStdout, finish: nothing, discard: nothing, discardNow() {} };
+  if (path === '-') return stdoutTarget(path);
   // A backup contains hashes of passwords, and private messages.
   return openTarget(path, path, { isPrivate: true });
 }
@@ -312,7 +316,9 @@ export async function transfer<Result>(
     const result = await run({ signal: interruption.signal, progress, write });
     target ??= await open?.(); // for an empty file
     await target?.finish();
-    return { result, path: target?.path ?? '' };
+    const path = target?.path ?? '';
+    if (stdoutNames.includes(path)) command.results = process.stderr;
+    return { result, path };
   } catch (cause) {
     await target?.discard();
     if (!interruption.signal.aborted) throw cause;

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Column, timeText } from '@grp/node/api';
-import { shellWord, defined, parseRecord, sanitizeText } from '@grp/core';
+import { shellWord, defined, parseRecord } from '@grp/core';
 import {
   bringDown,
   clusterDocument,
@@ -18,7 +18,15 @@ import {
   type ClusterDocument,
   type ObservedNode,
 } from './control.ts';
-import { type TableOptions, table, statusText, openProgress, type Progress, document } from '../../frame/output.ts';
+import {
+  entryText,
+  type TableOptions,
+  table,
+  statusText,
+  openProgress,
+  type Progress,
+  document,
+} from '../../frame/output.ts';
 import { cliError, invocation, unreadable } from '../../frame/errors.ts';
 import { command, dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { isAlive, nodeFiles, requireState, lookUp, requireNode } from './state.ts';
@@ -358,7 +366,7 @@ With --watch, the table is updated. Without a terminal or with --json, each chan
       const { lines, end } = await lastLines(file, flags.lines ?? 100);
       const write = (line: string): void => {
         const entry = parseRecord(line);
-        if (!this.jsonEnabled()) this.print(sanitizeText(line, { lengthMax: 10_000 }));
+        if (!this.jsonEnabled()) this.print(entryText(line));
         else this.emit(document('grp.cluster.log/1', entry === undefined ? { id, line } : { id, entry }));
       };
       const interruption = flags.follow ? this.armSignals() : undefined;

@@ -3,7 +3,7 @@ import { type ViewDocument, gmsApi, timeText } from '@grp/node/api';
 import { NodeClient } from '../../client/http-client.ts';
 import { killNode } from '../cluster/control.ts';
 import { requireNode, requireState } from '../cluster/state.ts';
-import { type Colours, document } from '../../frame/output.ts';
+import { entryText, type Colours, document } from '../../frame/output.ts';
 import { command, dirOf, GrpCommand } from '../../frame/base.ts';
 import { duration, whole, argument, toggle } from '../../frame/flags.ts';
 import { GmsWorkers } from './wall/command.ts';
@@ -27,9 +27,7 @@ function viewText(document: ViewDocument, colours: Colours): string {
 function messageText(event: Readonly<Record<string, unknown>>, colours: Colours): string {
   const { sequence, view, sender, payload, payloadBase64 } = event;
   const content =
-    typeof payload === 'string'
-      ? sanitizeText(payload, { lengthMax: 4_096 })
-      : colours.dim(`base64:${String(payloadBase64)}`);
+    typeof payload === 'string' ? entryText(payload, 4_096) : colours.dim(`base64:${String(payloadBase64)}`);
   return `${String(sequence).padStart(8)}  ${colours.dim(`v${String(view)}`)}  ${sanitizeText(String(sender))}  ${content}`;
 }
 

@@ -6,8 +6,8 @@ import { CommandFailure, jobFlags, jobOptions, runJobCommand } from './command-j
 import { OwnStreams } from './command-streams.ts';
 import { Hook, hookProblem } from './hook.ts';
 import { argument, duration, toggle } from '../../frame/flags.ts';
-import { KvCommand, kvFlags, shownText } from '../kv/index.ts';
-import { document, localTime, table } from '../../frame/output.ts';
+import { KvCommand, kvFlags } from '../kv/index.ts';
+import { entryText, document, localTime, table } from '../../frame/output.ts';
 
 const timeOf = (at: number | undefined): string => (at === undefined ? '' : localTime(at));
 
@@ -34,7 +34,7 @@ function resultText({ run, isRunning, isOverdue, problem }: JobStatus): string {
 
 /** Why a job does not run; undefined: its runs tell. */
 function problemText({ name, isRunning, isOverdue, problem, next }: JobStatus): string | undefined {
-  if (problem !== undefined) return `${name} fails: ${shownText(problem)}.`;
+  if (problem !== undefined) return `${name} fails: ${entryText(problem)}.`;
   if (isOverdue !== true) return undefined;
   const why = isRunning ? 'the run before it has not ended' : 'no host has begun it';
   return `${name} was due at ${timeOf(next)}, but ${why}.`;
@@ -206,7 +206,7 @@ If this host loses the run, COMMAND and all that it has started get SIGTERM and 
         );
         const { output = '', error = '' } = runs.find(({ result }) => result !== undefined) ?? {};
         const outputLines = [output.trimEnd(), error].filter((text) => text !== '').flatMap((text) => text.split('\n'));
-        return outputLines.length === 0 ? lines : [lines, '', ...outputLines.map(shownText)].join('\n');
+        return outputLines.length === 0 ? lines : [lines, '', ...outputLines.map(entryText)].join('\n');
       });
     },
   }),

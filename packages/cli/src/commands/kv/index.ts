@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { buffer } from 'node:stream/consumers';
 import { hostname } from 'node:os';
-import { GrpError, isRecord, sanitizeText, type Millis } from '@grp/core';
+import { GrpError, isRecord, type Millis } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import type { KvTransaction, Kv, KvEntry, KvLock } from '@grp/kv';
 import { cliError, errorFromResponse, valueError } from '../../frame/errors.ts';
@@ -25,7 +25,7 @@ import { isPlainFile, openTokenFile } from '../../frame/input.ts';
 import { parseWhole } from '../../frame/values.ts';
 import { waitFor } from '../../frame/wait.ts';
 import { startGuarded } from '../../frame/guarded-command.ts';
-import { localTime, document } from '../../frame/output.ts';
+import { entryText, localTime, document } from '../../frame/output.ts';
 import { outputClosed } from '../../frame/pipes.ts';
 
 /** The id of a lease as the commands print it. @throws GrpError CLI_VALUE */
@@ -168,7 +168,7 @@ async function explainFailure(
   const failures = asked.flatMap((one) => (one.status === 'rejected' ? [one.reason as GrpError] : []));
   const [problem] = asked.flatMap((one) => (one.status === 'fulfilled' && one.value.notReady) || []);
   if (problem !== undefined)
-    return (await import('@grp/kv')).kvError('KV_UNAVAILABLE', { context: { problem: shownText(problem) } });
+    return (await import('@grp/kv')).kvError('KV_UNAVAILABLE', { context: { problem: entryText(problem) } });
   if (failures.length < urls.length) return undefined;
   // A node that runs says more than one that is down.
   const failure =
@@ -191,11 +191,6 @@ function entryFields({ key, value, bytes, revision, createdRevision, version, le
     version,
     lease: lease === 0n ? null : lease.toString(16),
   };
-}
-
-/** For a terminal: one line, without control characters. */
-export function shownText(text: string): string {
-  return sanitizeText(text, { lengthMax: 10_000 });
 }
 
 /** A lock counts as lost a tenth of its time before another process can have it. The command has half of that to end by itself. */
@@ -369,7 +364,7 @@ function removeCommand(verb: 'rm' | 'del') {
 export const kvCommands = {
   'kv:get': command(KvCommand, {
     summary: 'Print the value of a key, or all keys with a prefix',
-    description: `The read is linearizable: it sees every write that was acknowledged before the request, on any server. --local reads that server's own replica, which also works without a majority. A key that does not exist is an error (exit code 3).`,
+    description: `Prints the bytes of the value, and a newline. The read is linearizable: it sees every write that was acknowledged before the request, on any server. --local reads that server's own replica, which also works without a majority. A key that does not exist is an error (exit code 3).`,
     examples: { 'One value': 'grp kv get colour', 'All keys with a prefix, one per line': 'grp kv get host/ --prefix' },
     args: { key: argument('the key') },
     flags: {
@@ -388,9 +383,9 @@ export const kvCommands = {
         const key = JSON.stringify(args.key);
         throw kvError('KV_KEY_NOT_FOUND', { context: { key }, hint: 'See all keys with: grp kv ls' });
       }
-      const lines = entries.map(({ key, value }) => (prefix ? `${shownText(key)} ${shownText(value)}` : value));
-      const text = (): string => (prefix && entries.length === 0 ? 'There are no such keys.' : lines.join('\n'));
-      return this.show(document('grp.kv.get/1', { entries: entries.map(entryFields) }), text);
+      if (first === undefined) this.say('There are no such keys.');
+      for (const { key, value, bytes } of entries) this.print(prefix ? `${entryText(key)} ${entryText(value)}` : bytes);
+      return document('grp.kv.get/1', { entries: entries.map(entryFields) });
     },
   }),
   'kv:put': command(KvCommand, {
@@ -417,7 +412,7 @@ export const kvCommands = {
       const entries = await this.withKv(flags, (kv) => kv.list({ prefix }, { local, revision, limit, keysOnly: true }));
       const keys = entries.map(({ key }) => key);
       if (keys.length === 0) this.say('There are no such keys.');
-      for (const key of keys) this.print(shownText(key));
+      for (const key of keys) this.print(entryText(key));
       return document('grp.kv.ls/1', { keys });
     },
   }),
@@ -463,7 +458,7 @@ export const kvCommands = {
               if (this.jsonEnabled()) this.emit({ schema: 'grp.kv.watch/1', type, ...entry });
               else
                 this.print(
-                  `${type} ${shownText(key)}${change.type === 'put' ? ` ${shownText(change.entry.value)}` : ''}`,
+                  `${type} ${entryText(key)}${change.type === 'put' ? ` ${entryText(change.entry.value)}` : ''}`,
                 );
             }
             left -= changes.length;
@@ -493,7 +488,7 @@ export const kvCommands = {
       if (!succeeded) process.exitCode = 6;
       const fields = results.map(({ entries, deleted }) => ({ entries: entries.map(entryFields), deleted }));
       const found = results.flatMap(({ entries }) =>
-        entries.map(({ key, value }) => `${shownText(key)} ${shownText(value)}`),
+        entries.map(({ key, value }) => `${entryText(key)} ${entryText(value)}`),
       );
       return this.show(document('grp.kv.txn/1', { succeeded, revision, results: fields }), () =>
         [succeeded ? 'all conditions held' : 'a condition did not hold', ...found].join('\n'),
@@ -518,7 +513,9 @@ export const kvCommands = {
         });
       if (what === 'list') {
         const leases = (await this.withKv(flags, (kv) => kv.leases())).map((id) => id.toString(16));
-        return this.show(document('grp.kv.leases/1', { leases }), () => leases.join('\n') || 'There are no leases.');
+        if (leases.length === 0) this.say('There are no leases.');
+        for (const id of leases) this.print(id);
+        return document('grp.kv.leases/1', { leases });
       }
       if (value === undefined)
         throw cliError('CLI_ARGUMENT', {
@@ -591,7 +588,7 @@ export const kvCommands = {
       const leader = await this.withKv(flags, (kv) => kv.election(name).leader());
       const fields = leader === undefined ? null : entryFields(leader);
       return this.show(document('grp.kv.leader/1', { name, leader: fields }), () =>
-        leader === undefined ? 'Nobody leads.' : shownText(leader.value),
+        leader === undefined ? 'Nobody leads.' : entryText(leader.value),
       );
     },
   }),
