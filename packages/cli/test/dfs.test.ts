@@ -7,6 +7,7 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  realpathSync,
   rmSync,
   statSync,
   symlinkSync,
@@ -21,6 +22,7 @@ import { expect, test } from 'vitest';
 import { fetchFile, checkName, filePath, openSource } from '../src/commands/dfs/files.ts';
 import { TransferProgress, openTarget } from '../src/frame/transfer.ts';
 import { parseRange } from '../src/commands/dfs/index.ts';
+import { parseDirectory, parsePath } from '../src/frame/values.ts';
 
 const folder = (): string => mkdtempSync(join(tmpdir(), 'grp-dfs-unit-'));
 
@@ -116,6 +118,31 @@ test('a link, and a link to a file that does not exist yet, lead to the file tha
   expect(readdirSync(at)).toEqual(['file', 'first', 'second']);
   symlinkSync('loop', join(at, 'loop'));
   await expect(openTarget(join(at, 'loop'), 'name')).rejects.toMatchObject({ code: 'DFS_TARGET_UNWRITABLE' });
+});
+
+test('paths follow links before "..", as in the kernel', async () => {
+  const at = realpathSync(folder());
+  mkdirSync(join(at, 'app/releases/5'), { recursive: true });
+  symlinkSync('releases/5', join(at, 'app/current'));
+  symlinkSync('../../config', join(at, 'app/releases/5/config'));
+  for (const path of ['app/current/config', 'app/current/../typed']) {
+    await save(`${at}/${path}`, path);
+    expect(readFileSync(`${at}/${path}`, 'utf8')).toBe(path);
+  }
+  expect([readdirSync(at), readdirSync(join(at, 'app'))]).toEqual([['app'], ['config', 'current', 'releases']]);
+  for (const path of ['../a', 'a..b/', `${at}/app/../a`]) expect(parsePath(path)).toBe(path);
+
+  expect(parseDirectory(`${at}/app/current/../data`)).toBe(join(at, 'app/releases/data'));
+  mkdirSync(join(at, 'app/data/raft'), { recursive: true }); // as release 0.6.0 has written it
+  expect(parseDirectory(`${at}/app/current/../data`)).toBe(join(at, 'app/data'));
+});
+
+test('a backup is private also if the file has a second name', async () => {
+  const at = folder();
+  writeFileSync(join(at, 'one'), 'old', { mode: 0o644 });
+  linkSync(join(at, 'one'), join(at, 'two'));
+  await save(join(at, 'one'), 'a backup', { isPrivate: true });
+  expect(statSync(join(at, 'one')).mode & 0o777).toBe(0o600);
 });
 
 test('a file keeps its second name and its owner', async () => {

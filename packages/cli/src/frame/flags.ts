@@ -2,7 +2,16 @@ import { defined } from '@grp/core';
 import type { Field } from '@grp/node/api';
 import type { Interfaces } from '@oclif/core';
 import { Args, Flags } from './oclif.ts';
-import { envName, parseDuration, parseName, parseShare, parseTags, parseWhole } from './values.ts';
+import {
+  parseDirectory,
+  parsePath,
+  envName,
+  parseDuration,
+  parseName,
+  parseShare,
+  parseTags,
+  parseWhole,
+} from './values.ts';
 
 const global = { helpGroup: 'GLOBAL' } as const;
 
@@ -61,7 +70,8 @@ export function text(description: string, helpValue: string, extra: Extra = {}) 
 
 /** A flag with a path or a text, which is used as typed. */
 export function verbatim(description: string, helpValue: string, extra: Extra = {}) {
-  return Flags.string({ ...extra, description, helpValue });
+  const parse = async (value: string): Promise<string> => (helpValue === 'DIR' ? parseDirectory(value) : value);
+  return Flags.string({ ...extra, description, helpValue, parse });
 }
 
 /** A flag that may be given several times, or once with commas. */
@@ -77,6 +87,11 @@ export function toggle(description: string) {
 /** Arguments are never read from stdin. In a script, this could wait forever or read the input of another command. */
 export function argument(description: string) {
   return Args.string({ description, required: true, ignoreStdin: true });
+}
+
+/** Like `argument`, for a path to which the command adds names. */
+export function pathArgument(description: string) {
+  return Args.string({ description, required: true, ignoreStdin: true, parse: async (path) => parsePath(path) });
 }
 
 /** Like `argument`, but optional. */

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { randomBytes } from 'node:crypto';
 import { constants, createReadStream, createWriteStream, rmSync, type Stats } from 'node:fs';
-import { access, lstat, open, readlink, rm, stat, type FileHandle } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { access, chmod, lstat, open, readlink, realpath, rm, stat, type FileHandle } from 'node:fs/promises';
+import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { GrpError, systemErrorCode, sanitizeText, unlessMissing, problemOf } from '@grp/core';
 import { bytesText, timeText } from '@grp/node/api';
@@ -10,6 +10,7 @@ import { cliError } from './errors.ts';
 import { type Progress, openProgress } from './output.ts';
 import { setOnlyPrinting } from './pipes.ts';
 import type { GrpCommand } from './base.ts';
+import { parsePath } from './values.ts';
 
 /** Writes bytes to stdout. Resolves when the system has them. If it takes no more, the process ends. */
 export async function writeToStdout(bytes: Uint8Array): Promise<void> {
@@ -39,45 +40,59 @@ export interface Target {
   discardNow(): void;
 }
 
+interface TargetOptions {
+  /** Only the owner may read the file, also if others could read the one that it replaces. */
+  readonly isPrivate?: boolean;
+  /** The permissions if no file is replaced, before the umask (default: 666). */
+  readonly newMode?: number;
+  /** False: the name comes from the store. A link with this name is refused, because it may lead out of the directory. */
+  readonly isNameGiven?: boolean;
+  /** Nothing may have this name, also not when the content is complete. */
+  readonly isNew?: boolean;
+}
+
 /**
  * Writes to a temporary file, which replaces the target when it is complete. The target keeps its owner, its permissions
  * and its other names. If it is a link, the file behind the link gets the content. If it is a directory, the file in it gets
  * the last part of `name`, and this must not be a link. Devices and pipes are written directly.
- * @param options isPrivate: only the owner may read the file. isNameGiven: false if the name of the file comes from the store,
- *   so anybody may have chosen it; a link with this name is refused, because it may lead out of the directory. isNew: nothing
- *   may have this name, also not when the content is complete
  * @throws GrpError DFS_TARGET_UNWRITABLE, DFS_TARGET_NAME
  */
-export async function openTarget(
-  given: string,
-  name: string,
-  { isPrivate = false, isNameGiven = true, isNew = false } = {},
-): Promise<Target> {
-  if (stdoutNames.includes(given) && !isPrivate) return stdoutTarget(given);
+export async function openTarget(typed: string, name: string, options: TargetOptions = {}): Promise<Target> {
+  const { isPrivate, isNameGiven = true, isNew } = options;
+  if (stdoutNames.includes(typed) && !isPrivate) return stdoutTarget(typed);
+
+  const given = parsePath(typed);
   const isFolder = given.endsWith('/') || (await stat(given).catch(() => undefined))?.isDirectory() === true;
   const path = isFolder ? resolvePlace(given, name) : resolve(given);
   try {
     if (isNew && (await lstat(path).catch(unlessMissing)) !== undefined) throw taken(path);
     if ((isFolder || !isNameGiven) && (await isLink(path))) throw new Error('it is a link');
-    // Other errors count: for example, the system may refuse to follow links of other users in /tmp.
-    const there = await stat(path).catch(unlessMissing);
-    if (there?.isDirectory() === true) throw Object.assign(new Error(), { code: 'EISDIR' });
-    if (there !== undefined && !there.isFile()) return await deviceTarget(path);
-    if (there !== undefined) await access(path, constants.W_OK);
-    const file = await fileBehind(path);
-    const draft = join(dirname(file), `.grp-${process.pid}-${randomBytes(4).toString('hex')}.part`);
-    const mode = (there?.mode ?? 0o666) & (isPrivate ? 0o600 : 0o777);
-    // Nobody else may read the temporary file if they could perhaps not read the old one.
-    const handle = await open(draft, 'wx', there === undefined ? mode : 0o600);
-    return fileTarget({ path, file, draft, handle, there, mode, isNew });
+    return await openPath(path, options);
   } catch (cause) {
     throw cause instanceof GrpError ? cause : unwritable(path, cause);
   }
 }
 
+async function openPath(path: string, { isPrivate, newMode = 0o666, isNew = false }: TargetOptions): Promise<Target> {
+  // Other errors count: for example, the system may refuse to follow links of other users in /tmp.
+  const there = await stat(path).catch(unlessMissing);
+  if (there?.isDirectory() === true) throw Object.assign(new Error(), { code: 'EISDIR' });
+  if (there !== undefined && !there.isFile()) return deviceTarget(path);
+  if (there !== undefined) await access(path, constants.W_OK);
+
+  const file = await fileBehind(path);
+  const draft = join(dirname(file), `.grp-${process.pid}-${randomBytes(4).toString('hex')}.part`);
+  const mode = (there?.mode ?? newMode) & (isPrivate ? 0o600 : 0o777);
+  // Nobody else may read the temporary file if they could perhaps not read the old one.
+  const handle = await open(draft, 'wx', there === undefined ? mode : 0o600);
+  return fileTarget({ path, file, draft, handle, there, mode, isNew });
+}
+
 /** Follows links, also if the last one leads to a file that does not exist. `stat` has refused endless ones. */
 async function fileBehind(path: string): Promise<string> {
-  return (await isLink(path)) ? fileBehind(resolve(dirname(path), await readlink(path))) : path;
+  if (!(await isLink(path))) return path;
+  const link = await readlink(path);
+  return fileBehind(parsePath(isAbsolute(link) ? link : `${await realpath(dirname(path))}/${link}`));
 }
 
 async function isLink(path: string): Promise<boolean> {
@@ -161,8 +176,10 @@ async function resembleOld({ there, mode, handle }: Replacement): Promise<boolea
 }
 
 /** For files that a new one cannot replace, such as those of another user. */
-async function copyInto({ path, file, draft }: Replacement): Promise<void> {
+async function copyInto({ path, file, draft, there, mode }: Replacement): Promise<void> {
   try {
+    if (there !== undefined && there.uid === process.getuid?.() && (there.mode & 0o777) !== mode)
+      await chmod(file, mode);
     await pipeline(createReadStream(draft), createWriteStream(file, { flush: true }));
     await rm(draft, { force: true });
   } catch (cause) {

@@ -1,4 +1,6 @@
+import { readdirSync, realpathSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
+import { join, normalize, resolve } from 'node:path';
 import type { Interfaces } from '@oclif/core';
 import { formatAddress, parseAddress, tryParseAddress } from '@grp/core';
 import { beforeSeparator } from './argv.ts';
@@ -273,6 +275,37 @@ export function parseGroups(text: string): readonly (readonly string[])[] {
     );
   }
   return groups;
+}
+
+/**
+ * A typed path in a form that is safe for `node:path`, which drops `a/..` as text. The kernel follows links first: with
+ * `current -> releases/5`, `current/..` is `releases`. A path stays as typed if both agree.
+ */
+export function parsePath(path: string): string {
+  const [, above, rest = ''] = /^(.*\/\.\.)(\/.*)?$/s.exec(path) ?? [];
+  if (above === undefined) return path;
+  try {
+    const real = realpathSync.native(above);
+    return real === resolve(above) ? path : join(real, rest);
+  } catch {
+    return path; // its use reports what is missing
+  }
+}
+
+/** Like `parsePath`. Releases up to 0.6.0 dropped `link/..` as text, and a node must still find the data that they wrote. */
+export function parseDirectory(path: string): string {
+  const [meant, earlier] = [parsePath(path), normalize(path)];
+  if (meant === path || !hasEntries(earlier) || realpathSync.native(earlier) === resolve(meant)) return meant;
+  process.stderr.write(`grp: ${path} leads to ${meant}, but ${earlier} has data, and is used instead.\n`);
+  return earlier;
+}
+
+function hasEntries(dir: string): boolean {
+  try {
+    return readdirSync(dir).length > 0;
+  } catch {
+    return false;
+  }
 }
 
 /** The first port of a node with default settings, and the distances of its other ports from it. */

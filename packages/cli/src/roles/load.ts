@@ -9,6 +9,7 @@ import { hooksUrl } from '../entry.ts';
 import { cliError } from '../frame/errors.ts';
 import { packageIn, resolve } from '../role-hooks.ts';
 import { isBuiltInRole } from './names.ts';
+import { parsePath } from '../frame/values.ts';
 
 /** What a module with a role exports by default. */
 type AnyRoleFactory = RoleFactory<Readonly<Record<string, unknown>>>;
@@ -33,7 +34,7 @@ const scriptEnding = /\.[cm]?[jt]s$/;
 export async function loadOwnRoles(values: readonly string[]): Promise<readonly OwnRole[]> {
   const roles: OwnRole[] = [];
   for (const given of values) {
-    const url = isFile(given) ? pathToFileURL(given).href : findPackage(given);
+    const url = isFile(given) ? pathToFileURL(parsePath(given)).href : findPackage(given);
     if (url === undefined && plainWord.test(given)) continue;
     if (url === undefined) throw notFound(given, `no package has this name in ${process.cwd()}`);
     const role = { given, url, factory: await importRole(url, given) };

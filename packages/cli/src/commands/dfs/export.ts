@@ -110,7 +110,7 @@ async function exportFile(
         isCreatingFolder = true;
         await makeFolder(isFolder ? path : dirname(path), { isPlain: true });
         isCreatingFolder = false;
-        if (!isFolder) target = await openTarget(path, name, { isPrivate: true, isNameGiven: false });
+        if (!isFolder) target = await openTarget(path, name, { newMode: 0o600, isNameGiven: false });
       },
       write: async (bytes) => {
         await target?.write(bytes);

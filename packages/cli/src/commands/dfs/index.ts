@@ -8,7 +8,7 @@ import { command, dirOf } from '../../frame/base.ts';
 import { makeFolder } from '../cluster/state.ts';
 import { fetchFile, sendFile, openSource, nameOfPut, type FetchOptions } from './files.ts';
 import { transfer, writeToStdout, openTarget } from '../../frame/transfer.ts';
-import { argument, optionalArgument, text, toggle, verbatim } from '../../frame/flags.ts';
+import { pathArgument, argument, optionalArgument, text, toggle, verbatim } from '../../frame/flags.ts';
 import { parseWhole } from '../../frame/values.ts';
 import { document } from '../../frame/output.ts';
 import { Flags } from '../../frame/oclif.ts';
@@ -56,6 +56,7 @@ Exit code 1: some files could not be read. The command lists them; all others ar
 const DfsExport = command(DfsCommand, {
   summary: 'Save all readable files into a directory, and list the others',
   description: `Saves the newest version of each file. Works without a majority: the names then come from one node, and the latest changes may be missing. Use --node to try several nodes, and keep the best result.
+A replaced file keeps its permissions, and only you can read a new one.
 A name that the file system of DIR cannot hold gets a number in DIR/grp-renamed, and keeps it in later exports.
 Exit code 1: some files are missing.`,
   examples: {
@@ -63,7 +64,7 @@ Exit code 1: some files are missing.`,
     'Only a directory, from another node, as JSON':
       'grp dfs export rescued --prefix reports/ --node http://10.0.0.1:7953 --json',
   },
-  args: { dir: argument('directory to write to; created if it does not exist') },
+  args: { dir: pathArgument('directory to write to; created if it does not exist') },
   flags: { prefix: verbatim('only files whose names start with this', 'PREFIX') },
   async run({ args, flags }) {
     const { dir } = args;
@@ -161,7 +162,7 @@ If the store keeps fewer than N versions, the command saves all of them. It keep
   args: {
     name: argument('name in the store'),
     n: argument(`how many versions: 1 to ${versionsMax}`),
-    folder: argument('directory to write to; created if it does not exist'),
+    folder: pathArgument('directory to write to; created if it does not exist'),
   },
   flags: flagsOf({ local: fileQuery.get.local }),
   async run({ args, flags }) {

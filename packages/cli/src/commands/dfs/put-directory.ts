@@ -8,6 +8,7 @@ import { reworded } from '../../client/failure.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import type { TransferProgress } from '../../frame/transfer.ts';
 import { checkName, unicodeVariants, openSource, sendFile } from './files.ts';
+import { parsePath } from '../../frame/values.ts';
 
 /** How many files are sent at the same time, because small ones mostly wait for the disks. */
 const filesAtOnce = 8;
@@ -134,9 +135,7 @@ async function findFiles({ dir, prefix, clusterDir, signal }: PutOptions, report
     else await visitFolder(path, `${name}/`);
   };
 
-  // Without this, `join` would take `link/..` for the directory that contains the link.
-  const root = dir.split(/[/\\]/).includes('..') ? await realpath(dir) : dir;
-  await visitFolder(root, prefix).catch((cause: unknown) => miss(dir, cause));
+  await visitFolder(parsePath(dir), prefix).catch((cause: unknown) => miss(dir, cause));
   return files;
 }
 

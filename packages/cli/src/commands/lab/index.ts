@@ -5,6 +5,7 @@ import { choice, toggle, verbatim, whole, argument, optionalArgument, text } fro
 import { tableWidth, document, table, wrap } from '../../frame/output.ts';
 import type { LessonRun, Replay, LessonTextOptions } from './lessons.ts';
 import { cliError } from '../../frame/errors.ts';
+import { parsePath } from '../../frame/values.ts';
 
 /** Always the same, because a browser keeps the answers of a student for each port. */
 const labPort = 7940;
@@ -16,7 +17,13 @@ const choiceFlags = {
 };
 
 const someFiles = (description: string) =>
-  Args.string({ description, required: true, multiple: true, ignoreStdin: true });
+  Args.string({
+    description,
+    required: true,
+    multiple: true,
+    ignoreStdin: true,
+    parse: async (path) => parsePath(path),
+  });
 
 /** The flags for the output of a lesson. */
 const lessonFlags = {
