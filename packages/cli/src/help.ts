@@ -236,7 +236,7 @@ export class GrpHelp extends Help {
 
 /** Exit code → what it means; the same for every command. */
 const exitCodeRows: readonly (readonly [code: string, meaning: string])[] = [
-  ['0', 'ok; also if the first SIGINT or SIGTERM ended a long-running command'],
+  ['0', 'ok; also if the first SIGINT or SIGTERM ended a command that runs until it is stopped'],
   [String(exitCodes.failure), 'failure'],
   [String(exitCodes.usage), 'usage: unknown command or flag, or invalid value'],
   [String(exitCodes['not-found']), 'not found: no such node, file, cluster'],

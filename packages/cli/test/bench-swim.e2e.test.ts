@@ -76,7 +76,7 @@ test('interrupted, it prints the figures so far and leaves nothing behind', asyn
   const bench = startBench('--against', 'none', '--json');
   await expect.poll(() => leftovers().length).toBeGreaterThan(4); // it, two that guard, and members
   bench.child.kill('SIGINT');
-  expect(await bench.ended).toBe(0);
+  expect(await bench.ended).toBe(130);
   expect(JSON.parse(bench.stdout())).toMatchObject({ schema: 'grp.bench.swim/1', ok: false, interrupted: true });
   expect(folders()).toEqual([]);
   await expect.poll(leftovers).toEqual([]);

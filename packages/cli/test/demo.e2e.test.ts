@@ -52,7 +52,7 @@ test.runIf(isLong)(
     await demo.line(/^2\. /);
     expect(folders()).toHaveLength(1);
     demo.child.kill('SIGINT');
-    expect(await demo.ended).toBe(0);
+    expect(await demo.ended).toBe(130);
     expect(demo.stderr()).toContain('Interrupted');
     expect(folders()).toEqual([]);
   },

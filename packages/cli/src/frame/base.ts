@@ -362,6 +362,7 @@ export abstract class GrpCommand extends Command {
     } finally {
       clearTimeout(timer);
     }
+    if (flags.count !== undefined) this.interruption?.markUnfinished();
     if (signal.aborted) return;
     throw cliError('CLI_NODE_UNREACHABLE', { context: { url: client.url, reason: 'it has ended the stream' } });
   }

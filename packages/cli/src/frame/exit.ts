@@ -14,6 +14,8 @@ export interface Interruption {
    * removes nothing. `what` describes the result.
    */
   readonly cutShort: (what: string, hint: string) => Error;
+  /** Sets the same exit code if there was a signal, for a command that still prints what it has done so far. */
+  readonly markUnfinished: () => void;
   /** Waits for the first signal. */
   readonly wait: () => Promise<void>;
   /** Stops handling the signals. Idempotent. */
@@ -21,7 +23,7 @@ export interface Interruption {
 }
 
 /**
- * The first SIGINT or SIGTERM aborts `signal`, so that the caller ends gracefully with exit code 0. The second one
+ * The first SIGINT or SIGTERM aborts `signal`, so that the caller ends gracefully. The second one
  * calls `onSecond` and exits at once with 128 + its number. Call this before you print that something is ready, because
  * the reader of that line may send a signal.
  */
@@ -45,6 +47,9 @@ export function armSignals(onSecond: () => void = () => {}): Interruption {
   return {
     signal: controller.signal,
     cutShort: (what, hint) => cliError('CLI_INTERRUPTED', { context: { signal: first, what }, hint }),
+    markUnfinished() {
+      if (controller.signal.aborted) process.exitCode = exitCodeOfSignal(first);
+    },
     wait: async () => {
       if (!controller.signal.aborted) await once(controller.signal, 'abort');
     },

@@ -5,6 +5,7 @@ import { decodeText, TextLines, type TextLine } from '@grp/core';
 import { TokenFile } from '@grp/core/edge';
 import { readWhole } from '@grp/node/api';
 import { cliError, unreadable } from './errors.ts';
+import { pendingSignals } from './exit.ts';
 
 /** The name of piped input in messages. */
 const stdinName = 'standard input';
@@ -32,8 +33,19 @@ function decodeInput(bytes: Buffer | undefined, file: string, bytesMax: number):
   throw cliError('CLI_FILE_UNREADABLE', { context: { file, reason: `it is larger than ${bytesMax} bytes` } });
 }
 
-interface PipedLinesOptions {
+/** Ctrl-C also ends the writer of a pipe. That must not look like the end of the content. @throws if `signal` aborts */
+export async function* wholeInput(input: AsyncIterable<Uint8Array>, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
+  yield* input;
+  if (signal !== undefined) await pendingSignals();
+  signal?.throwIfAborted();
+}
+
+export interface PipedLinesOptions {
   readonly lineBytesMax: number;
+  /** No line is returned after it aborts. */
+  readonly signal?: AbortSignal;
+  /** Gets true when input arrives, and false when the caller has handled all lines of it. */
+  readonly onBacklog?: (hasBacklog: boolean) => void;
   /** True: no line follows this one, so it is returned without a wait. */
   readonly isLast?: (text: string) => boolean;
 }
@@ -46,10 +58,10 @@ interface PipedLinesOptions {
  */
 export async function* pipedLines(
   input: AsyncIterable<Uint8Array>,
-  { lineBytesMax, isLast = () => false }: PipedLinesOptions,
+  { lineBytesMax, signal, onBacklog = () => {}, isLast = () => false }: PipedLinesOptions,
 ): AsyncGenerator<TextLine, void> {
   const reader = new TextLines({ source: stdinName, lineBytesMax });
-  const chunks = input[Symbol.asyncIterator]();
+  const chunks = wholeInput(input, signal);
   let next = readNext(chunks);
   for (let isOver = false; !isOver;) {
     const ready: (readonly TextLine[])[] = [];
@@ -57,6 +69,7 @@ export async function* pipedLines(
     while (!isOver && aheadBytes < aheadBytesMax) {
       const result = await (aheadBytes === 0 ? next : Promise.race([next, sleep(quietMs)]));
       if (result === undefined) break;
+      onBacklog(true);
       isOver = result.done === true;
       ready.push(isOver ? reader.end() : reader.push(result.value as Uint8Array));
       const newest = ready.at(-1)?.at(-1);
@@ -64,7 +77,11 @@ export async function* pipedLines(
       if (isOver || (newest !== undefined && isLast(newest.text))) break;
       aheadBytes += (result.value as Uint8Array).length;
     }
-    for (const lines of ready) yield* lines;
+    for (const line of ready.flat()) {
+      signal?.throwIfAborted();
+      yield line;
+    }
+    onBacklog(false);
   }
 }
 

@@ -112,7 +112,7 @@ All but swim need a clone of the repository, where npm run bench -- NAME has mor
     const node = [process.execPath, '--conditions=@grp/source', '--disable-warning=ExperimentalWarning', file];
     const command = [...node, ...given, ...(isJson && !hasNoTables ? ['--json'] : [])];
     const stdio = ['ignore', isJson ? 'pipe' : 'inherit', 'inherit'] as const;
-    const { signal } = this.armSignals();
+    const { signal, markUnfinished } = this.armSignals();
     const { child, exitCode } = startGuarded(command, { env: {}, keepsTerminal: true, stdio });
     let output = '';
     child.stdout?.setEncoding('utf8').on('data', (part: string) => (output += part));
@@ -121,6 +121,7 @@ All but swim need a clone of the repository, where npm run bench -- NAME has mor
     const code = await exitCode;
     if (code !== 0 && code !== 8) throw cliError('BENCH_FAILED', { context: { code } });
     process.exitCode = code;
+    if (code === 0) markUnfinished();
     return isJson ? { schema: `grp.bench.${name}/1`, ...(JSON.parse(output) as object) } : {};
   },
 });
@@ -128,7 +129,7 @@ All but swim need a clone of the repository, where npm run bench -- NAME has mor
 /** The only benchmark that is part of the installed command. */
 async function benchSwim(grp: GrpCommand, flags: BenchFlags & { readonly against?: string | undefined }) {
   const { runSwimBench, swimBenchText } = await import('./swim-run.ts');
-  const { signal, disarm } = grp.armSignals();
+  const { signal, markUnfinished } = grp.armSignals();
   // A benchmark takes long, so a terminal shows its progress also with --json.
   const isShown = !grp.jsonEnabled() || process.stderr.isTTY;
   const report = await runSwimBench({
@@ -143,7 +144,8 @@ async function benchSwim(grp: GrpCommand, flags: BenchFlags & { readonly against
     onProgress: (line) => {
       if (isShown) process.stderr.write(`${line}\n`);
     },
-  }).finally(disarm);
+  });
+  markUnfinished();
   if (report.promises.some(({ kept }) => !kept)) process.exitCode = 8;
   return grp.show(report, () => swimBenchText(report, grp.terminal));
 }

@@ -1,11 +1,11 @@
 // `grp chat watch`: shows a room, and with `--talk` sends what a person types or a pipe brings.
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ChatClient } from '@grp/chat';
+import type { ChatClient, ChatMessage } from '@grp/chat';
 import { sanitizeText, type GrpError } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import { command } from '../../frame/base.ts';
 import { argument, toggle, whole } from '../../frame/flags.ts';
-import { pipedLines } from '../../frame/input.ts';
+import { pipedLines, type PipedLinesOptions } from '../../frame/input.ts';
 import { openLineEditor, type LineEditor } from '../../frame/line-editor.ts';
 import { outputClosed } from '../../frame/pipes.ts';
 import {
@@ -84,10 +84,10 @@ function shownLine(text: string): string {
 }
 
 /** Sends the lines of a pipe, in order. @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG */
-async function talkPiped(talk: Talk): Promise<void> {
+async function talkPiped(talk: Talk, onBacklog: (hasBacklog: boolean) => void): Promise<void> {
   talk.signal.addEventListener('abort', () => void process.stdin.destroy(), { once: true });
   try {
-    for await (const text of pipedTexts()) await sendLine(talk, text);
+    for await (const text of pipedTexts({ signal: talk.signal, onBacklog })) await sendLine(talk, text);
   } catch (cause) {
     if (!talk.signal.aborted) throw cause;
   }
@@ -165,8 +165,8 @@ async function announceDirect(
 }
 
 /** The lines of a pipe that are messages. @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG */
-export async function* pipedTexts(): AsyncGenerator<string, void> {
-  for await (const { text } of pipedLines(process.stdin, { lineBytesMax })) if (text !== '') yield text;
+export async function* pipedTexts(options?: Partial<PipedLinesOptions>): AsyncGenerator<string, void> {
+  for await (const { text } of pipedLines(process.stdin, { ...options, lineBytesMax })) if (text !== '') yield text;
 }
 
 /** A talk begins with at most so many unread messages. */
@@ -176,15 +176,29 @@ const backlogMax = 1_000;
 async function readingStart(
   client: ChatClient,
   room: string,
+  given: number | undefined,
+  showsUnread: boolean,
 ): Promise<{ readonly after: number; readonly skipped: number }> {
-  const last = await lastSequence(client, room);
-  const read = (await client.lastRead(room)) ?? last;
+  if (given !== undefined) return { after: given, skipped: 0 };
+  const last = (await client.history(room, { limit: 1 })).at(-1)?.sequence ?? 0;
+  const read = (showsUnread ? await client.lastRead(room) : undefined) ?? last;
   const after = Math.max(read, last - backlogMax);
   return { after, skipped: after - read };
 }
 
-async function lastSequence(client: ChatClient, room: string): Promise<number> {
-  return (await client.history(room, { limit: 1 })).at(-1)?.sequence ?? 0;
+async function greet(
+  grp: ChatCommand,
+  client: ChatClient,
+  {
+    name,
+    room,
+    incarnation,
+  }: { readonly name: string; readonly room: string; readonly incarnation: string | undefined },
+): Promise<void> {
+  const leaving = process.stdin.isTTY ? ' /quit or Ctrl-D leaves. /help lists the commands.' : '';
+  grp.say(`You write as ${sanitizeText(name)}.${leaving}`);
+  if (incarnation === undefined && (await isMissingRoom(client, room)))
+    warn(`The room ${sanitizeText(room)} does not exist. If your message creates it, it is public.`);
 }
 
 /** Returns a function for the incarnation of the first room that has this name. It asks until there is one. */
@@ -215,20 +229,14 @@ export const ChatWatch = command(ChatCommand, {
     talk: toggle('send the lines of stdin'),
   },
   async run({ args, flags }) {
-    const { signal } = this.armSignals();
+    const { signal, markUnfinished } = this.armSignals();
     const suggest = (words: string): string => suggestedCommand(words, flags);
     await this.withChat(flags, async (client, name) => {
       const pin = pinRoom(client, args.room);
       const incarnation = flags.talk || process.stdout.isTTY ? await pin() : undefined;
-      const { after, skipped } =
-        flags.talk && process.stdin.isTTY && flags.after === undefined
-          ? await readingStart(client, args.room)
-          : { after: flags.after ?? (await lastSequence(client, args.room)), skipped: 0 };
-
-      const leaving = process.stdin.isTTY ? ' /quit or Ctrl-D leaves. /help lists the commands.' : '';
-      if (flags.talk) this.say(`You write as ${sanitizeText(name)}.${leaving}`);
-      if (flags.talk && incarnation === undefined && (await isMissingRoom(client, args.room)))
-        warn(`The room ${sanitizeText(args.room)} does not exist. If your message creates it, it is public.`);
+      const isTyped = flags.talk && process.stdin.isTTY;
+      const { after, skipped } = await readingStart(client, args.room, flags.after, isTyped);
+      if (flags.talk) await greet(this, client, { name, room: args.room, incarnation });
       if (skipped > 0)
         this.say(`For earlier unread messages: ${suggest(`history ${args.room} --from ${after - skipped + 1}`)}`);
 
@@ -242,27 +250,32 @@ export const ChatWatch = command(ChatCommand, {
       };
       const talk = { client, room: args.room, pin, signal: either, onGone: fail, suggest };
       const screen = process.stdout.isTTY && !this.jsonEnabled() ? process.stdout : process.stderr;
-      const editor = flags.talk && process.stdin.isTTY ? talkTyped(talk, screen, () => over.abort()) : undefined;
+      const editor = isTyped ? talkTyped(talk, screen, () => over.abort()) : undefined;
+      let hasBacklog = editor === undefined && flags.talk && signal.aborted;
       if (editor !== undefined) void announceDirect(talk, editor);
       else if (flags.talk)
-        talkPiped({ ...talk, onRefused: warn })
+        talkPiped({ ...talk, onRefused: warn }, (value) => (hasBacklog = value))
           .then(() => outputClosed)
           .then(() => over.abort(), fail);
 
       const layout = { lines: screen === process.stdout };
+      const show = (message: ChatMessage): void => {
+        if (this.jsonEnabled()) this.emit({ schema: 'grp.chat.message/1', ...messageFields(message) });
+        else (screen === process.stdout ? (editor ?? this) : this).print(messageText(message, this.colours, layout));
+        mark.saw(message.sequence, message.from.toLowerCase() === name.toLowerCase());
+        if (flags.talk && seen === 0) void pin().catch(() => {}); // the next line asks again
+      };
       let seen = 0;
       try {
         for await (const message of client.watch(args.room, { after, incarnation, signal: either })) {
-          if (this.jsonEnabled()) this.emit({ schema: 'grp.chat.message/1', ...messageFields(message) });
-          else (screen === process.stdout ? (editor ?? this) : this).print(messageText(message, this.colours, layout));
-          mark.saw(message.sequence, message.from.toLowerCase() === name.toLowerCase());
-          if (flags.talk && seen === 0) void pin().catch(() => {}); // the next line asks again
+          show(message);
           if (++seen === flags.count) break;
         }
       } finally {
         over.abort();
         editor?.close();
       }
+      if (hasBacklog || seen < (flags.count ?? 0)) markUnfinished();
       await mark.flush();
       if (problem !== undefined) throw problem;
     });

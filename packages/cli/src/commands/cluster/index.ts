@@ -175,6 +175,7 @@ Logs, data and recordings are in --dir. "lab replay" and "lab export" read the r
       progress.close();
       // After an interrupted start, everything has been stopped again.
       if (!interruption.signal.aborted) throw cause;
+      if (flags.detach) throw interruption.cutShort('the cluster has not started', 'Its nodes are stopped.');
     }
   },
 });

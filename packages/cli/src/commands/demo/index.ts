@@ -50,6 +50,7 @@ export const Demo = command(GrpCommand, {
       progress.close();
       if (!interruption.signal.aborted) throw cause;
       this.say('Interrupted. Everything is being stopped.');
+      interruption.markUnfinished();
       return undefined;
     } finally {
       progress.close();

@@ -9,6 +9,7 @@ import { withQuery, type NodeClient } from '../../client/http-client.ts';
 import { cliError, invocation } from '../../frame/errors.ts';
 import { waitFor, type WaitOptions } from '../../frame/wait.ts';
 import { GroupClient } from '../../client/group-client.ts';
+import { wholeInput } from '../../frame/input.ts';
 
 /**
  * Checks a name from the command line.
@@ -62,7 +63,10 @@ interface Source {
   /** The length of a file. Undefined for a pipe, and for a file whose size is not known. */
   readonly bytes: number | undefined;
   /** Reads from the start, and calls `onBytes` for every piece. A pipe can be read only once. */
-  read(onBytes: (bytes: number) => void): { readonly stream: Readable; readonly sha256: () => string };
+  read(
+    onBytes: (bytes: number) => void,
+    signal?: AbortSignal,
+  ): { readonly stream: Readable; readonly sha256: () => string };
   /** Whether it can be read again, to repeat the put at another node. */
   readonly again: boolean;
   close(): Promise<void>;
@@ -93,7 +97,12 @@ export async function openSource(path: string): Promise<Source> {
 }
 
 function pipeSource(pipe: Readable, close: () => Promise<void>): Source {
-  return { bytes: undefined, again: false, close, read: (onBytes) => hashed(pipe, onBytes) };
+  return {
+    bytes: undefined,
+    again: false,
+    close,
+    read: (onBytes, signal) => hashed(wholeInput(pipe, signal), onBytes),
+  };
 }
 
 function fileSource(path: string, handle: FileHandle, bytes: number | undefined): Source {
@@ -185,7 +194,7 @@ export async function sendFile(options: SendOptions): Promise<PutDocument> {
     ...options.headers,
   };
   for (const [index, client] of clients.entries()) {
-    const { stream, sha256 } = source.read((bytes) => options.onBytes?.(bytes));
+    const { stream, sha256 } = source.read((bytes) => options.onBytes?.(bytes), signal);
     stream.once('end', () => options.onSent?.());
     try {
       const put = await client.upload<PutDocument>(path, stream, { headers, ...(signal && { signal }) });

@@ -12,6 +12,7 @@ import { promisify } from 'node:util';
 import { systemClock } from '@grp/core';
 import { settlesWithin } from '@grp/core/edge';
 import { failOutput, isOutputFile } from '../../frame/pipes.ts';
+import { pendingSignals } from '../../frame/exit.ts';
 
 /** Where a command writes. */
 export interface CommandOutput {
@@ -68,6 +69,7 @@ export class OwnStreams {
     if (isFirst && this.#hasRetries && isPosix && (stats.isFIFO() || stats.isSocket())) {
       // Not until `signal` aborts, because the next attempt would take a part of the input for all of it.
       this.#input = (await saveInput()) ?? 0;
+      await pendingSignals();
       signal.throwIfAborted();
     }
     if (isFirst && this.#input === 0) return 0;

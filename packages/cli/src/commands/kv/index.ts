@@ -294,8 +294,6 @@ abstract class HoldingCommand extends KvCommand {
     } catch (cause) {
       if (!signal.aborted) throw cause;
       throw interruption.cutShort('the command did not run', 'The lock was not taken.');
-    } finally {
-      interruption.disarm();
     }
   }
 }
@@ -434,7 +432,7 @@ export const kvCommands = {
       count: whole('stop after this many changes', 1, 1_000_000_000),
     },
     async run({ args, flags }) {
-      const { signal: interrupted, disarm } = this.armSignals();
+      const { signal: interrupted, markUnfinished } = this.armSignals();
       const keys = flags.prefix ? { prefix: args.key } : args.key;
       const over = new AbortController();
       const signal = anySignal([interrupted, over.signal]);
@@ -468,8 +466,8 @@ export const kvCommands = {
       } finally {
         over.abort();
         await checked;
-        disarm();
       }
+      if (flags.count !== undefined && left > 0) markUnfinished();
       if (failure !== undefined) throw failure;
     },
   }),

@@ -1,3 +1,4 @@
+import { fstatSync } from 'node:fs';
 import { GrpError } from '@grp/core';
 import type { JoinOptions, MessengerEvent, OpenedMessenger } from '@grp/messenger';
 import { withReason } from '../../client/failure.ts';
@@ -54,7 +55,7 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
     if (flags.nick === undefined && !isTerminal)
       throw usageError('Your name is missing.', 'Set it, for example: --nick ann');
     const [{ openMessenger }, run] = await Promise.all([import('@grp/messenger'), import('./run.ts')]);
-    const { signal } = this.armSignals();
+    const { signal, cutShort } = this.armSignals();
     const tracker = flags.tracker ?? (await trackerOfNode(this, flags));
     const { key, ...given } = await run.messengerInput({ ...flags, tracker });
     const timeoutMs = flags.timeout ?? 10_000;
@@ -101,7 +102,9 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
       else process.stderr.write(`${run.outputText({ type: 'metrics', ...metrics }, options)}\n`);
       if (unsaidCount > 0) throw cliError('MESSENGER_UNSAID', { context: { count: unsaidCount } });
     } catch (cause) {
-      if (!signal.aborted) throw cause; // the user has interrupted the start
+      if (!signal.aborted) throw cause;
+      // A terminal and /dev/null have no lines that wait.
+      if (!fstatSync(0).isCharacterDevice()) throw cutShort('some lines may not be delivered', 'Send them again.');
     } finally {
       await opened?.close();
       process.stdin.destroy(); // an open pipe would keep this process alive

@@ -257,7 +257,7 @@ interface PlainOptions extends RunOptions {
 
 /**
  * Reads lines until `!q`, the end of the input or the signal, and closes the messenger. Returns how many texts were not
- * sent, or possibly not delivered; 0 after the signal.
+ * sent, or possibly not delivered. Input that the signal has left unread counts as one.
  * @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG
  */
 export async function converse(options: PlainOptions): Promise<number> {
@@ -265,27 +265,29 @@ export async function converse(options: PlainOptions): Promise<number> {
   const conversation = new Conversation({ ...options, progressMs, parse: (line) => parsePipedLine(line, signs) });
   await conversation.begin();
 
-  const aborted = signal.aborted ? Promise.resolve() : once(signal, 'abort');
+  const aborted = once(signal, 'abort');
+  let hasBacklog = false;
   try {
-    await Promise.race([aborted, readLines(options.input, conversation, signs)]);
+    signal.throwIfAborted();
+    await Promise.race([aborted, readLines(options, conversation, (value) => (hasBacklog = value))]);
     if (stay && conversation.quit === undefined) await Promise.race([aborted, outputClosed]);
     if (!signal.aborted) await Promise.race([aborted, conversation.settled(progressMs)]);
   } finally {
     await messenger.close({ ...conversation.quit, drainMs });
   }
-  return signal.aborted ? 0 : conversation.unsaidCount;
+  return conversation.unsaidCount + Number(signal.aborted && hasBacklog);
 }
 
 async function readLines(
-  input: AsyncIterable<Uint8Array>,
+  { input, signs, signal }: PlainOptions,
   conversation: Conversation,
-  signs: CommandSigns,
+  onBacklog: (hasBacklog: boolean) => void,
 ): Promise<void> {
   const isLast = (text: string): boolean => {
     const typed = parsePipedLine(text, signs);
     return typed.type === 'command' && typed.name === 'quit';
   };
-  const lines = pipedLines(input, { lineBytesMax, isLast });
+  const lines = pipedLines(input, { lineBytesMax, isLast, signal, onBacklog });
   for (let line = await lines.next(); line.done !== true; line = await lines.next()) {
     await conversation.line(line.value.text);
     if (conversation.quit !== undefined) return dropRest(lines, conversation);

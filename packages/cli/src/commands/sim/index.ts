@@ -42,13 +42,14 @@ export const simCommands = {
         durationMs: flags.duration ?? 40_000,
         isTraced: flags.trace !== undefined,
       };
-      const { signal } = this.armSignals();
+      const { signal, markUnfinished } = this.armSignals();
       const progress = await openProgress(!this.jsonEnabled() || process.stderr.isTTY);
       try {
         const { result, trace } = await runSimSeeds(plan, signal, (line) => progress.show(line));
         if (flags.trace !== undefined)
           await writeTrace(flags.trace, { ...plan, release: this.config.version }, result, trace);
         progress.close();
+        if (result.interrupted) markUnfinished();
         return await conclude(this, result);
       } finally {
         progress.close();
