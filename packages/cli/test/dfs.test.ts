@@ -19,7 +19,7 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { dfsError } from '@grp/dfs';
 import { expect, test } from 'vitest';
-import { fetchFile, checkName, filePath, openSource } from '../src/commands/dfs/files.ts';
+import { fetchFile, checkName, filePath, getBytes, openSource } from '../src/commands/dfs/files.ts';
 import { TransferProgress, openTarget } from '../src/frame/transfer.ts';
 import { parseRange } from '../src/commands/dfs/index.ts';
 import { parseDirectory, parsePath } from '../src/frame/values.ts';
@@ -235,18 +235,32 @@ test.each([
   expect(readdirSync(at)).toEqual([]);
 });
 
+test('a get continues at the same node as long as bytes arrive', async () => {
+  const content = Buffer.from('abcdefghij');
+  const get = async (readable: number): Promise<string> => {
+    const download = async (_path: string, { headers: { range = '' } }) => {
+      const from = Number(/\d+/.exec(range)?.[0] ?? 0);
+      const headers = { 'content-length': String(10 - from), 'content-range': `bytes ${from}-9/10` };
+      return Object.assign(Readable.from([content.subarray(from, Math.min(from + 3, readable))]), { headers });
+    };
+    return String((await getBytes([{ download } as never], 'a')).content);
+  };
+  expect(await get(10)).toBe('abcdefghij');
+  await expect(get(7)).rejects.toMatchObject({ code: 'DFS_CUT_SHORT', context: { received: 7 } });
+});
+
 test('a get whose target cannot be opened fails, although another node has the content', async () => {
   const headers = { 'content-length': '3', 'grp-version': '7' };
   const client = { download: async () => Object.assign(Readable.from([Buffer.from('one')]), { headers }) };
   const onFound = (): Promise<void> => Promise.reject(new Error('no room for its directory'));
-  const get = { name: 'a', clients: [client, client] as never, onFound, write: async () => {} };
+  const get = { name: 'a', clients: [client, { ...client, url: 'other' }] as never, onFound, write: async () => {} };
   await expect(fetchFile(get)).rejects.toThrow('no room for its directory');
 });
 
 test('a file that is replaced while the nodes fail is not said to be missing', async () => {
   const headers = { 'content-length': '100', 'grp-version': '7', etag: `"${'0'.repeat(64)}"` };
   const failing = { download: async () => Object.assign(Readable.from([Buffer.alloc(60)]), { headers }) };
-  const other = { download: () => Promise.reject(dfsError('DFS_NOT_FOUND')) };
+  const other = { url: 'other', download: () => Promise.reject(dfsError('DFS_NOT_FOUND')) };
   const get = { name: 'a', clients: [failing, other] as never, onFound: () => {}, write: async () => {} };
   await expect(fetchFile(get)).rejects.toMatchObject({ code: 'DFS_CUT_SHORT', context: { received: 60 } });
   await expect(fetchFile({ ...get, version: 7 })).rejects.toMatchObject({ code: 'DFS_NOT_FOUND' });

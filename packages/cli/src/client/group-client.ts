@@ -48,20 +48,68 @@ interface Server {
 const hedgeMs = 1_000;
 const statusMs = 1_000;
 
-/** Asks the nodes in turn, each URL once, and returns the first response. @throws the first error, if all fail */
+/**
+ * Asks the nodes in turn, each URL once, and returns the first response. Unlike `GroupClient`, it has no time limit and
+ * never asks two at once, as transfers need.
+ * @param movesOn whether the next node is asked after this error (default: always)
+ * @throws if all fail: the first refusal of a running node, otherwise the first error
+ */
 export async function firstResponse<Node extends { readonly url: string }, Response>(
   nodes: readonly Node[],
   ask: (node: Node) => Promise<Response>,
+  movesOn: (cause: unknown) => boolean = () => true,
 ): Promise<Response> {
   const failures = new Map<string, unknown>();
   for (const node of nodes) {
     try {
       if (!failures.has(node.url)) return await ask(node);
     } catch (cause) {
+      if (!movesOn(cause)) throw cause;
       failures.set(node.url, cause);
     }
   }
-  throw [...failures.values()][0];
+  const causes = [...failures.values()];
+  throw causes.find((cause) => !isUnreachable(cause)) ?? causes[0];
+}
+
+/** Whether a node has not responded, or has not reached others. */
+export function isUnreachable(cause: unknown): cause is GrpError {
+  return cause instanceof GrpError && cause.kind === 'unreachable';
+}
+
+/** Whether another node may succeed with a repeatable request after this error. */
+export function isNodeLost(cause: unknown): cause is GrpError {
+  if (!(cause instanceof GrpError)) return false;
+  // A node that stops cancels its requests.
+  return mayRetry(cause, { isRepeatable: true, canFailOver: true }) || cause.code === 'DFS_ABORTED';
+}
+
+/** By command that can change or check one node: the flags of which one makes it do so. Empty: it always does. */
+const oneNodeCommands: Readonly<Record<string, readonly string[]>> = {
+  doctor: [],
+  'node:faults': ['loss', 'clear'],
+  'node:status': ['check'],
+  'node:stop': [],
+  'raft:snapshot': [],
+  'swim:join': [],
+  'swim:leave': [],
+  'swim:reset': [],
+  'swim:reset_time': [],
+  'swim:tags': ['set', 'delete'],
+  'tracker:policy': ['access', 'group-key-file', 'allow', 'deny', 'limit', 'moderated', 'secret'],
+};
+
+/**
+ * Such a command means the first node of a list, and never fails over. For example, with `GRP_NODE=A,B` and A down,
+ * `node stop` must not stop B.
+ * @param given its arguments and flags
+ */
+export function isAboutOneNode(id: string, given: Readonly<Record<string, unknown>>): boolean {
+  if (id === 'node:retire' || id === 'node:check-stop') return given['name'] === undefined;
+  // Each tracker has its own channels.
+  if (/^tracker:(?!groups|members|metrics|policy)/.test(id)) return true;
+  const flags = oneNodeCommands[id];
+  return flags !== undefined && (flags.length === 0 || flags.some((flag) => given[flag] !== undefined));
 }
 
 /** The first of these nodes that responds, or the first one if none does. */

@@ -2,7 +2,14 @@ import { sanitizeText, systemErrorCode, type GrpError } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import type { Fields, Given, Route, Terminal } from '@grp/node/api';
 import type { Interfaces, Config } from '@oclif/core';
-import { GroupClient, leadingNode, liveNode, type GroupRequest, type NodeClients } from '../client/group-client.ts';
+import {
+  GroupClient,
+  isAboutOneNode,
+  leadingNode,
+  liveNode,
+  type GroupRequest,
+  type NodeClients,
+} from '../client/group-client.ts';
 import { hasRaft, isAlive, readState, type ClusterNode } from '../commands/cluster/state.ts';
 import { Command } from './oclif.ts';
 import { cliError, noNodeHint } from './errors.ts';
@@ -64,6 +71,7 @@ export abstract class GrpCommand extends Command {
   #json = false;
   #colourless = false;
   #hasSaid = false;
+  #isAboutOneNode = false;
   readonly #warnings = new Set<string>();
   #given = noRoles;
   #typed: readonly string[] | undefined;
@@ -130,6 +138,7 @@ export abstract class GrpCommand extends Command {
     for (const line of sharedValueNotes(id, shared, parsed.flags)) this.#warnOnce(line);
     for (const line of barePortNotes(parsed.flags)) this.#warnOnce(line);
     setOnlyPrinting(onlyPrints(id, parsed.flags));
+    this.#isAboutOneNode = isAboutOneNode(id, { ...parsed.flags, ...parsed.args });
 
     // oclif sorts `argv`, and thereby moves a word that occurs twice.
     const words = parsed.raw.filter(({ type }) => type === 'arg').map(({ input }) => input);
@@ -245,7 +254,10 @@ export abstract class GrpCommand extends Command {
       return client;
     };
     this.#tokenFile = flags['token-file'];
-    this.#asked = await Promise.all(namedNodes(flags.node).map(open));
+    const names = namedNodes(flags.node);
+    const isCut = this.#isAboutOneNode && names.length > 1;
+    if (isCut) this.#warnOnce(`grp: This command is about one node, so it asks only ${names[0]}.`);
+    this.#asked = await Promise.all((isCut ? names.slice(0, 1) : names).map(open));
     this.#levelRises ??= await watchLevels(this.id ?? '', flags, this.#asked);
     return this.#asked as NodeClients;
   }

@@ -10,6 +10,7 @@ import { builtConsole } from './page.ts';
 import { command, GrpCommand } from '../../frame/base.ts';
 import { toggle } from '../../frame/flags.ts';
 import { document } from '../../frame/output.ts';
+import { firstResponse } from '../../client/group-client.ts';
 
 interface RelayOptions {
   /** URLs of the nodes that the user named. */
@@ -30,7 +31,7 @@ const bodyBytesMax = 1_048_576;
  * asked. The headers of the page are forwarded, too, so the node checks the permissions. The relay has no token.
  */
 export async function openRelay({ urls, tls, page, onMoved }: RelayOptions): Promise<LocalServer> {
-  let current = 0;
+  let [current = ''] = urls;
   async function relay(asked: IncomingMessage, reply: ServerResponse): Promise<void> {
     // Another host name or origin means an attack by a web page (DNS rebinding).
     const { host, origin } = asked.headers;
@@ -39,23 +40,23 @@ export async function openRelay({ urls, tls, page, onMoved }: RelayOptions): Pro
     const body = isOwn ? await readWhole(asked, bodyBytesMax) : undefined;
     if (body === undefined) return refuse(reply, isOwn ? 413 : 403, 'The relay accepts only requests of its own page.');
     if (page !== undefined && /^\/(?:$|[?]|assets\/)/.test(asked.url ?? '/')) return page(asked, reply);
-    const first = current;
-    for (let count = 0; count < urls.length; count++) {
-      const index = (first + count) % urls.length;
-      const response = await ask(urls[index] as string, asked, body, tls);
-      if (response === undefined) continue;
-      if (current !== index) {
-        onMoved(urls[current] as string, urls[index] as string);
-        current = index;
-      }
-      reply.writeHead(response.statusCode ?? 502, response.headers);
-      response.pipe(reply);
-      // An event stream ends with its node; the page then opens the next one.
-      response.on('error', () => reply.destroy());
-      reply.on('close', () => response.destroy());
-      return;
-    }
-    refuse(reply, 502, `None of the nodes responds: ${urls.join(', ')}.`);
+
+    const at = urls.indexOf(current);
+    const nodes = [...urls.slice(at), ...urls.slice(0, at)].map((url) => ({ url }));
+    const response = await firstResponse(nodes, async ({ url }) => {
+      const found = await ask(url, asked, body, tls);
+      if (found === undefined) throw new Error('no response');
+      if (current !== url) onMoved(current, url);
+      current = url;
+      return found;
+    }).catch(() => undefined);
+    if (response === undefined) return refuse(reply, 502, `None of the nodes responds: ${urls.join(', ')}.`);
+
+    reply.writeHead(response.statusCode ?? 502, response.headers);
+    response.pipe(reply);
+    // An event stream ends with its node; the page then opens the next one.
+    response.on('error', () => reply.destroy());
+    reply.on('close', () => response.destroy());
   }
 
   const server = await serveHere((asked, reply) => void relay(asked, reply));

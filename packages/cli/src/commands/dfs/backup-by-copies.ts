@@ -11,6 +11,7 @@ import { linesOf } from '@grp/kv';
 import { unreachable } from '../../client/failure.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import { fetchFile, objectHeaders, fetchRepair, type FetchOptions } from './files.ts';
+import { firstResponse, isUnreachable } from '../../client/group-client.ts';
 
 /** A file of this size or less is in memory, so that several can be read at once. */
 const smallBytesMax = 262_144;
@@ -181,24 +182,14 @@ async function copy(
 }
 
 async function* fetchInventory(clients: readonly NodeClient[], signal: AbortSignal): AsyncGenerator<object> {
-  let problem: unknown;
-  for (const client of clients) {
-    let response;
-    try {
-      response = await client.download('/v1/dfs/inventory', { headers: objectHeaders, signal });
-    } catch (cause) {
-      problem = cause;
-      if (cause instanceof GrpError && cause.kind === 'unreachable') continue;
-      throw cause;
-    }
-    // The rest of the list waits while the files are copied, so it has no time limit.
-    response.socket.setTimeout(0);
-    try {
-      for await (const line of linesOf(response)) yield JSON.parse(line) as object;
-    } catch (cause) {
-      throw unreachable(client.url, cause as Error, true);
-    }
-    return;
+  const ask = async (client: NodeClient) =>
+    [client.url, await client.download('/v1/dfs/inventory', { headers: objectHeaders, signal })] as const;
+  const [url, response] = await firstResponse(clients, ask, isUnreachable);
+  // The rest of the list waits while the files are copied, so it has no time limit.
+  response.socket.setTimeout(0);
+  try {
+    for await (const line of linesOf(response)) yield JSON.parse(line) as object;
+  } catch (cause) {
+    throw unreachable(url, cause as Error, true);
   }
-  throw problem;
 }

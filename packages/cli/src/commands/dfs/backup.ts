@@ -4,7 +4,6 @@ import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { freeMemory, GrpError, plural } from '@grp/core';
-import { mayRetry } from '@grp/core/edge';
 import {
   contentOfParts,
   Discarded,
@@ -22,13 +21,7 @@ import type { NodeClient } from '../../client/http-client.ts';
 import type { GrpCommand } from '../../frame/base.ts';
 import { openBackupTarget, transfer } from '../../frame/transfer.ts';
 import { backUpByCopies, type StoreBackupOptions } from './backup-by-copies.ts';
-
-/** Whether another node may succeed after this error. */
-export function isNodeLost(cause: unknown): cause is GrpError {
-  if (!(cause instanceof GrpError)) return false;
-  // A node that stops cancels its requests.
-  return mayRetry(cause, { isRepeatable: true, canFailOver: true }) || cause.code === 'DFS_ABORTED';
-}
+import { firstResponse, isNodeLost } from '../../client/group-client.ts';
 
 const leftover = () => ['no backup was written', 'Earlier backups are unchanged. Run the command again.'] as const;
 
@@ -40,23 +33,21 @@ export async function saveFiles(grp: GrpCommand, clients: readonly NodeClient[],
   const there = await stat(file).catch(() => undefined);
   const isPipe = file === '-' || (there !== undefined && !there.isFile() && !there.isDirectory());
 
-  for (let first = 0; ; first++) {
-    let hasBegun = false;
-    try {
-      const open = () => openBackupTarget(file);
-      const { result, path } = await transfer(grp, { label, open, leftover }, ({ signal, progress, write }) => {
-        const onHead = ({ bytes }: StoreFacts): void => {
-          progress.total = bytes;
-          hasBegun = true;
-        };
-        return backUpStore({ clients: clients.slice(first), signal, write, onHead });
-      });
-      return { ...result, path };
-    } catch (cause) {
-      if (!hasBegun || isPipe || !isNodeLost(cause) || first === clients.length - 1) throw cause;
-      grp.say(`${cause.message} The backup of the files begins again at another node.`);
-    }
-  }
+  let hasBegun = false;
+  const open = () => openBackupTarget(file);
+  const save = (first: NodeClient) => {
+    if (hasBegun) grp.say('A node has failed. The backup of the files begins again at another node.');
+    hasBegun = false;
+    return transfer(grp, { label, open, leftover }, ({ signal, progress, write }) => {
+      const onHead = ({ bytes }: StoreFacts): void => {
+        progress.total = bytes;
+        hasBegun = true;
+      };
+      return backUpStore({ clients: clients.slice(clients.indexOf(first)), signal, write, onHead });
+    });
+  };
+  const { result, path } = await firstResponse(clients, save, (cause) => hasBegun && !isPipe && isNodeLost(cause));
+  return { ...result, path };
 }
 
 /**
@@ -65,24 +56,18 @@ export async function saveFiles(grp: GrpCommand, clients: readonly NodeClient[],
  */
 export async function backUpStore(options: StoreBackupOptions) {
   const { clients, signal } = options;
-  let problem: unknown;
-  let isOlder = false;
-  for (const client of clients) {
-    const response = await client.download('/v1/dfs/backup', { signal }).catch((cause: unknown) => {
-      const { code } = cause as Partial<GrpError>;
-      if (code === 'NODE_ROUTE_UNKNOWN' || code === 'DFS_REQUEST_INVALID') isOlder = true;
-      else if (isNodeLost(cause)) problem = cause;
-      else throw cause;
-    });
-    if (response === undefined) continue;
-    return {
-      ...(await copyInstant(received(client, response), options)),
-      replaced: 0,
-      isInstant: true,
-      notes: [] as string[],
-    };
-  }
-  if (!isOlder) throw problem;
+  let hasOlder = false;
+  const movesOn = (cause: unknown): boolean => {
+    const isOlder = cause instanceof GrpError && ['NODE_ROUTE_UNKNOWN', 'DFS_REQUEST_INVALID'].includes(cause.code);
+    hasOlder ||= isOlder;
+    return isOlder || isNodeLost(cause);
+  };
+  const ask = async (client: NodeClient) => received(client, await client.download('/v1/dfs/backup', { signal }));
+  const body = await firstResponse(clients, ask, movesOn).catch((cause: unknown) => {
+    if (!hasOlder || !movesOn(cause)) throw cause;
+  });
+  if (body !== undefined)
+    return { ...(await copyInstant(body, options)), replaced: 0, isInstant: true, notes: [] as string[] };
 
   const report = await backUpByCopies(options);
   const isInstant = report.replaced === 0;

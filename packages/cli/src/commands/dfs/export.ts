@@ -6,7 +6,8 @@ import type { NodeClient } from '../../client/http-client.ts';
 import { openTarget, type Target } from '../../frame/transfer.ts';
 import { makeFolder } from '../cluster/state.ts';
 import { exportPlaces } from './export-places.ts';
-import { fetchFile, type Found } from './files.ts';
+import { fetchFile, mayReadElsewhere, unicodeVariants, type Found } from './files.ts';
+import { firstResponse } from '../../client/group-client.ts';
 
 /** How many files are written at the same time, because small ones mostly wait for the disk. */
 const filesAtOnce = 8;
@@ -28,19 +29,20 @@ interface ExportOptions {
 
 /** Writes the newest version of every file that can still be read. Others are listed in the result. */
 export async function exportFiles(options: ExportOptions) {
-  const { clients, prefix, dir, signal } = options;
+  const { prefix, dir, signal } = options;
+  const clients = [...options.clients];
   await makeFolder(dir, { isPlain: true });
-  const { client, local } = await findSource(clients, prefix);
+  const local = await lacksMajority(clients, prefix);
   const done = { files: 0, bytes: 0 };
   const missing: { name: string; version: number; bytes: number; problem: string }[] = [];
   const places = exportPlaces(dir);
-  const files = listed(client, prefix, local);
+  const files = listed(clients, prefix, local);
   const work = async (): Promise<void> => {
     for await (const file of files) {
       signal.throwIfAborted();
       const { name, version, bytes } = file;
       const written = await exportFile(
-        options,
+        { ...options, clients: [...clients] },
         file,
         places.pathOf(name, bytes === 0),
         local || file.replicas.length === 0,
@@ -59,32 +61,37 @@ export async function exportFiles(options: ExportOptions) {
   return { ...done, missing: missing.toSorted((a, b) => (a.name < b.name ? -1 : 1)), renamed: places.renamed, local };
 }
 
-/** The first node that can read from the store. Without a majority, the first that responds from its own replica. */
-async function findSource(clients: readonly NodeClient[], prefix: string) {
-  let problem: unknown;
-  for (const local of [false, true])
-    for (const client of clients) {
-      try {
-        await client.ask(dfsApi.ls, { prefix, limit: 1, local: local || undefined });
-        return { client, local };
-      } catch (cause) {
-        problem = cause;
-        const mayWork = cause instanceof GrpError && (cause.kind === 'no-quorum' || cause.kind === 'unreachable');
-        if (!mayWork) throw cause;
-      }
-    }
-  throw problem;
+/** The node that responds moves to the front of `clients`, so that a silent one delays the export only once. */
+function listPage(clients: NodeClient[], query: { prefix: string; limit: number; after?: string; local?: boolean }) {
+  const ask = async (client: NodeClient): Promise<ListDocument> => {
+    const page = await client.ask(dfsApi.ls, query);
+    clients.unshift(...clients.splice(clients.indexOf(client), 1));
+    return page;
+  };
+  return firstResponse(clients, ask, mayReadElsewhere);
+}
+
+async function lacksMajority(clients: NodeClient[], prefix: string): Promise<boolean> {
+  try {
+    await listPage(clients, { prefix, limit: 1 });
+    return false;
+  } catch (cause) {
+    if (!mayReadElsewhere(cause)) throw cause;
+    return true;
+  }
 }
 
 type ListedFile = ListDocument['files'][number];
 
-/** All workers share this generator, and each one takes the next file. */
-async function* listed(client: NodeClient, prefix: string, local: boolean): AsyncGenerator<ListedFile> {
-  for (let after: string | undefined; ;) {
-    const page = await client.ask(dfsApi.ls, { prefix, after, limit: pageFiles, local: local || undefined });
-    yield* page.files;
-    if (page.next === undefined) return;
-    after = page.next;
+/** All workers share this generator. As in `dfs ls`, another form of the accents counts if the typed one has no files. */
+async function* listed(clients: NodeClient[], typed: string, local: boolean): AsyncGenerator<ListedFile> {
+  for (const prefix of [typed, ...unicodeVariants(typed)]) {
+    const query = { prefix, limit: pageFiles, ...(local && { local }) };
+    let page = await listPage(clients, query);
+    if (page.files.length === 0 && page.next === undefined) continue;
+
+    for (; page.next !== undefined; page = await listPage(clients, { ...query, after: page.next })) yield* page.files;
+    return yield* page.files;
   }
 }
 

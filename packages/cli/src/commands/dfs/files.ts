@@ -1,6 +1,6 @@
 import { stat, open, type FileHandle } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
-import { createHash, randomUUID } from 'node:crypto';
+import { createHash, randomUUID, type Hash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import type { IncomingMessage } from 'node:http';
 import { freeMemory, shellWord, systemErrorCode, GrpError, problemOf } from '@grp/core';
@@ -8,8 +8,9 @@ import { type PutDocument, dfsApi, type RepairDocument, type StatDocument } from
 import { withQuery, type NodeClient } from '../../client/http-client.ts';
 import { cliError, invocation } from '../../frame/errors.ts';
 import { waitFor, type WaitOptions } from '../../frame/wait.ts';
-import { GroupClient } from '../../client/group-client.ts';
+import { firstResponse, isUnreachable, GroupClient } from '../../client/group-client.ts';
 import { wholeInput } from '../../frame/input.ts';
+import { reworded, unreachable } from '../../client/failure.ts';
 
 /**
  * Checks a name from the command line.
@@ -162,7 +163,7 @@ async function* filePieces(path: string, handle: FileHandle, bytes: number): Asy
 }
 
 interface SendOptions {
-  /** The nodes. If one cannot be reached, the next one is asked, if the source can be read again. */
+  /** The nodes. If one cannot be reached, the next one is asked, unless a part of a pipe is used up. */
   readonly clients: readonly NodeClient[];
   readonly name: string;
   readonly source: Source;
@@ -193,21 +194,47 @@ export async function sendFile(options: SendOptions): Promise<PutDocument> {
     ...(source.bytes !== undefined && { 'content-length': String(source.bytes) }),
     ...options.headers,
   };
-  for (const [index, client] of clients.entries()) {
-    const { stream, sha256 } = source.read((bytes) => options.onBytes?.(bytes), signal);
+  let isUsedUp = false;
+
+  const sendTo = async (client: NodeClient): Promise<PutDocument> => {
+    if (client !== clients[0]) options.onRestart?.();
+    // A pipe can be read only once, so it waits for a node that responds.
+    if (!source.again && client !== clients.at(-1)) await client.get('/livez', signal).catch(ifUnreachable);
+    isUsedUp = !source.again;
+
+    let readAt = performance.now();
+    const { stream, sha256 } = source.read((bytes) => {
+      readAt = performance.now();
+      options.onBytes?.(bytes);
+    }, signal);
     stream.once('end', () => options.onSent?.());
-    try {
-      const put = await client.upload<PutDocument>(path, stream, { headers, ...(signal && { signal }) });
-      const expected = sha256();
-      if (put.sha256 !== expected) throw cliError('DFS_ALTERED', { context: { found: put.sha256, expected } });
-      return put;
-    } catch (cause) {
-      const isLast = index === clients.length - 1 || !source.again || signal?.aborted === true;
-      if (isLast || !(cause instanceof GrpError) || cause.kind !== 'unreachable') throw cause;
-      options.onRestart?.();
-    }
-  }
-  throw new Error('there is a node to ask');
+    const put = await client
+      .upload<PutDocument>(path, stream, { headers, ...(signal && { signal }) })
+      .catch((cause: unknown) => {
+        const awaitsInput = !source.again && !stream.readableEnded && stream.readableLength === 0;
+        throw awaitsInput ? withPause(cause, performance.now() - readAt) : cause;
+      });
+
+    const expected = sha256();
+    if (put.sha256 !== expected) throw cliError('DFS_ALTERED', { context: { found: put.sha256, expected } });
+    return put;
+  };
+  return firstResponse(clients, sendTo, (cause) => !isUsedUp && signal?.aborted !== true && isUnreachable(cause));
+}
+
+/** A refusal shows that the node runs. */
+function ifUnreachable(cause: unknown): void {
+  if (isUnreachable(cause)) throw cause;
+}
+
+/** A node ends an upload whose input pauses. That looks like a failure of the node, unless it refuses connections. */
+function withPause(cause: unknown, pausedMs: number): unknown {
+  if (!isUnreachable(cause) || pausedMs < 1_000 || systemErrorCode(cause.cause) === 'ECONNREFUSED') return cause;
+  if (cause.context['isConnected'] === false) return cause;
+  return reworded(cause, {
+    message: `The upload broke off after its input had paused for ${Math.round(pausedMs / 1_000)} s. Nothing was stored.`,
+    hint: 'Write the content to a file first, and store that file.',
+  });
 }
 
 export interface FetchOptions {
@@ -245,72 +272,92 @@ interface Begun extends Found {
   readonly isWhole: boolean;
 }
 
+/** How far a download has come. */
+interface Download {
+  readonly hash: Hash;
+  begun?: Begun;
+  received: number;
+}
+
 /**
- * Reads a file, or a part of it, through a node. If the node fails, the next one continues at the same place. A whole
- * file is compared with its SHA-256.
+ * Reads a file, or a part of it, through a node. If the transfer breaks off, the next node continues at the same place.
+ * The nodes are asked again as long as bytes arrive, because a node also cuts off a reader that pauses. A whole file is
+ * compared with its SHA-256.
  * @throws GrpError DFS_CUT_SHORT, DFS_ALTERED, errors of the node, and those of `write`
  */
 export async function fetchFile(options: FetchOptions): Promise<Found> {
-  const { clients, onFound } = options;
-  const hash = createHash('sha256');
-  let begun: Begun | undefined;
-  let received = 0;
-  let problem: unknown;
-  for (const [index, client] of clients.entries()) {
+  const download: Download = { hash: createHash('sha256'), received: 0 };
+  const movesOn = (cause: unknown): boolean => options.signal?.aborted !== true && mayReadElsewhere(cause);
+  for (;;) {
+    const before = download.received;
     try {
-      const query = { version: begun?.version ?? options.version, local: options.local || undefined };
-      const response = await client.download(filePath(options.name, query), {
-        // The node need not compute the SHA-256, because it is compared here.
-        headers: {
-          'grp-verify': 'frames',
-          'grp-facts': String(options.wantsFacts === true),
-          ...objectHeaders,
-          ...rangeHeader(options, begun, received),
-        },
-        ...(options.signal && { signal: options.signal }),
-      });
-      if (begun === undefined) {
-        begun = parseBegun(response, options.range === undefined);
-        const facts = response.headers['grp-facts'];
-        const parsed = typeof facts === 'string' ? (JSON.parse(decodeURIComponent(facts)) as object) : undefined;
-        try {
-          await onFound(begun, parsed);
-        } catch (cause) {
-          response.destroy();
-          throw new WriteFailed('', { cause }); // another node's content would have no target
-        }
-      }
-      for await (const bytes of response as AsyncIterable<Buffer>) {
-        received += bytes.length;
-        if (begun.isWhole) hash.update(bytes);
-        await options.write(bytes).catch((cause: unknown) => {
-          throw new WriteFailed('', { cause }); // the node has not failed, so another one would not help
-        });
-        if (options.freesPieces === true) freeMemory(bytes);
-      }
+      return await firstResponse(options.clients, (client) => fetchRest(client, download, options), movesOn);
     } catch (cause) {
+      const { begun, received } = download;
       if (cause instanceof WriteFailed) throw cause.cause;
-      problem = cause;
-      // Newer versions have replaced the one that is read, so no other node has the rest of it.
-      const isReplaced = begun !== undefined && cause instanceof GrpError && cause.kind === 'not-found';
-      if (isReplaced && options.version === undefined) break;
-      if (options.signal?.aborted === true || isFinal(cause) || (begun === undefined && index === clients.length - 1))
-        throw cause;
+      if (begun === undefined) throw cause;
+      if (movesOn(cause) && received > before) continue;
+
+      // Newer versions have replaced the one that is read, so no node has the rest of it.
+      const isReplaced = options.version === undefined && cause instanceof GrpError && cause.kind === 'not-found';
+      // A node that has broken off refuses the rest, for example because it is corrupt.
+      const isRestRefused = before > 0 && received === before;
+      if (!movesOn(cause) && !isReplaced && !isRestRefused) throw cause;
+      throw cliError('DFS_CUT_SHORT', { context: { received, expected: begun.bytes }, cause });
     }
-    if (begun !== undefined && received >= begun.bytes) return checked(begun, hash.digest('hex'));
   }
-  const context = { received, expected: begun?.bytes ?? 0 };
-  throw cliError('DFS_CUT_SHORT', { context, cause: problem });
 }
 
+async function fetchRest(client: NodeClient, download: Download, options: FetchOptions): Promise<Found> {
+  const query = { version: download.begun?.version ?? options.version, local: options.local || undefined };
+  const response = await client.download(filePath(options.name, query), {
+    // The node need not compute the SHA-256, because it is compared here.
+    headers: {
+      'grp-verify': 'frames',
+      'grp-facts': String(options.wantsFacts === true),
+      ...objectHeaders,
+      ...rangeHeader(options, download),
+    },
+    ...(options.signal && { signal: options.signal }),
+  });
+  const sent = parseBegun(response, options.range === undefined);
+  const begun = (download.begun ??= sent);
+  try {
+    if (begun === sent) await announce(begun, response, options).catch(failWrite);
+    if (sent.from !== begun.from + download.received) throw new Error('the response has another range');
+    for await (const bytes of response as AsyncIterable<Buffer>) {
+      download.received += bytes.length;
+      if (begun.isWhole) download.hash.update(bytes);
+      await options.write(bytes).catch(failWrite);
+      if (options.freesPieces === true) freeMemory(bytes);
+    }
+    if (download.received < begun.bytes) throw new Error('the response is too short');
+  } catch (cause) {
+    response.destroy();
+    if (cause instanceof WriteFailed) throw cause;
+    if (download.received < begun.bytes) throw unreachable(client.url, cause as Error, true);
+  }
+  return checked(begun, download.hash.digest('hex'));
+}
+
+async function announce(found: Found, { headers }: IncomingMessage, { onFound }: FetchOptions): Promise<void> {
+  const facts = headers['grp-facts'];
+  await onFound(found, typeof facts === 'string' ? (JSON.parse(decodeURIComponent(facts)) as object) : undefined);
+}
+
+/** The target has failed, so another node would not help. */
 class WriteFailed extends Error {}
 
-/** Whether other nodes would give the same response. This is not so if the node could not reach the store. */
-function isFinal(cause: unknown): boolean {
-  return cause instanceof GrpError && cause.kind !== 'unreachable' && cause.kind !== 'no-quorum';
+function failWrite(cause: unknown): never {
+  throw new WriteFailed('', { cause });
 }
 
-function rangeHeader({ range }: FetchOptions, begun: Begun | undefined, received: number): Record<string, string> {
+/** False if other nodes would give the same response. True if the node is down, or could not reach the store. */
+export function mayReadElsewhere(cause: unknown): boolean {
+  return cause instanceof GrpError && (cause.kind === 'unreachable' || cause.kind === 'no-quorum');
+}
+
+function rangeHeader({ range }: FetchOptions, { begun, received }: Download): Record<string, string> {
   if (begun === undefined) return range === undefined ? {} : { range };
   if (received === 0 && begun.isWhole) return {};
   return { range: `bytes=${begun.from + received}-${begun.from + begun.bytes - 1}` };

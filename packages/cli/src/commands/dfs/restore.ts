@@ -5,7 +5,7 @@ import { parseRecord, type GrpError } from '@grp/core';
 import type { Corruption, SavedVersion, StoreFacts } from '@grp/dfs/internal';
 import { keepsAll, ownPrefix, writeQuorumOf } from '@grp/dfs/protocol';
 import type { NodeClient } from '../../client/http-client.ts';
-import { counted, isNodeLost, openStoreBackup, computeSha256, unlessDiscarded } from './backup.ts';
+import { counted, openStoreBackup, computeSha256, unlessDiscarded } from './backup.ts';
 import { fetchFile, unicodeVariants } from './files.ts';
 import {
   claim,
@@ -25,6 +25,7 @@ import {
   type Numbers,
   type Target,
 } from './restore-target.ts';
+import { firstResponse, isNodeLost } from '../../client/group-client.ts';
 
 export const keyPrefix = `${ownPrefix}key/`;
 export const bucketPrefix = `${ownPrefix}bucket/`;
@@ -159,38 +160,33 @@ export async function restoreStore(options: StoreRestoreOptions) {
   };
   let backup = await openStoreBackup(path);
   let hadKeys: boolean | undefined;
+  let hasBegun = false;
+  const canRepeat = await isFile(path);
 
-  try {
-    for (const [index, client] of clients.entries()) {
-      let target: Target | undefined;
-      try {
-        target = await targetAt(client);
-        hadKeys ??= target.hadKeys;
-        const { head, corruption, versions } = backup;
-        options.onHead(head);
-        const sortsKeys = !hadKeys && isWhole(choice) && head.keysFirst !== true && (await isFile(path));
-        const pass = { head, corruption, buckets: new Set<string>(), numbers: { position: 0 } };
-        await restoreAll(
-          { ...options, ...pass, choice, tally, target: { ...target, hadKeys } },
-          sortsKeys ? withKeysFirst(versions, options) : versions,
-        );
-        break;
-      } catch (cause) {
-        if (signal.aborted || !isNodeLost(cause) || index === clients.length - 1) throw cause;
-        if (target === undefined) continue;
-        if (!(await isFile(path))) throw cause;
-
-        backup.close();
-        backup = await openStoreBackup(path);
-        if (options.dryRun === true) [tally.put, tally.repaired.length] = [0, 0];
-        tally.unreadable = [];
-        [tally.files, tally.chosenFiles] = [0, 0];
-        tally.present = 0 - tally.put - tally.repaired.length; // the next pass finds these in the store
-      }
+  const restoreAt = async (client: NodeClient): Promise<void> => {
+    const target = await targetAt(client);
+    if (hasBegun) {
+      backup.close();
+      backup = await openStoreBackup(path);
+      if (options.dryRun === true) [tally.put, tally.repaired.length] = [0, 0];
+      tally.unreadable = [];
+      [tally.files, tally.chosenFiles] = [0, 0];
+      tally.present = 0 - tally.put - tally.repaired.length; // this pass finds these in the store
     }
-  } finally {
-    backup.close();
-  }
+    hasBegun = true;
+    hadKeys ??= target.hadKeys;
+
+    const { head, corruption, versions } = backup;
+    options.onHead(head);
+    const sortsKeys = !hadKeys && isWhole(choice) && head.keysFirst !== true && canRepeat;
+    const pass = { head, corruption, buckets: new Set<string>(), numbers: { position: 0 } };
+    await restoreAll(
+      { ...options, ...pass, choice, tally, target: { ...target, hadKeys } },
+      sortsKeys ? withKeysFirst(versions, options) : versions,
+    );
+  };
+  const movesOn = (cause: unknown): boolean => !signal.aborted && isNodeLost(cause) && (canRepeat || !hasBegun);
+  await firstResponse(clients, restoreAt, movesOn).finally(() => backup.close());
 
   const { hadFile, ...counts } = tally;
   const { versions: corrupt, gaps } = chosenOf(backup.corruption, choice);

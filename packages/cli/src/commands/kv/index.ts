@@ -27,6 +27,7 @@ import { waitFor } from '../../frame/wait.ts';
 import { startGuarded } from '../../frame/guarded-command.ts';
 import { entryText, localTime, document } from '../../frame/output.ts';
 import { outputClosed } from '../../frame/pipes.ts';
+import { firstResponse } from '../../client/group-client.ts';
 
 /** The id of a lease as the commands print it. @throws GrpError CLI_VALUE */
 function parseLeaseId(text: string): bigint {
@@ -132,10 +133,7 @@ export abstract class KvCommand extends GrpCommand {
 
   /** Asks the servers one after another until one responds. */
   async askNode<Document extends object>(flags: KvFlagValues, path: string): Promise<Document> {
-    const [first, ...others] = await this.#clients(flags);
-    let response = first.get<Document>(path);
-    for (const client of others) response = response.catch(() => client.get(path));
-    return response;
+    return firstResponse(await this.#clients(flags), (client) => client.get<Document>(path));
   }
 
   /** For the nodes that flags name, or all living nodes of the local cluster with the role, or the default port. */
